@@ -36,11 +36,27 @@ check: deps-checks ## the quick tests: unit, protocol, tidy, and a few seeds and
 test-zeromq: deps-checks ## all system tests that apply to it, with libzmq as every process's transport
 	@KV_TRANSPORT=zeromq tests/run.sh $(BUILD) -L '^(system|story)$$' -LE '^(direct|long)$$'
 
-test: deps-checks ## all tests but the slow and long ones; ends with "N passed, N failed, N skipped"
-	@tests/run.sh $(BUILD)
+# ALSO="slow share-3" adds the tests with those labels.
+ALSO :=
+SHARES := $(addprefix share-,0 1 2 3 4 5 6 7 8 9)
+LEFT_OUT = $(filter-out $(ALSO),slow $(SHARES) $(if $(filter $(SHARES),$(ALSO)),,long))
 
-test-slow: deps-checks ## the rest of CI's tests: planted bugs, clang-tidy, older releases, the longest stories
+test: $(if $(ALSO),deps-all,deps-checks) ## all tests but the slow and long ones; ends with "N passed, N failed, N skipped"
+	$(if $(filter-out slow $(SHARES),$(ALSO)),$(error ALSO takes "slow" and "share-0" to "share-9", not "$(ALSO)"))
+	@tests/run.sh $(BUILD) -LE "^($$(echo none $(LEFT_OUT) | tr ' ' '|'))$$"
+
+test-slow: deps-ci ## what CI adds for every commit: planted bugs, clang-tidy, older releases, sanitizers, Debian 13
 	@tests/run.sh $(BUILD) -L '^slow$$'
+
+.PHONY: deps-all release-check durations
+deps-all:
+	@cmake/install-dependencies.sh --all
+
+release-check: ## every test: those of CI, with all ten shares of the long ones (root)
+	@KV_WERROR=ON $(MAKE) --no-print-directory test ALSO="slow $(SHARES)"
+
+durations: ## record how long the tests took here, so that a new clone starts the longest first
+	@awk '$$3 >= 5 { printf "%s 1 %d\n", $$1, $$3 }' $(BUILD)/Testing/Temporary/CTestCostData.txt | sort >tests/ci/durations.txt
 
 sim: everything ## SEEDS=2000 fresh seeds of the node and core simulators, ten times as many of the multicast one
 	@$(BUILD)/bin/kvsim-node --seeds $(SEEDS) --jobs $(JOBS)
@@ -69,13 +85,15 @@ sim-bft: everything ## 100,000 fresh seeds with Byzantine replicas, for each kin
 services: everything ## benchmark BFT services against a crash-tolerant one
 	@bench/scripts/services.sh $(BUILD)/bin
 
-test-long: everything ## the tests that take too long for make test
-	@cmake/install-dependencies.sh --first-week
-	@ctest --test-dir $(BUILD) --output-on-failure -L long
+test-long: deps-all ## the long tests, of which CI runs a tenth; SHARE=3 runs only that tenth
+	@tests/run.sh $(BUILD) -L '^$(if $(SHARE),share-$(SHARE),long)$$'
 
-fuzz: deps-ci ## every fuzzer for FUZZ_SECONDS=60
+.PHONY: build-fuzz build-asan build-tsan tsan-quick
+build-fuzz: deps-ci
 	@cmake --preset fuzz >/dev/null
-	@cmake --build $(BUILD)/fuzz -j $(JOBS)
+	@cmake --build $(BUILD)/fuzz -j $(JOBS) --target kv_fuzzers
+
+fuzz: build-fuzz ## every fuzzer for FUZZ_SECONDS=60
 	@tests/fuzz/run.sh $(BUILD)/fuzz/fuzz $(FUZZ_SECONDS)
 
 .PHONY: deps-ci clang asan-quick fresh-debian-12 fresh-debian-13
@@ -137,9 +155,7 @@ redis-suite: everything ## Redis' own tests against kvgate (needs tcl, and fetch
 .PHONY: redis-apps
 redis-apps: all ## Redis libraries for Python, Ruby, PHP and Node.js against kvgate (fetches from npm and Debian 13); 100,000 jobs through failovers
 	@cmake/install-dependencies.sh --redis-apps
-	@mkdir -p $(BUILD)/redis-apps && cp tests/gate/apps/package.json $(BUILD)/redis-apps
-	@npm install --prefix $(BUILD)/redis-apps --ignore-scripts --no-audit --no-fund --silent
-	@tests/gate/fetch_sidekiq.sh $(BUILD)/redis-apps/gems
+	@tests/gate/fetch_apps.sh $(BUILD)/redis-apps
 	@cd tests/gate && KV_GEMS=$(abspath $(BUILD))/redis-apps/gems KV_BIN=$(abspath $(BUILD))/bin NODE_PATH=$(abspath $(BUILD))/redis-apps/node_modules KV_JOBS=100000 \
 		/usr/bin/python3 -B -W ignore -m unittest -v test_apps test_large_apps test_balancer test_failover test_job_costs
 
@@ -151,18 +167,25 @@ asan: deps-checks ## the tests under AddressSanitizer and UndefinedBehaviorSanit
 	@cmake --build $(BUILD)/asan-ubsan -j $(JOBS)
 	@ctest --test-dir $(BUILD)/asan-ubsan --output-on-failure -j $(JOBS) -LE long
 
-asan-quick: deps-checks ## the same for the unit tests, 20 seeds of the node, and one cluster with a gateway
+build-asan: deps-checks
 	@cmake --preset asan-ubsan >/dev/null
 	@cmake --build $(BUILD)/asan-ubsan -j $(JOBS) --target kv_installed kv_unit_tests kvsim-node
-	@ctest --test-dir $(BUILD)/asan-ubsan --output-on-failure -j $(JOBS) -R '^(unit\..*|system\.gate_redis)$$' -LE '^long$$'
-	@$(BUILD)/asan-ubsan/bin/kvsim-node --seeds 20 --first 1 --jobs $(JOBS)
+
+asan-quick: build-asan ## the same for the unit tests, 20 seeds of the node, and one cluster with a gateway
+	@ctest --test-dir $(BUILD)/asan-ubsan --output-on-failure --no-tests=error -j $(JOBS) -R '^(unit\..*|system\.gate_redis)$$' -LE '^long$$'
+	@nice $(BUILD)/asan-ubsan/bin/kvsim-node --seeds 20 --first 1 --jobs $(JOBS)
 
 tsan: deps-checks ## the tests under ThreadSanitizer
 	@cmake --preset tsan >/dev/null
 	@cmake --build $(BUILD)/tsan -j $(JOBS)
-	@# libzmq is not instrumented: what TSan sees of its inside are no races of ours
-	@TSAN_OPTIONS=ignore_noninstrumented_modules=1 \
-		ctest --test-dir $(BUILD)/tsan --output-on-failure -j $(JOBS) -LE long
+	@tests/ci/without_races.sh ctest --test-dir $(BUILD)/tsan --output-on-failure -j $(JOBS) -LE long
+
+build-tsan: deps-checks
+	@cmake --preset tsan >/dev/null
+	@cmake --build $(BUILD)/tsan -j $(JOBS) --target kv_installed
+
+tsan-quick: build-tsan ## the same for three scripts: the thread pool, backups, and the HTTP gateway
+	@tests/ci/without_races.sh ctest --test-dir $(BUILD)/tsan --output-on-failure --no-tests=error -R '^system\.(workers|backup|gate_http)$$'
 
 coverage: deps-checks ## line coverage of the tests
 	@cmake --preset coverage >/dev/null

@@ -6,6 +6,9 @@
 #   kv_test(RING NAME sources... LIBS ...) a cmocka program, run by ctest as RING.NAME with label RING
 #   kv_fuzzer(NAME sources... LIBS ...)   a libFuzzer program (clang and KV_FUZZ=ON only)
 #   kv_script(RING NAME SCRIPT [ARGS ...] [ENV ...] [TIMEOUT s])  a test in bash, with the programs in KV_BIN; exit status 77: skipped
+#   kv_python(RING NAME MODULE ...)       the same for a module or class of Python's unittest
+#   kv_compute(RING NAME PROGRAM args...) a test or build that waits for no timer; it runs under nice, one for each core
+#   kv_long(SHARE tests...)               CI runs these only for one commit in ten; SHARE is 0 to 9
 #   kv_label(LABEL tests...)              one more label; CONTRIBUTING.md says what each label means
 
 add_library(kv_flags INTERFACE)
@@ -114,6 +117,10 @@ function(kv_test ring name)
     ENVIRONMENT "KV_BIN=${PROJECT_BINARY_DIR}/bin")
 endfunction()
 
+if(KV_FUZZ)
+  add_custom_target(kv_fuzzers)
+endif()
+
 function(kv_fuzzer name)
   if(NOT KV_FUZZ)
     return()
@@ -124,7 +131,7 @@ function(kv_fuzzer name)
   target_link_options(fuzz_${name} PRIVATE -fsanitize=fuzzer)
   set_target_properties(fuzz_${name} PROPERTIES
     RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/fuzz)
-  set_property(GLOBAL APPEND PROPERTY KV_FUZZERS fuzz_${name})
+  add_dependencies(kv_fuzzers fuzz_${name})
 endfunction()
 
 function(kv_label label)
@@ -139,6 +146,26 @@ function(kv_script ring name script)
     set(KV_TIMEOUT 300)
   endif()
   list(APPEND KV_ENV KV_BIN=${PROJECT_BINARY_DIR}/bin)
-  add_test(NAME ${ring}.${name} COMMAND bash ${CMAKE_CURRENT_SOURCE_DIR}/${script} ${KV_ARGS})
-  set_tests_properties(${ring}.${name} PROPERTIES LABELS ${ring} TIMEOUT ${KV_TIMEOUT} SKIP_RETURN_CODE 77 ENVIRONMENT "${KV_ENV}")
+  get_filename_component(script ${script} ABSOLUTE)
+  add_test(NAME ${ring}.${name} COMMAND bash ${script} ${KV_ARGS})
+  set_tests_properties(${ring}.${name} PROPERTIES LABELS ${ring} TIMEOUT ${KV_TIMEOUT} SKIP_RETURN_CODE 77 ENVIRONMENT "${KV_ENV}"
+    RESOURCE_GROUPS clusters:1)
+endfunction()
+
+function(kv_python ring name module)
+  kv_script(${ring} ${name} ${PROJECT_SOURCE_DIR}/tests/support/unittest.sh ARGS ${module} ${ARGN})
+  set_tests_properties(${ring}.${name} PROPERTIES WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR})
+endfunction()
+
+# Its duration says only how busy the machine is, so the timeout merely ends a hang.
+function(kv_compute ring name program)
+  if(TARGET ${program})
+    set(program $<TARGET_FILE:${program}>)
+  endif()
+  add_test(NAME ${ring}.${name} COMMAND nice ${program} ${ARGN})
+  set_tests_properties(${ring}.${name} PROPERTIES LABELS ${ring} TIMEOUT 14400 SKIP_RETURN_CODE 77 RESOURCE_GROUPS cores:1)
+endfunction()
+
+function(kv_long share)
+  kv_label("long;share-${share}" ${ARGN})
 endfunction()

@@ -3,6 +3,7 @@
 # Without apt it only says what the build lacks. With --list as the second argument, it prints the packages.
 # --programs: only what building the programs and the library needs. --demo: that, the drivers of kvbench, and jq. --checks: what all checks need, too.
 # --packages: what `make deb` needs. --ci, --first-week and --redis-apps: what the make targets of those names need.
+# --all: what every test needs, also the long ones.
 set -euo pipefail
 
 programs="gcc g++ libc6-dev make cmake ninja-build pkg-config libzmq3-dev libmsgpack-dev liblmdb-dev libxxhash-dev libyaml-dev
@@ -25,6 +26,7 @@ case "${1:-}" in
 --redis-apps) wanted="$programs $tests $redis_apps" ;;
 --packages) wanted="$programs $packages" ;;
 --first-week) wanted="$programs $tests $checks $packages $operating lintian mmdebstrap zsh fish" ;;
+--all) wanted="$("$0" --first-week --list) libclang-rt-dev $redis_apps" ;;
 *) wanted="$programs $tests" ;;
 esac
 
@@ -58,7 +60,7 @@ $as_root apt-get install -y -qq --no-install-recommends $missing >/dev/null
 # The tests start their own servers.
 for package in $missing; do
     case "$package" in
-    prometheus | redis-server) service="$package" ;;
+    prometheus | redis-server | haproxy) service="$package" ;;
     etcd-server) service=etcd ;;
     *) continue ;;
     esac

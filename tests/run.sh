@@ -15,14 +15,26 @@ if ! { cmake --preset release && cmake --build "$build" -j "$jobs"; } >"$build.l
 fi
 mkdir -p "$build"
 mv "$build.log" "$build/build.log"
+built=$SECONDS
+
+# Tests of real processes mostly wait for timers, so four run for each core. Builds and simulators
+# take the CPU time that is left (kv_compute in cmake/KvTargets.cmake).
+clusters=$((jobs < 6 ? 4 * jobs : 24))
+build="$(realpath "$build")"
+jq -n "{version: {major: 1, minor: 0}, local: [{cores: [{id: \"0\", slots: $jobs}], clusters: [{id: \"0\", slots: $clusters}]}]}" >"$build/slots.json"
+# ctest starts the longest tests first, by the times of its earlier runs.
+costs="$build/Testing/Temporary/CTestCostData.txt"
+[ -f "$costs" ] || install -D -m 644 "$(dirname "$0")/ci/durations.txt" "$costs"
 
 report="$build/ctest.xml"
-# Tests of real processes mostly wait for timers, so more of them run than there are cores.
-ctest --test-dir "$build" -j $((jobs * 3 / 2)) --output-on-failure --output-junit "$(realpath "$build")/ctest.xml" "${chosen[@]}"
+rm -f "$report"
+ctest --test-dir "$build" -j $((jobs + clusters)) --resource-spec-file "$build/slots.json" --output-on-failure --output-junit "$report" "${chosen[@]}"
+verdict=$?
+echo "The build took $built s, and the tests $((SECONDS - built)) s."
 counts="$(grep -m1 -o '<testsuite[^>]*' -z "$report" | tr -d '\0' | tr '\n\t' '  ')"
 number() { sed -n "s/.* $1=\"\([0-9]*\)\".*/\1/p" <<<"$counts"; }
 total="$(number tests)" failed="$(number failures)" skipped="$(number skipped)" disabled="$(number disabled)"
 failed="${failed:-1}" total="${total:-0}" skipped="${skipped:-0}" disabled="${disabled:-0}"
 passed=$((total - failed - skipped - disabled))
 echo "$passed passed, $failed failed, $skipped skipped"
-[ "$failed" = 0 ] && [ "$passed" -gt 0 ]
+[ "$verdict" = 0 ] && [ "$failed" = 0 ] && [ "$passed" -gt 0 ]

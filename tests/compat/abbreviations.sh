@@ -11,6 +11,8 @@ count policy on least-loaded to ttl session shared no-wait token dry-run dir nod
 kvctl_2="$kvctl_1 identity after strict yes slow every keep since keys looks wait role password days secure receipt anyway unit"
 kvd_3="$kvd_2 write-buffer-mib snapshot-pause-ms keep-leaders"
 kvctl_3="$kvctl_2 at atomic count-only format gateway if-absent key-column list machine reverse snapshot value-column"
+kvd_4="$kvd_3 election-ms isolation isolation-ms"
+kvctl_4="$kvctl_3 all charset lease-ttl source-password-file gateway-password-file zone zones delay group"
 kvgate_2="redis http zeromq cluster endpoints timeout identity anonymous tls-cert tls-key allow-origin addresses help version"
 kvgate_3="$kvgate_2 allow-host paging pipeline-order"
 
@@ -45,7 +47,7 @@ check() {
     done
 }
 
-check kvd "$(kvd --help)" "$kvd_1" "$kvd_2" "$kvd_3"
-check kvctl "$(kvctl completion bash)" "$kvctl_1" "$kvctl_2" "$kvctl_3"
+check kvd "$(kvd --help)" "$kvd_1" "$kvd_2" "$kvd_3" "$kvd_4"
+check kvctl "$(kvctl completion bash)" "$kvctl_1" "$kvctl_2" "$kvctl_3" "$kvctl_4"
 check kvgate "$(kvgate --help)" "$kvgate_2" "$kvgate_3"
 done_

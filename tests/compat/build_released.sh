@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # build_released.sh VERSION DIR [CFLAGS]: builds the programs of a released version into DIR/bin, from
-# the repository's history. Its source stays in DIR/released. A finished build is not repeated.
+# the repository's history. Its source stays in DIR/released. A finished build is not repeated,
+# and other checkouts take its programs from the cache.
 # CFLAGS defaults to what compiles fastest. Exit status 77: this checkout lacks the commit.
 set -euo pipefail
 
@@ -9,7 +10,8 @@ case "$version" in
     0.1) commit=f6f075228515d70d116d5738944180775741dc8d targets=(kvd kvctl kvbench) ;;
     0.2) commit=b6bc14507df6be787cb5966cf779f41f73314c81 targets=(kvd kvctl kvbench kvgate kvcounter kv_static) ;;
     0.3) commit=f1eefcdc213d3e71c1dcf7408b665dc91f533bb2 targets=(kvd kvctl kvbench kvgate kvcounter kv_static) ;;
-    *) echo "unknown version '$version': the released ones are 0.1, 0.2 and 0.3" >&2; exit 2 ;;
+    0.4) commit=b0b7fe125bac5dfe1cf5303e11ff47582cec3fe4 targets=(kvd kvctl kvbench kvgate kvcounter kv_static) ;;
+    *) echo "unknown version '$version': the released ones are 0.1 to 0.4" >&2; exit 2 ;;
 esac
 [ "$(cat "$directory/built" 2>/dev/null)" = "$commit $flags ${targets[*]}" ] && exit 0
 
@@ -22,15 +24,45 @@ fi
 mkdir -p "$directory/released"
 rm -f "$directory/built"
 git -C "$root" archive "$commit" | tar -x -C "$directory/released"
+
+build() {
+    # The releases look for msgpack-c under the name that it had until Debian 12.
+    if ! pkg-config --exists msgpack; then
+        mkdir -p pkgconfig
+        printf '%s\n' "Name: msgpack" "Description: msgpack-c" "Version: 6" "Libs: -lmsgpack-c" >pkgconfig/msgpack.pc
+        export PKG_CONFIG_PATH="$PWD/pkgconfig${PKG_CONFIG_PATH:+:$PKG_CONFIG_PATH}"
+    fi
+    # -w: a release cannot be corrected for the warnings of a later compiler.
+    cmake -S released -B . -G Ninja -DCMAKE_BUILD_TYPE=Release -DKV_TESTS=OFF \
+        -DCMAKE_C_FLAGS_RELEASE="$flags -DNDEBUG -w -Wno-incompatible-pointer-types" >/dev/null
+    cmake --build . -j "$(nproc)" --target "${targets[@]}" >build.log || { cat build.log; exit 1; }
+}
+
+# Prints all that decides what the build makes.
+inputs() {
+    echo "$commit $flags ${targets[*]} ${CFLAGS:-} ${LDFLAGS:-}"
+    declare -f build
+    ${CC:-cc} -v 2>&1
+    for library in libzmq gnutls libsodium libxxhash lmdb yaml-0.1 jansson libmicrohttpd hiredis libnghttp2; do
+        pkg-config --modversion "$library" 2>/dev/null || echo none
+    done
+}
+
+# The entry appears whole or not at all.
+save() {
+    local made=(bin)
+    [ ! -f client/lib/libkv.a ] || made+=(client/lib/libkv.a)
+    { tar -czf "$entry.$$" "${made[@]}" && mv "$entry.$$" "$entry"; } || rm -f "$entry.$$"
+}
+
+cache="$("$root/cmake/cache-directory.sh" releases || true)"
+entry="$cache/$version-$(inputs | sha256sum | cut -c 1-32).tar.gz"
 cd "$directory"
-# The releases look for msgpack-c under the name that it had until Debian 12.
-if ! pkg-config --exists msgpack; then
-    mkdir -p pkgconfig
-    printf '%s\n' "Name: msgpack" "Description: msgpack-c" "Version: 6" "Libs: -lmsgpack-c" >pkgconfig/msgpack.pc
-    export PKG_CONFIG_PATH="$PWD/pkgconfig${PKG_CONFIG_PATH:+:$PKG_CONFIG_PATH}"
+if [ -z "$cache" ]; then
+    build
+elif ! tar -xzf "$entry" 2>/dev/null; then
+    rm -rf bin client/lib/libkv.a # of a damaged entry
+    build
+    save
 fi
-# -w: a release cannot be corrected for the warnings of a later compiler.
-cmake -S released -B . -G Ninja -DCMAKE_BUILD_TYPE=Release -DKV_TESTS=OFF \
-    -DCMAKE_C_FLAGS_RELEASE="$flags -DNDEBUG -w -Wno-incompatible-pointer-types" >/dev/null
-cmake --build . --target "${targets[@]}" >build.log || { cat build.log; exit 1; }
 echo "$commit $flags ${targets[*]}" >built

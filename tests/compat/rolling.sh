@@ -9,6 +9,7 @@ release="$1"
 case "$release" in
     0.2) held=8 ;;
     0.3) held=12 ;;
+    0.4) held=15 ;;
 esac
 declare -A bins=([old]="$KV_RELEASED/bin" [new]="$KV_BIN")
 started=()
@@ -81,7 +82,7 @@ roll new
 
 say "the level rises"
 expect 0 kvctl upgrade --timeout 60s
-await 20 status_is '.level >= 13'
+await 20 status_is '.level >= 16'
 use_programs
 touch "$work/stop"
 wait "$banker"

@@ -1,8 +1,16 @@
-# Debian's Python, which has Debian's clients.
 foreach(test redis promises same_as_redis faults http memory zeromq habits secure scripts rounds queues placed pages paging_default import export apps.Quick)
-  add_test(NAME system.gate_${test} COMMAND /usr/bin/python3 -B -W ignore -m unittest test_${test}
-    WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR})
-  set_tests_properties(system.gate_${test} PROPERTIES LABELS system TIMEOUT 300 ENVIRONMENT "KV_BIN=${PROJECT_BINARY_DIR}/bin")
+  kv_python(system gate_${test} test_${test})
 endforeach()
 kv_label(direct system.gate_secure)
 kv_label(slow system.gate_memory)
+
+# Libraries for Redis, of which some come from npm and Debian 13.
+set(libraries ${PROJECT_BINARY_DIR}/redis-apps)
+kv_script(apps fetch fetch_apps.sh ARGS ${libraries} TIMEOUT 900)
+set_tests_properties(apps.fetch PROPERTIES FIXTURES_SETUP redis_apps)
+foreach(test apps.Others large_apps.Large large_apps.Outage balancer failover job_costs)
+  kv_python(apps ${test} test_${test} TIMEOUT 1200 ENV KV_GEMS=${libraries}/gems NODE_PATH=${libraries}/node_modules)
+  set_tests_properties(apps.${test} PROPERTIES FIXTURES_REQUIRED redis_apps)
+endforeach()
+kv_long(7 apps.fetch apps.apps.Others apps.large_apps.Outage apps.balancer apps.failover)
+kv_long(8 apps.large_apps.Large apps.job_costs)

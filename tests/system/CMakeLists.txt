@@ -26,7 +26,7 @@ if(NOT KV_SANITIZE) # which reserve terabytes
   kv_script(system address_space address_space.sh)
   kv_script(system kept_memory kept_memory.sh)
   kv_script(system kept_memory_long kept_memory.sh ENV KV_REST=1)
-  kv_label(long system.kept_memory_long)
+  kv_long(0 system.kept_memory_long)
 endif()
 
 # Each point at several passings, failing in each way.
@@ -43,7 +43,8 @@ foreach(test documented placement ranges oracle_away workers link_faults bank)
   kv_label(direct system.secure.${test})
 endforeach()
 
-kv_label(long system.failpoints_long system.elastic_bank)
+kv_long(4 system.failpoints_long)
+kv_long(5 system.elastic_bank)
 kv_label(slow system.failpoints system.full_disks system.elastic_partitions system.elastic_planner)
 kv_label(direct system.addresses system.slow_links system.keys system.users)
 kv_label(check system.dev_store system.cli_exit_codes system.emptied_disk)

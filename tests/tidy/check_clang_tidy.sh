@@ -21,6 +21,5 @@ headers="/($(new_files '*.h' | paste -sd '|'))\$"
 if [ $# -gt 1 ]; then sources=("${@:2}"); else mapfile -t sources < <(new_files '*.c'); fi
 # The build may be gcc's, with warnings that clang does not know.
 printf '%s\n' "${sources[@]}" |
-    xargs -n 1 -P "$(nproc)" clang-tidy -p "$build" --quiet --header-filter="$headers" \
-        --extra-arg={-Xclang,-analyzer-config,-Xclang,"max-nodes=${ANALYZER_NODES:-20000}"} --extra-arg=-Wno-unknown-warning-option 2>&1 | sed '/^[0-9]* warnings\? generated\.$/d'
-echo "check_clang_tidy: ok, ${#sources[@]} files"
+    /usr/bin/python3 -B tests/tidy/cached_clang_tidy.py "$build" "$headers" --quiet \
+        --extra-arg={-Xclang,-analyzer-config,-Xclang,"max-nodes=${ANALYZER_NODES:-20000}"} --extra-arg=-Wno-unknown-warning-option

@@ -5,9 +5,8 @@ kv_program(kvsim-bft-planted main.c LIBS kv_planted_bft kv_sim_bft)
 target_compile_definitions(kvsim-bft-planted PRIVATE HAS_PLANTED)
 
 foreach(kind process machine)
-  add_test(NAME sim.bft_core.${kind} COMMAND kvsim-bft --${kind} --seeds 400 --first 1)
-  set_tests_properties(sim.bft_core.${kind} PROPERTIES LABELS sim TIMEOUT 600)
+  kv_compute(sim bft_core.${kind} kvsim-bft --${kind} --seeds 400 --first 1)
 endforeach()
 
-add_test(NAME sim.bft_core.mutants COMMAND kvsim-bft-planted --all-planted --first 1)
-set_tests_properties(sim.bft_core.mutants PROPERTIES LABELS "sim;long" TIMEOUT 3600)
+kv_compute(sim bft_core.mutants kvsim-bft-planted --all-planted --first 1)
+kv_label(slow sim.bft_core.mutants)

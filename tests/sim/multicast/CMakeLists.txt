@@ -15,16 +15,14 @@ kv_program(kvsim-multicast-mutants mutants_main.c multicast_main.c LIBS kv_plant
 target_compile_definitions(kvsim-multicast-mutants PRIVATE MULTICAST_MUTANTS)
 
 # Seeds are fixed here, so that a test fails for everybody or for nobody; fresh ones: kvsim multicast --seeds N.
-# They count events, not seconds: TIMEOUT ends hangs.
-function(multicast_test name labels)
-  add_test(NAME sim.${name} COMMAND ${ARGN})
-  set_tests_properties(sim.${name} PROPERTIES LABELS "${labels}" TIMEOUT 14400 PROCESSORS 2)
-endfunction()
 if(KV_TESTS)
-  multicast_test(multicast sim kvsim multicast --seeds 3000 --first 1 --jobs 2)
-  multicast_test(multicast_replay sim ${CMAKE_CURRENT_SOURCE_DIR}/replay.sh $<TARGET_FILE:kvsim-multicast-mutants>)
-  multicast_test(multicast_mutants "sim;slow" kvsim-multicast-mutants --all-planted --first 1 --jobs 2)
-  multicast_test(multicast_mutants_rare long kvsim-multicast-mutants --all-planted --long --first 1 --jobs 2)
-  multicast_test(multicast_profiles long ${CMAKE_CURRENT_SOURCE_DIR}/profiles.sh
+  kv_compute(sim multicast kvsim multicast --seeds 3000 --first 1 --jobs 2)
+  kv_compute(sim multicast_replay ${CMAKE_CURRENT_SOURCE_DIR}/replay.sh $<TARGET_FILE:kvsim-multicast-mutants>)
+  kv_compute(sim multicast_mutants kvsim-multicast-mutants --all-planted --first 1 --jobs 2)
+  kv_compute(sim multicast_mutants_rare kvsim-multicast-mutants --all-planted --long --first 1 --jobs 2)
+  kv_compute(sim multicast_profiles ${CMAKE_CURRENT_SOURCE_DIR}/profiles.sh
     $<TARGET_FILE:kvsim-multicast-mutants>)
+  kv_label(slow sim.multicast_mutants)
+  kv_long(2 sim.multicast_mutants_rare)
+  kv_long(3 sim.multicast_profiles)
 endif()

@@ -1,0 +1,50 @@
+#!/usr/bin/env bash
+# The cache serves another checkout, never hides a change, and may be missing.
+# shellcheck disable=SC2317 # expect calls the functions
+# shellcheck source=tests/system/lib.sh
+. "$(dirname "$0")/../system/lib.sh"
+project="$(realpath "$(dirname "$0")/../..")"
+export KV_CACHE="$work/cache"
+
+# checkout NAME [FLAG]: enters a new project whose header has a finding, which a comment silences.
+checkout() {
+    mkdir -p "$work/$1/cmake" && cd "$work/$1" || exit 1
+    cp "$project"/cmake/{cache-directory,compile-cached}.sh cmake
+    echo "{Checks: '-*,readability-braces-*', WarningsAsErrors: '*'}" >.clang-tidy
+    echo 'static int sign(int n) { if (n) return 1; return 0; } // NOLINT' >a.h
+    printf '#include "a.h"\nint answer(int unused) { return sign(1); }\n' >a.c
+    jq -n "[{directory: \"$PWD\", file: \"$PWD/a.c\", command: \"cc ${2:-} -o a.o -c $PWD/a.c\"}]" >compile_commands.json
+}
+tidy() { /usr/bin/python3 -B "$project/tests/tidy/cached_clang_tidy.py" . "${1:-a.h}" <<<a.c; }
+compile() { "$PWD/cmake/compile-cached.sh" cc -MD -c "$PWD/a.c" && test -s a.o; }
+
+say "a second checkout finds the results of the first"
+for name in first second; do
+    checkout $name
+    touch -d '1 hour ago' a.c a.h # ccache distrusts files of this second
+    expect 0 compile
+    expect 0 tidy
+done
+has "clang-tidy" "1 clean and unchanged" "$out"
+has "ccache" $'direct_cache_hit\t1' "$(ccache -d "$KV_CACHE/objects" --print-stats)"
+
+say "a change of a header's comment, the checked headers, the rules or the flags is seen"
+sed -i 's|// NOLINT||' a.h
+expect 0 tidy other.h
+expect 1 tidy
+expect 1 tidy
+echo "#error" >>a.h
+expect 1 compile
+checkout rules
+sed -i 's/readability-braces-/misc-unused-/' .clang-tidy
+expect 1 tidy
+checkout flags -Dsign=1
+expect 1 tidy
+
+say "a cache that cannot be written"
+export KV_CACHE=/dev/null/cache
+checkout without
+expect 0 compile
+expect 0 tidy
+has "clang-tidy" "1 clean, 0" "$out"
+done_
