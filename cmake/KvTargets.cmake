@@ -44,6 +44,9 @@ find_package(PkgConfig REQUIRED)
 find_package(Threads REQUIRED)
 pkg_check_modules(XXHASH REQUIRED IMPORTED_TARGET libxxhash)
 pkg_check_modules(ZMQ REQUIRED IMPORTED_TARGET libzmq)
+# CMake 3.25 places libzmq's -isystem differently in its second run, which would rebuild a third of the tree.
+set_target_properties(PkgConfig::ZMQ PROPERTIES INTERFACE_INCLUDE_DIRECTORIES "$CACHE{ZMQ_INCLUDE_DIRS}"
+  INTERFACE_COMPILE_OPTIONS "$CACHE{ZMQ_CFLAGS_OTHER}")
 pkg_check_modules(GNUTLS REQUIRED IMPORTED_TARGET gnutls)
 pkg_check_modules(SODIUM REQUIRED IMPORTED_TARGET libsodium)
 # msgpack-c 6 has another name, and the CMake of Debian 13 refuses its pkg-config file.

@@ -20,6 +20,11 @@ has "the tests are off" "no tests" "$out"
 expect 0 ninja -C "$work/build" -t commands kv_installed
 same "a user's commands with -Werror" 0 "$(grep -c -- -Werror <<<"$out")"
 
+say "configuring again changes no command, so it rebuilds nothing"
+first="$(cksum <"$work/build/compile_commands.json")"
+expect 0 env -u KV_WERROR PKG_CONFIG_LIBDIR="$modules" cmake "$work/build"
+same "the commands" "$first" "$(cksum <"$work/build/compile_commands.json")"
+
 say "without apt"
 mkdir "$work/bin"
 for program in bash dirname cc as cmake ninja pkg-config; do ln -s "$(command -v $program)" "$work/bin"; done
