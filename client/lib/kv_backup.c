@@ -4,6 +4,8 @@
  * As the other questions about the cluster they go past the core, straight to nodes. Which node has the image of a group is not known
  * before it is asked: the believed leader first, then the others in turn. Once a node has given a chunk, the following ones are asked for
  * ahead, so that a distant node's link stays busy. Whatever goes wrong then, the next chunk is asked for alone again. */
+#include "client/lib/kv_backup.h"
+
 #include "client/lib/kv_inspect.h"
 #include "client/lib/kv_internal.h"
 
@@ -17,20 +19,41 @@ struct backup_listener {
     struct kv_listener listener;
     uint32_t slot;
     uint32_t group;
-    uint64_t offset;
+    struct wire_backup_request request;
     bool answered;
     struct wire_backup_reply reply; /* its bytes are in client->piece */
     kv_client *client;
 };
+
+/* False for the late answer to another request. Only the answer to a READ names its cut. */
+static bool answers(const struct wire_backup_reply *reply,
+                    const struct wire_backup_request *request)
+{
+    if (reply->state == WIRE_BACKUP_NONE) {
+        return true;
+    }
+    if (reply->cut.clock.value != (request->step == WIRE_BACKUP_READ ? request->cut : 0)) {
+        return false;
+    }
+    return reply->state != WIRE_BACKUP_READY ||
+           (reply->offset == request->offset && reply->view.seed == request->view.seed &&
+            reply->view.skipped == request->view.skipped);
+}
+
+static struct wire_backup_request request_at(const struct kv_backup_pass *pass, uint64_t offset)
+{
+    const uint64_t piece = offset / WIRE_BACKUP_PIECE_BYTES;
+    const uint64_t skipped = piece < pass->skipped_count ? pass->skipped[piece] : 0;
+    return (struct wire_backup_request){WIRE_BACKUP_READ, pass->cut, offset, {skipped, pass->seed}};
+}
 
 static void hear(struct kv_listener *base, uint32_t slot, const struct wire_message *message)
 {
     struct backup_listener *listener = (struct backup_listener *)base;
     const struct wire_backup_reply *reply = &message->as.backup_reply;
     if (message->kind != WIRE_MESSAGE_BACKUP_REPLY || slot != listener->slot ||
-        message->group.value != listener->group ||
-        (reply->state == WIRE_BACKUP_READY && reply->offset != listener->offset)) {
-        return; /* or an answer that came too late */
+        message->group.value != listener->group || !answers(reply, &listener->request)) {
+        return;
     }
     listener->answered = true;
     listener->reply = *reply;
@@ -77,7 +100,7 @@ static bool ask(kv_client *client, struct backup_listener *listener, kv_node_id 
                 const struct wire_backup_request *request, uint64_t until_us)
 {
     listener->answered = false;
-    listener->offset = request->offset;
+    listener->request = *request;
     listener->slot = send_request(client, listener->group, node, request);
     return await_answer(client, &listener->listener, &listener->answered, node, until_us);
 }
@@ -87,12 +110,12 @@ static bool ask(kv_client *client, struct backup_listener *listener, kv_node_id 
 struct ahead_listener {
     struct kv_listener listener;
     struct kv_read_ahead *ahead;
-    bool has_next;
+    const struct kv_backup_pass *pass;
 };
 
-static struct kv_buffer *chunk_at(struct kv_read_ahead *ahead, uint64_t offset)
+static size_t place_of(uint64_t offset)
 {
-    return &ahead->chunks[offset / ahead->chunk_bytes % KV_READ_AHEAD_MAX];
+    return offset / WIRE_BACKUP_PIECE_BYTES % KV_READ_AHEAD_MAX;
 }
 
 static void hear_ahead(struct kv_listener *base, uint32_t slot, const struct wire_message *message)
@@ -103,13 +126,18 @@ static void hear_ahead(struct kv_listener *base, uint32_t slot, const struct wir
     if (message->kind != WIRE_MESSAGE_BACKUP_REPLY || slot != ahead->slot ||
         message->group.value != ahead->group || reply->state != WIRE_BACKUP_READY ||
         reply->digest != ahead->first.digest || reply->offset < ahead->next ||
-        reply->offset >= ahead->asked || (reply->offset - ahead->next) % ahead->chunk_bytes != 0) {
+        reply->offset >= ahead->asked ||
+        (reply->offset - ahead->next) % WIRE_BACKUP_PIECE_BYTES != 0) {
         return;
     }
-    struct kv_buffer *chunk = chunk_at(ahead, reply->offset);
+    const struct wire_backup_request request = request_at(listener->pass, reply->offset);
+    if (!answers(reply, &request)) {
+        return;
+    }
+    struct kv_buffer *chunk = &ahead->chunks[place_of(reply->offset)];
     kv_buffer_clear(chunk);
     kv_buffer_append(chunk, reply->bytes.data, reply->bytes.size);
-    listener->has_next = chunk_at(ahead, ahead->next)->size > 0;
+    ahead->arrived[place_of(reply->offset)] = true;
 }
 
 static void stop_reading_ahead(struct kv_read_ahead *ahead)
@@ -125,45 +153,46 @@ static void start_reading_ahead(kv_client *client, const struct backup_listener 
                                 uint64_t cut)
 {
     struct kv_read_ahead *ahead = &client->read_ahead;
-    const uint64_t next = listener->offset + client->piece.size;
+    const uint64_t next = listener->request.offset + WIRE_BACKUP_PIECE_BYTES;
     *ahead = (struct kv_read_ahead){.cut = cut,
                                     .group = listener->group,
                                     .slot = listener->slot,
                                     .first = listener->reply,
-                                    .chunk_bytes = client->piece.size,
+                                    .active = true,
                                     .next = next,
                                     .asked = next};
     ahead->first.bytes = (kv_slice){0};
 }
 
 /* Put the chunk at `offset` into client->piece, if it is the next one and comes in time. */
-static bool read_ahead(kv_client *client, uint64_t cut, uint32_t group, uint64_t offset,
+static bool read_ahead(kv_client *client, const struct kv_backup_pass *pass, uint64_t offset,
                        uint64_t until_us)
 {
     struct kv_read_ahead *ahead = &client->read_ahead;
-    if (ahead->chunk_bytes == 0 || ahead->cut != cut || ahead->group != group ||
+    const uint32_t group = pass->group;
+    if (!ahead->active || ahead->cut != pass->cut || ahead->group != group ||
         ahead->next != offset || offset >= ahead->first.total ||
         client->imagers[group].value == 0) {
         return false;
     }
     const kv_node_id node = client->imagers[group];
     while (ahead->asked < ahead->first.total &&
-           ahead->asked - offset < KV_READ_AHEAD_MAX * ahead->chunk_bytes) {
-        const struct wire_backup_request request = {
-            .step = WIRE_BACKUP_READ, .cut = cut, .offset = ahead->asked};
+           ahead->asked - offset < KV_READ_AHEAD_MAX * WIRE_BACKUP_PIECE_BYTES) {
+        const struct wire_backup_request request = request_at(pass, ahead->asked);
         (void)send_request(client, group, node, &request);
-        ahead->asked += ahead->chunk_bytes;
+        ahead->asked += WIRE_BACKUP_PIECE_BYTES;
     }
-    struct kv_buffer *chunk = chunk_at(ahead, offset);
-    struct ahead_listener listener = {{hear_ahead}, ahead, chunk->size > 0};
-    if (!await_answer(client, &listener.listener, &listener.has_next, node, until_us)) {
+    struct kv_buffer *chunk = &ahead->chunks[place_of(offset)];
+    bool *arrived = &ahead->arrived[place_of(offset)];
+    struct ahead_listener listener = {{hear_ahead}, ahead, pass};
+    if (!await_answer(client, &listener.listener, arrived, node, until_us)) {
         return false;
     }
     const struct kv_buffer spare = client->piece;
     client->piece = *chunk;
     *chunk = spare;
-    kv_buffer_clear(chunk);
-    ahead->next += ahead->chunk_bytes;
+    *arrived = false;
+    ahead->next += WIRE_BACKUP_PIECE_BYTES;
     return true;
 }
 
@@ -202,7 +231,6 @@ static bool ask_around(kv_client *client, struct backup_listener *listener,
             pause_until(client, until_us);
         }
     }
-    kv_set_error(client, "no node has the backup snapshot of group %u", listener->group);
     return false;
 }
 
@@ -217,20 +245,47 @@ static kv_status begin(kv_client *client, uint64_t until_us)
     return KV_OK;
 }
 
-/* All groups are asked although one is not ready: their nodes begin no checkpoints for a while from then on, and it must be the same while
- * for all of them. */
-static bool all_are_ready(kv_client *client, uint64_t until_us)
+static kv_status prepare_group(kv_client *client, uint32_t group, uint64_t until_us)
 {
     const struct wire_backup_request request = {.step = WIRE_BACKUP_PREPARE};
+    struct backup_listener listener = {.listener = {hear}, .group = group, .client = client};
+    if (!ask_around(client, &listener, &request, until_us)) {
+        return kv_no_answer(client);
+    }
+    return listener.reply.state == WIRE_BACKUP_READY ? KV_OK : KV_BUSY;
+}
+
+static void explain_unprepared(kv_client *client, uint32_t group, kv_status status)
+{
+    if (status == KV_BUSY || status == KV_UNAVAILABLE) {
+        kv_set_error(client, "group %u is not ready for a backup: %s", group,
+                     status == KV_BUSY ? "its node is writing a checkpoint" : "it has no leader");
+    }
+}
+
+kv_status kv_backup_prepare_group(kv_client *client, uint32_t group, uint64_t timeout_ms)
+{
+    const uint64_t until_us = kv_instant_add(kv_now(), timeout_ms * 1000).us;
+    kv_status status = begin(client, until_us);
+    if (status == KV_OK) {
+        status = prepare_group(client, group, until_us);
+        explain_unprepared(client, group, status);
+    }
+    return status;
+}
+
+/* All groups are asked although one is not ready: their nodes begin no checkpoints for a while from then on, and it must be the same while
+ * for all of them. The first silent group uses up the time, so nothing is known of later ones. */
+static bool all_are_ready(kv_client *client, uint64_t until_us)
+{
     bool ready = true;
     for (uint32_t g = 0; g <= client_partitions(client->core); g++) {
-        struct backup_listener listener = {.listener = {hear}, .group = g, .client = client};
-        const bool told = ask_around(client, &listener, &request, until_us);
-        if (ready && (!told || listener.reply.state != WIRE_BACKUP_READY)) {
-            kv_set_error(client, "group %u is not ready for a backup: %s", g,
-                         told ? "its node is writing a checkpoint" : "it has no leader");
-            ready = false;
+        const kv_status status = prepare_group(client, g, until_us);
+        explain_unprepared(client, g, status);
+        if (status != KV_OK && status != KV_BUSY) {
+            return false;
         }
+        ready = ready && status == KV_OK;
     }
     return ready;
 }
@@ -243,10 +298,10 @@ kv_status kv_backup_prepare(kv_client *client, uint64_t timeout_ms)
         return status;
     }
     while (!all_are_ready(client, until_us)) {
+        pause_until(client, until_us);
         if (!kv_may_wait(client, until_us)) {
             return client->spent || client->refused ? kv_no_answer(client) : KV_BUSY;
         }
-        pause_until(client, until_us);
     }
     return KV_OK;
 }
@@ -262,16 +317,14 @@ static kv_backup_piece piece_of(const kv_client *client, const struct wire_backu
                              .bytes = kv_bytes_of(client->piece.data, client->piece.size)};
 }
 
-kv_status kv_backup_read(kv_client *client, uint64_t cut, uint32_t group, uint64_t offset,
-                         uint64_t timeout_ms, kv_backup_piece *ret)
+static kv_status fetch(kv_client *client, const struct kv_backup_pass *pass, uint64_t offset,
+                       uint64_t until_us, kv_backup_piece *ret)
 {
-    const uint64_t until_us = kv_instant_add(kv_now(), timeout_ms * 1000).us;
-    const struct wire_backup_request request = {
-        .step = WIRE_BACKUP_READ, .cut = cut, .offset = offset};
+    const uint32_t group = pass->group;
+    const struct wire_backup_request request = request_at(pass, offset);
     struct backup_listener listener = {.listener = {hear}, .group = group, .client = client};
     /* First, because a turn without its listener would drop the chunks that have arrived. */
-    if (client != NULL && !client->in_callback &&
-        read_ahead(client, cut, group, offset, until_us)) {
+    if (client != NULL && !client->in_callback && read_ahead(client, pass, offset, until_us)) {
         *ret = piece_of(client, &client->read_ahead.first, offset);
         return KV_OK;
     }
@@ -280,28 +333,70 @@ kv_status kv_backup_read(kv_client *client, uint64_t cut, uint32_t group, uint64
         return begun != KV_OK ? begun : KV_INVALID;
     }
     stop_reading_ahead(&client->read_ahead);
-    do {
-        if (!ask_around(client, &listener, &request, until_us)) {
-            return kv_no_answer(client);
+    if (!ask_around(client, &listener, &request, until_us)) {
+        if (!client->refused) {
+            kv_set_error(client, "no node has the backup snapshot of group %u", group);
         }
-        if (listener.reply.state == WIRE_BACKUP_FAILED) {
-            kv_set_error(client,
-                         "group %u could not take its snapshot at the backup marker; see its "
-                         "node's log",
-                         group);
-            return KV_REFUSED;
-        }
-        if (listener.reply.state == WIRE_BACKUP_WORKING) {
-            pause_until(client, until_us);
-        }
-    } while (listener.reply.state == WIRE_BACKUP_WORKING && kv_may_wait(client, until_us));
+        return kv_no_answer(client);
+    }
     if (listener.reply.state == WIRE_BACKUP_WORKING) {
         kv_set_error(client, "the snapshot of group %u is still being written", group);
-        return client->spent ? KV_CLOSED : KV_BUSY;
+        return KV_BUSY;
     }
-    start_reading_ahead(client, &listener, cut);
     *ret = piece_of(client, &listener.reply, offset);
+    if (listener.reply.state == WIRE_BACKUP_FAILED) {
+        kv_set_error(client,
+                     "group %u could not take its snapshot at the backup marker; see its "
+                     "node's log",
+                     group);
+        return KV_REFUSED;
+    }
+    start_reading_ahead(client, &listener, pass->cut);
     return KV_OK;
+}
+
+kv_status kv_backup_fetch(kv_client *client, const struct kv_backup_pass *pass, uint64_t offset,
+                          uint64_t timeout_ms, kv_backup_piece *ret)
+{
+    return fetch(client, pass, offset, kv_instant_add(kv_now(), timeout_ms * 1000).us, ret);
+}
+
+kv_status kv_backup_read(kv_client *client, uint64_t cut, uint32_t group, uint64_t offset,
+                         uint64_t timeout_ms, kv_backup_piece *ret)
+{
+    const uint64_t until_us = kv_instant_add(kv_now(), timeout_ms * 1000).us;
+    const struct kv_backup_pass pass = {.cut = cut, .group = group};
+    kv_backup_piece piece = {0};
+    kv_status status = fetch(client, &pass, offset, until_us, &piece);
+    while (status == KV_BUSY) {
+        pause_until(client, until_us);
+        if (!kv_may_wait(client, until_us)) {
+            return client->spent ? KV_CLOSED : KV_BUSY;
+        }
+        status = fetch(client, &pass, offset, until_us, &piece);
+    }
+    if (status == KV_OK) {
+        *ret = piece;
+    }
+    return status;
+}
+
+bool kv_backup_has_blocks(const kv_client *client)
+{
+    return client_level(client->core).number >= WIRE_LEVEL_BACKUPS;
+}
+
+uint32_t kv_backup_node(const kv_client *client, uint32_t group)
+{
+    return client->imagers[group].value;
+}
+
+/* A READ at the end transfers nothing, and nodes of every version count it as use. */
+void kv_backup_renew(kv_client *client, uint32_t node, uint32_t group, const kv_backup_piece *piece)
+{
+    const struct wire_backup_request request = {
+        .step = WIRE_BACKUP_READ, .cut = piece->cut_clock, .offset = piece->total};
+    (void)send_request(client, group, (kv_node_id){(uint16_t)node}, &request);
 }
 
 void kv_backup_drop(kv_client *client, uint64_t cut)

@@ -99,9 +99,10 @@ struct kv_read_ahead {
     uint32_t group;
     uint32_t slot;                  /* of the node that was asked */
     struct wire_backup_reply first; /* its reply at the beginning, without the bytes */
-    uint64_t chunk_bytes;
+    bool active;
     uint64_t next, asked; /* offsets: that the caller will want; up to which it was asked */
-    struct kv_buffer chunks[KV_READ_AHEAD_MAX]; /* by offset; empty until one has come */
+    struct kv_buffer chunks[KV_READ_AHEAD_MAX]; /* by offset */
+    bool arrived[KV_READ_AHEAD_MAX];
 };
 
 struct kv_client {

@@ -7,7 +7,8 @@ kv_library(kv_node
   membership/node_balance.c membership/node_compare.c membership/node_directory.c membership/node_doubt.c membership/node_identity.c
   membership/node_level.c membership/node_links.c membership/node_members.c membership/node_origin.c
   membership/node_peers.c membership/node_pings.c membership/node_sites.c
-  storage/node_backup.c storage/node_catch_up.c storage/node_checkpoint.c storage/node_compact.c storage/node_keep.c storage/node_kept.c
+  storage/node_backup.c storage/node_backup_files.c
+  storage/node_catch_up.c storage/node_checkpoint.c storage/node_compact.c storage/node_keep.c storage/node_kept.c
   storage/node_records.c storage/node_recover.c storage/node_retention.c
   storage/node_space.c storage/node_staging.c storage/node_transfer.c storage/node_writer.c
   LIBS kv_node_config kv_node_mesh kv_node_tuner kv_node_witness kv_node_workers kv_order kv_log kv_net PkgConfig::XXHASH)

@@ -122,6 +122,9 @@ enum status node_open(const struct node_settings *settings, struct node **ret,
     if (node->settings.scrub_us == 0) {
         node->settings.scrub_us = NODE_SCRUB_US;
     }
+    if (node->settings.backup_lease_us == 0) {
+        node->settings.backup_lease_us = NODE_BACKUP_LEASE_US;
+    }
     if (node->settings.segment_bytes == 0) {
         node->settings.segment_bytes = LOG_SEGMENT_BYTES;
     }
@@ -264,6 +267,7 @@ void node_close(struct node **node)
     if (has_bell) {
         close(closed->crew.bell_fd); /* threads of members ring it */
     }
+    node_backup_files_close(&closed->backup_files);
     node_directory_close(&closed->directory);
     node_outbox_close(&closed->outbox);
     node_waiters_close(&closed->waiters);

@@ -9,6 +9,7 @@
 #include "multicast/net/net.h"
 #include "multicast/node/node.h"
 #include "multicast/node/storage/node_backup.h"
+#include "multicast/node/storage/node_backup_files.h"
 #include "multicast/node/storage/node_catch_up.h"
 #include "multicast/node/storage/node_checkpoint.h"
 #include "multicast/node/storage/node_keep.h"
@@ -154,9 +155,10 @@ struct node {
     kv_instant started;
     kv_instant stop_by; /* KV_INSTANT_NEVER until told to stop */
     struct node_pace pace;
-    kv_instant balance_at;      /* when leaders are looked at next */
-    kv_instant compare_at;      /* when digests are told next */
-    struct kv_buffer piece;     /* of an image */
+    kv_instant balance_at;  /* when leaders are looked at next */
+    kv_instant compare_at;  /* when digests are told next */
+    struct kv_buffer piece; /* of an image */
+    struct node_backup_files backup_files;
     struct node_writer *writer; /* of checkpoints; NULL: no member has any */
     uint32_t writer_next;       /* the member that is looked at first */
     kv_instant hold_until;      /* no checkpoint begins before: a mark is about to come */

@@ -15,6 +15,20 @@ void wire_read_backup_request(struct wire_reader *reader, struct wire_backup_req
     ret->step = wire_read_choice(reader, WIRE_BACKUP_PREPARE, WIRE_BACKUP_DROP);
     ret->cut = wire_read_u64(reader);
     ret->offset = wire_read_u64(reader);
+    ret->view = (struct wire_backup_view){0};
+}
+
+void wire_pack_backup_request_tail(struct kv_buffer *packer,
+                                   const struct wire_backup_request *message)
+{
+    wire_pack_uint(packer, message->view.skipped);
+    wire_pack_uint(packer, message->view.seed);
+}
+
+void wire_read_backup_request_tail(struct wire_reader *reader, struct wire_backup_request *ret)
+{
+    ret->view.skipped = wire_read_u64(reader);
+    ret->view.seed = wire_read_u64(reader);
 }
 
 void wire_pack_backup_reply(struct kv_buffer *packer, const struct wire_backup_reply *message)
@@ -36,4 +50,17 @@ void wire_read_backup_reply(struct wire_reader *reader, struct wire_backup_reply
     ret->digest = wire_read_u64(reader);
     ret->offset = wire_read_u64(reader);
     ret->bytes = wire_read_bytes(reader, KV_SNAPSHOT_CHUNK_BYTES_MAX);
+    ret->view = (struct wire_backup_view){0};
+}
+
+void wire_pack_backup_reply_tail(struct kv_buffer *packer, const struct wire_backup_reply *message)
+{
+    wire_pack_uint(packer, message->view.skipped);
+    wire_pack_uint(packer, message->view.seed);
+}
+
+void wire_read_backup_reply_tail(struct wire_reader *reader, struct wire_backup_reply *ret)
+{
+    ret->view.skipped = wire_read_u64(reader);
+    ret->view.seed = wire_read_u64(reader);
 }

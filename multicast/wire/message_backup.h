@@ -12,10 +12,23 @@ enum wire_backup_step {
     WIRE_BACKUP_DROP = 3     /* the image is not needed any more */
 };
 
+/* From WIRE_LEVEL_BACKUPS on, a READ can leave out blocks of its piece, or ask for their hashes
+ * (partition/backup/backup_blocks.h). */
+#define WIRE_BACKUP_BLOCK_BYTES  ((size_t)4096)
+#define WIRE_BACKUP_PIECE_BLOCKS 64
+#define WIRE_BACKUP_PIECE_BYTES  (WIRE_BACKUP_PIECE_BLOCKS * WIRE_BACKUP_BLOCK_BYTES)
+
+/* What a READ wants of its piece, which the reply repeats. Zero: all bytes. */
+struct wire_backup_view {
+    uint64_t skipped; /* bit i: leave out block i */
+    uint64_t seed;    /* not 0: send hashes with this random seed instead of the bytes */
+};
+
 struct wire_backup_request {
     enum wire_backup_step step;
     uint64_t cut; /* clock of the mark's final timestamp; PREPARE: 0 */
     uint64_t offset;
+    struct wire_backup_view view;
 };
 
 enum wire_backup_state {
@@ -33,7 +46,10 @@ struct wire_backup_reply {
     uint64_t total; /* bytes of the image, and their XXH3-64 */
     uint64_t digest;
     uint64_t offset;
-    kv_slice bytes; /* at most KV_SNAPSHOT_CHUNK_BYTES_MAX; none at the end */
+    /* At most KV_SNAPSHOT_CHUNK_BYTES_MAX; none at the end. FAILED: the reason as text, unless the
+     * marker was missed. */
+    kv_slice bytes;
+    struct wire_backup_view view;
 };
 
 #endif

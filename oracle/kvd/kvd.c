@@ -28,6 +28,7 @@
 #include "oracle/kvd/monitor/monitor.h"
 #include "oracle/kvd/monitor/monitor_log.h"
 #include "oracle/kvd/bft/bft_store.h"
+#include "partition/backup/backup_blocks.h"
 #include "partition/store/store_lmdb.h"
 #include "partition/kv/kv_pause.h"
 
@@ -276,6 +277,8 @@ static int run_node(const struct kvd_options *options, struct node_config *confi
         .checkpoint_bytes = options->checkpoint_bytes,
         .checkpoint_us = options->checkpoint_us,
         .scrub_us = options->scrub_us,
+        .backup_lease_us = options->backup_lease_us,
+        .hash_blocks = backup_blocks_hash,
         .report = report,
         .balances_leaders = !options->keeps_leaders,
         .workers_fixed = options->workers_fixed,

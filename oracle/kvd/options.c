@@ -195,6 +195,8 @@ static const struct row table[] = {
      NUMBER(checkpoint_us, DAY_S, SECOND)},
     {"scrub-seconds", "N", "verify each checkpoint once every N seconds (3600)",
      NUMBER(scrub_us, 30 * DAY_S, SECOND)},
+    {"backup-seconds", "N", "free a backup's snapshots if its client is silent for N seconds (300)",
+     NUMBER(backup_lease_us, DAY_S, SECOND)},
     {"reserve-mib", "N", "reject writes when less than N MiB of disk is free (256)",
      NUMBER(reserve_bytes, MIB, MIB)},
     {"segment-mib", "N", "size of new log segments, in MiB (64)", NUMBER(segment_bytes, 1024, MIB)},

@@ -27,7 +27,7 @@ struct kvd_options {
     uint32_t workers;
     uint64_t log_bytes_max, memory_bytes, state_bytes, checkpoint_bytes, segment_bytes,
         reserve_bytes;
-    uint64_t checkpoint_us, scrub_us, pause_us, patience_us, election_timeout_us;
+    uint64_t checkpoint_us, scrub_us, pause_us, patience_us, election_timeout_us, backup_lease_us;
 };
 
 /* Read $KVD_OPTIONS, then argv. Exits after --help, --version and --failpoints, and with

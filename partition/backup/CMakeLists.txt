@@ -1,1 +1,2 @@
-kv_library(kv_backup backup_file.c backup_writer.c backup_chain.c backup_increment.c LIBS kv_file PkgConfig::XXHASH)
+kv_library(kv_backup backup_blocks.c backup_chain.c backup_file.c backup_increment.c backup_writer.c
+  LIBS kv_file PkgConfig::SODIUM PkgConfig::XXHASH)

@@ -66,8 +66,11 @@ KV_MUST_CHECK enum status backup_increment_new(const char *parent, const char *p
                                                struct file_error *error);
 void backup_increment_destroy(struct backup_increment **increment);
 
-/* Once: into this file, which is borrowed until the end and keeps the failures; the bytes of the
- * whole backup; their end. */
+/* Borrowed as long as the increment lives. */
+const struct backup_chain *backup_increment_parent(const struct backup_increment *increment);
+
+/* Into this file, which is borrowed until the end and keeps the failures; the bytes of the whole
+ * backup; their end. A backup that has failed may begin again. */
 void backup_increment_begin(struct backup_increment *increment, struct file_writer *file);
 void backup_increment_put(struct backup_increment *increment, kv_slice bytes);
 void backup_increment_end(struct backup_increment *increment);

@@ -176,12 +176,20 @@ enum status backup_increment_new(const char *parent, const char *path,
     return status;
 }
 
+const struct backup_chain *backup_increment_parent(const struct backup_increment *increment)
+{
+    return increment->parent;
+}
+
 void backup_increment_begin(struct backup_increment *increment, struct file_writer *file)
 {
     const char *name = basename(increment->parent_path.text);
     const uint64_t head[] = {htole64(BACKUP_INCREMENT_MAGIC), increment->parent_digest,
                              htole64(strlen(name))};
     increment->file = file;
+    increment->chunk_bytes = 0;
+    increment->run_bytes = 0;
+    kv_buffer_clear(&increment->own);
     file_writer_put(file, head, sizeof head);
     file_writer_put(file, name, strlen(name));
 }

@@ -474,7 +474,9 @@ void wire_random_message(struct wire_random *random, enum wire_message_kind kind
         ret->as.backup_request =
             (struct wire_backup_request){(enum wire_backup_step)kv_prng_between(
                                              &random->prng, WIRE_BACKUP_PREPARE, WIRE_BACKUP_DROP),
-                                         any64(random), any64(random)};
+                                         any64(random),
+                                         any64(random),
+                                         {0}};
         return;
     case WIRE_MESSAGE_BACKUP_REPLY:
         ret->as.backup_reply = (struct wire_backup_reply){

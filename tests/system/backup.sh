@@ -39,8 +39,7 @@ same "groups in the summary" 5 "$(jq '.groups | length' <<<"$out")"
 same "bytes of the images" "$(jq .bytes <<<"$out")" "$(jq '[.groups[].bytes] | add' <<<"$out")"
 checks=$((checks + 1))
 [ "$(jq .bytes <<<"$out")" -gt 10000000 ] || complain "the images have only $(jq .bytes <<<"$out") bytes"
-no_image_is_left() { ! ls "$old"/node-*/data/state | grep backup; }
-await 30 no_image_is_left
+await 30 holds_snapshots 0
 same "files that are left half written" "" "$(ls "$work" | grep partial)"
 
 say "the cluster has not noticed"

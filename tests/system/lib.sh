@@ -136,6 +136,12 @@ kept_time() {
     [ "$2" -le "$3" ] || late="$1: $2 ms, not at most $3"
 }
 
+# holds_snapshots COUNT: of backups, on all nodes. Finished ones are open files without a name.
+holds_snapshots() {
+    [ "$(find /proc/[0-9]*/fd -lname "$KV_CLUSTER/*.backup*" 2>/dev/null | wc -l)" = "$1" ] &&
+        ! compgen -G "$KV_CLUSTER/node-*/data/state/*.backup"
+}
+
 # exits CODE COMMAND...: for await.
 exits() { "${@:2}"; [ $? = "$1" ]; }
 

@@ -5,59 +5,30 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "client/kvctl/backup/backup.h"
-#include "client/kvctl/cli/progress.h"
+#include "client/kvctl/backup/backup_internal.h"
 #include "client/kvctl/cli/report.h"
 #include "client/kvctl/cli/target.h"
-#include "client/lib/kv_directory.h"
 #include "client/lib/kv_inspect.h"
-#include "multicast/base/clock.h"
-#include "partition/backup/backup_chain.h"
-
-/* How long the leaders may take until no checkpoint is under way; and all groups until the mark is ordered. */
-#define PREPARE_MS 20000
-#define MARK_MS    30000
-
-/* How long a node may take for its image, or for a piece of it. */
-#define READ_MS 30000
-
-/* How long a question may take before it is looked whether the user has had enough. */
-#define SLICE_MS 2000
 
 /* How long the nodes have to say who they are. */
 #define STATUS_MS 2000
 
-struct backup {
-    const struct kvctl_options *options;
-    const char *path;
-    const struct kvctl_parent *parent;
-    struct backup_increment *increment; /* NULL: it is full */
-    kv_client *client;
-    struct backup_head head;
-    struct backup_writer *writer; /* NULL: not begun */
-    struct file_error error;      /* of the file */
-    FILE *summary;                /* where it is told what was written */
-    uint64_t bytes[KV_GROUPS_MAX];
-    struct kvctl_progress progress;
-};
+/* Each marker may pause commands, so there are few, and commands get time between them. */
+#define ATTEMPTS_MAX 3
+#define RETRY_MS     1000
 
-static enum kvctl_exit fail_status(const struct backup *backup, kv_status status, const char *what)
+/* Report backup->error. */
+static enum kvctl_exit fail(const struct backup *backup, enum kvctl_exit code)
 {
-    const char *why = backup->client == NULL ? "" : kv_client_error(backup->client);
-    return kvctl_fail(backup->options,
-                      kvctl_interrupted() ? KVCTL_EXIT_INTERRUPTED : KVCTL_EXIT_UNAVAILABLE,
-                      "backup: %s: %s; nothing was written to %s", what,
-                      why[0] != '\0' ? why : kv_status_text(status), backup->path);
-}
-
-static enum kvctl_exit fail_file(struct backup *backup, enum status status)
-{
-    backup_writer_destroy(&backup->writer, &backup->error); /* says why */
-    return status == STATUS_CORRUPT
-               ? kvctl_fail(backup->options, KVCTL_EXIT_FAILURE,
-                            "backup: %s: a snapshot was damaged in transit; try again",
-                            backup->path)
-               : kvctl_fail(backup->options, KVCTL_EXIT_FAILURE, "backup: %s", backup->error.text);
+    const bool interrupted = kvctl_interrupted();
+    if (code != KVCTL_EXIT_UNAVAILABLE) {
+        return kvctl_fail(backup->options, code, "backup: %s", backup->error.text);
+    }
+    return kvctl_fail(backup->options, interrupted ? KVCTL_EXIT_INTERRUPTED : code,
+                      "backup: %s; %s %s", interrupted ? "interrupted" : backup->error.text,
+                      backup->has_streamed ? "discard the incomplete output in"
+                                           : "nothing was written to",
+                      backup->path);
 }
 
 /* Whose cluster it is. */
@@ -70,7 +41,8 @@ static enum kvctl_exit look_at_cluster(struct backup *backup)
         got = kv_cluster_status_patiently(backup->client, /* all */ 0, STATUS_MS, &status);
     } while (got == KV_UNAVAILABLE && kv_now_us() < until_us && !kvctl_interrupted());
     if (got != KV_OK) {
-        return fail_status(backup, got, "the cluster does not answer");
+        (void)backup_explain(backup, got, "the cluster does not answer");
+        return fail(backup, KVCTL_EXIT_UNAVAILABLE);
     }
     snprintf(backup->head.cluster, sizeof backup->head.cluster, "%s",
              kv_cluster_status_name(status));
@@ -90,102 +62,88 @@ static enum kvctl_exit look_at_cluster(struct backup *backup)
                             earlier, backup->head.cluster);
 }
 
-static bool may_come(kv_status status)
+static uint64_t total_bytes(const struct backup *backup)
 {
-    return status == KV_BUSY || status == KV_UNAVAILABLE;
+    uint64_t bytes = 0;
+    for (uint32_t g = 0; g <= backup->head.partitions; g++) {
+        bytes += backup->snapshots[g].total;
+    }
+    return bytes;
 }
 
-/* A question, again and again until it is answered, it is too late, or the user interrupts. */
-static kv_status prepare(struct backup *backup)
+static enum kvctl_exit write_file(struct backup *backup)
 {
-    const uint64_t until_us = kv_now_us() + kvctl_timeout_ms(backup->options, PREPARE_MS) * 1000;
-    kv_status status;
-    do {
-        status = kv_backup_prepare(backup->client, SLICE_MS);
-    } while (may_come(status) && kv_now_us() < until_us && !kvctl_interrupted());
-    return status;
+    enum kvctl_exit code = KVCTL_EXIT_OK;
+    if (backup_writer_new_since(backup->increment, backup->path, &backup->head, &backup->writer,
+                                &backup->error) != STATUS_OK) {
+        return KVCTL_EXIT_FAILURE;
+    }
+    struct stat about;
+    backup->has_streamed = strcmp(backup->path, "-") == 0 ||
+                           (stat(backup->path, &about) == 0 && !S_ISREG(about.st_mode));
+    kvctl_progress_expect(&backup->progress, total_bytes(backup));
+    for (uint32_t g = 0; code == KVCTL_EXIT_OK && g <= backup->head.partitions; g++) {
+        code = backup_copy(backup, g);
+    }
+    if (code == KVCTL_EXIT_OK &&
+        backup_writer_finish(&backup->writer, &backup->error) != STATUS_OK) {
+        code = KVCTL_EXIT_FAILURE;
+    }
+    backup_writer_destroy(&backup->writer, &backup->error);
+    return code;
 }
 
-static kv_status read_piece(struct backup *backup, uint32_t group, uint64_t at,
-                            kv_backup_piece *ret)
+static enum kvctl_exit attempt(struct backup *backup)
 {
-    const uint64_t until_us = kv_now_us() + kvctl_timeout_ms(backup->options, READ_MS) * 1000;
-    kv_status status;
-    do {
-        status = kvctl_interrupted() ? KV_CLOSED
-                                     : kv_backup_read(backup->client, backup->head.cut.clock.value,
-                                                      group, at, SLICE_MS, ret);
-    } while (may_come(status) && kv_now_us() < until_us);
-    return status;
+    enum kvctl_exit code = KVCTL_EXIT_UNAVAILABLE;
+    backup->head.cut = (kv_timestamp){0};
+    if (backup_cut(backup) == KV_OK) {
+        backup_lease_begin(backup);
+        code = write_file(backup);
+        backup_lease_end(backup);
+    }
+    if (backup->client != NULL && backup->head.cut.clock.value != 0) {
+        kv_backup_drop(backup->client, backup->head.cut.clock.value);
+    }
+    kvctl_progress_clear(&backup->progress);
+    return code;
 }
 
-/* The cut. */
-static enum kvctl_exit make_mark(struct backup *backup)
+/* A group that is down also makes the others miss the marker. The next preparation names it. */
+static enum kvctl_exit attempt_repeatedly(struct backup *backup)
 {
-    kv_result *result = NULL;
-    const kv_op op = {.code = KV_OP_MARK, .deadline_us = kv_now_us() + MARK_MS * 1000};
-    const kv_status prepared = prepare(backup);
-    if (prepared == KV_REFUSED) {
-        return kvctl_fail_status(backup->options, backup->client, prepared, "backup");
-    }
-    if (prepared != KV_OK) {
-        return fail_status(backup, prepared,
-                           "the leaders are writing checkpoints, or are unavailable");
-    }
-    const kv_status status = kvctl_execute(&backup->client, &op, &result);
-    if (status != KV_OK) {
-        return fail_status(backup, status, "the backup marker could not be committed");
-    }
-    backup->head.created_us = kv_unix_us();
-    backup->head.cut.clock.value = kv_result_timestamp(result);
-    if (kv_result_partitions(result) > backup->head.partitions) {
-        backup->head.partitions = kv_result_partitions(result); /* born meanwhile */
-    }
-    backup->head.added = kv_directory_added(backup->client, backup->head.partitions);
-    kv_result_free(result);
-    return KVCTL_EXIT_OK;
-}
-
-/* The file begins with the first piece: only then all of its head is known. */
-static enum status begin_group(struct backup *backup, uint32_t group, const kv_backup_piece *piece)
-{
-    enum status status = STATUS_OK;
-    if (group == 0) {
-        backup->head.cut.group.value = (uint16_t)piece->cut_group;
-        status = backup_writer_new_since(backup->increment, backup->path, &backup->head,
-                                         &backup->writer, &backup->error);
-    }
-    backup->bytes[group] = piece->total;
-    return status == STATUS_OK ? backup_writer_begin(backup->writer, piece->total, piece->digest)
-                               : status;
-}
-
-static enum kvctl_exit read_group(struct backup *backup, uint32_t group)
-{
-    kv_backup_piece piece = {.total = 1};
-    char part[64];
-    enum status status = STATUS_OK;
-    snprintf(part, sizeof part, "group %u of %u", group, backup->head.partitions);
-    for (uint64_t at = 0; at < piece.total && status == STATUS_OK; at += piece.bytes.size) {
-        const kv_status got = read_piece(backup, group, at, &piece);
-        if (got != KV_OK) {
-            return fail_status(backup, got, part);
+    for (uint32_t count = 1;; count++) {
+        const kv_status prepared = backup_prepare(backup);
+        kvctl_progress_clear(&backup->progress);
+        if (prepared == KV_REFUSED) {
+            return kvctl_fail_status(backup->options, backup->client, prepared, "backup");
         }
-        if (at == 0) {
-            status = begin_group(backup, group, &piece);
+        if (prepared != KV_OK) {
+            return fail(backup, KVCTL_EXIT_UNAVAILABLE);
         }
-        const bool same = piece.cut_group == backup->head.cut.group.value &&
-                          piece.total == backup->bytes[group] && piece.bytes.size > 0;
-        if (status == STATUS_OK && !same) {
-            return fail_status(backup, KV_PROTOCOL, part);
+        const enum kvctl_exit code = attempt(backup);
+        if (code == KVCTL_EXIT_OK) {
+            return code;
         }
-        if (status == STATUS_OK) {
-            status = backup_writer_piece(backup->writer,
-                                         kv_slice_of(piece.bytes.data, piece.bytes.size));
+        if (code != KVCTL_EXIT_UNAVAILABLE || count == ATTEMPTS_MAX || backup->has_streamed ||
+            kvctl_interrupted()) {
+            return fail(backup, code);
         }
-        kvctl_progress_tell(&backup->progress, part, at + piece.bytes.size, piece.total);
+        kvctl_note(backup->options, "note: %s; trying again (attempt %u of %d)", backup->error.text,
+                   count + 1, ATTEMPTS_MAX);
+        kvctl_pause(RETRY_MS);
     }
-    return status == STATUS_OK ? KVCTL_EXIT_OK : fail_file(backup, status);
+}
+
+static enum kvctl_exit connect_clients(struct backup *backup)
+{
+    struct kvctl_target target;
+    enum kvctl_exit code = kvctl_target_find(backup->options, &target);
+    code = code == KVCTL_EXIT_OK ? kvctl_connect(backup->options, &target, &backup->client) : code;
+    code = code == KVCTL_EXIT_OK ? kvctl_connect(backup->options, &target, &backup->lease.client)
+                                 : code;
+    kvctl_target_close(&target);
+    return code;
 }
 
 /* The file may be stdout, by /dev/stdout or a name of its pipe: then the summary must not be in it. */
@@ -199,16 +157,13 @@ static FILE *summary_of(const char *path)
 
 static void print_summary(const struct backup *backup)
 {
-    uint64_t bytes = 0;
-    for (uint32_t g = 0; g <= backup->head.partitions; g++) {
-        bytes += backup->bytes[g];
-    }
+    const uint64_t bytes = total_bytes(backup);
     if (backup->options->output == KVCTL_OUTPUT_JSON) {
         json_t *json = json_object();
         json_t *groups = json_array();
         for (uint32_t g = 0; g <= backup->head.partitions; g++) {
             json_array_append_new(groups, json_pack("{s:i,s:I}", "group", (int)g, "bytes",
-                                                    (json_int_t)backup->bytes[g]));
+                                                    (json_int_t)backup->snapshots[g].total));
         }
         json_object_set_new(
             json, "file",
@@ -219,6 +174,8 @@ static void print_summary(const struct backup *backup)
                             json_integer((json_int_t)backup->head.cut.clock.value));
         json_object_set_new(json, "created_us", json_integer((json_int_t)backup->head.created_us));
         json_object_set_new(json, "bytes", json_integer((json_int_t)bytes));
+        json_object_set_new(json, "received_bytes",
+                            json_integer((json_int_t)backup->received_bytes));
         json_object_set_new(json, "groups", groups);
         kvctl_print_json(backup->summary, json);
     } else if (!kvctl_given(backup->options, KVCTL_OPTION_QUIET)) {
@@ -238,27 +195,17 @@ enum kvctl_exit kvctl_backup_once(const struct kvctl_options *options, const cha
     backup->summary = summary_of(backup->path);
     kvctl_progress_begin(&backup->progress, options, "backup");
     kvctl_catch_signals();
-    /* The parent first: nodes drop an image that nobody reads for a while. */
+    /* The parent first: the nodes need room for their images until they are read. */
     enum kvctl_exit code =
         parent->path == NULL || backup_increment_new(parent->path, path, &backup->increment,
                                                      &backup->error) == STATUS_OK
-            ? kvctl_connect_any(options, &backup->client)
-            : fail_file(backup, STATUS_IO);
+            ? connect_clients(backup)
+            : fail(backup, KVCTL_EXIT_FAILURE);
     code = code == KVCTL_EXIT_OK ? look_at_cluster(backup) : code;
-    code = code == KVCTL_EXIT_OK ? make_mark(backup) : code;
-    for (uint32_t g = 0; code == KVCTL_EXIT_OK && g <= backup->head.partitions; g++) {
-        code = read_group(backup, g);
-    }
-    if (code == KVCTL_EXIT_OK) {
-        const enum status status = backup_writer_finish(&backup->writer, &backup->error);
-        code = status == STATUS_OK ? KVCTL_EXIT_OK : fail_file(backup, status);
-    }
-    if (backup->client != NULL && backup->head.cut.clock.value != 0) {
-        kv_backup_drop(backup->client, backup->head.cut.clock.value);
-    }
-    backup_writer_destroy(&backup->writer, NULL);
+    code = code == KVCTL_EXIT_OK ? attempt_repeatedly(backup) : code;
     backup_increment_destroy(&backup->increment);
     kv_client_close(&backup->client);
+    kv_client_close(&backup->lease.client);
     if (code == KVCTL_EXIT_OK) {
         print_summary(backup);
     }

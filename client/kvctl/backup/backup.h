@@ -10,7 +10,8 @@
 /* An earlier backup that has been checked. */
 struct kvctl_parent {
     struct backup_head head; /* a cluster of another name is refused; "": any */
-    const char *path;        /* NULL: the new one is full all the same */
+    struct backup_part parts[KV_GROUPS_MAX];
+    const char *path; /* NULL: the new one is full all the same */
     /* If set: the path of the full backup that is made instead, unless the cluster has this id. */
     const char *instead;
     kv_epoch id;

@@ -17,7 +17,6 @@ static enum kvctl_exit run_backup(const struct kvctl_command *command,
     const char *path = kvctl_arguments_of(command, options).words[0];
     const bool to_stdout = strcmp(path, "-") == 0;
     struct kvctl_parent parent = {.path = options->since};
-    struct backup_part parts[KV_GROUPS_MAX];
     struct backup_error error;
     const bool series =
         kvctl_given(options, KVCTL_OPTION_EVERY) || kvctl_given(options, KVCTL_OPTION_KEEP);
@@ -39,7 +38,7 @@ static enum kvctl_exit run_backup(const struct kvctl_command *command,
         return kvctl_fail(options, KVCTL_EXIT_USAGE, "backup: stdout is a terminal; redirect it");
     }
     if (parent.path != NULL &&
-        backup_file_check(parent.path, NULL, &parent.head, parts, &error) != STATUS_OK) {
+        backup_file_check(parent.path, NULL, &parent.head, parent.parts, &error) != STATUS_OK) {
         return kvctl_fail(options, KVCTL_EXIT_FAILURE, "backup: --since %s", error.text);
     }
     return kvctl_backup_once(options, path, &parent);

@@ -229,14 +229,13 @@ static void find_parent(const struct series *series, const struct listing *listi
 {
     const uint32_t keep = series->options->keep;
     const uint32_t files_max = keep != 0 && keep < CHAIN_FILES_MAX ? keep : CHAIN_FILES_MAX;
-    struct backup_part parts[KV_GROUPS_MAX];
     struct backup_error error;
     if (listing->count == 0 ||
         file_path_join(path, series->directory, listing->files[listing->count - 1]->d_name, NULL) !=
             STATUS_OK) {
         return;
     }
-    if (backup_file_check(path->text, NULL, &ret->head, parts, &error) != STATUS_OK ||
+    if (backup_file_check(path->text, NULL, &ret->head, ret->parts, &error) != STATUS_OK ||
         backup_file_peek(path->text, &ret->head, &ret->id, &error) != STATUS_OK) {
         kvctl_note(series->options, "note: %s; taking a full backup instead", error.text);
         *ret = (struct kvctl_parent){0};

@@ -11,22 +11,63 @@
 void kvctl_progress_begin(struct kvctl_progress *progress, const struct kvctl_options *options,
                           const char *what)
 {
-    *progress = (struct kvctl_progress){
-        .options = options, .what = what, .terminal = isatty(STDERR_FILENO) == 1};
+    *progress = (struct kvctl_progress){.options = options,
+                                        .what = what,
+                                        .terminal = isatty(STDERR_FILENO) == 1,
+                                        .began_us = kv_now_us()};
+}
+
+void kvctl_progress_expect(struct kvctl_progress *progress, uint64_t bytes)
+{
+    progress->began_us = kv_now_us();
+    progress->expected_bytes = bytes;
+    progress->finished_bytes = 0;
+}
+
+void kvctl_progress_clear(struct kvctl_progress *progress)
+{
+    if (progress->shown) {
+        fputs("\r\033[K", stderr);
+        progress->shown = false;
+    }
+}
+
+/* False: it is not the time or the place for a changing line. */
+static bool begin_line(struct kvctl_progress *progress)
+{
+    if (!progress->terminal || kvctl_given(progress->options, KVCTL_OPTION_QUIET) ||
+        kv_now_us() - progress->told_us < TELL_US) {
+        return false;
+    }
+    kvctl_progress_clear(progress);
+    progress->told_us = kv_now_us();
+    progress->shown = true;
+    return true;
+}
+
+void kvctl_progress_wait(struct kvctl_progress *progress, const char *step)
+{
+    if (begin_line(progress)) {
+        fprintf(stderr, "%s: %s", progress->what, step);
+    }
 }
 
 void kvctl_progress_tell(struct kvctl_progress *progress, const char *part, uint64_t done,
                          uint64_t total)
 {
-    const uint64_t now_us = kv_now_us();
-    const bool ended = done == total;
-    if (kvctl_given(progress->options, KVCTL_OPTION_QUIET) ||
-        (!ended && (!progress->terminal || now_us - progress->told_us < TELL_US))) {
-        return;
+    if (done == total && !kvctl_given(progress->options, KVCTL_OPTION_QUIET)) {
+        kvctl_progress_clear(progress);
+        progress->finished_bytes += total;
+        fprintf(stderr, "%s: %s: %llu of %llu bytes, 100 %%\n", progress->what, part,
+                (unsigned long long)done, (unsigned long long)total);
+    } else if (done > 0 && done < total && begin_line(progress)) {
+        const double all_mb =
+            (double)(progress->expected_bytes != 0 ? progress->expected_bytes : total) / 1e6;
+        const double done_mb = (double)(progress->finished_bytes + done) / 1e6;
+        const double rate = done_mb * 1e6 / (double)(kv_now_us() - progress->began_us + 1);
+        const unsigned long long left_s =
+            all_mb > done_mb ? (unsigned long long)((all_mb - done_mb) / rate) : 0;
+        fprintf(stderr, "%s: %s: %.1f of %.1f MB, %.1f MB/s, %llu:%02llu left", progress->what,
+                part, done_mb, all_mb, rate, left_s / 60, left_s % 60);
     }
-    progress->told_us = now_us;
-    fprintf(stderr, "%s%s: %s: %llu of %llu bytes, %u %%%s", progress->terminal ? "\r" : "",
-            progress->what, part, (unsigned long long)done, (unsigned long long)total,
-            total == 0 ? 100U : (unsigned)((double)done * 100.0 / (double)total),
-            ended || !progress->terminal ? "\n" : "");
 }

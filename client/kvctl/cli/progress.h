@@ -9,7 +9,10 @@ struct kvctl_progress {
     const struct kvctl_options *options; /* nothing is told with -q */
     const char *what;                    /* "backup" */
     bool terminal;
-    uint64_t told_us;
+    bool shown; /* the terminal has an unfinished line */
+    uint64_t told_us, began_us;
+    uint64_t expected_bytes; /* of all parts; 0: there is only one */
+    uint64_t finished_bytes; /* of the parts that have ended */
 };
 
 void kvctl_progress_begin(struct kvctl_progress *progress, const struct kvctl_options *options,
@@ -18,5 +21,14 @@ void kvctl_progress_begin(struct kvctl_progress *progress, const struct kvctl_op
 /* `done` of `total` bytes of a part ("group 2 of 4"); the last call of a part has both the same. */
 void kvctl_progress_tell(struct kvctl_progress *progress, const char *part, uint64_t done,
                          uint64_t total);
+
+/* Parts of so many bytes in all begin now. The rate and the time left refer to them. */
+void kvctl_progress_expect(struct kvctl_progress *progress, uint64_t bytes);
+
+/* On a terminal, show a step that has no size. */
+void kvctl_progress_wait(struct kvctl_progress *progress, const char *step);
+
+/* Erase an unfinished line, before anything else is printed. */
+void kvctl_progress_clear(struct kvctl_progress *progress);
 
 #endif

@@ -13,6 +13,9 @@
 #define HOLD_US      5000000
 #define HOLD_NEXT_US 10000000
 
+/* Long enough for the client of another backup to turn out dead. */
+#define ROOM_WAIT_US (NODE_BACKUP_SILENT_US + 5000000)
+
 static bool is_busy(const struct node_backup *backup)
 {
     return backup->phase == NODE_BACKUP_CUTTING || backup->phase == NODE_BACKUP_WRITING ||
@@ -21,9 +24,6 @@ static bool is_busy(const struct node_backup *backup)
 
 void node_backup_forget(struct node_member *member)
 {
-    if (member->backup.phase == NODE_BACKUP_READY) {
-        file_close(NULL, &member->backup.file);
-    }
     member->backup = (struct node_backup){.phase = NODE_BACKUP_NONE};
     if (member->backup_path[0] != '\0') {
         (void)file_unlink(NULL, member->backup_path, NULL);
@@ -35,6 +35,7 @@ static void fail(struct node *node, struct node_member *member, const char *why)
     node_complain(node, NODE_WARN, "group %u: backup at %llu failed: %s",
                   (unsigned)member->group.value, (unsigned long long)member->backup.cut.clock.value,
                   why);
+    member->backup.why = member->backup.phase == NODE_BACKUP_CUTTING ? NULL : why;
     member->backup.phase = NODE_BACKUP_FAILED;
 }
 
@@ -56,7 +57,8 @@ static bool begin(struct node_member *member, kv_timestamp cut)
     if (is_of(&member->backup, cut)) {
         return true;
     }
-    if (is_busy(&member->backup)) {
+    /* The application has one mark at a time, so one that is still CUTTING was missed. */
+    if (is_busy(&member->backup) && member->backup.phase != NODE_BACKUP_CUTTING) {
         return false;
     }
     node_backup_forget(member);
@@ -105,21 +107,27 @@ void node_backup_turn(struct node *node)
 {
     for (uint32_t i = 0; i < node->member_count; i++) {
         struct node_member *member = &node->members[i];
-        const struct node_backup *backup = &member->backup;
         if (member->application.ops->marked != NULL) {
             look_at_mark(node, member);
-        }
-        if (backup->phase == NODE_BACKUP_READY && kv_instant_reached(backup->until, node->now)) {
-            node_report(node,
-                        "group %u: deleted the backup snapshot at %llu, which is no longer "
-                        "being read",
-                        (unsigned)member->group.value, (unsigned long long)backup->cut.clock.value);
-            node_backup_forget(member);
         }
     }
 }
 
 /* ---- The writer ---- */
+
+static void maybe_dump(struct node *node, struct node_member *member)
+{
+    struct node_backup *backup = &member->backup;
+    if (backup->dropped) {
+        fail(node, member, "its client has given up");
+    } else if (node_backup_files_make_room(node, member->group, backup->cut)) {
+        backup->started = true;
+        node_writer_start(node, member, NODE_JOB_BACKUP);
+    } else if (kv_instant_reached(backup->until, node->now)) {
+        fail(node, member,
+             "there is no room beside the snapshots of other backups that are running");
+    }
+}
 
 void node_backup_begin_due(struct node *node, struct node_member *member)
 {
@@ -131,8 +139,7 @@ void node_backup_begin_due(struct node *node, struct node_member *member)
         backup->started = true;
         node_writer_start(node, member, NODE_JOB_WRITE);
     } else if (backup->phase == NODE_BACKUP_DUMPING) {
-        backup->started = true;
-        node_writer_start(node, member, NODE_JOB_BACKUP);
+        maybe_dump(node, member);
     }
 }
 
@@ -145,6 +152,7 @@ void node_backup_on_written(struct node *node, struct node_member *member, bool 
     backup->started = false;
     if (written) {
         backup->phase = NODE_BACKUP_DUMPING;
+        backup->until = kv_instant_add(node->now, ROOM_WAIT_US);
     } else {
         fail(node, member, "there is no room for a checkpoint");
     }
@@ -160,19 +168,21 @@ enum status node_backup_dump(struct node_member *member)
 void node_backup_on_dumped(struct node *node, struct node_member *member, enum status result)
 {
     struct node_backup *backup = &member->backup;
-    struct file_error error = {{0}};
-    int file = -1;
+    struct node_backup_file file = {.group = member->group,
+                                    .cut = backup->cut,
+                                    .bytes = backup->bytes,
+                                    .digest = backup->digest,
+                                    .dropped = backup->dropped};
+    if (result == STATUS_OK) {
+        result = file_open(NULL, member->backup_path, FILE_READ, &file.handle, NULL);
+    }
+    (void)file_unlink(NULL, member->backup_path, NULL);
     if (result != STATUS_OK) {
         fail(node, member, status_text(result));
         return;
     }
-    if (file_open(NULL, member->backup_path, FILE_READ, &file, &error) != STATUS_OK) {
-        fail(node, member, error.text);
-        return;
-    }
-    backup->file = file;
+    node_backup_files_add(node, file);
     backup->phase = NODE_BACKUP_READY;
-    backup->until = kv_instant_add(node->now, NODE_BACKUP_KEEP_US);
     node_report(node, "group %u: wrote a backup snapshot at %llu, %llu bytes",
                 (unsigned)member->group.value, (unsigned long long)backup->cut.clock.value,
                 (unsigned long long)backup->bytes);
@@ -193,48 +203,46 @@ static enum wire_backup_state prepare(struct node *node, const struct node_membe
     return node_writer_is_free(node) ? WIRE_BACKUP_READY : WIRE_BACKUP_WORKING;
 }
 
-static enum wire_backup_state read_piece(struct node *node, struct node_member *member,
+/* NULL: the replica knows no unfinished or failed backup of this cut. */
+static struct node_backup *find_unfinished(struct node *node, kv_group_id group, uint64_t cut)
+{
+    struct node_member *member = node_member_of(node, group);
+    if (member == NULL || member->backup.cut.clock.value != cut) {
+        return NULL;
+    }
+    return is_busy(&member->backup) || member->backup.phase == NODE_BACKUP_FAILED ? &member->backup
+                                                                                  : NULL;
+}
+
+static enum wire_backup_state read_piece(struct node *node, kv_group_id group,
                                          const struct wire_backup_request *request,
                                          struct wire_backup_reply *ret)
 {
-    struct node_backup *backup = member == NULL ? NULL : &member->backup;
-    if (backup == NULL || backup->phase == NODE_BACKUP_NONE ||
-        backup->cut.clock.value != request->cut) {
+    struct node_backup_file *file = node_backup_files_find(node, group, request->cut);
+    const struct node_backup *backup = find_unfinished(node, group, request->cut);
+    if (file != NULL) {
+        return node_backup_files_read(node, file, request, ret);
+    }
+    if (backup == NULL) {
         return WIRE_BACKUP_NONE;
     }
     ret->cut = backup->cut;
-    if (backup->phase != NODE_BACKUP_READY) {
-        return backup->phase == NODE_BACKUP_FAILED ? WIRE_BACKUP_FAILED : WIRE_BACKUP_WORKING;
+    if (backup->why != NULL) {
+        ret->bytes = kv_slice_of_text(backup->why);
     }
-    if (request->offset > backup->bytes) {
-        return WIRE_BACKUP_NONE;
-    }
-    const uint64_t left = backup->bytes - request->offset;
-    const size_t size =
-        left < KV_SNAPSHOT_CHUNK_BYTES_MAX ? (size_t)left : KV_SNAPSHOT_CHUNK_BYTES_MAX;
-    if (!node_transfer_read(backup->file, member->backup_path, request->offset, size,
-                            &node->piece)) {
-        file_close(NULL, &backup->file);
-        fail(node, member, "its snapshot cannot be read");
-        return WIRE_BACKUP_FAILED;
-    }
-    backup->until = kv_instant_add(node->now, NODE_BACKUP_KEEP_US);
-    ret->total = backup->bytes;
-    ret->digest = backup->digest;
-    ret->offset = request->offset;
-    ret->bytes = kv_buffer_slice(&node->piece);
-    return WIRE_BACKUP_READY;
+    return backup->phase == NODE_BACKUP_FAILED ? WIRE_BACKUP_FAILED : WIRE_BACKUP_WORKING;
 }
 
-static enum wire_backup_state drop(struct node_member *member, uint64_t cut)
+static enum wire_backup_state drop(struct node *node, kv_group_id group, uint64_t cut)
 {
-    if (member == NULL || is_busy(&member->backup) || member->backup.phase == NODE_BACKUP_NONE ||
-        member->backup.cut.clock.value != cut) {
+    struct node_backup_file *file = node_backup_files_find(node, group, cut);
+    struct node_backup *backup = find_unfinished(node, group, cut);
+    if (file != NULL) {
+        file->dropped = true;
+    } else if (backup != NULL) {
+        backup->dropped = true;
+    } else {
         return WIRE_BACKUP_NONE;
-    }
-    if (member->backup.phase ==
-        NODE_BACKUP_READY) { /* of one that failed it is remembered that it did */
-        node_backup_forget(member);
     }
     return WIRE_BACKUP_READY;
 }
@@ -250,10 +258,10 @@ void node_backup_on_request(struct node *node, const struct net_route *route, kv
         reply->state = prepare(node, member);
         break;
     case WIRE_BACKUP_READ:
-        reply->state = read_piece(node, member, request, reply);
+        reply->state = read_piece(node, group, request, reply);
         break;
     case WIRE_BACKUP_DROP:
-        reply->state = drop(member, request->cut);
+        reply->state = drop(node, group, request->cut);
         break;
     }
     node_outbox_answer(&node->outbox, route, &message);

@@ -6,9 +6,9 @@
  *    Between two turns its state is frozen as for any checkpoint, and commands go on. What is behind the mark is in that checkpoint as
  *    what waits, and can be left out by whoever begins with it.
  * 3. The checkpoint is written, and then an image of it into DIR/state/GROUP.backup. No other checkpoint of the member comes between.
- * 4. The client reads it in pieces, by offset, and says when it has it all. An image that nobody reads goes after NODE_BACKUP_KEEP_US.
+ * 4. The finished image is handed to node_backup_files.h, where the client reads it.
  *
- *   NONE -> CUTTING -> WRITING -> DUMPING -> READY -> NONE        FAILED: of CUTTING to DUMPING */
+ *   NONE -> CUTTING -> WRITING -> DUMPING -> READY        FAILED: of CUTTING to DUMPING */
 #ifndef KV_NODE_BACKUP_H
 #define KV_NODE_BACKUP_H
 
@@ -17,9 +17,6 @@
 
 struct node;
 struct node_member;
-
-/* How long an image is kept behind its last piece. */
-#define NODE_BACKUP_KEEP_US (UINT64_C(300) * 1000 * 1000)
 
 enum node_backup_phase {
     NODE_BACKUP_NONE,
@@ -35,14 +32,15 @@ struct node_backup {
     kv_timestamp cut; /* not NONE: of the mark */
     bool started;     /* WRITING, DUMPING: the writer has it */
     uint64_t bytes, digest;
-    int file;         /* READY */
-    kv_instant until; /* READY: when it goes, unless somebody reads it */
+    bool dropped;     /* its client has given up before the image was ready */
+    kv_instant until; /* DUMPING: how long it waits for other backups to leave room */
+    const char *why;  /* FAILED: a static text for the client; NULL: the marker was missed */
 };
 
 void node_backup_on_request(struct node *node, const struct net_route *route, kv_group_id group,
                             const struct wire_backup_request *request);
 
-/* Once in a turn: look at the marks, freeze what has reached one, drop what is too old. */
+/* Once in a turn: look at the marks, freeze what has reached one. */
 void node_backup_turn(struct node *node);
 
 /* Begin what is due, if the writer is free. */
@@ -59,7 +57,7 @@ enum status node_backup_dump(struct node_member *member);
 
 void node_backup_on_dumped(struct node *node, struct node_member *member, enum status result);
 
-/* Whatever there is, is gone. */
+/* Give up an image that is not finished. */
 void node_backup_forget(struct node_member *member);
 
 #endif

@@ -47,6 +47,7 @@ struct node_writer {
     bool gentle;
     enum status result; /* DONE */
     struct log *log;
+    int released_file; /* of NODE_JOB_RELEASE */
     kv_instant trim_at;
 };
 
@@ -71,7 +72,7 @@ static void return_free_memory(void)
     (void)mallopt(M_TRIM_THRESHOLD, REST_KEPT_BYTES);
 }
 
-static enum status run_job(const struct node_writer *writer)
+static enum status run_job(struct node_writer *writer)
 {
     struct node_member *member = writer->member;
     const struct node_application *application = member == NULL ? NULL : &member->application;
@@ -83,6 +84,9 @@ static enum status run_job(const struct node_writer *writer)
         return STATUS_OK;
     case NODE_JOB_TRIM:
         return_free_memory();
+        return STATUS_OK;
+    case NODE_JOB_RELEASE:
+        file_close(NULL, &writer->released_file);
         return STATUS_OK;
     case NODE_JOB_WRITE:
         keep_free_memory();
@@ -263,6 +267,8 @@ static void on_done(struct node *node)
     case NODE_JOB_TRIM:
         writer->trim_at = KV_INSTANT_NEVER;
         return;
+    case NODE_JOB_RELEASE:
+        return;
     case NODE_JOB_SHRINK:
         node_checkpoint_on_shrunk(node, member, result);
         return;
@@ -308,6 +314,10 @@ void node_writer_turn(struct node *node)
     node_backup_turn(node);
     if (node->stop_by.us != KV_INSTANT_NEVER.us || node->failure != STATUS_OK) {
         return;
+    }
+    if (node->backup_files.count > 0 && node_writer_is_free(node) &&
+        node_backup_files_take_ended(node, &node->writer->released_file)) {
+        node_writer_start(node, /* member */ NULL, NODE_JOB_RELEASE);
     }
     for (uint32_t i = 0; i < node->member_count && node_writer_is_free(node); i++) {
         node_backup_begin_due(node,

@@ -17,6 +17,7 @@ enum node_job {
     NODE_JOB_NONE,
     NODE_JOB_PRUNE,   /* files of the log that were given up; of no member */
     NODE_JOB_TRIM,    /* free memory goes back to the system; of no member */
+    NODE_JOB_RELEASE, /* a backup's snapshot is freed; of no member */
     NODE_JOB_WRITE,   /* a checkpoint                                  node_checkpoint.c */
     NODE_JOB_SCRUB,   /* read it through */
     NODE_JOB_SWEEP,   /* what the checkpoint before has left */

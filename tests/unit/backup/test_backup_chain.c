@@ -10,6 +10,7 @@
 
 #include <cmocka.h>
 
+#include "partition/backup/backup_blocks.h"
 #include "partition/backup/backup_chain.h"
 #include "partition/backup/backup_file.h"
 
@@ -119,11 +120,49 @@ static void any_damage_and_any_other_parent_are_noticed(void **state)
     assert_false(is_sound("parent")); /* its own */
 }
 
+static void all_unchanged_blocks_are_found_at_any_shift(void **state)
+{
+    (void)state;
+    enum { BLOCK = WIRE_BACKUP_BLOCK_BYTES, BLOCKS = 150, CHANGED = 70, SHIFT_MAX = 17 };
+    static uint8_t before[BLOCKS * BLOCK + SHIFT_MAX];
+    static uint8_t after[BLOCKS * BLOCK];
+    struct backup_chain *parent = NULL;
+    for (size_t i = 0; i < sizeof before; i++) {
+        before[i] = i / BLOCK % 10 > 6 ? 0 : (uint8_t)any(); /* some blocks are equal */
+    }
+    assert_int_equal(file_replace(NULL, "blocks", kv_slice_of(before, sizeof before), NULL),
+                     STATUS_OK);
+    assert_int_equal(backup_chain_open("blocks", &parent, NULL), STATUS_OK);
+    for (size_t shift = 0; shift <= SHIFT_MAX; shift++) {
+        const uint64_t seed = any();
+        struct kv_buffer hashes = {0};
+        uint64_t offsets[BLOCKS];
+        memcpy(after, before + shift, sizeof after);
+        after[(size_t)CHANGED * BLOCK + shift] ^= 0x80;
+        backup_blocks_hash(seed, kv_slice_of(after, sizeof after), &hashes);
+        hashes.data[BACKUP_BLOCK_HASH_BYTES - 1]++; /* block 0 now collides in its rolling hash */
+        assert_int_equal(backup_blocks_find(seed, kv_buffer_slice(&hashes), parent,
+                                            (struct backup_part){.bytes = sizeof before}, offsets,
+                                            NULL),
+                         STATUS_OK);
+        for (size_t block = 0; block < BLOCKS; block++) {
+            assert_int_equal(offsets[block] == BACKUP_BLOCK_MISSING,
+                             block == 0 || block == CHANGED);
+            if (offsets[block] != BACKUP_BLOCK_MISSING) {
+                assert_memory_equal(before + offsets[block], after + block * BLOCK, BLOCK);
+            }
+        }
+        kv_buffer_close(&hashes);
+    }
+    backup_chain_close(&parent);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_longest_chain_of_insertions_is_small_and_exact),
         cmocka_unit_test(any_damage_and_any_other_parent_are_noticed),
+        cmocka_unit_test(all_unchanged_blocks_are_found_at_any_shift),
     };
     if (mkdtemp(directory) == NULL || chdir(directory) != 0) {
         return 1;

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/lib/kv_backup.h"
 #include "client/lib/kv_directory.h"
 #include "client/lib/kv_discovery.h"
 #include "client/lib/kv_inspect.h"
@@ -117,23 +118,34 @@ void kv_watch_close(kv_watch **watch)
 
 /* ---- Backups: a fake cluster makes none; tests/system/backup.sh has a real one ---- */
 
-kv_status kv_backup_prepare(kv_client *client, uint64_t timeout_ms)
+kv_status kv_backup_prepare_group(kv_client *client, uint32_t group, uint64_t timeout_ms)
 {
-    (void)client;
-    (void)timeout_ms;
+    (void)client, (void)group, (void)timeout_ms;
     return KV_OK;
 }
 
-kv_status kv_backup_read(kv_client *client, uint64_t cut, uint32_t group, uint64_t offset,
-                         uint64_t timeout_ms, kv_backup_piece *ret)
+bool kv_backup_has_blocks(const kv_client *client)
 {
     (void)client;
-    (void)cut;
-    (void)group;
-    (void)offset;
-    (void)timeout_ms;
-    (void)ret;
+    return false;
+}
+
+kv_status kv_backup_fetch(kv_client *client, const struct kv_backup_pass *pass, uint64_t offset,
+                          uint64_t timeout_ms, kv_backup_piece *ret)
+{
+    (void)client, (void)pass, (void)offset, (void)timeout_ms, (void)ret;
     return KV_REFUSED;
+}
+
+uint32_t kv_backup_node(const kv_client *client, uint32_t group)
+{
+    (void)client, (void)group;
+    return 0;
+}
+
+void kv_backup_renew(kv_client *client, uint32_t node, uint32_t group, const kv_backup_piece *piece)
+{
+    (void)client, (void)node, (void)group, (void)piece;
 }
 
 void kv_backup_drop(kv_client *client, uint64_t cut)

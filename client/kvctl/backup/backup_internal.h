@@ -1,0 +1,64 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* backup_internal: the steps of one attempt at a backup.
+ *
+ * 1. backup_cut.c orders the marker, and waits until every group has its snapshot. Most failures
+ *    show here, before any byte is written.
+ * 2. backup_lease.c keeps the snapshots on their nodes, however long the next step takes or blocks.
+ * 3. backup_copy.c reads them into the file. */
+#ifndef CLIENT_KVCTL_BACKUP_INTERNAL_H
+#define CLIENT_KVCTL_BACKUP_INTERNAL_H
+
+#include <pthread.h>
+#include <stdatomic.h>
+
+#include "client/kvctl/backup/backup.h"
+#include "client/kvctl/cli/progress.h"
+#include "client/lib/kv_backup.h"
+#include "partition/backup/backup_chain.h"
+
+/* How long a group may be silent about its snapshot, unless --timeout says otherwise. */
+#define BACKUP_SILENCE_MS 30000
+
+/* How long one question may take before kvctl looks whether it was interrupted. */
+#define BACKUP_SLICE_MS 2000
+
+struct backup {
+    const struct kvctl_options *options;
+    const char *path;
+    const struct kvctl_parent *parent;
+    struct backup_increment *increment; /* NULL: it is full */
+    kv_client *client;
+    struct backup_head head;
+    struct backup_writer *writer; /* NULL: not begun */
+    struct file_error error;      /* why a step has failed */
+    bool has_streamed;            /* to a pipe or device, where it cannot begin again */
+    FILE *summary;                /* where it says what was written */
+    struct kvctl_progress progress;
+    uint64_t received_bytes; /* of snapshots and hashes, in all attempts */
+
+    /* Constant while the lease is held, as is `head`. */
+    kv_backup_piece snapshots[KV_GROUPS_MAX]; /* without their bytes */
+    uint32_t nodes[KV_GROUPS_MAX];            /* that have them */
+    struct {
+        kv_client *client; /* the thread's own */
+        pthread_t thread;
+        atomic_bool held;
+    } lease;
+};
+
+/* The statuses are those of the library; backup->error says why. Nothing is reported. */
+kv_status backup_prepare(struct backup *backup);
+kv_status backup_cut(struct backup *backup);
+
+/* Put the client's last error into backup->error, after `what`. Returns `status`. */
+kv_status backup_explain(struct backup *backup, kv_status status, const char *what);
+
+/* Ending one that has not begun does nothing. */
+void backup_lease_begin(struct backup *backup);
+void backup_lease_end(struct backup *backup);
+
+/* Append a group's snapshot to backup->writer. KVCTL_EXIT_UNAVAILABLE: the node has failed;
+ * KVCTL_EXIT_FAILURE: a file has. Nothing is reported; see backup->error. */
+enum kvctl_exit backup_copy(struct backup *backup, uint32_t group);
+
+#endif
