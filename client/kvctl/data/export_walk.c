@@ -10,7 +10,7 @@
 #include "client/format/operation.h"
 #include "client/format/reserved.h"
 #include "client/gate/redis/pages/record.h"
-#include "client/kvctl/cli/report.h"
+#include "client/kvctl/cli/renewer.h"
 #include "client/kvctl/cli/target.h"
 #include "client/kvctl/data/paged.h"
 
@@ -329,9 +329,11 @@ enum kvctl_exit kvctl_export_walk(const struct kvctl_options *options, kv_client
                         .prefix = format_slice(prefix),
                         .sink = sink,
                         .context = context};
+    struct kvctl_renewer renewer = {0};
     struct kv_buffer end = {0};
     kvctl_prefix_end(prefix, &end);
     open_snapshot(&walk, (struct wire_range){walk.prefix, kv_buffer_slice(&end)});
+    kvctl_snapshot_keep(options, walk.snapshot, &renewer);
     if (walk.reach == REACH_GATEWAY && names_user_keys(walk.prefix)) {
         for (uint32_t database = 1; database < REDIS_DATABASES; database++) {
             struct redis_name room;
@@ -339,6 +341,7 @@ enum kvctl_exit kvctl_export_walk(const struct kvctl_options *options, kv_client
         }
     }
     emit_prefix(&walk, walk.prefix);
+    kvctl_snapshot_let_go(&renewer);
     if (kvctl_interrupted()) {
         walk.code =
             kvctl_fail(options, KVCTL_EXIT_INTERRUPTED, "export: interrupted; it is not complete");

@@ -9,6 +9,7 @@
 #include "client/kvctl/data/request.h"
 #include "client/format/range_answer.h"
 #include "client/format/shown.h"
+#include "client/kvctl/cli/renewer.h"
 #include "client/kvctl/cli/target.h"
 
 struct range {
@@ -199,8 +200,11 @@ static enum kvctl_exit list(struct range *range)
 {
     const struct kvctl_options *options = range->request->options;
     const uint64_t all = range->snapshot != NULL ? UINT64_MAX : KV_SCAN_ROWS_MAX;
+    struct kvctl_renewer renewer = {0};
+    kvctl_snapshot_keep(options, range->snapshot, &renewer);
     const enum kvctl_exit code =
         walk(range, options->limit == 0 ? all : options->limit, print_page);
+    kvctl_snapshot_let_go(&renewer);
     kvctl_table_print(&range->table, stdout);
     if (range->json != NULL && range->snapshot != NULL && range->more) {
         json_object_set_new(range->json, "snapshot",
