@@ -61,6 +61,7 @@ durations: ## record how long the tests took here, so that a new clone starts th
 sim: everything ## SEEDS=2000 fresh seeds of the node and core simulators, ten times as many of the multicast one
 	@$(BUILD)/bin/kvsim-node --seeds $(SEEDS) --jobs $(JOBS)
 	@$(BUILD)/bin/kvsim-node --transactions --seeds $(SEEDS) --jobs $(JOBS)
+	@$(BUILD)/bin/kvsim-node --backups --seeds $(SEEDS) --jobs $(JOBS)
 	@$(BUILD)/bin/kvsim-node --bft --seeds $(SEEDS) --jobs $(JOBS)
 	@$(BUILD)/bin/kvsim-node --gateways --seeds $(SEEDS) --jobs $(JOBS)
 	@$(BUILD)/bin/kvsim-node-planted --gateways --all-planted --first 1 --jobs $(JOBS)

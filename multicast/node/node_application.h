@@ -55,6 +55,7 @@ enum node_order_mark_state {
 struct node_order_mark {
     enum node_order_mark_state state;
     kv_timestamp timestamp; /* final, of the mark */
+    kv_term term;           /* of its entry */
 };
 
 /* Who watches the changes of keys (wire/message_watch.h), and what there is for him. */

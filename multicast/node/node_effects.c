@@ -230,7 +230,12 @@ void node_carry_out(struct node *node, struct node_member *member)
         execute_deliveries(node, member, effects);
         node_reads_unpark(node, member);
         for (uint32_t i = 0; i < effects->raft.read_count; i++) {
-            node_read_decided(node, member, &effects->raft.reads[i]);
+            const struct raft_read *read = &effects->raft.reads[i];
+            if (read->token >= NODE_BACKUP_TOKEN) {
+                node_backup_on_confirmed(member, read->token, read->ready);
+            } else {
+                node_read_decided(node, member, read);
+            }
         }
     }
     report_trace(node, member);

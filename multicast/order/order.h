@@ -258,6 +258,10 @@ order_undelivered(const struct order *order); /* committed messages that wait fo
 uint32_t
 order_records(const struct order *order); /* messages that are remembered with timestamps */
 
+/* Whether a destination of the delivered message with this final timestamp has yet to say DONE
+ * (rule 34). It takes time in proportion to the records. */
+bool order_awaits_done(const struct order *order, kv_timestamp final);
+
 /* Whether this replica has delivered all that any replica can have delivered from the log up to
  * `index`: what a read at `index` waits for (I5). */
 bool order_has_delivered(const struct order *order, kv_index index);

@@ -92,6 +92,10 @@ void order_deliver_one(struct order *order, struct order_message *message)
                     "sequence %llu is at or below the cursor -> delivered before",
                     (unsigned long long)message->id.sequence);
     }
+    if (message->resolve_committed && order_leads(order) &&
+        order_done_awaits_delivery(order, message)) {
+        order_send_dones(order, message); /* rule 48 */
+    }
     message->delivered = true;
     struct order_sessions *sessions = order_sessions_of(order, message->id);
     kv_session_id session = message->id.session;

@@ -160,6 +160,9 @@ static inline bool order_is_lean(const struct order *order, const struct wire_en
 /* Whether this group is among the destinations and all of them exist. */
 bool order_knows_groups(const struct order *order, kv_group_set destinations);
 
+/* order_on_done.c [rule 48]: whether this group's DONE for the message has to wait for its delivery. */
+bool order_done_awaits_delivery(struct order *order, const struct order_message *message);
+
 /* one message, one file */
 void order_on_soft(struct order *order, const struct wire_message *message);
 void order_on_fix(struct order *order, const struct wire_message *message);

@@ -211,7 +211,7 @@ static void commit_resolve(struct order *order, struct order_message *message,
         order_offer_place(order, message, ORDER_OFFER_PLACED, message->final);
     }
     order_maybe_release_veto(order, message);
-    if (order_leads(order)) {
+    if (order_leads(order) && !order_done_awaits_delivery(order, message)) {
         order_send_dones(order, message); /* rule 34, unasked */
     }
     order_schedule(order, message,

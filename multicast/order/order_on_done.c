@@ -2,11 +2,38 @@
 /* DONE_REQUEST, DONE, FORGET: who still needs what about a message. [rules 34, 35] */
 #include "multicast/order/order_internal.h"
 
+bool order_done_awaits_delivery(struct order *order, const struct order_message *message)
+{
+    if (message->delivered || order->settings.classify == NULL ||
+        !order_waits_for_oracle(order, message->entry->destinations)) {
+        return false;
+    }
+    kv_buffer_clear(&order->pass.keys);
+    return order->settings.classify(order->settings.classify_context, message->entry,
+                                    &order->pass.keys) == ORDER_BLOCKS;
+}
+
+static bool is_done(struct order *order, const struct order_message *message)
+{
+    return message->resolve_committed && !order_done_awaits_delivery(order, message);
+}
+
+bool order_awaits_done(const struct order *order, kv_timestamp final)
+{
+    for (const struct order_message *message = order->messages.first; message != NULL;
+         message = message->next) {
+        if (message->has_final && kv_timestamp_compare(message->final, final) == 0) {
+            return !order_message_all_done(message);
+        }
+    }
+    return false; /* rule 35 */
+}
+
 void order_on_done_request(struct order *order, const struct wire_message *message)
 {
     const struct wire_done_request *request = &message->as.done_request;
     const struct order_message *known = order_messages_find(&order->messages, request->id);
-    bool done = known != NULL && known->resolve_committed;
+    bool done = known != NULL && is_done(order, known);
     if (known == NULL) {
         switch (order_sessions_look(order_sessions_of(order, request->id), request->id)) {
         case ORDER_ID_NEW:
@@ -32,7 +59,7 @@ void order_on_done_request(struct order *order, const struct wire_message *messa
 void order_answer_done_request(struct order *order, const struct order_doubt *doubt)
 {
     const struct order_message *known = order_messages_find(&order->messages, doubt->id);
-    if (known == NULL || known->resolve_committed) {
+    if (known == NULL || is_done(order, known)) {
         order_send_done(order, doubt->id, doubt->group, doubt->from);
     }
 }

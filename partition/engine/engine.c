@@ -48,6 +48,7 @@ void engine_destroy(struct engine **engine)
     kv_buffer_close(&(*engine)->scratch);
     kv_buffer_close(&(*engine)->releases.close);
     kv_buffer_close(&(*engine)->releases.trim);
+    kv_buffer_close(&(*engine)->releases.waiters);
     engine_forecasts_close(&(*engine)->forecasts);
     engine_batches_close(&(*engine)->batches);
     kv_free((*engine)->jobs.slots);

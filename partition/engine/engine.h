@@ -241,6 +241,7 @@ enum engine_cut_state {
 struct engine_cut {
     enum engine_cut_state state;
     kv_timestamp timestamp; /* final, of the mark: names the cut */
+    kv_term term;           /* of the mark's entry */
 };
 
 /* The cut of the last mark. */

@@ -13,7 +13,8 @@
  * 4. All groups cut at the same timestamp and everything before it that anybody could see has executed in each of them, so there are no
  *    votes under way between those states: what is still remembered of messages can be forgotten by whoever begins with them.
  * 5. Who waits for a lock does not hold up a cut, unless he is a change to several groups: locks themselves, which are no part of what
- *    begins anew, and commands of this group alone, which stand behind the gate from then on as if they had been delivered there. */
+ *    begins anew, and commands of this group alone, which stand behind the gate from then on as if they had been delivered there.
+ *    From feature level 16, the mark rejects the commands that wait for a held lock [locks.md, L10]. */
 #include "partition/engine/engine_internal.h"
 
 /* Many exchanges with other groups, and the driver's turn; short for a client that waits meanwhile. */
@@ -29,7 +30,7 @@ static bool engine_cut_is_open(const struct engine *engine)
     return engine->cut.state == ENGINE_CUT_WAITING || engine->cut.state == ENGINE_CUT_REACHED;
 }
 
-void engine_cut_begin(struct engine *engine, kv_timestamp timestamp)
+void engine_cut_begin(struct engine *engine, kv_timestamp timestamp, kv_term term)
 {
     if (!engine->leads || engine_cut_is_open(engine)) {
         return;
@@ -39,7 +40,8 @@ void engine_cut_begin(struct engine *engine, kv_timestamp timestamp)
     }
     engine_gate_close(engine, CUT_US);
     engine->gate.cuts = true;
-    engine->cut = (struct engine_cut){.state = ENGINE_CUT_WAITING, .timestamp = timestamp};
+    engine->cut =
+        (struct engine_cut){.state = ENGINE_CUT_WAITING, .timestamp = timestamp, .term = term};
 }
 
 void engine_cut_advance(struct engine *engine)

@@ -136,7 +136,8 @@ static void engine_deliver_opened(struct engine *engine, const struct engine_eve
         engine_deliver_run(engine, event, reply, refusal,
                            session != NULL && refusal == WIRE_VERDICT_OK, known);
         if (cuts) {
-            engine_cut_begin(engine, reply->timestamp);
+            engine_lock_defer_waiters(engine);
+            engine_cut_begin(engine, reply->timestamp, event->entry->term);
         }
     }
 }

@@ -61,7 +61,7 @@ void engine_on_gate_time(struct engine *engine);
 /* ---- engine_cut.c ---- */
 
 /* A mark is delivered, and stands in its queues: its cut begins, if this member leads. */
-void engine_cut_begin(struct engine *engine, kv_timestamp timestamp);
+void engine_cut_begin(struct engine *engine, kv_timestamp timestamp, kv_term term);
 
 /* The gate of a cut is about to open: unless its end has been told, it is missed. */
 void engine_cut_leave(struct engine *engine);

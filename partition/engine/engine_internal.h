@@ -109,7 +109,8 @@ struct engine_run {
     struct engine_lock *lock;      /* of one that holds */
     struct engine_inside *insides; /* inside of others; of one with a token one */
     uint32_t inside_count;
-    bool inside_waits; /* it has a token, and not its turn inside */
+    kv_timestamp impatient_from; /* serial from which it waits for no lock [L10]; zero: none */
+    bool inside_waits;           /* it has a token, and not its turn inside */
     bool releases, mere, brings, moves;
     bool yields; /* it moves keys, and is refused if a lock's holder overtakes it [locks.md, L8] */
     bool stuck;  /* scratch of engine_scan.c */

@@ -292,10 +292,14 @@ static bool engine_load_waiting(struct engine *engine, struct engine_run *run, k
 
 static bool engine_load_place(struct engine *engine, struct engine_run *run)
 {
-    const bool refused =
-        run->refusal == WIRE_VERDICT_LOCKED || run->refusal == WIRE_VERDICT_LOCK_LOST;
+    const bool refused = run->refusal == WIRE_VERDICT_LOCKED ||
+                         run->refusal == WIRE_VERDICT_LOCK_LOST ||
+                         (run->refusal != WIRE_VERDICT_OK && run->impatient_from.clock.value != 0);
     if (run->state == ENGINE_RUN_GRANTED && (engine_run_lets_go(run) || refused)) {
         return true; /* V4 */
+    }
+    if (engine->footprint.token.clock.value != 0) { /* it joins an inner queue after them */
+        engine_lock_reload_waiters(engine, run->serial);
     }
     engine_places_enter(engine, run);
     if (run->state == ENGINE_RUN_QUEUED) {
@@ -366,6 +370,8 @@ static bool engine_load_run(struct engine *engine, struct kv_le_reader *reader)
     const kv_timestamp timestamp = kv_le_read_timestamp(reader);
     const kv_timestamp serial = engine_load_serial(reader, flags, timestamp);
     const struct engine_veto veto = engine_load_veto(reader, flags);
+    const kv_timestamp impatient_from =
+        (flags & ENGINE_SAVED_IMPATIENT) != 0 ? kv_le_read_timestamp(reader) : (kv_timestamp){0};
     const uint64_t index = kv_le_read_u64(reader);
     const uint64_t time_us = kv_le_read_u64(reader);
     kv_message_id id;
@@ -377,7 +383,9 @@ static bool engine_load_run(struct engine *engine, struct kv_le_reader *reader)
     const kv_slice no = engine_load_bytes(reader);
     if (reader->failed || (state > ENGINE_RUN_FINISHED && state != ENGINE_RUN_HELD) ||
         !engine_load_is_verdict(refusal) || !engine_load_is_verdict(verdict) ||
-        flags > ENGINE_SAVED_RUN_FLAGS || id.session.registered.group.value >= KV_GROUPS_MAX ||
+        ((flags & ENGINE_SAVED_IMPATIENT) != 0 && impatient_from.clock.value == 0) ||
+        kv_timestamp_compare(impatient_from, engine->serial) > 0 ||
+        id.session.registered.group.value >= KV_GROUPS_MAX ||
         (veto.phase != ENGINE_VETO_NONE && refusal == WIRE_VERDICT_OK) ||
         engine_run_find(engine, id) != NULL || no.size > KV_BODY_BYTES_MAX) {
         return false;
@@ -392,6 +400,7 @@ static bool engine_load_run(struct engine *engine, struct kv_le_reader *reader)
     run->timestamp = timestamp;
     run->serial = serial;
     run->veto = veto;
+    run->impatient_from = impatient_from;
     run->index.value = index;
     run->time_us = time_us;
     run->destinations.bits = destinations;
@@ -408,6 +417,7 @@ static bool engine_load_runs(struct engine *engine, struct kv_le_reader *reader)
             return false;
         }
     }
+    engine_lock_reload_waiters(engine, (kv_timestamp){{UINT64_MAX}, {0}});
     return !reader->failed;
 }
 

@@ -103,43 +103,42 @@ static void engine_inside_enter(struct engine *engine, struct engine_run *run)
     engine_queue_unblock(engine, run);
 }
 
-/* A place in front of another one, of a command that holds or will hold, in a mode that excludes it. */
-static bool engine_place_is_locked(const struct engine_place *front,
-                                   const struct engine_place *behind)
+/* Counts the locks, held or not, that are ahead of the run's places and exclude them. Unless `ret`
+ * is NULL, it gets each of them. */
+static uint32_t engine_locks_ahead(const struct engine_run *run, struct engine_inside *ret)
 {
-    return front->run->lock != NULL && front->run != behind->run && (front->write || behind->write);
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < run->place_count; i++) {
+        const struct engine_place *place = &run->places[i];
+        const struct engine_place *front =
+            place->queue == NULL ? NULL : TAILQ_FIRST(&place->queue->locks);
+        for (; front != NULL && front->run->position < run->position;
+             front = TAILQ_NEXT(front, in_locks)) {
+            if (!front->write && !place->write) {
+                continue;
+            }
+            if (ret != NULL) {
+                ret[count].lock = front->run->lock;
+            }
+            count++;
+        }
+    }
+    return count;
 }
 
 /* The locks in front of a run that would not wait for one. */
 static void engine_barriers_enter(struct engine *engine, struct engine_run *run)
 {
-    const struct engine_place *front;
-    uint32_t count = 0;
-    for (uint32_t i = 0; i < run->place_count; i++) {
-        const struct engine_place *place = &run->places[i];
-        while (place->queue != NULL &&
-               (place = TAILQ_PREV(place, engine_place_list, link)) != NULL) {
-            count += engine_place_is_locked(place, &run->places[i]) ? 1 : 0;
-        }
-    }
+    const uint32_t count = engine_locks_ahead(run, NULL);
     if (count == 0) {
         return;
     }
     run->insides = kv_alloc_zero(count, sizeof(*run->insides));
-    for (uint32_t i = 0; i < run->place_count; i++) {
-        if (run->places[i].queue == NULL) {
-            continue;
-        }
-        for (front = TAILQ_PREV(&run->places[i], engine_place_list, link); front != NULL;
-             front = TAILQ_PREV(front, engine_place_list, link)) {
-            if (engine_place_is_locked(front, &run->places[i])) {
-                engine_inside_add(run, front->run->lock, true);
-            }
-        }
+    (void)engine_locks_ahead(run, run->insides);
+    for (uint32_t i = 0; i < count; i++) {
+        engine_inside_add(run, run->insides[i].lock, true);
     }
-    for (uint32_t i = 0; i < run->inside_count; i++) {
-        engine_lock_advance(engine, run->insides[i].lock); /* it may leave them all by that */
-    }
+    engine_lock_on_gate(engine, run);
 }
 
 /* [calls.md, Q2] Nor does a batch: its leader had not seen that lock, and closes another one. */
@@ -178,6 +177,49 @@ void engine_places_enter(struct engine *engine, struct engine_run *run)
     }
 }
 
+/* [L10] A LOCK keeps its place. A fence and a batch are decided by their leader. */
+static bool engine_waits_for_lock(const struct engine_run *run)
+{
+    return run->state == ENGINE_RUN_QUEUED && run->insides == NULL && run->lock == NULL &&
+           run->fenced.fence == NULL && run->batch == NULL && engine_locks_ahead(run, NULL) > 0;
+}
+
+bool engine_lock_has_waiters(const struct engine *engine)
+{
+    const struct engine_run *run = engine->locks == NULL ? NULL : TAILQ_FIRST(&engine->waiting);
+    while (run != NULL && !engine_waits_for_lock(run)) {
+        run = TAILQ_NEXT(run, link);
+    }
+    return run != NULL;
+}
+
+void engine_lock_defer_waiters(struct engine *engine)
+{
+    struct engine_run *run;
+    if (engine->level.number < WIRE_LEVEL_BACKUPS || engine->locks == NULL) {
+        return;
+    }
+    TAILQ_FOREACH(run, &engine->waiting, link)
+    {
+        if (engine_waits_for_lock(run)) {
+            run->impatient_from = engine->serial;
+            engine_barriers_enter(engine, run);
+        }
+    }
+}
+
+void engine_lock_reload_waiters(struct engine *engine, kv_timestamp serial)
+{
+    struct engine_run *run;
+    TAILQ_FOREACH(run, &engine->waiting, link)
+    {
+        if (run->impatient_from.clock.value != 0 &&
+            kv_timestamp_compare(run->impatient_from, serial) < 0 && engine_waits_for_lock(run)) {
+            engine_barriers_enter(engine, run);
+        }
+    }
+}
+
 static void engine_insides_leave(struct engine *engine, struct engine_run *run)
 {
     struct engine_inside *insides = run->insides;
@@ -205,6 +247,12 @@ static void engine_lock_end(struct engine *engine, struct engine_lock *lock)
     struct engine_inside *inside;
     HASH_DELETE(hh, engine->locks, lock);
     lock->run->lock = NULL;
+    for (uint32_t i = 0; i < lock->run->place_count; i++) {
+        struct engine_place *place = &lock->run->places[i];
+        if (place->queue != NULL) {
+            TAILQ_REMOVE(&place->queue->locks, place, in_locks);
+        }
+    }
     while ((inside = TAILQ_FIRST(&lock->inside)) != NULL) {
         struct engine_run *run = inside->run;
         TAILQ_REMOVE(&lock->inside, inside, link);
@@ -235,8 +283,11 @@ void engine_lock_leave(struct engine *engine, struct engine_run *run)
 
 static void engine_lock_refuse(struct engine *engine, struct engine_run *run)
 {
-    KV_ASSERT(run->state == ENGINE_RUN_QUEUED && run->refusal == WIRE_VERDICT_OK);
-    run->refusal = WIRE_VERDICT_LOCKED;
+    const bool defers = run->impatient_from.clock.value != 0; /* L10 */
+    KV_ASSERT(run->state == ENGINE_RUN_QUEUED && (run->refusal == WIRE_VERDICT_OK || defers));
+    if (run->refusal == WIRE_VERDICT_OK) {
+        run->refusal = defers ? WIRE_VERDICT_DEFERRED : WIRE_VERDICT_LOCKED;
+    }
     if (run->batch != NULL) { /* it keeps its place among those of its tag */
         engine_insides_leave(engine, run);
         engine_wait_for_none(engine, run);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine_lock: commands that keep their places when they have executed, and what runs inside of them. [locks.md, L1-L9] */
+/* engine_lock: commands that keep their places when they have executed, and what runs inside of them. [locks.md, L1-L10] */
 #ifndef KV_ENGINE_ENGINE_LOCK_H
 #define KV_ENGINE_ENGINE_LOCK_H
 
@@ -55,6 +55,15 @@ void engine_lock_hold(struct engine *engine, struct engine_run *run);
 /* [L8] The run has its turn. If it writes inside a lock, earlier commands that wait to move those
  * keys are refused, and their clients send them again. */
 void engine_lock_overtake(struct engine *engine, struct engine_run *run);
+
+/* [L10] The commands that wait now get DEFERRED if a lock ahead of them is held. */
+void engine_lock_defer_waiters(struct engine *engine);
+
+/* Whether that would concern any command. */
+bool engine_lock_has_waiters(const struct engine *engine);
+
+/* While loading: repeat L10 for the commands that it concerned before this serial. */
+void engine_lock_reload_waiters(struct engine *engine, kv_timestamp serial);
 
 /* Whether the run is a lock, held or not, whose release has not been delivered. */
 bool engine_lock_lasts(const struct engine_run *run);

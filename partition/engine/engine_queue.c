@@ -89,6 +89,7 @@ static void engine_queue_append(struct engine *engine, struct engine_place *plac
     if (queue == NULL) {
         queue = kv_alloc_zero(1, sizeof(*queue) + key.size);
         TAILQ_INIT(&queue->places);
+        TAILQ_INIT(&queue->locks);
         queue->key_size = (uint32_t)key.size;
         memcpy(queue->key, key.data, key.size);
         HASH_ADD_KEYPTR(hh, engine->queues, queue->key, queue->key_size, queue);
@@ -102,6 +103,9 @@ static void engine_queue_append(struct engine *engine, struct engine_place *plac
     place->queue = queue;
     place->run->blocked++;
     TAILQ_INSERT_TAIL(&queue->places, place, link);
+    if (place->run->lock != NULL) {
+        TAILQ_INSERT_TAIL(&queue->locks, place, in_locks);
+    }
 }
 
 /* Whether a place at the end of its queue is granted. */

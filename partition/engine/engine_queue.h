@@ -15,11 +15,13 @@ struct engine_place {
     bool write;
     bool granted;
     TAILQ_ENTRY(engine_place) link;
+    TAILQ_ENTRY(engine_place) in_locks;
 };
 TAILQ_HEAD(engine_place_list, engine_place);
 
 struct engine_queue {
     struct engine_place_list places;
+    struct engine_place_list locks; /* those of locks, held or not, in the same order */
     UT_hash_handle hh;
     uint32_t key_size;
     uint8_t key[];

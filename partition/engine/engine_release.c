@@ -13,8 +13,9 @@
 _Static_assert(KEPT_BYTES >= KV_SESSION_RECORD_BYTES_MAX, "the last session keeps its answers");
 
 enum release_kind {
-    RELEASE_CLOSE = 1, /* the session that the timestamp names has ended */
-    RELEASE_TRIM = 2   /* messages up to the timestamp lose their large answers */
+    RELEASE_CLOSE = 1,  /* the session that the timestamp names has ended */
+    RELEASE_TRIM = 2,   /* messages up to the timestamp lose their large answers */
+    RELEASE_WAITERS = 3 /* commands stop waiting for locks; the timestamp is zero */
 };
 
 static kv_slice encode(enum release_kind kind, kv_timestamp timestamp, struct kv_buffer *room)
@@ -51,14 +52,10 @@ static void order(struct engine *engine, kv_slice body)
 }
 
 /* One message to each partition: a multicast would stop all groups while one of them is down. */
-void engine_release_announce(struct engine *engine, const struct wire_directory *directory,
-                             kv_session_id session)
+static void tell_partitions(struct engine *engine, kv_group_set groups, kv_slice body)
 {
-    if (!may_order(engine) || directory == NULL) {
-        return;
-    }
-    const kv_slice body = encode(RELEASE_CLOSE, session.registered, &engine->releases.close);
-    for (kv_group_id to = {1}; to.value <= directory->partitions; to.value++) {
+    for (groups = kv_group_set_without(groups, KV_GROUP_ORACLE); groups.bits != 0;) {
+        const kv_group_id to = kv_group_set_take(&groups);
         *engine_emit_send(engine) =
             (struct engine_send){.everyone = true,
                                  .message = {.kind = WIRE_MESSAGE_FORWARD,
@@ -68,6 +65,46 @@ void engine_release_announce(struct engine *engine, const struct wire_directory 
                                                             .destinations = kv_group_set_of(to),
                                                             .body = body}}};
     }
+}
+
+void engine_release_announce(struct engine *engine, const struct wire_directory *directory,
+                             kv_session_id session)
+{
+    if (may_order(engine) && directory != NULL) {
+        tell_partitions(engine, kv_group_set_up_to(directory->partitions),
+                        encode(RELEASE_CLOSE, session.registered, &engine->releases.close));
+    }
+}
+
+/* The other destinations of a run whose votes this replica has not seen. */
+static kv_group_set unheard(const struct engine *engine, const struct engine_run *run)
+{
+    kv_group_set groups = kv_group_set_without(run->destinations, engine->group);
+    for (uint32_t i = 0; i < run->signal_count; i++) {
+        if (run->signals[i].present) {
+            groups = kv_group_set_without(groups, run->signals[i].group);
+        }
+    }
+    return groups;
+}
+
+void engine_release_ask_waiters(struct engine *engine)
+{
+    struct engine_releases *releases = &engine->releases;
+    const struct engine_run *run;
+    kv_group_set groups = {0};
+    if (!engine->leads || engine->level.number < WIRE_LEVEL_BACKUPS ||
+        !kv_instant_reached(releases->ask_at, engine->now)) {
+        return;
+    }
+    releases->ask_at = kv_instant_add(engine->now, ENGINE_RETRY_US);
+    TAILQ_FOREACH(run, &engine->waiting, link)
+    {
+        if (run->open == ENGINE_OPEN_TURNED) {
+            groups.bits |= unheard(engine, run).bits;
+        }
+    }
+    tell_partitions(engine, groups, encode(RELEASE_WAITERS, (kv_timestamp){0}, &releases->waiters));
 }
 
 /* A client that only wrote is not worth an entry in the log. */
@@ -85,14 +122,20 @@ static bool has_values(struct engine *engine, const struct engine_session *sessi
     return false;
 }
 
-void engine_release_hear(struct engine *engine, kv_slice body)
+static bool would_free(struct engine *engine, kv_slice body)
 {
     kv_session_id id;
-    if (!may_order(engine) || decode(body, &id.registered) != RELEASE_CLOSE) {
-        return;
+    const uint8_t kind = decode(body, &id.registered);
+    if (kind == RELEASE_WAITERS) {
+        return engine_lock_has_waiters(engine);
     }
     const struct engine_session *session = engine_session_find(&engine->sessions, id);
-    if (session != NULL && has_values(engine, session)) {
+    return kind == RELEASE_CLOSE && session != NULL && has_values(engine, session);
+}
+
+void engine_release_hear(struct engine *engine, kv_slice body)
+{
+    if (may_order(engine) && would_free(engine, body)) {
         order(engine, body);
     }
 }
@@ -123,6 +166,8 @@ void engine_release_deliver(struct engine *engine, kv_slice body)
     const uint8_t kind = decode(body, &named);
     if (kind == RELEASE_CLOSE && engine_session_find(sessions, (kv_session_id){named}) != NULL) {
         engine_session_end(sessions, (kv_session_id){named}, engine->serial);
+    } else if (kind == RELEASE_WAITERS) {
+        engine_lock_defer_waiters(engine);
     } else if (kind == RELEASE_TRIM) {
         engine->releases.quiet_until = engine->now;
         TAILQ_FOREACH(session, &sessions->by_age, by_age)

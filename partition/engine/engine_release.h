@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine_release: frees recorded answers that nobody will ask for, or that take too much room.
- * [docs/execution.md, X13, X14]
+ * [docs/execution.md, X13, X14] It also frees the keys of lock waiters that hold up a scan in
+ * another partition. [docs/protocol/locks.md, L11]
  *
  * Records are replicated state, so a leader frees nothing by itself. From feature level 9 on it
  * orders a RELEASE: a message of its group to itself, which the engine executes at its delivery.
@@ -16,9 +17,10 @@
 #include "partition/engine/engine.h"
 
 struct engine_releases {
-    struct kv_buffer close, trim; /* bodies; the effects of a step borrow them */
-    uint64_t count;               /* ordered by this member */
-    kv_instant quiet_until;       /* a trim is under way */
+    struct kv_buffer close, trim, waiters; /* bodies; the effects of a step borrow them */
+    uint64_t count;                        /* ordered by this member */
+    kv_instant quiet_until;                /* a trim is under way */
+    kv_instant ask_at; /* not before then are other partitions asked about waiters again */
 };
 
 /* No other message of a group itself has this bit in its sequence number and no session. */
@@ -34,7 +36,11 @@ static inline bool engine_is_release_id(kv_message_id id)
 void engine_release_announce(struct engine *engine, const struct wire_directory *directory,
                              kv_session_id session);
 
-/* At a partition: that news has arrived. The leader orders it, if the session has left values. */
+/* [L11] A scan has waited for too long. The leader asks the partitions whose votes are missing to
+ * reject their lock waiters. */
+void engine_release_ask_waiters(struct engine *engine);
+
+/* At a partition: either has arrived. The leader orders it, if there is something to free. */
 void engine_release_hear(struct engine *engine, kv_slice body);
 
 /* After a step in which large answers exceed KV_GROUP_RECORD_BYTES_MAX: the leader orders a trim.

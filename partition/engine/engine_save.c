@@ -14,6 +14,7 @@
  *   u32 runs, then for each, those that hold locks first, then those that wait, in the order of delivery:
  *     u8 state  u8 refusal  u8 verdict  u8 flags  u64+u16 timestamp
  *     if it was passed: u64+u16 serial;  if it was vetoed and is resolved: u64+u16 final timestamp
+ *     if it no longer waits for locks (L10): u64+u16 serial from which on
  *     u64 index  u64 time  u64+u16 session  u64 sequence  u32 attempt  u64 destinations  u32 size  entry  u32 size  own NO
  *     u8 votes of others, each: u16 group  u8 flags  u8 verdict  u32 size  payload
  *     u8 votes for others, each: the same
@@ -101,6 +102,7 @@ static unsigned engine_run_flags(const struct engine_run *run)
     return (run->has_session ? ENGINE_SAVED_HAS_SESSION : 0u) |
            (run->answers ? ENGINE_SAVED_ANSWERS : 0u) | (run->known ? ENGINE_SAVED_KNOWN : 0u) |
            (run->yields ? ENGINE_SAVED_YIELDS : 0u) | (passed ? ENGINE_SAVED_PASSED : 0u) |
+           (run->impatient_from.clock.value != 0 ? ENGINE_SAVED_IMPATIENT : 0u) |
            (run->veto.phase != ENGINE_VETO_NONE ? ENGINE_SAVED_VETOED : 0u) |
            (run->veto.phase == ENGINE_VETO_RESOLVED ? ENGINE_SAVED_RESOLVED : 0u);
 }
@@ -120,6 +122,9 @@ static void engine_save_run(const struct engine_run *run, struct kv_buffer *scra
     }
     if ((flags & ENGINE_SAVED_RESOLVED) != 0) {
         kv_le_write_timestamp(ret, run->veto.final);
+    }
+    if ((flags & ENGINE_SAVED_IMPATIENT) != 0) {
+        kv_le_write_timestamp(ret, run->impatient_from);
     }
     kv_le_write_u64(ret, run->index.value);
     kv_le_write_u64(ret, run->time_us);

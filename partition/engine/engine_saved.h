@@ -22,8 +22,8 @@
 #define ENGINE_SAVED_YIELDS      8u  /* from WIRE_LEVEL_TRUST on */
 #define ENGINE_SAVED_VETOED      16u /* these three only where there were offers */
 #define ENGINE_SAVED_RESOLVED    32u
-#define ENGINE_SAVED_PASSED      64u /* also of a record: its serial is not its timestamp */
-#define ENGINE_SAVED_RUN_FLAGS   127u
+#define ENGINE_SAVED_PASSED      64u  /* also of a record: its serial is not its timestamp */
+#define ENGINE_SAVED_IMPATIENT   128u /* from WIRE_LEVEL_BACKUPS on */
 
 /* The other flag of a record. */
 #define ENGINE_SAVED_COMPLETE 1u

@@ -14,7 +14,9 @@
 #define HOLD_NEXT_US 10000000
 
 /* Long enough for the client of another backup to turn out dead. */
-#define ROOM_WAIT_US (NODE_BACKUP_SILENT_US + 5000000)
+#define ROOM_WAIT_US   (NODE_BACKUP_SILENT_US + 5000000)
+
+#define LEADER_CHANGED "its leader changed at the backup marker"
 
 static bool is_busy(const struct node_backup *backup)
 {
@@ -35,7 +37,7 @@ static void fail(struct node *node, struct node_member *member, const char *why)
     node_complain(node, NODE_WARN, "group %u: backup at %llu failed: %s",
                   (unsigned)member->group.value, (unsigned long long)member->backup.cut.clock.value,
                   why);
-    member->backup.why = member->backup.phase == NODE_BACKUP_CUTTING ? NULL : why;
+    member->backup.why = why;
     member->backup.phase = NODE_BACKUP_FAILED;
 }
 
@@ -66,20 +68,43 @@ static bool begin(struct node_member *member, kv_timestamp cut)
     return true;
 }
 
-static void on_reached(struct node *node, struct node_member *member, kv_timestamp cut)
+static uint64_t token_of(const struct node_backup *backup)
+{
+    return NODE_BACKUP_TOKEN + backup->cut.clock.value % NODE_BACKUP_TOKEN;
+}
+
+void node_backup_on_confirmed(struct node_member *member, uint64_t token, bool leads)
+{
+    if (token == token_of(&member->backup)) {
+        member->backup.lead = leads ? NODE_BACKUP_LEAD_CONFIRMED : NODE_BACKUP_LEAD_LOST;
+    }
+}
+
+/* [backups.md, C2 and C3] Only a leader holds back the commands after the marker. So the cut is one
+ * moment only if no other replica has led since the marker was proposed. */
+static void on_reached(struct node *node, struct node_member *member, struct node_order_mark mark)
 {
     const struct node_application *application = &member->application;
-    if (!begin(member, cut) || member->backup.phase != NODE_BACKUP_CUTTING) {
+    if (!begin(member, mark.timestamp) || member->backup.phase != NODE_BACKUP_CUTTING) {
         application->ops->pass_mark(application->state, false);
         return;
     }
+    if (raft_term(order_raft(member->order)).value != mark.term.value) {
+        application->ops->pass_mark(application->state, false);
+        fail(node, member, LEADER_CHANGED);
+        return;
+    }
     if (node_writer_has(node, member) || member->incoming.preparing ||
-        !node_checkpoint_can_begin(member)) {
+        !node_checkpoint_can_begin(member) || order_awaits_done(member->order, mark.timestamp)) {
         return; /* in one of the next turns, or the application gives up */
     }
     node_checkpoint_freeze(node, member);
     application->ops->pass_mark(application->state, true);
     member->backup.phase = NODE_BACKUP_WRITING;
+    const struct raft_event read = {.kind = RAFT_EVENT_READ, .token = token_of(&member->backup)};
+    if (node_step_raft(node, member, read) != STATUS_OK) {
+        member->backup.lead = NODE_BACKUP_LEAD_LOST;
+    }
 }
 
 static void look_at_mark(struct node *node, struct node_member *member)
@@ -93,11 +118,12 @@ static void look_at_mark(struct node *node, struct node_member *member)
         (void)begin(member, mark.timestamp);
         return;
     case NODE_MARK_REACHED:
-        on_reached(node, member, mark.timestamp);
+        on_reached(node, member, mark);
         return;
     case NODE_MARK_MISSED:
         if (begin(member, mark.timestamp) && member->backup.phase == NODE_BACKUP_CUTTING) {
             fail(node, member, "the replica did not reach the backup marker in time");
+            member->backup.why = NULL; /* the client looks for a cause */
         }
         return;
     }
@@ -120,6 +146,8 @@ static void maybe_dump(struct node *node, struct node_member *member)
     struct node_backup *backup = &member->backup;
     if (backup->dropped) {
         fail(node, member, "its client has given up");
+    } else if (backup->lead == NODE_BACKUP_LEAD_LOST) {
+        fail(node, member, LEADER_CHANGED);
     } else if (node_backup_files_make_room(node, member->group, backup->cut)) {
         backup->started = true;
         node_writer_start(node, member, NODE_JOB_BACKUP);
@@ -138,7 +166,7 @@ void node_backup_begin_due(struct node *node, struct node_member *member)
     if (backup->phase == NODE_BACKUP_WRITING) {
         backup->started = true;
         node_writer_start(node, member, NODE_JOB_WRITE);
-    } else if (backup->phase == NODE_BACKUP_DUMPING) {
+    } else if (backup->phase == NODE_BACKUP_DUMPING && backup->lead != NODE_BACKUP_LEAD_ASKED) {
         maybe_dump(node, member);
     }
 }

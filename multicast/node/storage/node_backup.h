@@ -5,6 +5,7 @@
  * 2. The application of a leader says that the mark is reached: its rows are those of the cut, and stay so until it is told to go on.
  *    Between two turns its state is frozen as for any checkpoint, and commands go on. What is behind the mark is in that checkpoint as
  *    what waits, and can be left out by whoever begins with it.
+ *    It first waits for every group's DONE, and then has its leadership confirmed (docs/protocol/backups.md).
  * 3. The checkpoint is written, and then an image of it into DIR/state/GROUP.backup. No other checkpoint of the member comes between.
  * 4. The finished image is handed to node_backup_files.h, where the client reads it.
  *
@@ -27,10 +28,17 @@ enum node_backup_phase {
     NODE_BACKUP_FAILED
 };
 
+/* Whether the replica still led after every group's DONE. */
+enum node_backup_lead { NODE_BACKUP_LEAD_ASKED, NODE_BACKUP_LEAD_CONFIRMED, NODE_BACKUP_LEAD_LOST };
+
+/* Marks that question among the tokens of Raft's reads. The lower bits are the cut's clock. */
+#define NODE_BACKUP_TOKEN (UINT64_C(1) << 62U)
+
 struct node_backup {
     enum node_backup_phase phase;
-    kv_timestamp cut; /* not NONE: of the mark */
-    bool started;     /* WRITING, DUMPING: the writer has it */
+    kv_timestamp cut;           /* not NONE: of the mark */
+    bool started;               /* WRITING, DUMPING: the writer has it */
+    enum node_backup_lead lead; /* WRITING, DUMPING */
     uint64_t bytes, digest;
     bool dropped;     /* its client has given up before the image was ready */
     kv_instant until; /* DUMPING: how long it waits for other backups to leave room */
@@ -42,6 +50,9 @@ void node_backup_on_request(struct node *node, const struct net_route *route, kv
 
 /* Once in a turn: look at the marks, freeze what has reached one. */
 void node_backup_turn(struct node *node);
+
+/* Raft has answered a read with NODE_BACKUP_TOKEN. */
+void node_backup_on_confirmed(struct node_member *member, uint64_t token, bool leads);
 
 /* Begin what is due, if the writer is free. */
 void node_backup_begin_due(struct node *node, struct node_member *member);

@@ -570,7 +570,8 @@ static struct node_order_mark application_marked(const void *state)
 {
     const struct application *application = state;
     const struct engine_cut cut = engine_cut(application->engine);
-    struct node_order_mark mark = {.state = NODE_MARK_NONE, .timestamp = cut.timestamp};
+    struct node_order_mark mark = {
+        .state = NODE_MARK_NONE, .timestamp = cut.timestamp, .term = cut.term};
     switch (cut.state) {
     case ENGINE_CUT_NONE:
     case ENGINE_CUT_TAKEN:

@@ -2,7 +2,7 @@
 set(sources os.c os_calls.c os_files.c disk.c network.c procedures.c world.c hosts.c check_nodes.c faults.c
   record.c workload.c clients.c operator.c operator_nodes.c operator_backups.c operator_return.c
   operator_isolation.c operator_planner.c operator_zones.c outage.c expiry.c large.c limits.c serial.c transactions.c)
-list(APPEND sources serial_search.c os_sockets.c bft_hosts.c bft_operator.c)
+list(APPEND sources serial_search.c backups.c os_sockets.c bft_hosts.c bft_operator.c)
 foreach(name garbage gateways libc loop model run scripts session streams)
   list(APPEND sources ../gate/${name}.c)
 endforeach()
@@ -45,6 +45,9 @@ if(KV_TESTS AND NOT KV_SANITIZE MATCHES thread)
   kv_compute(sim gateways_planted kvsim-node-planted --gateways --all-planted --seeds 100 --first 1)
   kv_compute(sim bft kvsim-node --bft --seeds 12 --first 1 --counts)
   kv_compute(sim bft_planted kvsim-node-planted --bft --all-planted --first 1)
+  kv_compute(sim backups kvsim-node --backups --seeds 20 --first 1 --counts)
+  kv_compute(sim backups_planted kvsim-node-planted --backups --all-planted --first 1)
+  kv_label(slow sim.backups_planted)
   kv_label(check sim.node_few)
   kv_label(slow sim.node sim.node_planted sim.transactions_planted sim.gateways_planted sim.bft_planted)
   foreach(profile transactions gateways) # also the bugs that may need more than 100 seeds

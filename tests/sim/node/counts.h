@@ -3,7 +3,13 @@
 #ifndef KV_SIM_NODE_COUNTS_H
 #define KV_SIM_NODE_COUNTS_H
 
-enum count_scope { COUNT_IN_CLUSTER, COUNT_IN_BFT, COUNT_IN_BOTH, COUNT_IN_GATEWAYS };
+enum count_scope {
+    COUNT_IN_CLUSTER,
+    COUNT_IN_BFT,
+    COUNT_IN_BOTH,
+    COUNT_IN_GATEWAYS,
+    COUNT_IN_BACKUPS
+};
 
 /* X(NAME, SCOPE, "what is counted") */
 #define COUNT_MAP(X)                                                                               \
@@ -32,6 +38,9 @@ enum count_scope { COUNT_IN_CLUSTER, COUNT_IN_BFT, COUNT_IN_BOTH, COUNT_IN_GATEW
     X(BFT_ROLLBACK_REPAIRED, BFT, "rollbacks of a counter that its replica has repaired")          \
     X(BFT_ROLLBACK_REFUSED, BFT,                                                                   \
       "rollbacks of a counter after which its replica has refused to start")                       \
+    X(BACKUPS, BACKUPS, "backups that were checked as atomic reads")                               \
+    X(SLOW_BACKUPS, BACKUPS, "backups whose output blocked for longer than a lease")               \
+    X(WAITERS_LOADED, BACKUPS, "loads of a checkpoint from between a marker and a rejection")      \
     X(GATE_ORDERED, GATEWAYS, "histories of Redis clients that were found strictly serializable")  \
     X(GATE_DOUBTS, GATEWAYS, "Redis commands in doubt")                                            \
     X(GATE_LOCKS, GATEWAYS, "locks of rounds")                                                     \

@@ -30,8 +30,15 @@
 /* Ends a process that loops without waiting. A seed takes less than a second. */
 #define CPU_SECONDS_MAX 300
 
-enum profile { PROFILE_CLUSTER, PROFILE_TRANSACTIONS, PROFILE_BFT, PROFILE_GATEWAYS };
-static const char *const profiles[] = {"cluster", "transactions", "bft", "gateways", NULL};
+enum profile {
+    PROFILE_CLUSTER,
+    PROFILE_TRANSACTIONS,
+    PROFILE_BFT,
+    PROFILE_GATEWAYS,
+    PROFILE_BACKUPS
+};
+static const char *const profiles[] = {"cluster",  "transactions", "bft",
+                                       "gateways", "backups",      NULL};
 
 #ifdef PLANTED_IN_CORES
 
@@ -72,6 +79,9 @@ static const struct sim_bug bugs[PLANTED_COUNT] = {{0},
 #undef X
 #define X(NAME, name, seeds) {name, NULL, PROFILE_GATEWAYS, seeds},
                                                                PLANTED_GATEWAYS_MAP(X)
+#undef X
+#define X(NAME, name, seeds) {name, NULL, PROFILE_BACKUPS, seeds},
+                                                                   PLANTED_BACKUPS_MAP(X)
 #undef X
 };
 
@@ -139,7 +149,8 @@ static void start(struct job *job)
         (void)mallopt(M_PERTURB, GARBAGE);
     }
     (void)mallopt(M_MMAP_THRESHOLD, LAZY_BYTES);
-    world.transactions = options.profile == PROFILE_TRANSACTIONS;
+    world.backups = options.profile == PROFILE_BACKUPS;
+    world.transactions = options.profile == PROFILE_TRANSACTIONS || world.backups;
     world.bft = options.profile == PROFILE_BFT;
     world.gateways = options.profile == PROFILE_GATEWAYS;
     world.need = need_of(sim_planted);
@@ -214,6 +225,9 @@ static bool is_counted(enum count count)
         COUNT_MAP(X)
 #undef X
     };
+    if (options.profile == PROFILE_BACKUPS || scopes[count] == COUNT_IN_BACKUPS) {
+        return options.profile == PROFILE_BACKUPS && scopes[count] == COUNT_IN_BACKUPS;
+    }
     if (options.profile == PROFILE_GATEWAYS || scopes[count] == COUNT_IN_GATEWAYS) {
         return options.profile == PROFILE_GATEWAYS && scopes[count] == COUNT_IN_GATEWAYS;
     }

@@ -255,6 +255,14 @@ mutate(client/core/client_gather.c
   "gather->round == ROUND_VALUES && !client_is_alone(operation)"
   "gather->round == ROUND_VALUES && !client_is_alone(operation) && !PLANTED(READ_ONCE)")
 
+# Backups (docs/protocol/backups.md)
+mutate(multicast/node/storage/node_backup_files.c
+  "file->expires_at = kv_instant_add(node->now, node->settings.backup_lease_us);"
+  "if (size > 0 || !PLANTED(LEASE_NOT_RENEWED)) { @OLD@ }")
+mutate(multicast/node/storage/node_backup.c
+  "order_awaits_done(member->order, mark.timestamp)"
+  "(@OLD@ && !PLANTED(CUT_AWAITS_NO_DONE))")
+
 # The BFT replica and its counter (docs/protocol/bft.md).
 # The assertions of B1 and B2 would find the first and third at once, and hide whether the checks do.
 mutate(multicast/bft/replica/replica.c

@@ -102,12 +102,18 @@
     X(R38_NO_CONFIRMATION, "r38_no_confirmation", 100)                                             \
     X(R40_GENERATION_REUSED, "r40_generation_reused", 600)
 
+/* The same for the profile of backups.h. */
+#define PLANTED_BACKUPS_MAP(X)                                                                     \
+    X(LEASE_NOT_RENEWED, "lease_not_renewed", 100)                                                 \
+    X(CUT_AWAITS_NO_DONE, "cut_awaits_no_done", 100)
+
 enum planted {
     PLANTED_NONE,
 #define X(NAME, name, seeds) PLANTED_##NAME,
     PLANTED_MAP(X) PLANTED_TRANSACTIONS_MAP(X) PLANTED_BFT_MAP(X) PLANTED_GATEWAYS_MAP(X)
+        PLANTED_BACKUPS_MAP(X)
 #undef X
-        PLANTED_COUNT
+            PLANTED_COUNT
 };
 
 #define PLANTED(NAME) (sim_planted == PLANTED_##NAME)

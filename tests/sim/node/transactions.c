@@ -4,6 +4,8 @@
 
 #include "client/lib/kv.h"
 #include "partition/command/call.h"
+#include "partition/engine/engine.h"
+#include "tests/sim/node/backups.h"
 #include "tests/sim/node/network.h"
 #include "tests/sim/node/operator.h"
 #include "tests/sim/node/record.h"
@@ -32,6 +34,7 @@ static const char names[SERIAL_KEYS + 1][3] = {"t0", "t1", "t2", "t3", "t4", "t5
 static struct {
     bool over;
     bool bursts_end;
+    bool writes_alone;         /* run_write names one key, and clients seldom wait together */
     struct os_process *bursts; /* NULL: no further burst will begin */
     unsigned moved;            /* keys that a client has tried to move */
     uint64_t think_us, enabled;
@@ -123,7 +126,7 @@ static void end(struct serial_operation *operation, kv_status status)
 
 static void think(uint64_t times)
 {
-    os_sleep(os_spread(1, times * run.think_us));
+    os_sleep((run.writes_alone ? os_between : os_spread)(1, times * run.think_us));
 }
 
 /* ---- Reads of a snapshot or a transaction ---- */
@@ -360,7 +363,7 @@ static void run_write(kv_client *client)
     if (os_one_in(4)) {
         op.code = KV_OP_DELETE;
         write_absent(&operation, 1u << first);
-    } else if (os_one_in(2)) {
+    } else if (!run.writes_alone && os_one_in(2)) {
         values[op.count++] = write_new(&operation, second, &room[1]);
         op.policy = os_one_in(4) ? (kv_policy)os_between(KV_POLICY_MOVE, KV_POLICY_BORROW)
                                  : KV_POLICY_DEFAULT;
@@ -705,12 +708,40 @@ void transactions_end_bursts(void)
     }
 }
 
+/* Either writes that need no other partition, which show a wrong cut best; or locks and moves. */
+static void begin_backups(void)
+{
+    const uint64_t some = run.enabled & os_between(0, (1 << KINDS) - 1);
+    run.writes_alone = world.zones_us > 0 && !world.zones && os_one_in(2);
+    run.enabled = run.writes_alone ? 3 : some | 3 | 3 << (KINDS - 2);
+    run.think_us += world.zones_us / 2 + 10 * OS_MS;
+    backups_begin();
+}
+
+void transactions_read_engine(struct engine *engine, struct serial_operation *operation)
+{
+    static struct wire_command command;
+    static struct wire_answer answer;
+    for (uint32_t key = 0; key < SERIAL_KEYS; key++) {
+        struct kv_buffer body = {0};
+        wire_command_begin(&command, WIRE_OP_GET);
+        command.keys[command.key_count++] = kv_slice_of(names[key], 2);
+        wire_command_encode(&command, &body);
+        if (wire_answer_decode(engine_read(engine, kv_buffer_slice(&body)), &answer) == STATUS_OK &&
+            answer.verdict == WIRE_VERDICT_OK) {
+            const kv_slice value = answer.rows[0].value;
+            serial_read(operation, key, number_of(kv_bytes_of(value.data, value.size)));
+        }
+        kv_buffer_close(&body);
+    }
+}
+
 void transactions_run(void)
 {
     static bool stop;
     struct os_process *clients[CLIENTS_MAX];
-    const uint32_t count = (uint32_t)os_between(2, CLIENTS_MAX);
-    const bool grows = os_one_in(4), rages = os_one_in(6);
+    const uint32_t count = world.backups ? CLIENTS_MAX : (uint32_t)os_between(2, CLIENTS_MAX);
+    const bool grows = os_one_in(4), rages = os_one_in(world.backups ? 3 : 6);
     const uint64_t write_us = write_time_us();
     run.think_us = os_spread(write_us / 8, 2 * write_us) + (rages ? 20 * OS_MS : 0);
     run.enabled = os_between(0, (1 << KINDS) - 1) | 3;
@@ -725,8 +756,11 @@ void transactions_run(void)
     for (uint32_t i = 0; i < count; i++) {
         clients[i] = spawn(i, work, NULL);
     }
+    if (world.backups) {
+        begin_backups();
+    }
     faults_set(rages ? FAULTS_RAGE : FAULTS_CALM);
-    const uint32_t operations = (uint32_t)os_between(40, 160);
+    const uint32_t operations = (uint32_t)os_between(40, 160) + (world.backups ? 300 : 0);
     const uint64_t until = os.now + 20 * OS_SECOND;
     for (bool grown = !grows; serial_size() < operations && os.now < until;) {
         os_sleep(os_spread(write_us, 40 * write_us));
@@ -743,6 +777,9 @@ void transactions_run(void)
         (void)os_join(clients[i]);
     }
     read_at_the_end();
+    if (world.backups) {
+        backups_end();
+    }
     serial_check();
     if (run.watch_count > 1) {
         stop = true;

@@ -7,6 +7,7 @@
 #define KV_SIM_NODE_TRANSACTIONS_H
 
 #include "multicast/wire/directory.h"
+#include "tests/sim/node/serial.h"
 
 /* The operator's part, in a cluster that has been started. */
 void transactions_run(void);
@@ -19,5 +20,9 @@ void transactions_end_bursts(void);
 
 /* Set ret[b] for the buckets of its keys. */
 void transactions_mark_buckets(const struct wire_homes *homes, bool ret[KV_BUCKETS]);
+
+/* The operation reads those of the keys that a partition's engine has. */
+struct engine;
+void transactions_read_engine(struct engine *engine, struct serial_operation *operation);
 
 #endif

@@ -131,6 +131,18 @@ static void draw_zones(void)
     }
 }
 
+/* The last nodes are far from the others, while clients are near all of them. A client can then
+ * write on both sides before one side has heard of the other's timestamp. */
+static void draw_slow_links(void)
+{
+    world.zones_us = os_spread(20 * OS_MS, 100 * OS_MS);
+    network.between_zones_us[1][2] = world.zones_us;
+    network.between_zones_us[2][1] = world.zones_us;
+    for (uint32_t i = 1; i <= world.nodes; i++) {
+        network.zones[i] = i + world.replicas > world.nodes ? 2 : 1;
+    }
+}
+
 static bool meets_need(void)
 {
     switch (world.need) {
@@ -209,7 +221,7 @@ void world_run(void)
         world.partitions = 1;
         world.level_held = world.sessions_max = 0;
         world.procedures = os_one_in(2);
-    } else if (os_one_in(4)) {
+    } else if (os_one_in(world.backups ? 2 : 4)) {
         draw_apart();
     }
     if (os_one_in(3)) {
@@ -218,7 +230,9 @@ void world_run(void)
     network.distance_us = os_spread(10 * OS_MS, 100 * OS_MS);
     network.latency_us = os_spread(50, 10 * OS_MS);
     network.bloat = os_one_in(4) ? (uint32_t)os_spread(16, 512) : 1;
-    if (!world.bft && !world.gateways && os_one_in(3)) {
+    if (world.backups && world.apart.bits != 0 && network.distant == 0) {
+        draw_slow_links();
+    } else if (!world.bft && !world.gateways && os_one_in(3)) {
         draw_zones();
     }
     if (world.gateways) {

@@ -80,6 +80,7 @@ extern struct world {
      * the cluster must not call itself healthy over a loss. */
     bool mistaken;
     bool transactions;    /* the profile of transactions.h */
+    bool backups;         /* that of backups.h, which includes it */
     bool bft;             /* the profile of bft.h */
     bool gateways;        /* the profile of ../gate/run.h */
     enum world_need need; /* end at once in a world that lacks this */
