@@ -143,6 +143,10 @@ elastic: everything ## throughput while partitions are added and retired, a node
 catch-up: all ## what it costs when a node comes back, also over a link of 140 ms (root)
 	@bench/scripts/catch_up.sh $(BUILD)/bin
 
+.PHONY: bench-backup
+bench-backup: all ## back up, check and restore 400 MB and 4 GB; what increments of 1 GB transfer
+	@bench/scripts/backup.py $(BUILD)/bin
+
 .PHONY: regions
 regions: all ## a cluster across three regions, beside etcd, and with broken links (root)
 	@bench/scripts/regions.sh $(BUILD)/bin

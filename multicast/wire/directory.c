@@ -58,11 +58,13 @@ void wire_directory_found(struct wire_directory *directory, uint32_t founded)
 void wire_directory_renew(struct wire_directory *directory)
 {
     const struct wire_procedures procedures = directory->wanted.procedures;
+    const struct wire_preferences preferences = directory->wanted.preferences;
     const bool rebalances = directory->wanted.rebalance == WIRE_REBALANCE_ON;
     memset(&directory->wanted, 0, sizeof directory->wanted);
     directory->wanted.rebalance = rebalances ? WIRE_REBALANCE_ON : WIRE_REBALANCE_OFF;
     directory->moves += rebalances; /* makes it newer than the copies from a cluster file */
     directory->wanted.procedures = procedures;
+    directory->wanted.preferences = preferences;
     want_what_is(directory);
 }
 
@@ -83,6 +85,7 @@ static bool merge_facts(struct wire_directory *directory, const struct wire_dire
         want_what_is(directory);
         directory->wanted.procedures = other->wanted.procedures; /* of a backup */
         directory->wanted.rebalance = other->wanted.rebalance;
+        directory->wanted.preferences = other->wanted.preferences;
     }
     return true;
 }

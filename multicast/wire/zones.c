@@ -216,6 +216,27 @@ bool wire_preference_read(const struct wire_wanted *wanted, const char *text,
     return true;
 }
 
+void wire_preference_limit(const struct wire_wanted *wanted, const char *preference,
+                           char ret[WIRE_PREFERENCE_BYTES_MAX + 1])
+{
+    size_t size = 0;
+    bool same_rank = false; /* as the last place that was kept */
+    memset(ret, 0, WIRE_PREFERENCE_BYTES_MAX + 1);
+    for (struct cursor cursor = {.at = preference}; next_name(&cursor);) {
+        same_rank = same_rank && cursor.after_comma;
+        if (!is_known(wanted, cursor.name)) {
+            continue;
+        }
+        if (size > 0) {
+            ret[size++] = same_rank ? ',' : ' ';
+        }
+        KV_ASSERT(size + cursor.name.size <= WIRE_PREFERENCE_BYTES_MAX); /* it only shrinks */
+        memcpy(ret + size, cursor.name.data, cursor.name.size);
+        size += cursor.name.size;
+        same_rank = true;
+    }
+}
+
 /* WIRE_PREFERENCE_BYTES_MAX: the preference does not name the node. */
 static uint32_t rank_in(const struct wire_wanted *wanted, const char *preference, kv_node_id node)
 {

@@ -56,6 +56,10 @@ uint32_t wire_wanted_crowding(const struct wire_wanted *wanted, const struct wir
 bool wire_preference_read(const struct wire_wanted *wanted, const char *text,
                           char ret[WIRE_PREFERENCE_BYTES_MAX + 1], kv_slice *ret_unknown);
 
+/* A stored preference without the places that `wanted` lacks. The others keep their order. */
+void wire_preference_limit(const struct wire_wanted *wanted, const char *preference,
+                           char ret[WIRE_PREFERENCE_BYTES_MAX + 1]);
+
 /* The lower, the more the operator wants this node to lead the group. The group's own choices come
  * before those for all groups. */
 #define WIRE_RANK_UNNAMED (2 * WIRE_PREFERENCE_BYTES_MAX)

@@ -303,6 +303,7 @@ static int run_restore(const struct kvd_options *options, const struct node_conf
         .self = node.self,
         .directory = options->directory,
         .file = options->restore_file,
+        .key_path = options->backup_key,
         .clock = options->restore_clock,
         .state_bytes = options->state_bytes == 0 ? APPLICATION_STATE_BYTES : options->state_bytes,
         .door = &node};
@@ -405,7 +406,7 @@ int kvd_main(int argc, char **argv)
         return EXIT_BAD_CONFIG;
     }
     if (argc > 3 && strcmp(argv[1], "salvage") == 0) {
-        return salvage_run(argv[2], argv + 3, (uint32_t)argc - 3);
+        return salvage_run(argv + 2, (uint32_t)argc - 2);
     }
     if ((argc == 5 || argc == 6) && strcmp(argv[1], "member") == 0) {
         arm_failpoints();

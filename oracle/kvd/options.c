@@ -209,6 +209,8 @@ static const struct row table[] = {
      NUMBER(patience_us, 60000, 1000)},
     {"clock", "N", "with restore: start timestamps after N (Unix us); equal on all nodes",
      NUMBER(restore_clock, RESTORE_CLOCK_MAX, 1)},
+    {"backup-key", "FILE", "with restore and salvage: the key of encrypted backups",
+     TEXT(backup_key)},
     {"transport", "NAME", "direct (default) or zeromq; or $KV_TRANSPORT (docs/links.md)",
      TEXT(transport_name)},
     {"identity", "FILE", "the node's identity file (keys/node-N.pem beside the cluster file)",
@@ -261,7 +263,8 @@ static void print_help(FILE *to)
           "       kvd check DIR                            verify the files of a stopped node\n"
           "       kvd restore --config FILE --node N --dir DIR BACKUP\n"
           "                                                restore one node of a new cluster\n"
-          "       kvd salvage BACKUP DIR...                build a backup from surviving disks\n"
+          "       kvd salvage BACKUP DIR... [--fill-from OLD]\n"
+          "                                                build a backup from surviving disks\n"
           "\n",
           to);
     for (size_t i = 0; i < ROWS; i++) {
@@ -329,6 +332,9 @@ static void check_options(const struct kvd_options *options)
     }
     if (options->restore_file == NULL && options->restore_clock != 0) {
         usage_error("%s", "--clock is only for 'kvd restore'");
+    }
+    if (options->restore_file == NULL && options->backup_key != NULL) {
+        usage_error("%s", "--backup-key is only for 'kvd restore' and 'kvd salvage'");
     }
     if (options->join != NULL) {
         if (options->dev || options->config_path != NULL || options->restore_file != NULL ||

@@ -16,6 +16,7 @@ struct kvd_options {
     const struct wire_directory *joins; /* what came of `join` */
     const char *check_directory;        /* kvd check */
     const char *restore_file;           /* kvd restore */
+    const char *backup_key;
     uint64_t restore_clock;
     uint64_t node, partitions;
     enum net_transport transport;

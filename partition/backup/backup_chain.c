@@ -23,8 +23,7 @@ struct run {
 struct backup_chain {
     uint32_t count;
     struct link {
-        struct file_path path;
-        int handle;
+        struct backup_source source;
         uint64_t bytes;         /* that it stands for */
         uint64_t parent_digest; /* as it stands in files */
         struct kv_buffer runs;
@@ -33,29 +32,22 @@ struct backup_chain {
 
 static enum status damaged(const struct link *link, const char *why, struct file_error *error)
 {
-    return file_fail(error, STATUS_CORRUPT, "%s is damaged: %s", link->path.text, why);
+    return file_fail(error, STATUS_CORRUPT, "%s is damaged: %s", link->source.path.text, why);
 }
 
-static enum status read_own(const struct link *link, uint64_t offset, void *ret, size_t size,
-                            struct file_error *error)
+bool backup_is_increment(const char *path, const struct backup_key *key)
 {
-    size_t got = 0;
-    const enum status status =
-        file_read(NULL, link->handle, link->path.text, ret, size, offset, &got, error);
-    return status == STATUS_OK && got < size ? damaged(link, "unexpected end of file", error)
-                                             : status;
-}
-
-bool backup_is_increment(const char *path)
-{
-    int handle = -1;
+    struct backup_source source;
     uint64_t magic = 0;
-    size_t got = 0;
-    const bool read =
-        file_open(NULL, path, FILE_READ, &handle, NULL) == STATUS_OK &&
-        file_read(NULL, handle, path, &magic, sizeof magic, 0, &got, NULL) == STATUS_OK;
-    file_close(NULL, &handle);
+    const bool read = backup_source_open(&source, path, key, NULL) == STATUS_OK &&
+                      backup_source_read(&source, 0, &magic, sizeof magic, NULL) == STATUS_OK;
+    backup_source_close(&source);
     return read && le64toh(magic) == BACKUP_INCREMENT_MAGIC;
+}
+
+bool backup_needs_expanding(const char *path)
+{
+    return backup_is_encrypted(path) || backup_is_increment(path, /* key */ NULL);
 }
 
 static void add_run(struct link *link, struct run run)
@@ -70,7 +62,8 @@ static enum status read_runs(struct link *link, uint64_t at, uint64_t file_bytes
 {
     for (;;) {
         uint64_t words[2] = {0};
-        const enum status status = read_own(link, at, words, sizeof words, error);
+        const enum status status =
+            backup_source_read(&link->source, at, words, sizeof words, error);
         if (status != STATUS_OK) {
             return status;
         }
@@ -90,16 +83,12 @@ static enum status read_runs(struct link *link, uint64_t at, uint64_t file_bytes
 }
 
 /* `ret_parent` stays empty for a whole file. */
-static enum status open_link(struct link *link, char ret_parent[NAME_MAX + 1],
+static enum status read_link(struct link *link, char ret_parent[NAME_MAX + 1],
                              struct file_error *error)
 {
     uint64_t head[3] = {0};
-    uint64_t file_bytes = 0;
-    enum status status = file_open(NULL, link->path.text, FILE_READ, &link->handle, error);
-    status = status == STATUS_OK
-                 ? file_size(NULL, link->handle, link->path.text, &file_bytes, error)
-                 : status;
-    status = status == STATUS_OK ? read_own(link, 0, head, sizeof head, error) : status;
+    const uint64_t file_bytes = link->source.bytes;
+    const enum status status = backup_source_read(&link->source, 0, head, sizeof head, error);
     if (status != STATUS_OK || le64toh(head[0]) != BACKUP_INCREMENT_MAGIC) {
         add_run(link, (struct run){.bytes = file_bytes, .own = true});
         return status;
@@ -107,7 +96,8 @@ static enum status open_link(struct link *link, char ret_parent[NAME_MAX + 1],
     const uint64_t name_bytes = le64toh(head[2]);
     link->parent_digest = head[1];
     if (name_bytes == 0 || name_bytes > NAME_MAX ||
-        read_own(link, sizeof head, ret_parent, name_bytes, error) != STATUS_OK ||
+        backup_source_read(&link->source, sizeof head, ret_parent, name_bytes, error) !=
+            STATUS_OK ||
         strcspn(ret_parent, "/") != name_bytes) {
         return damaged(link, "it names no parent backup", error);
     }
@@ -139,7 +129,7 @@ static enum status read_some(const struct link *link, uint64_t offset, void *ret
         *size = left < *size ? left : *size;
         offset = run->from + (offset - run->begin);
         if (run->own) {
-            return read_own(link, offset, ret, *size, error);
+            return backup_source_read(&link->source, offset, ret, *size, error);
         }
         if (offset >= link[1].bytes) {
             return damaged(link, "it refers to data beyond the end of its parent", error);
@@ -165,14 +155,16 @@ static enum status check_parent(const struct link *link, struct file_error *erro
     uint64_t digest = 0;
     const enum status status =
         read_all(&link[1], link[1].bytes - sizeof digest, &digest, sizeof digest, error);
-    return status != STATUS_OK || digest == link->parent_digest
+    /* Anybody could forge an unencrypted parent with the right digest. */
+    const bool alike = (link->source.cipher == NULL) == (link[1].source.cipher == NULL);
+    return status != STATUS_OK || (alike && digest == link->parent_digest)
                ? status
                : file_fail(error, STATUS_CORRUPT, "%s is not the parent backup of %s",
-                           link[1].path.text, link->path.text);
+                           link[1].source.path.text, link->source.path.text);
 }
 
 static enum status open_links(struct backup_chain *chain, const char *path,
-                              struct file_error *error)
+                              const struct backup_key *key, struct file_error *error)
 {
     struct file_path directory;
     struct file_path next;
@@ -184,8 +176,8 @@ static enum status open_links(struct backup_chain *chain, const char *path,
         char parent[NAME_MAX + 1] = "";
         struct file_error why = {""};
         struct link *link = &chain->links[chain->count++];
-        *link = (struct link){.path = next, .handle = -1};
-        status = open_link(link, parent, &why);
+        status = backup_source_open(&link->source, next.text, key, &why);
+        status = status == STATUS_OK ? read_link(link, parent, &why) : status;
         if (status != STATUS_OK) {
             return chain->count == 1 ? file_fail(error, status, "%s", why.text)
                                      : file_fail(error, STATUS_CORRUPT,
@@ -201,10 +193,11 @@ static enum status open_links(struct backup_chain *chain, const char *path,
                : status;
 }
 
-enum status backup_chain_open(const char *path, struct backup_chain **ret, struct file_error *error)
+enum status backup_chain_open(const char *path, const struct backup_key *key,
+                              struct backup_chain **ret, struct file_error *error)
 {
     struct backup_chain *chain = kv_alloc_zero(1, sizeof *chain);
-    enum status status = open_links(chain, path, error);
+    enum status status = open_links(chain, path, key, error);
     for (uint32_t i = chain->count; i > 1 && status == STATUS_OK; i--) {
         status = check_parent(&chain->links[i - 2], error);
     }
@@ -218,7 +211,7 @@ enum status backup_chain_open(const char *path, struct backup_chain **ret, struc
 void backup_chain_close(struct backup_chain **chain)
 {
     for (uint32_t i = 0; *chain != NULL && i < (*chain)->count; i++) {
-        file_close(NULL, &(*chain)->links[i].handle);
+        backup_source_close(&(*chain)->links[i].source);
         kv_buffer_close(&(*chain)->links[i].runs);
     }
     kv_free(*chain);
@@ -240,7 +233,7 @@ bool backup_chain_has(const struct backup_chain *chain, const char *path)
     struct file_path real;
     const bool exists = realpath(path, real.text) != NULL;
     for (uint32_t i = 0; exists && i < chain->count; i++) {
-        if (strcmp(chain->links[i].path.text, real.text) == 0) {
+        if (strcmp(chain->links[i].source.path.text, real.text) == 0) {
             return true;
         }
     }
@@ -276,11 +269,12 @@ static void write_cb(void *file, kv_slice piece)
     file_writer_put(file, piece.data, piece.size);
 }
 
-enum status backup_chain_expand(const char *path, const char *whole, struct file_error *error)
+enum status backup_chain_expand(const char *path, const struct backup_key *key, const char *whole,
+                                struct file_error *error)
 {
     struct backup_chain *chain = NULL;
     struct file_writer *file = NULL;
-    enum status status = backup_chain_open(path, &chain, error);
+    enum status status = backup_chain_open(path, key, &chain, error);
     if (chain == NULL) {
         return status;
     }

@@ -13,13 +13,15 @@
  * It needs no checksum of its own: what it stands for has one. And it knows nothing of rows, so it
  * serves every form of state.
  *
- * Errors.    CORRUPT, IO, NO_SPACE; `error` names the file.
+ * The files of a chain are all encrypted with one key, or none is.
+ *
+ * Errors.    As in backup_cipher.h.
  * Ownership. Inputs are borrowed until the call returns.
  * Threads.   One at a time for each chain and increment. */
 #ifndef MULTICAST_BACKUP_BACKUP_CHAIN_H
 #define MULTICAST_BACKUP_BACKUP_CHAIN_H
 
-#include "multicast/file/file_writer.h"
+#include "partition/backup/backup_cipher.h"
 
 #define BACKUP_INCREMENT_MAGIC UINT64_C(0x31434e4942564b00) /* "\0KVBINC1" */
 #define BACKUP_RUN_OWN         UINT64_MAX
@@ -32,11 +34,14 @@
 struct backup_chain;
 
 /* False also if it cannot be read. */
-bool backup_is_increment(const char *path);
+bool backup_is_increment(const char *path, const struct backup_key *key);
+
+/* Whether its snapshots cannot be read in place, because it is incremental or encrypted. */
+bool backup_needs_expanding(const char *path);
 
 /* Of an increment or a whole file. *ret is NULL unless OK. */
-KV_MUST_CHECK enum status backup_chain_open(const char *path, struct backup_chain **ret,
-                                            struct file_error *error);
+KV_MUST_CHECK enum status backup_chain_open(const char *path, const struct backup_key *key,
+                                            struct backup_chain **ret, struct file_error *error);
 void backup_chain_close(struct backup_chain **chain);
 
 uint64_t backup_chain_bytes(const struct backup_chain *chain);
@@ -51,17 +56,19 @@ KV_MUST_CHECK enum status backup_chain_walk(const struct backup_chain *chain,
                                             void (*each)(void *context, kv_slice piece),
                                             void *context, struct file_error *error);
 
-/* Write the whole file that `path` stands for. */
-KV_MUST_CHECK enum status backup_chain_expand(const char *path, const char *whole,
-                                              struct file_error *error);
+/* Write the whole file that `path` stands for, decrypted. */
+KV_MUST_CHECK enum status backup_chain_expand(const char *path, const struct backup_key *key,
+                                              const char *whole, struct file_error *error);
 
 /* ---- Writing an increment ---- */
 
 struct backup_increment;
 
 /* Reads all of the parent, and takes memory of up to an eighth of its size. FULL: its chain has all
- * its files. INVALID: `path`, where the increment is to go, is one of them. */
+ * its files. INVALID: `path`, where the increment is to go, is one of them; or there is a key,
+ * but the parent is not encrypted. */
 KV_MUST_CHECK enum status backup_increment_new(const char *parent, const char *path,
+                                               const struct backup_key *key,
                                                struct backup_increment **ret,
                                                struct file_error *error);
 void backup_increment_destroy(struct backup_increment **increment);
@@ -69,9 +76,9 @@ void backup_increment_destroy(struct backup_increment **increment);
 /* Borrowed as long as the increment lives. */
 const struct backup_chain *backup_increment_parent(const struct backup_increment *increment);
 
-/* Into this file, which is borrowed until the end and keeps the failures; the bytes of the whole
- * backup; their end. A backup that has failed may begin again. */
-void backup_increment_begin(struct backup_increment *increment, struct file_writer *file);
+/* Into this sink, which is borrowed until the end; the bytes of the whole backup; their end.
+ * A backup that has failed may begin again. */
+void backup_increment_begin(struct backup_increment *increment, struct backup_sink *sink);
 void backup_increment_put(struct backup_increment *increment, kv_slice bytes);
 void backup_increment_end(struct backup_increment *increment);
 

@@ -18,8 +18,9 @@
 
 struct reader {
     const char *path;
+    const struct backup_key *key;
     struct file_reader *file;
-    struct backup_chain *chain; /* of an increment, in the place of that */
+    struct backup_chain *chain; /* of an increment or an encrypted file, in the place of that */
     XXH3_state_t *hash;
     uint8_t *piece;       /* READ_BYTES */
     uint64_t done, total; /* bytes of the file */
@@ -142,8 +143,8 @@ static bool reader_open(struct reader *reader)
     struct stat about;
     struct file_error failure = {{0}};
     const char *path = reader->path;
-    reader->status = backup_is_increment(path)
-                         ? backup_chain_open(path, &reader->chain, &failure)
+    reader->status = backup_needs_expanding(path)
+                         ? backup_chain_open(path, reader->key, &reader->chain, &failure)
                          : file_reader_new(path, 0, UINT64_MAX, &reader->file, &failure);
     if (reader->status != STATUS_OK) {
         snprintf(reader->error->text, sizeof reader->error->text, "%s", failure.text);
@@ -168,11 +169,12 @@ static enum status reader_close(struct reader *reader)
     return reader->status;
 }
 
-enum status backup_file_check(const char *path, const struct backup_progress *progress,
-                              struct backup_head *ret, struct backup_part ret_parts[KV_GROUPS_MAX],
+enum status backup_file_check(const char *path, const struct backup_key *key,
+                              const struct backup_progress *progress, struct backup_head *ret,
+                              struct backup_part ret_parts[KV_GROUPS_MAX],
                               struct backup_error *error)
 {
-    struct reader reader = {.path = path, .progress = progress, .error = error};
+    struct reader reader = {.path = path, .key = key, .progress = progress, .error = error};
     if (!reader_open(&reader)) {
         return reader.status;
     }
@@ -219,10 +221,10 @@ static kv_epoch get_id(struct reader *reader)
     return (kv_epoch){0};
 }
 
-enum status backup_file_peek(const char *path, struct backup_head *ret, kv_epoch *ret_id,
-                             struct backup_error *error)
+enum status backup_file_peek(const char *path, const struct backup_key *key,
+                             struct backup_head *ret, kv_epoch *ret_id, struct backup_error *error)
 {
-    struct reader reader = {.path = path, .error = error};
+    struct reader reader = {.path = path, .key = key, .error = error};
     if (!reader_open(&reader)) {
         return reader.status;
     }

@@ -18,6 +18,8 @@
 #include "multicast/base/limits.h"
 #include "multicast/base/status.h"
 #include "multicast/file/file.h"
+#include "partition/backup/backup_key.h"
+#include "partition/backup/backup_progress.h"
 
 #define BACKUP_VERSION 1
 /* Of a store to which partitions were added: a u32 of how many stands behind `partitions`. */
@@ -45,10 +47,12 @@ struct backup_writer;
 KV_MUST_CHECK enum status backup_writer_new(const char *path, const struct backup_head *head,
                                             struct backup_writer **ret, struct file_error *error);
 
-/* The same as an increment (backup_chain.h), which is borrowed as long as the writer lives; NULL: whole. */
+/* The same as an increment (backup_chain.h), which is borrowed as long as the writer lives; NULL: whole.
+ * With a key it is encrypted (backup_cipher.h). */
 struct backup_increment;
 KV_MUST_CHECK enum status backup_writer_new_since(struct backup_increment *increment,
-                                                  const char *path, const struct backup_head *head,
+                                                  const char *path, const struct backup_key *key,
+                                                  const struct backup_head *head,
                                                   struct backup_writer **ret,
                                                   struct file_error *error);
 
@@ -72,21 +76,19 @@ struct backup_error {
     char text[512];
 };
 
-/* How far a long reading is. */
-struct backup_progress {
-    void (*tell)(void *context, uint64_t done, uint64_t total);
-    void *context;
-};
-
 /* Read and check all of it, or all that an increment stands for;
- * parts[g] is group g's. progress may be NULL. IO; VERSION; CORRUPT: a person is told where and why. */
-KV_MUST_CHECK enum status
-backup_file_check(const char *path, const struct backup_progress *progress, struct backup_head *ret,
-                  struct backup_part ret_parts[KV_GROUPS_MAX], struct backup_error *error);
+ * parts[g] is group g's. progress may be NULL. IO; VERSION; CORRUPT: a person is told where and why.
+ * INVALID: it is encrypted, and the key is missing or wrong. */
+KV_MUST_CHECK enum status backup_file_check(const char *path, const struct backup_key *key,
+                                            const struct backup_progress *progress,
+                                            struct backup_head *ret,
+                                            struct backup_part ret_parts[KV_GROUPS_MAX],
+                                            struct backup_error *error);
 
 /* Only the head, and the id of the cluster; 0: it had none, as in version 0.1. No digest is checked.
  * Statuses as above. */
-KV_MUST_CHECK enum status backup_file_peek(const char *path, struct backup_head *ret,
-                                           kv_epoch *ret_id, struct backup_error *error);
+KV_MUST_CHECK enum status backup_file_peek(const char *path, const struct backup_key *key,
+                                           struct backup_head *ret, kv_epoch *ret_id,
+                                           struct backup_error *error);
 
 #endif

@@ -37,7 +37,7 @@ struct backup_increment {
     uint8_t chunk[CHUNK_BYTES_MAX];
     size_t chunk_bytes;
 
-    struct file_writer *file;     /* NULL while the parent is cut */
+    struct backup_sink *sink;     /* NULL while the parent is cut */
     uint64_t run_from, run_bytes; /* in the parent; not written yet */
     struct kv_buffer own;         /* or these are not */
 };
@@ -52,7 +52,7 @@ static int compare_cb(const void *a, const void *b)
 static void put_run(struct backup_increment *increment, uint64_t bytes, uint64_t from)
 {
     const uint64_t words[] = {htole64(bytes), htole64(from)};
-    file_writer_put(increment->file, words, sizeof words);
+    backup_sink_put(increment->sink, words, sizeof words);
 }
 
 static void flush(struct backup_increment *increment)
@@ -61,7 +61,7 @@ static void flush(struct backup_increment *increment)
         put_run(increment, increment->run_bytes, increment->run_from);
     } else if (increment->own.size > 0) {
         put_run(increment, increment->own.size, BACKUP_RUN_OWN);
-        file_writer_put(increment->file, increment->own.data, increment->own.size);
+        backup_sink_put(increment->sink, increment->own.data, increment->own.size);
     }
     increment->run_bytes = 0;
     kv_buffer_clear(&increment->own);
@@ -111,7 +111,7 @@ static void cut(struct backup_increment *increment)
 {
     const kv_slice chunk = kv_slice_of(increment->chunk, increment->chunk_bytes);
     increment->chunk_bytes = 0;
-    if (increment->file != NULL) {
+    if (increment->sink != NULL) {
         write_chunk(increment, chunk);
         return;
     }
@@ -160,14 +160,20 @@ static enum status learn_parent(struct backup_increment *increment, const char *
                                    &increment->parent_digest, sizeof(uint64_t), error);
 }
 
-enum status backup_increment_new(const char *parent, const char *path,
+enum status backup_increment_new(const char *parent, const char *path, const struct backup_key *key,
                                  struct backup_increment **ret, struct file_error *error)
 {
     struct backup_increment *increment = kv_alloc_zero(1, sizeof *increment);
     for (uint32_t i = 0; i <= UINT8_MAX; i++) {
         increment->gear[i] = XXH3_64bits(&i, sizeof i);
     }
-    enum status status = backup_chain_open(parent, &increment->parent, error);
+    enum status status = backup_chain_open(parent, key, &increment->parent, error);
+    if (status == STATUS_OK && key != NULL && !backup_is_encrypted(parent)) {
+        status = file_fail(
+            error, STATUS_INVALID,
+            "%s is not encrypted, so an encrypted backup cannot depend on it; take a full backup",
+            parent);
+    }
     status = status == STATUS_OK ? learn_parent(increment, parent, path, error) : status;
     if (status != STATUS_OK) {
         backup_increment_destroy(&increment);
@@ -181,17 +187,17 @@ const struct backup_chain *backup_increment_parent(const struct backup_increment
     return increment->parent;
 }
 
-void backup_increment_begin(struct backup_increment *increment, struct file_writer *file)
+void backup_increment_begin(struct backup_increment *increment, struct backup_sink *sink)
 {
     const char *name = basename(increment->parent_path.text);
     const uint64_t head[] = {htole64(BACKUP_INCREMENT_MAGIC), increment->parent_digest,
                              htole64(strlen(name))};
-    increment->file = file;
+    increment->sink = sink;
     increment->chunk_bytes = 0;
     increment->run_bytes = 0;
     kv_buffer_clear(&increment->own);
-    file_writer_put(file, head, sizeof head);
-    file_writer_put(file, name, strlen(name));
+    backup_sink_put(sink, head, sizeof head);
+    backup_sink_put(sink, name, strlen(name));
 }
 
 void backup_increment_end(struct backup_increment *increment)

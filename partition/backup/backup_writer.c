@@ -12,6 +12,7 @@
 
 struct backup_writer {
     struct file_writer *file;
+    struct backup_sink sink;
     struct backup_increment *increment;
     XXH3_state_t *all, *part;
     uint32_t groups, begun; /* images */
@@ -24,7 +25,7 @@ static void put(struct backup_writer *writer, const void *data, size_t size)
     if (writer->increment != NULL) {
         backup_increment_put(writer->increment, kv_slice_of(data, size));
     } else {
-        file_writer_put(writer->file, data, size);
+        backup_sink_put(&writer->sink, data, size);
     }
     XXH3_64bits_update(writer->all, data, size);
 }
@@ -55,12 +56,12 @@ static void put_head(struct backup_writer *writer, const struct backup_head *hea
 enum status backup_writer_new(const char *path, const struct backup_head *head,
                               struct backup_writer **ret, struct file_error *error)
 {
-    return backup_writer_new_since(NULL, path, head, ret, error);
+    return backup_writer_new_since(NULL, path, /* key */ NULL, head, ret, error);
 }
 
 enum status backup_writer_new_since(struct backup_increment *increment, const char *path,
-                                    const struct backup_head *head, struct backup_writer **ret,
-                                    struct file_error *error)
+                                    const struct backup_key *key, const struct backup_head *head,
+                                    struct backup_writer **ret, struct file_error *error)
 {
     struct file_writer *file;
     *ret = NULL;
@@ -70,9 +71,10 @@ enum status backup_writer_new_since(struct backup_increment *increment, const ch
     }
     struct backup_writer *writer = kv_alloc_zero(1, sizeof *writer);
     writer->file = file;
+    backup_sink_init(&writer->sink, file, key);
     writer->increment = increment;
     if (increment != NULL) {
-        backup_increment_begin(increment, file);
+        backup_increment_begin(increment, &writer->sink);
     }
     writer->all = XXH3_createState();
     writer->part = XXH3_createState();
@@ -120,6 +122,7 @@ static void release(struct backup_writer **writer_ref)
 {
     XXH3_freeState((*writer_ref)->all);
     XXH3_freeState((*writer_ref)->part);
+    backup_sink_close(&(*writer_ref)->sink);
     kv_free(*writer_ref);
     *writer_ref = NULL;
 }
@@ -137,6 +140,7 @@ enum status backup_writer_finish(struct backup_writer **writer_ref, struct file_
     if (writer->increment != NULL) {
         backup_increment_end(writer->increment);
     }
+    backup_sink_end(&writer->sink);
     status = file_writer_commit(&writer->file, error);
     release(writer_ref);
     return status;

@@ -1,8 +1,10 @@
 """Series of backups, restores into other shapes, and clients that outlive their cluster."""
 import json
 import os
+import pty
 import shutil
 import urllib.request
+from datetime import datetime, timedelta, timezone
 
 from rig import PATIENCE_S, SMALL_LOG, Case, ask, kill, kvctl, restart, run, until
 
@@ -52,6 +54,71 @@ class Backups(Case):
             self.assertEqual(kvctl("partition", "even").stdout.count("serving"), partitions)
         kvctl("backup", "--keep", 1, self.series, code=4)
         self.assertTrue(files[0].exists())
+
+    def test_an_increment_transfers_a_hundredth_and_a_terminal_sees_progress(self):
+        run("kvbench", "run", "-w", "put", "-n", 8000, "--value-bytes", 1000, "--load-only")
+        screen, terminal = pty.openpty()
+        self.addCleanup(os.close, screen)
+        self.addCleanup(os.close, terminal)
+        full = ask("backup", "--keep", 9, self.series)
+        self.assertEqual(full["received_bytes"], full["bytes"])
+        self.assertEqual(self.spawn("kvctl", "backup", "check", full["file"], stderr=terminal).wait(), 0)
+        os.write(terminal, b"end")
+        self.assertRegex(os.read(screen, 4096), rb"of 8\.\d MB, [\d.]+ MB/s, \d+:\d\d left")
+        kvctl("put", "!first", "shifts all rows")
+        self.assertLess(ask("backup", "--keep", 9, self.series)["received_bytes"], full["bytes"] / 100)
+
+    def test_a_restore_takes_the_newest_backup_that_is_not_later(self):
+        for i in range(4):
+            kvctl("put", "k", i)
+            kvctl("backup", "--full-every", 3, self.series)
+        files = self.files()
+        rows = ask("backup", "check", *files)
+        self.assertEqual([row["kind"] for row in rows], ["full", "incremental", "incremental", "full"])
+        kvctl("backup", "--full-every", 65, self.series, code=2)
+        times = [datetime.fromtimestamp(0, timezone.utc) + timedelta(microseconds=row["time_us"]) for row in rows]
+
+        def refusal(time, code=2):  # the cluster's directory is in use, which shows after the choice
+            return kvctl("restore", self.series, "--at", time, code=code, env={**os.environ, "TZ": "EAST-2"}).stderr
+
+        self.assertIn(files[2].name, refusal(f"{times[2]:%FT%T.%f}Z"))
+        self.assertIn(files[3].name, refusal(f"{times[3]:%FT%T}Z"))
+        for form in ("2001-02-03T04:05:00Z", "2001-02-03 04:05 UTC", "20010203T040500Z", "2001-02-03 06:05",
+                     "2001-02-03T05:05:00,123456789+01:00", "2001-02-02 22:35:00 -0530", "@981173100"):
+            self.assertIn("all backups are later than 2001-02-03T04:05:00Z", refusal(form, code=1))
+        for form in ("2001-02-03", "04:05", "2001-02-30 04:05", "2001-02-03 04:05 PM", "@981173100000"):
+            self.assertIn("not a valid date and time", refusal(form))
+        self.destroy()
+        kvctl("restore", self.series, "--nodes", 1, "--at", f"{times[2] - timedelta(microseconds=1):%FT%T.%f}Z")
+        self.assertEqual(kvctl("get", "k").stdout, "1\n")
+
+    def test_an_encrypted_series_needs_its_key_and_shows_no_data(self):
+        key, other = self.work / "key", self.work / "other"
+        for path, code in ((key, 0), (other, 0), (key, 4)):
+            kvctl("keygen", "backup", path, timeout=None, code=code)
+        self.assertEqual(key.stat().st_mode & 0o777, 0o600)
+        kvctl("backup", "--keep", 9, self.series)
+        for value in ("old secret", "new secret"):
+            kvctl("put", "k", value)
+            kvctl("backup", "--keep", 9, "--backup-key", key, self.series)
+        plain, full, increment = self.files()
+        self.assertNotIn(b"secret", full.read_bytes() + increment.read_bytes())
+        key.write_bytes(b"\xef\xbb\xbf " + key.read_bytes().strip().upper() + b" \r\n\r\n")
+        self.assertEqual([row["kind"] for row in ask("backup", "check", "--backup-key", key, full, increment)],
+                         ["full", "incremental"])
+        self.assertIn("not encrypted", kvctl("backup", "check", "--backup-key", key, plain).stderr)
+        for data, code in ((full.read_bytes(), 0), (full.read_bytes()[:-1], 1)):
+            done = kvctl("backup", "check", "--backup-key", key, "-", input=data, text=False, code=code)
+        self.assertRegex(done.stderr, b"standard input is damaged.*truncated")
+        self.assertIn("are encrypted", kvctl("backup", "--keep", 1, self.series, code=1).stderr)
+        kvctl("backup", "--keep", 1, "--backup-key", other, self.series)  # it keeps what it cannot read
+
+        self.destroy()
+        for words, why in (((), "give its key"), (("--backup-key", other), "another key"), (("--backup-key", full), "not a backup key")):
+            self.assertIn(why, kvctl("restore", increment, *words, code=1).stderr)
+            self.assertFalse(list(self.cluster.glob("*")))
+        kvctl("restore", increment, "--nodes", 1, "--backup-key", "/dev/stdin", input=key.read_text())
+        self.assertEqual(kvctl("get", "k").stdout, "new secret\n")
 
     def test_a_series_outlasts_an_outage_and_has_one_writer(self):
         series = self.spawn("kvctl", "backup", "--every", "300ms", "-q", "-o", "json", self.series)

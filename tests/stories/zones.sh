@@ -49,10 +49,14 @@ expect 0 kvctl cluster add-node --zone c --timeout 60s
 expect 0 kvctl node even --timeout 60s
 await 60 are_apart
 
-say "a restore takes its zones from the new cluster, and has no preferences"
+say "a restore takes its zones from the new cluster, and keeps the preferences that fit"
 expect 0 kvctl backup "$work/backup.kvb"
 expect 0 kvctl cluster destroy -q
-expect 0 kvctl restore "$work/backup.kvb" --zones x,y,z
+expect 0 kvctl restore "$work/backup.kvb" --zones x,y,c
+has "what is dropped" "'a' of group 2 becomes 'any'" "$err"
 await 60 are_apart
-same "the preference" any "$(kvctl leader prefer -o json | jq -r .preferred)"
+await 60 led_from c c c
+expect 0 kvctl leader prefer x --group 1
+await 60 led_from c x c
+same "the preference" c "$(kvctl leader prefer -o json | jq -r .preferred)"
 done_

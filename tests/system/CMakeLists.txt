@@ -19,7 +19,7 @@ foreach(test addresses backup backup_leases
     nodes_down oracle_away own_directory pipe_shapes placement ranges slow_links survive_kills timeline typed_input users watch workers)
   kv_script(system ${test} ${test}.sh)
 endforeach()
-foreach(test elastic_bank elastic_nodes elastic_partitions elastic_planner procedure_bank procedure_faults procedures salvage service_bank)
+foreach(test elastic_bank elastic_nodes elastic_partitions elastic_planner procedure_bank procedure_faults procedures salvage salvage_fill service_bank)
   kv_script(system ${test} ${test}.sh TIMEOUT 900)
 endforeach()
 

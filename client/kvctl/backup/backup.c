@@ -74,8 +74,8 @@ static uint64_t total_bytes(const struct backup *backup)
 static enum kvctl_exit write_file(struct backup *backup)
 {
     enum kvctl_exit code = KVCTL_EXIT_OK;
-    if (backup_writer_new_since(backup->increment, backup->path, &backup->head, &backup->writer,
-                                &backup->error) != STATUS_OK) {
+    if (backup_writer_new_since(backup->increment, backup->path, backup->key, &backup->head,
+                                &backup->writer, &backup->error) != STATUS_OK) {
         return KVCTL_EXIT_FAILURE;
     }
     struct stat about;
@@ -93,11 +93,11 @@ static enum kvctl_exit write_file(struct backup *backup)
     return code;
 }
 
-static enum kvctl_exit attempt(struct backup *backup)
+static enum kvctl_exit attempt(struct backup *backup, bool is_last)
 {
     enum kvctl_exit code = KVCTL_EXIT_UNAVAILABLE;
     backup->head.cut = (kv_timestamp){0};
-    if (backup_cut(backup) == KV_OK) {
+    if (backup_cut(backup, is_last) == KV_OK) {
         backup_lease_begin(backup);
         code = write_file(backup);
         backup_lease_end(backup);
@@ -121,7 +121,7 @@ static enum kvctl_exit attempt_repeatedly(struct backup *backup)
         if (prepared != KV_OK) {
             return fail(backup, KVCTL_EXIT_UNAVAILABLE);
         }
-        const enum kvctl_exit code = attempt(backup);
+        const enum kvctl_exit code = attempt(backup, count == ATTEMPTS_MAX);
         if (code == KVCTL_EXIT_OK) {
             return code;
         }
@@ -185,11 +185,12 @@ static void print_summary(const struct backup *backup)
     }
 }
 
-enum kvctl_exit kvctl_backup_once(const struct kvctl_options *options, const char *path,
-                                  const struct kvctl_parent *parent)
+enum kvctl_exit kvctl_backup_once(const struct kvctl_options *options, const struct backup_key *key,
+                                  const char *path, const struct kvctl_parent *parent)
 {
     struct backup *backup = kv_alloc_zero(1, sizeof *backup);
     backup->options = options;
+    backup->key = key;
     backup->path = path;
     backup->parent = parent;
     backup->summary = summary_of(backup->path);
@@ -197,7 +198,7 @@ enum kvctl_exit kvctl_backup_once(const struct kvctl_options *options, const cha
     kvctl_catch_signals();
     /* The parent first: the nodes need room for their images until they are read. */
     enum kvctl_exit code =
-        parent->path == NULL || backup_increment_new(parent->path, path, &backup->increment,
+        parent->path == NULL || backup_increment_new(parent->path, path, key, &backup->increment,
                                                      &backup->error) == STATUS_OK
             ? connect_clients(backup)
             : fail(backup, KVCTL_EXIT_FAILURE);

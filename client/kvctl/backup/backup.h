@@ -18,14 +18,42 @@ struct kvctl_parent {
 };
 
 /* One backup into a file, and its summary. */
-enum kvctl_exit kvctl_backup_once(const struct kvctl_options *options, const char *path,
-                                  const struct kvctl_parent *parent);
+enum kvctl_exit kvctl_backup_once(const struct kvctl_options *options, const struct backup_key *key,
+                                  const char *path, const struct kvctl_parent *parent);
 
-/* --every, --keep */
-enum kvctl_exit kvctl_backup_series(const struct kvctl_options *options, const char *directory);
+/* --every, --keep, --full-every */
+enum kvctl_exit kvctl_backup_series(const struct kvctl_options *options,
+                                    const struct backup_key *key, const char *directory);
 
-/* The newest backup in a directory, for a restore. Says which, and which others might be meant. */
-enum kvctl_exit kvctl_backup_newest(const struct kvctl_options *options, const char *directory,
+/* The newest backup in a directory that is not later than --at, for a restore. Says which, and
+ * which others might be meant. */
+enum kvctl_exit kvctl_backup_newest(const struct kvctl_options *options,
+                                    const struct backup_key *key, const char *directory,
                                     struct file_path *ret);
+
+/* restore_time.c: the last microsecond since 1970 that a TIME includes. False: it is none. */
+bool kvctl_restore_time_parse(const char *text, uint64_t *ret_us);
+
+/* ---- backup_input.c ---- */
+
+/* --backup-key; *ret is NULL without it. */
+enum kvctl_exit kvctl_backup_key(const struct kvctl_options *options, struct backup_key **ret);
+
+/* A backup to check or restore. A pipe is copied first, because it is read more than once. */
+struct kvctl_backup_input {
+    const struct kvctl_options *options; /* the caller sets these three */
+    const char *command;
+    const struct backup_key *key;
+    struct file_path path;
+    const char *pipe; /* what to call it; NULL: `path` is no copy */
+    uint64_t bytes;   /* once it is checked */
+};
+
+/* `word` is a file, a pipe or "-". Close the input in any case. */
+enum kvctl_exit kvctl_backup_input_open(struct kvctl_backup_input *input, const char *word);
+void kvctl_backup_input_close(struct kvctl_backup_input *input);
+
+/* Read all of it, with progress on a terminal. */
+enum kvctl_exit kvctl_backup_input_check(struct kvctl_backup_input *input, struct backup_head *ret);
 
 #endif

@@ -11,125 +11,173 @@
 #include "client/kvctl/service/service_backup.h"
 #include "partition/backup/backup_chain.h"
 
-static enum kvctl_exit run_backup(const struct kvctl_command *command,
-                                  const struct kvctl_options *options)
+static enum kvctl_exit back_up(const struct kvctl_options *options, const struct backup_key *key,
+                               const char *path)
 {
-    const char *path = kvctl_arguments_of(command, options).words[0];
     const bool to_stdout = strcmp(path, "-") == 0;
     struct kvctl_parent parent = {.path = options->since};
     struct backup_error error;
-    const bool series =
-        kvctl_given(options, KVCTL_OPTION_EVERY) || kvctl_given(options, KVCTL_OPTION_KEEP);
+    const bool series = kvctl_given(options, KVCTL_OPTION_EVERY) ||
+                        kvctl_given(options, KVCTL_OPTION_KEEP) ||
+                        kvctl_given(options, KVCTL_OPTION_FULL_EVERY);
     if (service_is_named(options)) {
-        return series || parent.path != NULL
+        return series || parent.path != NULL || key != NULL
                    ? kvctl_fail(options, KVCTL_EXIT_USAGE,
                                 "backup: a BFT service has only single, full backups; leave out "
-                                "--since, --every and --keep")
+                                "--since, --every, --keep, --full-every and --backup-key")
                    : service_backup_by_card(options, path);
     }
     if (series) {
         return parent.path == NULL && !to_stdout
-                   ? kvctl_backup_series(options, path)
+                   ? kvctl_backup_series(options, key, path)
                    : kvctl_fail(options, KVCTL_EXIT_USAGE,
-                                "backup: --every and --keep require a directory, and cannot be "
+                                "backup: --full-every, --every and --keep require a directory, and "
+                                "cannot be "
                                 "combined with --since");
     }
     if (to_stdout && isatty(STDOUT_FILENO) == 1) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE, "backup: stdout is a terminal; redirect it");
     }
-    if (parent.path != NULL &&
-        backup_file_check(parent.path, NULL, &parent.head, parent.parts, &error) != STATUS_OK) {
+    if (parent.path != NULL && backup_file_check(parent.path, key, NULL, &parent.head, parent.parts,
+                                                 &error) != STATUS_OK) {
         return kvctl_fail(options, KVCTL_EXIT_FAILURE, "backup: --since %s", error.text);
     }
-    return kvctl_backup_once(options, path, &parent);
+    return kvctl_backup_once(options, key, path, &parent);
+}
+
+static enum kvctl_exit run_backup(const struct kvctl_command *command,
+                                  const struct kvctl_options *options)
+{
+    struct backup_key *key = NULL;
+    enum kvctl_exit code = kvctl_backup_key(options, &key);
+    if (code == KVCTL_EXIT_OK) {
+        code = back_up(options, key, kvctl_arguments_of(command, options).words[0]);
+    }
+    backup_key_destroy(&key);
+    return code;
 }
 
 /* Of a BFT service, as far as the head of an ordinary backup can describe it. */
-static bool check_signed(const char *path, struct backup_head *ret, struct backup_error *error)
+static enum kvctl_exit check_signed(const struct kvctl_backup_input *input, struct backup_head *ret)
 {
     struct service_backup backup;
-    const char *why = service_backup_open(path, &backup);
+    const char *why = service_backup_open(input->path.text, &backup);
     *ret = (struct backup_head){.partitions = 1, .created_us = backup.created_us};
     memcpy(ret->cluster, backup.name, sizeof backup.name);
-    snprintf(error->text, sizeof error->text, "%s: %s", path, why != NULL ? why : "");
     service_backup_close(&backup);
-    return why == NULL;
+    if (why != NULL) {
+        return kvctl_fail(input->options, KVCTL_EXIT_FAILURE, "backup check: %s: %s",
+                          input->pipe != NULL ? input->pipe : input->path.text, why);
+    }
+    return KVCTL_EXIT_OK;
 }
 
-static enum kvctl_exit run_backup_check(const struct kvctl_command *command,
-                                        const struct kvctl_options *options)
+/* Appends a row if the backup is intact. */
+static enum kvctl_exit check_one(const struct kvctl_options *options, const struct backup_key *key,
+                                 const char *word, json_t *rows)
 {
-    const struct kvctl_arguments arguments = kvctl_arguments_of(command, options);
+    struct kvctl_backup_input input = {.options = options, .command = "backup check", .key = key};
+    struct backup_head head;
+    enum kvctl_exit code = kvctl_backup_input_open(&input, word);
+    if (code == KVCTL_EXIT_OK) {
+        code = service_is_backup(input.path.text) ? check_signed(&input, &head)
+                                                  : kvctl_backup_input_check(&input, &head);
+    }
+    if (code == KVCTL_EXIT_OK) {
+        json_array_append_new(
+            rows,
+            json_pack("{so ss so si sI ss}", "file", survey_text(word, strlen(word)), "kind",
+                      backup_is_increment(input.path.text, key) ? "incremental" : "full", "cluster",
+                      survey_text(head.cluster, strlen(head.cluster)), "partitions",
+                      head.partitions, "time_us", (json_int_t)head.created_us, "verdict", "ok"));
+    }
+    kvctl_backup_input_close(&input);
+    return code;
+}
+
+static enum kvctl_exit check_all(const struct kvctl_options *options, const struct backup_key *key,
+                                 struct kvctl_arguments arguments)
+{
     if (arguments.count == 0) { /* scripts may have a backup of that name */
         kvctl_note(options,
                    "note: no FILE to check was given, so this writes a backup named 'check'");
-        return kvctl_backup_once(options, "check", &(struct kvctl_parent){0});
+        return kvctl_backup_once(options, key, "check", &(struct kvctl_parent){0});
     }
     enum kvctl_exit code = KVCTL_EXIT_OK;
     json_t *rows = json_array();
     for (uint32_t i = 0; i < arguments.count; i++) {
-        const char *path = arguments.words[i];
-        struct backup_head head;
-        struct backup_part parts[KV_GROUPS_MAX];
-        struct backup_error error;
-        if (service_is_backup(path)
-                ? !check_signed(path, &head, &error)
-                : backup_file_check(path, NULL, &head, parts, &error) != STATUS_OK) {
-            code = kvctl_fail(options, KVCTL_EXIT_FAILURE, "backup check: %s", error.text);
-            continue;
-        }
-        json_array_append_new(
-            rows,
-            json_pack("{so ss so si sI ss}", "file", survey_text(path, strlen(path)), "kind",
-                      backup_is_increment(path) ? "incremental" : "full", "cluster",
-                      survey_text(head.cluster, strlen(head.cluster)), "partitions",
-                      head.partitions, "time_us", (json_int_t)head.created_us, "verdict", "ok"));
+        const enum kvctl_exit checked = kvctl_interrupted()
+                                            ? KVCTL_EXIT_INTERRUPTED
+                                            : check_one(options, key, arguments.words[i], rows);
+        code = checked == KVCTL_EXIT_OK ? code : checked;
     }
     kvctl_print_records_result(options, rows);
     return kvctl_flush(options, code);
 }
 
+static enum kvctl_exit run_backup_check(const struct kvctl_command *command,
+                                        const struct kvctl_options *options)
+{
+    struct backup_key *key = NULL;
+    enum kvctl_exit code = kvctl_backup_key(options, &key);
+    if (code == KVCTL_EXIT_OK) {
+        code = check_all(options, key, kvctl_arguments_of(command, options));
+    }
+    backup_key_destroy(&key);
+    return code;
+}
+
 /* name, arguments, least and most of them, options, detail, function, summary, text */
 static const struct kvctl_command commands[] = {
-    {"backup check", "FILE...", 0, KVCTL_ARGUMENTS_MAX, KVCTL_SET(KVCTL_WITH_CLIENT), 0,
-     run_backup_check, "verify the checksums of backup files",
+    {"backup check", "FILE...", 0, KVCTL_ARGUMENTS_MAX,
+     KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(BACKUP_KEY)), 0, run_backup_check,
+     "verify the checksums of backup files",
      "Needs no cluster. Exit code 1 if a backup is damaged, or a file that it depends on is "
-     "missing.\n"
+     "missing. The FILE '-' is stdin. A pipe is first copied to $TMPDIR or /var/tmp.\n"
      "\n"
-     "  kvctl backup check backups/*.kvb\n"},
+     "  kvctl backup check backups/*.kvb\n"
+     "  zcat monday.kvb.gz | kvctl backup check -\n"},
     {"backup", "FILE|DIR|-", 1, 1,
-     KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(EVERY), KVCTL_WITH(KEEP), KVCTL_WITH(SINCE)), 0,
-     run_backup, "write a consistent backup of a running cluster",
+     KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(EVERY), KVCTL_WITH(KEEP), KVCTL_WITH(SINCE),
+               KVCTL_WITH(FULL_EVERY), KVCTL_WITH(BACKUP_KEY)),
+     0, run_backup, "write a consistent backup of a running cluster",
      "The backup holds all groups at one point in the order of commands. It is written as "
      "FILE.partial and renamed when complete. Progress goes to stderr. Commands may pause for "
-     "up to two seconds. Exit code 5 if a group's snapshot could not be taken or read in time; "
-     "try again. --timeout (30s) applies to each answer from a node. For a BFT service, this is "
-     "'service backup'.\n"
+     "up to two seconds. Exit code 5 if a group's snapshot could not be taken or read in up to "
+     "three attempts. --timeout (30s) applies to each answer from a node. For a BFT service, "
+     "this is 'service backup'.\n"
      "\n"
      "  kvctl backup monday.kvb\n"
      "  kvctl backup - | gzip >monday.kvb.gz\n"
      "  kvctl backup --since monday.kvb tuesday.kvb    incremental; keep both in one directory\n"
      "  kvctl backup --every 1h --keep 24 backups      a series of full and incremental backups\n"
      "  kvctl backup --keep 24 backups                 the next of that series, for a timer\n"
+     "  kvctl backup --every 5m --full-every 48 --keep 288 backups\n"
+     "  kvctl backup --backup-key backup.key monday.kvb\n"
      "  kvctl backup -o json monday.kvb\n"},
-    {"salvage", "FILE DIR...", 2, KVCTL_ARGUMENTS_MAX, KVCTL_SET(KVCTL_WITH(KVD)), 0,
+    {"salvage", "FILE DIR...", 2, KVCTL_ARGUMENTS_MAX,
+     KVCTL_SET(KVCTL_WITH(KVD), KVCTL_WITH(FILL_FROM), KVCTL_WITH(BACKUP_KEY)), 0,
      kvctl_run_salvage, "build a backup from surviving disks after a majority is lost",
      "Stop all nodes, then pass copies of all remaining data directories. It reports what is "
      "lost, asks for confirmation on stdin (exit code 4 without it), and writes a file for "
      "'kvctl restore'. See docs/operations/recovery.md.\n"
      "\n"
-     "  kvctl salvage saved.backup n1 n3\n"},
-    {"restore", "FILE|DIR|-", 1, 1, KVCTL_SET(KVCTL_WITH_NEW_CLUSTER), 0, kvctl_run_restore,
-     "start a new local cluster from a backup",
+     "  kvctl salvage saved.backup n1 n3\n"
+     "  kvctl salvage saved.backup n1 n3 --fill-from monday.kvb\n"},
+    {"restore", "FILE|DIR|-", 1, 1,
+     KVCTL_SET(KVCTL_WITH_NEW_CLUSTER, KVCTL_WITH(AT), KVCTL_WITH(BACKUP_KEY)), 0,
+     kvctl_run_restore, "start a new local cluster from a backup",
      "Works like 'kvctl cluster start', in a directory that is missing or empty (otherwise "
      "exit code 2). The name and partitions default to those of the backup; with --partitions, "
      "partitions are added or retired afterwards. The file is verified first: exit code 1 if "
      "it is damaged. The cluster gets a new id, so it refuses running clients of the old one. "
      "It runs without TLS unless --secure is given. Given a DIR, it restores the newest backup "
-     "there. A pipe is first copied to $TMPDIR or /var/tmp.\n"
+     "there, or the newest that is not later than --at; a TIME without a zone is local. "
+     "A pipe is first copied to $TMPDIR or /var/tmp.\n"
      "\n"
      "  kvctl restore monday.kvb --dir /tmp/kv-monday\n"
      "  kvctl restore backups --dir /tmp/kv-latest\n"
+     "  kvctl restore backups --at 2026-12-25T22:50:00Z --dir /tmp/kv-before\n"
      "  zcat monday.kvb.gz | kvctl restore - --dir /tmp/kv-monday\n"
      "  kvctl restore monday.kvb --dir /tmp/kv-monday --nodes 5 --name monday\n"},
 };

@@ -16,6 +16,10 @@
 #define LEADERLESS_MS 20000
 #define MARK_MS       UINT64_C(30000)
 
+/* A snapshot that no node reports for so long has probably gone with a leader. Only the last
+ * attempt waits longer. */
+#define LOST_MS 6000
+
 /* A node that says that it is writing makes progress. These only end the wait for a disk that
  * hangs, or for nodes that are never idle at the same time. */
 #define CHECKPOINTS_MS (UINT64_C(30) * 60 * 1000)
@@ -41,7 +45,7 @@ static kv_status await_groups(struct backup *backup, kv_status (*ask)(struct bac
                               uint64_t silence_ms, uint64_t busy_ms)
 {
     const uint64_t busy_until_us = kv_now_us() + busy_ms * 1000;
-    const uint64_t silence_us = kvctl_timeout_ms(backup->options, silence_ms) * 1000;
+    const uint64_t silence_us = silence_ms * 1000;
     uint64_t silent_since_us[KV_GROUPS_MAX] = {0};
     while (true) {
         bool ready = true;
@@ -71,8 +75,9 @@ static kv_status ask_to_prepare(struct backup *backup, uint32_t group)
 
 kv_status backup_prepare(struct backup *backup)
 {
-    const kv_status status = await_groups(backup, ask_to_prepare, LEADERLESS_MS,
-                                          kvctl_timeout_ms(backup->options, CHECKPOINTS_MS));
+    const kv_status status =
+        await_groups(backup, ask_to_prepare, kvctl_timeout_ms(backup->options, LEADERLESS_MS),
+                     kvctl_timeout_ms(backup->options, CHECKPOINTS_MS));
     return backup_explain(backup, status,
                           "the leaders are writing checkpoints, or are unavailable");
 }
@@ -165,7 +170,7 @@ static kv_status ask_for_snapshot(struct backup *backup, uint32_t group)
     return status;
 }
 
-kv_status backup_cut(struct backup *backup)
+kv_status backup_cut(struct backup *backup, bool is_last_attempt)
 {
     struct backup_head *head = &backup->head;
     const kv_op op = {.code = KV_OP_MARK, .deadline_us = kv_now_us() + MARK_MS * 1000};
@@ -181,7 +186,9 @@ kv_status backup_cut(struct backup *backup)
     head->added = kv_directory_added(backup->client, head->partitions);
     kv_result_free(result);
     memset(backup->snapshots, 0, sizeof backup->snapshots);
-    status = await_groups(backup, ask_for_snapshot, BACKUP_SILENCE_MS, SNAPSHOTS_MS);
+    const uint64_t silence_ms = kvctl_timeout_ms(backup->options, BACKUP_SILENCE_MS);
+    status = await_groups(backup, ask_for_snapshot,
+                          is_last_attempt ? silence_ms : MIN(silence_ms, LOST_MS), SNAPSHOTS_MS);
     head->cut.group.value = (uint16_t)backup->snapshots[0].cut_group;
     return status;
 }

@@ -24,6 +24,7 @@
 
 struct backup {
     const struct kvctl_options *options;
+    const struct backup_key *key;
     const char *path;
     const struct kvctl_parent *parent;
     struct backup_increment *increment; /* NULL: it is full */
@@ -48,7 +49,7 @@ struct backup {
 
 /* The statuses are those of the library; backup->error says why. Nothing is reported. */
 kv_status backup_prepare(struct backup *backup);
-kv_status backup_cut(struct backup *backup);
+kv_status backup_cut(struct backup *backup, bool is_last_attempt);
 
 /* Put the client's last error into backup->error, after `what`. Returns `status`. */
 kv_status backup_explain(struct backup *backup, kv_status status, const char *what);

@@ -25,16 +25,18 @@
 
 #define FULL        ".full.kvb"
 #define INCREMENTAL ".incr.kvb"
+#define STAMP       "%Y%m%dT%H%M%SZ"
 #define PATTERN     "+([0-9])-+([0-9])T+([0-9])Z@(" FULL "|" INCREMENTAL ")"
 
 /* A day of hourly backups is the most that one damaged file takes with it. */
-#define CHAIN_FILES_MAX 24
+#define CHAIN_FILES_DEFAULT 24
 
 /* Behind a failure: an election is over long before, and a full disk is not hammered. */
 #define RETRY_MS 60000
 
 struct series {
     const struct kvctl_options *options;
+    const struct backup_key *key;
     const char *directory;
     int handle; /* of it, locked */
 };
@@ -109,12 +111,12 @@ static struct file_path path_of(const struct series *series, const struct listin
     return path;
 }
 
-static bool is_sound(const char *path)
+static bool is_sound(const struct series *series, const char *path)
 {
     struct backup_head head;
     struct backup_part parts[KV_GROUPS_MAX];
     struct backup_error error;
-    return backup_file_check(path, NULL, &head, parts, &error) == STATUS_OK;
+    return backup_file_check(path, series->key, NULL, &head, parts, &error) == STATUS_OK;
 }
 
 /* ---- Pruning ---- */
@@ -141,8 +143,8 @@ static bool is_irreplaceable(const struct series *series, const struct listing *
     struct backup_head head;
     struct backup_error error;
     kv_epoch id;
-    const enum status status =
-        backup_file_peek(path_of(series, listing, chain.begin).text, &head, &id, &error);
+    const enum status status = backup_file_peek(path_of(series, listing, chain.begin).text,
+                                                series->key, &head, &id, &error);
     if (status != STATUS_OK) {
         if (tell && status != STATUS_CORRUPT) {
             kvctl_note(series->options, "note: keeping a backup that cannot be read: %s",
@@ -154,7 +156,7 @@ static bool is_irreplaceable(const struct series *series, const struct listing *
         return false;
     }
     const bool newest = chain.last == listing->count - 1; /* it has just been read back */
-    if (newest || is_sound(path_of(series, listing, chain.last).text)) {
+    if (newest || is_sound(series, path_of(series, listing, chain.last).text)) {
         kv_buffer_append(secured, &id, sizeof id);
     }
     if (tell) {
@@ -204,8 +206,8 @@ static enum kvctl_exit prune(const struct series *series, uint32_t keep)
     struct file_error error;
     enum kvctl_exit code = list(series, whole_cb, &listing);
     const uint32_t kept = listing.count > keep ? chain_begin(&listing, listing.count - keep) : 0;
-    if (kept > 0 && backup_chain_open(path_of(series, &listing, listing.count - 1).text, &newest,
-                                      &error) != STATUS_OK) {
+    if (kept > 0 && backup_chain_open(path_of(series, &listing, listing.count - 1).text,
+                                      series->key, &newest, &error) != STATUS_OK) {
         code = kvctl_fail(series->options, KVCTL_EXIT_FAILURE, "backup: %s", error.text);
     }
     for (uint32_t end = listing.count; kept > 0 && end > 0 && code == KVCTL_EXIT_OK;) {
@@ -224,22 +226,32 @@ static enum kvctl_exit prune(const struct series *series, uint32_t keep)
 
 /* ---- Adding ---- */
 
+static uint32_t chain_files_max(const struct kvctl_options *options)
+{
+    if (options->full_every != 0) {
+        return options->full_every;
+    }
+    return options->keep != 0 && options->keep < CHAIN_FILES_DEFAULT ? options->keep
+                                                                     : CHAIN_FILES_DEFAULT;
+}
+
 static void find_parent(const struct series *series, const struct listing *listing,
                         struct file_path *path, struct kvctl_parent *ret)
 {
-    const uint32_t keep = series->options->keep;
-    const uint32_t files_max = keep != 0 && keep < CHAIN_FILES_MAX ? keep : CHAIN_FILES_MAX;
+    const uint32_t files_max = chain_files_max(series->options);
     struct backup_error error;
     if (listing->count == 0 ||
         file_path_join(path, series->directory, listing->files[listing->count - 1]->d_name, NULL) !=
             STATUS_OK) {
         return;
     }
-    if (backup_file_check(path->text, NULL, &ret->head, ret->parts, &error) != STATUS_OK ||
-        backup_file_peek(path->text, &ret->head, &ret->id, &error) != STATUS_OK) {
+    if (backup_file_check(path->text, series->key, NULL, &ret->head, ret->parts, &error) !=
+            STATUS_OK ||
+        backup_file_peek(path->text, series->key, &ret->head, &ret->id, &error) != STATUS_OK) {
         kvctl_note(series->options, "note: %s; taking a full backup instead", error.text);
         *ret = (struct kvctl_parent){0};
-    } else if (listing->count - chain_begin(listing, listing->count - 1) < files_max) {
+    } else if (listing->count - chain_begin(listing, listing->count - 1) < files_max &&
+               (series->key == NULL || backup_is_encrypted(path->text))) {
         ret->path = path->text;
     }
 }
@@ -255,9 +267,15 @@ static enum kvctl_exit add_behind(const struct series *series, const struct list
     char stamp[sizeof "20000101T000000Z"] = "";
     const unsigned long number =
         listing->count == 0 ? 1 : number_of(listing->files[listing->count - 1]) + 1;
+    if (series->key == NULL && listing->count > 0 &&
+        backup_is_encrypted(path_of(series, listing, listing->count - 1).text)) {
+        return kvctl_fail(series->options, KVCTL_EXIT_FAILURE,
+                          "backup: the backups in %s are encrypted; give --backup-key, or use "
+                          "another directory for unencrypted ones",
+                          series->directory);
+    }
     find_parent(series, listing, &parent_path, &parent);
-    strftime(stamp, sizeof stamp, "%Y%m%dT%H%M%SZ",
-             gmtime_r(&(time_t){time(NULL)}, &(struct tm){0}));
+    strftime(stamp, sizeof stamp, STAMP, gmtime_r(&(time_t){time(NULL)}, &(struct tm){0}));
     if ((size_t)snprintf(full.text, sizeof full.text, "%s/%06lu-%s" FULL, series->directory, number,
                          stamp) >= sizeof full.text ||
         (size_t)snprintf(incremental.text, sizeof incremental.text, "%s/%06lu-%s" INCREMENTAL,
@@ -266,10 +284,10 @@ static enum kvctl_exit add_behind(const struct series *series, const struct list
     }
     parent.instead = full.text;
     const enum kvctl_exit code = kvctl_backup_once(
-        series->options, parent.path == NULL ? full.text : incremental.text, &parent);
+        series->options, series->key, parent.path == NULL ? full.text : incremental.text, &parent);
     const char *written = access(full.text, F_OK) == 0 ? full.text : incremental.text;
     if (code == KVCTL_EXIT_OK &&
-        backup_file_check(written, NULL, &parent.head, parts, &error) != STATUS_OK) {
+        backup_file_check(written, series->key, NULL, &parent.head, parts, &error) != STATUS_OK) {
         (void)unlink(written); /* it must not count as one that is kept */
         return kvctl_fail(series->options, KVCTL_EXIT_FAILURE, "backup: verification failed: %s",
                           error.text);
@@ -307,13 +325,14 @@ static enum kvctl_exit repeat(const struct series *series)
     return KVCTL_EXIT_INTERRUPTED;
 }
 
-enum kvctl_exit kvctl_backup_series(const struct kvctl_options *options, const char *directory)
+enum kvctl_exit kvctl_backup_series(const struct kvctl_options *options,
+                                    const struct backup_key *key, const char *directory)
 {
     struct file_error error;
     if (file_make_directory(NULL, directory, &error) != STATUS_OK) {
         return kvctl_fail(options, KVCTL_EXIT_FAILURE, "backup: %s", error.text);
     }
-    struct series series = {options, directory,
+    struct series series = {options, key, directory,
                             open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)};
     /* A file system without such locks is no reason to have no backups. */
     const bool usable = series.handle >= 0 &&
@@ -344,10 +363,10 @@ static void sort_by_head(const struct series *series, struct listing *listing)
         struct backup_error error;
         kv_epoch id;
         /* One that cannot be read may be the newest, so it must not be passed over in silence. */
-        const uint64_t time =
-            backup_file_peek(path_of(series, listing, i).text, &head, &id, &error) == STATUS_OK
-                ? head.created_us
-                : UINT64_MAX;
+        const uint64_t time = backup_file_peek(path_of(series, listing, i).text, series->key, &head,
+                                               &id, &error) == STATUS_OK
+                                  ? head.created_us
+                                  : UINT64_MAX;
         uint32_t at = i;
         for (; at > 0 && times[at - 1] > time; at--) {
             times[at] = times[at - 1];
@@ -364,7 +383,8 @@ static bool read_id(const struct series *series, const struct listing *listing, 
 {
     struct backup_head head;
     struct backup_error error;
-    return backup_file_peek(path_of(series, listing, place).text, &head, ret, &error) == STATUS_OK;
+    return backup_file_peek(path_of(series, listing, place).text, series->key, &head, ret,
+                            &error) == STATUS_OK;
 }
 
 /* The newest backup may be that of a store that came back empty: name the last one of each id. */
@@ -394,7 +414,7 @@ static void tell_other_ids(const struct series *series, const struct listing *li
 }
 
 static enum kvctl_exit choose_last(const struct series *series, const struct listing *listing,
-                                   struct file_path *ret)
+                                   uint64_t at_us, struct file_path *ret)
 {
     struct backup_head head;
     struct backup_part parts[KV_GROUPS_MAX];
@@ -402,13 +422,24 @@ static enum kvctl_exit choose_last(const struct series *series, const struct lis
     kv_epoch id;
     uint32_t place = listing->count - 1;
     *ret = path_of(series, listing, place);
-    if (backup_file_check(ret->text, NULL, &head, parts, &error) == STATUS_OK &&
-        backup_file_peek(ret->text, &head, &id, &error) == STATUS_OK) {
-        kvctl_note(series->options, "restore: the newest backup is %s", ret->text);
+    enum status status = backup_file_check(ret->text, series->key, NULL, &head, parts, &error);
+    if (status == STATUS_INVALID) { /* with the right key it may be intact */
+        return kvctl_fail(series->options, KVCTL_EXIT_FAILURE, "restore: %s", error.text);
+    }
+    status =
+        status == STATUS_OK ? backup_file_peek(ret->text, series->key, &head, &id, &error) : status;
+    if (status == STATUS_OK) {
+        if (at_us == UINT64_MAX) {
+            kvctl_note(series->options, "restore: the newest backup is %s", ret->text);
+        } else {
+            kvctl_note(series->options, "restore: the newest backup up to %s is %s, taken at %s",
+                       backup_time_text(at_us).text, ret->text,
+                       backup_time_text(head.created_us).text);
+        }
         tell_other_ids(series, listing, id);
         return KVCTL_EXIT_OK;
     }
-    while (place > 0 && !is_sound(path_of(series, listing, place - 1).text)) {
+    while (place > 0 && !is_sound(series, path_of(series, listing, place - 1).text)) {
         place--;
     }
     return kvctl_fail(series->options, KVCTL_EXIT_FAILURE, "restore: %s; %s%s", error.text,
@@ -417,10 +448,53 @@ static enum kvctl_exit choose_last(const struct series *series, const struct lis
                       place == 0 ? "" : path_of(series, listing, place - 1).text);
 }
 
-enum kvctl_exit kvctl_backup_newest(const struct kvctl_options *options, const char *directory,
+/* A backup is taken after the time in its name, so most of the later ones need not be read, or be
+ * intact. Any other that cannot be read might be the right one. */
+static bool is_later(const struct series *series, const struct listing *listing, uint32_t place,
+                     uint64_t at_us)
+{
+    const struct dirent *file = listing->files[place];
+    struct tm named = {0};
+    struct backup_head head;
+    struct backup_error error;
+    kv_epoch id;
+    if (whole_cb(file) && strptime(strchr(file->d_name, '-'), "-" STAMP, &named) != NULL &&
+        timegm(&named) > (time_t)(at_us / 1000000)) {
+        return true;
+    }
+    return backup_file_peek(path_of(series, listing, place).text, series->key, &head, &id,
+                            &error) == STATUS_OK &&
+           head.created_us > at_us;
+}
+
+static enum kvctl_exit choose(const struct series *series, struct listing listing,
+                              struct file_path *ret)
+{
+    const struct kvctl_options *options = series->options;
+    uint64_t at_us = UINT64_MAX;
+    if (options->at != NULL && !kvctl_restore_time_parse(options->at, &at_us)) {
+        return kvctl_fail(
+            options, KVCTL_EXIT_USAGE,
+            "restore: --at '%s' is not a valid date and time; write 2026-12-25T22:50:00Z, "
+            "'2026-12-25 23:50 +01:00', '2026-12-25 23:50' for local time, or @SECONDS since 1970",
+            options->at);
+    }
+    while (listing.count > 0 && is_later(series, &listing, listing.count - 1, at_us)) {
+        listing.count--;
+    }
+    if (listing.count == 0) {
+        return kvctl_fail(options, KVCTL_EXIT_FAILURE,
+                          "restore: all backups are later than %s; the oldest is %s",
+                          backup_time_text(at_us).text, path_of(series, &listing, 0).text);
+    }
+    return choose_last(series, &listing, at_us, ret);
+}
+
+enum kvctl_exit kvctl_backup_newest(const struct kvctl_options *options,
+                                    const struct backup_key *key, const char *directory,
                                     struct file_path *ret)
 {
-    const struct series series = {options, directory, -1};
+    const struct series series = {options, key, directory, -1};
     struct listing listing;
     enum kvctl_exit code = list(&series, whole_cb, &listing);
     if (code == KVCTL_EXIT_OK && listing.count == 0) {
@@ -431,7 +505,7 @@ enum kvctl_exit kvctl_backup_newest(const struct kvctl_options *options, const c
     if (code == KVCTL_EXIT_OK) {
         code =
             listing.count > 0
-                ? choose_last(&series, &listing, ret)
+                ? choose(&series, listing, ret)
                 : kvctl_fail(options, KVCTL_EXIT_FAILURE,
                              "restore: %s holds no backup named *.kvb; name the file", directory);
     }

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* restore: a new local cluster whose nodes begin with the file of a backup. kvd makes each node's data (kvd restore), then it is a
  * cluster start like any other. */
-#include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,113 +17,31 @@
 #include "client/kvctl/service/service_backup.h"
 #include "partition/backup/backup_chain.h"
 
-/* Bytes that are copied from a pipe at once. */
-#define SPOOL_BYTES 65536
-
-/* The file to restore. A pipe is copied first, because the check and each node read all of it. */
-struct source {
-    struct file_path path;
-    const char *pipe; /* what to call it; NULL: `path` is no copy */
-};
-
-/* The checking of the file, as it is told. */
-struct checking {
-    struct kvctl_progress progress;
-    uint64_t total;
-};
-
-static void tell(void *context, uint64_t done, uint64_t total)
+static enum kvctl_exit find_source(struct kvctl_backup_input *source, const char *word)
 {
-    struct checking *checking = context;
-    checking->total = total;
-    kvctl_progress_tell(&checking->progress, "check", done, total);
-}
-
-/* False: errno says why. */
-static bool copy_all(int from, FILE *to)
-{
-    char piece[SPOOL_BYTES];
-    ssize_t size = 1;
-    while (size != 0 && !kvctl_interrupted()) {
-        size = read(from, piece, sizeof piece);
-        if (size < 0 ? errno != EINTR : fwrite(piece, 1, (size_t)size, to) != (size_t)size) {
-            return false;
-        }
+    struct stat about;
+    if (strcmp(word, "-") != 0 && stat(word, &about) == 0 && S_ISDIR(about.st_mode)) {
+        return kvctl_backup_newest(source->options, source->key, word, &source->path);
     }
-    return fflush(to) == 0;
-}
-
-static enum kvctl_exit spool(const struct kvctl_options *options, int from, const char *name,
-                             struct source *ret)
-{
-    const char *directory = getenv("TMPDIR");
-    directory = directory == NULL || directory[0] == '\0' ? "/var/tmp" : directory;
-    if (isatty(from) == 1) {
-        return kvctl_fail(options, KVCTL_EXIT_USAGE, "restore: %s is a terminal; redirect it",
-                          name);
-    }
-    snprintf(ret->path.text, sizeof ret->path.text, "%s/kvctl-restore-XXXXXX", directory);
-    const int handle = mkostemp(ret->path.text, O_CLOEXEC);
-    FILE *copy = handle < 0 ? NULL : fdopen(handle, "w");
-    const bool copied = copy != NULL && copy_all(from, copy);
-    const int failure = errno;
-    ret->pipe = handle < 0 ? NULL : name;
-    if (copy != NULL) {
-        fclose(copy);
-    }
-    if (kvctl_interrupted()) {
-        return kvctl_fail(options, KVCTL_EXIT_INTERRUPTED, "restore: interrupted");
-    }
-    if (!copied) {
+    if (source->options->at != NULL) {
         return kvctl_fail(
-            options, KVCTL_EXIT_FAILURE,
-            "restore: cannot copy %s into %s: %s; set TMPDIR to use another directory", name,
-            directory, strerror(failure));
+            source->options, KVCTL_EXIT_USAGE,
+            "restore: %s is not a directory; with --at, give the directory of the backups", word);
     }
-    return !backup_is_increment(ret->path.text)
-               ? KVCTL_EXIT_OK
-               : kvctl_fail(options, KVCTL_EXIT_FAILURE,
-                            "restore: %s is an incremental backup; save it beside the backups that "
-                            "it depends on, and give its path",
-                            name);
+    return kvctl_backup_input_open(source, word);
 }
 
-static enum kvctl_exit find_source(const struct kvctl_options *options, const char *word,
-                                   struct source *ret)
+static enum kvctl_exit check_file(struct kvctl_cluster *cluster, struct kvctl_backup_input *source)
 {
-    struct stat about = {0};
-    if (strcmp(word, "-") == 0) {
-        return spool(options, STDIN_FILENO, "standard input", ret);
+    struct kvctl_progress progress;
+    const enum kvctl_exit code = kvctl_backup_input_check(source, &cluster->head);
+    if (code == KVCTL_EXIT_OK) {
+        cluster->backup_bytes = source->bytes;
+        cluster->backup_key = source->key;
+        kvctl_progress_begin(&progress, cluster->options, "restore");
+        kvctl_progress_tell(&progress, "check", source->bytes, source->bytes);
     }
-    (void)stat(word, &about); /* the check says what is wrong with it */
-    if (S_ISDIR(about.st_mode)) {
-        return kvctl_backup_newest(options, word, &ret->path);
-    }
-    int handle = S_ISFIFO(about.st_mode) ? open(word, O_RDONLY | O_CLOEXEC) : -1;
-    snprintf(ret->path.text, sizeof ret->path.text, "%s", word);
-    const enum kvctl_exit code = handle < 0 ? KVCTL_EXIT_OK : spool(options, handle, word, ret);
-    file_close(NULL, &handle);
     return code;
-}
-
-static enum kvctl_exit check_file(struct kvctl_cluster *cluster, const char *pipe)
-{
-    struct checking checking;
-    struct backup_part parts[KV_GROUPS_MAX];
-    struct backup_error error = {{0}};
-    const struct backup_progress progress_of = {.tell = tell, .context = &checking};
-    const struct kvctl_options *options = cluster->options;
-    kvctl_progress_begin(&checking.progress, options, "restore");
-    if (backup_file_check(cluster->backup, &progress_of, &cluster->head, parts, &error) !=
-        STATUS_OK) {
-        const size_t size = strlen(cluster->backup);
-        const bool renamed = pipe != NULL && strncmp(error.text, cluster->backup, size) == 0;
-        return kvctl_fail(options, KVCTL_EXIT_FAILURE, "restore: %s%s", renamed ? pipe : "",
-                          error.text + (renamed ? size : 0));
-    }
-    cluster->backup_bytes = checking.total;
-    kvctl_progress_tell(&checking.progress, "check", checking.total, checking.total);
-    return KVCTL_EXIT_OK;
 }
 
 /* The backup of a BFT service is loaded by ordinary writes, into a cluster that starts empty. */
@@ -217,23 +133,25 @@ enum kvctl_exit kvctl_run_restore(const struct kvctl_command *command,
                                   const struct kvctl_options *options)
 {
     struct kvctl_cluster *cluster = kvctl_cluster_new(command, options);
-    struct source source = {.pipe = NULL};
+    struct backup_key *key = NULL;
+    enum kvctl_exit code = kvctl_backup_key(options, &key);
+    struct kvctl_backup_input source = {.options = options, .command = "restore", .key = key};
     kvctl_catch_signals();
-    enum kvctl_exit code =
-        find_source(options, kvctl_arguments_of(command, options).words[0], &source);
+    code = code == KVCTL_EXIT_OK
+               ? find_source(&source, kvctl_arguments_of(command, options).words[0])
+               : code;
     char *absolute = realpath(source.path.text, NULL); /* kvd has other directories */
     cluster->backup = absolute == NULL ? source.path.text : absolute;
     struct service_backup of_service = {0};
     if (code == KVCTL_EXIT_OK) {
         code = service_is_backup(cluster->backup) ? check_signed(cluster, source.pipe, &of_service)
-                                                  : check_file(cluster, source.pipe);
+                                                  : check_file(cluster, &source);
     }
     code = code == KVCTL_EXIT_OK ? kvctl_cluster_open(cluster, false) : code;
     code = code == KVCTL_EXIT_OK ? check_directory(cluster) : code;
     code = code == KVCTL_EXIT_OK ? kvctl_cluster_start(cluster) : code;
-    if (source.pipe != NULL) {
-        (void)unlink(source.path.text);
-    }
+    kvctl_backup_input_close(&source);
+    backup_key_destroy(&key);
     if (code == KVCTL_EXIT_OK) {
         tell_access(cluster);
     }

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "partition/backup/backup_chain.h"
 #include "multicast/base/limits.h"
 #include "client/kvctl/cli/guess.h"
 

@@ -49,7 +49,8 @@
     X(PREFIX, "prefix", 0, "TEXT", OWN(prefix), "only keys that begin with TEXT")                  \
     X(AFTER, "after", 0, "KEY", TEXT(after), "only keys after KEY, to continue a scan")            \
     X(SNAPSHOT, "snapshot", 0, NULL, SWITCH, "read all rows as they are at one moment")            \
-    X(AT, "at", 0, "SNAPSHOT", TEXT(at), "read from this snapshot; see 'kvctl snapshot open'")     \
+    X(AT, "at", 0, "SNAPSHOT|TIME", TEXT(at),                                                      \
+      "read from this snapshot (see 'kvctl snapshot open'), or restore to this time")              \
     X(REVERSE, "reverse", 0, NULL, SWITCH, "list the last key first")                              \
     X(COUNT_ONLY, "count-only", 0, NULL, SWITCH, "print only the number of keys")                  \
     X(ALL, "all", 0, NULL, SWITCH, "also show the keys that the gateway has reserved")             \
@@ -83,6 +84,12 @@
     X(KEEP, "keep", 0, "N", NUMBER(keep, UINT32_MAX),                                              \
       "keep only the last N backups and those that they depend on")                                \
     X(SINCE, "since", 0, "FILE", TEXT(since), "write only what changed since this backup")         \
+    X(FULL_EVERY, "full-every", 0, "N", NUMBER(full_every, BACKUP_CHAIN_FILES_MAX),                \
+      "make every Nth backup of a series a full one, up to 64; default: 24")                       \
+    X(BACKUP_KEY, "backup-key", 0, "FILE", TEXT(backup_key),                                       \
+      "encrypt and decrypt backups with this key; see 'kvctl keygen backup'")                      \
+    X(FILL_FROM, "fill-from", 0, "BACKUP", TEXT(fill_from),                                        \
+      "take the data of groups that have no replica left from this backup")                        \
     X(FROM, "from", 0, "GROUP:INDEX,...|FILE", TEXT(from),                                         \
       "resume a watch from these positions (default: now), or deploy from this backup")            \
     X(COUNT, "count", 0, "N", NUMBER(count, UINT32_MAX),                                           \
@@ -180,7 +187,7 @@ struct kvctl_options {
     uint64_t interval_ms;       /* 0: the default */
     uint64_t ttl_ms;            /* 0: the default */
     uint64_t slow_ms, every_ms; /* 0: not given */
-    uint32_t keep;              /* the same */
+    uint32_t keep, full_every;  /* the same */
     const char *since;          /* NULL: not given */
     bool traced;                /* the command stood behind `trace` */
     kv_token token;             /* {0,0}: not given */
@@ -192,6 +199,7 @@ struct kvctl_options {
     const char *keys, *looks;
     const char *at, *format, *key_column, *value_column, *gateway;
     const char *charset, *source_password_file, *gateway_password_file;
+    const char *backup_key, *fill_from;
     uint64_t lease_ttl_ms;
     uint64_t wait_ms;
     const char *identity, *role, *machine, *zone, *zones, *delay, *group;

@@ -5,8 +5,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-/* How often a line on a terminal changes. */
-#define TELL_US 100000
+#include "partition/backup/backup_progress.h"
 
 void kvctl_progress_begin(struct kvctl_progress *progress, const struct kvctl_options *options,
                           const char *what)
@@ -27,7 +26,7 @@ void kvctl_progress_expect(struct kvctl_progress *progress, uint64_t bytes)
 void kvctl_progress_clear(struct kvctl_progress *progress)
 {
     if (progress->shown) {
-        fputs("\r\033[K", stderr);
+        fputs(BACKUP_PROGRESS_ERASE, stderr);
         progress->shown = false;
     }
 }
@@ -36,7 +35,7 @@ void kvctl_progress_clear(struct kvctl_progress *progress)
 static bool begin_line(struct kvctl_progress *progress)
 {
     if (!progress->terminal || kvctl_given(progress->options, KVCTL_OPTION_QUIET) ||
-        kv_now_us() - progress->told_us < TELL_US) {
+        kv_now_us() - progress->told_us < BACKUP_PROGRESS_US) {
         return false;
     }
     kvctl_progress_clear(progress);
@@ -61,13 +60,9 @@ void kvctl_progress_tell(struct kvctl_progress *progress, const char *part, uint
         fprintf(stderr, "%s: %s: %llu of %llu bytes, 100 %%\n", progress->what, part,
                 (unsigned long long)done, (unsigned long long)total);
     } else if (done > 0 && done < total && begin_line(progress)) {
-        const double all_mb =
-            (double)(progress->expected_bytes != 0 ? progress->expected_bytes : total) / 1e6;
-        const double done_mb = (double)(progress->finished_bytes + done) / 1e6;
-        const double rate = done_mb * 1e6 / (double)(kv_now_us() - progress->began_us + 1);
-        const unsigned long long left_s =
-            all_mb > done_mb ? (unsigned long long)((all_mb - done_mb) / rate) : 0;
-        fprintf(stderr, "%s: %s: %.1f of %.1f MB, %.1f MB/s, %llu:%02llu left", progress->what,
-                part, done_mb, all_mb, rate, left_s / 60, left_s % 60);
+        const uint64_t all = progress->expected_bytes != 0 ? progress->expected_bytes : total;
+        const struct backup_text line = backup_progress_text(progress->finished_bytes + done, all,
+                                                             kv_now_us() - progress->began_us);
+        fprintf(stderr, "%s: %s: %s", progress->what, part, line.text);
     }
 }

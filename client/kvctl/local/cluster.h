@@ -21,8 +21,9 @@ struct kvctl_cluster {
     char page[256];     /* the address of a status page, once the cluster serves; may be empty */
     bool created;       /* this command makes the cluster file */
     const char *backup; /* the nodes of a new cluster begin with this file; NULL: with nothing */
-    struct backup_head head; /* of it */
-    uint64_t backup_bytes;   /* of it, the whole */
+    struct backup_head head;             /* of it */
+    uint64_t backup_bytes;               /* of it, the whole */
+    const struct backup_key *backup_key; /* of it; may be NULL */
     /* If set, the nodes begin with nothing, and this loads the backup once they serve. */
     enum kvctl_exit (*load)(struct kvctl_cluster *cluster);
     const void *load_context;

@@ -7,6 +7,7 @@
 #include "client/kvctl/local/local_commands.h"
 #include "client/kvctl/local/security.h"
 #include "client/kvctl/cli/target.h"
+#include "partition/backup/backup_key.h"
 #include "multicast/net/keys.h"
 #include "multicast/wire/users.h"
 
@@ -103,10 +104,33 @@ static enum kvctl_exit make_named(const struct maker *maker, struct kvctl_argume
         node > 0) {
         return make_node(maker, (uint16_t)node, true);
     }
-    return kvctl_fail(
-        maker->options, KVCTL_EXIT_USAGE,
-        "keygen takes no arguments, 'node ID', or 'user NAME' with up to 64 letters, digits "
-        "and ._@-");
+    return kvctl_fail(maker->options, KVCTL_EXIT_USAGE,
+                      "keygen takes no arguments, 'backup FILE', 'node ID', or 'user NAME' with up "
+                      "to 64 letters, digits "
+                      "and ._@-");
+}
+
+enum kvctl_exit kvctl_run_keygen_backup(const struct kvctl_command *command,
+                                        const struct kvctl_options *options)
+{
+    const char *path = kvctl_arguments_of(command, options).words[0];
+    struct file_error error;
+    const enum status status = backup_key_create(path, &error);
+    if (status != STATUS_OK) {
+        return kvctl_fail(options,
+                          status == STATUS_EXISTS ? KVCTL_EXIT_CONDITION : KVCTL_EXIT_FAILURE,
+                          "keygen: %s", error.text);
+    }
+    if (options->output == KVCTL_OUTPUT_JSON) {
+        json_t *name = kvctl_bytes_json(KVCTL_ENCODING_UTF8, kv_bytes_of(path, strlen(path)));
+        kvctl_print_json(stdout, json_pack("{s[o]}", "files", name));
+    } else {
+        puts(path);
+    }
+    kvctl_note(
+        options,
+        "note: keep a copy of this key elsewhere; its backups cannot be restored without it");
+    return kvctl_flush(options, KVCTL_EXIT_OK);
 }
 
 enum kvctl_exit kvctl_run_keygen(const struct kvctl_command *command,

@@ -59,6 +59,12 @@ static const struct kvctl_command commands[] = {
      "a terminal it asks first, unless --yes or -q is given; in a script it does not ask.\n"
      "\n"
      "  kvctl cluster destroy --dir /tmp/kv\n"},
+    {"keygen backup", "FILE", 1, 1, KVCTL_SET(0), 0, kvctl_run_keygen_backup,
+     "create a key for encrypted backups",
+     "Writes a random key for --backup-key. It never replaces a file (exit code 4). Keep a copy "
+     "apart from the cluster and its backups: nothing can be restored without it.\n"
+     "\n"
+     "  kvctl keygen backup backup.key\n"},
     {"keygen", "[user NAME | node ID]", 0, 2, KVCTL_SET(KVCTL_WITH(CLUSTER), KVCTL_WITH(DAYS)), 0,
      kvctl_run_keygen, "create or renew TLS certificates",
      "Writes identity files to keys/ beside the cluster file, and prints their paths. Without "

@@ -319,33 +319,36 @@ pid_t kvctl_process_start_with(const struct kvctl_local *local, uint32_t node, c
 }
 
 /* What comes out of a pipe until its writer ends: the last line of it. */
-static void read_last_line(int from, char *ret, size_t size)
+static void read_last_line(int from, const struct kvctl_restore *restore, char *ret, size_t size)
 {
     FILE *lines = fdopen(from, "r");
     char line[1024];
     ret[0] = '\0';
     while (lines != NULL && fgets(line, sizeof(line), lines) != NULL) {
         line[strcspn(line, "\n")] = '\0';
-        snprintf(ret, size, "%s", line);
+        if (!restore->hear(restore->context, line)) {
+            snprintf(ret, size, "%s", line);
+        }
     }
     if (lines != NULL) {
         fclose(lines);
     }
 }
 
-bool kvctl_process_restore(const struct kvctl_local *local, uint32_t node, const char *file,
-                           uint64_t clock, char *error, size_t error_size)
+bool kvctl_process_restore(const struct kvctl_local *local, uint32_t node,
+                           struct kvctl_restore restore, char *error, size_t error_size)
 {
     char config[PATH_MAX], data[PATH_MAX], log[32], kvd[PATH_MAX], backup[PATH_MAX];
     char number[16], behind[32], verb[] = "restore";
     snprintf(kvd, sizeof(kvd), "%s", local->kvd);
     snprintf(config, sizeof(config), "%s/" KVCTL_FILE_NAME, local->directory);
     snprintf(data, sizeof(data), "%s", kvctl_node_path(local, node, "data"));
-    snprintf(backup, sizeof(backup), "%s", file);
+    snprintf(backup, sizeof(backup), "%s", restore.file);
     snprintf(number, sizeof(number), "%u", node);
-    snprintf(behind, sizeof(behind), "%llu", (unsigned long long)clock);
-    char *words[] = {kvd,     verb, "--config", config, "--node", number,
-                     "--dir", data, "--clock",  behind, backup,   NULL};
+    snprintf(behind, sizeof(behind), "%llu", (unsigned long long)restore.clock);
+    char *key_option = restore.key_path[0] == '\0' ? NULL : "--backup-key";
+    char *words[] = {kvd,  verb,      "--config", config, "--node",   number,           "--dir",
+                     data, "--clock", behind,     backup, key_option, restore.key_path, NULL};
     const char *home = kvctl_node_path(local, node, "");
     pid_t pid;
     int ended = -1, told[2];
@@ -367,7 +370,7 @@ bool kvctl_process_restore(const struct kvctl_local *local, uint32_t node, const
         return false;
     }
     char line[1024];
-    read_last_line(told[0], line, sizeof(line));
+    read_last_line(told[0], &restore, line, sizeof(line));
     while (waitpid(pid, &ended, 0) < 0 && errno == EINTR) {
     }
     if (!WIFEXITED(ended) || WEXITSTATUS(ended) != 0) {

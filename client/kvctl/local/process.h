@@ -58,9 +58,19 @@ pid_t kvctl_process_start_with(const struct kvctl_local *local, uint32_t node, c
 /* Run kvctl with these words behind its name, up to a NULL, on our terminal, and wait. Returns its exit code. */
 int kvctl_process_run_self(const char *const *words);
 
-/* Make the data of a node from a backup; waits for it. False: error says why not. `clock`: kvd's --clock. */
-bool kvctl_process_restore(const struct kvctl_local *local, uint32_t node, const char *file,
-                           uint64_t clock, char *error, size_t error_size);
+/* What `kvd restore` is given. */
+struct kvctl_restore {
+    const char *file;
+    char key_path[64]; /* "": none */
+    uint64_t clock;
+    /* Gets each line of its output. True: the line is no error message. */
+    bool (*hear)(void *context, const char *line);
+    void *context;
+};
+
+/* Make the data of a node from a backup; waits for it. False: error says why not. */
+bool kvctl_process_restore(const struct kvctl_local *local, uint32_t node,
+                           struct kvctl_restore restore, char *error, size_t error_size);
 
 /* Whether a child of this process has ended; reaps it. */
 bool kvctl_process_ended(pid_t pid);

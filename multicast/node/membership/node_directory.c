@@ -41,6 +41,7 @@ static void encode(const struct wire_directory *directory, struct kv_buffer *ret
     struct wire_directory *told = memcpy(kv_alloc(sizeof *told), directory, sizeof *told);
     if (told->wanted.version == 0) {
         wire_wanted_limit(&told->wanted, WIRE_LEVEL_FIRST);
+        told->wanted.preferences = directory->wanted.preferences; /* a restore has kept them */
     }
     wire_directory_encode(told, ret);
     kv_free(told);

@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 #include <xxhash.h>
@@ -11,6 +12,7 @@
 #include "partition/backup/backup_chain.h"
 #include "partition/backup/backup_file.h"
 #include "multicast/base/assert.h"
+#include "multicast/base/clock.h"
 #include "multicast/file/file.h"
 #include "multicast/node/storage/node_checkpoint.h"
 #include "multicast/node/membership/node_directory.h"
@@ -18,7 +20,9 @@
 #include "multicast/node/membership/node_identity.h"
 #include "multicast/node/storage/node_records.h"
 #include "multicast/wire/codec.h"
+#include "multicast/wire/zones.h"
 #include "oracle/kvd/replica/state.h"
+#include "oracle/core/oracle_internal.h"
 #include "oracle/core/oracle_machine.h"
 #include "partition/kv/kv_machine.h"
 
@@ -32,10 +36,15 @@
  * told of a gap. 64 restores, one of the other, keep indexes below 2^53, which every reader of JSON holds. */
 #define RESTORE_POSITIONS_APART (UINT64_C(1) << 36)
 
+/* Between two reports of progress. */
+#define PROGRESS_BYTES (UINT64_C(16) * 1024 * 1024)
+
 struct restore {
     struct file_path whole; /* the backup, or what it stands for if it is an increment */
     const struct restore_settings *settings;
     struct node_error *error;
+    struct backup_key *key;
+    uint64_t began_us, loaded_bytes, report_at_bytes; /* for the progress */
     struct backup_head head;
     struct backup_part parts[KV_GROUPS_MAX];
     kv_timestamp anew;       /* the new cluster begins behind it */
@@ -61,7 +70,75 @@ static enum status fail_file(struct restore *restore, enum status status,
     return status;
 }
 
+static void on_read(void *context, uint64_t bytes)
+{
+    struct restore *restore = context;
+    const struct restore_settings *settings = restore->settings;
+    restore->loaded_bytes += bytes;
+    if (restore->loaded_bytes < restore->report_at_bytes) {
+        return;
+    }
+    restore->report_at_bytes += PROGRESS_BYTES;
+    uint64_t total = 0;
+    for (uint16_t g = 0; g < settings->config->group_count; g++) {
+        total += node_config_hosts(settings->config, (kv_group_id){g}, settings->self)
+                     ? restore->parts[g].bytes
+                     : 0;
+    }
+    if (getenv(BACKUP_PROGRESS_VARIABLE) != NULL) {
+        fprintf(stderr, BACKUP_PROGRESS_PREFIX "%.0f\n",
+                1000.0 * (double)restore->loaded_bytes / (double)total);
+    } else if (isatty(STDERR_FILENO) == 1) {
+        fprintf(stderr, BACKUP_PROGRESS_ERASE "kvd: restore: %s",
+                backup_progress_text(restore->loaded_bytes, total,
+                                     kv_monotonic_us() - restore->began_us)
+                    .text);
+    }
+}
+
+static void erase_progress(const struct restore *restore)
+{
+    if (restore->loaded_bytes >= PROGRESS_BYTES && isatty(STDERR_FILENO) == 1) {
+        fputs(BACKUP_PROGRESS_ERASE, stderr);
+    }
+}
+
 /* ---- One group ---- */
+
+/* Keep the places of the leader preferences that the new cluster has. Version 0.4 keeps none, and
+ * all nodes must restore the same state, so none are kept of a backup that it can restore. */
+static void limit_preferences(const struct restore *restore, uint16_t level,
+                              struct wire_directory *directory)
+{
+    struct wire_preferences *preferences = &directory->wanted.preferences;
+    struct wire_directory *places = kv_alloc_zero(1, sizeof *places);
+    const char *why = "the backup is from a feature level below 16";
+    if (level >= WIRE_LEVEL_BACKUPS) {
+        why = "the new cluster lacks a zone or node that it names";
+        (void)node_config_to_directory(restore->settings->config, directory->founded,
+                                       restore->settings->self, places);
+    }
+    preferences->present = false;
+    for (uint32_t g = 0; g <= WIRE_PREFERENCE_OF_ALL; g++) {
+        char kept[WIRE_PREFERENCE_BYTES_MAX + 1];
+        char whose[sizeof "group 4294967295"] = "all groups";
+        if (g != WIRE_PREFERENCE_OF_ALL) {
+            snprintf(whose, sizeof whose, "group %u", g);
+        }
+        wire_preference_limit(&places->wanted, preferences->of[g], kept);
+        if (strcmp(kept, preferences->of[g]) != 0) {
+            erase_progress(restore);
+            fprintf(stderr,
+                    "kvd: warning: the leader preference '%s' of %s becomes '%s', because %s; "
+                    "change it with 'kvctl leader prefer'\n",
+                    preferences->of[g], whose, kept[0] == '\0' ? WIRE_ANY_PLACE : kept, why);
+        }
+        memcpy(preferences->of[g], kept, sizeof kept);
+        preferences->present = preferences->present || kept[0] != '\0';
+    }
+    directory->moves += preferences->present; /* newer than the copies from a cluster file */
+    kv_free(places);
+}
 
 /* Where the log of a group begins: as if one entry had been applied. It takes the place of the backup's mark. */
 static enum status renew_mark(const struct restore *restore, kv_group_id group,
@@ -90,13 +167,15 @@ static enum status renew_mark(const struct restore *restore, kv_group_id group,
 
 /* The image becomes the state; then everything of it that belongs to the old cluster is left out, and the rest is written. */
 static enum status restore_state(struct restore *restore, kv_group_id group, struct state *state,
-                                 struct engine *engine)
+                                 struct engine *engine, struct machine machine)
 {
     const struct backup_part *part = &restore->parts[group.value];
     const struct state_image_source source = {.path = restore->whole.text,
                                               .offset = part->offset,
                                               .bytes = part->bytes,
-                                              .digest = part->digest};
+                                              .digest = part->digest,
+                                              .on_read = on_read,
+                                              .context = restore};
     char path[RESTORE_PATH_BYTES + 32];
     struct kv_buffer mark = {0};
     snprintf(path, sizeof path, "%s/state/%u", restore->making, (unsigned)group.value);
@@ -111,6 +190,10 @@ static enum status restore_state(struct restore *restore, kv_group_id group, str
     }
     if (status == STATUS_OK) {
         status = engine_begin_anew(engine, restore->head.cut, restore->anew);
+    }
+    if (status == STATUS_OK && kv_group_equal(group, KV_GROUP_ORACLE)) {
+        struct oracle_machine *oracle = machine.state;
+        limit_preferences(restore, engine_level(engine).number, &oracle->directory);
     }
     if (status == STATUS_OK) {
         status = renew_mark(restore, group, &mark);
@@ -140,7 +223,7 @@ static enum status restore_group(struct restore *restore, kv_group_id group)
                                            .node = settings->self,
                                            .map_bytes = settings->state_bytes},
                   engine, machine);
-    const enum status status = restore_state(restore, group, state, engine);
+    const enum status status = restore_state(restore, group, state, engine, machine);
     engine_destroy(&engine); /* its stores stand on what is closed next */
     state_close(&state);
     return status;
@@ -314,9 +397,9 @@ static enum status expand(struct restore *restore)
 {
     struct file_error error = {{0}};
     enum status status = file_path_join(&restore->whole, restore->making, "backup", &error);
-    status = status == STATUS_OK
-                 ? backup_chain_expand(restore->settings->file, restore->whole.text, &error)
-                 : status;
+    status = status == STATUS_OK ? backup_chain_expand(restore->settings->file, restore->key,
+                                                       restore->whole.text, &error)
+                                 : status;
     snprintf(restore->error->text, sizeof restore->error->text, "%s", error.text);
     return status;
 }
@@ -332,8 +415,10 @@ static enum status restore_all(struct restore *restore)
     status = status == STATUS_OK ? make_log(restore) : status;
     status = status == STATUS_OK ? make(restore, "/state") : status;
     snprintf(restore->whole.text, sizeof restore->whole.text, "%s", settings->file);
-    const bool expands = backup_is_increment(settings->file);
+    const bool expands = backup_needs_expanding(settings->file);
     status = status == STATUS_OK && expands ? expand(restore) : status;
+    restore->began_us = kv_monotonic_us();
+    restore->report_at_bytes = PROGRESS_BYTES;
     for (uint16_t g = 0; g < settings->config->group_count && status == STATUS_OK; g++) {
         if (node_config_hosts(settings->config, (kv_group_id){g}, settings->self)) {
             status = restore_group(restore, (kv_group_id){g});
@@ -363,12 +448,19 @@ static enum status restore_all(struct restore *restore)
 
 enum status restore_node(const struct restore_settings *settings, struct node_error *error)
 {
+    struct backup_key *key = NULL;
+    struct file_error unusable;
+    if (backup_key_read(settings->key_path, &key, &unusable) != STATUS_OK) {
+        snprintf(error->text, sizeof error->text, "%s", unusable.text);
+        return STATUS_INVALID;
+    }
     struct restore *restore = kv_alloc_zero(1, sizeof *restore);
+    restore->key = key;
     struct backup_error found = {{0}};
     restore->settings = settings;
     restore->error = error;
     enum status status =
-        backup_file_check(settings->file, NULL, &restore->head, restore->parts, &found);
+        backup_file_check(settings->file, key, NULL, &restore->head, restore->parts, &found);
     if (status != STATUS_OK) {
         snprintf(error->text, sizeof error->text, "%s", found.text);
     } else if (restore->head.partitions != settings->config->partitions) {
@@ -382,6 +474,12 @@ enum status restore_node(const struct restore_settings *settings, struct node_er
             restore->anew = (kv_timestamp){{settings->clock}, KV_GROUP_ORACLE};
         }
         status = restore_all(restore);
+        erase_progress(restore);
+    }
+    if (status == STATUS_OK && key != NULL && !backup_is_encrypted(settings->file)) {
+        fprintf(stderr,
+                "kvd: note: %s is not encrypted, so the key does not prove where it comes from\n",
+                settings->file);
     }
     if (status == STATUS_OK) {
         fprintf(stderr, "kvd: note: %s\n",
@@ -392,6 +490,7 @@ enum status restore_node(const struct restore_settings *settings, struct node_er
                       "it; to require TLS, give the node its identity file and set 'security: "
                       "keys'");
     }
+    backup_key_destroy(&restore->key);
     kv_free(restore);
     return status;
 }

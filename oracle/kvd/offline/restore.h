@@ -17,12 +17,13 @@ struct restore_settings {
     kv_node_id self;
     const char *directory; /* missing or empty */
     const char *file;
-    uint64_t clock; /* the new cluster begins behind it, or behind the cut if that is later */
+    const char *key_path; /* of an encrypted file; may be NULL */
+    uint64_t clock;       /* the new cluster begins behind it, or behind the cut if that is later */
     uint64_t state_bytes;
     const struct node_settings *door; /* for node_door_behind_restore */
 };
 
-/* INVALID: the file has another number of partitions. EXISTS: the directory is not empty. CORRUPT, VERSION: of the file. IO, NO_SPACE,
+/* INVALID: the file has another number of partitions, or the key is missing or wrong. EXISTS: the directory is not empty. CORRUPT, VERSION: of the file. IO, NO_SPACE,
  * FULL. */
 KV_MUST_CHECK enum status restore_node(const struct restore_settings *settings,
                                        struct node_error *error);

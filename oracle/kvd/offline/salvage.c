@@ -16,7 +16,12 @@
 #include "oracle/kvd/offline/salvage_internal.h"
 #include "partition/command/command.h"
 
-enum { EXIT_REFUSED = 4, PIECE_BYTES = 65536, PHRASE_BYTES = 32 + 4 * KV_GROUPS_MAX };
+enum {
+    EXIT_USAGE = 2,
+    EXIT_REFUSED = 4,
+    PIECE_BYTES = 65536,
+    PHRASE_BYTES = 32 + 4 * KV_GROUPS_MAX
+};
 
 /* Returns whether something may be lost. */
 static bool tell_group(const struct salvage *salvage, kv_group_id group)
@@ -24,6 +29,12 @@ static bool tell_group(const struct salvage *salvage, kv_group_id group)
     const struct salvage_member *member = &salvage->members[group.value];
     uint32_t voters = 0, left = 0;
     printf("group %u: ", (unsigned)group.value);
+    if (member->node.value == 0 && salvage->fill.path != NULL) {
+        printf("no replica is left. It is filled from the backup of %s. ITS LATER WRITES ARE LOST, "
+               "AND WHAT WAS DELETED SINCE MAY RETURN.\n",
+               backup_time_text(salvage->fill.head.created_us).text);
+        return true;
+    }
     if (member->node.value == 0) {
         puts("no replica is left. ALL OF ITS DATA IS LOST.");
         return true;
@@ -103,6 +114,12 @@ static kv_group_set tell_unowned(const struct salvage *salvage)
             continue;
         }
         groups.bits |= UINT64_C(1) << g;
+        if (salvage->fill.path != NULL) {
+            printf(
+                "group %u: no survivor owns %u of its buckets. Their keys come from the backup.\n",
+                g, count);
+            continue;
+        }
         printf("group %u: no survivor owns %u of its buckets. THE KEYS STORED IN THEM ARE LOST. "
                "Buckets:",
                g, count);
@@ -185,7 +202,8 @@ static enum status write_file(struct salvage *salvage, const char *file, const c
     struct file_error error = {{0}};
     snprintf(head.cluster, sizeof head.cluster, "%s",
              salvage->identity.name[0] != '\0' ? salvage->identity.name : "salvaged");
-    enum status status = backup_writer_new(file, &head, &writer, &error);
+    enum status status =
+        backup_writer_new_since(/* increment */ NULL, file, salvage->key, &head, &writer, &error);
     for (uint32_t g = 0; g <= salvage->partitions && status == STATUS_OK; g++) {
         status = checkpoint(salvage, g);
         status =
@@ -215,7 +233,14 @@ static int make_backup(struct salvage *salvage, const char *file, const char *sc
         return EXIT_FAILURE;
     }
     losing.bits |= drop_the_rest(salvage).bits;
-    salvage_mend(salvage);
+    if (salvage_fill_groups(salvage, scratch) != STATUS_OK) {
+        return EXIT_FAILURE;
+    }
+    salvage_mend_homes(salvage);
+    if (salvage_fill_keys(salvage, scratch) != STATUS_OK) {
+        return EXIT_FAILURE;
+    }
+    salvage_mend_keys(salvage);
     losing.bits |= tell_unowned(salvage).bits;
     printf("keys found in two partitions (the newer version is kept): %" PRIu64 "; placed keys "
            "found nowhere: %" PRIu64 "\n",
@@ -231,7 +256,7 @@ static int make_backup(struct salvage *salvage, const char *file, const char *sc
     return write_file(salvage, file, scratch) == STATUS_OK ? EXIT_SUCCESS : EXIT_FAILURE;
 }
 
-int salvage_run(const char *file, char *const *directories, uint32_t count)
+static int salvage_into(struct salvage *salvage, const char *file)
 {
     char scratch[SALVAGE_PATH_BYTES - 32];
     snprintf(scratch, sizeof scratch, "%s.salvaging-XXXXXX", file);
@@ -240,16 +265,14 @@ int salvage_run(const char *file, char *const *directories, uint32_t count)
         fprintf(stderr, "salvage: %s: %s\n", file, strerror(exists ? EEXIST : errno));
         return EXIT_FAILURE;
     }
-    struct salvage *salvage = kv_alloc_zero(1, sizeof *salvage);
     enum status status = STATUS_OK;
     for (uint32_t g = 0; g < KV_GROUPS_MAX; g++) {
         salvage->alone[g] = (struct wire_config){1, {{SALVAGE_NODE, true}}};
     }
-    salvage->directories = directories;
-    salvage->directory_count = count;
-    for (uint32_t i = 0; i < count && status == STATUS_OK; i++) {
-        status = salvage_gather(salvage, directories[i]);
+    for (uint32_t i = 0; i < salvage->directory_count && status == STATUS_OK; i++) {
+        status = salvage_gather(salvage, salvage->directories[i]);
     }
+    status = status == STATUS_OK ? salvage_fill_open(salvage, scratch) : status;
     const int result = status == STATUS_OK ? make_backup(salvage, file, scratch) : EXIT_FAILURE;
     if (result == EXIT_SUCCESS) {
         printf("wrote %s; restore it, and never start the old nodes again\n", file);
@@ -259,7 +282,52 @@ int salvage_run(const char *file, char *const *directories, uint32_t count)
     for (uint32_t g = 0; g < KV_GROUPS_MAX; g++) {
         salvage_member_close(&salvage->members[g]);
     }
-    kv_free(salvage);
     file_remove_tree(scratch);
+    return result;
+}
+
+/* Remove "NAME VALUE" or "NAME=VALUE" from the words, and return the value or NULL. getopt would
+ * refuse paths that begin with a dash. */
+static const char *take_option(const char *name, char **words, uint32_t *count)
+{
+    const size_t size = strlen(name);
+    const char *value = NULL;
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < *count; i++) {
+        if (strcmp(words[i], name) == 0 && i + 1 < *count) {
+            i++;
+            value = words[i];
+        } else if (strncmp(words[i], name, size) == 0 && words[i][size] == '=') {
+            value = words[i] + size + 1;
+        } else {
+            words[kept++] = words[i];
+        }
+    }
+    *count = kept;
+    return value;
+}
+
+int salvage_run(char **words, uint32_t count)
+{
+    const char *fill_path = take_option("--fill-from", words, &count);
+    const char *key_path = take_option("--backup-key", words, &count);
+    struct backup_key *key = NULL;
+    struct file_error error;
+    if (count < 2) {
+        fputs("salvage: give the file to write, and at least one data directory\n", stderr);
+        return EXIT_USAGE;
+    }
+    if (backup_key_read(key_path, &key, &error) != STATUS_OK) {
+        fprintf(stderr, "salvage: %s\n", error.text);
+        return EXIT_FAILURE;
+    }
+    struct salvage *salvage = kv_alloc_zero(1, sizeof *salvage);
+    salvage->key = key;
+    salvage->fill.path = fill_path;
+    salvage->directories = words + 1;
+    salvage->directory_count = count - 1;
+    const int result = salvage_into(salvage, words[0]);
+    backup_key_destroy(&salvage->key);
+    kv_free(salvage);
     return result;
 }

@@ -7,8 +7,9 @@
 #include <stdint.h>
 
 /* Read the data directories of stopped nodes, say on stdout what is lost, ask on stdin if anything
- * is, and write `file`. Returns the exit status, as kvctl has them: 0; 1 it has failed; 4 the loss
- * was not agreed to. */
-int salvage_run(const char *file, char *const *directories, uint32_t count);
+ * is, and write a backup. The words are FILE DIR... with --fill-from and --backup-key among them,
+ * and are reordered. Returns the exit status, as kvctl has them: 0; 1 it has failed; 2 usage; 4 the
+ * loss was not agreed to. */
+int salvage_run(char **words, uint32_t count);
 
 #endif

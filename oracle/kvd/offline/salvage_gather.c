@@ -250,26 +250,38 @@ enum status salvage_gather(struct salvage *salvage, const char *directory)
     return status;
 }
 
+enum status salvage_member_load(struct salvage *salvage, kv_group_id group, const char *path,
+                                const struct state_image_source *source,
+                                struct salvage_member *member)
+{
+    struct kv_buffer mark = {0};
+    close_engine(member);
+    open_engine(salvage, group, SALVAGE_NODE, member);
+    enum status status = state_open(member->state, path, &mark, &salvage->error);
+    if (status == STATUS_OK && source != NULL) {
+        status = state_prepare(member->state, source);
+        status = status == STATUS_OK ? state_adopt(member->state, &mark) : status;
+    }
+    kv_buffer_close(&mark);
+    return status;
+}
+
 enum status salvage_copy(struct salvage *salvage, kv_group_id group, const char *scratch)
 {
     struct salvage_member *member = &salvage->members[group.value];
     char path[SALVAGE_PATH_BYTES], image[SALVAGE_PATH_BYTES];
     struct state_image_source source = {.path = image};
-    struct kv_buffer mark = {0};
     snprintf(path, sizeof path, "%s/%u", scratch, (unsigned)group.value);
     snprintf(image, sizeof image, "%s/image", scratch);
     enum status status = member->has_checkpoint
                              ? state_dump(member->state, image, &source.bytes, &source.digest)
                              : STATUS_OK;
-    close_engine(member);
-    open_engine(salvage, group, SALVAGE_NODE, member);
     if (member->order == NULL) {
         member->order = new_order(salvage, group, &salvage->alone[group.value]);
     }
-    status = status == STATUS_OK ? state_open(member->state, path, &mark, &salvage->error) : status;
-    if (status == STATUS_OK && member->has_checkpoint) {
-        status = state_prepare(member->state, &source);
-        status = status == STATUS_OK ? state_adopt(member->state, &mark) : status;
+    if (status == STATUS_OK) {
+        status = salvage_member_load(salvage, group, path, member->has_checkpoint ? &source : NULL,
+                                     member);
     }
     if (status != STATUS_OK) {
         snprintf(salvage->error.text, sizeof salvage->error.text,
@@ -277,6 +289,5 @@ enum status salvage_copy(struct salvage *salvage, kv_group_id group, const char 
                  (unsigned)group.value, (unsigned)member->node.value, status_text(status));
     }
     (void)unlink(image);
-    kv_buffer_close(&mark);
     return status;
 }

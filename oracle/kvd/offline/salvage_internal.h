@@ -4,13 +4,14 @@
  * 1. salvage_gather.c takes of each group the member that Raft would elect.
  * 2. salvage_settle.c lets each lead a group of one, and tell the others what it still knows.
  * 3. salvage_mend.c gives each key one owner, and makes stubs and the oracle's map agree with
- *    that. */
+ *    that. Between its two steps, salvage_fill.c takes what no survivor has from a backup. */
 #ifndef ORACLE_KVD_SALVAGE_INTERNAL_H
 #define ORACLE_KVD_SALVAGE_INTERNAL_H
 
 #include "multicast/node/membership/node_identity.h"
 #include "multicast/order/order.h"
 #include "oracle/kvd/replica/state.h"
+#include "partition/backup/backup_file.h"
 
 #define SALVAGE_PATH_BYTES 4200
 
@@ -42,7 +43,24 @@ struct salvage {
     uint8_t unowned[KV_BUCKETS]; /* of a bucket that no survivor owns: its new home; else 0 */
     struct wire_command command; /* scratch of the members' orders */
     struct node_error error;
+    struct backup_key *key; /* of both backups; may be NULL */
+    struct {
+        const char *path;       /* --fill-from; NULL: lost groups stay empty */
+        struct file_path whole; /* that file, or its expansion */
+        struct backup_head head;
+        struct backup_part parts[KV_GROUPS_MAX];
+    } fill;
 };
+
+static inline bool salvage_has_survivor(const struct salvage *salvage, uint32_t group)
+{
+    return salvage->members[group].node.value != 0;
+}
+
+static inline struct kv_machine *salvage_partition(const struct salvage *salvage, uint32_t group)
+{
+    return salvage->members[group].machine.state;
+}
 
 /* These two leave the reason of a failure in salvage->error. */
 KV_MUST_CHECK enum status salvage_gather(struct salvage *salvage, const char *directory);
@@ -51,12 +69,29 @@ KV_MUST_CHECK enum status salvage_gather(struct salvage *salvage, const char *di
  * empty one. */
 KV_MUST_CHECK enum status salvage_copy(struct salvage *salvage, kv_group_id group,
                                        const char *scratch);
+
+/* Replace a member's state by one in the new directory `path`: of a snapshot, or empty for NULL. */
+KV_MUST_CHECK enum status salvage_member_load(struct salvage *salvage, kv_group_id group,
+                                              const char *path,
+                                              const struct state_image_source *source,
+                                              struct salvage_member *member);
 void salvage_member_close(struct salvage_member *member);
 
 /* Sets the cut. CORRUPT: a log cannot be continued. */
 KV_MUST_CHECK enum status salvage_settle(struct salvage *salvage);
 
-/* Sets partitions, doubled, vanished and unowned. */
-void salvage_mend(struct salvage *salvage);
+/* The first sets partitions and unowned, and the second doubled and vanished. */
+void salvage_mend_homes(struct salvage *salvage);
+void salvage_mend_keys(struct salvage *salvage);
+
+/* Move a row with its expiry. */
+void salvage_move_row(struct kv_machine *from, struct kv_machine *to, kv_slice key);
+
+/* These do nothing without --fill-from, and leave the reason of a failure in salvage->error.
+ * After gathering, check the backup. After settling, load the groups that have no survivor. Once
+ * the homes are mended, follow the keys that have moved since the backup. */
+KV_MUST_CHECK enum status salvage_fill_open(struct salvage *salvage, const char *scratch);
+KV_MUST_CHECK enum status salvage_fill_groups(struct salvage *salvage, const char *scratch);
+KV_MUST_CHECK enum status salvage_fill_keys(struct salvage *salvage, const char *scratch);
 
 #endif

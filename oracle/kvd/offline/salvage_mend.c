@@ -8,17 +8,18 @@
 #include "oracle/core/oracle_internal.h"
 #include "partition/kv/kv_internal.h"
 
-static struct kv_machine *partition(const struct salvage *salvage, uint32_t g)
+/* What a lost group says is out of date. */
+static bool owns(const struct salvage *salvage, uint32_t g, uint32_t bucket)
 {
-    return salvage->members[g].machine.state;
+    return salvage_has_survivor(salvage, g) && salvage_partition(salvage, g)->homes.of[bucket] == g;
 }
 
 /* The oracle's word, unless that partition has given the bucket away and another one has it. */
 static kv_group_id choose_home(const struct salvage *salvage, uint32_t bucket, uint8_t said)
 {
-    const bool agrees = partition(salvage, said)->homes.of[bucket] == said;
+    const bool agrees = owns(salvage, said, bucket);
     for (uint32_t g = 1; g <= salvage->partitions && !agrees; g++) {
-        if (partition(salvage, g)->homes.of[bucket] == g) {
+        if (owns(salvage, g, bucket)) {
             return (kv_group_id){(uint16_t)g};
         }
     }
@@ -31,26 +32,27 @@ static bool is_owned(const struct salvage *salvage, uint32_t bucket)
 {
     bool owned = false;
     for (uint32_t g = 1; g <= salvage->partitions && !owned; g++) {
-        owned = salvage->members[g].node.value != 0 && partition(salvage, g)->homes.of[bucket] == g;
+        owned = owns(salvage, g, bucket);
     }
     return owned;
 }
 
-static void mend_homes(struct salvage *salvage, struct oracle_machine *oracle)
+void salvage_mend_homes(struct salvage *salvage)
 {
+    struct oracle_machine *oracle = salvage->members[0].machine.state;
     struct wire_directory *directory = &oracle->directory;
     for (uint32_t g = salvage->partitions + 1; g < salvage->group_count; g++) {
-        if (g <= directory->partitions || store_count(partition(salvage, g)->rows) > 0) {
+        if (g <= directory->partitions || store_count(salvage_partition(salvage, g)->rows) > 0) {
             salvage->partitions = g;
         }
     }
     bool changed = directory->partitions != salvage->partitions;
     for (uint32_t g = 1; g <= salvage->partitions; g++) { /* tags count if anybody knows that */
-        changed = changed || (partition(salvage, g)->homes.tags && !directory->homes.tags);
-        directory->homes.tags = directory->homes.tags || partition(salvage, g)->homes.tags;
+        changed = changed || (salvage_partition(salvage, g)->homes.tags && !directory->homes.tags);
+        directory->homes.tags = directory->homes.tags || salvage_partition(salvage, g)->homes.tags;
     }
     for (uint32_t g = 1; g <= salvage->partitions && directory->homes.tags; g++) {
-        kv_tags_begin(partition(salvage, g));
+        kv_tags_begin(salvage_partition(salvage, g));
     }
     directory->partitions = salvage->partitions;
     for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
@@ -60,7 +62,7 @@ static void mend_homes(struct salvage *salvage, struct oracle_machine *oracle)
         salvage->unowned[bucket] = is_owned(salvage, bucket) ? 0 : (uint8_t)home.value;
         directory->homes.of[bucket] = (uint8_t)home.value;
         for (uint32_t g = 1; g <= salvage->partitions; g++) {
-            kv_set_home(partition(salvage, g), bucket, home);
+            kv_set_home(salvage_partition(salvage, g), bucket, home);
         }
     }
     if (changed) {
@@ -89,7 +91,7 @@ static uint8_t choose_owner(const struct salvage *salvage, kv_slice key, kv_grou
     uint8_t owner = 0;
     for (uint32_t g = 1; g <= salvage->partitions; g++) {
         struct kv_map_row row;
-        if (store_get(partition(salvage, g)->rows, key, &row) &&
+        if (store_get(salvage_partition(salvage, g)->rows, key, &row) &&
             kv_timestamp_compare(row.version, newest) >= (g == home.value ? 0 : 1)) {
             newest = row.version;
             owner = (uint8_t)g;
@@ -98,15 +100,15 @@ static uint8_t choose_owner(const struct salvage *salvage, kv_slice key, kv_grou
     return owner;
 }
 
-static void bring_home(struct kv_machine *from, struct kv_machine *home, kv_slice key)
+void salvage_move_row(struct kv_machine *from, struct kv_machine *to, kv_slice key)
 {
     const struct kv_bond bond = kv_bond_of(&from->bonds, key);
     const struct placement_bond sent = kv_bond_sent(from, &bond);
-    const struct kv_bond received = kv_bond_received(home, &sent);
+    const struct kv_bond received = kv_bond_received(to, &sent);
     struct kv_map_row row;
     if (store_get(from->rows, key, &row)) {
-        store_put(home->rows, key, row.value, row.version);
-        kv_bind(home, key, row.version, &received);
+        store_put(to->rows, key, row.value, row.version);
+        kv_bind(to, key, row.version, &received);
         (void)store_remove(from->rows, key);
         kv_bind(from, key, row.version, &KV_BOND_NONE);
     }
@@ -118,7 +120,7 @@ static void mend_key(struct salvage *salvage, struct oracle_machine *oracle, kv_
     const uint8_t owner = choose_owner(salvage, key, home);
     struct kv_map_row row;
     for (uint32_t g = 1; g <= salvage->partitions; g++) {
-        struct kv_machine *machine = partition(salvage, g);
+        struct kv_machine *machine = salvage_partition(salvage, g);
         kv_drop_stub(machine, key);
         if (g != owner && store_remove(machine->rows, key)) {
             kv_bind(machine, key, salvage->cut, &KV_BOND_NONE);
@@ -131,27 +133,28 @@ static void mend_key(struct salvage *salvage, struct oracle_machine *oracle, kv_
         return;
     }
     if (oracle->directory.homes.tags && wire_has_tag(key)) { /* calls look for it nowhere else */
-        bring_home(partition(salvage, owner), partition(salvage, home.value), key);
+        salvage_move_row(salvage_partition(salvage, owner), salvage_partition(salvage, home.value),
+                         key);
         (void)store_remove(oracle->places.placed, key);
         return;
     }
-    store_put(partition(salvage, home.value)->stubs, key, kv_slice_of(&owner, 1), salvage->cut);
+    store_put(salvage_partition(salvage, home.value)->stubs, key, kv_slice_of(&owner, 1),
+              salvage->cut);
     if (!store_get(oracle->places.placed, key, &row) || oracle_owner_in(&row).value != owner) {
         store_put(oracle->places.placed, key, kv_slice_of(&owner, 1), salvage->cut);
     }
     oracle->places.counts[owner]++;
 }
 
-void salvage_mend(struct salvage *salvage)
+void salvage_mend_keys(struct salvage *salvage)
 {
     struct oracle_machine *oracle = salvage->members[0].machine.state;
     struct store *away = store_new(); /* keys that are not at home, or are said not to be */
     struct store_cursor cursor;
     struct kv_map_row row;
-    mend_homes(salvage, oracle);
     collect(oracle->places.placed, NULL, away);
     for (uint32_t g = 1; g <= salvage->partitions; g++) {
-        const struct kv_machine *machine = partition(salvage, g);
+        const struct kv_machine *machine = salvage_partition(salvage, g);
         collect(machine->stubs, NULL, away);
         collect(machine->rows, machine, away);
     }

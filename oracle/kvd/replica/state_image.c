@@ -136,6 +136,7 @@ enum status state_image_dump(const struct state_image_form *form, struct store_l
 /* ---- Reading ---- */
 
 struct image_reader {
+    const struct state_image_source *source;
     struct file_reader *file;
     XXH3_state_t *hash;
     bool failed; /* the file ends, or cannot be read, or says what cannot be */
@@ -148,6 +149,9 @@ static bool get(struct image_reader *reader, void *ret, size_t size)
         return false;
     }
     XXH3_64bits_update(reader->hash, ret, size);
+    if (reader->source->on_read != NULL) {
+        reader->source->on_read(reader->source->context, size);
+    }
     return true;
 }
 
@@ -246,7 +250,7 @@ enum status state_image_load(const struct state_image_form *form,
                              const struct state_image_source *source,
                              struct store_lmdb_write *write)
 {
-    struct image_reader reader = {.failed = false};
+    struct image_reader reader = {.source = source};
     enum status status =
         file_reader_new(source->path, source->offset, source->bytes, &reader.file, NULL);
     if (status != STATUS_OK) {

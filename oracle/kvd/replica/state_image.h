@@ -34,6 +34,8 @@ struct state_image_source {
     uint64_t offset;
     uint64_t bytes; /* STATE_IMAGE_TO_THE_END */
     uint64_t digest;
+    void (*on_read)(void *context, uint64_t bytes); /* so many more were read; may be NULL */
+    void *context;
 };
 #define STATE_IMAGE_TO_THE_END UINT64_MAX
 

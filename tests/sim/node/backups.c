@@ -54,8 +54,8 @@ static void read_backup(const char *path, struct serial_operation *operation)
     struct backup_head head;
     struct backup_part parts[KV_GROUPS_MAX];
     struct backup_error error;
-    if (backup_chain_expand(path, WHOLE_FILE, &(struct file_error){0}) != STATUS_OK ||
-        backup_file_check(WHOLE_FILE, NULL, &head, parts, &error) != STATUS_OK) {
+    if (backup_chain_expand(path, NULL, WHOLE_FILE, &(struct file_error){0}) != STATUS_OK ||
+        backup_file_check(WHOLE_FILE, NULL, NULL, &head, parts, &error) != STATUS_OK) {
         os_fail("backup", "%s cannot be read", path);
     }
     for (kv_group_id group = {1}; group.value <= head.partitions; group.value++) {

@@ -49,7 +49,7 @@ static void end_backup(struct backup *backup)
     struct backup_head head;
     struct backup_error error;
     clients_span_end(&backup->span);
-    if (backup_file_peek(backup->file.of, &head, &(kv_epoch){0}, &error) != STATUS_OK) {
+    if (backup_file_peek(backup->file.of, NULL, &head, &(kv_epoch){0}, &error) != STATUS_OK) {
         os_fail("backup", "%s cannot be read", backup->file.of);
     }
     backup->partitions = head.partitions;

@@ -18,6 +18,7 @@
 
 static char directory[] = "/tmp/kv-chain-XXXXXX";
 static uint8_t image[IMAGE_BYTES];
+static const struct backup_key *key;
 
 static uint64_t any(void)
 {
@@ -32,11 +33,12 @@ static enum status write_backup(const char *path, const char *parent)
     struct backup_increment *increment = NULL;
     struct backup_writer *writer = NULL;
     const enum status status =
-        parent == NULL ? STATUS_OK : backup_increment_new(parent, path, &increment, NULL);
+        parent == NULL ? STATUS_OK : backup_increment_new(parent, path, key, &increment, NULL);
     if (status != STATUS_OK) {
         return status;
     }
-    assert_int_equal(backup_writer_new_since(increment, path, &head, &writer, NULL), STATUS_OK);
+    assert_int_equal(backup_writer_new_since(increment, path, key, &head, &writer, NULL),
+                     STATUS_OK);
     for (const uint8_t *half = image; half < image + IMAGE_BYTES; half += IMAGE_BYTES / 2) {
         assert_int_equal(
             backup_writer_begin(writer, IMAGE_BYTES / 2, XXH3_64bits(half, IMAGE_BYTES / 2)),
@@ -52,7 +54,7 @@ static enum status write_backup(const char *path, const char *parent)
 static bool is_sound(const char *path)
 {
     struct backup_part parts[KV_GROUPS_MAX];
-    return backup_file_check(path, NULL, &(struct backup_head){0}, parts,
+    return backup_file_check(path, key, NULL, &(struct backup_head){0}, parts,
                              &(struct backup_error){""}) == STATUS_OK;
 }
 
@@ -82,7 +84,7 @@ static void the_longest_chain_of_insertions_is_small_and_exact(void **state)
     assert_int_equal(write_backup("more", path), STATUS_FULL);
     assert_int_equal(write_backup("2", "5"), STATUS_INVALID);
     assert_int_equal(write_backup("whole", NULL), STATUS_OK);
-    assert_int_equal(backup_chain_expand(path, "expanded", NULL), STATUS_OK);
+    assert_int_equal(backup_chain_expand(path, key, "expanded", NULL), STATUS_OK);
     struct kv_buffer whole = load("whole");
     struct kv_buffer expanded = load("expanded");
     assert_true(kv_slice_equal(kv_buffer_slice(&whole), kv_buffer_slice(&expanded)));
@@ -132,7 +134,7 @@ static void all_unchanged_blocks_are_found_at_any_shift(void **state)
     }
     assert_int_equal(file_replace(NULL, "blocks", kv_slice_of(before, sizeof before), NULL),
                      STATUS_OK);
-    assert_int_equal(backup_chain_open("blocks", &parent, NULL), STATUS_OK);
+    assert_int_equal(backup_chain_open("blocks", key, &parent, NULL), STATUS_OK);
     for (size_t shift = 0; shift <= SHIFT_MAX; shift++) {
         const uint64_t seed = any();
         struct kv_buffer hashes = {0};
@@ -157,12 +159,87 @@ static void all_unchanged_blocks_are_found_at_any_shift(void **state)
     backup_chain_close(&parent);
 }
 
+static int set_key(void **state)
+{
+    static const struct backup_key secret = {{1, 2, 3}};
+    (void)state;
+    key = &secret;
+    return 0;
+}
+
+static int unset_key(void **state)
+{
+    (void)state;
+    key = NULL;
+    return 0;
+}
+
+/* Below the checksums of a backup, which anybody can compute. */
+static bool decrypts(const struct kv_buffer *bytes, size_t size)
+{
+    static uint8_t plain[2 * IMAGE_BYTES];
+    struct backup_source source;
+    (void)is_sound_with(bytes, size);
+    const bool good = backup_source_open(&source, "changed", key, NULL) == STATUS_OK &&
+                      source.cipher != NULL &&
+                      backup_source_read(&source, 0, plain, source.bytes, NULL) == STATUS_OK;
+    backup_source_close(&source);
+    return good;
+}
+
+static void changed_truncated_moved_and_foreign_blocks_do_not_decrypt(void **state)
+{
+    (void)state;
+    enum {
+        HEADER = BACKUP_CIPHER_HEADER_BYTES,
+        STORED = BACKUP_CIPHER_BLOCK_BYTES + BACKUP_CIPHER_TAG_BYTES
+    };
+    assert_int_equal(write_backup("one", NULL), STATUS_OK);
+    assert_int_equal(write_backup("twin", NULL), STATUS_OK);
+    struct kv_buffer bytes = load("one");
+    struct kv_buffer twin = load("twin");
+    assert_true(decrypts(&bytes, bytes.size));
+    assert_null(memmem(bytes.data, bytes.size, image, 16));
+    for (size_t block = 0; block * STORED < bytes.size; block++) {
+        for (size_t at = block * STORED; at <= block * STORED + HEADER + BACKUP_CIPHER_TAG_BYTES;
+             at++) {
+            assert_false(decrypts(&bytes, at));
+            bytes.data[at] ^= 1;
+            assert_false(decrypts(&bytes, bytes.size));
+            bytes.data[at] ^= 1;
+        }
+    }
+    memcpy(twin.data + HEADER, bytes.data + HEADER, STORED);
+    assert_false(decrypts(&twin, twin.size));
+    memcpy(bytes.data + HEADER, bytes.data + HEADER + STORED, STORED);
+    assert_false(decrypts(&bytes, bytes.size));
+    kv_buffer_close(&bytes);
+    kv_buffer_close(&twin);
+}
+
+static void an_encrypted_increment_has_only_an_encrypted_parent(void **state)
+{
+    (void)state;
+    assert_int_equal(write_backup("parent", NULL), STATUS_OK);
+    image[0]++;
+    assert_int_equal(write_backup("child", "parent"), STATUS_OK);
+    assert_true(is_sound("child"));
+    assert_int_equal(backup_chain_expand("parent", key, "parent", NULL), STATUS_OK);
+    assert_true(is_sound("parent"));
+    assert_false(is_sound("child"));
+    assert_int_equal(write_backup("child", "parent"), STATUS_INVALID);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_longest_chain_of_insertions_is_small_and_exact),
         cmocka_unit_test(any_damage_and_any_other_parent_are_noticed),
         cmocka_unit_test(all_unchanged_blocks_are_found_at_any_shift),
+        cmocka_unit_test_setup_teardown(changed_truncated_moved_and_foreign_blocks_do_not_decrypt,
+                                        set_key, unset_key),
+        cmocka_unit_test_setup_teardown(an_encrypted_increment_has_only_an_encrypted_parent,
+                                        set_key, unset_key),
     };
     if (mkdtemp(directory) == NULL || chdir(directory) != 0) {
         return 1;

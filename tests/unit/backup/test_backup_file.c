@@ -82,7 +82,7 @@ static void write_file(struct fixture *fixture)
 static enum status check(const char *path, struct backup_head *head, struct backup_part *parts)
 {
     struct backup_error error = {{0}};
-    const enum status status = backup_file_check(path, NULL, head, parts, &error);
+    const enum status status = backup_file_check(path, NULL, NULL, head, parts, &error);
     assert_int_equal(status == STATUS_OK, error.text[0] == '\0');
     return status;
 }
