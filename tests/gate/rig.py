@@ -83,12 +83,14 @@ def kvctl(*words, **options):
     return subprocess.run([program("kvctl"), *map(str, words)], stdout=subprocess.PIPE, text=True, **{"check": True, **options}).stdout.strip()
 
 
-def partition_metric(name):
+def partition_metric(name, label=""):
     """A metric of the first node, summed over its groups without the oracle."""
     monitor = json.loads(kvctl("status", "-o", "json", check=False))["nodes"][0]["monitor"]
     with urllib.request.urlopen(monitor + "/metrics") as answer:
         lines = answer.read().decode().splitlines()
-    return sum(float(line.split()[-1]) for line in lines if line.startswith(name) and 'group="0"' not in line)
+    lines = [line for line in lines if line.startswith((name + " ", name + "{")) and label in line and 'group="0"' not in line]
+    assert lines, f"the node has no metric {name} {label}"
+    return sum(float(line.split()[-1]) for line in lines)
 
 
 def client(address, **options):
@@ -119,5 +121,5 @@ class Case(unittest.TestCase):
         """Lock a key until the function that is returned is called."""
         holder = subprocess.Popen([program("kvctl"), "lock", key, "--ttl=10m", "--", "sh", "-c", "echo; cat"],
                                   stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-        holder.stdout.readline()
+        self.assertEqual(holder.stdout.readline(), b"\n", "the lock was not granted")
         return holder.communicate

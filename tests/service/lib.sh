@@ -55,7 +55,7 @@ describe() {
 
 service() { kvctl service "$1" vault.yaml "${@:2}"; }
 deploy() { expect 0 service deploy --timeout 200s "$@"; [ "$failures" = 0 ] || done_; }
-service_is() { { service status -o json || true; } | jq -en "input | $1"; }
+service_is() { { service status -o json || true; } | strict_jq -en "input | $1"; }
 # serves_at "PLACE PLACE..."
 serves_at() { service_is "[.members[] | select(.state == \"serves\") | .place] | sort | join(\" \") == \"$1\""; }
 # refuses TEXT COMMAND...: for await, as is every command that needs an answer within some seconds.
@@ -67,7 +67,12 @@ halt() { kill -KILL "$(cat "$(home_of "$1")/$2.pid")"; flock "$(home_of "$1")/$2
 
 # probe NUMBER PATH, figure NUMBER METRIC: of the first replica of the place with that number, from 1.
 probe() { curl -fsS --noproxy '*' --max-time 60 "http://10.0.0.$1:9400/$2"; }
-figure() { probe "$1" metrics | sed -n "s/^kv_bft_$2 //p"; }
+figure() {
+    local metrics
+    metrics="$(probe "$1" metrics)"
+    note_field "kv_bft_$2" $'\n'"kv_bft_$2 " "$metrics"
+    sed -n "s/^kv_bft_$2 //p" <<<"$metrics"
+}
 figure_is() { test "$(figure "$1" "$2")" "${@:3}"; }
 # is_receipt NAME
 is_receipt() { openssl pkeyutl -verify -pubin -inkey vault.pem -rawin -in "$1.txt" -sigfile "$1.sig"; }

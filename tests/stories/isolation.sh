@@ -124,7 +124,8 @@ kvctl scan --snapshot --timeout 2s >/dev/null 2>&1 &
 on_time others_are_served
 wait $! && complain "a snapshot without partition 2"
 kvctl partition retire 3 --timeout 240s >"$work/retired" 2>&1 &
-await 60 status_is '.groups[3].state != "active"'
+is_retiring() { kvctl partition list -o json | strict_jq -en 'input.result[2].state | . == "draining" or . == "resting"'; }
+await 60 is_retiring
 expect 0 kvctl put "${one[1]}" retiring --timeout 20s
 resume_two
 expect 0 wait $!

@@ -5,7 +5,7 @@
 
 leaders_are() { status_is "[.groups[].leader] == [$1]"; }
 key_on() { kvctl where key{1..40} | awk -v partition="$1" '$2 == partition && !found++ { print $1 }'; }
-link_is() { kvctl top -o json | jq -e ".tables.links[] | select(.from == $1 and .to == $2) | $3"; }
+link_is() { kvctl top -o json | strict_jq -e ".tables.links[] | select(.from == $1 and .to == $2) | $3"; }
 metrics() { curl -s --noproxy '*' "$(kvctl status -o json | jq -r ".nodes[$1 - 1].monitor")/metrics"; }
 
 start --zones eu,us,asia --delay eu:us=30ms,us:asia=70ms,eu:asia=140ms

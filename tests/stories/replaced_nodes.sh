@@ -2,7 +2,7 @@
 # A replacement can be cancelled, and a node finds its way back when all that it knew are gone; with TLS.
 . "$(dirname "$0")/../system/lib.sh"
 
-nodes_are() { kvctl node list -o json | jq -e ".nodes | $1"; }
+nodes_are() { kvctl node list -o json | strict_jq -e ".nodes | $1"; }
 address_of() { nodes_are ".[$1 - 1].endpoint" | tr -d '"' | sed 's,tcp://,,'; }
 is_back() { status_is '.healthy and (.degraded or .recovering | not) and (.nodes | length) == 3'; }
 trap 'kill -9 $(jobs -p) 2>/dev/null; finish' EXIT

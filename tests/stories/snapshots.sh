@@ -61,7 +61,7 @@ gives "$(ctl scan --snapshot --prefix p: --reverse | cut -f1 | tac | md5sum)" "$
 page="$(web '/v1/keys?prefix=p:&snapshot=new&reverse=true&limit=2')"
 expect 0 ctl delete p:02498
 gives "$(web "/v1/keys?reverse=true&limit=1&snapshot=$(jq -r .snapshot <<<"$page")&to=$(jq -r .next <<<"$page")" | jq -r '.result[0][0]')" p:02498 "the next page"
-digest="$(ctl scan --snapshot --prefix p: -o json | jq -r .digest)"
+digest="$(ctl scan --snapshot --prefix p: -o json | strict_jq -r .digest)"
 gives "$(web '/v1/keys?prefix=p:&count=true' | jq -r '"\(.result) \(.digest)"')" "2499 $digest" "the count"
 
 say "a range guard notices a change, but not a move"

@@ -19,7 +19,7 @@ agree() {
     local groups states
     groups="$(kvctl status -o json 2>/dev/null | jq '.groups | length')"
     states="$(kvctl status -o json 2>/dev/null |
-        jq -r '.groups[] | .group as $g | .members[] | "\($g) \(.delivered) \(.digest)"' | sort -u | wc -l)"
+        strict_jq -r '.groups[] | .group as $g | .members[] | "\($g) \(.delivered) \(.digest)"' | sort -u | wc -l)"
     [ "$groups" = 3 ] && [ "$states" = 3 ] && kvctl status
 }
 

@@ -54,7 +54,7 @@ expect 0 kvctl get paused; same "paused" 1 "$out"
 say "members come to the same state"
 alike() { # every group has one digest at one position
     kvctl status -o json |
-        jq -e 'all(.groups[]; (.members | length) == 3 and ([.members[] | [.applied, .digest]] | unique | length) == 1)'
+        strict_jq -e 'all(.groups[]; (.members | length) == 3 and ([.members[] | [.applied, .digest]] | unique | length) == 1)'
 }
 await 30 alike
 

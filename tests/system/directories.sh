@@ -7,7 +7,7 @@ file="$KV_CLUSTER/cluster.yaml"
 data() { echo "$KV_CLUSTER/node-$1/data"; }
 said() { grep -h "$2" "$KV_CLUSTER/node-$1/log" | tail -n 1; }
 whole() { find "$(data "$1")" -type f ! -name LOCK -exec md5sum {} + | sort | md5sum; }
-digests_agree() { [ "$(kvctl status -o json | jq -c '[.groups[] | [.members[] | .digest] | unique | length] | max')" = 1 ]; }
+digests_agree() { [ "$(kvctl status -o json | strict_jq -c '[.groups[] | [.members[] | .digest] | unique | length] | max')" = 1 ]; }
 
 # What is there, and that everything goes on.
 check_content() {

@@ -5,7 +5,7 @@
 joined=()
 trap 'kill -9 "${joined[@]}" 2>/dev/null; finish' EXIT
 free_port() { python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])'; }
-nodes_are() { kvctl node list -o json | jq -e ".nodes | $1"; }
+nodes_are() { kvctl node list -o json | strict_jq -e ".nodes | $1"; }
 address_of() { nodes_are ".[$1 - 1].endpoint" | tr -d '"' | sed 's,tcp://,,'; }
 join() {
     kvd --node "$1" --join "$2" --dir "$work/joined-$1" "${@:3}" 2>>"$work/joined.log" &

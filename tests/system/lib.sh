@@ -101,11 +101,30 @@ await() {
 # Ends the test here if its transport is libzmq, which has no TLS.
 rest_needs_tls() { [ "${KV_TRANSPORT:-}" != zeromq ] || done_; }
 
+# strict_jq OPTIONS FILTER: jq takes a missing field for null, so a check of a renamed field could
+# pass for ever. This notes the fields that the filter names, and done_ fails unless each of them
+# was in the input at least once.
+strict_jq() {
+    local json rest="$2"
+    json="$(cat)"
+    while [[ "$rest" =~ \.([a-z_][a-z_0-9]*)(.*) ]]; do
+        rest="${BASH_REMATCH[2]}"
+        note_field "${BASH_REMATCH[1]}" "\"${BASH_REMATCH[1]}\":" "$json"
+    done
+    jq "$@" <<<"$json"
+}
+
+# note_field NAME PART TEXT: the test has read a field or metric, which exists if TEXT has PART.
+note_field() {
+    echo "$1" >>"$work/fields-read"
+    [[ "$3" != *"$2"* ]] || echo "$1" >>"$work/fields-found"
+}
+
 # status_is FILTER: whether jq finds it true of the status, whatever the exit code of that is.
-status_is() { { kvctl status -o json || true; } | jq -en "input | $1"; }
+status_is() { { kvctl status -o json || true; } | strict_jq -en "input | $1"; }
 
 # status_of FILTER: a value from the status. All nodes must be running: it waits for each of them.
-status_of() { { kvctl status -o json --timeout 30s || true; } | jq -rc "$1"; }
+status_of() { { kvctl status -o json --timeout 30s || true; } | strict_jq -rc "$1"; }
 
 # leader_of GROUP: waits while the group is between two leaders.
 leader_of() {
@@ -171,6 +190,8 @@ done_() {
     if [ "${alarms_expected:-0}" = 0 ] && grep -l ALARM "$KV_CLUSTER"/node-*/log >"$work/alarms" 2>/dev/null; then
         complain "an alarm in $(tr '\n' ' ' <"$work/alarms")"
     fi
+    touch "$work/fields-read" "$work/fields-found"
+    same "fields that were read but never existed" "" "$(sort -u "$work/fields-read" | grep -vxFf "$work/fields-found" | xargs)"
     if [ "$failures" -gt 0 ]; then
         echo "$failures of $checks checks failed"
         exit 1

@@ -16,7 +16,7 @@ await_gone() { # KEY...: all of them
 }
 
 # has_left KEY MS: so much of its ttl is left, or less.
-has_left() { kvctl ttl "$1" -o json | jq -en "input | .ttl_ms <= $2" || gone "$1"; }
+has_left() { kvctl ttl "$1" -o json | strict_jq -en "input | .ttl_ms <= $2" || gone "$1"; }
 
 # within BEGIN MS COMMAND...: for expect. It succeeds, unless a stall has used up the ttl that it needs.
 within() { "${@:3}" || [ $(($(now_ms) - $1)) -ge "$2" ]; }

@@ -63,7 +63,7 @@ json '["move","ok",true,{"status":"ok","partition":2,"from":4,"moved":true}]' '[
 say "partition list and history"
 expect 0 kvctl partition list; has "the heads" "PARTITION  KEYS  PLACED  LEADER" "$out"
 same "a line for each partition" 5 "$(wc -l <<<"$out")"
-list_is() { kvctl partition list -o json | jq -en "input.result | $1"; }
+list_is() { kvctl partition list -o json | strict_jq -en "input.result | $1"; }
 await 30 list_is 'map(.partition) == [1,2,3,4] and all(.leader >= 1 and .leader <= 3)'
 await 30 list_is "map(.keys) | add == $(kvctl scan | wc -l)"
 expect 0 kvctl partition history --limit 1
@@ -173,7 +173,7 @@ load() { for i in $(seq "$1"); do echo '{"op":"incr","key":"known"}'; echo '{"op
 load 1 | kvctl pipe -v 2>"$work/few" >/dev/null || complain "a short pipe"
 load 300 | kvctl pipe -v 2>"$work/many" >"$work/answers" || complain "a long pipe"
 same "all are answered" 600 "$(jq -c 'select(.status=="ok")' "$work/answers" | wc -l)"
-same "requests to the oracle" "$(jq .oracle_requests "$work/few")" "$(jq .oracle_requests "$work/many")"
+same "requests to the oracle" "$(strict_jq -c .oracle_requests <"$work/few")" "$(jq .oracle_requests "$work/many")"
 
 say "nothing is left behind"
 await 30 kvctl status

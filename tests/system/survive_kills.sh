@@ -60,7 +60,7 @@ same "a key of the first load" "value of a1" "$all_present_a_again"
 
 say "all members of each group have the same digest in the end"
 agree() {
-    [ "$(kvctl status -o json | jq '[.groups[] | [.members[] | .digest] | unique | length] | max')" = 1 ]
+    [ "$(kvctl status -o json | strict_jq -c '[.groups[] | [.members[] | .digest] | unique | length] | max')" = 1 ]
 }
 await 30 agree
 
