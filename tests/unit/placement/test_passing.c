@@ -105,12 +105,59 @@ static void what_concerns_unnamed_keys_blocks(void **state)
     assert_int_equal(classify(WITH_ORACLE), ORDER_BLOCKS);
     begin(WIRE_OP_SESSION_CLOSE, NULL);
     assert_int_equal(classify(WITH_ORACLE), ORDER_BLOCKS);
+    begin(WIRE_OP_TAGS, NULL);
+    assert_int_equal(classify(WITH_ORACLE), ORDER_BLOCKS);
+    wire_command_begin_passage(&command, WIRE_OP_HANDOVER,
+                               (struct wire_passage){.from = {1}, .to = {2}});
+    assert_int_equal(classify(WITH_ORACLE), ORDER_BLOCKS);
     wire_command_begin_passage(&command, WIRE_OP_BIRTH, (struct wire_passage){.to = {1}});
     assert_int_equal(classify(WITH_ORACLE), ORDER_BLOCKS);
     assert_int_equal(classify_body(wire_level_id((kv_clock){5}), WITH_ORACLE, (kv_slice){0}),
                      ORDER_BLOCKS);
     assert_int_equal(classify_body(client, ONE_PARTITION, kv_slice_of_text("no command")),
                      ORDER_BLOCKS);
+}
+
+static void a_transaction_with_any_range_blocks(void **state)
+{
+    (void)state;
+    begin(WIRE_OP_TXN, "a");
+    command.steps[0] = (struct wire_step){.kind = WIRE_STEP_GET};
+    command.branch_count[WIRE_BRANCH_THEN] = 1;
+    wire_command_mark_uses(&command);
+    assert_int_equal(classify(ONE_PARTITION), ORDER_PASSES);
+    for (enum wire_range_use use = WIRE_RANGE_DELETE_THEN; use <= WIRE_RANGE_GUARD; use++) {
+        command.ranges = (struct wire_ranges){
+            .count = 1, .span = 1, .of = {{.use = use, .range.from = kv_slice_of_text("b")}}};
+        assert_int_equal(classify(ONE_PARTITION), ORDER_BLOCKS);
+        command.ranges.span = 2;
+        assert_int_equal(classify(TWO_PARTITIONS), ORDER_BLOCKS);
+    }
+}
+
+static void every_key_of_a_command_counts(void **state)
+{
+    (void)state;
+    begin(WIRE_OP_GET, "b");
+    (void)classify(ONE_PARTITION);
+    const uint64_t second = last_key();
+    begin(WIRE_OP_MGET, "a");
+    command.keys[command.key_count++] = kv_slice_of_text("b");
+    (void)classify(TWO_PARTITIONS);
+    assert_int_equal(keys.size, 2 * sizeof second);
+    assert_int_equal(last_key(), second);
+}
+
+static void locks_and_ticks_keep_their_places(void **state)
+{
+    (void)state;
+    begin(WIRE_OP_LOCK, "a");
+    command.ttl_ms = 1000;
+    assert_int_equal(classify(ONE_PARTITION), ORDER_STAYS);
+    begin(WIRE_OP_TICK, NULL);
+    command.number = 1;
+    command.token = token;
+    assert_int_equal(classify(ONE_PARTITION), ORDER_STAYS);
 }
 
 int main(void)
@@ -120,6 +167,9 @@ int main(void)
         cmocka_unit_test(a_lease_session_is_a_key),
         cmocka_unit_test(keys_of_one_tag_are_one_key),
         cmocka_unit_test(what_concerns_unnamed_keys_blocks),
+        cmocka_unit_test(a_transaction_with_any_range_blocks),
+        cmocka_unit_test(every_key_of_a_command_counts),
+        cmocka_unit_test(locks_and_ticks_keep_their_places),
     };
     const int failed = cmocka_run_group_tests(tests, NULL, NULL);
     kv_buffer_close(&keys);

@@ -107,6 +107,22 @@ static void begin_snapshot(void)
     hear_match(1);
 }
 
+static void each_replica_has_one_wish_for_kept_entries(void **state)
+{
+    (void)state;
+    const struct raft_event event = {.kind = RAFT_EVENT_FLUSH, .now = cluster.now, .stock = &stock};
+    stock.kept = BASE - 1;
+    hear_match(1);
+    effects.replays_wanted[0] = (struct raft_replay_wanted){.node = {2}};
+    effects.replay_wanted_count = 1;
+    for (int i = 0; i < 2; i++) {
+        assert_int_equal(raft_step(leader(), &event, &effects), STATUS_OK);
+        assert_int_equal(effects.replay_wanted_count, 2);
+        assert_int_equal(effects.replays_wanted[0].node.value, 2);
+        assert_int_equal(effects.replays_wanted[1].node.value, 3);
+    }
+}
+
 static void kept_entries_are_sent_instead_of_a_snapshot(void **state)
 {
     (void)state;
@@ -222,6 +238,8 @@ static void a_follower_recovers_until_it_reaches_a_commit_index_in_time(void **s
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(each_replica_has_one_wish_for_kept_entries, set_up,
+                                        tear_down),
         cmocka_unit_test_setup_teardown(kept_entries_are_sent_instead_of_a_snapshot, set_up,
                                         tear_down),
         cmocka_unit_test_setup_teardown(

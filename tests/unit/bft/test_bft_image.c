@@ -1,0 +1,269 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A snapshot of several pieces travels between two BFT replicas, and a Byzantine sender gains
+ * nothing. The linker's --wrap replaces their cores and links. [bft.md, rule 12] */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "multicast/bft/replica/replica_internal.h"
+
+#define PIECE_BYTES ((uint64_t)BFT_BYTES_WANTED)
+#define TOTAL_MAX   (2 * PIECE_BYTES + 1)
+#define INDEX       9
+#define LINK        7
+
+#define WRAP(type, name, parameters)                                                               \
+    type __wrap_##name parameters;                                                                 \
+    type __wrap_##name parameters
+
+static uint8_t snapshot[TOTAL_MAX];
+
+static struct pair {
+    struct replica giver, taker;
+    char directory[32];
+    bool wants, may_adopt, may_copy, arrives;
+    struct bft_message request, answer;  /* the last ones */
+    struct kv_buffer certificate, bytes; /* of the answer */
+    uint32_t sent;
+} * pair;
+
+WRAP(struct bft_status, bft_status, (const struct bft *bft))
+{
+    (void)bft;
+    return (struct bft_status){.wants_image = pair->wants};
+}
+
+WRAP(bool, bft_may_adopt, (const struct bft *bft, const struct bft_certificate *certificate))
+{
+    (void)bft;
+    return pair->may_adopt && certificate->at.index == INDEX;
+}
+
+WRAP(struct link *, link_find, (const struct link_set *set, uint64_t id))
+{
+    (void)set;
+    return id == LINK ? (struct link *)pair : NULL;
+}
+
+WRAP(uint64_t, link_id, (const struct link *link))
+{
+    return link != NULL ? LINK : 0;
+}
+
+WRAP(bool, link_is_arriving, (const struct link *link))
+{
+    return link != NULL && pair->arrives;
+}
+
+WRAP(bool, replica_may_copy, (const struct replica *replica, const struct link *link))
+{
+    return replica == &pair->giver && link != NULL && pair->may_copy;
+}
+
+WRAP(void, replica_start_job, (struct replica * replica, enum replica_job job))
+{
+    assert_int_equal(replica->job, REPLICA_JOB_NONE);
+    replica->job = job;
+}
+
+static kv_slice copy_to(struct kv_buffer *buffer, kv_slice bytes)
+{
+    kv_buffer_clear(buffer);
+    kv_buffer_append(buffer, bytes.data, bytes.size);
+    return kv_buffer_slice(buffer);
+}
+
+WRAP(void, replica_send, (struct replica * replica, uint32_t to, const struct bft_message *message))
+{
+    pair->sent++;
+    if (replica == &pair->taker) {
+        assert_int_equal(to, replica->giver);
+        pair->request = *message;
+        return;
+    }
+    pair->answer = *message;
+    pair->answer.piece.certificate = copy_to(&pair->certificate, message->piece.certificate);
+    pair->answer.piece.bytes = copy_to(&pair->bytes, message->piece.bytes);
+}
+
+static void dump(uint64_t total)
+{
+    FILE *file = fopen(pair->giver.given.path.text, "w");
+    assert_int_equal(fwrite(snapshot, total, 1, file), 1);
+    assert_int_equal(fclose(file), 0);
+    pair->giver.saved = (struct bft_certificate){.at.index = INDEX, .state.bytes = total};
+    pair->giver.saved.list = (struct bft_list){.epoch = 1, .faults = 1, .count = 3};
+    for (uint8_t i = 0; i < 3; i++) {
+        pair->giver.saved.list.replicas[i].key.bytes[0] = (uint8_t)(i + 1);
+    }
+    pair->giver.given.certificate = pair->giver.saved;
+    pair->giver.given.total = total;
+    pair->giver.job = REPLICA_JOB_NONE;
+}
+
+static int set_up(void **state)
+{
+    (void)state;
+    pair = kv_alloc_zero(1, sizeof *pair);
+    (void)snprintf(pair->directory, sizeof pair->directory, "/tmp/kv-bft-XXXXXX");
+    assert_non_null(mkdtemp(pair->directory));
+    (void)snprintf(pair->giver.given.path.text, sizeof(struct file_path), "%s/out",
+                   pair->directory);
+    (void)snprintf(pair->taker.taken.path.text, sizeof(struct file_path), "%s/in", pair->directory);
+    pair->wants = pair->may_adopt = pair->may_copy = true;
+    pair->giver.sender = pair->taker.sender = LINK;
+    pair->taker.list.count = 3;
+    pair->taker.peers[0] = (struct link *)pair;
+    for (size_t i = 0; i < sizeof snapshot; i++) {
+        snapshot[i] = (uint8_t)(i % UINT8_MAX); /* differs between pieces */
+    }
+    dump(TOTAL_MAX);
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    file_remove_tree(pair->directory);
+    kv_buffer_close(&pair->certificate);
+    kv_buffer_close(&pair->bytes);
+    kv_free(pair);
+    return 0;
+}
+
+static bool gives(struct bft_piece asked)
+{
+    pair->sent = 0;
+    replica_on_image(&pair->giver, &(struct bft_message){.kind = BFT_IMAGE, .piece = asked});
+    return pair->sent > 0;
+}
+
+static bool takes(struct bft_piece piece)
+{
+    const uint64_t before = pair->taker.taken.offset;
+    replica_on_piece(&pair->taker, &(struct bft_message){.kind = BFT_PIECE, .piece = piece});
+    return pair->taker.taken.offset != before;
+}
+
+static void a_snapshot_arrives_whole_wherever_its_last_piece_ends(void **state)
+{
+    (void)state;
+    for (uint64_t total = TOTAL_MAX; total >= TOTAL_MAX - 2; total--) {
+        struct kv_buffer file = {0};
+        dump(total);
+        while (pair->taker.job != REPLICA_JOB_PREPARE) {
+            assert_true(gives(pair->request.piece));
+            assert_true(takes(pair->answer.piece));
+            assert_false(takes(pair->answer.piece));
+            replica_image_turn(&pair->taker);
+        }
+        assert_int_equal(file_load(NULL, pair->taker.taken.path.text, TOTAL_MAX, &file, NULL),
+                         STATUS_OK);
+        assert_true(kv_slice_equal(kv_buffer_slice(&file), kv_slice_of(snapshot, total)));
+        kv_buffer_close(&file);
+        replica_drop_image(&pair->taker.taken);
+        pair->taker.job = REPLICA_JOB_NONE;
+        pair->request.piece = (struct bft_piece){0};
+    }
+}
+
+static void a_piece_is_full_in_order_and_within_the_certified_size(void **state)
+{
+    (void)state;
+    for (uint32_t number = 0; number < 2; number++) {
+        assert_true(gives(pair->request.piece));
+        const struct bft_piece good = pair->answer.piece;
+        struct bft_piece bad[] = {good, good, good, good};
+        bad[0].bytes.size--;
+        bad[1].offset++;
+        bad[2].total++;
+        bad[3].total = 0;
+        for (size_t i = 0; i < sizeof bad / sizeof *bad; i++) {
+            assert_false(takes(bad[i]));
+        }
+        pair->taker.sender = LINK + 1;
+        assert_false(takes(good));
+        pair->taker.sender = LINK;
+        assert_true(takes(good));
+    }
+}
+
+static void a_snapshot_begins_only_if_it_is_wanted_and_certified(void **state)
+{
+    (void)state;
+    assert_true(gives(pair->request.piece));
+    struct bft_piece cut_short = pair->answer.piece;
+    cut_short.certificate.size--;
+    assert_false(takes(cut_short));
+    pair->wants = false;
+    assert_false(takes(pair->answer.piece));
+    pair->wants = true;
+    pair->may_adopt = false;
+    assert_false(takes(pair->answer.piece));
+}
+
+static void a_slow_sender_is_left_for_the_next_one(void **state)
+{
+    (void)state;
+    assert_true(gives(pair->request.piece));
+    assert_true(takes(pair->answer.piece));
+    pair->arrives = true;
+    pair->taker.now = pair->taker.taken.busy_until;
+    replica_image_turn(&pair->taker);
+    assert_int_equal(pair->taker.giver, 0);
+    pair->taker.now.us *= 2;
+    replica_image_turn(&pair->taker);
+    assert_int_equal(pair->taker.giver, 1);
+    assert_int_equal(pair->request.piece.index, 0);
+    assert_int_equal(pair->request.piece.offset, 0);
+}
+
+static void only_the_requested_snapshot_is_given_and_only_with_permission(void **state)
+{
+    (void)state;
+    assert_false(gives((struct bft_piece){.index = INDEX - 1, .offset = PIECE_BYTES}));
+    assert_false(gives((struct bft_piece){.index = INDEX, .offset = TOTAL_MAX}));
+    assert_false(gives((struct bft_piece){.total = INDEX + 1})); /* the least index of use */
+    pair->may_copy = false;
+    assert_false(gives((struct bft_piece){0}));
+    assert_int_equal(pair->giver.job, REPLICA_JOB_NONE);
+}
+
+static void expect_a_new_dump(void)
+{
+    assert_false(gives((struct bft_piece){0}));
+    assert_false(gives((struct bft_piece){0}));
+    assert_int_equal(pair->giver.job, REPLICA_JOB_DUMP);
+    dump(1);
+}
+
+static void a_lost_or_outdated_snapshot_is_written_again(void **state)
+{
+    (void)state;
+    assert_int_equal(unlink(pair->giver.given.path.text), 0);
+    expect_a_new_dump();
+    pair->giver.saved.at.term++;
+    expect_a_new_dump();
+    pair->giver.saved.at.index = pair->giver.configured_at = INDEX + 1;
+    expect_a_new_dump();
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(a_snapshot_arrives_whole_wherever_its_last_piece_ends),
+        TEST(a_piece_is_full_in_order_and_within_the_certified_size),
+        TEST(a_snapshot_begins_only_if_it_is_wanted_and_certified),
+        TEST(a_slow_sender_is_left_for_the_next_one),
+        TEST(only_the_requested_snapshot_is_given_and_only_with_permission),
+        TEST(a_lost_or_outdated_snapshot_is_written_again),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,231 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A snapshot travels in chunks, although they come in any order and disks fail. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "tests/unit/node/fake_raft.h"
+
+#define SNAPSHOT    "0123456789"
+#define TOTAL       (sizeof SNAPSHOT - 1)
+#define CHUNK_BYTES 4
+#define NO_ANSWER   UINT64_MAX
+
+static const struct wire_snapshot_chunk offer = {
+    .index = {7}, .index_term = {2}, .total = TOTAL, .digest = 5};
+static uint64_t answer; /* the bytes that are reported as stored, or that are sent */
+
+static void on_step(const struct raft_event *event)
+{
+    answer = event->offset;
+}
+
+static void on_send(const struct wire_message *message)
+{
+    const struct wire_snapshot_chunk *chunk = &message->as.snapshot_chunk;
+    assert_memory_equal(chunk->bytes.data, &SNAPSHOT[chunk->offset], chunk->bytes.size);
+    answer = chunk->bytes.size;
+}
+
+/* It gives no mark, so a node that adopts a snapshot has to stop. */
+static enum status adopt(struct state *application, struct kv_buffer *ret_mark)
+{
+    (void)application;
+    (void)ret_mark;
+    return STATUS_OK;
+}
+
+static int set_up(void **state)
+{
+    (void)state;
+    static const struct node_checkpoint_ops ops = {.adopt = adopt};
+    fake_raft_open();
+    fake.on_step = on_step;
+    fake.on_send = on_send;
+    fake.node->settings.chunk_bytes = CHUNK_BYTES;
+    fake.node->space.free_bytes = UINT32_MAX;
+    fake.member->application.checkpoint_ops = &ops;
+    (void)snprintf(fake.member->image_path, NODE_PATH_BYTES, "%s/out", fake.directory);
+    (void)snprintf(fake.member->incoming_path, NODE_PATH_BYTES, "%s/in", fake.directory);
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    node_transfer_close(fake.member);
+    kv_buffer_close(&fake.node->piece);
+    fake_raft_close();
+    return 0;
+}
+
+static uint64_t receive(struct wire_snapshot_chunk chunk, uint64_t offset)
+{
+    chunk.offset = offset;
+    chunk.bytes = kv_slice_of(&SNAPSHOT[offset], strnlen(&SNAPSHOT[offset], CHUNK_BYTES));
+    answer = NO_ANSWER;
+    node_transfer_receive(fake.node, fake.member, &(struct raft_chunk_received){.chunk = chunk});
+    return answer;
+}
+
+static void only_the_next_chunk_is_stored_also_after_a_restart(void **state)
+{
+    (void)state;
+    struct kv_buffer file = {0};
+    assert_int_equal(receive(offer, 0), 4);
+    assert_int_equal(receive(offer, 8), 4);
+    assert_int_equal(receive(offer, 0), 4);
+    assert_int_equal(receive(offer, 4), 8);
+    node_transfer_close(fake.member);
+    assert_int_equal(receive(offer, 0), 8);
+    assert_int_equal(receive(offer, 8), NO_ANSWER);
+    assert_true(fake.member->incoming.preparing);
+    assert_int_equal(file_load(NULL, fake.member->incoming_path, 100, &file, NULL), STATUS_OK);
+    assert_memory_equal(file.data + file.size - TOTAL, SNAPSHOT, TOTAL);
+    kv_buffer_close(&file);
+}
+
+static void another_snapshot_is_never_continued(void **state)
+{
+    (void)state;
+    struct wire_snapshot_chunk others[] = {offer, offer, offer, offer};
+    others[0].index.value++;
+    others[1].index_term.value++;
+    others[2].total++;
+    others[3].digest++;
+    for (size_t i = 0; i < sizeof others / sizeof *others; i++) {
+        assert_int_equal(receive(offer, 0), 4);
+        assert_int_equal(receive(others[i], 4), 0);
+    }
+}
+
+static void a_file_of_an_impossible_size_is_not_continued(void **state)
+{
+    (void)state;
+    static const off_t sizes[] = {1, 1000};
+    for (size_t i = 0; i < sizeof sizes / sizeof *sizes; i++) {
+        assert_int_equal(receive(offer, 0), 4);
+        node_transfer_close(fake.member);
+        assert_int_equal(truncate(fake.member->incoming_path, sizes[i]), 0);
+        assert_int_equal(receive(offer, 4), 0);
+    }
+}
+
+static void a_snapshot_needs_twice_its_size_beyond_the_reserve(void **state)
+{
+    (void)state;
+    fake.node->settings.reserve_bytes = fake.node->space.free_bytes - 2 * TOTAL + 1;
+    assert_int_equal(receive(offer, 0), NO_ANSWER);
+    assert_true(node_transfer_lacks_room(fake.node, fake.member));
+    fake.node->space.free_bytes++;
+    assert_int_equal(receive(offer, 0), 4);
+    assert_false(node_transfer_lacks_room(fake.node, fake.member));
+}
+
+static void a_chunk_that_cannot_be_written_is_not_reported(void **state)
+{
+    (void)state;
+    assert_int_equal(file_make_directory(NULL, fake.member->incoming_path, NULL), STATUS_OK);
+    assert_int_equal(receive(offer, 0), NO_ANSWER);
+    assert_int_equal(rmdir(fake.member->incoming_path), 0);
+    assert_int_equal(receive(offer, 0), 4);
+    int *file = &fake.member->incoming.file;
+    file_close(NULL, file);
+    assert_int_equal(file_open(NULL, fake.member->incoming_path, FILE_READ, file, NULL), STATUS_OK);
+    assert_int_equal(receive(offer, 4), NO_ANSWER);
+    assert_int_equal(receive(offer, 8), 4);
+}
+
+static bool is_adopted(enum status prepared, uint64_t commit, uint64_t term, enum raft_role role)
+{
+    assert_int_equal(receive(offer, 0), 4);
+    (void)receive(offer, 4);
+    (void)receive(offer, 8);
+    fake.commit.value = commit;
+    fake.term.value = term;
+    fake.role = role;
+    node_transfer_on_prepared(fake.node, fake.member, prepared);
+    return fake.node->failure == STATUS_CORRUPT;
+}
+
+static void a_damaged_or_overtaken_snapshot_is_discarded(void **state)
+{
+    (void)state;
+    assert_false(is_adopted(STATUS_CORRUPT, 6, 2, RAFT_FOLLOWER));
+    assert_false(is_adopted(STATUS_OK, 7, 2, RAFT_FOLLOWER));
+    assert_false(is_adopted(STATUS_OK, 6, 1, RAFT_FOLLOWER));
+    assert_false(is_adopted(STATUS_OK, 6, 2, RAFT_LEADER));
+    assert_true(is_adopted(STATUS_OK, 6, 2, RAFT_FOLLOWER));
+}
+
+static void dump(enum status result)
+{
+    FILE *file = fopen(fake.member->image_path, "w");
+    assert_true(fputs(SNAPSHOT, file) >= 0);
+    assert_int_equal(fclose(file), 0);
+    fake.member->image = (struct node_image){.next = offer.index, .bytes = TOTAL};
+    node_transfer_on_dumped(fake.node, fake.member, result);
+}
+
+static uint64_t send_from(uint64_t offset)
+{
+    const struct wire_message wanted = {
+        .as.snapshot_chunk = {.index = offer.index, .offset = offset}};
+    answer = NO_ANSWER;
+    node_transfer_send(fake.node, fake.member, &wanted);
+    return answer;
+}
+
+static void only_a_whole_snapshot_is_sent(void **state)
+{
+    (void)state;
+    dump(STATUS_NO_SPACE);
+    assert_true(node_transfer_lacks_room(fake.node, fake.member));
+    assert_int_equal(access(fake.member->image_path, F_OK), -1);
+    assert_int_equal(send_from(0), NO_ANSWER);
+    dump(STATUS_OK);
+    assert_int_equal(send_from(TOTAL + 1), NO_ANSWER);
+    assert_int_equal(send_from(4), 4);
+    assert_int_equal(send_from(8), 2);
+    assert_int_equal(truncate(fake.member->image_path, TOTAL - 1), 0);
+    assert_int_equal(send_from(8), NO_ANSWER);
+    assert_int_equal(send_from(0), NO_ANSWER);
+    assert_true(fake.member->image.wanted);
+}
+
+static void an_old_snapshot_stays_while_it_is_received_and_there_is_room(void **state)
+{
+    (void)state;
+    for (int low = 0; low <= 1; low++) {
+        dump(STATUS_OK);
+        fake.follower = (struct raft_follower){.receives_snapshot = true, .snapshot = offer.index};
+        node_transfer_look(fake.node, fake.member);
+        assert_int_equal(send_from(0), 4);
+        fake.node->space.is_low = low;
+        fake.follower.receives_snapshot = low;
+        node_transfer_look(fake.node, fake.member);
+        assert_int_equal(send_from(0), NO_ANSWER);
+    }
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(only_the_next_chunk_is_stored_also_after_a_restart),
+        TEST(another_snapshot_is_never_continued),
+        TEST(a_file_of_an_impossible_size_is_not_continued),
+        TEST(a_snapshot_needs_twice_its_size_beyond_the_reserve),
+        TEST(a_chunk_that_cannot_be_written_is_not_reported),
+        TEST(a_damaged_or_overtaken_snapshot_is_discarded),
+        TEST(only_a_whole_snapshot_is_sent),
+        TEST(an_old_snapshot_stays_while_it_is_received_and_there_is_room),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
