@@ -79,6 +79,20 @@ static void check_fence(const struct lock_event *grant, const struct lock_event 
     }
 }
 
+/* 3 */
+static void check_rise(const struct lock_event *grant, const struct lock_event *later,
+                       struct sim_report *report)
+{
+    if (later->command->op == WIRE_OP_LOCK &&
+        later->operation->asked > grant->operation->answered &&
+        kv_timestamp_compare(later->token, grant->token) <= 0 &&
+        share_a_key(later->command, grant->command)) {
+        sim_report_fail(
+            report, "locks", "client %u got token %" PRIu64 " after the grant of %" PRIu64,
+            later->operation->client, later->token.clock.value, grant->token.clock.value);
+    }
+}
+
 static uint64_t ttl_of(const struct lock_event *events, uint32_t count, kv_timestamp token)
 {
     for (uint32_t i = 0; i < count; i++) {
@@ -133,6 +147,7 @@ void check_locks_run(const struct history *history, uint64_t clock_rate_permille
         const bool grants = event->command->op == WIRE_OP_LOCK && !event->command->shared;
         for (uint32_t j = 0; j < count && grants; j++) {
             check_fence(event, &events[j], report);
+            check_rise(event, &events[j], report);
         }
         if (event->answered && event->verdict == WIRE_VERDICT_LOCK_LOST) {
             check_lease(events, count, event, clock_rate_permille, report);

@@ -4,6 +4,7 @@
  * We check, at the end of a run:
  *   1. No change under a token that was asked for behind the grant of a larger token that excludes it has taken effect.
  *   2. A lock that was renewed less than its ttl ago, by the fastest clock there is, and whose end nobody asked for, is not lost.
+ *   3. A lock that is requested after the grant of an exclusive one on its key has a larger token.
  * Of the delays of others the liveness phase takes care: who waits for a lock whose client is gone gets his answer there. */
 #ifndef KV_SIM_CHECK_LOCKS_H
 #define KV_SIM_CHECK_LOCKS_H

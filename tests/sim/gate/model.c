@@ -23,6 +23,9 @@ struct value {
 
 struct state {
     struct value keys[MODEL_KEYS];
+    struct watches {
+        uint32_t unchanged, found_absent; /* as bits */
+    } watches[MODEL_KEYS];
 };
 
 struct event {
@@ -244,10 +247,17 @@ static void execute(struct state *state, const struct redis_model_command *comma
     case VERB_COPY:
         *other = *value;
         break;
+    case VERB_WATCH:
+        break;
     }
     const bool counts =
         command->verb == VERB_SETNX || command->verb == VERB_DEL || command->verb == VERB_PEXPIRE;
     redis_model_print(reply, counts ? "1 " : "OK ");
+}
+
+static size_t size_of(const struct value *value)
+{
+    return offsetof(struct value, items) + value->count * sizeof *value->items;
 }
 
 static void apply(struct state *state, const struct redis_model_operation *operation,
@@ -284,6 +294,11 @@ static uint32_t add_event(const struct redis_model_operation *operation)
         event->keys |= 1u << command->key;
         if (strchr(redis_model_verb_form(command->verb), 'o') != NULL) {
             event->keys |= 1u << command->other;
+        }
+    }
+    for (const struct event *earlier = history.events; earlier < event; earlier++) {
+        if ((earlier->operation.watch & operation->watch) != 0) {
+            event->keys |= earlier->keys;
         }
     }
     return history.count++;
@@ -331,14 +346,9 @@ struct search {
     struct kv_buffer reply;
 };
 
-static size_t size_of(const struct value *value)
-{
-    return offsetof(struct value, items) + value->count * sizeof *value->items;
-}
-
 static uint64_t hash_of(const struct state *state)
 {
-    uint64_t hash = 0;
+    uint64_t hash = XXH3_64bits(state->watches, sizeof state->watches);
     for (const struct value *value = state->keys; value < state->keys + MODEL_KEYS; value++) {
         hash = XXH3_64bits_withSeed(value, size_of(value), hash);
     }
@@ -360,9 +370,34 @@ static const struct event *first_answered(void)
 
 static void copy_state(const struct state *state, struct state *ret)
 {
+    memcpy(ret->watches, state->watches, sizeof ret->watches);
     for (uint32_t key = 0; key < MODEL_KEYS; key++) {
         memcpy(&ret->keys[key], &state->keys[key], size_of(&state->keys[key]));
     }
+}
+
+/* False: the operation is an EXEC that its WATCH forbids. */
+static bool follow_watches(const struct redis_model_operation *operation,
+                           const struct state *before, struct state *after)
+{
+    const struct redis_model_command *first = &operation->commands[0];
+    if (first->verb == VERB_WATCH) {
+        struct watches *watches = &after->watches[first->key];
+        *(before->keys[first->key].count > 0 ? &watches->unchanged : &watches->found_absent) |=
+            operation->watch;
+        return true;
+    }
+    uint32_t allowed = 0;
+    for (uint32_t key = 0; key < MODEL_KEYS; key++) {
+        const struct value *old = &before->keys[key];
+        struct watches *watches = &after->watches[key];
+        allowed |= old->count > 0 ? watches->unchanged : watches->found_absent;
+        if (old->count != after->keys[key].count ||
+            memcmp(old, &after->keys[key], size_of(old)) != 0) {
+            watches->unchanged = 0;
+        }
+    }
+    return (operation->watch & ~allowed) == 0;
 }
 
 /* An operation with an unknown outcome is worth placing only where it changes something. */
@@ -371,6 +406,9 @@ static bool fits(struct search *search, const struct event *event, const struct 
 {
     copy_state(before, ret_after);
     apply(ret_after, &event->operation, &search->reply);
+    if (!follow_watches(&event->operation, before, ret_after)) {
+        return false;
+    }
     if (event->answered == OS_NEVER) {
         return hash_of(ret_after) != hash_of(before);
     }

@@ -13,6 +13,7 @@
 #define REDIS_MODEL_COMMANDS_MAX 3
 #define REDIS_MODEL_HISTORY_MAX  1024
 #define REDIS_MODEL_FILES        3
+#define REDIS_MODEL_WATCHES_MAX  32
 
 /* A file is the result of an export. */
 enum redis_model_key {
@@ -50,6 +51,7 @@ enum redis_model_key {
     X(GETDEL, "k")                                                                                 \
     X(DEL, "k")                                                                                    \
     X(PEXPIRE, "kn")                                                                               \
+    X(WATCH, "k")                                                                                  \
     /* These are not sent to a gateway. */                                                         \
     X(EXPIRY, "k")                                                                                 \
     X(COPY, "ko")
@@ -74,6 +76,9 @@ struct redis_model_operation {
     struct redis_model_command commands[REDIS_MODEL_COMMANDS_MAX];
     uint32_t count;
     bool is_script; /* it ends at the first reply that is nil */
+    /* One bit, or none. It joins a WATCH to its EXEC, which runs only if the key has not changed
+     * since, or was absent and is absent again. */
+    uint32_t watch;
 };
 
 const char *redis_model_verb_name(enum redis_model_verb verb);

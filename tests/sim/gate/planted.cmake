@@ -51,3 +51,10 @@ mutate(client/gate/redis/batch/round.c
 mutate(client/kvctl/data/import_paged.c
   "writing->generation |= 1;"
   "@OLD@ if (PLANTED(R40_GENERATION_REUSED)) { writing->generation = collection->paged.generation; }")
+
+mutate(client/gate/redis/batch/round.c
+  "!kv_slice_equal(entry->version, watched->version)"
+  "(PLANTED(R10_ONLY_EXISTENCE) ? entry->version.size != watched->version.size : @OLD@)")
+mutate(client/gate/redis/batch/round.c
+  "if (redis_entry_is_touched(entry) ||"
+  "if ((redis_entry_is_touched(entry) && !PLANTED(R10_SAME_ROUND_UNSEEN)) ||")

@@ -21,6 +21,9 @@
 /* A collection stays within the model's limit, even with what imports bring back. */
 #define ADDED_MAX (REDIS_MODEL_ITEMS_MAX / 2)
 
+/* At the end of a run, only a late write in doubt can break a WATCH. */
+#define QUIET_WATCHES_MAX 4
+
 /* In a healthy cluster, from a push until its waiters are served. */
 #define WAKE_US_MAX (15 * OS_SECOND)
 
@@ -32,7 +35,7 @@ static struct {
     enum redis_model_key hot; /* the list that most commands name */
     uint16_t next_element;
     uint32_t added; /* elements, to collections */
-    uint32_t operations_left;
+    uint32_t operations_left, watches_left;
     bool over;
 } run;
 
@@ -137,6 +140,21 @@ static struct redis_model_operation read_after(const struct redis_model_operatio
 
 /* ---- Actors ---- */
 
+/* The watched key is often one that the operation does not use. */
+static bool run_maybe_watched(struct redis_session *session,
+                              const struct redis_model_operation *operation)
+{
+    if (run.watches_left == 0 || !os_one_in(4)) {
+        const uint64_t until = os_one_in(128) ? os.now + run.write_us : OS_NEVER;
+        return redis_session_run(session, operation, until);
+    }
+    run.watches_left--;
+    const enum redis_model_key key =
+        os_one_in(2) ? operation->commands[0].key : draw_key(draw_verb());
+    return redis_session_run_watched(session, key, *operation,
+                                     os_spread(run.write_us, run.think_us));
+}
+
 /* Half of them hardly pause, so that the rounds of the others lose and take locks. */
 static int work(void *context)
 {
@@ -145,8 +163,7 @@ static int work(void *context)
     while (!run.over && run.operations_left > 0) {
         run.operations_left--;
         const struct redis_model_operation operation = draw_operation();
-        const uint64_t until = os_one_in(128) ? os.now + run.write_us : OS_NEVER;
-        if (!redis_session_run(session, &operation, until)) {
+        if (!run_maybe_watched(session, &operation)) {
             const struct redis_model_operation read = read_after(&operation);
             os_sleep(100 * OS_MS);
             (void)redis_session_run(session, &read, OS_NEVER);
@@ -284,6 +301,19 @@ static void release_waiter(struct os_process *waiter, uint32_t gateway)
     }
 }
 
+static void check_quiet_watch(void)
+{
+    struct redis_session session = {0};
+    for (uint32_t i = 0; i < QUIET_WATCHES_MAX; i++) {
+        if (redis_session_run_watched(&session, draw_key(VERB_DEL),
+                                      alone(command_of(VERB_SET, MODEL_STRING_A, 1)),
+                                      run.write_us)) {
+            return;
+        }
+    }
+    os_fail("liveness", "EXEC fails although nobody writes the watched key");
+}
+
 static void check_at_the_end(void)
 {
     /* The pages of a failed commit stay until its collection reaches their epoch. */
@@ -296,6 +326,7 @@ static void check_at_the_end(void)
             insist(gateway, reader_of(key), key);
         }
     }
+    check_quiet_watch();
     redis_model_check();
     garbage_await_none();
 }
@@ -309,6 +340,7 @@ static void draw_workload(void)
     run.verbs |= 1 << VERB_RPUSH | 1 << VERB_SETNX | 1 << VERB_GETDEL;
     run.hot = (enum redis_model_key)os_between(MODEL_LIST_A, MODEL_LIST_B);
     run.next_element = 1;
+    run.watches_left = os_one_in(2) ? REDIS_MODEL_WATCHES_MAX - QUIET_WATCHES_MAX : 0;
     run.operations_left = (uint32_t)os_between(OPERATIONS_MAX / 2, OPERATIONS_MAX);
     redis_session_element_bytes = os_between(1100, 2200);
 }

@@ -111,6 +111,11 @@ static void encode_script(const struct redis_model_operation *operation, struct 
     finish_request(&request, bytes);
 }
 
+static bool is_watched_exec(const struct redis_model_operation *operation)
+{
+    return operation->watch != 0 && operation->commands[0].verb != VERB_WATCH;
+}
+
 /* Returns the number of replies. Only the last one counts. */
 static uint32_t encode(const struct redis_model_operation *operation, struct kv_buffer *bytes)
 {
@@ -118,7 +123,7 @@ static uint32_t encode(const struct redis_model_operation *operation, struct kv_
         encode_script(operation, bytes);
         return 1;
     }
-    if (operation->count == 1) {
+    if (operation->count == 1 && !is_watched_exec(operation)) {
         encode_command(&operation->commands[0], bytes);
         return 1;
     }
@@ -214,11 +219,13 @@ static bool await_reply(struct redis_session *session, uint64_t until, struct kv
     return true;
 }
 
-/* A blocking pop that times out may have failed to read its key (R28), so that tells nothing. */
+/* A blocking pop that times out may have failed to read its key (R28), so that tells nothing.
+ * Neither does an EXEC that fails, since a write that changes nothing may also break a WATCH. */
 static bool was_not_executed(const struct redis_model_operation *operation, const char *reply)
 {
-    return strcmp(reply, "TRYAGAIN") == 0 ||
-           (operation->commands[0].verb == VERB_BLPOP && strcmp(reply, "nil ") == 0);
+    const bool may_decline =
+        operation->commands[0].verb == VERB_BLPOP || is_watched_exec(operation);
+    return strcmp(reply, "TRYAGAIN") == 0 || (may_decline && strcmp(reply, "nil ") == 0);
 }
 
 bool redis_session_run(struct redis_session *session, const struct redis_model_operation *operation,
@@ -250,5 +257,25 @@ bool redis_session_run(struct redis_session *session, const struct redis_model_o
         executed = true;
     }
     kv_buffer_close(&bytes);
+    return executed;
+}
+
+bool redis_session_run_watched(struct redis_session *session, enum redis_model_key key,
+                               struct redis_model_operation operation, uint64_t pause_us)
+{
+    static uint32_t count;
+    KV_ASSERT(count < REDIS_MODEL_WATCHES_MAX);
+    operation.is_script = false;
+    operation.watch = UINT32_C(1) << count;
+    count++;
+    const struct redis_model_operation watch = {
+        .commands = {{.verb = VERB_WATCH, .key = key}}, .count = 1, .watch = operation.watch};
+    (void)redis_session_run(session, &watch, OS_NEVER); /* if it is refused, EXEC must not run */
+    os_sleep(pause_us);
+    if (session->stream == NULL || session->stream->closed_by_gateway) {
+        return false;
+    }
+    const bool executed = redis_session_run(session, &operation, OS_NEVER);
+    os_count(executed ? COUNT_GATE_WATCH_HELD : COUNT_GATE_WATCH_BROKEN);
     return executed;
 }

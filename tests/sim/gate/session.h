@@ -21,4 +21,9 @@ extern size_t redis_session_element_bytes;
 bool redis_session_run(struct redis_session *session, const struct redis_model_operation *operation,
                        uint64_t until);
 
+/* Send WATCH, pause, and then run the operation between MULTI and EXEC. At most
+ * REDIS_MODEL_WATCHES_MAX times in a run. */
+bool redis_session_run_watched(struct redis_session *session, enum redis_model_key key,
+                               struct redis_model_operation operation, uint64_t pause_us);
+
 #endif

@@ -2,7 +2,7 @@
 set(sources os.c os_calls.c os_files.c disk.c network.c procedures.c world.c hosts.c check_nodes.c faults.c
   record.c workload.c clients.c operator.c operator_nodes.c operator_backups.c operator_return.c
   operator_isolation.c operator_planner.c operator_zones.c outage.c expiry.c large.c limits.c serial.c transactions.c)
-list(APPEND sources serial_search.c backups.c os_sockets.c bft_hosts.c bft_operator.c)
+list(APPEND sources serial_search.c backups.c operator_minority.c os_sockets.c bft_hosts.c bft_operator.c)
 foreach(name garbage gateways libc loop model run scripts session streams)
   list(APPEND sources ../gate/${name}.c)
 endforeach()
@@ -24,12 +24,22 @@ foreach(source ${sources})
   target_link_options(kv_sim_node INTERFACE ${wrapped})
 endforeach()
 
-kv_program(kvsim-node main.c LIBS kv_sim_node)
+# These objects take the place of those in the libraries (sizes.h).
+set(resized node/storage/node_catch_up.c raft/raft_replicate.c bft/core/bft_fetch.c
+  bft/replica/replica_image.c bft/replica/replica_requests.c)
+list(TRANSFORM resized PREPEND ${PROJECT_SOURCE_DIR}/multicast/)
+add_library(kv_sim_resized OBJECT ${resized})
+target_link_libraries(kv_sim_resized PRIVATE kv_flags kvd_daemon)
+target_compile_options(kv_sim_resized PRIVATE -include tests/sim/node/sizes.h)
+
+kv_program(kvsim-node main.c LIBS kv_sim_resized kv_sim_node)
 
 # The same with its own planted bugs, and with those of the core simulator (`make sim-cores`).
 kv_plant(kv_planted_node planted.cmake LIBS kvctl_commands kvd_daemon)
 kv_plant(kv_planted_gate ../gate/planted.cmake LIBS kvctl_commands gate_servers)
-kv_program(kvsim-node-planted main.c LIBS kv_planted_node kv_planted_gate kv_sim_node)
+kv_program(kvsim-node-planted main.c LIBS kv_planted_node kv_planted_gate kv_sim_resized kv_sim_node)
+# A resized source may also have a planted copy, which comes first.
+target_link_options(kvsim-node-planted PRIVATE -Wl,--allow-multiple-definition)
 target_compile_definitions(kvsim-node-planted PRIVATE PLANTED_IN_NODE)
 kv_program(kvsim-node-mutants main.c LIBS kv_planted_cores kv_sim_node)
 target_compile_definitions(kvsim-node-mutants PRIVATE PLANTED_IN_CORES)
@@ -37,13 +47,15 @@ target_compile_definitions(kvsim-node-mutants PRIVATE PLANTED_IN_CORES)
 # The seeds are fixed, so that a test fails for everybody or for nobody; `make sim` takes fresh ones. One real thread has no races.
 if(KV_TESTS AND NOT KV_SANITIZE MATCHES thread)
   kv_compute(sim node_few kvsim-node --seeds 10 --first 1)
-  kv_compute(sim node kvsim-node --seeds 100 --first 11 --counts)
+  kv_compute(sim node_more kvsim-node --seeds 70 --first 11)
+  kv_compute(sim catch_up kvsim-node --catch-up --seeds 20 --first 1 --counts)
+  kv_compute(sim node kvsim-node --seeds 100 --first 81 --counts)
   kv_compute(sim node_planted kvsim-node-planted --all-planted --first 1)
   kv_compute(sim transactions kvsim-node --transactions --seeds 60 --first 1)
   kv_compute(sim transactions_planted kvsim-node-planted --transactions --all-planted --seeds 100 --first 1)
-  kv_compute(sim gateways kvsim-node --gateways --seeds 15 --first 6 --counts)
+  kv_compute(sim gateways kvsim-node --gateways --seeds 25 --first 1 --counts)
   kv_compute(sim gateways_planted kvsim-node-planted --gateways --all-planted --seeds 100 --first 1)
-  kv_compute(sim bft kvsim-node --bft --seeds 12 --first 1 --counts)
+  kv_compute(sim bft kvsim-node --bft --seeds 24 --first 1 --counts)
   kv_compute(sim bft_planted kvsim-node-planted --bft --all-planted --first 1)
   kv_compute(sim backups kvsim-node --backups --seeds 20 --first 1 --counts)
   kv_compute(sim backups_planted kvsim-node-planted --backups --all-planted --first 1)

@@ -12,6 +12,7 @@
 #include "multicast/bft/core/bft_internal.h"
 #include "multicast/net/keys.h"
 #include "oracle/kvd/kvd.h"
+#include "partition/store/store_lmdb.h"
 #include "tests/sim/node/bft.h"
 #include "tests/sim/node/procedures.h"
 
@@ -119,6 +120,18 @@ OS_WRAP(log_open, enum status,
     return __real_log_open(&small, ret, error);
 }
 
+/* Damaged bytes could crash LMDB, so the store only reports them. */
+OS_WRAP(store_lmdb_open, enum status,
+        (const struct store_lmdb_options *options, struct store_lmdb **ret), (options, ret))
+{
+    struct host *host = hosts_own();
+    if (host == NULL || host->checkpoint != HOST_DAMAGED) {
+        return __real_store_lmdb_open(options, ret);
+    }
+    host->checkpoint = HOST_REBUILDING;
+    return STATUS_CORRUPT;
+}
+
 OS_WRAP(replica_execute, void, (struct replica * replica, const struct bft_entry *entry),
         (replica, entry))
 {
@@ -215,11 +228,21 @@ OS_WRAP(counter_file_serve, enum status,
 
 static void on_replica_line(struct os_process *process, const char *line)
 {
+    struct host *host = process->owner;
+    if (host->checkpoint == HOST_REBUILDING && strstr(line, "and rebuilding it") != NULL) {
+        host->checkpoint = HOST_SOUND;
+        os_count(COUNT_BFT_REBUILT);
+        return;
+    }
     if (strstr(line, "have ended this replica twice") != NULL) {
-        world_finish_after_kills(process->owner, line);
+        world_finish_after_kills(host, line);
     }
     if (strstr(line, "ALARM") != NULL) {
         os_fail("alarm", "%s: %s", process->name, line);
+    }
+    /* The replica would ask another one, which would hide a bug. */
+    if (strstr(line, "differs from the certified state") != NULL) {
+        os_fail("transfer", "%s: %s", process->name, line);
     }
     if (strstr(line, "installed the snapshot") != NULL) {
         os_count(COUNT_BFT_SNAPSHOTS);

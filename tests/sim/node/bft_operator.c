@@ -173,6 +173,20 @@ static void replace_replica(void)
     bft_kill_counter(host_of(&outgoing));
 }
 
+/* [rule 13] */
+static void damage_checkpoint(void)
+{
+    struct host *host = host_of(&list.replicas[os_between(0, list.count - 1)]);
+    look();
+    awaited_index = highest_index;
+    insist(do_all_serve, "all replicas have caught up");
+    os_say("damages the checkpoint of replica %u", (unsigned)host->node);
+    host->checkpoint = HOST_DAMAGED;
+    host_kill(host);
+    os_sleep(OS_SECOND); /* until its last answers have arrived */
+    insist(do_all_serve, "that replica has rebuilt its state");
+}
+
 /* ---- A run ---- */
 
 static void hand_out_card(void)
@@ -213,7 +227,7 @@ static void deploy(void)
 int bft_operator_run(void)
 {
     static void (*const tasks[])(void) = {replace_replica, replace_replica, keep_replicas,
-                                          change_settings};
+                                          change_settings, damage_checkpoint};
     bft_hosts_begin();
     deploy();
     faults_begin();

@@ -78,6 +78,7 @@ static void watch(kv_client *client)
            kv_watch_open(client, kv_bytes_of("", 0), NULL, 0, 2000, &watch) != KV_OK) {
         clients_let_run(client, OS_SECOND);
     }
+    watcher.opened_era = workload.era;
     record_stop();
     for (uint64_t until = OS_NEVER; watch != NULL;) {
         until = finishing && until == OS_NEVER ? os.now + FINISH_US : until;

@@ -8,7 +8,8 @@ enum count_scope {
     COUNT_IN_BFT,
     COUNT_IN_BOTH,
     COUNT_IN_GATEWAYS,
-    COUNT_IN_BACKUPS
+    COUNT_IN_BACKUPS,
+    COUNT_IN_CATCH_UP
 };
 
 /* X(NAME, SCOPE, "what is counted") */
@@ -20,6 +21,7 @@ enum count_scope {
     X(BROKEN_LINKS, CLUSTER, "commands on two groups whose leaders had no link")                   \
     X(OUTAGES, CLUSTER, "outages of a whole group")                                                \
     X(ISOLATION_PROBES, CLUSTER, "commands sent while another partition was stopped")              \
+    X(MINORITY_READS, CLUSTER, "stale reads that a minority has answered")                         \
     X(SERIAL, CLUSTER, "operations in histories that were found strictly serializable")            \
     X(LEASED, BOTH, "keys bound to lease sessions")                                                \
     X(LEASE_EXPIRED, CLUSTER, "reads of a key whose lease had expired")                            \
@@ -32,8 +34,12 @@ enum count_scope {
     X(LARGE_READS, CLUSTER, "reads of more than 1024 keys")                                        \
     X(VIEW_EVICTED, CLUSTER, "reads of a missing view at a replica that has evicted views")        \
     X(CALLS, BOTH, "procedure calls that were answered")                                           \
+    X(KEPT_READS, CATCH_UP, "batches that were read from the kept log")                            \
+    X(SNAPSHOT_RESUMED, CATCH_UP, "snapshots that were resumed from a file")                       \
+    X(SNAPSHOT_UNRECORDED, CATCH_UP, "starts from a snapshot that the log had not recorded")       \
     X(BFT_EPOCHS, BFT, "new configuration epochs")                                                 \
     X(BFT_SNAPSHOTS, BFT, "snapshots that a replica has installed")                                \
+    X(BFT_REBUILT, BFT, "damaged checkpoints that a replica has set aside")                        \
     X(BFT_REPEATED, BFT, "requests to a counter that were repeated after a restart")               \
     X(BFT_ROLLBACK_REPAIRED, BFT, "rollbacks of a counter that its replica has repaired")          \
     X(BFT_ROLLBACK_REFUSED, BFT,                                                                   \
@@ -43,6 +49,8 @@ enum count_scope {
     X(WAITERS_LOADED, BACKUPS, "loads of a checkpoint from between a marker and a rejection")      \
     X(GATE_ORDERED, GATEWAYS, "histories of Redis clients that were found strictly serializable")  \
     X(GATE_DOUBTS, GATEWAYS, "Redis commands in doubt")                                            \
+    X(GATE_WATCH_HELD, GATEWAYS, "EXECs that ran after a WATCH")                                   \
+    X(GATE_WATCH_BROKEN, GATEWAYS, "EXECs that failed after a WATCH")                              \
     X(GATE_LOCKS, GATEWAYS, "locks of rounds")                                                     \
     X(GATE_STAGED, GATEWAYS, "TXNs that stage pages")                                              \
     X(GATE_FETCHES, GATEWAYS, "fetches of pages")                                                  \

@@ -20,6 +20,9 @@ enum { EXIT_BAD_DATA = 65, EXIT_UNAVAILABLE = 69, EXIT_BAD_CONFIG = 78 };
 /* Several times what a node takes to hand its leaderships over, even on a slow disk. */
 #define STOP_US_MAX (120 * OS_SECOND)
 
+/* From the smallest batch of the log to the most that one read takes. */
+#define BATCH_GROWTH_MAX 512
+
 static struct wire_directory newest_map;
 
 /* Where a read was last seen waiting. Its address is a channel. */
@@ -101,6 +104,20 @@ OS_WRAP(node_keep_look, void, (struct node * node), (node))
     }
 }
 
+/* Batches seem so large that a read of the kept log ends after a few. */
+OS_WRAP(log_browse, enum status,
+        (struct log_browser * browser, struct log_place place, struct log_batch *ret,
+         struct file_error *error),
+        (browser, place, ret, error))
+{
+    const enum status status = __real_log_browse(browser, place, ret, error);
+    if (status == STATUS_OK && !world.transactions) {
+        ret->bytes *= os_spread(1, BATCH_GROWTH_MAX);
+        os_count(COUNT_KEPT_READS);
+    }
+    return status;
+}
+
 /* With --decisions the cores tell theirs, without the calls of the clock that would change the
  * run. */
 OS_WRAP(node_set_debug, void, (struct node * node, bool on), (node, on))
@@ -170,6 +187,15 @@ static void on_line(struct os_process *process, const char *line)
     }
     if (strstr(line, "is an old copy") != NULL && incarnations[host->node].went_back) {
         world_finish_early();
+    }
+    if (strstr(line, " already received") != NULL && strstr(line, ", 0 already") == NULL) {
+        os_count(COUNT_SNAPSHOT_RESUMED);
+    }
+    if (strstr(line, "that the log had not recorded") != NULL) {
+        os_count(COUNT_SNAPSHOT_UNRECORDED);
+    }
+    if (strstr(line, "installed a snapshot") != NULL) {
+        os_wake(&host->open, os.now);
     }
     /* The product recovers from these by another snapshot, which would hide a bug. */
     const bool may_be_torn = host->lost_power || host->machine->disk->errors > 0;
@@ -363,6 +389,11 @@ void host_cut_power(struct host *host)
 struct host *hosts_await_waiting_read(uint64_t until)
 {
     return os_wait(&reader, until) ? reader : NULL;
+}
+
+bool hosts_await_snapshot(const struct host *host, uint64_t until)
+{
+    return os_wait(&host->open, until);
 }
 
 void host_empty_disk(struct host *host)

@@ -35,10 +35,11 @@ enum profile {
     PROFILE_TRANSACTIONS,
     PROFILE_BFT,
     PROFILE_GATEWAYS,
-    PROFILE_BACKUPS
+    PROFILE_BACKUPS,
+    PROFILE_CATCH_UP
 };
-static const char *const profiles[] = {"cluster",  "transactions", "bft",
-                                       "gateways", "backups",      NULL};
+static const char *const profiles[] = {"cluster", "transactions", "bft", "gateways",
+                                       "backups", "catch-up",     NULL};
 
 #ifdef PLANTED_IN_CORES
 
@@ -153,6 +154,7 @@ static void start(struct job *job)
     world.transactions = options.profile == PROFILE_TRANSACTIONS || world.backups;
     world.bft = options.profile == PROFILE_BFT;
     world.gateways = options.profile == PROFILE_GATEWAYS;
+    world.catch_up = options.profile == PROFILE_CATCH_UP;
     world.need = need_of(sim_planted);
     if (job->repeats && options.all_planted) {
         sim_planted = 0;
@@ -225,13 +227,13 @@ static bool is_counted(enum count count)
         COUNT_MAP(X)
 #undef X
     };
-    if (options.profile == PROFILE_BACKUPS || scopes[count] == COUNT_IN_BACKUPS) {
-        return options.profile == PROFILE_BACKUPS && scopes[count] == COUNT_IN_BACKUPS;
-    }
-    if (options.profile == PROFILE_GATEWAYS || scopes[count] == COUNT_IN_GATEWAYS) {
-        return options.profile == PROFILE_GATEWAYS && scopes[count] == COUNT_IN_GATEWAYS;
-    }
-    return scopes[count] != (options.profile == PROFILE_BFT ? COUNT_IN_CLUSTER : COUNT_IN_BFT);
+    static const enum count_scope own[] = {
+        [PROFILE_CLUSTER] = COUNT_IN_CLUSTER, [PROFILE_TRANSACTIONS] = COUNT_IN_CLUSTER,
+        [PROFILE_BFT] = COUNT_IN_BFT,         [PROFILE_GATEWAYS] = COUNT_IN_GATEWAYS,
+        [PROFILE_BACKUPS] = COUNT_IN_BACKUPS, [PROFILE_CATCH_UP] = COUNT_IN_CATCH_UP};
+    const enum count_scope scope = own[options.profile];
+    return scopes[count] == scope ||
+           (scopes[count] == COUNT_IN_BOTH && (scope == COUNT_IN_CLUSTER || scope == COUNT_IN_BFT));
 }
 
 static bool lacks_a_count(const struct totals *totals)

@@ -401,6 +401,7 @@ static const struct task {
     {"audits health", audit_health, 3},
     {"lets a node come back", operator_await_return, 12},
     {"stops a partition", operator_stop_partition, 32},
+    {"cuts off a minority", operator_cut_off_minority, 6},
     {"prefers leaders", operator_prefer_leaders, 3},
     {"breaks a link", operator_break_link, 6},
     {"restarts all nodes", restart_all, 1},
@@ -427,6 +428,9 @@ static const struct task *draw_task(void)
     const struct task *chosen = tasks;
     uint64_t total = 0;
     for (const struct task *task = tasks; task < tasks + sizeof tasks / sizeof *tasks; task++) {
+        if (world.catch_up && task->run == operator_await_return) {
+            return task;
+        }
         /* An old copy is hardest to notice where commands need no messages between nodes. */
         const bool telling =
             task->run == use_old_copy && world.replicas == 1 && world.partitions == 1;

@@ -61,6 +61,10 @@ bool operator_await_return(void);
 
 bool operator_stop_partition(void);
 
+/* ---- operator_minority.c ---- */
+
+bool operator_cut_off_minority(void);
+
 /* ---- operator_zones.c ---- */
 
 bool operator_prefer_leaders(void);

@@ -85,6 +85,21 @@ static void restart_late(struct host *host)
     host_enable(host);
 }
 
+static void fill_disk_briefly(const struct host *host)
+{
+    host->machine->disk->free_bytes = 0;
+    os_sleep(os_spread(100 * OS_MS, OS_SECOND));
+    host->machine->disk->free_bytes = DISK_ROOMY;
+}
+
+/* Its checkpoint is in place, and the record of that is not yet in the log. */
+static void cut_power_when_installed(struct host *host)
+{
+    if (hosts_await_snapshot(host, os.now + 2 * TRANSFER_US)) {
+        host_cut_power(host);
+    }
+}
+
 /* Just after one of the renames that put the snapshot in its place. */
 static void cut_power_while_installing(struct host *host)
 {
@@ -103,12 +118,21 @@ static void interrupt_snapshot(struct host *host)
         return;
     }
     os_say("interrupts a snapshot for node %u", (unsigned)host->node);
-    switch (os_between(0, 2)) {
+    switch (os_between(0, 6)) {
     case 0:
         lose_chunks(host);
         return;
     case 1:
         restart_late(host);
+        return;
+    case 2:
+        host_kill(host);
+        return;
+    case 3:
+        fill_disk_briefly(host);
+        return;
+    case 4:
+        cut_power_when_installed(host);
         return;
     default:
         cut_power_while_installing(host);
@@ -138,7 +162,7 @@ bool operator_await_return(void)
     network.slow_us[machine] =
         os_spread(10 * OS_MS, carries_us < 200 * OS_MS ? carries_us : 200 * OS_MS);
     host_enable(host);
-    if (world.keeps_little) {
+    for (uint64_t left = world.keeps_little ? os_between(1, 2) : 0; left > 0; left--) {
         interrupt_snapshot(host);
     }
     const uint64_t until = os.now + HEAL_US;

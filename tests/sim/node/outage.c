@@ -45,7 +45,7 @@ bool outage_spares_others(kv_group_id group, uint64_t machines)
     return true;
 }
 
-static void cut_routes(uint64_t machines, bool cut)
+void outage_cut_routes(uint64_t machines, bool cut)
 {
     for (uint32_t from = 0; from < OS_MACHINES; from++) {
         for (uint32_t to = 0; to < OS_MACHINES; to++) {
@@ -92,7 +92,7 @@ struct outage outage_begin(uint64_t machines)
         }
     }
     if (outage.kind == OUTAGE_CUT) {
-        cut_routes(machines, true);
+        outage_cut_routes(machines, true);
     }
     return outage;
 }
@@ -109,7 +109,7 @@ void outage_end(const struct outage *outage)
         }
     }
     if (outage->kind == OUTAGE_CUT) {
-        cut_routes(outage->machines, false);
+        outage_cut_routes(outage->machines, false);
     }
     hosts_look();
 }

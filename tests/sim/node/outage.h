@@ -24,4 +24,7 @@ bool outage_spares_others(kv_group_id group, uint64_t machines);
 struct outage outage_begin(uint64_t machines);
 void outage_end(const struct outage *outage);
 
+/* Cut all routes between these machines and the others, or repair them. */
+void outage_cut_routes(uint64_t machines, bool cut);
+
 #endif

@@ -291,3 +291,15 @@ mutate(multicast/bft/counter/counter_file.c
 mutate(multicast/node/membership/node_pings.c
   "node->outbox.via[id.value] = via;"
   "node->outbox.via[id.value] = PLANTED(NO_RELAY) ? KV_NODE_NONE : via;")
+
+mutate(multicast/node/node_requests.c
+  "struct node_read_answer answer = {0}; if ("
+  "@OLD@ (PLANTED(STALE_NEEDS_LEADER) && raft_leader(order_raft(member->order)).value == 0) || ")
+
+mutate(multicast/node/storage/node_catch_up.c
+  "place = is_complete(reading) ? place : batch.next;"
+  "@OLD@ if (PLANTED(REPLAY_SKIPS_BATCH) && reading->is_full) { place = batch.next; }")
+
+mutate(multicast/bft/replica/replica_image.c
+  "image->offset == 0 ? FILE_CREATE"
+  "PLANTED(BFT_PIECE_TRUNCATES) || @OLD@")

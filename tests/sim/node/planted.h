@@ -6,6 +6,7 @@
 
 #include <unistd.h> /* for the planted passages */
 
+#include "tests/sim/node/sizes.h"
 #include "tests/sim/sim_planted.h"
 
 /* X(NAME, "name", seeds) Each has to be found within so many seeds. */
@@ -36,6 +37,8 @@
     X(READ_NOT_CONFIRMED_AGAIN, "read_not_confirmed_again", 200)                                   \
     X(LOCAL_ACK_BEFORE_SYNC, "local_ack_before_sync", 50)                                          \
     X(CHECKPOINT_FORGETS_MOVES, "checkpoint_forgets_moves", 200)                                   \
+    X(STALE_NEEDS_LEADER, "stale_needs_leader", 100)                                               \
+    X(REPLAY_SKIPS_BATCH, "replay_skips_batch", 100)                                               \
     X(NO_RELAY, "no_relay", 300)                                                                   \
     X(NO_VETO, "no_veto", 100)                                                                     \
     X(LONE_REPLICA_UNSEEN, "lone_replica_unseen", 1000)
@@ -82,12 +85,15 @@
     X(BFT_REQUEST_NOT_REPEATED, "bft_request_not_repeated", 100)                                   \
     X(BFT_CHECKPOINT_BEFORE_SYNC, "bft_checkpoint_before_sync", 100)                               \
     X(BFT_PRUNE_AHEAD, "bft_prune_ahead", 100)                                                     \
+    X(BFT_PIECE_TRUNCATES, "bft_piece_truncates", 100)                                             \
     X(BFT_COUNTER_SYNC, "bft_counter_sync", 100)
 
 /* The same for the profile of ../gate/run.h. Names begin with a rule of gate.md. */
 #define PLANTED_GATEWAYS_MAP(X)                                                                    \
     X(R7_READS_UNGUARDED, "r7_reads_unguarded", 100)                                               \
     X(R7_ABSENT_UNGUARDED, "r7_absent_unguarded", 100)                                             \
+    X(R10_ONLY_EXISTENCE, "r10_only_existence", 100)                                               \
+    X(R10_SAME_ROUND_UNSEEN, "r10_same_round_unseen", 100)                                         \
     X(R26_GUESS_COUNTS, "r26_guess_counts", 100)                                                   \
     X(R28_DOUBT_WAITS, "r28_doubt_waits", 600)                                                     \
     X(R33_ID_WITHOUT_NONCE, "r33_id_without_nonce", 100)                                           \

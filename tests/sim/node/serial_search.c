@@ -18,9 +18,25 @@ static bool has_key(unsigned keys, uint32_t key)
     return (keys >> key & 1) != 0;
 }
 
+/* Replacing a value by an unread one explains no later read or count. */
+static bool can_help(const struct serial_operation *operation, const struct search_state *state)
+{
+    for (uint32_t key = 0; key < SERIAL_KEYS; key++) {
+        const uint32_t written = operation->written[key];
+        if (has_key(operation->writes, key) &&
+            (written == UNREAD ? state->values[key] == 0 : state->values[key] != written)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool apply(void *history, uint32_t number, struct search_state *state)
 {
     const struct serial_operation *operation = (const struct serial_operation *)history + number;
+    if (operation->ended == SERIAL_UNKNOWN && !can_help(operation, state)) {
+        return false;
+    }
     unsigned present = 0;
     for (uint32_t key = 0; key < SERIAL_KEYS; key++) {
         if (has_key(operation->reads, key) && operation->read[key] != state->values[key]) {

@@ -2,6 +2,7 @@
 /* workload: see the header. A key is its era and a letter, which says what is done to it. */
 #include "tests/sim/node/workload.h"
 
+#include <ctype.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -477,13 +478,18 @@ void workload_on_change(struct workload_watcher *watcher, const kv_change *chang
 {
     const char *key = change->key.data;
     watcher->gaps += change->kind == KV_CHANGE_GAP;
+    /* Like a stale read, a watch may deliver only a value that its key has had. */
+    if (change->kind == KV_CHANGE_PUT && isdigit((uint8_t)key[0]) && !world.mistaken) {
+        record_read(change->key, &change->value, 0, record_moment());
+    }
     if (change->kind != KV_CHANGE_PUT || key[change->key.size - 1] != 'n' || world.mistaken ||
         world.level_held != 0) {
         return;
     }
     int64_t *seen = &watcher->seen[number_of(change->key)];
     const int64_t count = number_of(change->value);
-    if (count <= *seen || (*seen > 0 && watcher->gaps == 0 && count != *seen + 1)) {
+    const bool follows = *seen > 0 || number_of(change->key) > watcher->opened_era;
+    if (count <= *seen || (follows && watcher->gaps == 0 && count != *seen + 1)) {
         os_fail("watch", "counter %.*s goes from %" PRId64 " to %" PRId64, (int)change->key.size,
                 key, *seen, count);
     }

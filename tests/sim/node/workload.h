@@ -38,6 +38,7 @@ void workload_read_all(kv_client *client, const struct clients_span *span, bool 
 struct workload_watcher {
     int64_t seen[WORKLOAD_ERAS_MAX];
     uint32_t gaps;
+    uint32_t opened_era; /* all writes of later eras have begun after the watch was opened */
 };
 
 void workload_on_change(struct workload_watcher *watcher, const kv_change *change);

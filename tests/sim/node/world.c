@@ -13,6 +13,7 @@
 #include "tests/sim/node/bft.h"
 #include "tests/sim/node/network.h"
 #include "tests/sim/node/record.h"
+#include "tests/sim/node/sizes.h"
 
 #define KIB UINT64_C(1024)
 
@@ -20,6 +21,7 @@
 #define WALL_BASE_US (UINT64_C(1900000000) * OS_SECOND)
 
 struct world world;
+uint64_t sizes_catch_up_bytes, sizes_bft_bytes;
 
 struct world_text world_format(const char *format, ...)
 {
@@ -221,6 +223,10 @@ void world_run(void)
         world.partitions = 1;
         world.level_held = world.sessions_max = 0;
         world.procedures = os_one_in(2);
+    } else if (world.catch_up) {
+        world.nodes = world.replicas = 3;
+        world.level_held = 0;
+        world.keeps_little = !os_one_in(3);
     } else if (os_one_in(world.backups ? 2 : 4)) {
         draw_apart();
     }
@@ -238,6 +244,9 @@ void world_run(void)
     if (world.gateways) {
         gate_run_draw_world();
     }
+    const bool small = !world.gateways && !world.transactions && !os_one_in(4);
+    sizes_catch_up_bytes = small ? 2 * world.chunk_bytes : SIZES_CATCH_UP_BYTES_REAL;
+    sizes_bft_bytes = small ? world.chunk_bytes : SIZES_BFT_BYTES_REAL;
     draw_machines();
     os_run(&world.machines[0], begin, NULL);
 }

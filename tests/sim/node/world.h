@@ -40,7 +40,8 @@ struct host {
     uint32_t starts;        /* of kvd */
     uint64_t disk_errors;   /* before this start */
     bool lost_power;        /* ever, so that a snapshot which it was receiving may be torn */
-    struct host_durable {   /* the highest that its disk has ever held */
+    enum { HOST_SOUND, HOST_DAMAGED, HOST_REBUILDING } checkpoint; /* of a BFT replica */
+    struct host_durable { /* the highest that its disk has ever held */
         uint64_t term, index;
     } durable[KV_GROUPS_MAX];
 };
@@ -83,6 +84,7 @@ extern struct world {
     bool backups;         /* that of backups.h, which includes it */
     bool bft;             /* the profile of bft.h */
     bool gateways;        /* the profile of ../gate/run.h */
+    bool catch_up;        /* the profile in which every task lets a node come back */
     enum world_need need; /* end at once in a world that lacks this */
     bool tells_decisions; /* of the protocol cores, in the trace */
 } world;
@@ -135,6 +137,9 @@ void hosts_look(void);
 
 /* Wait until a read waits for a command at some node, and return its host; NULL at `until`. */
 struct host *hosts_await_waiting_read(uint64_t until);
+
+/* Wait until this node has installed a snapshot. False at `until`. */
+bool hosts_await_snapshot(const struct host *host, uint64_t until);
 
 /* Report that a program has exited without a reason. */
 _Noreturn void hosts_fail_exit(const struct os_process *process);

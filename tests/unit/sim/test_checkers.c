@@ -10,6 +10,7 @@
 
 #include "tests/sim/check_digest.h"
 #include "tests/sim/check_leases.h"
+#include "tests/sim/check_locks.h"
 #include "tests/sim/check_once.h"
 #include "tests/sim/check_raft.h"
 #include "tests/sim/check_replay.h"
@@ -327,6 +328,7 @@ static struct kv_buffer encode_command(struct world *world, enum wire_op op, con
     world->command.value_count = value != NULL ? 1 : 0;
     world->command.values[0] = kv_slice_of_text(value != NULL ? value : "");
     world->command.number = number;
+    world->command.ttl_ms = op == WIRE_OP_LOCK ? 1000 : 0;
     wire_command_encode(&world->command, &bytes);
     return bytes;
 }
@@ -454,6 +456,21 @@ static void test_a_stale_read_returns_only_what_was_once_committed(void **state)
     assert_true(is_wrong_stale_read("future"));
 }
 
+static void test_the_tokens_of_a_key_must_rise(void **state)
+{
+    (void)state;
+    struct world *world = world_new();
+    struct check_locks_found found;
+    for (uint64_t i = 0; i < 3; i++) {
+        world->index = i % 2; /* the third token is the first one again */
+        run(world, WIRE_OP_LOCK, NULL, 0, 0, false, true);
+        check_locks_run(&world->history, 0, &world->report, &found);
+        assert_int_equal(world->report.failed, i == 2);
+    }
+    history_close(&world->history);
+    kv_free(world);
+}
+
 static void test_a_good_run_passes(void **state)
 {
     (void)state;
@@ -562,6 +579,7 @@ int main(void)
         cmocka_unit_test(test_members_must_deliver_one_sequence_with_growing_timestamps),
         cmocka_unit_test(test_equal_positions_must_have_equal_digests),
         cmocka_unit_test(test_a_good_run_passes),
+        cmocka_unit_test(test_the_tokens_of_a_key_must_rise),
         cmocka_unit_test(test_a_stale_read_returns_only_what_was_once_committed),
         cmocka_unit_test(test_an_acknowledged_command_that_was_never_delivered_is_found),
         cmocka_unit_test(test_an_answer_that_is_not_the_references_is_found),
