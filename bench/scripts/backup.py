@@ -40,6 +40,7 @@ def store(megabytes: int, value_bytes: int) -> Iterator[int]:
         os.environ["KV_CLUSTER"] = work + "/cluster"
         try:
             kvctl("cluster", "start", "--nodes", 1, "--partitions", 4)
+            kvctl("cluster", "kill", "gate")  # its traffic would be counted
             put(range(keys), value_bytes)
             kvctl("checkpoint", "--timeout", "10m")
             yield keys

@@ -108,6 +108,21 @@ static bool claim(const struct search *search, uint32_t weak, const uint8_t *blo
     return found;
 }
 
+/* Claim the blocks that directly follow the one at `at`, and return where the last begins. The
+ * search goes on inside that one: it may be the copy of another row's value, and overlap the block
+ * that belongs here. */
+static size_t follow(const struct search *search, kv_slice window, size_t at, uint64_t offset)
+{
+    for (; at + 2 * BLOCK_BYTES <= window.size; at += BLOCK_BYTES) {
+        const uint8_t *next = window.data + at + BLOCK_BYTES;
+        if (!claim(search, weak_of(sum_block(search->seed, next)), next,
+                   offset + at + BLOCK_BYTES)) {
+            break;
+        }
+    }
+    return at;
+}
+
 /* Returns how many bytes of the window, which is at `offset`, need no further search. */
 static size_t search_window(const struct search *search, kv_slice window, uint64_t offset)
 {
@@ -126,11 +141,10 @@ static size_t search_window(const struct search *search, kv_slice window, uint64
         const uint32_t weak = weak_of(*sum);
         if ((bucket_of(search, weak)->filter & filter_bit_of(weak)) != 0 &&
             claim(search, weak, block, offset + at)) {
-            at += BLOCK_BYTES;
-            rolls_from = at + WORD_BYTES;
-        } else {
-            at++;
+            at = follow(search, window, at, offset);
+            rolls_from = at + 1 + WORD_BYTES;
         }
+        at++;
     }
     return at;
 }

@@ -122,14 +122,20 @@ static void cut(struct backup_increment *increment)
 
 void backup_increment_put(struct backup_increment *increment, kv_slice bytes)
 {
+    /* In the struct, these would be loaded again after each byte that is stored. */
+    uint64_t rolling = increment->rolling;
+    size_t size = increment->chunk_bytes;
     for (size_t i = 0; i < bytes.size; i++) {
-        increment->chunk[increment->chunk_bytes++] = bytes.data[i];
-        increment->rolling = (increment->rolling << 1) + increment->gear[bytes.data[i]];
-        if (increment->chunk_bytes == CHUNK_BYTES_MAX ||
-            (increment->rolling < CUT_BELOW && increment->chunk_bytes >= CHUNK_BYTES_MIN)) {
+        rolling = (rolling << 1) + increment->gear[bytes.data[i]];
+        increment->chunk[size++] = bytes.data[i];
+        if (size == CHUNK_BYTES_MAX || (size >= CHUNK_BYTES_MIN && rolling < CUT_BELOW)) {
+            increment->chunk_bytes = size;
             cut(increment);
+            size = 0;
         }
     }
+    increment->rolling = rolling;
+    increment->chunk_bytes = size;
 }
 
 static void parent_cb(void *increment, kv_slice piece)

@@ -56,7 +56,7 @@ class Backups(Case):
         self.assertTrue(files[0].exists())
 
     def test_an_increment_transfers_a_hundredth_and_a_terminal_sees_progress(self):
-        run("kvbench", "run", "-w", "put", "-n", 8000, "--value-bytes", 1000, "--load-only")
+        run("kvbench", "run", "-w", "put", "-n", 400, "--value-bytes", 30000, "--load-only")  # values that overlap
         screen, terminal = pty.openpty()
         self.addCleanup(os.close, screen)
         self.addCleanup(os.close, terminal)
@@ -64,7 +64,7 @@ class Backups(Case):
         self.assertEqual(full["received_bytes"], full["bytes"])
         self.assertEqual(self.spawn("kvctl", "backup", "check", full["file"], stderr=terminal).wait(), 0)
         os.write(terminal, b"end")
-        self.assertRegex(os.read(screen, 4096), rb"of 8\.\d MB, [\d.]+ MB/s, \d+:\d\d left")
+        self.assertRegex(os.read(screen, 4096), rb"of 12\.\d MB, [\d.]+ MB/s, \d+:\d\d left")
         kvctl("put", "!first", "shifts all rows")
         self.assertLess(ask("backup", "--keep", 9, self.series)["received_bytes"], full["bytes"] / 100)
 

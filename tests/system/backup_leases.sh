@@ -13,7 +13,7 @@ block() {
 node_of() { status_of ".groups[$1].members[0].node"; }
 attempts() { echo $(($(grep -c "trying again" <<<"$1") + 1)); }
 
-export KVD_OPTIONS="--backup-seconds 6"
+export KVD_OPTIONS="--backup-seconds 6 --segment-mib 4"
 start --nodes 3 --replicas 1 --partitions 2
 expect 0 kvbench run -w put -n 2000 --value-bytes 1000 --load-only
 first="$(node_of 1)" second="$(node_of 2)"
@@ -52,6 +52,17 @@ await 30 holds_snapshots 0
 say "the group that is down is named, and not the last one"
 expect 0 kvctl cluster kill "$first"
 expect_soon 5 "group 1 is not ready for a backup: it has no leader" kvctl backup "$work/never" --timeout 1s
+expect 0 kvctl cluster destroy
+
+say "a snapshot outlasts its replica"
+start --nodes 1 --partitions 2
+expect 0 kvbench run -w put -n 240 --value-bytes 100000 --load-only --timeout 30s # beyond the read-ahead
+for _ in 2 3; do expect 0 kvctl cluster add-node --timeout 60s; done
+block moved
+expect 0 kvctl node even --timeout 60s
+await 60 grep "group [12]: removed the replica" "$KV_CLUSTER/node-1/log"
+expect 0 kvctl backup check - <&"$pipe"
+expect 0 wait "$pid"
 expect 0 kvctl cluster destroy
 
 say "below feature level 16, a write that waits for a lock is named until a later attempt succeeds"

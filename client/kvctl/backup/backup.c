@@ -93,11 +93,13 @@ static enum kvctl_exit write_file(struct backup *backup)
     return code;
 }
 
-static enum kvctl_exit attempt(struct backup *backup, bool is_last)
+/* Sets *is_last if a further attempt would be of no use. */
+static enum kvctl_exit attempt(struct backup *backup, bool *is_last)
 {
     enum kvctl_exit code = KVCTL_EXIT_UNAVAILABLE;
     backup->head.cut = (kv_timestamp){0};
-    if (backup_cut(backup, is_last) == KV_OK) {
+    const kv_status status = backup_cut(backup, *is_last);
+    if (status == KV_OK) {
         backup_lease_begin(backup);
         code = write_file(backup);
         backup_lease_end(backup);
@@ -106,6 +108,10 @@ static enum kvctl_exit attempt(struct backup *backup, bool is_last)
         kv_backup_drop(backup->client, backup->head.cut.clock.value);
     }
     kvctl_progress_clear(&backup->progress);
+    if (code != KVCTL_EXIT_UNAVAILABLE || status == KV_NO_SPACE || backup->has_streamed ||
+        kvctl_interrupted()) {
+        *is_last = true;
+    }
     return code;
 }
 
@@ -121,13 +127,10 @@ static enum kvctl_exit attempt_repeatedly(struct backup *backup)
         if (prepared != KV_OK) {
             return fail(backup, KVCTL_EXIT_UNAVAILABLE);
         }
-        const enum kvctl_exit code = attempt(backup, count == ATTEMPTS_MAX);
-        if (code == KVCTL_EXIT_OK) {
-            return code;
-        }
-        if (code != KVCTL_EXIT_UNAVAILABLE || count == ATTEMPTS_MAX || backup->has_streamed ||
-            kvctl_interrupted()) {
-            return fail(backup, code);
+        bool is_last = count == ATTEMPTS_MAX;
+        const enum kvctl_exit code = attempt(backup, &is_last);
+        if (is_last) {
+            return code == KVCTL_EXIT_OK ? code : fail(backup, code);
         }
         kvctl_note(backup->options, "note: %s; trying again (attempt %u of %d)", backup->error.text,
                    count + 1, ATTEMPTS_MAX);

@@ -25,8 +25,9 @@
 #define CHECKPOINTS_MS (UINT64_C(30) * 60 * 1000)
 #define SNAPSHOTS_MS   (UINT64_C(24) * 60 * 60 * 1000)
 
-/* Between two rounds of questions. */
-#define PAUSE_MS 20
+/* Between two rounds of questions. It grows, so that a long wait costs little traffic. */
+#define PAUSE_MS_MIN 20
+#define PAUSE_MS_MAX 250
 
 /* Of a key in a message. */
 #define KEY_SHOWN_BYTES 100
@@ -47,7 +48,8 @@ static kv_status await_groups(struct backup *backup, kv_status (*ask)(struct bac
     const uint64_t busy_until_us = kv_now_us() + busy_ms * 1000;
     const uint64_t silence_us = silence_ms * 1000;
     uint64_t silent_since_us[KV_GROUPS_MAX] = {0};
-    while (true) {
+    for (uint64_t pause_ms = PAUSE_MS_MIN;;
+         pause_ms = MIN(pause_ms + pause_ms / 16, PAUSE_MS_MAX)) {
         bool ready = true;
         for (uint32_t g = 0; g <= backup->head.partitions; g++) {
             const uint64_t since_us = silent_since_us[g] != 0 ? silent_since_us[g] : kv_now_us();
@@ -64,7 +66,7 @@ static kv_status await_groups(struct backup *backup, kv_status (*ask)(struct bac
             return KV_OK;
         }
         kvctl_progress_wait(&backup->progress, "waiting for the nodes' snapshots");
-        kvctl_pause(PAUSE_MS);
+        kvctl_pause(pause_ms);
     }
 }
 

@@ -6,6 +6,7 @@
  * their votes would carry old values into the survivors. */
 #include <stdio.h>
 #include <sys/param.h>
+#include <sys/stat.h>
 
 #include "multicast/wire/codec.h"
 #include "oracle/core/oracle_internal.h"
@@ -43,9 +44,14 @@ enum status salvage_fill_open(struct salvage *salvage, const char *scratch)
     struct file_path *whole = &salvage->fill.whole;
     struct backup_error damage;
     struct file_error error;
+    struct stat about;
     kv_epoch id = {0};
     if (path == NULL) {
         return STATUS_OK;
+    }
+    if (stat(path, &about) == 0 && !S_ISREG(about.st_mode)) {
+        return fail(salvage, STATUS_INVALID,
+                    "a directory or pipe cannot be used; name the newest backup file");
     }
     enum status status =
         backup_file_check(path, salvage->key, NULL, head, salvage->fill.parts, &damage);
@@ -58,6 +64,9 @@ enum status salvage_fill_open(struct salvage *salvage, const char *scratch)
         return fail(salvage, STATUS_INVALID,
                     "the backup is of another cluster than the directories; give one of the same "
                     "cluster id");
+    }
+    if (salvage->key != NULL && !backup_is_encrypted(path)) {
+        printf("%s is not encrypted, so the key does not prove where it comes from\n", path);
     }
     salvage->partitions = MAX(salvage->partitions, head->partitions);
     salvage->group_count = MAX(salvage->group_count, salvage->partitions + 1);
