@@ -99,7 +99,7 @@ enum wgl_verdict wgl_check(struct model *model, const struct wgl_operation *oper
             .effect = in_doubt ? effect_of(&history, &operation->step) : 0};
     }
     const struct search_result result =
-        search_order((struct search_model){apply, &history}, searched, count, states_max);
+        search_order((struct search_model){apply, &history, NULL}, searched, count, states_max);
     kv_free(searched);
     return verdicts[result.verdict];
 }

@@ -113,6 +113,10 @@ static bool fits(const struct search *search, uint32_t due, uint32_t i, const st
     *ret = *point;
     if (i < search->answered_count) {
         ret->taken_hash ^= XXH3_64bits(&i, sizeof i);
+    } else if (search->model.can_help != NULL &&
+               !search->model.can_help(search->model.context, operation->number, &point->state,
+                                       search->operations[due].ended)) {
+        return false;
     }
     return search->model.apply(search->model.context, operation->number, &ret->state);
 }

@@ -34,6 +34,10 @@ struct search_model {
     /* False: the operation would have had another result in this state. */
     bool (*apply)(void *context, uint32_t number, struct search_state *state);
     void *context;
+    /* May be NULL. False: no result can depend on this operation in doubt, if it comes after all
+     * operations that ended before `now`, and before all that began later. */
+    bool (*can_help)(void *context, uint32_t number, const struct search_state *state,
+                     uint64_t now);
 };
 
 struct search_result {

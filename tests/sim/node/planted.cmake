@@ -303,3 +303,9 @@ mutate(multicast/node/storage/node_catch_up.c
 mutate(multicast/bft/replica/replica_image.c
   "image->offset == 0 ? FILE_CREATE"
   "PLANTED(BFT_PIECE_TRUNCATES) || @OLD@")
+
+mutate(partition/kv/kv_places.c
+  "store_put(machine->rows, key, value, version); kv_bind(machine, key, version, bond);"
+  "const uint64_t rows = store_count(machine->rows); @OLD@
+   if (PLANTED(WATCH_MISSES_CREATION) && store_count(machine->rows) > rows) { return; }
+   if (PLANTED(WATCH_CUTS_VALUE) && value.size > 16) { value.size = 16; }")

@@ -39,6 +39,8 @@
     X(CHECKPOINT_FORGETS_MOVES, "checkpoint_forgets_moves", 200)                                   \
     X(STALE_NEEDS_LEADER, "stale_needs_leader", 100)                                               \
     X(REPLAY_SKIPS_BATCH, "replay_skips_batch", 100)                                               \
+    X(WATCH_MISSES_CREATION, "watch_misses_creation", 100)                                         \
+    X(WATCH_CUTS_VALUE, "watch_cuts_value", 100)                                                   \
     X(NO_RELAY, "no_relay", 300)                                                                   \
     X(NO_VETO, "no_veto", 100)                                                                     \
     X(LONE_REPLICA_UNSEEN, "lone_replica_unseen", 1000)

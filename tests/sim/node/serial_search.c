@@ -2,41 +2,77 @@
 /* serial_search: the transactions of serial.h as a model for search.h. */
 #include "tests/sim/node/serial.h"
 
+#include <sys/param.h>
+
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
 #include "multicast/base/assert.h"
 
 /* A few seconds. Most histories take a few hundred states. */
-#define STATES_MAX (1u << 20)
+#define STATES_MAX (1u << 18)
 
 /* Stands for every value that nobody has read. */
 #define UNREAD UINT32_MAX
+
+struct transactions {
+    const struct serial_operation *of;
+    uint32_t count;
+};
 
 static bool has_key(unsigned keys, uint32_t key)
 {
     return (keys >> key & 1) != 0;
 }
 
-/* Replacing a value by an unread one explains no later read or count. */
-static bool can_help(const struct serial_operation *operation, const struct search_state *state)
+/* Whether the operation could need this change of the key. */
+static bool observes(const struct serial_operation *operation, uint32_t key, uint32_t before,
+                     uint32_t after)
 {
+    if (has_key(operation->reads, key)) {
+        return operation->read[key] == after;
+    }
+    unsigned counted = 0;
+    for (uint32_t i = 0; i < operation->count_count; i++) {
+        counted |= operation->counts[i].keys;
+    }
+    return has_key(counted, key) && (before == 0) != (after == 0);
+}
+
+/* The first observer cannot follow another operation that reads or overwrites the new value. */
+static bool is_observed(const struct transactions *all, uint32_t key, uint32_t before,
+                        uint32_t after, uint64_t now)
+{
+    uint64_t first_began = UINT64_MAX;
+    uint64_t hidden_at = UINT64_MAX;
+    for (const struct serial_operation *other = all->of; other < all->of + all->count; other++) {
+        if (other->began > now && has_key(other->reads | other->writes, key)) {
+            hidden_at = MIN(hidden_at, other->ended);
+        }
+        if (other->ended >= now && observes(other, key, before, after)) {
+            first_began = MIN(first_began, other->began);
+        }
+    }
+    return first_began != UINT64_MAX && first_began <= hidden_at;
+}
+
+static bool can_help(void *context, uint32_t number, const struct search_state *state, uint64_t now)
+{
+    const struct transactions *all = context;
+    const struct serial_operation *operation = &all->of[number];
     for (uint32_t key = 0; key < SERIAL_KEYS; key++) {
-        const uint32_t written = operation->written[key];
-        if (has_key(operation->writes, key) &&
-            (written == UNREAD ? state->values[key] == 0 : state->values[key] != written)) {
+        if (has_key(operation->writes, key) && operation->written[key] != state->values[key] &&
+            is_observed(all, key, state->values[key], operation->written[key], now)) {
             return true;
         }
     }
     return false;
 }
 
-static bool apply(void *history, uint32_t number, struct search_state *state)
+static bool apply(void *context, uint32_t number, struct search_state *state)
 {
-    const struct serial_operation *operation = (const struct serial_operation *)history + number;
-    if (operation->ended == SERIAL_UNKNOWN && !can_help(operation, state)) {
-        return false;
-    }
+    const struct transactions *all = context;
+    const struct serial_operation *operation = &all->of[number];
     unsigned present = 0;
     for (uint32_t key = 0; key < SERIAL_KEYS; key++) {
         if (has_key(operation->reads, key) && operation->read[key] != state->values[key]) {
@@ -90,8 +126,9 @@ struct search_result serial_search(const struct serial_operation *history, uint3
                                                   .only_reads = history[i].writes == 0,
                                                   .effect = effect_of(&merged[i])};
     }
+    struct transactions all = {merged, count};
     const struct search_result result =
-        search_order((struct search_model){apply, merged}, operations, count, STATES_MAX);
+        search_order((struct search_model){apply, &all, can_help}, operations, count, STATES_MAX);
     kv_free(operations);
     kv_free(merged);
     return result;

@@ -44,6 +44,21 @@ static void a_stale_read_is_found_after_many_writes_in_doubt(void **state)
     assert_int_equal(serial_search(history, DOUBTS + 3).verdict, SEARCH_FOUND);
 }
 
+/* They put and delete all sets of keys, so no two are alike. */
+static void writes_in_doubt_that_nobody_observes_cost_nothing(void **state)
+{
+    (void)state;
+    for (uint32_t i = 0; i < DOUBTS; i++) {
+        history[i] = put(i, SERIAL_UNKNOWN, i % SERIAL_KEYS, 100 + i);
+        history[i].writes |= i;
+    }
+    history[DOUBTS] =
+        (struct serial_operation){.began = 100, .ended = 101, .reads = 1, .read = {1}};
+    const struct search_result result = serial_search(history, DOUBTS + 1);
+    assert_int_equal(result.verdict, SEARCH_IMPOSSIBLE);
+    assert_int_equal(result.states, 1);
+}
+
 static bool has_any_order(unsigned left, struct search_state state)
 {
     uint64_t due = SERIAL_UNKNOWN;
@@ -120,6 +135,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_stale_read_is_found_after_many_writes_in_doubt),
+        cmocka_unit_test(writes_in_doubt_that_nobody_observes_cost_nothing),
         cmocka_unit_test(the_search_agrees_with_trying_every_order),
         cmocka_unit_test(giving_up_on_more_than_one_history_in_a_hundred_fails),
     };
