@@ -17,8 +17,8 @@
 
 #define MAGIC "KVSBKUP1"
 
-/* How long a replica has for a piece (1 MiB at 2 Mbit/s); and between two questions for the first
- * one, which it has to write before. */
+/* How long a replica at first has for a piece (1 MiB at 2 Mbit/s); and between two questions for
+ * the first one, which it has to write before. */
 #define PIECE_US 5000000
 #define ASK_US   50000
 
@@ -95,7 +95,7 @@ const char *service_backup_open(const char *path, struct service_backup *ret)
 struct fetch {
     struct service_probe probe;
     uint64_t after;    /* an index that was confirmed when the backup began */
-    uint64_t first_us; /* how long a replica has for its first piece */
+    uint64_t piece_us; /* how long a replica has for a piece; it grows with each round */
     int fd;
     struct bft_certificate certificate;
     uint64_t total;
@@ -125,8 +125,8 @@ static bool hear_piece(const struct service *service, struct fetch *fetch, const
         .piece = {.index = offset == 0 ? 0 : fetch->certificate.at.index,
                   .offset = offset,
                   .total = fetch->after + 1}};
-    const uint64_t until_us = kv_now_us() + (offset == 0 ? fetch->first_us : PIECE_US);
-    for (uint64_t pause_us = offset == 0 ? ASK_US : PIECE_US;
+    const uint64_t until_us = kv_now_us() + fetch->piece_us;
+    for (uint64_t pause_us = offset == 0 ? ASK_US : fetch->piece_us;
          kv_now_us() < until_us && !kvctl_interrupted(); pause_us += ASK_US) {
         const uint64_t again_us = kv_now_us() + pause_us;
         service_probe_send_to(&fetch->probe, address, &ask);
@@ -176,7 +176,7 @@ static bool fetch_any(struct service *service, struct fetch *fetch, struct servi
 {
     const uint64_t until_us = service_deadline(service, BACKUP_MS);
     do {
-        fetch->first_us += PIECE_US;
+        fetch->piece_us += PIECE_US;
         for (uint32_t i = 0; i < service->view.count; i++) {
             const struct service_seat *seat = &service->view.seats[i];
             if (seat->serves && fetch_from(service, fetch, seat, ret)) {

@@ -216,6 +216,7 @@ static void destroy(struct replica *replica)
         kv_free(request);
     }
     replica_expire_answers(replica, KV_INSTANT_NEVER);
+    replica_expire_leases(replica, KV_INSTANT_NEVER);
     replica_drop_open(replica);
     link_set_destroy(&replica->links);
     log_close(&replica->log);

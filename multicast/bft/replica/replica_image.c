@@ -12,6 +12,9 @@
 #define PIECE_US       5000000
 #define FIRST_PIECE_US 100000
 
+/* How long a backup may be silent before its snapshot is freed. */
+#define LEASE_US 300000000
+
 void replica_drop_image(struct replica_image *image)
 {
     (void)file_unlink(NULL, image->path.text, NULL);
@@ -19,30 +22,90 @@ void replica_drop_image(struct replica_image *image)
     image->total = image->offset = 0;
 }
 
+/* Send `piece` with the bytes at its offset. False: they cannot be read. */
+static bool send_piece(struct replica *replica, int handle, struct bft_piece piece)
+{
+    uint8_t *bytes = kv_alloc(BFT_BYTES_WANTED);
+    piece.bytes.data = bytes;
+    const enum status status = file_read(NULL, handle, replica->given.path.text, bytes,
+                                         BFT_BYTES_WANTED, piece.offset, &piece.bytes.size, NULL);
+    if (status == STATUS_OK) {
+        replica_send(replica, BFT_TO_SENDER,
+                     &(struct bft_message){.kind = BFT_PIECE, .piece = piece});
+    }
+    kv_free(bytes);
+    return status == STATUS_OK;
+}
+
 static void give(struct replica *replica, uint64_t offset)
 {
     struct replica_image *image = &replica->given;
-    uint8_t *bytes = kv_alloc(BFT_BYTES_WANTED);
     struct kv_buffer certificate = {0};
-    size_t size = 0;
     int handle = -1;
     bft_code_certificate(CODER_TO(&certificate), &image->certificate);
-    if (file_open(NULL, image->path.text, FILE_READ, &handle, NULL) == STATUS_OK &&
-        file_read(NULL, handle, image->path.text, bytes, BFT_BYTES_WANTED, offset, &size, NULL) ==
-            STATUS_OK) {
-        replica_send(replica, BFT_TO_SENDER,
-                     &(struct bft_message){.kind = BFT_PIECE,
-                                           .piece = {image->certificate.at.index,
-                                                     offset,
-                                                     image->total,
-                                                     kv_buffer_slice(&certificate),
-                                                     {bytes, size}}});
-    } else {
+    const struct bft_piece piece = {.index = image->certificate.at.index,
+                                    .offset = offset,
+                                    .total = image->total,
+                                    .certificate = kv_buffer_slice(&certificate)};
+    if (file_open(NULL, image->path.text, FILE_READ, &handle, NULL) != STATUS_OK ||
+        !send_piece(replica, handle, piece)) {
         replica_drop_image(image); /* the next request creates it again */
     }
     file_close(NULL, &handle);
     kv_buffer_close(&certificate);
-    kv_free(bytes);
+}
+
+/* Index 0 finds a free one. NULL: there is none. */
+static struct replica_lease *find_lease(struct replica *replica, uint64_t index)
+{
+    for (uint32_t i = 0; i < REPLICA_LEASES_MAX; i++) {
+        if (replica->leases[i].index == index) {
+            return &replica->leases[i];
+        }
+    }
+    return NULL;
+}
+
+static void renew_lease(const struct replica *replica, struct replica_lease *lease, uint64_t offset)
+{
+    const bool is_last = lease->total - offset <= BFT_BYTES_WANTED;
+    lease->until = kv_instant_add(replica->now, is_last ? PIECE_US : LEASE_US);
+}
+
+static void maybe_begin_lease(struct replica *replica, uint64_t offset)
+{
+    const struct replica_image *image = &replica->given;
+    struct replica_lease *lease = find_lease(replica, 0);
+    if (lease != NULL && find_lease(replica, image->certificate.at.index) == NULL &&
+        file_open(NULL, image->path.text, FILE_READ, &lease->handle, NULL) == STATUS_OK) {
+        lease->index = image->certificate.at.index;
+        lease->total = image->total;
+        renew_lease(replica, lease, offset);
+    }
+}
+
+/* Only the first piece needs the certificate. False: no lease has that piece. */
+static bool give_leased(struct replica *replica, const struct bft_piece *asked)
+{
+    struct replica_lease *lease = asked->index == 0 ? NULL : find_lease(replica, asked->index);
+    if (lease == NULL || asked->offset >= lease->total) {
+        return false;
+    }
+    renew_lease(replica, lease, asked->offset);
+    return send_piece(
+        replica, lease->handle,
+        (struct bft_piece){.index = lease->index, .offset = asked->offset, .total = lease->total});
+}
+
+void replica_expire_leases(struct replica *replica, kv_instant now)
+{
+    for (uint32_t i = 0; i < REPLICA_LEASES_MAX; i++) {
+        struct replica_lease *lease = &replica->leases[i];
+        if (lease->index != 0 && kv_instant_reached(lease->until, now)) {
+            file_close(NULL, &lease->handle);
+            lease->index = 0;
+        }
+    }
 }
 
 void replica_on_image(struct replica *replica, const struct bft_message *message)
@@ -56,11 +119,20 @@ void replica_on_image(struct replica *replica, const struct bft_message *message
     if (!replica_may_copy(replica, link_find(replica->links, replica->sender))) {
         return;
     }
+    /* Only a backup names a least index. A replica gets no lease, because an outdated snapshot is
+     * of no use to it. */
+    const bool is_backup = asked->total != 0;
+    if (is_backup && give_leased(replica, asked)) {
+        return;
+    }
     image->busy_until = kv_instant_add(replica->now, 2 * PIECE_US);
     const bool is_recent = has.term == replica->saved.at.term && has.index >= least;
     const bool is_wanted = asked->index == 0 ? is_recent : asked->index == has.index;
     if (has.index > 0 && is_wanted) {
         if (asked->offset < image->total) {
+            if (is_backup) {
+                maybe_begin_lease(replica, asked->offset);
+            }
             give(replica, asked->offset);
         }
     } else if (asked->index == 0 && replica->saved.at.index > 0 &&
@@ -128,6 +200,7 @@ void replica_image_turn(struct replica *replica)
 {
     struct replica_image *image = &replica->taken;
     const struct link *giver = replica->peers[replica->giver];
+    replica_expire_leases(replica, replica->now);
     if (image->total > 0 && image->offset == image->total) {
         if (replica->job == REPLICA_JOB_NONE && replica->failure == STATUS_OK) {
             replica_start_job(replica, REPLICA_JOB_PREPARE);

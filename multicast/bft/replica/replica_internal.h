@@ -81,6 +81,17 @@ struct replica_image {
     kv_instant busy_until;
 };
 
+/* [rule 35] The snapshot that a backup is reading. It stays open when `given` is replaced. */
+struct replica_lease {
+    uint64_t index; /* 0: none */
+    uint64_t total;
+    int handle;
+    kv_instant until;
+};
+
+/* Each may keep a copy of the state on the disk. Further backups read without a lease. */
+#define REPLICA_LEASES_MAX 2
+
 enum replica_job {
     REPLICA_JOB_NONE,
     REPLICA_JOB_WRITE,
@@ -149,6 +160,7 @@ struct replica {
     kv_instant retire_at;
     uint64_t retired; /* the index up to which entries are compacted */
     struct replica_image given, taken;
+    struct replica_lease leases[REPLICA_LEASES_MAX];
     uint32_t giver, image_asks;
 };
 
@@ -228,6 +240,7 @@ void replica_note_answered(struct replica *replica, struct replica_stopwatch for
 
 /* replica_image.c */
 void replica_image_turn(struct replica *replica);
+void replica_expire_leases(struct replica *replica, kv_instant now);
 void replica_drop_image(struct replica_image *image);
 
 #define X(NAME, name, number, form)                                                                \

@@ -129,6 +129,7 @@ static int set_up(void **state)
 static int tear_down(void **state)
 {
     (void)state;
+    replica_expire_leases(&pair->giver, KV_INSTANT_NEVER);
     file_remove_tree(pair->directory);
     kv_buffer_close(&pair->certificate);
     kv_buffer_close(&pair->bytes);
@@ -253,6 +254,31 @@ static void a_lost_or_outdated_snapshot_is_written_again(void **state)
     expect_a_new_dump();
 }
 
+static void wait_seconds(uint64_t seconds)
+{
+    pair->giver.now = kv_instant_add(pair->giver.now, seconds * 1000000);
+    replica_expire_leases(&pair->giver, pair->giver.now);
+}
+
+static void a_backup_keeps_a_replaced_snapshot_until_it_is_silent_for_five_minutes(void **state)
+{
+    (void)state;
+    const struct bft_piece second = {.index = INDEX, .offset = PIECE_BYTES, .total = INDEX};
+    assert_true(gives((struct bft_piece){.total = INDEX}));
+    replica_drop_image(&pair->giver.given);
+    for (int renewal = 0; renewal < 3; renewal++) {
+        wait_seconds(299);
+        assert_true(gives(second));
+        assert_true(kv_slice_equal(pair->answer.piece.bytes,
+                                   kv_slice_of(snapshot + PIECE_BYTES, PIECE_BYTES)));
+    }
+    pair->may_copy = false;
+    assert_false(gives(second));
+    pair->may_copy = true;
+    wait_seconds(300);
+    assert_false(gives(second));
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -264,6 +290,7 @@ int main(void)
         TEST(a_slow_sender_is_left_for_the_next_one),
         TEST(only_the_requested_snapshot_is_given_and_only_with_permission),
         TEST(a_lost_or_outdated_snapshot_is_written_again),
+        TEST(a_backup_keeps_a_replaced_snapshot_until_it_is_silent_for_five_minutes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
