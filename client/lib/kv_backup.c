@@ -20,6 +20,7 @@ struct backup_listener {
     uint32_t slot;
     uint32_t group;
     struct wire_backup_request request;
+    bool is_patient; /* as in kv_backup_pass */
     bool answered;
     struct wire_backup_reply reply; /* its bytes are in client->piece */
     kv_client *client;
@@ -76,8 +77,9 @@ static uint32_t send_request(kv_client *client, uint32_t group, kv_node_id node,
 
 /* Wait until the listener has set *answered, or the node has been silent for too long. */
 static bool await_answer(kv_client *client, struct kv_listener *listener, const bool *answered,
-                         kv_node_id node, uint64_t until_us)
+                         kv_node_id node, uint64_t until_us, bool is_patient)
 {
+    const kv_instant latest = is_patient ? KV_INSTANT_NEVER : (kv_instant){until_us};
     const uint64_t patience_us = kv_now_us() + kv_patience_us(client, BACKUP_ANSWER_US);
     uint64_t answer_us = patience_us < until_us ? patience_us : until_us;
     client->listener = listener;
@@ -86,9 +88,7 @@ static bool await_answer(kv_client *client, struct kv_listener *listener, const 
         kv_wait(client, answer_us);
         kv_turn(client);
         if (kv_is_slow(client, node)) {
-            answer_us =
-                kv_instant_min(kv_instant_add(kv_now(), BACKUP_ANSWER_US), (kv_instant){until_us})
-                    .us;
+            answer_us = kv_instant_min(kv_instant_add(kv_now(), BACKUP_ANSWER_US), latest).us;
         }
     }
     client->listener = NULL;
@@ -102,7 +102,8 @@ static bool ask(kv_client *client, struct backup_listener *listener, kv_node_id 
     listener->answered = false;
     listener->request = *request;
     listener->slot = send_request(client, listener->group, node, request);
-    return await_answer(client, &listener->listener, &listener->answered, node, until_us);
+    return await_answer(client, &listener->listener, &listener->answered, node, until_us,
+                        listener->is_patient);
 }
 
 /* ---- Reading ahead ---- */
@@ -185,7 +186,7 @@ static bool read_ahead(kv_client *client, const struct kv_backup_pass *pass, uin
     struct kv_buffer *chunk = &ahead->chunks[place_of(offset)];
     bool *arrived = &ahead->arrived[place_of(offset)];
     struct ahead_listener listener = {{hear_ahead}, ahead, pass};
-    if (!await_answer(client, &listener.listener, arrived, node, until_us)) {
+    if (!await_answer(client, &listener.listener, arrived, node, until_us, pass->is_patient)) {
         return false;
     }
     const struct kv_buffer spare = client->piece;
@@ -322,7 +323,8 @@ static kv_status fetch(kv_client *client, const struct kv_backup_pass *pass, uin
 {
     const uint32_t group = pass->group;
     const struct wire_backup_request request = request_at(pass, offset);
-    struct backup_listener listener = {.listener = {hear}, .group = group, .client = client};
+    struct backup_listener listener = {
+        .listener = {hear}, .group = group, .is_patient = pass->is_patient, .client = client};
     /* First, because a turn without its listener would drop the chunks that have arrived. */
     if (client != NULL && !client->in_callback && read_ahead(client, pass, offset, until_us)) {
         *ret = piece_of(client, &client->read_ahead.first, offset);

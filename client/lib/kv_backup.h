@@ -21,6 +21,9 @@ struct kv_backup_pass {
     /* For each of the first pieces, the blocks to leave out. Borrowed, and constant in a pass. */
     const uint64_t *skipped;
     size_t skipped_count;
+    /* The timeout does not end a wait while bytes arrive. A second request would only queue behind
+     * them. */
+    bool is_patient;
 };
 
 /* As kv_backup_read, but KV_BUSY comes at once. After KV_REFUSED, ret->bytes is the node's reason,

@@ -63,7 +63,7 @@ struct node_settings {
     int (*free_bytes)(const char *directory,
                       uint64_t *ret); /* NULL: file_free_bytes; tests say what they want */
     uint64_t backup_lease_us;         /* 0: NODE_BACKUP_LEASE_US */
-    /* Appends the hashes of a backup's blocks; required if the application has backups. */
+    /* Appends the hashes of a backup's blocks; NULL: a request for them fails. */
     void (*hash_blocks)(uint64_t seed, kv_slice blocks, struct kv_buffer *ret);
     uint64_t company_us; /* order.h; not 0: messages wait for company, too (node_outbox.h) */
     bool oracle_first;   /* order.h */

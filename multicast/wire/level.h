@@ -43,7 +43,7 @@ enum {
     WIRE_LEVEL_OFFERS = 14,
     /* Zones and leader preferences in the cluster map; PING and RELAY between nodes. */
     WIRE_LEVEL_ZONES = 15,
-    /* A backup lists the chunks of its snapshots; its marker defers writes that await locks. */
+    /* A backup may ask for hashes of blocks; its marker defers writes that await locks. */
     WIRE_LEVEL_BACKUPS = 16,
 };
 

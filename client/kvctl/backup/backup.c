@@ -17,6 +17,9 @@
 #define ATTEMPTS_MAX 3
 #define RETRY_MS     1000
 
+/* Many renewals in a row may be lost before a node takes this client for silent, after 15 s. */
+#define RENEW_US 1000000
+
 /* Report backup->error. */
 static enum kvctl_exit fail(const struct backup *backup, enum kvctl_exit code)
 {
@@ -93,6 +96,14 @@ static enum kvctl_exit write_file(struct backup *backup)
     return code;
 }
 
+static void renew_leases(kv_client *client, void *context)
+{
+    const struct backup *backup = context;
+    for (uint32_t g = 0; g <= backup->head.partitions; g++) {
+        kv_backup_renew(client, backup->nodes[g], g, &backup->snapshots[g]);
+    }
+}
+
 /* Sets *is_last if a further attempt would be of no use. */
 static enum kvctl_exit attempt(struct backup *backup, bool *is_last)
 {
@@ -100,9 +111,12 @@ static enum kvctl_exit attempt(struct backup *backup, bool *is_last)
     backup->head.cut = (kv_timestamp){0};
     const kv_status status = backup_cut(backup, *is_last);
     if (status == KV_OK) {
-        backup_lease_begin(backup);
+        backup->lease.every_us = RENEW_US;
+        backup->lease.renew = renew_leases;
+        backup->lease.context = backup;
+        kvctl_renewer_begin(backup->options, &backup->lease);
         code = write_file(backup);
-        backup_lease_end(backup);
+        kvctl_renewer_end(&backup->lease);
     }
     if (backup->client != NULL && backup->head.cut.clock.value != 0) {
         kv_backup_drop(backup->client, backup->head.cut.clock.value);

@@ -145,7 +145,7 @@ enum kvctl_exit backup_copy(struct backup *backup, uint32_t group)
 {
     const kv_backup_piece *snapshot = &backup->snapshots[group];
     struct copy copy = {.backup = backup,
-                        .pass = {.cut = snapshot->cut_clock, .group = group},
+                        .pass = {.cut = snapshot->cut_clock, .group = group, .is_patient = true},
                         .bytes = snapshot->total};
     snprintf(copy.name, sizeof copy.name, "group %u of %u", group, backup->head.partitions);
     enum kvctl_exit code =

@@ -150,6 +150,7 @@ static kv_status ask_for_snapshot(struct backup *backup, uint32_t group)
 {
     const struct kv_backup_pass pass = {.cut = backup->head.cut.clock.value,
                                         .group = group,
+                                        .is_patient = true,
                                         .skipped = &(uint64_t){UINT64_MAX},
                                         .skipped_count = kv_backup_has_blocks(backup->client)};
     kv_backup_piece piece = {0};

@@ -3,16 +3,14 @@
  *
  * 1. backup_cut.c orders the marker, and waits until every group has its snapshot. Most failures
  *    show here, before any byte is written.
- * 2. backup_lease.c keeps the snapshots on their nodes, however long the next step takes or blocks.
+ * 2. A renewer keeps the snapshots on their nodes, however long the next step takes or blocks.
  * 3. backup_copy.c reads them into the file. */
 #ifndef CLIENT_KVCTL_BACKUP_INTERNAL_H
 #define CLIENT_KVCTL_BACKUP_INTERNAL_H
 
-#include <pthread.h>
-#include <stdatomic.h>
-
 #include "client/kvctl/backup/backup.h"
 #include "client/kvctl/cli/progress.h"
+#include "client/kvctl/cli/renewer.h"
 #include "client/lib/kv_backup.h"
 #include "partition/backup/backup_chain.h"
 
@@ -40,11 +38,7 @@ struct backup {
     /* Constant while the lease is held, as is `head`. */
     kv_backup_piece snapshots[KV_GROUPS_MAX]; /* without their bytes */
     uint32_t nodes[KV_GROUPS_MAX];            /* that have them */
-    struct {
-        kv_client *client; /* the thread's own */
-        pthread_t thread;
-        atomic_bool held;
-    } lease;
+    struct kvctl_renewer lease;
 };
 
 /* The statuses are those of the library; backup->error says why. Nothing is reported. */
@@ -53,10 +47,6 @@ kv_status backup_cut(struct backup *backup, bool is_last_attempt);
 
 /* Put the client's last error into backup->error, after `what`. Returns `status`. */
 kv_status backup_explain(struct backup *backup, kv_status status, const char *what);
-
-/* Ending one that has not begun does nothing. */
-void backup_lease_begin(struct backup *backup);
-void backup_lease_end(struct backup *backup);
 
 /* Append a group's snapshot to backup->writer. KVCTL_EXIT_UNAVAILABLE: the node has failed;
  * KVCTL_EXIT_FAILURE: a file has. Nothing is reported; see backup->error. */

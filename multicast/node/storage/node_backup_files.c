@@ -93,6 +93,10 @@ enum wire_backup_state node_backup_files_read(struct node *node, struct node_bac
     if (request->offset > file->bytes) {
         return WIRE_BACKUP_NONE;
     }
+    if (view.seed != 0 && node->settings.hash_blocks == NULL) {
+        ret->bytes = kv_slice_of_text("this node has no incremental backups; take a full one");
+        return WIRE_BACKUP_FAILED;
+    }
     const size_t size = view.skipped == UINT64_MAX
                             ? 0
                             : MIN(file->bytes - request->offset, WIRE_BACKUP_PIECE_BYTES);
