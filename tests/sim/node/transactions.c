@@ -10,12 +10,12 @@
 #include "tests/sim/node/operator.h"
 #include "tests/sim/node/record.h"
 #include "tests/sim/node/serial.h"
+#include "tests/sim/node/watched.h"
 #include "tests/sim/node/world.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 
 #define CLIENTS_MAX (WORLD_CLIENTS - 1)
 
@@ -28,7 +28,6 @@
 #define BURSTS_MAX       2
 
 #define WATCHES_MAX      64
-#define CHANGES_MAX      512
 
 static const char names[SERIAL_KEYS + 1][3] = {"t0", "t1", "t2", "t3", "t4", "t5", "t6"};
 
@@ -40,13 +39,8 @@ static struct {
     unsigned moved;            /* keys that a client has tried to move */
     uint64_t think_us, enabled;
     uint32_t written;
-    /* What each watch saw of each key: the listed value, then its changes. [0] saw everything. */
     uint32_t watch_count;
-    struct watched {
-        bool gap;
-        uint32_t count[SERIAL_KEYS];
-        uint16_t values[SERIAL_KEYS][CHANGES_MAX];
-    } watches[WATCHES_MAX];
+    struct watched watches[WATCHES_MAX]; /* [0] saw everything */
 } run;
 
 struct value {
@@ -258,7 +252,7 @@ static void note_change(struct watched *watched, const kv_change *change)
     os_trace("watch %d: c%u=%u at %u:%" PRIu64, (int)(watched - run.watches), key,
              number_of(change->value), change->group, change->index);
     watched->gap =
-        watched->gap || change->kind == KV_CHANGE_GAP || watched->count[key] == CHANGES_MAX;
+        watched->gap || change->kind == KV_CHANGE_GAP || watched->count[key] == WATCHED_CHANGES_MAX;
     if (!watched->gap) {
         watched->values[key][watched->count[key]++] = (uint16_t)number_of(change->value);
     }
@@ -560,35 +554,6 @@ static int watch_all(void *stop)
     return 0;
 }
 
-/* Both watches are judged up to their first gaps. */
-static bool is_part_of(const struct watched *one, const struct watched *all, uint32_t key)
-{
-    const uint16_t listed = one->values[key][0];
-    bool may_follow_gap = all->gap;
-    for (uint32_t at = 0; at < all->count[key]; at++) {
-        const uint32_t shared = MIN(one->count[key], all->count[key] - at);
-        if ((all->gap || shared == one->count[key]) &&
-            memcmp(&all->values[key][at], one->values[key], shared * sizeof(uint16_t)) == 0) {
-            return true;
-        }
-        may_follow_gap = may_follow_gap && (listed == 0 || all->values[key][at] != listed);
-    }
-    return may_follow_gap;
-}
-
-static void check_watches(void)
-{
-    const struct watched *all = &run.watches[0];
-    for (const struct watched *one = all + 1; one < all + run.watch_count; one++) {
-        for (uint32_t key = 0; key < SERIAL_KEYS; key++) {
-            if (!is_part_of(one, all, key)) {
-                os_fail("watch", "the changes of key %u do not continue its listed value %u", key,
-                        one->values[key][0]);
-            }
-        }
-    }
-}
-
 /* ---- The operator ---- */
 
 static void disturb(void)
@@ -796,7 +761,7 @@ void transactions_run(void)
     if (run.watch_count > 1) {
         stop = true;
         (void)os_join(watcher);
-        check_watches();
+        watched_check(run.watches, run.watch_count);
     }
 }
 
