@@ -62,7 +62,7 @@ def measure(command: str, node: int = 0) -> tuple[float, ...]:
     with subprocess.Popen(["sh", "-c", f"exec >out {command}"]) as process:
         while process.poll() is None:
             own_mb, node_mb = max(own_mb, memory_mb(process.pid)), max(node_mb, memory_mb(node))
-            time.sleep(0.005)
+            time.sleep(0.02)
     assert process.returncode == 0, command + ": " + Path("out").read_text()
     return time.monotonic() - began, own_mb, node_mb
 
@@ -83,14 +83,14 @@ def measure_under_load(command: str) -> tuple[float, ...]:
     return *result, float(longest) / 1000
 
 
-def rates(megabytes: int) -> None:
+def rates(megabytes: int, encrypt: bool) -> None:
     with store(megabytes, 1000):
-        kvctl("keygen", "backup", "key")
         steps = {"backup": measure_under_load("kvctl backup -q full")}
         steps["`cp` and `sync`"] = copy = measure_under_load("sh -c 'cp --reflink=never full copy && sync copy'")
         os.remove("copy")
-        steps["encrypted backup"] = measure_under_load("kvctl backup -q --backup-key key copy")
-        os.remove("copy")
+        if encrypt:
+            kvctl("keygen", "backup", "key")
+            steps["encrypted backup"] = measure_under_load("kvctl backup -q --backup-key key copy")
         steps["check"] = measure("kvctl backup check full")
         kvctl("cluster", "stop", "--timeout", "5m")
         steps["restore"] = measure("kvd restore --config cluster/cluster.yaml --node 1 --dir restored full 2>&1")
@@ -107,10 +107,10 @@ def increments(megabytes: int) -> None:
             if count > 0:
                 put(sorted(random.sample(range(keys), count)), 100)
             before = loopback_bytes()
-            seconds, own_mb, _ = measure("kvctl backup -q -o json --keep 9 series")
+            _, own_mb, _ = measure("kvctl backup -q -o json --keep 9 series")
             sent, summary = loopback_bytes() - before, json.loads(Path("out").read_text())
             print(f"| {name} | {sent / 1e6:.1f} MB | {100 * sent / summary['bytes']:.2f} % "
-                  f"| {os.path.getsize(summary['file']) / 1e6:.2f} MB | {seconds:.1f} s | {own_mb:.0f} MB |", flush=True)
+                  f"| {os.path.getsize(summary['file']) / 1e6:.2f} MB | {own_mb:.0f} MB |", flush=True)
 
 
 def loopback_bytes() -> int:
@@ -129,9 +129,9 @@ def main() -> None:
     if options.rates:
         print("| size | step | MB/s | ratio to `cp` | memory | node's memory | longest put |\n" + "|---" * 7 + "|")
     for megabytes in options.rates:
-        rates(megabytes)
+        rates(megabytes, encrypt=megabytes == min(options.rates))
     for megabytes in options.increments:
-        print("\n| backup | transferred | of the store | file | time | memory |\n" + "|---" * 6 + "|")
+        print("\n| backup | transferred | of the store | file | memory |\n" + "|---" * 5 + "|")
         increments(megabytes)
 
 
