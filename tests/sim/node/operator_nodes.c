@@ -202,13 +202,20 @@ bool operator_change_replicas(void)
 
 /* ---- Partitions ---- */
 
+/* Set while the operator waits for a change that has begun. Clients go on to new keys, whose
+ * buckets must not be added to that change with each repetition of the command. */
+static bool keeps_buckets;
+
 /* Buckets move one by one, and thousands of them would take most of the simulator's time. So only
  * those with keys move, and those of a partition that is retired. */
 OS_WRAP(kv_directory_set, kv_status, (kv_client * client, struct wire_directory *next),
         (client, next))
 {
-    bool used[KV_BUCKETS] = {false};
-    workload_mark_buckets(&next->homes, used);
+    static bool used[KV_BUCKETS];
+    if (!keeps_buckets) {
+        memset(used, 0, sizeof used);
+        workload_mark_buckets(&next->homes, used);
+    }
     for (uint32_t b = 0; b < KV_BUCKETS; b++) {
         if (!used[b] && !kv_group_set_has(next->wanted.retired, (kv_group_id){next->homes.of[b]})) {
             next->wanted.homes.of[b] = next->homes.of[b];
@@ -225,7 +232,9 @@ bool operator_add_partition(void)
     struct os_process *kvctl = operator_kvctl("partition add --timeout 10s");
     if (os_join(kvctl) != 0) {
         const bool begun = strstr((const char *)kvctl->output.data, "partition even") != NULL;
+        keeps_buckets = begun;
         operator_insist(begun ? "partition even" : "partition add");
+        keeps_buckets = false;
     }
     if (os_one_in(2)) {
         (void)operator_retire_partition();
