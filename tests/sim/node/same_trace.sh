@@ -7,7 +7,7 @@ for seed in 1 2 3 "4 --gateways"; do
     first="$("$KV_BIN/kvsim-node" "${run[@]}" --trace)"
     [ "$first" = "$(MALLOC_PERTURB_=7 "$KV_BIN/kvsim-node" "${run[@]}" --trace)" ] ||
         { echo "seed $seed has two traces"; exit 1; }
-    [ "$(tail -n 1 <<<"$first")" = "$("$KV_BIN/kvsim-node" "${run[@]}")" ] ||
+    [ "$(tail -n 1 <<<"$first")" = "$("$KV_BIN/kvsim-node" "${run[@]}" | tail -n 1)" ] ||
         { echo "seed $seed changes when it is traced"; exit 1; }
 done
 

@@ -16,6 +16,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #define CLIENTS_MAX (WORLD_CLIENTS - 1)
 
@@ -504,7 +505,7 @@ static void run_locked(kv_client *client)
     (void)kv_unlock(client, op.token);
 }
 
-/* A seed always has the first two, and half of the others. A burst has the first BURST_KINDS, and a
+/* Most seeds have the first two, and half of the others. A burst has the first BURST_KINDS, and a
  * quarter of the others. */
 #define BURST_KINDS 6
 static void (*const kinds[])(kv_client *client) = {
@@ -713,6 +714,24 @@ void transactions_read_engine(struct engine *engine, struct serial_operation *op
     }
 }
 
+/* A snapshot seldom opens in the middle of a write under a lock, since most clients then wait for
+ * that lock. So one seed in eight does nothing else, and delays some votes between nodes. */
+static uint64_t draw_kinds(void)
+{
+    const uint64_t drawn = os_between(0, (1 << KINDS) - 1);
+    if (drawn % 8 != 0 || world.backups) {
+        return drawn | 3;
+    }
+    for (uint32_t i = 1; i <= world.nodes; i++) {
+        network.spike_us[i] = MIN(8 * write_time_us(), 100 * OS_MS);
+    }
+    uint64_t few = 0;
+    for (size_t i = 0; i < KINDS; i++) {
+        few |= (uint64_t)(kinds[i] == run_locked || kinds[i] == run_snapshot) << i;
+    }
+    return few;
+}
+
 void transactions_run(void)
 {
     static bool stop;
@@ -721,7 +740,7 @@ void transactions_run(void)
     const bool grows = os_one_in(4), rages = os_one_in(world.backups ? 3 : 6);
     const uint64_t write_us = write_time_us();
     run.think_us = os_spread(write_us / 8, 2 * write_us) + (rages ? 20 * OS_MS : 0);
-    run.enabled = os_between(0, (1 << KINDS) - 1) | 3;
+    run.enabled = draw_kinds();
     run.watch_count = 1;
     for (uint32_t key = 0; key < SERIAL_KEYS; key++) {
         run.watches[0].count[key] = 1; /* absent */

@@ -196,6 +196,31 @@ static void a_scan_waits_for_a_write_behind_a_lock_that_is_being_released(void *
     expect_that_a_scan_waits(together, 1);
 }
 
+static void a_snapshot_waits_for_a_write_under_a_lock_that_lacks_a_vote(void **state)
+{
+    struct together *together = *state;
+    const kv_slice key = together_key(1, 0), other = together_key(2, 0);
+    const kv_timestamp token = order_lock_two(together, next(together), key, 1, other, 2);
+    run_for(together, SHORT_US);
+    struct wire_command *command = command_begin(together, WIRE_OP_MPUT);
+    command_add_key(command, key, 1);
+    command_add_key(command, other, 2);
+    command_add_value(command, "v");
+    command_add_value(command, "v");
+    command->token = token;
+    order(together, next(together));
+    apply_all(together, together_leader(together, 1));
+    command = command_begin(together, WIRE_OP_VIEW);
+    command->keys[command->key_count++] = key;
+    command->keys[command->key_count++] = kv_slice_of_text("");
+    command->view.opener = 1;
+    const uint32_t read = together_read(together, group_of(1));
+    assert_int_equal(read_verdict(together, read), 0);
+    run_for(together, SHORT_US);
+    assert_int_equal(read_verdict(together, read), WIRE_VERDICT_OK);
+    together_restart(together, together_leader(together, 1)); /* closes the snapshot */
+}
+
 static void a_scan_waits_for_a_bucket_that_may_have_arrived(void **state)
 {
     struct together *together = *state;
@@ -416,6 +441,7 @@ int main(void)
         TEST(a_scan_waits_for_a_write_that_is_queued_after_an_unrelated_one),
         TEST(a_scan_waits_for_a_write_behind_a_lock_that_is_not_decided),
         TEST(a_scan_waits_for_a_write_behind_a_lock_that_is_being_released),
+        TEST(a_snapshot_waits_for_a_write_under_a_lock_that_lacks_a_vote),
         TEST(a_scan_waits_for_a_bucket_that_may_have_arrived),
         TEST(a_scan_holds_back_later_writes_for_four_round_trips),
         TEST(a_scan_during_a_backup_misses_no_write_that_a_follower_has_executed),
