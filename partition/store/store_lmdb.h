@@ -86,6 +86,9 @@ void store_lmdb_view_destroy(struct store_lmdb_view **view);
 
 uint64_t store_lmdb_view_generation(const struct store_lmdb_view *view);
 
+/* All rows will be read, so read the file in large extents instead of a page at a time. */
+void store_lmdb_view_read_ahead(struct store_lmdb_view *view);
+
 /* A table, by its number in the options, as the base of a store; valid as long as the view. */
 struct store_base store_lmdb_view_base(struct store_lmdb_view *view, uint32_t table);
 

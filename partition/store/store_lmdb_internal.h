@@ -79,6 +79,9 @@ struct store_lmdb_view {
     uint32_t place; /* in views of the environment, from 1; 0: none */
     struct store_lmdb_head head;
     struct store_lmdb_table tables[STORE_LMDB_SUMS_MAX];
+    bool *prefetched; /* for each extent of the map; NULL: this view does not read ahead */
+    size_t extent_count;
+    uintptr_t last_extent; /* of the last record */
 };
 
 struct store_lmdb_write {
@@ -137,6 +140,11 @@ enum status store_lmdb_file_status(const struct store_lmdb *lmdb, MDB_env *env, 
 int store_lmdb_free_pages(MDB_txn *txn, uint64_t last,
                           void (*visit)(void *context, const size_t *pages, size_t count),
                           void *context);
+
+/* ---- store_lmdb_walk.c ---- */
+
+/* Ask the kernel for the pages around a record, if the view reads ahead. */
+void store_lmdb_prefetch(struct store_lmdb_view *view, MDB_val record);
 
 /* ---- store_lmdb_write.c ---- */
 

@@ -95,6 +95,7 @@ static enum status view_next(void *state, kv_slice from, bool behind, struct kv_
         return STATUS_CORRUPT;
     }
     table->at = store_lmdb_slice(key);
+    store_lmdb_prefetch(table->view, value);
     return store_lmdb_record_decode(table->at, store_lmdb_slice(value), ret);
 }
 
@@ -200,6 +201,7 @@ void store_lmdb_view_destroy(struct store_lmdb_view **view)
         (*view)->lmdb->views[(*view)->place - 1] = 0;
         pthread_mutex_unlock(&(*view)->lmdb->reading);
     }
+    kv_free((*view)->prefetched);
     kv_free(*view);
     *view = NULL;
 }

@@ -170,6 +170,7 @@ void store_lmdb_write_row(struct store_lmdb_write *write, uint32_t table,
 
 void store_lmdb_write_copy(struct store_lmdb_write *write, struct store_lmdb_view *view)
 {
+    store_lmdb_view_read_ahead(view);
     for (uint32_t t = 0; t <= write->lmdb->options.table_count && write->failure == STATUS_OK;
          t++) {
         const struct store_sum *sum = &write->head.sums[t];
@@ -179,6 +180,7 @@ void store_lmdb_write_copy(struct store_lmdb_write *write, struct store_lmdb_vie
         int code = mdb_cursor_get(cursor, &key, &value, MDB_FIRST);
         for (; code == 0 && write->failure == STATUS_OK;
              code = mdb_cursor_get(cursor, &key, &value, MDB_NEXT)) {
+            store_lmdb_prefetch(view, value);
             write_fail(write, store_lmdb_record_decode(store_lmdb_slice(key),
                                                        store_lmdb_slice(value), &row));
             append_row(write, t, &row);

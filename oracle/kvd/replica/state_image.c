@@ -142,7 +142,7 @@ enum status state_image_dump(const struct state_image_form *form, struct store_l
     writer.hash = XXH3_createState();
     KV_ASSERT(writer.hash != NULL); /* as every allocation */
     XXH3_64bits_reset(writer.hash);
-    writer.fetched = kv_alloc_zero(WINDOWS / 8, 1);
+    store_lmdb_view_read_ahead(view);
     status = put_all(&writer, form, view);
     kv_free(writer.fetched);
     *ret_bytes = writer.bytes;

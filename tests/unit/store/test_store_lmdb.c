@@ -457,6 +457,31 @@ static void a_hundred_thousand_rows_go_in_one_transaction(void **state)
     lmdb_fixture_destroy(&fixture);
 }
 
+static void reading_all_rows_does_not_fault_on_each_page(void **state)
+{
+    (void)state;
+    enum { PAGES = 2000 };
+    static const uint8_t value[3000];
+    struct lmdb_fixture *fixture = lmdb_fixture_new(11, MAP_BYTES);
+    char text[FIXTURE_KEY_BYTES];
+    for (uint64_t i = 0; i < PAGES; i++) {
+        lmdb_fixture_put(fixture, 0, lmdb_fixture_key(text, i), kv_slice_of(value, sizeof(value)));
+    }
+    lmdb_fixture_checkpoint(fixture);
+    lmdb_fixture_close(fixture);
+    lmdb_fixture_open(fixture);
+    int file = -1;
+    assert_int_equal(mdb_env_get_fd(fixture->lmdb->env, &file), 0);
+    assert_int_equal(posix_fadvise(file, 0, 0, POSIX_FADV_DONTNEED), 0);
+    struct rusage before, after;
+    getrusage(RUSAGE_SELF, &before);
+    store_lmdb_view_read_ahead(fixture->view);
+    lmdb_fixture_check(fixture);
+    getrusage(RUSAGE_SELF, &after);
+    assert_in_range(after.ru_majflt - before.ru_majflt, 0, PAGES / 2);
+    lmdb_fixture_destroy(&fixture);
+}
+
 /* ---- Crashes: each child opens the environment itself, and nobody has it open meanwhile ---- */
 
 static void a_crash_before_the_commit_leaves_the_generation_before(void **state)
@@ -566,6 +591,7 @@ int main(void)
         cmocka_unit_test(a_file_that_is_none_of_lmdb_is_corrupt),
         cmocka_unit_test(a_file_that_was_cut_short_is_corrupt_or_whole),
         cmocka_unit_test(a_hundred_thousand_rows_go_in_one_transaction),
+        cmocka_unit_test(reading_all_rows_does_not_fault_on_each_page),
         cmocka_unit_test(a_crash_before_the_commit_leaves_the_generation_before),
         cmocka_unit_test(whenever_it_is_killed_the_last_durable_generation_is_whole),
     };
