@@ -37,7 +37,7 @@ if(KV_CACHED AND NOT KV_COVERAGE AND NOT CMAKE_C_COMPILER_LAUNCHER)
   set(CMAKE_C_COMPILER_LAUNCHER ${PROJECT_SOURCE_DIR}/cmake/compile-cached.sh)
   # A shared object file must not name its checkout. Run a debugger from the top of the tree.
   file(RELATIVE_PATH kv_build ${PROJECT_SOURCE_DIR} ${PROJECT_BINARY_DIR})
-  add_compile_options(-fdebug-prefix-map=${PROJECT_BINARY_DIR}=${kv_build})
+  add_compile_options(-ffile-prefix-map=${PROJECT_SOURCE_DIR}=. -fdebug-prefix-map=${PROJECT_BINARY_DIR}=${kv_build})
 endif()
 
 find_package(PkgConfig REQUIRED)
