@@ -4,7 +4,6 @@
 
 #include <endian.h>
 #include <string.h>
-#include <sys/mman.h>
 #include <xxhash.h>
 
 #include "multicast/base/assert.h"
@@ -19,14 +18,7 @@
 
 /* ---- Writing ---- */
 
-/* A checkpoint is mapped without read-ahead, so what is not cached would be read page by page. Each
- * window of the mapping is fetched at most once, which bounds the waste if memory is short. The
- * windows cover the largest checkpoint. */
-#define WINDOW_BYTES ((uintptr_t)256 * 1024)
-#define WINDOWS      ((uintptr_t)4 * 1024 * 1024)
-
 struct image_writer {
-    uint8_t *fetched; /* a bit for each window */
     struct file_writer *file;
     XXH3_state_t *hash;
     uint64_t bytes;
@@ -74,17 +66,6 @@ static enum status put_blob(struct image_writer *writer, struct store_lmdb_view 
     return status == STATUS_NOT_FOUND ? STATUS_CORRUPT : status;
 }
 
-static void prefetch(struct image_writer *writer, const uint8_t *mapped)
-{
-    const uintptr_t window = (uintptr_t)mapped / WINDOW_BYTES % WINDOWS;
-    const uint8_t bit = (uint8_t)(1U << window % 8);
-    if ((writer->fetched[window / 8] & bit) == 0) {
-        writer->fetched[window / 8] |= bit;
-        (void)madvise((void *)(mapped - (uintptr_t)mapped % WINDOW_BYTES), WINDOW_BYTES,
-                      MADV_WILLNEED);
-    }
-}
-
 static enum status put_table(struct image_writer *writer, const struct store_base *base,
                              const char *name)
 {
@@ -96,7 +77,6 @@ static enum status put_table(struct image_writer *writer, const struct store_bas
     put_number(writer, base->sum.count, 8);
     while ((status = base->ops->next(base->state, at, rows > 0, &row)) == STATUS_OK &&
            (status = file_writer_status(writer->file)) == STATUS_OK) {
-        prefetch(writer, row.value.size > 0 ? row.value.data : row.key.data);
         put_number(writer, row.key.size, 2);
         put_number(writer, row.version.clock.value, 8);
         put_number(writer, row.version.group.value, 2);
@@ -144,7 +124,6 @@ enum status state_image_dump(const struct state_image_form *form, struct store_l
     XXH3_64bits_reset(writer.hash);
     store_lmdb_view_read_ahead(view);
     status = put_all(&writer, form, view);
-    kv_free(writer.fetched);
     *ret_bytes = writer.bytes;
     *ret_digest = XXH3_64bits_digest(writer.hash);
     XXH3_freeState(writer.hash);
