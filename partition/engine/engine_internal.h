@@ -64,8 +64,7 @@ struct engine_owed {
     kv_group_id group;
     bool ready;
     bool acknowledged;
-    uint64_t
-        sent; /* the step in which it was sent last: what that left behind borrows the payload */
+    uint64_t sent; /* the step that sent it last; its effects borrow the payload */
     uint8_t verdict;
     struct kv_buffer payload;
 };

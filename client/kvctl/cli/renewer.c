@@ -49,7 +49,7 @@ void kvctl_renewer_end(struct kvctl_renewer *renewer)
     }
 }
 
-/* A read of a range asks every partition. If the snapshot is lost, the command's next read says so. */
+/* A read of a range asks every partition. If the snapshot is lost, the next real read says so. */
 static void touch_snapshot(kv_client *client, void *snapshot)
 {
     kv_snapshot *own = NULL;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* backups: the profile `--backups`. While the clients of transactions.h write, lock and move keys,
- * kvctl takes one backup after the other. Each joins their history as one atomic read of all keys. */
+ * kvctl takes backups in a row. Each joins their history as one atomic read of all keys. */
 #ifndef KV_SIM_NODE_BACKUPS_H
 #define KV_SIM_NODE_BACKUPS_H
 

@@ -200,7 +200,7 @@ bool operator_salvage(void)
         os_fail("salvage", "kvd salvage exits with %d", kvd->exit_status);
     }
     if (strstr((const char *)kvd->output.data, "Type '") != NULL) {
-        os_finish(); /* it has warned of a loss, so nothing is promised any more */
+        world_finish_early(); /* it has warned of a loss, so nothing is promised any more */
     }
     end_backup(&backup);
     restore_all(backup, NULL);
