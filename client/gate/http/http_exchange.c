@@ -290,9 +290,11 @@ static unsigned code_of(kv_status status)
 void http_send_answer(void *context, kv_status status, bool in_doubt, json_t *answer)
 {
     struct http_request *request = context;
-    const bool abandoned = request->revoked_us != 0 && status < 0 && !in_doubt;
-    if (abandoned ||
-        (status == KV_REFUSED && !gate_account_check(request->account, request->client))) {
+    const bool failed = status < 0 && !in_doubt;
+    const bool abandoned = failed && request->revoked_us != 0;
+    /* A read that was in flight when a node refused its user ends with another status. */
+    const bool may_be_refused = status == KV_REFUSED || (failed && request->client != NULL);
+    if (abandoned || (may_be_refused && !gate_account_check(request->account, request->client))) {
         json_decref(answer);
         http_send(request, MHD_HTTP_UNAUTHORIZED,
                   http_with(http_error("NO_LOGIN", "name or password is missing or wrong"),
