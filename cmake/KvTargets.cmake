@@ -169,6 +169,15 @@ function(kv_compute ring name program)
   set_tests_properties(${ring}.${name} PROPERTIES LABELS ${ring} TIMEOUT 14400 SKIP_RETURN_CODE 77 RESOURCE_GROUPS cores:1)
 endfunction()
 
+# Each of these needs two cores to meet its timeouts, so it takes the slots of both (tests/run.sh).
+function(kv_heavy)
+  foreach(test ${ARGN})
+    if(TEST ${test})
+      set_tests_properties(${test} PROPERTIES RESOURCE_GROUPS clusters:4)
+    endif()
+  endforeach()
+endfunction()
+
 function(kv_long share)
   kv_label("long;share-${share}" ${ARGN})
 endfunction()

@@ -17,9 +17,9 @@ mkdir -p "$build"
 mv "$build.log" "$build/build.log"
 built=$SECONDS
 
-# Tests of real processes mostly wait for timers, so four run for each core. Builds and simulators
-# take the CPU time that is left (kv_compute in cmake/KvTargets.cmake).
-clusters=$((jobs < 6 ? 4 * jobs : 24))
+# Tests of real processes often wait for timers, so two run for each core. More would only delay
+# each other, because builds and simulators take the CPU time that is left (kv_compute).
+clusters=$((jobs < 2 ? 4 : jobs < 12 ? 2 * jobs : 24))
 build="$(realpath "$build")"
 jq -n "{version: {major: 1, minor: 0}, local: [{cores: [{id: \"0\", slots: $jobs}], clusters: [{id: \"0\", slots: $clusters}]}]}" >"$build/slots.json"
 # ctest starts the longest tests first, by the times of its earlier runs.

@@ -16,5 +16,5 @@ kv_script(compat abbreviations abbreviations.sh)
 
 kv_compat(0.1 "compat;slow" data programs upgrade secure recycled tags)
 kv_compat(0.2 "compat;slow" backups_0.2 data_0.2 service_0.2 rolling_0.2 vetoes_0.2)
-kv_compat(0.3 compat data_0.3 rolling_0.3 vetoes_0.3)
+kv_compat(0.3 "compat;slow" data_0.3 rolling_0.3 vetoes_0.3)
 kv_compat(0.4 compat backups_0.4 data_0.4 rolling_0.4 vetoes_0.4)

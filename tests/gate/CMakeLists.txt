@@ -12,5 +12,6 @@ foreach(test apps.Others large_apps.Large large_apps.Outage balancer failover jo
   kv_python(apps ${test} test_${test} TIMEOUT 1200 ENV KV_GEMS=${libraries}/gems NODE_PATH=${libraries}/node_modules)
   set_tests_properties(apps.${test} PROPERTIES FIXTURES_REQUIRED redis_apps)
 endforeach()
+kv_heavy(apps.large_apps.Outage apps.large_apps.Large)
 kv_long(7 apps.fetch apps.apps.Others apps.large_apps.Outage apps.balancer apps.failover)
 kv_long(8 apps.large_apps.Large apps.job_costs)

@@ -32,8 +32,8 @@ await 60 status_is 'any(.findings[]; .kind == "catching_up" and .node == 3 and .
     and .bytes_per_second > 0)'
 expect_soon 11 "MB left" kvctl status
 expect_soon 10 "MB left" kvctl doctor
-has "the probe" "catching up" "$(fetch 3 /readyz)"
-has "the page" "MB left" "$(fetch 1 /status.json)"
+expect_soon 0 "catching up" fetch 3 /readyz
+expect_soon 0 "MB left" fetch 1 /status.json
 has "the metric" 'kv_catch_up_left_bytes{peer="3"}' "$(fetch "$(leader_of 1)" /metrics)"
 rm "$KV_LINK_FAULTS"
 await 60 kvctl status

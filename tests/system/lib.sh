@@ -84,9 +84,10 @@ start() {
     fi
 }
 
-# await SECONDS COMMAND...: until it succeeds.
+# await SECONDS COMMAND...: until it succeeds. A long wait polls less often, because each poll starts
+# programs and so takes CPU time from the other tests.
 await() {
-    local end=$((SECONDS + $1))
+    local end=$((SECONDS + $1)) polls=0
     shift
     checks=$((checks + 1))
     until "$@" >"$work/awaited" 2>&1; do
@@ -94,7 +95,7 @@ await() {
             complain "$* did not succeed in time; its last output: $(tail -c 1000 "$work/awaited")"
             return 1
         fi
-        sleep 0.05
+        if ((++polls < 4)); then sleep 0.05; else sleep 0.25; fi
     done
 }
 
