@@ -73,7 +73,9 @@ static kv_node_id client_choose(struct client *client, const struct client_opera
     if (index < group->config.count) {
         group->rotation = index + 1;
     }
-    if (operation->mode == WIRE_REQUEST_STALE && group->config.count > 0) {
+    /* After a refusal, choosing by distance could alternate between two recovering replicas. */
+    const bool refused = index < group->config.count && !client_is_silent(client, leg->avoid);
+    if (operation->mode == WIRE_REQUEST_STALE && group->config.count > 0 && !refused) {
         group->rotation = client_distance_choose(client, group);
     } else if (!leg->around && !kv_node_equal(group->leader, KV_NODE_NONE) &&
                client_can_ask(client, group->leader, leg->avoid)) {

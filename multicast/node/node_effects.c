@@ -138,6 +138,11 @@ static void execute_deliveries(struct node *node, struct node_member *member,
     }
 }
 
+static bool is_caught_up(const struct raft *raft)
+{
+    return raft_role(raft) == RAFT_LEADER ? raft_can_serve(raft) : !raft_is_recovering(raft);
+}
+
 static void carry_images(struct node *node, struct node_member *member,
                          const struct raft_effects *effects)
 {
@@ -228,6 +233,7 @@ void node_carry_out(struct node *node, struct node_member *member)
             node_catch_up_carry_out(node, member, &effects->raft);
         }
         execute_deliveries(node, member, effects);
+        member->has_caught_up = member->has_caught_up || is_caught_up(order_raft(member->order));
         node_reads_unpark(node, member);
         for (uint32_t i = 0; i < effects->raft.read_count; i++) {
             const struct raft_read *read = &effects->raft.reads[i];

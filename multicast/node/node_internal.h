@@ -78,10 +78,11 @@ struct node_member {
     struct trace *trace; /* owned; the cores borrow it, and members move */
     uint64_t directed;   /* names the directory that it has been told of */
 
-    uint64_t appended; /* persist sequence handed to the log */
-    uint64_t syncing;  /* the same, when the last sync began */
-    uint64_t durable;  /* persist sequence synced and told to raft */
-    bool touched;      /* had an event since the last flush */
+    uint64_t appended;  /* persist sequence handed to the log */
+    uint64_t syncing;   /* the same, when the last sync began */
+    uint64_t durable;   /* persist sequence synced and told to raft */
+    bool touched;       /* had an event since the last flush */
+    bool has_caught_up; /* with a leader, at some time since the node started */
     struct node_held held;
     struct node_read *reads;
     uint32_t read_capacity;

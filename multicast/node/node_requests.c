@@ -7,6 +7,9 @@
 
 #include "multicast/node/node_internal.h"
 
+/* Election timeouts for which a restarted replica waits for a leader: an election takes two. */
+#define LEADER_SEARCH_TIMEOUTS 3
+
 static void answer_reply(struct node *node, const struct net_route *route, kv_group_id group,
                          const struct wire_reply *reply)
 {
@@ -168,13 +171,28 @@ void node_on_ordered(struct node *node, struct node_member *member, const struct
     }
 }
 
+/* An empty or replaying replica would say that old keys do not exist. One that finds no leader
+ * cannot learn of more commits, and its clients may reach no other, so it serves what it has. */
+static bool serves_stale_reads(const struct node *node, const struct node_member *member)
+{
+    const struct raft *raft = order_raft(member->order);
+    if (raft_is_blank(raft) || member->doubt.doubted) {
+        return false;
+    }
+    const bool has_state =
+        member->executed.value > 0 && raft_commit(raft).value >= raft_roll(raft)->admitted.value;
+    const uint64_t search_us = LEADER_SEARCH_TIMEOUTS * node->settings.election_timeout_us;
+    return member->has_caught_up ||
+           (has_state && member->led_at.us != 0 && node->now.us - member->led_at.us >= search_us);
+}
+
 static void on_stale_read(struct node *node, struct node_member *member,
                           const struct net_route *route, const struct wire_request *request)
 {
     struct node_read_answer answer = {0};
-    if (raft_is_blank(order_raft(member->order)) || member->doubt.doubted) {
+    if (!serves_stale_reads(node, member)) {
         node_answer_outcome(node, route, member->group, request->id, WIRE_OUTCOME_NOT_LEADER);
-        return; /* it has no state at all yet, not an old one */
+        return; /* clients of every release then ask another replica */
     }
     struct node_timing timing = {0};
     node_meter_take(node, &timing, request->body);

@@ -13,6 +13,6 @@ foreach(script ${scripts})
 endforeach()
 
 kv_label(check story.sync_before_answer story.lock_waiters)
-kv_label(direct story.catching_up story.clients_outlive_nodes story.replaced_nodes)
+kv_label(direct story.catching_up story.clients_outlive_nodes story.replaced_nodes story.stale_reads)
 kv_label(direct story.backup_slow_link story.certificate_chains story.rights_end)
 kv_label(slow story.blocked_output story.leaders_return story.problems)

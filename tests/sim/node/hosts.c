@@ -79,6 +79,24 @@ OS_WRAP(node_turn, bool, (struct node * node), (node))
     return busy;
 }
 
+/* The history cannot show this fault, because every key was absent at first. */
+OS_WRAP(node_on_client, void,
+        (struct node * node, const struct net_route *route, const struct wire_message *message),
+        (node, route, message))
+{
+    const bool stale =
+        message->kind == WIRE_MESSAGE_REQUEST && message->as.request.mode == WIRE_REQUEST_STALE;
+    const struct node_member *member = stale ? node_member_of(node, message->group) : NULL;
+    const uint64_t served = member == NULL ? 0 : member->reads_served;
+    __real_node_on_client(node, route, message);
+    if (member != NULL && member->reads_served > served) {
+        const uint64_t applied = order_delivered_index(member->order).value;
+        if (applied == 0 || applied < raft_roll(order_raft(member->order))->admitted.value) {
+            os_fail("stale", "a replica without a state answers a stale read");
+        }
+    }
+}
+
 OS_WRAP(node_writer_start, void,
         (struct node * node, struct node_member *member, enum node_job job), (node, member, job))
 {

@@ -142,6 +142,27 @@ static void a_leader_that_only_this_client_cannot_reach_is_not_called_missing(vo
     bench_destroy(&bench);
 }
 
+static void a_stale_read_gets_past_two_recovering_replicas(void **state)
+{
+    (void)state;
+    static const uint64_t distances_us[] = {0, 0, 70 * MS, 140 * MS};
+    for (uint16_t leader = 0; leader <= 3; leader += 3) {
+        struct bench *bench = begin(0);
+        for (uintptr_t tag = 1; tag <= 3; tag++) {
+            (void)read_stale(bench, tag, distances_us);
+        }
+        struct wire_command *get = bench_command(WIRE_OP_GET, (const char *[]){"k", NULL}, NULL);
+        assert_int_equal(bench_submit_command(bench, 4, get, SECOND, true), STATUS_OK);
+        struct bench_send send = bench_next_request(bench, 0);
+        for (int refusals = 0; refusals < 2 && send.to.value != 3; refusals++) {
+            bench_refuse(bench, &send, WIRE_OUTCOME_NOT_LEADER, leader);
+            send = bench_next_request(bench, SECOND);
+        }
+        assert_int_equal(send.to.value, 3);
+        bench_destroy(&bench);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -151,6 +172,7 @@ int main(void)
         cmocka_unit_test(stale_reads_go_to_the_nearest_replicas_and_are_spread_over_those),
         cmocka_unit_test(stale_reads_return_to_the_nearest_replica_after_its_restart),
         cmocka_unit_test(a_leader_that_only_this_client_cannot_reach_is_not_called_missing),
+        cmocka_unit_test(a_stale_read_gets_past_two_recovering_replicas),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
