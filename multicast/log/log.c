@@ -17,6 +17,8 @@ _Static_assert(LOG_RECORD_BYTES_MAX ==
                    LOG_BATCH_BYTES_MAX - LOG_BATCH_HEADER_BYTES - LOG_RECORD_HEADER_BYTES,
                "a record fits into a batch of its own");
 
+#define BEGIN_BYTES ((size_t)LOG_RECORD_HEADER_BYTES + LOG_RECORD_BEGIN_BYTES)
+
 static enum status poison(struct log *log, enum status status)
 {
     KV_ASSERT(status != STATUS_OK);
@@ -64,6 +66,20 @@ static void release(struct log *log)
     kv_free(log);
 }
 
+/* Add a begin record to a batch that has room for it. */
+static void batch_add_begin(struct log *log, uint16_t group, uint64_t first)
+{
+    uint8_t bytes[BEGIN_BYTES];
+    uint8_t *payload = bytes + LOG_RECORD_HEADER_BYTES;
+    log_record_begin_encode(first, payload);
+    const struct log_record record = {.kind = (enum log_record_kind)LOG_RECORD_BEGIN,
+                                      .group = {group},
+                                      .payload = kv_slice_of(payload, LOG_RECORD_BEGIN_BYTES)};
+    log_record_header_encode(&record, bytes);
+    kv_buffer_append(&log->batch, bytes, sizeof bytes);
+    log->record_count++;
+}
+
 enum status log_open(const struct log_settings *settings, struct log **ret,
                      struct file_error *error)
 {
@@ -84,11 +100,15 @@ enum status log_open(const struct log_settings *settings, struct log **ret,
         return status;
     }
     status = log_recover(log, error);
+    batch_clear(log);
+    if (status == STATUS_OK && log->warning.text[0] != '\0') {
+        batch_add_begin(log, 0, log->first); /* or the next opening would miss the dropped files */
+        status = log_sync(log, error);
+    }
     if (status != STATUS_OK) {
         release(log);
         return status;
     }
-    batch_clear(log);
     *ret = log;
     return STATUS_OK;
 }
@@ -258,6 +278,27 @@ enum status log_give_up(struct log *log, uint64_t first, struct file_error *erro
     log->counters.segments -= first - log->first;
     log->first = first;
     return status;
+}
+
+enum status log_need_from(struct log *log, uint64_t first, struct file_error *error)
+{
+    KV_ASSERT(first > log_segment_needed(log) && first <= log->segment.number);
+    if (log->batch.size + 2 * BEGIN_BYTES <= LOG_BATCH_BYTES_MAX || flush(log) == STATUS_OK) {
+        batch_add_begin(log, LOG_BEGIN_GROUP_NEEDED, first);
+        batch_add_begin(log, 0, log->first);
+        log->needed = first;
+    }
+    return log_sync(log, error);
+}
+
+uint64_t log_segment_needed(const struct log *log)
+{
+    return log->needed > log->first ? log->needed : log->first;
+}
+
+const char *log_warning(const struct log *log)
+{
+    return log->warning.text;
 }
 
 enum status log_sync(struct log *log, struct file_error *error)

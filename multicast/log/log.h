@@ -24,6 +24,8 @@
  *   what was recovered.
  * Pruning. log_give_up gives up the segments before one of them. A record says so before a file goes, so a segment that is
  *   missing is known to have been given up, or it is corruption.
+ *   Segments before the one named to log_need_from are expendable: if one is damaged, missing or
+ *   unreadable, log_open gives it up with those before it, and log_warning says so.
  * Failure. A failed or short write or sync is fatal: the log is poisoned, every later call returns
  *   the same status, and nothing is retried. The node must end (exit status KV_EXIT_DISK in
  *   node.h).
@@ -32,6 +34,7 @@
  *             L3 a record of an older life of a recycled file is never read (incarnation, sequence
  *                and hash chain).
  *             L4 a directory entry is synced before the first batch that relies on it.
+ *             L5 recovery drops no segment at or after the last durable log_need_from.
  * Threads.    One thread at a time. */
 #ifndef KV_LOG_LOG_H
 #define KV_LOG_LOG_H
@@ -180,6 +183,14 @@ bool log_sweep_begin(struct log *log, uint32_t spares);
 void log_sweep_run(struct log *log);
 KV_MUST_CHECK enum status log_sweep_end(struct log *log, struct file_error *error);
 
+/* State that the caller could do without the segments before `first`, which is above
+ * log_segment_needed and not above log_segment_now. They stay readable. Syncs; errors as log_sync. */
+KV_MUST_CHECK enum status log_need_from(struct log *log, uint64_t first, struct file_error *error);
+uint64_t log_segment_needed(const struct log *log); /* at least log_segment_first */
+
+/* Which expendable segments log_open has dropped, and why; empty if none. The log owns the text. */
+const char *log_warning(const struct log *log);
+
 /* As many segments as large values fill while one checkpoint is written. */
 #define LOG_SPARES_MAX 4
 
@@ -226,9 +237,10 @@ struct log_verify_result {
     uint64_t hard_states;
     uint64_t entries;
     uint64_t snapshots;
-    uint64_t torn_bytes;     /* of a torn tail, which the next log_open will cut off */
-    bool closed;             /* the last thing written was the mark of an orderly end */
-    struct file_error error; /* empty, or what was found first, as log_open would say it */
+    uint64_t torn_bytes;       /* of a torn tail, which the next log_open will cut off */
+    bool closed;               /* the last thing written was the mark of an orderly end */
+    struct file_error warning; /* as log_warning after the next log_open */
+    struct file_error error;   /* empty, or what was found first, as log_open would say it */
 };
 
 /* Check a log that nobody uses, offline, changing nothing. io: NULL for the operating system. *ret

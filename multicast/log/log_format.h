@@ -123,6 +123,11 @@ void log_record_header_encode(const struct log_record *record,
 /* The log's own record: its payload is the number of the first segment that is part of the log. The last one counts. */
 #define LOG_RECORD_BEGIN       4
 #define LOG_RECORD_BEGIN_BYTES 8
+
+/* With this in place of group 0, it names the first segment that the owner needs (log_need_from).
+ * Versions up to 0.4 ignore the group, so an ordinary one follows in the same batch. */
+#define LOG_BEGIN_GROUP_NEEDED 1
+
 void log_record_begin_encode(uint64_t first, uint8_t data[LOG_RECORD_BEGIN_BYTES]);
 
 /* False if it is not one. */

@@ -56,8 +56,12 @@ struct log_scan {
     uint64_t bytes; /* of the batches, headers and padding included */
     uint64_t records;
     uint64_t records_of_kind[LOG_RECORD_DISCARD + 1];
-    uint64_t begin;          /* the first segment that is part of the log */
-    struct kv_buffer buffer; /* scratch: one batch */
+    uint64_t begin;            /* the first segment that is part of the log */
+    uint64_t needed;           /* as the last log_need_from said; 0: there was none */
+    size_t from;               /* index of the segment at which the walk began */
+    size_t resume;             /* after a failure: index of the first segment past the damage */
+    struct file_error warning; /* as log_warning */
+    struct kv_buffer buffer;   /* scratch: one batch */
 };
 
 /* Reads the recovered records again, for log_next. */
@@ -92,7 +96,9 @@ struct log {
     enum status poisoned;    /* STATUS_OK, or why nothing works any more */
     struct file_error error; /* text of it */
     struct log_segment segment;
-    uint64_t first;         /* number of the first segment */
+    uint64_t first;  /* number of the first segment */
+    uint64_t needed; /* as in log_scan */
+    struct file_error warning;
     struct log_chain chain; /* the last batch written */
     uint64_t durable;       /* highest sequence known durable */
     bool unproven;          /* the last batch has records and no batch behind it */
@@ -132,7 +138,7 @@ enum status log_directory_open(struct log_directory *ret, const char *path, stru
 /* Release the lock. */
 void log_directory_close(struct log_directory *directory);
 
-/* The numbers of the segments, ascending and without a gap; kv_free *ret. */
+/* The numbers of the segments, ascending; kv_free *ret. */
 enum status log_directory_list(const struct log_directory *directory, uint64_t **ret,
                                size_t *ret_count, struct file_error *error);
 
@@ -151,7 +157,7 @@ enum status log_wal_path(const struct log_directory *directory, struct file_path
 enum status log_segment_is_unused(struct file_io *io, const char *path, bool *ret,
                                   struct file_error *error);
 
-/* Remove a segment, or turn it into a spare, and make that durable. */
+/* Remove a segment, or turn it into a spare, and make that durable. It may be missing. */
 enum status log_segment_remove(const struct log_directory *directory, uint64_t number, bool spare,
                                struct file_error *error);
 

@@ -116,14 +116,6 @@ enum status log_directory_list(const struct log_directory *directory, uint64_t *
     }
     kv_buffer_close(&names);
     qsort(numbers, count, sizeof *numbers, compare_numbers);
-    for (size_t i = 0; status == STATUS_OK && i < count; i++) {
-        if (numbers[i] != numbers[0] + i) {
-            status = file_fail(error, STATUS_CORRUPT,
-                               "%s/wal: segment %" PRIu64 " is missing, or %08" PRIu64
-                               ".seg is misnamed; " LOG_ADVICE,
-                               directory->path.text, numbers[0] + i, numbers[i]);
-        }
-    }
     if (status != STATUS_OK) {
         kv_free(numbers);
         return status;

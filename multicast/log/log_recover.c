@@ -13,6 +13,8 @@
  * 4. Each opening begins a new incarnation with a batch of its own, durable before any other. So no
  *    batch of an older life can continue the chain (L3), and whatever was recovered is proven from
  *    then on.
+ * 5. After damage the walk begins again at the next segment. That result counts only if the
+ *    segments from there on state that nothing before them is needed (L5).
  *
  * What cannot be told apart: a torn batch, and damage to the very last batch before the next one is
  * written. The closing and the opening batch leave that window open only while the node runs. */
@@ -161,8 +163,10 @@ static bool scan_records(struct log_scan *scan, const struct log_batch_header *h
             return false;
         }
         const bool own = (unsigned)record.kind == LOG_RECORD_BEGIN;
-        if (own && (!log_record_begin_decode(&record, &scan->begin) || scan->begin < 1 ||
-                    scan->begin > scan->numbers[scan->last])) {
+        uint64_t *first =
+            record.group.value == LOG_BEGIN_GROUP_NEEDED ? &scan->needed : &scan->begin;
+        if (own && (!log_record_begin_decode(&record, first) || *first < 1 ||
+                    *first > scan->numbers[scan->last])) {
             return false;
         }
         scan->records_of_kind[record.kind]++;
@@ -349,7 +353,7 @@ static enum status check_continues(const struct log_scan *scan, size_t index,
                                    const struct log_segment *segment, struct file_error *error)
 {
     const struct log_segment_header *header = &scan->headers[index];
-    const uint64_t incarnation = index == 0 && header->number == 1 ? 1 : scan->chain.incarnation;
+    const uint64_t incarnation = header->number == 1 ? 1 : scan->chain.incarnation;
     if (header->first_sequence != scan->chain.sequence + 1 ||
         header->previous_hash != scan->chain.hash || header->incarnation != incarnation) {
         return file_fail(error, STATUS_CORRUPT,
@@ -395,43 +399,114 @@ static struct log_chain chain_before(const struct log_segment_header *header)
                               header->previous_hash};
 }
 
-enum status log_scan_run(const struct log_directory *directory, struct log_scan *scan,
-                         struct file_error *error)
+/* All headers first: a foreign file is called foreign, whatever else is wrong. */
+static enum status scan_headers(const struct log_directory *directory, struct log_scan *scan,
+                                struct file_error *error)
 {
-    *scan = (struct log_scan){0};
+    for (size_t i = scan->from + 1; i < scan->segment_count; i++) {
+        if (scan->numbers[i] != scan->numbers[i - 1] + 1) {
+            scan->resume = i;
+            return file_fail(error, STATUS_CORRUPT,
+                             "%s/wal: segment %" PRIu64 " is missing, or %08" PRIu64
+                             ".seg is misnamed; " LOG_ADVICE,
+                             directory->path.text, scan->numbers[i - 1] + 1, scan->numbers[i]);
+        }
+    }
+    for (size_t i = scan->from; i < scan->segment_count; i++) {
+        struct log_segment segment;
+        const enum status status = log_segment_open(directory, scan->numbers[i], FILE_READ,
+                                                    &segment, &scan->headers[i], error);
+        if (status != STATUS_OK) {
+            scan->resume = i + 1;
+            return status;
+        }
+        file_close(directory->io, &segment.handle);
+    }
+    return STATUS_OK;
+}
+
+/* Walk over the segments from the one at index `from` on. */
+static enum status scan_from(const struct log_directory *directory, size_t from,
+                             struct log_scan *scan, struct file_error *error)
+{
+    *scan = (struct log_scan){.from = from, .begin = 1};
     enum status status = log_directory_list(directory, &scan->numbers, &scan->segment_count, error);
     if (status != STATUS_OK) {
         return status;
     }
-    if (scan->segment_count == 0) {
+    if (scan->segment_count <= from) {
         return file_fail(error, STATUS_CORRUPT, "%s/wal: all segments are missing; " LOG_ADVICE,
                          directory->path.text);
     }
     scan->headers = kv_alloc_zero(scan->segment_count, sizeof *scan->headers);
     scan->records_in = kv_alloc_zero(scan->segment_count, sizeof *scan->records_in);
-    for (size_t i = 0; status == STATUS_OK && i < scan->segment_count; i++) {
-        /* All headers first: a foreign file is called foreign, whatever else is wrong. */
-        struct log_segment segment;
-        status = log_segment_open(directory, scan->numbers[i], FILE_READ, &segment,
-                                  &scan->headers[i], error);
-        if (status == STATUS_OK) {
-            file_close(directory->io, &segment.handle);
-        }
+    status = scan_headers(directory, scan, error);
+    if (status == STATUS_OK && scan->headers[from].number > 1) {
+        scan->chain = chain_before(&scan->headers[from]);
     }
-    if (status == STATUS_OK && scan->headers[0].number > 1) {
-        scan->chain = chain_before(&scan->headers[0]);
-    }
-    scan->begin = 1;
     bool sealed = true;
-    for (size_t i = 0; status == STATUS_OK && sealed && i < scan->segment_count; i++) {
+    for (size_t i = from; status == STATUS_OK && sealed && i < scan->segment_count; i++) {
+        scan->resume = i + 1;
         status = scan_segment(directory, scan, i, &sealed, error);
     }
-    if (status == STATUS_OK && scan->numbers[0] > scan->begin) {
-        status =
-            file_fail(error, STATUS_CORRUPT, "%s/wal: segment %" PRIu64 " is missing; " LOG_ADVICE,
-                      directory->path.text, scan->numbers[0] - 1);
-    }
     return status;
+}
+
+/* L5 */
+static bool has_all_needed(const struct log_scan *scan)
+{
+    const uint64_t first = scan->numbers[scan->from];
+    return first <= scan->begin || first <= scan->needed;
+}
+
+/* Replace a scan that ended with `status` by one past all damage, if that has all that is needed. */
+static bool scan_past_damage(const struct log_directory *directory, struct log_scan *scan,
+                             enum status status)
+{
+    struct log_scan rest = {.resume = scan->resume};
+    while ((status == STATUS_CORRUPT || status == STATUS_IO) && rest.resume > rest.from) {
+        const size_t from = rest.resume;
+        log_scan_close(&rest);
+        status = scan_from(directory, from, &rest, NULL);
+    }
+    if (status != STATUS_OK || !has_all_needed(&rest)) {
+        log_scan_close(&rest);
+        return false;
+    }
+    log_scan_close(scan);
+    *scan = rest;
+    return true;
+}
+
+enum status log_scan_run(const struct log_directory *directory, struct log_scan *scan,
+                         struct file_error *error)
+{
+    struct file_error damage = {{0}};
+    enum status status = scan_from(directory, 0, scan, &damage);
+    if (status == STATUS_OK && scan->numbers[0] <= scan->begin) {
+        return STATUS_OK;
+    }
+    const bool harmless =
+        status == STATUS_OK ? has_all_needed(scan) : scan_past_damage(directory, scan, status);
+    if (status == STATUS_OK) {
+        status = file_fail(&damage, STATUS_CORRUPT,
+                           "%s/wal: segment %" PRIu64 " is missing; " LOG_ADVICE,
+                           directory->path.text, scan->numbers[0] - 1);
+    }
+    if (!harmless) {
+        return file_fail(error, status, "%s", damage.text);
+    }
+    char *advice = strstr(damage.text, "; " LOG_ADVICE);
+    if (advice != NULL) {
+        *advice = '\0';
+    }
+    const uint64_t first = scan->numbers[scan->from];
+    scan->begin = first > scan->begin ? first : scan->begin;
+    (void)file_fail(&scan->warning, status,
+                    "the log before segment %" PRIu64 " is damaged; this node does not need it and "
+                    "drops it when it opens the log; check the disk: %s",
+                    scan->begin, damage.text);
+    return STATUS_OK;
 }
 
 void log_scan_close(struct log_scan *scan)
@@ -507,12 +582,12 @@ static enum status cut(struct log *log, const struct log_scan *scan, struct file
 }
 
 /* Segments that were given up and are still there: in order, so that what is left never has a gap. */
-static enum status finish_prune(struct log *log, uint64_t first, uint64_t begin,
+static enum status finish_prune(struct log *log, const struct log_scan *scan,
                                 struct file_error *error)
 {
-    for (; first < begin; first++) {
+    for (size_t i = 0; scan->numbers[i] < scan->begin; i++) {
         const enum status status =
-            log_segment_remove(&log->directory, first, /* spare */ false, error);
+            log_segment_remove(&log->directory, scan->numbers[i], /* spare */ false, error);
         if (status != STATUS_OK) {
             return status;
         }
@@ -535,14 +610,17 @@ static enum status adopt(struct log *log, const struct log_scan *scan, struct fi
     log->first = log->sweep.from = scan->begin;
     log->reader.last_sequence = scan->chain.sequence;
     log->reader.segment.number = scan->begin - 1;
+    log->needed = scan->needed;
+    log->warning = scan->warning;
+    const size_t first = scan->from + (scan->begin - scan->numbers[scan->from]);
     if (scan->begin > 1) {
-        log->reader.chain = chain_before(&scan->headers[scan->begin - scan->numbers[0]]);
+        log->reader.chain = chain_before(&scan->headers[first]);
     }
-    status = finish_prune(log, scan->numbers[0], scan->begin, error);
+    status = finish_prune(log, scan, error);
     if (status != STATUS_OK) {
         return status;
     }
-    for (size_t i = scan->begin - scan->numbers[0]; i <= scan->last; i++) {
+    for (size_t i = first; i <= scan->last; i++) {
         log->counters.recovered += scan->records_in[i];
     }
     log->counters.cut_bytes = scan->torn_bytes;

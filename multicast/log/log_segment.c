@@ -20,6 +20,7 @@
  *   switch:  make N+1, durable -> write the seal into N, sync -> write into N+1
  *
  * The seal is known before it is written, so the header of N+1 can name its hash. */
+#include <errno.h>
 #include <string.h>
 
 #include "multicast/base/assert.h"
@@ -60,6 +61,15 @@ static enum status segment_write_header(struct file_io *io, const struct log_seg
     return status != STATUS_OK ? status : file_sync(io, segment->handle, segment->path.text, error);
 }
 
+/* Nothing is lost with a spare or a segment that was given up, so its absence is no failure. */
+static bool is_missing(struct file_io *io, const char *path)
+{
+    int handle = io->open(io, path, FILE_READ);
+    const bool missing = handle == -ENOENT;
+    file_close(io, &handle);
+    return missing;
+}
+
 enum status log_segment_create(const struct log_directory *directory,
                                const struct log_segment_header *header, uint64_t spare,
                                struct log_segment *ret, struct file_error *error)
@@ -79,9 +89,15 @@ enum status log_segment_create(const struct log_directory *directory,
         (status = log_segment_path(directory, spare != 0 ? spare : header->number, false,
                                    &segment.path, error)) != STATUS_OK ||
         (status = file_failpoint(FAILPOINT_SEGMENT_BEFORE_CREATE, segment.path.text, error)) !=
-            STATUS_OK ||
-        (status = file_open(io, segment.path.text, spare != 0 ? FILE_WRITE : FILE_CREATE,
-                            &segment.handle, error)) != STATUS_OK) {
+            STATUS_OK) {
+        return status;
+    }
+    status = file_open(io, segment.path.text, spare != 0 ? FILE_WRITE : FILE_CREATE,
+                       &segment.handle, error);
+    if (status != STATUS_OK && spare != 0 && is_missing(io, segment.path.text)) {
+        status = file_open(io, segment.path.text, FILE_CREATE, &segment.handle, error);
+    }
+    if (status != STATUS_OK) {
         return status;
     }
     if ((status = segment_write_header(io, header, &segment, error)) != STATUS_OK ||
@@ -109,8 +125,9 @@ enum status log_segment_remove(const struct log_directory *directory, uint64_t n
         (status = log_segment_path(directory, number, true, &path, error)) != STATUS_OK ||
         (status = file_failpoint(FAILPOINT_PRUNE_BEFORE_UNLINK, path.text, error)) != STATUS_OK ||
         (status = log_segment_path(directory, number, false, &kept, error)) != STATUS_OK ||
-        (status = spare ? file_rename(directory->io, path.text, kept.text, error)
-                        : file_unlink(directory->io, path.text, error)) != STATUS_OK ||
+        ((status = spare ? file_rename(directory->io, path.text, kept.text, error)
+                         : file_unlink(directory->io, path.text, error)) != STATUS_OK &&
+         !is_missing(directory->io, path.text)) ||
         (status = file_failpoint(FAILPOINT_PRUNE_AFTER_UNLINK, path.text, error)) != STATUS_OK ||
         (status = file_sync_directory(directory->io, wal.text, error)) != STATUS_OK) {
         return status;

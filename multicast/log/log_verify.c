@@ -27,6 +27,7 @@ enum status log_verify(const char *directory, struct file_io *io, struct log_ver
     ret->hard_states = scan.records_of_kind[LOG_RECORD_HARD_STATE];
     ret->entries = scan.records_of_kind[LOG_RECORD_ENTRY];
     ret->snapshots = scan.records_of_kind[LOG_RECORD_SNAPSHOT];
+    ret->warning = scan.warning;
     ret->torn_bytes = scan.torn_bytes;
     ret->closed = status == STATUS_OK && (scan.last_flags & LOG_BATCH_CLOSING) != 0;
     log_scan_close(&scan);

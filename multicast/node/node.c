@@ -57,6 +57,9 @@ static enum status open_log(struct node *node, struct node_error *error)
         snprintf(error->text, sizeof error->text, "%s", log_error.text);
         return status;
     }
+    if (log_warning(node->log)[0] != '\0') {
+        node_complain(node, NODE_WARN, "%s", log_warning(node->log));
+    }
     status = node_recover(node, error);
     if (status == STATUS_OK) {
         keep_identity(node);

@@ -336,19 +336,43 @@ static enum status move_hard_state(struct node *node, struct node_member *member
 
 /* The first kept entry can be sent only with the term of the one before, whose record may be about
  * to go. A SNAPSHOT record that keeps the log states that term, and older releases skip it. */
-static enum status anchor_floor(struct node *node, const struct node_member *member)
+static enum status anchor(struct node *node, const struct node_member *member, kv_index index)
 {
     const struct node_kept *kept = &member->keep.entries;
-    if (kept->floor.value == 0) {
+    if (index.value == 0) {
         return STATUS_OK;
     }
     return append(
         node, member,
         &(struct raft_persist){.kind = RAFT_PERSIST_SNAPSHOT,
-                               .point = {.index = kept->floor,
-                                         .term = kept->floor_term,
+                               .point = {.index = index,
+                                         .term = node_kept_term(kept, index),
                                          .config = *raft_config(order_raft(member->order))},
                                .keeps_log = true});
+}
+
+/* Write all that pruning up to the checkpoints would, but keep the files. Recovery can then drop
+ * them if they are damaged (L5). */
+static void maybe_mark_expendable(struct node *node)
+{
+    const uint64_t needed = first_for_checkpoints(node);
+    if (needed <= log_segment_needed(node->log)) {
+        return;
+    }
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        if (node->members[i].effects.raft.persist_count > 0) {
+            return; /* the record of its checkpoint may not be in the log yet */
+        }
+    }
+    enum status status = STATUS_OK;
+    for (uint32_t i = 0; i < node->member_count && status == STATUS_OK; i++) {
+        struct node_member *member = &node->members[i];
+        const kv_index base = raft_snapshot_index(order_raft(member->order));
+        status = move_hard_state(node, member, needed);
+        status = status == STATUS_OK ? anchor(node, member, base) : status;
+    }
+    node->failure =
+        status == STATUS_OK ? log_need_from(node->log, needed, &node->failure_text) : status;
 }
 
 void node_keep_prune(struct node *node)
@@ -364,12 +388,14 @@ void node_keep_prune(struct node *node)
         first = needed < first ? needed : first;
     }
     if (first <= log_segment_first(node->log)) {
+        maybe_mark_expendable(node);
         return;
     }
     enum status status = STATUS_OK;
     for (uint32_t i = 0; i < node->member_count && status == STATUS_OK; i++) {
-        status = move_hard_state(node, &node->members[i], first);
-        status = status == STATUS_OK ? anchor_floor(node, &node->members[i]) : status;
+        struct node_member *member = &node->members[i];
+        status = move_hard_state(node, member, first);
+        status = status == STATUS_OK ? anchor(node, member, member->keep.entries.floor) : status;
     }
     struct file_error error = {{0}};
     if (status == STATUS_OK) {

@@ -7,6 +7,7 @@
  * 2. It gives up what would cost more to replay than a snapshot, unless a replica is catching up
  *    from a snapshot right now.
  * 3. The kept log yields to --log-mib-max and to the disk's reserve.
+ * 4. The node itself needs nothing in the kept segments, so damage there does not stop it.
  *
  * Invariants. KL4 The floor is at most the checkpoint's index.
  *             KL5 No segment is given up that holds an entry above the floor. */

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
+#include <xxhash.h>
 
 #include "multicast/file/file.h"
 #include "multicast/node/node_internal.h"
@@ -23,6 +24,7 @@ static void drop_image(struct node_member *member)
 {
     if (member->image.index.value != 0) {
         file_close(NULL, &member->image.file);
+        (void)XXH3_freeState(member->image.hash);
         member->image.index = (kv_index){0};
     }
 }
@@ -69,6 +71,21 @@ bool node_transfer_read(int file, const char *path, uint64_t offset, size_t size
     return got == size;
 }
 
+/* A receiver discards a damaged snapshot and asks again, so the sender has to notice the damage too.
+ * Returns false if this piece completes a pass over the file that has the wrong digest. */
+static bool hash_piece(struct node_image *image, uint64_t offset, kv_slice piece)
+{
+    if (offset != image->hashed || image->hash == NULL) {
+        return true;
+    }
+    if (offset == 0) {
+        (void)XXH3_64bits_reset(image->hash);
+    }
+    (void)XXH3_64bits_update(image->hash, piece.data, piece.size);
+    image->hashed = offset + piece.size < image->bytes ? offset + piece.size : 0;
+    return image->hashed > 0 || XXH3_64bits_digest(image->hash) == image->digest;
+}
+
 void node_transfer_send(struct node *node, struct node_member *member,
                         const struct wire_message *wanted)
 {
@@ -84,7 +101,12 @@ void node_transfer_send(struct node *node, struct node_member *member,
     }
     const uint64_t left = image->bytes - chunk->offset;
     const size_t size = left < node->settings.chunk_bytes ? left : node->settings.chunk_bytes;
-    if (!node_transfer_read(image->file, member->image_path, chunk->offset, size, &node->piece)) {
+    if (!node_transfer_read(image->file, member->image_path, chunk->offset, size, &node->piece) ||
+        !hash_piece(image, chunk->offset, kv_buffer_slice(&node->piece))) {
+        node_complain(
+            node, NODE_WARN,
+            "group %u: the snapshot %s is damaged, so it is written again; check the disk",
+            (unsigned)member->group.value, member->image_path);
         drop_image(member);
         return;
     }
@@ -119,6 +141,8 @@ void node_transfer_on_dumped(struct node *node, struct node_member *member, enum
         return;
     }
     image->file = file;
+    image->hash = XXH3_createState();
+    image->hashed = 0;
     image->index = image->next;
     node_report(node, "group %u: wrote a snapshot at index %llu, %llu bytes",
                 (unsigned)member->group.value, (unsigned long long)image->index.value,

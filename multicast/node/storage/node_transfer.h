@@ -22,7 +22,9 @@ struct node_image {
     kv_index index; /* of the checkpoint; 0: there is no image */
     kv_index next;  /* of the one that is being written */
     uint64_t bytes, digest;
-    int file;    /* open while index > 0 */
+    int file;   /* open while index > 0 */
+    void *hash; /* XXH3 state of the bytes before `hashed`; owned while index > 0 */
+    uint64_t hashed;
     bool wanted; /* somebody asks for pieces, and there is no image of the last checkpoint */
 };
 

@@ -224,6 +224,9 @@ enum status check_directory(const char *directory, FILE *output)
             (unsigned long long)found.bytes, (unsigned long long)found.records,
             (unsigned long long)found.hard_states, (unsigned long long)found.entries,
             (unsigned long long)found.snapshots);
+    if (found.warning.text[0] != '\0') {
+        fprintf(output, "%s\n", found.warning.text);
+    }
     if (found.torn_bytes > 0) {
         fprintf(output,
                 "a torn tail of %llu bytes, never acknowledged, will be truncated at the next "

@@ -155,6 +155,9 @@ static enum status read_log(struct salvage *salvage, struct source *source)
     struct file_error error = {"a log record does not follow the previous one"};
     struct log *log = NULL;
     enum status status = log_open(&settings, &log, &error);
+    if (status == STATUS_OK && log_warning(log)[0] != '\0') {
+        printf("node %u: %s\n", (unsigned)settings.node.value, log_warning(log));
+    }
     while (status == STATUS_OK) {
         struct log_record record;
         status = log_next(log, &record, &error);

@@ -1,6 +1,7 @@
 kv_test(unit log test_log.c log_fixture.c LIBS kv_support kv_log)
 kv_test(unit log_crash test_log_crash.c log_fixture.c LIBS kv_support kv_log)
 kv_test(unit log_damage test_log_damage.c log_fixture.c LIBS kv_support kv_log)
+kv_test(unit log_expendable test_log_expendable.c log_fixture.c LIBS kv_support kv_log)
 kv_test(unit log_format test_log_format.c LIBS kv_log)
 
 # Not a test: what docs/bench.md quotes. ninja measure_log && bin/measure_log DIRECTORY

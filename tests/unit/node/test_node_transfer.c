@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
+#include <xxhash.h>
 
 #include "tests/unit/node/fake_raft.h"
 
@@ -213,6 +214,21 @@ static void an_old_snapshot_stays_while_it_is_received_and_there_is_room(void **
     }
 }
 
+static void a_snapshot_that_no_longer_has_its_digest_is_written_again(void **state)
+{
+    (void)state;
+    dump(STATUS_OK);
+    for (uint64_t damage = 0; damage <= 1; damage++) {
+        fake.member->image.digest = XXH3_64bits(SNAPSHOT, TOTAL) ^ damage;
+        assert_int_equal(send_from(0), 4);
+        assert_int_equal(send_from(4), 4);
+        assert_int_equal(send_from(4), 4);
+        assert_int_equal(send_from(8), damage ? NO_ANSWER : 2);
+    }
+    assert_int_equal(send_from(0), NO_ANSWER);
+    assert_true(fake.member->image.wanted);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -226,6 +242,7 @@ int main(void)
         TEST(a_damaged_or_overtaken_snapshot_is_discarded),
         TEST(only_a_whole_snapshot_is_sent),
         TEST(an_old_snapshot_stays_while_it_is_received_and_there_is_room),
+        TEST(a_snapshot_that_no_longer_has_its_digest_is_written_again),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
