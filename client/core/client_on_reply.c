@@ -416,6 +416,13 @@ static void client_on_refusal_of(struct client *client, struct client_operation 
         return;
     }
     leg->no_space = response->reply->outcome == WIRE_OUTCOME_NO_SPACE;
+    if (leg->no_space) {
+        const kv_slice why = response->reply->body.size > 0
+                                 ? response->reply->body
+                                 : kv_slice_of_text("the disk of the group's leader is full");
+        (void)snprintf(client->why_full, sizeof client->why_full, "%.*s", (int)why.size,
+                       (const char *)why.data);
+    }
     switch (response->reply->outcome) {
     case WIRE_OUTCOME_ANSWERED:
         KV_UNREACHABLE();

@@ -384,8 +384,6 @@ static const char *client_why(const struct client *client, const struct client_o
     KV_UNREACHABLE();
 }
 
-static const char client_why_full[] = "the disk of the group's leader is full";
-
 /* Whether the last thing heard about an operation, or about the session that it waits for, was that a disk is full. */
 static bool client_lacks_space(const struct client *client,
                                const struct client_operation *operation)
@@ -416,7 +414,7 @@ void client_give_up(struct client *client, struct client_operation *operation)
                      (unsigned long long)operation->id.sequence);
     }
     if (client_lacks_space(client, operation)) {
-        client_fail(client, operation, CLIENT_NO_SPACE, client_why_full);
+        client_fail(client, operation, CLIENT_NO_SPACE, client->why_full);
         return;
     }
     client_fail(client, operation, CLIENT_UNAVAILABLE, why);

@@ -153,5 +153,6 @@ bool kvctl_blames_level(const char *error)
 
 const char *kvctl_hint_after(kv_status status, const char *error)
 {
-    return kvctl_blames_level(error) ? "" : kvctl_hint(status);
+    const bool has_advice = status == KV_NO_SPACE && strstr(error, "for a checkpoint") != NULL;
+    return has_advice || kvctl_blames_level(error) ? "" : kvctl_hint(status);
 }

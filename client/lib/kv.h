@@ -68,7 +68,7 @@ extern "C" {
       "no answer could be verified with the service's key; may have been "                         \
       "executed")                                                                                  \
     X(PROTOCOL, -9, "an answer could not be decoded; may have been executed")                      \
-    X(NO_SPACE, -10, "the disk of the group's leader is full; not executed")
+    X(NO_SPACE, -10, "the disk of the group's leader is full, or checkpoints fail; not executed")
 
 typedef enum kv_status {
 #define KV_STATUS_ENUM_(name, code, text) KV_##name = code,

@@ -68,12 +68,12 @@ static void note_member(const struct node *node, const struct node_member *membe
                      group, leaderless_us(node, member) / 1000000);
     }
     if (member->cut.failed != STATUS_OK) {
-        node_problem(ret, PROBLEM_CHECKPOINT_FAILS,
-                     "there is no room for a checkpoint of group %u, so its log grows; %s", group,
-                     member->cut.failed == STATUS_FULL
-                         ? "restart it with a larger --state-gib-max and enough address space "
-                           "(ulimit -v), or add partitions"
-                         : "free space on its disk");
+        char why[NODE_CHECKPOINT_WHY_BYTES];
+        node_checkpoint_explain(member, why);
+        node_problem(ret, PROBLEM_CHECKPOINT_FAILS, "%s, because there is %s",
+                     node_checkpoint_refuses_writes(node, member) ? "it rejects writes"
+                                                                  : "its log grows",
+                     why);
     }
     if (node_transfer_lacks_room(node, member)) {
         node_problem(ret, PROBLEM_SNAPSHOT_FAILS,

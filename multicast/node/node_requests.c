@@ -28,6 +28,30 @@ static bool makes_room(const struct node *node, const struct node_member *member
            application->ops->frees(application->state, request);
 }
 
+/* Returns whether it has refused the request because a destination's checkpoints fail. The other
+ * destinations count too: they have to execute what this group has ordered. */
+static bool maybe_refuse_for_checkpoints(struct node *node, const struct node_member *member,
+                                         const struct net_route *route,
+                                         const struct wire_request *request)
+{
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        const struct node_member *full = &node->members[i];
+        if (kv_group_set_has(request->destinations, full->group) &&
+            node_checkpoint_refuses_writes(node, full) && !makes_room(node, member, request)) {
+            char why[NODE_CHECKPOINT_WHY_BYTES];
+            node_checkpoint_explain(full, why);
+            node_meter_turn_away(node, member->group, request->id, WIRE_OUTCOME_NO_SPACE);
+            answer_reply(node, route, member->group,
+                         &(struct wire_reply){.id = request->id,
+                                              .outcome = WIRE_OUTCOME_NO_SPACE,
+                                              .leader = node->self,
+                                              .body = kv_slice_of_text(why)});
+            return true;
+        }
+    }
+    return false;
+}
+
 static void await_answer(struct node *node, const struct node_member *member,
                          const struct net_route *route, const struct wire_request *request)
 {
@@ -52,6 +76,9 @@ static bool order_request(struct node *node, struct node_member *member,
     if ((node->space.is_low && !makes_room(node, member, request)) ||
         !node_space_takes_request(node, request->body.size)) {
         node_answer_outcome(node, route, member->group, request->id, WIRE_OUTCOME_NO_SPACE);
+        return true;
+    }
+    if (maybe_refuse_for_checkpoints(node, member, route, request)) {
         return true;
     }
     const bool unborn =

@@ -248,7 +248,7 @@ enum wire_outcome {
     WIRE_OUTCOME_MALFORMED = 6, /* this sending was not ordered: the body is not a valid command */
     WIRE_OUTCOME_WRONG_GROUP =
         7,                     /* this sending was not ordered: no member of that group is here */
-    WIRE_OUTCOME_NO_SPACE = 8, /* this sending was not ordered: the disk is almost full */
+    WIRE_OUTCOME_NO_SPACE = 8, /* this sending was not ordered: a full disk, or body: why */
     WIRE_OUTCOME_FORBIDDEN = 9 /* this sending was not ordered: not for this user; body: why */
 };
 

@@ -118,7 +118,8 @@ static int open_for_readers(const struct store_lmdb *lmdb, MDB_env **ret)
     }
     const uint64_t steps = 2 * (uint64_t)file.st_size / STORE_LMDB_MAP_BYTES_MIN + 1;
     const uint64_t wanted = steps * STORE_LMDB_MAP_BYTES_MIN;
-    const uint64_t most = lmdb->options.map_bytes;
+    const uint64_t limit = lmdb->options.map_bytes;
+    const uint64_t most = (uint64_t)file.st_size > limit ? STORE_LMDB_FULL_TIMES * limit : limit;
     return open_mapped(&lmdb->options, lmdb->directory, 0, wanted < most ? wanted : most, ret);
 }
 

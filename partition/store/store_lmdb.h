@@ -38,6 +38,11 @@
 /* Bytes of a blob in one record: large records need pages in a row, which an old file may not have. */
 #define STORE_LMDB_PIECE_BYTES (256 * 1024)
 
+/* A delete copies the pages that it changes, and frees the old ones only two generations later. So
+ * after a write has failed with FULL, the file may grow to so many times map_bytes. The pages in
+ * use still may not grow beyond map_bytes. */
+#define STORE_LMDB_FULL_TIMES 2
+
 struct store_lmdb;       /* an open environment */
 struct store_lmdb_view;  /* a generation that is read */
 struct store_lmdb_write; /* the next generation */

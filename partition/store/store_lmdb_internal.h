@@ -54,6 +54,7 @@ struct store_lmdb {
     char names[STORE_LMDB_TABLES_MAX][STORE_LMDB_NAME_BYTES_MAX + 1]; /* options.tables */
     struct store_lmdb_handles handles;
     pthread_mutex_t writing; /* held by a write as long as it lasts */
+    bool was_full;           /* under `writing`: a write has failed with FULL */
     pthread_mutex_t
         reading; /* views below; and no reader may begin while a commit changes the page that he reads first */
     uint64_t
@@ -90,8 +91,9 @@ struct store_lmdb_write {
         *env; /* of its own: what LMDB has kept for it goes when it ends, and so does a failure */
     struct store_lmdb_handles handles;
     MDB_txn *txn;
-    enum status failure;    /* the first one */
-    uint64_t portion_bytes; /* of rows since the last commit */
+    enum status failure;        /* the first one */
+    uint64_t portion_bytes;     /* of rows since the last commit */
+    uint64_t used_bytes_before; /* by the tables of the last generation */
     struct store_lmdb_head head;
 };
 

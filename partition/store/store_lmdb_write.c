@@ -33,10 +33,27 @@ bool store_lmdb_is_in_the_way(struct store_lmdb *lmdb, uint64_t transaction)
     return found;
 }
 
+/* Bytes of the pages that the tables use, as the write sees them. */
+static uint64_t write_used_bytes(struct store_lmdb_write *write)
+{
+    uint64_t bytes = 0;
+    for (uint32_t t = 0; t <= write->lmdb->options.table_count && write->failure == STATUS_OK;
+         t++) {
+        MDB_stat stat = {0};
+        write_fail(write,
+                   write_status(write, mdb_stat(write->txn, write->handles.tables[t], &stat)));
+        bytes +=
+            (stat.ms_branch_pages + stat.ms_leaf_pages + stat.ms_overflow_pages) * stat.ms_psize;
+    }
+    return bytes;
+}
+
 static enum status write_begin(struct store_lmdb_write *write)
 {
     struct store_lmdb *lmdb = write->lmdb;
-    enum status status = store_lmdb_env_open(&lmdb->options, lmdb->directory, &write->env);
+    struct store_lmdb_options options = lmdb->options;
+    options.map_bytes *= lmdb->was_full ? STORE_LMDB_FULL_TIMES : 1;
+    enum status status = store_lmdb_env_open(&options, lmdb->directory, &write->env);
     if (status != STATUS_OK) {
         return status;
     }
@@ -70,6 +87,7 @@ enum status store_lmdb_write_new(struct store_lmdb *lmdb, struct store_lmdb_writ
         store_lmdb_write_abort(&write);
         return status;
     }
+    write->used_bytes_before = write_used_bytes(write);
     store_trickle_begin(lmdb->directory);
     *ret = write;
     return STATUS_OK;
@@ -266,6 +284,7 @@ void store_lmdb_write_blob(struct store_lmdb_write *write, const char *name, kv_
 static void write_close(struct store_lmdb_write **write)
 {
     store_trickle_end();
+    (*write)->lmdb->was_full = (*write)->lmdb->was_full || (*write)->failure == STATUS_FULL;
     if ((*write)->env != NULL) {
         mdb_env_close((*write)->env);
     }
@@ -279,6 +298,10 @@ static void write_close(struct store_lmdb_write **write)
 static enum status write_end(struct store_lmdb_write **write)
 {
     struct store_lmdb_write *this = *write;
+    const uint64_t used_bytes = write_used_bytes(this);
+    if (used_bytes > this->lmdb->options.map_bytes && used_bytes > this->used_bytes_before) {
+        write_fail(this, STATUS_FULL);
+    }
     if (this->failure == STATUS_OK) {
         write_fail(this,
                    store_lmdb_head_put(this->lmdb, this->txn, this->handles.head, &this->head));
@@ -292,6 +315,7 @@ static enum status write_end(struct store_lmdb_write **write)
     const int code = mdb_txn_commit(this->txn); /* frees it, whatever */
     pthread_mutex_unlock(&this->lmdb->reading);
     const enum status status = write_status(this, code);
+    write_fail(this, status);
     write_close(write);
     return status;
 }

@@ -107,6 +107,21 @@ bool node_checkpoint_is_behind(const struct node *node, const struct node_member
            holds_much(node, member, ENTRIES_MAX_EIGHTHS) && node_writer_is_checkpointing(node);
 }
 
+bool node_checkpoint_refuses_writes(const struct node *node, const struct node_member *member)
+{
+    return member->cut.failed != STATUS_OK && holds_much(node, member, ENTRIES_MAX_EIGHTHS);
+}
+
+void node_checkpoint_explain(const struct node_member *member, char ret[NODE_CHECKPOINT_WHY_BYTES])
+{
+    (void)snprintf(ret, NODE_CHECKPOINT_WHY_BYTES, "no room for a checkpoint of group %u %s",
+                   (unsigned)member->group.value,
+                   member->cut.failed == STATUS_FULL
+                       ? "within --state-gib-max or the address space (ulimit -v); delete keys, or "
+                         "restart with a higher limit"
+                       : "on the disk or within its quota; free disk space, or delete keys");
+}
+
 /* ---- Beginning ---- */
 
 bool node_checkpoint_can_begin(const struct node_member *member)
@@ -244,6 +259,9 @@ void node_checkpoint_on_written(struct node *node, struct node_member *member, e
         node_checkpoint_fail(node, member, status);
         return;
     }
+    if (written && cut->failed != STATUS_OK) {
+        node_report(node, "group %u: checkpoints succeed again", (unsigned)member->group.value);
+    }
     cut->failed = result;
     if (written) {
         cut->count++;
@@ -258,8 +276,10 @@ void node_checkpoint_on_written(struct node *node, struct node_member *member, e
     cut->not_before = kv_instant_add(node->now, CHECKPOINT_RETRY_US);
     cut->wanted = true;
     cut->shrinks = result == STATUS_NO_SPACE; /* what the failed one has written is of no use */
-    node_complain(node, NODE_WARN,
-                  "group %u: no room for a checkpoint (%s), so the log keeps growing; "
-                  "free disk space",
-                  (unsigned)member->group.value, status_text(result));
+    char why[NODE_CHECKPOINT_WHY_BYTES];
+    node_checkpoint_explain(member, why);
+    node_complain(node, NODE_WARN, "%s: %s",
+                  node_checkpoint_refuses_writes(node, member) ? "rejecting writes"
+                                                               : "the log keeps growing",
+                  why);
 }

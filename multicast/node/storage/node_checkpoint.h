@@ -48,6 +48,13 @@ void node_checkpoint_begin_due(struct node *node, struct node_member *member);
 /* Whether new writes have to wait for the running checkpoint, to bound memory. */
 bool node_checkpoint_is_behind(const struct node *node, const struct node_member *member);
 
+/* Whether the last checkpoint has failed and the write buffer is full: waiting would not help. */
+bool node_checkpoint_refuses_writes(const struct node *node, const struct node_member *member);
+
+/* Why the last checkpoint has failed and what to do, for the log, the status and clients. */
+#define NODE_CHECKPOINT_WHY_BYTES 160
+void node_checkpoint_explain(const struct node_member *member, char ret[NODE_CHECKPOINT_WHY_BYTES]);
+
 /* The checkpoint is damaged, or the disk has failed. */
 void node_checkpoint_fail(struct node *node, const struct node_member *member, enum status status);
 

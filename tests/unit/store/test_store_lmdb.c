@@ -573,6 +573,49 @@ static void whenever_it_is_killed_the_last_durable_generation_is_whole(void **st
     lmdb_fixture_destroy(&fixture);
 }
 
+static bool checkpoint_fits(struct lmdb_fixture *fixture)
+{
+    lmdb_fixture_freeze(fixture);
+    const enum status status = lmdb_fixture_commit(fixture, lmdb_fixture_write(fixture));
+    if (status == STATUS_OK) {
+        lmdb_fixture_thaw(fixture);
+        return true;
+    }
+    assert_int_equal(status, STATUS_FULL);
+    lmdb_fixture_abandon(fixture);
+    return false;
+}
+
+static void a_full_map_takes_deletes_but_no_more_data(void **state)
+{
+    (void)state;
+    enum { LIMIT = 1 << 20, BATCH = 100 };
+    static uint8_t value[500];
+    char text[FIXTURE_KEY_BYTES];
+    struct lmdb_fixture *fixture = lmdb_fixture_new(15, LIMIT);
+    uint64_t keys = 0;
+    for (int failures = 0; failures < 3; failures += !checkpoint_fits(fixture)) {
+        assert_true(keys < LIMIT / sizeof value + (size_t)3 * BATCH);
+        for (int i = 0; i < BATCH; i++) {
+            lmdb_fixture_put(fixture, 0, lmdb_fixture_key(text, keys++),
+                             kv_slice_of(value, sizeof value));
+        }
+    }
+    for (uint64_t i = 0; i < keys; i++) { /* every page changes */
+        const kv_slice key = lmdb_fixture_key(text, i);
+        assert_true(i % 8 == 0 || (store_remove(fixture->stores[0], key) &&
+                                   store_remove(fixture->plain[0], key)));
+    }
+    for (int round = 0; round < 3; round++) {
+        assert_true(checkpoint_fits(fixture));
+    }
+    lmdb_fixture_close(fixture);
+    lmdb_fixture_open(fixture);
+    lmdb_fixture_check(fixture);
+    assert_true(checkpoint_fits(fixture));
+    lmdb_fixture_destroy(&fixture);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -594,6 +637,7 @@ int main(void)
         cmocka_unit_test(reading_all_rows_does_not_fault_on_each_page),
         cmocka_unit_test(a_crash_before_the_commit_leaves_the_generation_before),
         cmocka_unit_test(whenever_it_is_killed_the_last_durable_generation_is_whole),
+        cmocka_unit_test(a_full_map_takes_deletes_but_no_more_data),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
