@@ -23,6 +23,9 @@ struct zeromq_client_slot {
     void *socket; /* NULL: free */
     int fd;
     bool hot;
+    struct zeromq_dialer dialer;
+    struct kv_buffer early; /* frames that wait for the first address, each after its size_t size */
+    uint32_t early_count;   /* at most NET_QUEUE_FRAMES_MAX */
 };
 
 struct zeromq_client {
@@ -79,7 +82,8 @@ static enum status zeromq_client_open_slot(struct zeromq_client *client, uint32_
     if (slot->socket == NULL) {
         return STATUS_NETWORK;
     }
-    if (zeromq_socket_attach(slot->socket, zmq_connect, endpoint) != 0) {
+    slot->dialer = (struct zeromq_dialer){.epoll_fd = client->epoll_fd, .slot = index};
+    if (zeromq_dialer_connect(&slot->dialer, slot->socket, endpoint) != 0) {
         return errno == EINVAL ? STATUS_INVALID : STATUS_NETWORK;
     }
     size_t size = sizeof slot->fd;
@@ -102,7 +106,9 @@ static void zeromq_client_disconnect(void *self, uint32_t index)
     (void)epoll_ctl(client->epoll_fd, EPOLL_CTL_DEL, slot->fd, NULL);
     (void)zmq_close(slot->socket);
     zeromq_client_set_hot(client, slot, false);
-    slot->socket = NULL;
+    zeromq_dialer_close(&slot->dialer);
+    kv_buffer_close(&slot->early);
+    *slot = (struct zeromq_client_slot){0};
 }
 
 static enum status zeromq_client_connect(void *self, uint32_t index, const char *endpoint)
@@ -118,10 +124,41 @@ static enum status zeromq_client_connect(void *self, uint32_t index, const char 
     return status;
 }
 
+/* Returns whether the slot has an address; the frames that waited for it are then queued. */
+static bool zeromq_client_advance(struct zeromq_client_slot *slot)
+{
+    if (!zeromq_dialer_advance(&slot->dialer, slot->socket)) {
+        return false;
+    }
+    for (const uint8_t *next = slot->early.data; slot->early_count > 0; slot->early_count--) {
+        size_t size;
+        memcpy(&size, next, sizeof size);
+        (void)zeromq_socket_send(slot->socket, next + sizeof size, size, 0);
+        next += sizeof size + size;
+    }
+    kv_buffer_close(&slot->early);
+    return true;
+}
+
+static bool zeromq_client_hold(struct zeromq_client_slot *slot, kv_slice frame)
+{
+    if (slot->early_count == NET_QUEUE_FRAMES_MAX || slot->early.size >= NET_PEER_BYTES_MAX) {
+        return false;
+    }
+    kv_buffer_append(&slot->early, &frame.size, sizeof frame.size);
+    kv_buffer_append(&slot->early, frame.data, frame.size);
+    slot->early_count++;
+    return true;
+}
+
 static bool zeromq_client_send(void *self, uint32_t index, kv_slice frame)
 {
     struct zeromq_client *client = self;
     struct zeromq_client_slot *slot = &client->slots[index];
+    zeromq_dialer_maybe_look_up(&slot->dialer);
+    if (!zeromq_client_advance(slot)) {
+        return zeromq_client_hold(slot, frame);
+    }
     const int sent = zeromq_socket_send(slot->socket, frame.data, frame.size, 0);
     zeromq_client_set_hot(client, slot,
                           true); /* sending may have swallowed the signal of a frame that came */
@@ -134,7 +171,9 @@ static void zeromq_client_look(struct zeromq_client *client)
     struct epoll_event events[NET_EPOLL_EVENTS_MAX];
     const int count = epoll_wait(client->epoll_fd, events, NET_EPOLL_EVENTS_MAX, 0);
     for (int i = 0; i < count; i++) {
-        zeromq_client_set_hot(client, &client->slots[events[i].data.u32], true);
+        struct zeromq_client_slot *slot = &client->slots[events[i].data.u32];
+        (void)zeromq_client_advance(slot);
+        zeromq_client_set_hot(client, slot, true);
     }
 }
 
@@ -143,6 +182,7 @@ static void zeromq_client_look(struct zeromq_client *client)
 static bool zeromq_client_take(struct zeromq_client *client, struct zeromq_client_slot *slot)
 {
     while (zeromq_socket_receive(slot->socket, &client->last) == 0) {
+        slot->dialer.is_alive = true;
         if (!zmq_msg_more(&client->last)) {
             return true;
         }

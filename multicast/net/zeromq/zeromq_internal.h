@@ -43,4 +43,29 @@ int zeromq_socket_send(void *socket, const void *data, size_t size, int flags);
 /* Receive one part without waiting. 0, or -1 with errno as zmq_msg_recv. */
 int zeromq_socket_receive(void *socket, zmq_msg_t *message);
 
+/* Where one DEALER connects to. It belongs to the socket's thread, and no call blocks. The owner
+ * sets the first three fields, and zeroes the others. */
+struct zeromq_dialer {
+    int epoll_fd; /* reports `slot` when a lookup has ended; -1: none */
+    uint32_t slot;
+    bool is_alive; /* there was a sign of life, so the next lookup is skipped */
+    bool has_name;
+    struct names_endpoint name;
+    struct names_lookup *lookup;        /* NULL: none is under way */
+    uint64_t next_us;                   /* no lookup begins before, by kv_monotonic_us */
+    char address[NAMES_ENDPOINT_BYTES]; /* of the name; empty until it is known */
+};
+
+/* Connect to an address, or begin to look up a name. 0, or -1 with errno as zmq_connect. */
+int zeromq_dialer_connect(struct zeromq_dialer *dialer, void *socket, const char *endpoint);
+
+/* With each send: look the name up again, if that is due. */
+void zeromq_dialer_maybe_look_up(struct zeromq_dialer *dialer);
+
+/* Use the answer of a lookup, if it has come. Returns whether the socket has an address. */
+bool zeromq_dialer_advance(struct zeromq_dialer *dialer, void *socket);
+
+/* Abandon the lookup that is under way, if any. */
+void zeromq_dialer_close(struct zeromq_dialer *dialer);
+
 #endif

@@ -17,8 +17,9 @@ struct zeromq_server {
     void *router;
     int router_fd;
     void *peers[KV_NODES_MAX + 1]; /* by node id; NULL: not connected */
-    zmq_msg_t last;                /* owns what the last receive has handed out */
-    bool drained;                  /* the last thing done with the ROUTER was to find it empty */
+    struct zeromq_dialer dialers[KV_NODES_MAX + 1];
+    zmq_msg_t last; /* owns what the last receive has handed out */
+    bool drained;   /* the last thing done with the ROUTER was to find it empty */
     int wake_fd;
     uint64_t *dropped_in;
 };
@@ -29,6 +30,7 @@ static void zeromq_server_close(void *self)
     (void)zmq_msg_close(&server->last);
     for (uint32_t i = 0; i <= KV_NODES_MAX; i++) {
         if (server->peers[i] != NULL) {
+            zeromq_dialer_close(&server->dialers[i]);
             (void)zmq_close(server->peers[i]);
         }
     }
@@ -88,6 +90,7 @@ static void zeromq_server_disconnect(void *self, uint32_t peer)
 {
     struct zeromq_server *server = self;
     if (server->peers[peer] != NULL) {
+        zeromq_dialer_close(&server->dialers[peer]);
         (void)zmq_close(server->peers[peer]);
         server->peers[peer] = NULL;
     }
@@ -103,7 +106,8 @@ static enum status zeromq_server_connect(void *self, uint32_t peer, const char *
     /* One frame at most waits to be received where nobody ever receives. */
     int failed = zeromq_socket_set(socket, ZMQ_IMMEDIATE, 1);
     failed |= zeromq_socket_set(socket, ZMQ_RCVHWM, 1);
-    failed |= zeromq_socket_attach(socket, zmq_connect, endpoint);
+    struct zeromq_dialer dialer = {.epoll_fd = -1};
+    failed = failed != 0 ? failed : zeromq_dialer_connect(&dialer, socket, endpoint);
     if (failed != 0) {
         const int why = errno;
         (void)zmq_close(socket);
@@ -112,6 +116,7 @@ static enum status zeromq_server_connect(void *self, uint32_t peer, const char *
     }
     zeromq_server_disconnect(server, peer);
     server->peers[peer] = socket;
+    server->dialers[peer] = dialer;
     return STATUS_OK;
 }
 
@@ -120,7 +125,16 @@ static bool zeromq_server_send(void *self, uint32_t peer, enum net_lane lane, kv
     (void)lane;
     struct zeromq_server *server = self;
     void *socket = server->peers[peer];
-    return socket != NULL && zeromq_socket_send(socket, frame.data, frame.size, 0) == 0;
+    struct zeromq_dialer *dialer = &server->dialers[peer];
+    if (socket == NULL) {
+        return false;
+    }
+    /* With IMMEDIATE a frame is taken only while the connection stands. */
+    const bool sent = zeromq_dialer_advance(dialer, socket) &&
+                      zeromq_socket_send(socket, frame.data, frame.size, 0) == 0;
+    dialer->is_alive = sent;
+    zeromq_dialer_maybe_look_up(dialer);
+    return sent;
 }
 
 static bool zeromq_server_answer(void *self, const struct net_route *route, enum net_lane lane,
