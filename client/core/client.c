@@ -86,6 +86,8 @@ void client_make(const struct client_settings *settings, kv_instant now, struct 
     TAILQ_INIT(&client->waiting_session);
     TAILQ_INIT(&client->waiting_loads);
     TAILQ_INIT(&client->sessions);
+    wire_command_new(&client->command);
+    wire_answer_new(&client->answer);
 }
 
 void client_destroy(struct client **client_ref)
@@ -107,6 +109,8 @@ void client_destroy(struct client **client_ref)
     client_places_clear(&client->places);
     kv_buffer_close(&client->cluster_name);
     kv_buffer_close(&client->directory);
+    wire_command_destroy(&client->command);
+    wire_answer_destroy(&client->answer);
     kv_free(client->merged);
     kv_free(client);
     *client_ref = NULL;

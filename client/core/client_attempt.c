@@ -65,7 +65,7 @@ static void client_count_no(struct client *client, enum wire_verdict verdict)
  * time it is ordered there, which does not need the oracle to run it. */
 static void client_note_waited(const struct client *client, struct client_operation *operation)
 {
-    const struct wire_answer *answer = &client->answer;
+    const struct wire_answer *answer = client->answer;
     if (operation->mode == WIRE_REQUEST_READ && operation->noes > 0 && answer->place_count > 0 &&
         answer->places[0].verdict == WIRE_VERDICT_DEFERRED &&
         (operation->op == WIRE_OP_MGET || operation->op == WIRE_OP_WHERE)) {
@@ -75,7 +75,7 @@ static void client_note_waited(const struct client *client, struct client_operat
 
 void client_on_no(struct client *client, struct client_operation *operation, struct client_leg *leg)
 {
-    const enum wire_verdict verdict = client->answer.verdict;
+    const enum wire_verdict verdict = client->answer->verdict;
     client_count_no(client, verdict);
     switch (operation->role) {
     case CLIENT_ROLE_USER:

@@ -55,8 +55,9 @@ static void encode_part(struct client *client, struct client_operation *operatio
 {
     struct client_gather *gather = operation->gather;
     struct gather_part *part = &gather->parts[group.value];
-    struct wire_command *command = &client->command;
+    struct wire_command *command = client->command;
     wire_command_begin(command, WIRE_OP_MGET);
+    wire_command_reserve(command, gather->key_count);
     for (uint32_t i = 0; i < gather->key_count; i++) {
         if (gather->rows[i].owner == group.value) {
             command->keys[command->key_count++] = gather->rows[i].key;
@@ -149,9 +150,10 @@ static void finish(struct client *client, struct client_operation *operation)
     const struct client_gather *gather = operation->gather;
     const struct wire_command *command =
         client_decode(client, kv_buffer_slice(&operation->command));
-    struct wire_answer *answer = &client->answer;
+    struct wire_answer *answer = client->answer;
     struct wire_reply reply = {.index = gather->parts[gather->rows[0].owner].index};
     wire_answer_begin(answer, WIRE_VERDICT_OK);
+    wire_answer_reserve(answer, gather->key_count);
     answer->row_count = answer->place_count = gather->key_count;
     for (uint32_t i = 0; i < gather->key_count; i++) {
         const struct gather_row *row = &gather->rows[i];
@@ -174,7 +176,7 @@ static void finish(struct client *client, struct client_operation *operation)
 static void order_instead(struct client *client, struct client_operation *operation,
                           kv_group_id group)
 {
-    if (client->answer.verdict == WIRE_VERDICT_STALE) {
+    if (client->answer->verdict == WIRE_VERDICT_STALE) {
         client_learn_no_about(client, client_gather_body(operation, group), kv_group_set_of(group),
                               /* exec */ false);
     }
@@ -193,7 +195,7 @@ void client_gather_on_answer(struct client *client, struct client_operation *ope
                              struct client_leg *leg, const struct client_response *response)
 {
     struct client_gather *gather = operation->gather;
-    const struct wire_answer *answer = &client->answer;
+    const struct wire_answer *answer = client->answer;
     if (leg == NULL || !kv_group_set_has(gather->awaited, leg->group)) {
         return;
     }

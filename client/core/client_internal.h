@@ -134,9 +134,9 @@ struct client {
     struct client_operation *asking; /* about loads */
     struct client_session_list sessions;
 
-    struct wire_command command;         /* scratch */
+    struct wire_command *command;        /* scratch */
     uint8_t owners[KV_COMMAND_KEYS_MAX]; /* scratch of routing */
-    struct wire_answer answer;           /* of the completion of this step */
+    struct wire_answer *answer;          /* of the completion of this step */
     struct wire_row *merged;             /* scratch of the merge, KV_SCAN_ROWS_MAX */
 };
 

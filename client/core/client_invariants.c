@@ -89,6 +89,7 @@ static void client_check_operation(const struct client *client,
 void client_check(const struct client *client)
 {
     struct wire_command *scratch = kv_alloc(sizeof *scratch);
+    scratch->room = (struct wire_room){0};
     uint32_t outstanding = 0;
     uint32_t abandoned = 0;
     uint32_t parts = 0;

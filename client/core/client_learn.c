@@ -81,7 +81,7 @@ void client_learn_no(struct client *client, const struct client_operation *opera
 
 void client_learn_no_about(struct client *client, kv_slice body, kv_group_set groups, bool exec)
 {
-    const struct wire_answer *answer = &client->answer;
+    const struct wire_answer *answer = client->answer;
     const struct wire_command *command = client_decode(client, body);
     bool told[KV_COMMAND_KEYS_MAX];
     bool taught = false;
@@ -107,7 +107,7 @@ void client_learn_no_about(struct client *client, kv_slice body, kv_group_set gr
 
 void client_learn_verdicts(struct client *client, const struct client_operation *operation)
 {
-    const struct wire_answer *answer = &client->answer;
+    const struct wire_answer *answer = client->answer;
     const struct wire_command *command = client_decode(client, client_body_of(operation));
     for (uint32_t i = 0; i < answer->place_count; i++) {
         const struct wire_place *place = &answer->places[i];
@@ -128,7 +128,7 @@ void client_learn_verdicts(struct client *client, const struct client_operation 
 
 void client_learn_yes(struct client *client, const struct client_operation *operation)
 {
-    const struct wire_answer *answer = &client->answer;
+    const struct wire_answer *answer = client->answer;
     if (answer->place_count == 0 || operation->op == WIRE_OP_HISTORY) {
         return; /* the rows of a history have the keys of others */
     }
@@ -150,7 +150,7 @@ void client_learn_yes(struct client *client, const struct client_operation *oper
 
 void client_learn_late(struct client *client, const struct client_operation *operation)
 {
-    const struct wire_answer *answer = &client->answer;
+    const struct wire_answer *answer = client->answer;
     if (operation->verdicts != NULL || answer->place_count == 0) {
         return; /* which of the keys an older attempt had is not remembered */
     }

@@ -26,8 +26,8 @@ static void client_ask_loads(struct client *client)
         return;
     }
     struct client_operation *operation = client_acquire(client, CLIENT_ROLE_LOADS);
-    wire_command_begin(&client->command, WIRE_OP_PARTITIONS);
-    wire_command_encode(&client->command, &operation->command);
+    wire_command_begin(client->command, WIRE_OP_PARTITIONS);
+    wire_command_encode(client->command, &operation->command);
     operation->op = WIRE_OP_PARTITIONS;
     operation->read_only = true;
     client->asking = operation;
@@ -60,7 +60,7 @@ bool client_loads_choose(struct client *client, struct client_operation *operati
         }
     }
     client_fix_target(client, operation, (kv_group_id){best});
-    loads->counts[best] += client->command.key_count;
+    loads->counts[best] += client->command->key_count;
     return true;
 }
 
@@ -81,7 +81,7 @@ static bool client_read_number(kv_slice text, uint64_t *ret)
 /* The rows of the answer. A partition without one has no placed keys. */
 static bool client_read_loads(const struct client *client, struct client_loads *ret)
 {
-    const struct wire_answer *answer = &client->answer;
+    const struct wire_answer *answer = client->answer;
     *ret = (struct client_loads){.good_until = kv_instant_add(client->now, CLIENT_LOADS_US)};
     for (uint32_t i = 0; i < answer->row_count; i++) {
         uint64_t group;

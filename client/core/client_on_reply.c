@@ -165,7 +165,7 @@ static void client_on_refused(struct client *client, struct client_operation *op
 /* Rows that stand for keys get their keys. False: there is another number of them. */
 static bool client_name_rows(struct client *client, const struct client_operation *operation)
 {
-    struct wire_answer *answer = &client->answer;
+    struct wire_answer *answer = client->answer;
     const struct wire_command *command = client_decode(client, client_body_of(operation));
     if (answer->row_count != command->key_count) {
         return false;
@@ -179,7 +179,7 @@ static bool client_name_rows(struct client *client, const struct client_operatio
 /* The same for rows that stand for the steps of the branch that was taken. */
 static bool client_name_steps(struct client *client, const struct client_operation *operation)
 {
-    struct wire_answer *answer = &client->answer;
+    struct wire_answer *answer = client->answer;
     const struct wire_command *command = client_decode(client, client_body_of(operation));
     const enum wire_branch branch = answer->number == 0 ? WIRE_BRANCH_ELSE : WIRE_BRANCH_THEN;
     const uint32_t steps = wire_command_steps(command, branch);
@@ -202,7 +202,7 @@ static bool client_name_steps(struct client *client, const struct client_operati
 /* The answer to a user's operation has the form that its operation asks for. */
 static bool client_is_answer_sound(struct client *client, const struct client_operation *operation)
 {
-    const struct wire_answer *answer = &client->answer;
+    const struct wire_answer *answer = client->answer;
     if (answer->verdict != WIRE_VERDICT_OK) {
         return answer->row_count <= 1;
     }
@@ -242,7 +242,8 @@ static void client_on_unsound(struct client *client, struct client_operation *op
 static void client_on_late_verdict(struct client *client, struct client_operation *operation,
                                    const struct wire_reply *reply)
 {
-    const bool granted = operation->op == WIRE_OP_LOCK && client->answer.verdict == WIRE_VERDICT_OK;
+    const bool granted =
+        operation->op == WIRE_OP_LOCK && client->answer->verdict == WIRE_VERDICT_OK;
     client_settle(client, operation);
     client_release(client, operation);
     if (granted) {
@@ -308,7 +309,7 @@ static void client_on_answered(struct client *client, struct client_operation *o
             client_distance_on_answer(group, client->now.us - operation->launched.us);
         }
     }
-    if (wire_answer_decode(response->reply->body, &client->answer) != STATUS_OK) {
+    if (wire_answer_decode(response->reply->body, client->answer) != STATUS_OK) {
         client_on_unsound(client, operation);
         return;
     }
@@ -324,7 +325,7 @@ static void client_on_answered(struct client *client, struct client_operation *o
     if (client_verdicts_on_answer(client, operation, response->reply)) {
         return;
     }
-    switch (client->answer.verdict) {
+    switch (client->answer->verdict) {
     case WIRE_VERDICT_OK:
     case WIRE_VERDICT_NOT_FOUND:
     case WIRE_VERDICT_EXISTS:
@@ -403,7 +404,7 @@ static bool client_maybe_lose_view(struct client *client, struct client_operatio
         (outcome != WIRE_OUTCOME_WRONG_GROUP && outcome != WIRE_OUTCOME_NOT_LEADER)) {
         return false;
     }
-    wire_answer_begin(&client->answer, WIRE_VERDICT_TOO_OLD);
+    wire_answer_begin(client->answer, WIRE_VERDICT_TOO_OLD);
     client_fail(client, operation, CLIENT_ANSWERED, "");
     return true;
 }
@@ -458,7 +459,7 @@ static void client_on_unmatched(struct client *client, const struct client_respo
     const struct client_operation *operation = client_find_later(client, reply->id);
     client->counters.unmatched++;
     if (operation != NULL && reply->outcome == WIRE_OUTCOME_ANSWERED &&
-        wire_answer_decode(reply->body, &client->answer) == STATUS_OK) {
+        wire_answer_decode(reply->body, client->answer) == STATUS_OK) {
         client_learn_late(client, operation);
     }
 }

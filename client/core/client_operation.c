@@ -204,7 +204,7 @@ void client_tell(struct client *client, struct client_operation *operation,
     effect->as.complete = (struct client_completion){
         .context = operation->context,
         .result = result,
-        .answer = result == CLIENT_ANSWERED ? &client->answer : NULL,
+        .answer = result == CLIENT_ANSWERED ? client->answer : NULL,
         .id = operation->id,
         .read = operation->mode != WIRE_REQUEST_ORDERED,
         .group = operation->answered_by,
@@ -250,10 +250,10 @@ static void client_unlock(struct client *client, kv_timestamp token, uint64_t se
     KV_ASSERT(client->abandoned < CLIENT_ABANDONED_MAX);
     struct client_operation *operation = client_acquire(client, CLIENT_ROLE_GIVE_BACK);
     client->abandoned++;
-    wire_command_begin(&client->command, WIRE_OP_UNLOCK);
-    client->command.token = token;
-    client->command.number = (int64_t)sequence;
-    wire_command_encode(&client->command, &operation->command);
+    wire_command_begin(client->command, WIRE_OP_UNLOCK);
+    client->command->token = token;
+    client->command->number = (int64_t)sequence;
+    wire_command_encode(client->command, &operation->command);
     operation->op = WIRE_OP_UNLOCK;
     operation->deadline = kv_instant_add(client->now, CLIENT_ABANDONED_US);
     client_route_alone(operation, KV_GROUP_ORACLE);

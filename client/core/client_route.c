@@ -11,9 +11,9 @@
 
 struct wire_command *client_decode(struct client *client, kv_slice body)
 {
-    const enum status status = wire_command_decode(body, &client->command);
+    const enum status status = wire_command_decode(body, client->command);
     KV_ASSERT(status == STATUS_OK); /* our own bytes */
-    return &client->command;
+    return client->command;
 }
 
 /* ---- Owners ---- */
@@ -110,7 +110,7 @@ static void client_apply_policy(const struct client *client,
 /* The attempt of client->command, whose owners are found. False: it cannot be, and the operation has ended. */
 static bool client_route_over(struct client *client, struct client_operation *operation)
 {
-    struct wire_command *command = &client->command;
+    struct wire_command *command = client->command;
     client_apply_policy(client, operation, command);
     command->exec = operation->exec;
     command->ranges.span = client->partitions;

@@ -225,7 +225,7 @@ static void client_scan_merge(struct client *client, struct client_scan *scan,
 /* Merge the answers of all partitions. */
 static void client_scan_merge_all(struct client *client, struct client_scan *scan)
 {
-    const struct wire_answer *page = &client->answer;
+    const struct wire_answer *page = client->answer;
     scan->row_count = 0;
     scan->key_count = 0;
     scan->more = false;
@@ -233,7 +233,7 @@ static void client_scan_merge_all(struct client *client, struct client_scan *sca
     for (uint32_t i = 0; i < scan->part_count; i++) {
         struct client_scan_share *share = &scan->shares[i];
         const enum status status =
-            wire_answer_decode(kv_buffer_slice(&scan->answers[i]), &client->answer);
+            wire_answer_decode(kv_buffer_slice(&scan->answers[i]), client->answer);
         KV_ASSERT(status == STATUS_OK); /* it was when it came */
         client_scan_merge(client, scan, page);
         share->rows = page->row_count;
@@ -324,11 +324,12 @@ static void client_scan_finish(struct client *client, struct client_operation *o
             (struct wire_row){.value = kv_slice_of(scan->digest_bytes, WIRE_DIGEST_BYTES)};
     }
     scan->row_count = client_scan_certain_rows(scan);
-    wire_answer_begin(&client->answer, WIRE_VERDICT_OK);
-    client->answer.more = scan->more;
-    client->answer.number = (int64_t)scan->key_count;
-    client->answer.row_count = scan->row_count;
-    memcpy(client->answer.rows, scan->rows, scan->row_count * sizeof *scan->rows);
+    wire_answer_begin(client->answer, WIRE_VERDICT_OK);
+    wire_answer_reserve(client->answer, scan->row_count);
+    client->answer->more = scan->more;
+    client->answer->number = (int64_t)scan->key_count;
+    client->answer->row_count = scan->row_count;
+    memcpy(client->answer->rows, scan->rows, scan->row_count * sizeof *scan->rows);
     const bool alone = scan->part_count == 1;
     operation->answered_by = (kv_group_id){alone ? 1 : 0};
     client_tell(client, operation, CLIENT_ANSWERED, alone ? reply : NULL, "");
@@ -380,26 +381,26 @@ void client_scan_on_part(struct client *client, struct client_operation *part,
     struct kv_buffer *copy = &scan->answers[part->part];
     kv_buffer_clear(copy);
     kv_buffer_append(copy, reply->body.data, reply->body.size);
-    if (client->answer.verdict == WIRE_VERDICT_TOO_OLD) {
+    if (client->answer->verdict == WIRE_VERDICT_TOO_OLD) {
         client_fail(client, operation, CLIENT_ANSWERED, "");
         return;
     }
-    if (!client_is_page_sound(scan, scan->shares[part->part].limit, &client->answer)) {
+    if (!client_is_page_sound(scan, scan->shares[part->part].limit, client->answer)) {
         client_fail(client, operation, CLIENT_PROTOCOL, "an answer could not be decoded");
         return;
     }
     scan->arrived[part->part] = reply->timestamp;
     if (!operation->aimed) {
-        client_scan_note(scan, part->part, &client->answer);
+        client_scan_note(scan, part->part, client->answer);
     }
     operation->sendings += part->sendings;
     scan->parts[part->part] = NULL;
     scan->left--;
     client_release(client, part);
     if (client_scan_is(scan, WIRE_SCAN_COUNT)) {
-        wire_digest_add(&scan->digest, wire_digest_read(client->answer.rows[0].value.data));
-        if (client->answer.more) {
-            client_scan_ask(client, operation, part->part, client->answer.rows[0].key);
+        wire_digest_add(&scan->digest, wire_digest_read(client->answer->rows[0].value.data));
+        if (client->answer->more) {
+            client_scan_ask(client, operation, part->part, client->answer->rows[0].key);
         }
     }
     if (scan->left > 0 || !client_scan_ask_again(client, operation) || scan->left > 0) {

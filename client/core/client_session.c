@@ -66,8 +66,8 @@ static void client_give_id(const struct client *client, struct client_session *s
 static void client_encode_bare(struct client *client, struct client_operation *operation,
                                enum wire_op op)
 {
-    wire_command_begin(&client->command, op);
-    wire_command_encode(&client->command, &operation->command);
+    wire_command_begin(client->command, op);
+    wire_command_encode(client->command, &operation->command);
     operation->op = op;
     operation->mode = WIRE_REQUEST_ORDERED;
     client_route_alone(operation, KV_GROUP_ORACLE);
@@ -212,10 +212,10 @@ void client_on_opened(struct client *client, struct client_operation *operation,
                       const struct wire_reply *reply)
 {
     kv_session_id id = {reply->timestamp};
-    if (client->answer.verdict == WIRE_VERDICT_EXISTS) { /* an earlier sending has registered it */
-        id.registered.clock.value = (uint64_t)client->answer.number;
-        id.registered.group.value = (uint16_t)client->answer.hint;
-    } else if (client->answer.verdict != WIRE_VERDICT_OK) {
+    if (client->answer->verdict == WIRE_VERDICT_EXISTS) { /* an earlier sending has registered it */
+        id.registered.clock.value = (uint64_t)client->answer->number;
+        id.registered.group.value = (uint16_t)client->answer->hint;
+    } else if (client->answer->verdict != WIRE_VERDICT_OK) {
         id.registered.clock.value = 0;
     }
     if (kv_session_is_none(id) || client_session_of(client, id) != NULL) {

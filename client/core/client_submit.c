@@ -90,8 +90,9 @@ static void client_keep_command(struct client *client, struct client_operation *
         wire_command_encode(command, &operation->command);
         return;
     }
-    struct wire_command *copy = &client->command;
+    struct wire_command *copy = client->command;
     wire_command_begin(copy, WIRE_OP_CREATE);
+    wire_command_reserve(copy, command->key_count);
     copy->target.value = 1;
     copy->no_wait = command->no_wait;
     copy->ttl_ms = command->ttl_ms;

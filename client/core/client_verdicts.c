@@ -74,6 +74,7 @@ static void client_fill_places(struct wire_answer *answer, const struct wire_com
 {
     const bool ok = answer->verdict == WIRE_VERDICT_OK;
     answer->place_count = command->key_count;
+    wire_answer_reserve(answer, answer->place_count);
     for (uint32_t i = 0; i < command->key_count; i++) {
         answer->places[i] = (struct wire_place){
             .key = i, .verdict = answer->verdict, .group = ok ? command->target : KV_GROUP_ORACLE};
@@ -152,10 +153,11 @@ static void client_merge(struct client_operation *operation, const struct wire_a
 static void client_verdicts_complete(struct client *client, struct client_operation *operation,
                                      const struct wire_reply *reply)
 {
-    struct wire_answer *answer = &client->answer;
+    struct wire_answer *answer = client->answer;
     const struct client_verdicts *verdicts = operation->verdicts;
     if (verdicts != NULL) {
         answer->place_count = verdicts->count;
+        wire_answer_reserve(answer, answer->place_count);
         memcpy(answer->places, verdicts->places, verdicts->count * sizeof *verdicts->places);
     }
     if (answer->place_count == 1) {
@@ -176,7 +178,7 @@ static void client_verdicts_complete(struct client *client, struct client_operat
 static void client_verdicts_take(struct client *client, struct client_operation *operation,
                                  const struct wire_reply *reply)
 {
-    const struct wire_answer *answer = &client->answer;
+    const struct wire_answer *answer = client->answer;
     const struct client_tally tally = client_count_keys(answer);
     const uint32_t again = tally.stale + tally.pinned + tally.deferred;
     for (uint32_t i = 0; i < answer->place_count; i++) {
@@ -200,10 +202,10 @@ bool client_verdicts_on_answer(struct client *client, struct client_operation *o
                                const struct wire_reply *reply)
 {
     if (operation->role != CLIENT_ROLE_USER || !wire_op_is_per_key(operation->op) ||
-        client_verdict_is_of_message(client->answer.verdict)) {
+        client_verdict_is_of_message(client->answer->verdict)) {
         return false;
     }
-    switch (client_make_sense(&client->answer, client_decode(client, client_body_of(operation)))) {
+    switch (client_make_sense(client->answer, client_decode(client, client_body_of(operation)))) {
     case CLIENT_SENSE_WHOLE:
         return false;
     case CLIENT_SENSE_NONE:

@@ -124,6 +124,7 @@ static bool kv_read_options(const kv_client_options *given, kv_client_options *r
 
 static void kv_open_work(kv_client *client, void *settings)
 {
+    wire_command_new(&client->command);
     if (net_client_open(client->transport, &client->net) == STATUS_OK) {
         client_make(settings, kv_now(), &client->core);
     } else if (errno == ENOMEM) {
@@ -185,6 +186,7 @@ kv_status kv_client_open(const char *endpoints, const kv_client_options *options
         kv_sealed_close(&client->sealed);
         kv_keys_close(&client->keys);
         client_destroy(&client->core);
+        wire_command_destroy(&client->command);
         net_client_close(&client->net);
         kv_free(client);
         return status;
@@ -580,6 +582,9 @@ static void kv_free_client(kv_client *client)
         kv_buffer_close(&client->read_ahead.chunks[i]);
     }
     kv_buffer_close(&client->names);
+    kv_buffer_close(&client->places);
+    kv_buffer_close(&client->rows);
+    wire_command_destroy(&client->command);
     kv_free(client);
 }
 

@@ -38,7 +38,7 @@ static kv_status kv_check_bytes(kv_client *client, kv_bytes bytes, const char *w
 
 static kv_status kv_check_key(kv_client *client, kv_bytes key)
 {
-    const size_t min = client->command.op == WIRE_OP_SCAN ? 0 : 1; /* its bounds may be open */
+    const size_t min = client->command->op == WIRE_OP_SCAN ? 0 : 1; /* its bounds may be open */
     return kv_check_bytes(client, key, "key", min, client_limits(client->core).key_bytes_max);
 }
 
@@ -51,7 +51,7 @@ static kv_status kv_add_key(kv_client *client, kv_bytes key)
 {
     const kv_status status = kv_check_key(client, key);
     if (status == KV_OK) {
-        client->command.keys[client->command.key_count++] = kv_slice_of_bytes(key);
+        client->command->keys[client->command->key_count++] = kv_slice_of_bytes(key);
     }
     return status;
 }
@@ -60,7 +60,7 @@ static kv_status kv_add_value(kv_client *client, kv_bytes value)
 {
     const kv_status status = kv_check_value(client, value);
     if (status == KV_OK) {
-        client->command.values[client->command.value_count++] = kv_slice_of_bytes(value);
+        client->command->values[client->command->value_count++] = kv_slice_of_bytes(value);
     }
     return status;
 }
@@ -83,6 +83,9 @@ static kv_status kv_add_many(kv_client *client, const kv_op *op, bool values)
         return KV_INVALID;
     }
     kv_status status = kv_check_count(client, op->count, KV_COMMAND_KEYS_MAX);
+    if (status == KV_OK) {
+        wire_command_reserve(client->command, op->count);
+    }
     for (uint32_t i = 0; i < op->count && status == KV_OK; i++) {
         status = kv_add_key(client, op->keys[i]);
         if (status == KV_OK && values) {
@@ -116,7 +119,7 @@ static bool kv_is_ascending(const struct wire_command *command)
  * the one. */
 static kv_status kv_sort_keys(kv_client *client, bool repeat)
 {
-    struct wire_command *command = &client->command;
+    struct wire_command *command = client->command;
     const uint32_t per_key =
         command->key_count == 0 ? 0 : command->value_count / command->key_count;
     client->reordered = !kv_is_ascending(command);
@@ -233,7 +236,7 @@ static kv_status kv_add_step(kv_client *client, const kv_step *given, bool guard
 
 static kv_status kv_add_range(kv_client *client, const kv_step *given, enum wire_range_use use)
 {
-    struct wire_ranges *ranges = &client->command.ranges;
+    struct wire_ranges *ranges = &client->command->ranges;
     const uint32_t max = client_limits(client->core).key_bytes_max;
     kv_status status = kv_check_bytes(client, given->key, "bound", 0, max);
     status = status == KV_OK ? kv_check_bytes(client, given->value, "bound", 0, max) : status;
@@ -244,7 +247,7 @@ static kv_status kv_add_range(kv_client *client, const kv_step *given, enum wire
         kv_set_error(client, "a transaction has at most %u ranges", kv_ranges_max(client));
         return KV_TOO_LARGE;
     }
-    if (wire_command_has_token(&client->command)) {
+    if (wire_command_has_token(client->command)) {
         kv_set_error(client, "a command with a range cannot run under a lock");
         return KV_INVALID;
     }
@@ -266,7 +269,7 @@ static kv_status kv_add_range(kv_client *client, const kv_step *given, enum wire
 static kv_status kv_add_list(kv_client *client, uint32_t list, const kv_step *steps, uint32_t count,
                              struct kv_named *named)
 {
-    struct wire_command *command = &client->command;
+    struct wire_command *command = client->command;
     uint32_t *added = list == 0 ? &command->guard_count : &command->branch_count[list - 1];
     kv_status status = KV_OK;
     for (uint32_t i = 0; i < count && status == KV_OK; i++) {
@@ -290,7 +293,7 @@ static kv_status kv_add_list(kv_client *client, uint32_t list, const kv_step *st
 /* Number the keys of the steps: ascending, each once. */
 static kv_status kv_number_keys(kv_client *client, struct kv_named *named, uint32_t count)
 {
-    struct wire_command *command = &client->command;
+    struct wire_command *command = client->command;
     const uint32_t max = client_limits(client->core).command_keys_max;
     qsort(named, count, sizeof *named, kv_compare_named);
     for (uint32_t i = 0; i < count; i++) {
@@ -310,7 +313,7 @@ static kv_status kv_number_keys(kv_client *client, struct kv_named *named, uint3
 
 static kv_status kv_add_txn(kv_client *client, const kv_op *op)
 {
-    struct wire_command *command = &client->command;
+    struct wire_command *command = client->command;
     const kv_step *const lists[] = {op->guards, op->steps, op->otherwise};
     const uint32_t counts[] = {op->guard_count, op->step_count, op->otherwise_count};
     const uint64_t all = (uint64_t)counts[0] + counts[1] + counts[2];
@@ -325,6 +328,7 @@ static kv_status kv_add_txn(kv_client *client, const kv_op *op)
             return KV_INVALID;
         }
     }
+    wire_command_reserve(command, (uint32_t)all);
     struct kv_named *named = kv_alloc((size_t)all * sizeof *named);
     kv_status status = KV_OK;
     for (uint32_t list = 0; list < 3 && status == KV_OK; list++) {
@@ -369,7 +373,7 @@ static uint32_t kv_limit_of(const kv_op *op)
 static kv_status kv_add_one(kv_client *client, const kv_op *op)
 {
     kv_status status = kv_add_key(client, op->key);
-    const uint32_t values = wire_op_row(client->command.op)->values_per_key;
+    const uint32_t values = wire_op_row(client->command->op)->values_per_key;
     if (status == KV_OK && values == 2) {
         status = kv_add_value(client, op->expect);
     }
@@ -380,15 +384,15 @@ static kv_status kv_add_one(kv_client *client, const kv_op *op)
         kv_set_error(client, "a ttl cannot be combined with a token or no_wait");
         return KV_INVALID;
     }
-    client->command.number = wire_op_has(client->command.op, WIRE_TRAIT_SIGNED) ? op->number
-                             : op->code == KV_OP_TTL                            ? WIRE_GET_TTL
-                                                                                : 0;
+    client->command->number = wire_op_has(client->command->op, WIRE_TRAIT_SIGNED) ? op->number
+                              : op->code == KV_OP_TTL                             ? WIRE_GET_TTL
+                                                                                  : 0;
     return status;
 }
 
 static kv_status kv_add_place(kv_client *client, const kv_op *op)
 {
-    client->command.target.value = (uint16_t)op->partition;
+    client->command->target.value = (uint16_t)op->partition;
     if (op->partition >= KV_GROUPS_MAX || (op->code == KV_OP_MOVE && op->partition == 0)) {
         kv_set_error(client, "there is no partition %u", op->partition);
         return KV_INVALID;
@@ -422,7 +426,7 @@ static kv_status kv_add_call(kv_client *client, const kv_op *op)
     }
     const struct wire_call call = {kv_slice_of_bytes(op->expect), kv_slice_of_bytes(op->value),
                                    kv_buffer_slice(&client->names)};
-    wire_command_begin_call(&client->command, kv_slice_of_bytes(op->key), call,
+    wire_command_begin_call(client->command, kv_slice_of_bytes(op->key), call,
                             (uint32_t)op->number);
     return status;
 }
@@ -444,8 +448,8 @@ static kv_status kv_read_fields(kv_client *client, const kv_op *op)
     case KV_OP_KEYS:
     case KV_OP_SCAN_REVERSE:
     case KV_OP_COUNT:
-        client->command.number = kv_scan_bits(op->code);
-        client->command.limit = kv_limit_of(op);
+        client->command->number = kv_scan_bits(op->code);
+        client->command->limit = kv_limit_of(op);
         return kv_add_scan(client, op);
     case KV_OP_DELETE_RANGE:
         return kv_add_range(client, &(kv_step){.key = op->from, .value = op->to},
@@ -465,10 +469,10 @@ static kv_status kv_read_fields(kv_client *client, const kv_op *op)
     case KV_OP_HISTORY:
     case KV_OP_LOCKS:
     case KV_OP_SESSIONS:
-        client->command.limit = kv_limit_of(op);
+        client->command->limit = kv_limit_of(op);
         return KV_OK;
     case KV_OP_LOCK:
-        client->command.shared = op->shared;
+        client->command->shared = op->shared;
         return kv_add_each(client, op, false);
     case KV_OP_SESSION:
     case KV_OP_CLIENT_END:
@@ -481,7 +485,7 @@ static kv_status kv_read_fields(kv_client *client, const kv_op *op)
 
 static kv_status kv_check_total(kv_client *client)
 {
-    const struct wire_command *command = &client->command;
+    const struct wire_command *command = client->command;
     const uint32_t steps = wire_command_step_count(command);
     size_t size = KV_COMMAND_HEAD_BYTES + command->ranges.count * KV_COMMAND_RANGE_BYTES;
     for (uint32_t i = 0; i < command->key_count; i++) {
@@ -505,7 +509,7 @@ static kv_status kv_check_total(kv_client *client)
 /* What may be said of locks, with which operation. */
 static bool kv_read_lock(kv_client *client, const kv_op *op)
 {
-    const enum wire_op code = client->command.op;
+    const enum wire_op code = client->command->op;
     const bool about =
         op->code == KV_OP_UNLOCK || op->code == KV_OP_KEEPALIVE || op->code == KV_OP_CLIENT_END;
     const bool under = wire_op_runs_under_lock(code) &&
@@ -522,16 +526,16 @@ static bool kv_read_lock(kv_client *client, const kv_op *op)
         kv_set_error(client, "no_wait does not apply to this operation");
         return false;
     }
-    client->command.token.clock.value = op->token.clock;
-    client->command.token.group.value = (uint16_t)op->token.group;
-    client->command.no_wait = op->no_wait;
+    client->command->token.clock.value = op->token.clock;
+    client->command->token.group.value = (uint16_t)op->token.group;
+    client->command->no_wait = op->no_wait;
     return true;
 }
 
 /* How long it lasts: a lock, a session, or the keys that are set. */
 static bool kv_read_life(kv_client *client, const kv_op *op)
 {
-    struct wire_command *command = &client->command;
+    struct wire_command *command = client->command;
     if (wire_op_has(command->op, WIRE_TRAIT_GRANTS)) {
         command->ttl_ms = op->ttl_ms;
         if (op->ttl_ms == 0 || op->ttl_ms > KV_LOCK_TTL_MS_MAX) {
@@ -604,7 +608,7 @@ kv_status kv_read_op(kv_client *client, const kv_op *op)
         return KV_INVALID;
     }
     client->reordered = false;
-    wire_command_begin(&client->command, ops[op->code]);
+    wire_command_begin(client->command, ops[op->code]);
     const bool valid = kv_read_lock(client, op) && kv_read_life(client, op);
     const kv_status status = valid ? kv_read_fields(client, op) : KV_INVALID;
     return status == KV_OK ? kv_check_total(client) : status;

@@ -28,7 +28,7 @@ kv_status kv_directory_get(kv_client *client, struct wire_directory *ret)
 static void prepare(kv_client *client, void *context)
 {
     const struct wire_directory *const *next = context;
-    wire_command_begin_directory(&client->command, *next, &client->piece);
+    wire_command_begin_directory(client->command, *next, &client->piece);
 }
 
 kv_status kv_directory_set(kv_client *client, const struct wire_directory *next)
@@ -44,13 +44,13 @@ uint32_t kv_directory_added(const kv_client *client, uint32_t partitions)
 
 kv_status kv_directory_tags(kv_client *client)
 {
-    wire_command_begin(&client->command, WIRE_OP_TAGS);
+    wire_command_begin(client->command, WIRE_OP_TAGS);
     return kv_execute_command(client, (struct kv_sending){0}, NULL);
 }
 
 kv_status kv_directory_skip(kv_client *client, kv_slice tag, kv_timestamp batch)
 {
-    struct wire_command *command = &client->command;
+    struct wire_command *command = client->command;
     wire_command_begin(command, WIRE_OP_SETTLE);
     command->keys[command->key_count++] = tag;
     command->values[command->value_count++] = (kv_slice){0};

@@ -124,14 +124,14 @@ struct kv_client {
     struct wire_frame_reader reader;
     struct wire_message message_in;
     struct wire_message message_out;
-    struct wire_command command;
+    struct wire_command *command;
     struct kv_buffer names; /* of that, if it is a CALL */
 
     bool reordered; /* the keys of `command` are not in the caller's order */
-    uint32_t place_of[KV_COMMAND_KEYS_MAX];    /* then, where the caller's key i is */
-    kv_place places[KV_COMMAND_KEYS_MAX];      /* of `result` */
-    struct wire_row rows[KV_COMMAND_KEYS_MAX]; /* of `result`, if the keys were reordered */
-    struct kv_result result;                   /* given to callbacks */
+    uint32_t place_of[KV_COMMAND_KEYS_MAX]; /* then, where the caller's key i is */
+    struct kv_buffer places;                /* room for those of `result` */
+    struct kv_buffer rows;                  /* the same, if the keys were reordered */
+    struct kv_result result;                /* given to callbacks */
     struct kv_call *calls, *free_calls;
     uint32_t flying;          /* of the calls */
     bool spent;               /* it has found no memory: kv_memory.c */

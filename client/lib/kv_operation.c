@@ -19,7 +19,7 @@ static struct kv_call *kv_call_new(kv_client *client, kv_done done, void *contex
                              .context = context,
                              .older = call->older,
                              .frames_before = client->frames_finished,
-                             .writes = !wire_op_is_read_only(client->command.op)};
+                             .writes = !wire_op_is_read_only(client->command->op)};
     return call;
 }
 
@@ -44,13 +44,13 @@ static void kv_call_remember_level(struct kv_call *call, const struct wire_comma
 static void kv_call_remember_command(kv_client *client, struct kv_call *call, bool counts)
 {
     call->had_map = client->discovery.welcomes > 0;
-    if (wire_command_is_page(&client->command)) {
+    if (wire_command_is_page(client->command)) {
         call->summary = counts ? KV_SUMMARY_COUNT : KV_SUMMARY_PAGE;
     }
     if (client_level(client->core).number < WIRE_VERSION) {
-        kv_call_remember_level(call, &client->command);
+        kv_call_remember_level(call, client->command);
     }
-    call->has_ranges = client->command.ranges.count > 0;
+    call->has_ranges = client->command->ranges.count > 0;
 }
 
 /* The same for a caller's operation. */
@@ -116,7 +116,7 @@ static struct client_event kv_submit_event(kv_client *client, struct kv_call *ca
     return (struct client_event){
         .kind = CLIENT_EVENT_SUBMIT,
         .now = now,
-        .submit = {.command = &client->command,
+        .submit = {.command = client->command,
                    .deadline = sending.deadline_us != 0
                                    ? (kv_instant){sending.deadline_us}
                                    : kv_instant_add(now, (client->timeout_ms + wait_ms) * 1000),
@@ -261,7 +261,7 @@ static bool kv_waiter_init(const kv_client *client, kv_result **ret, struct kv_w
 /* Wait for the command that has just been submitted. */
 static kv_status kv_await(kv_client *client, struct kv_waiter *waiter, kv_result **ret)
 {
-    const bool writes = !wire_op_is_read_only(client->command.op);
+    const bool writes = !wire_op_is_read_only(client->command->op);
     while (!waiter->done) { /* ends: the core completes everything at its deadline */
         (void)kv_client_run(client, -1);
     }

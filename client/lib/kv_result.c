@@ -79,7 +79,9 @@ static kv_status kv_status_of(const struct client_completion *completion)
 static void kv_make_places(kv_client *client, const struct kv_call *call,
                            const struct wire_answer *answer)
 {
-    client->result.places = client->places;
+    kv_buffer_reserve(&client->places, (answer->place_count + 1) * sizeof(kv_place)); /* not NULL */
+    kv_place *places = (void *)client->places.data;
+    client->result.places = places;
     if (!call->each && call->place_of != NULL) {
         return; /* MGET and MPUT have none for their callers */
     }
@@ -87,9 +89,9 @@ static void kv_make_places(kv_client *client, const struct kv_call *call,
     for (uint32_t i = 0; i < answer->place_count; i++) {
         const uint32_t at = call->place_of == NULL ? i : call->place_of[i];
         const struct wire_place *place = &answer->places[at];
-        client->places[i] = (kv_place){.status = kv_status_of_verdict(place->verdict),
-                                       .partition = place->group.value,
-                                       .version = place->version.clock.value};
+        places[i] = (kv_place){.status = kv_status_of_verdict(place->verdict),
+                               .partition = place->group.value,
+                               .version = place->version.clock.value};
     }
 }
 
@@ -100,10 +102,12 @@ static void kv_make_rows(kv_client *client, const struct kv_call *call,
     if (call->place_of == NULL || answer->row_count == 0) {
         return;
     }
+    kv_buffer_reserve(&client->rows, call->key_count * sizeof(struct wire_row));
+    struct wire_row *rows = (void *)client->rows.data;
     for (uint32_t i = 0; i < call->key_count; i++) {
-        client->rows[i] = answer->rows[call->place_of[i]];
+        rows[i] = answer->rows[call->place_of[i]];
     }
-    client->result.rows = client->rows;
+    client->result.rows = rows;
     client->result.count = call->key_count;
 }
 
@@ -111,7 +115,7 @@ static void kv_make_rows(kv_client *client, const struct kv_call *call,
 static kv_status kv_status_of_each(const kv_client *client, kv_status status)
 {
     for (uint32_t i = 0; i < client->result.place_count && status == KV_OK; i++) {
-        status = client->places[i].status;
+        status = client->result.places[i].status;
     }
     return status;
 }

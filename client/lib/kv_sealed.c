@@ -69,7 +69,7 @@ struct kv_sealed {
     uint64_t answer_us; /* rises at once, and falls slowly */
     const char *doubt;  /* since the last answer that was believed */
     uint32_t doubted;
-    struct wire_answer answer;
+    struct wire_answer *answer;
 };
 
 /* The slot of an address. Connects if the address is new. */
@@ -92,6 +92,7 @@ void kv_sealed_open(kv_client *client, void *card)
 {
     const struct service_card *given = card;
     struct kv_sealed *bft = client->sealed = kv_alloc_zero(1, sizeof *bft);
+    wire_answer_new(&bft->answer);
     const bft_secret random = bft_secret_new();
     bft->belief.trust = (struct bft_trust){bft_sodium(), given->key};
     bft->unfit = service_client_secret(&bft->secret);
@@ -113,6 +114,7 @@ void kv_sealed_close(struct kv_sealed **bft)
         kv_buffer_close(&(*bft)->bytes);
         kv_buffer_close(&(*bft)->frame);
         kv_buffer_close(&(*bft)->kept);
+        wire_answer_destroy(&(*bft)->answer);
         explicit_bzero(&(*bft)->secret, sizeof(bft_secret));
         kv_free(*bft);
         *bft = NULL;
@@ -341,8 +343,8 @@ static void on_answer(kv_client *client, const struct bft_answer *answer, uint64
             answer->id, WIRE_OUTCOME_ANSWERED, THE_NODE, answer->timestamp, {index}, answer->body}};
     switch ((enum bft_outcome)answer->outcome) {
     case BFT_ANSWERED:
-        if (wire_answer_decode(answer->body, &bft->answer) == STATUS_OK &&
-            bft->answer.verdict == WIRE_VERDICT_SESSION_UNKNOWN) {
+        if (wire_answer_decode(answer->body, bft->answer) == STATUS_OK &&
+            bft->answer->verdict == WIRE_VERDICT_SESSION_UNKNOWN) {
             message.from.value++;
         }
         break;
@@ -353,9 +355,9 @@ static void on_answer(kv_client *client, const struct bft_answer *answer, uint64
         message.as.reply.outcome = WIRE_OUTCOME_BUSY;
         break;
     case BFT_UNSUPPORTED:
-        wire_answer_begin(&bft->answer, WIRE_VERDICT_UNSUPPORTED);
+        wire_answer_begin(bft->answer, WIRE_VERDICT_UNSUPPORTED);
         kv_buffer_clear(&bft->bytes);
-        wire_answer_encode(&bft->answer, &bft->bytes);
+        wire_answer_encode(bft->answer, &bft->bytes);
         message.as.reply.body = kv_buffer_slice(&bft->bytes);
         break;
     }

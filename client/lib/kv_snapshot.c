@@ -96,7 +96,7 @@ static void ask(kv_snapshot *snapshot, uint32_t group, bool leader, uint64_t unt
                                    .node = leader ? KV_NODE_NONE : snapshot->views[group].node};
     struct reply *reply = &snapshot->replies[group];
     KV_ASSERT(!reply->pending && reply->result == NULL); /* SN6: rounds do not overlap */
-    client->command.view = (struct wire_view){snapshot->views[group].id, snapshot->opener, 0};
+    client->command->view = (struct wire_view){snapshot->views[group].id, snapshot->opener, 0};
     const struct kv_sending sending = {.deadline_us = until_us, .aim = &aim, .stale_ok = !leader};
     reply->pending = true;
     const kv_status status = kv_submit_command(client, sending, on_reply, reply);
@@ -123,7 +123,7 @@ static kv_status await_replies(kv_snapshot *snapshot)
 
 static void ask_view(kv_snapshot *snapshot, uint32_t group, int64_t bits, uint64_t until_us)
 {
-    struct wire_command *command = &snapshot->client->command;
+    struct wire_command *command = snapshot->client->command;
     await_room(snapshot->client);
     wire_command_begin(command, WIRE_OP_VIEW);
     command->keys[command->key_count++] = snapshot->range.from;
@@ -470,8 +470,9 @@ static void forgive_touches(kv_snapshot *snapshot, const bool touched[KV_GROUPS_
 /* Ask each view for the missing keys that it is believed to have, or for the other ones. */
 static kv_status look_up(kv_snapshot *snapshot, struct lookup *lookup, bool believed)
 {
-    struct wire_command *command = &snapshot->client->command;
+    struct wire_command *command = snapshot->client->command;
     bool touched[KV_GROUPS_MAX] = {false};
+    KV_ASSERT(lookup->count <= command->room.count); /* checking the operation has made room */
     for (uint32_t g = 1; g <= snapshot->count; g++) {
         uint64_t until_us = lookup->until_us;
         await_room(snapshot->client);
@@ -549,7 +550,7 @@ static kv_status read_keys(kv_snapshot *snapshot, const kv_op *op, struct lookup
 static kv_status read_range(kv_snapshot *snapshot, const kv_op *op, kv_result **ret)
 {
     kv_client *client = snapshot->client;
-    struct wire_command *command = &client->command;
+    struct wire_command *command = client->command;
     const struct wire_range range = wire_range_common(wire_command_range(command), snapshot->range);
     const struct client_aim aim = {.views = snapshot->views + 1, .view_count = snapshot->count};
     command->keys[0] = range.from;

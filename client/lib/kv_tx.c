@@ -311,7 +311,7 @@ static kv_status run_guarded(kv_tx *tx, kv_op op, const kv_result **ret)
 static bool read_unordered(kv_tx *tx, uint32_t count, kv_status *ret)
 {
     kv_client *client = tx->client;
-    struct wire_command *command = &client->command;
+    struct wire_command *command = client->command;
     const kv_result *found = NULL;
     if (client->sealed != NULL || client_level(client->core).number < WIRE_LEVEL_RANGES ||
         tx->read_bytes > REREAD_BYTES_MAX || tx->guards + count > kv_client_steps_max(client)) {
@@ -323,6 +323,7 @@ static bool read_unordered(kv_tx *tx, uint32_t count, kv_status *ret)
         }
     }
     wire_command_begin(command, WIRE_OP_MGET);
+    wire_command_reserve(command, count + tx->guards);
     command->number = WIRE_MGET_VERSIONS;
     for (uint32_t i = 0; i < count; i++) {
         command->keys[command->key_count++] = tx->rows[tx->wanted[i]].key;
@@ -569,7 +570,7 @@ static kv_status read_page(kv_tx *tx, struct page *page)
     uint8_t room[KV_KEY_BYTES_MAX];
     forget_fetched(tx);
     (void)kv_read_op(tx->client, &op); /* its bounds have been checked */
-    tx->client->command.number |= WIRE_SCAN_VERSIONS;
+    tx->client->command->number |= WIRE_SCAN_VERSIONS;
     kv_status status = fetch_command(tx, KV_POLICY_DEFAULT, &stored);
     if (status != KV_OK) {
         return status;
@@ -594,7 +595,7 @@ static kv_status scan(kv_tx *tx, const kv_op *op)
 {
     const bool counts = op->code == KV_OP_COUNT;
     struct page page = {.reverse = op->code == KV_OP_SCAN_REVERSE,
-                        .limit = counts ? KV_SCAN_ROWS_MAX : tx->client->command.limit,
+                        .limit = counts ? KV_SCAN_ROWS_MAX : tx->client->command->limit,
                         .rest = {slice_of(op->from), slice_of(op->to)},
                         .more = true};
     int64_t total = 0;

@@ -87,9 +87,9 @@ static void prepare_change(kv_client *client, void *context)
     const struct change *change = context;
     kv_buffer_clear(&client->piece);
     wire_user_change_encode(change->kind, &change->user, &client->piece);
-    wire_command_begin(&client->command, WIRE_OP_USER);
-    client->command.keys[client->command.key_count++] = change->user.name;
-    client->command.values[client->command.value_count++] = kv_buffer_slice(&client->piece);
+    wire_command_begin(client->command, WIRE_OP_USER);
+    client->command->keys[client->command->key_count++] = change->user.name;
+    client->command->values[client->command->value_count++] = kv_buffer_slice(&client->piece);
 }
 
 static kv_status invalid(kv_client *client, const char *why)
@@ -194,7 +194,7 @@ kv_status kv_users_fetch(kv_client *client, struct wire_users *ret)
     struct fetched fetched = {.users = ret};
     kv_status status = begin(client);
     if (status == KV_OK) {
-        wire_command_begin(&client->command, WIRE_OP_USERS);
+        wire_command_begin(client->command, WIRE_OP_USERS);
         status = kv_execute_command(client, (struct kv_sending){0}, &fetched.result);
     }
     if (status == KV_OK) {

@@ -12,6 +12,7 @@
 void bft_encode_get(kv_slice key, struct kv_buffer *ret)
 {
     struct wire_command *command = kv_alloc(sizeof *command);
+    command->room = (struct wire_room){0};
     wire_command_begin(command, WIRE_OP_GET);
     command->keys[command->key_count++] = key;
     wire_command_encode(command, ret);
@@ -36,6 +37,7 @@ const char *bft_fact_of(struct bft_belief *belief, kv_slice key, kv_slice frame,
     const bft_digest request =
         belief->trust.crypto->hash(BFT_HASH_OF_REQUEST, (kv_slice){0}, kv_buffer_slice(&body));
     struct wire_answer *answer = kv_alloc(sizeof *answer);
+    answer->room = (struct wire_room){0};
     /* In a session a client could have got the recorded answer of another command under this one's
      * digest. */
     const bool holds = BFT_SAME(request, attested.request) &&

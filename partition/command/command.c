@@ -108,6 +108,7 @@ bool wire_command_frees(const struct wire_command *command)
 
 void wire_command_begin(struct wire_command *command, enum wire_op op)
 {
+    wire_command_reserve(command, WIRE_ROOM_MIN);
     command->op = op;
     command->exec = false;
     command->policy = WIRE_POLICY_EXCHANGE;
@@ -161,6 +162,7 @@ bool wire_command_has_session(const struct wire_command *command)
 
 void wire_answer_begin(struct wire_answer *answer, enum wire_verdict verdict)
 {
+    wire_answer_reserve(answer, WIRE_ROOM_MIN);
     answer->verdict = verdict;
     answer->number = 0;
     answer->row_count = 0;

@@ -13,6 +13,7 @@
 #include "multicast/base/status.h"
 #include "partition/command/op_row.h"
 #include "partition/command/range.h"
+#include "partition/command/room.h"
 
 /* `number` of a GET that asks how long its key lives; such a GET is a read, never ordered. The answer's is ms, or one of the other two. */
 enum { WIRE_GET_TTL = 1, WIRE_TTL_NONE = -1, WIRE_TTL_SESSION = -2 };
@@ -69,7 +70,7 @@ struct wire_command {
     uint32_t key_count;
     /* 1..KV_KEY_BYTES_MAX each; the bounds of a SCAN may be empty. Those of TXN, CREATE, MOVE and DELETE ascend strictly; with owners,
      * a policy or `exec`, none comes twice. */
-    kv_slice keys[KV_COMMAND_KEYS_MAX];
+    kv_slice *keys;
     /* The believed partition of each key, for ever part of the message (placement rule P3); 0 of them in a message to one group,
      * which is then that of all keys. */
     uint32_t owner_count;
@@ -77,8 +78,8 @@ struct wire_command {
     /* The believed home of each key, in the same way; 0 of them: those that the store was founded with [elastic.md, B0, B1]. */
     uint32_t home_count;
     uint8_t homes[KV_COMMAND_KEYS_MAX];
-    uint32_t value_count;                 /* key_count * values per key; but see rights.h */
-    kv_slice values[KV_COMMAND_KEYS_MAX]; /* at most KV_VALUE_BYTES_MAX each */
+    uint32_t value_count; /* key_count * values per key; but see rights.h */
+    kv_slice *values;     /* at most KV_VALUE_BYTES_MAX each */
     /* INCR: what to add; TICK: us; REVOKE, SESSION_END: renewals that it knows of; UNLOCK: 0, or the sequence of a LOCK that is withdrawn,
      * whose client is `token` [locks.md, T10]; else 0. */
     int64_t number;
@@ -95,7 +96,7 @@ struct wire_command {
     /* TXN, else 0: the guards, then the steps of each branch; together 1..KV_TXN_STEPS_MAX. Each key is named by one at least. */
     uint32_t guard_count;
     uint32_t branch_count[WIRE_BRANCHES];
-    struct wire_step steps[KV_TXN_STEPS_MAX];
+    struct wire_step *steps;
     uint8_t uses
         [KV_COMMAND_KEYS_MAX]; /* TXN: bits of enum wire_use, made by decoding or wire_command_mark_uses */
 
@@ -106,6 +107,12 @@ struct wire_command {
         uint32_t user;   /* set by the node that takes the request */
     } view;
     struct wire_ranges ranges; /* TXN, which then may have no keys */
+
+    struct wire_room room;
+    struct {
+        kv_slice keys[KV_COMMAND_KEYS_MAX], values[KV_COMMAND_KEYS_MAX];
+        struct wire_step steps[KV_TXN_STEPS_MAX];
+    } fixed; /* last: see room.h */
 };
 
 /* X(NAME, number, "text") A definitive verdict of a machine on a command. Only OK may have changed anything. */
@@ -157,13 +164,19 @@ struct wire_answer {
         bool
             present; /* MGET, TXN: false for an absent key, and for steps that give nothing; else true */
         const uint8_t *stat; /* WIRE_ROW_STAT_BYTES, if versions were asked for; else NULL */
-    } rows[KV_COMMAND_KEYS_MAX];
+    } * rows;
     bool more;     /* SCAN: there are rows behind the last one */
     uint32_t hint; /* MAP: partitions; SESSION_OPEN, EXISTS: group of the id; else 0 */
     /* CREATE, DELETE, MOVE, WHERE: one per key. STALE: of keys that are elsewhere, as far as known. HISTORY: one per row. OK to
      * a command that went through the oracle: one per key. Else 0. */
     uint32_t place_count;
-    struct wire_place places[KV_COMMAND_KEYS_MAX];
+    struct wire_place *places;
+
+    struct wire_room room;
+    struct {
+        struct wire_row rows[KV_COMMAND_KEYS_MAX];
+        struct wire_place places[KV_COMMAND_KEYS_MAX];
+    } fixed; /* last: see room.h */
 };
 
 /* Bytes that an encoded command or answer has beyond its keys and values, at most: once; for each key, value and row; for
@@ -242,7 +255,7 @@ bool wire_command_has_token(const struct wire_command *command);
 /* Whether what it sets is bound to a session. */
 bool wire_command_has_session(const struct wire_command *command);
 
-/* An answer without rows and places. Both structs hold arrays for the largest case, so nobody clears them. */
+/* An answer without rows and places. Neither this nor the next clears the arrays (room.h). */
 void wire_answer_begin(struct wire_answer *answer, enum wire_verdict verdict);
 
 /* A command of this op without keys and everything else. */

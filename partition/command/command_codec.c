@@ -366,10 +366,20 @@ void wire_command_encode(const struct wire_command *command, struct kv_buffer *r
 
 /* ---- Decoding ---- */
 
+/* The length of an array of a command that has been begun, which then has room for it. */
+static uint32_t read_count(struct wire_reader *reader, uint32_t max, struct wire_command *command)
+{
+    const uint32_t count = wire_read_array(reader, max);
+    if (count > WIRE_ROOM_MIN) {
+        wire_command_reserve(command, count);
+    }
+    return count;
+}
+
 static void read_keys(struct wire_reader *reader, const struct wire_op_row *shape,
                       struct wire_command *ret)
 {
-    ret->key_count = wire_read_array(reader, KV_COMMAND_KEYS_MAX);
+    ret->key_count = read_count(reader, KV_COMMAND_KEYS_MAX, ret);
     wire_reader_require(reader,
                         ret->key_count >= shape->keys_min && ret->key_count <= shape->keys_max);
     for (uint32_t i = 0; i < ret->key_count && reader->status == STATUS_OK; i++) {
@@ -463,7 +473,7 @@ static void read_txn(struct wire_reader *reader, struct wire_command *ret)
     wire_read_arity(reader, TXN_FIELDS);
     const uint32_t guards = (uint32_t)wire_read_uint(reader, KV_TXN_STEPS_MAX);
     const uint32_t then = (uint32_t)wire_read_uint(reader, KV_TXN_STEPS_MAX);
-    const uint32_t count = wire_read_array(reader, KV_TXN_STEPS_MAX);
+    const uint32_t count = read_count(reader, KV_TXN_STEPS_MAX, ret);
     wire_reader_require(reader, guards + then <= count && ret->op == WIRE_OP_TXN);
     for (uint32_t i = 0; i < count && reader->status == STATUS_OK; i++) {
         read_step(reader, ret, i < guards, &ret->steps[i]);
@@ -520,7 +530,7 @@ enum status wire_command_decode(kv_slice bytes, struct wire_command *ret)
     }
     wire_command_begin(ret, (enum wire_op)op);
     read_keys(&reader, shape, ret);
-    ret->value_count = wire_read_array(&reader, KV_COMMAND_KEYS_MAX);
+    ret->value_count = read_count(&reader, KV_COMMAND_KEYS_MAX, ret);
     wire_reader_require(&reader, values_fit(ret, shape));
     for (uint32_t i = 0; i < ret->value_count && reader.status == STATUS_OK; i++) {
         ret->values[i] = wire_read_bytes(&reader, shape->values_per_key == 0 ? KV_KEY_BYTES_MAX
@@ -641,6 +651,7 @@ enum status wire_answer_decode(kv_slice bytes, struct wire_answer *ret)
     ret->verdict = read_verdict(&reader);
     ret->number = wire_read_int(&reader);
     ret->row_count = wire_read_array(&reader, KV_COMMAND_KEYS_MAX);
+    wire_answer_reserve(ret, ret->row_count);
     for (uint32_t i = 0; i < ret->row_count && reader.status == STATUS_OK; i++) {
         read_row(&reader, &ret->rows[i]);
     }
@@ -649,6 +660,7 @@ enum status wire_answer_decode(kv_slice bytes, struct wire_answer *ret)
     ret->place_count = 0;
     if (fields == ANSWER_FIELDS_ALL && reader.status == STATUS_OK) {
         ret->place_count = wire_read_array(&reader, KV_COMMAND_KEYS_MAX);
+        wire_answer_reserve(ret, ret->place_count);
         wire_reader_require(&reader, ret->place_count > 0); /* else the field is not there */
         for (uint32_t i = 0; i < ret->place_count && reader.status == STATUS_OK; i++) {
             read_place(&reader, &ret->places[i]);

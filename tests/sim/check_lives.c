@@ -172,8 +172,8 @@ void check_lives_run(const struct history *history, uint64_t clock_rate_permille
                           .report = report,
                           .found = ret,
                           .rate = clock_rate_permille,
-                          .command = kv_alloc(sizeof(*check.command)),
-                          .answer = kv_alloc(sizeof(*check.answer)),
+                          .command = kv_alloc_zero(1, sizeof(*check.command)),
+                          .answer = kv_alloc_zero(1, sizeof(*check.answer)),
                           .count = 2 * history->count + 2}; /* an operation makes two at most */
     check.lives = kv_alloc_zero(check.count, sizeof(*check.lives));
     *ret = (struct check_lives_found){0};

@@ -42,7 +42,7 @@ static uint32_t read_events(const struct history *history, struct lock_event *ev
         const struct history_operation *operation = &history->operations[i];
         struct lock_event *event = &events[count];
         event->command =
-            event->command == NULL ? kv_alloc(sizeof(*event->command)) : event->command;
+            event->command == NULL ? kv_alloc_zero(1, sizeof(*event->command)) : event->command;
         if (wire_command_decode(kv_buffer_slice(&operation->body), event->command) != STATUS_OK) {
             continue;
         }

@@ -215,6 +215,7 @@ bool model_result_equal(const struct model_result *a, const struct model_result 
 bool model_decode_command(struct model *model, kv_slice body, struct model_operation *ret)
 {
     struct wire_command command;
+    command.room = (struct wire_room){0};
     const bool decoded = wire_command_decode(body, &command) == STATUS_OK;
     const bool about_lock = command.op == WIRE_OP_LOCK || command.op == WIRE_OP_UNLOCK ||
                             command.op == WIRE_OP_KEEPALIVE;
@@ -259,6 +260,7 @@ bool model_decode_answer(struct model *model, kv_slice bytes, struct model_opera
                          enum wire_verdict *ret_verdict)
 {
     struct wire_answer answer;
+    answer.room = (struct wire_room){0};
     if (wire_answer_decode(bytes, &answer) != STATUS_OK) {
         return false;
     }

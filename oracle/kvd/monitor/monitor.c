@@ -110,6 +110,7 @@ static void on_turn(struct node_observer *self, struct node *node, kv_instant no
 static bool may_wait(kv_slice call)
 {
     struct wire_command *command = kv_alloc(sizeof *command); /* too large for the stack */
+    command->room = (struct wire_room){0};
     const bool waits = wire_command_decode(call, command) == STATUS_OK && command->number > 0;
     kv_free(command);
     return waits;

@@ -102,6 +102,7 @@ static kv_slice short_answer(struct application *application, enum wire_verdict 
                              uint64_t number)
 {
     struct wire_answer *answer = kv_alloc(sizeof *answer);
+    answer->room = (struct wire_room){0};
     wire_answer_begin(answer, verdict);
     answer->number = (int64_t)number;
     kv_buffer_clear(&application->remote);

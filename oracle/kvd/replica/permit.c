@@ -88,6 +88,7 @@ void permit_judge(struct node_permit *permit, const struct machine *oracle,
 const char *permit_refusal(kv_slice answer)
 {
     struct wire_answer *decoded = kv_alloc(sizeof *decoded);
+    decoded->room = (struct wire_room){0};
     const bool refused =
         wire_answer_decode(answer, decoded) == STATUS_OK && decoded->verdict != WIRE_VERDICT_OK;
     const char *name = refused ? wire_verdict_name(decoded->verdict) : NULL;

@@ -138,21 +138,22 @@ void record_on_exit(struct os_process *process)
 
 static uint32_t ask_about(enum wire_op op, kv_bytes key, int64_t number)
 {
-    static struct wire_command command = {.key_count = 1};
-    command.op = op;
-    command.keys[0] = kv_slice_of(key.data, key.size);
+    static struct wire_command command;
+    wire_command_begin(&command, op);
+    command.keys[command.key_count++] = kv_slice_of(key.data, key.size);
     command.number = number;
     return ask(&command, false);
 }
 
 void record_read(kv_bytes key, const kv_bytes *value, uint64_t from, uint64_t to)
 {
-    static struct wire_answer answer = {.rows = {{.present = true}}};
+    static struct wire_answer answer;
     const uint32_t number = ask_about(WIRE_OP_GET, key, 0);
-    answer.verdict = value == NULL ? WIRE_VERDICT_NOT_FOUND : WIRE_VERDICT_OK;
+    wire_answer_begin(&answer, value == NULL ? WIRE_VERDICT_NOT_FOUND : WIRE_VERDICT_OK);
     answer.row_count = value != NULL;
     if (value != NULL) {
-        answer.rows[0].value = kv_slice_of(value->data, value->size);
+        answer.rows[0] =
+            (struct wire_row){.value = kv_slice_of(value->data, value->size), .present = true};
     }
     history_complete(&history, number, &(struct client_completion){.answer = &answer});
     history.operations[number].asked = from;

@@ -367,7 +367,7 @@ void bench_answer_with(struct bench *bench, const struct bench_send *send,
 void bench_answer(struct bench *bench, const struct bench_send *send, enum wire_verdict verdict)
 {
     static struct wire_answer answer;
-    answer = (struct wire_answer){.verdict = verdict};
+    wire_answer_begin(&answer, verdict);
     if (send->op == WIRE_OP_GET && verdict == WIRE_VERDICT_OK) {
         answer.row_count = 1;
         answer.rows[0] = (struct wire_row){.value = kv_slice_of_text("value"), .present = true};
@@ -434,7 +434,7 @@ kv_session_id bench_open_session(struct bench *bench)
     assert_true(kv_session_is_none(open.id.session));
     struct wire_message message = {.kind = WIRE_MESSAGE_REPLY};
     static struct wire_answer answer;
-    answer = (struct wire_answer){.verdict = WIRE_VERDICT_OK};
+    wire_answer_begin(&answer, WIRE_VERDICT_OK);
     const kv_session_id session = {{{1000 + bench->next_session++}, KV_GROUP_ORACLE}};
     kv_buffer_clear(&bench->answer);
     wire_answer_encode(&answer, &bench->answer);

@@ -128,7 +128,7 @@ static void fake_execute(struct fake_server *server)
     const struct wire_command *command = &server->command;
     const struct fake_row *row =
         command->key_count > 0 ? fake_find(server, command->keys[0]) : NULL;
-    server->answer = (struct wire_answer){.verdict = WIRE_VERDICT_OK};
+    wire_answer_begin(&server->answer, WIRE_VERDICT_OK);
     switch ((int)command->op) {
     case WIRE_OP_GET:
         if (row == NULL) {
@@ -255,7 +255,7 @@ static bool fake_is_fenced(struct fake_server *server, const struct net_route *r
         !wire_op_is_access(server->command.op)) {
         return false;
     }
-    server->answer = (struct wire_answer){.verdict = WIRE_VERDICT_LOCK_LOST};
+    wire_answer_begin(&server->answer, WIRE_VERDICT_LOCK_LOST);
     kv_buffer_clear(&server->body);
     wire_answer_encode(&server->answer, &server->body);
     fake_reply(server, route, group,
@@ -333,8 +333,7 @@ static void fake_on_oracle(struct fake_server *server, const struct net_route *r
         return;
     }
     server->unlocked = server->unlocked || server->command.op == WIRE_OP_UNLOCK;
-    server->answer =
-        (struct wire_answer){.verdict = letter == 'l' ? WIRE_VERDICT_LOCK_LOST : WIRE_VERDICT_OK};
+    wire_answer_begin(&server->answer, letter == 'l' ? WIRE_VERDICT_LOCK_LOST : WIRE_VERDICT_OK);
     if (server->command.op == WIRE_OP_LOCK && letter != 'l') {
         server->answer.place_count = server->command.key_count;
         for (uint32_t i = 0; i < server->command.key_count; i++) {

@@ -32,7 +32,7 @@ static kv_bytes text(const char *words)
 
 static void assert_key(const kv_client *client, uint32_t i, const char *words)
 {
-    assert_true(kv_slice_equal(client->command.keys[i], kv_slice_of_text(words)));
+    assert_true(kv_slice_equal(client->command->keys[i], kv_slice_of_text(words)));
 }
 
 /* What the read command says, encoded and decoded again: it obeys the table of commands. */
@@ -40,7 +40,7 @@ static void assert_sendable(const kv_client *client)
 {
     static struct wire_command again;
     struct kv_buffer bytes = {0};
-    wire_command_encode(&client->command, &bytes);
+    wire_command_encode(client->command, &bytes);
     assert_int_equal(wire_command_decode(kv_buffer_slice(&bytes), &again), STATUS_OK);
     kv_buffer_close(&bytes);
 }
@@ -56,7 +56,7 @@ static void keys_of_placement_are_sorted_with_their_values(void **state)
     for (uint32_t i = 0; i < 3; i++) {
         const char expected[] = {(char)('a' + i), '\0'};
         assert_key(client, i, expected);
-        assert_int_equal(client->command.values[i].data[0], '1' + (int)i);
+        assert_int_equal(client->command->values[i].data[0], '1' + (int)i);
     }
     assert_true(client->reordered);
     assert_int_equal(client->place_of[0], 2); /* the caller's "c" */
@@ -71,7 +71,7 @@ static void keys_in_order_are_left_alone(void **state)
     const kv_op op = {.code = KV_OP_MOVE, .keys = keys, .count = 2, .partition = 3};
     assert_int_equal(kv_read_op(client, &op), KV_OK);
     assert_false(client->reordered);
-    assert_int_equal(client->command.target.value, 3);
+    assert_int_equal(client->command->target.value, 3);
     assert_sendable(client);
 }
 
@@ -109,7 +109,7 @@ static void steps_of_a_transaction_share_the_numbers_of_their_keys(void **state)
                       .otherwise = otherwise,
                       .otherwise_count = 1};
     assert_int_equal(kv_read_op(client, &op), KV_OK);
-    const struct wire_command *command = &client->command;
+    const struct wire_command *command = client->command;
     assert_int_equal(command->key_count, 3);
     assert_key(client, 0, "a");
     assert_key(client, 2, "c");
@@ -150,7 +150,7 @@ static void a_transaction_has_limits(void **state)
     }
     kv_op op = {.code = KV_OP_TXN, .steps = steps, .step_count = KV_TXN_STEPS_MAX};
     assert_int_equal(kv_read_op(client, &op), KV_OK);
-    assert_int_equal(client->command.key_count, KV_TXN_STEPS_MAX);
+    assert_int_equal(client->command->key_count, KV_TXN_STEPS_MAX);
     assert_sendable(client);
     op.step_count++;
     assert_int_equal(kv_read_op(client, &op), KV_TOO_LARGE);

@@ -415,7 +415,7 @@ static void a_stale_read_may_go_to_any_member(void **state)
 {
     struct bench *bench = *state;
     static struct wire_command command;
-    command.op = WIRE_OP_GET;
+    wire_command_begin(&command, WIRE_OP_GET);
     command.key_count = 1;
     command.keys[0] = kv_slice_of_text("k");
     bool asked[BENCH_NODES + 1] = {false};
@@ -557,7 +557,7 @@ static void what_makes_no_sense_is_counted_and_changes_nothing(void **state)
 static void scan(struct bench *bench, uintptr_t tag, uint32_t limit)
 {
     static struct wire_command command;
-    command.op = WIRE_OP_SCAN;
+    wire_command_begin(&command, WIRE_OP_SCAN);
     command.key_count = 2;
     command.keys[0] = (kv_slice){NULL, 0};
     command.keys[1] = (kv_slice){NULL, 0};
@@ -571,7 +571,8 @@ static void answer_page(struct bench *bench, const struct bench_send *send, cons
                         bool more)
 {
     static struct wire_answer answer;
-    answer = (struct wire_answer){.verdict = WIRE_VERDICT_OK, .more = more};
+    wire_answer_begin(&answer, WIRE_VERDICT_OK);
+    answer.more = more;
     for (; keys[answer.row_count] != '\0'; answer.row_count++) {
         const kv_slice key = kv_slice_of(&keys[answer.row_count], 1);
         answer.rows[answer.row_count] =

@@ -18,6 +18,7 @@
 /* Allocations of this thread that still succeed; negative: all. The linker leads them here. */
 static _Thread_local int allowed = -1;
 static _Thread_local bool refused;
+static _Thread_local size_t asked_bytes;
 
 void *__real_malloc(size_t size);
 void *__real_calloc(size_t count, size_t size);
@@ -26,8 +27,9 @@ void *__wrap_malloc(size_t size);
 void *__wrap_calloc(size_t count, size_t size);
 void *__wrap_realloc(void *memory, size_t size);
 
-static bool has_memory(void)
+static bool has_memory(size_t bytes)
 {
+    asked_bytes += bytes;
     if (allowed == 0) {
         refused = true;
         return false;
@@ -38,17 +40,17 @@ static bool has_memory(void)
 
 void *__wrap_malloc(size_t size)
 {
-    return has_memory() ? __real_malloc(size) : NULL;
+    return has_memory(size) ? __real_malloc(size) : NULL;
 }
 
 void *__wrap_calloc(size_t count, size_t size)
 {
-    return has_memory() ? __real_calloc(count, size) : NULL;
+    return has_memory(count * size) ? __real_calloc(count, size) : NULL;
 }
 
 void *__wrap_realloc(void *memory, size_t size)
 {
-    return has_memory() ? __real_realloc(memory, size) : NULL;
+    return has_memory(size) ? __real_realloc(memory, size) : NULL;
 }
 
 struct story {
@@ -110,6 +112,11 @@ static void call_the_rest(struct story *story, struct fake_server *server)
     kv_watch *watch = NULL;
     kv_change change;
     kv_token token;
+    kv_bytes many[2 * WIRE_ROOM_MIN];
+    for (size_t i = 0; i < sizeof many / sizeof *many; i++) {
+        many[i] = kv_bytes_of(&"zyxwvutsrqponmlkjihgfedcba9876543210"[i], 1);
+    }
+    check(story, kv_mget(client, many, sizeof many / sizeof *many, NULL));
     const kv_status status = kv_mget(client, keys, 2, &result);
     check(story, status);
     assert_int_equal(kv_result_count(result), status == KV_OK ? 2 : 0);
@@ -159,11 +166,27 @@ static void an_error_that_quotes_a_node_has_no_control_characters(void **state)
     assert_string_equal(kv_client_error(&client), "refused: ?[2J???z\xc3\xa4");
 }
 
+static void a_client_with_small_commands_takes_less_than_a_mebibyte(void **state)
+{
+    const kv_client_options options = {.struct_size = sizeof options, .timeout_ms = PATIENCE_MS};
+    struct fake_server *server = fake_server_start("tcp://127.0.0.1:*");
+    kv_client *client = NULL;
+    (void)state;
+    asked_bytes = 0;
+    assert_int_equal(kv_client_open(fake_server_address(server), &options, &client), KV_OK);
+    assert_int_equal(kv_put(client, keys[0], keys[1]), KV_OK);
+    assert_int_equal(kv_mget(client, keys, 2, NULL), KV_OK);
+    assert_in_range(asked_bytes, 1, 1 << 20);
+    kv_client_close(&client);
+    fake_server_stop(&server);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(each_allocation_may_fail),
         cmocka_unit_test(an_error_that_quotes_a_node_has_no_control_characters),
+        cmocka_unit_test(a_client_with_small_commands_takes_less_than_a_mebibyte),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -440,11 +440,10 @@ static void an_oracle_that_is_away_lets_it_be_unavailable_and_is_left_alone(void
 
 static void a_read_that_has_waited_twice_is_ordered_at_its_partition(void **state)
 {
+    static struct wire_place places[] = {{.key = 0, .verdict = WIRE_VERDICT_DEFERRED},
+                                         {.key = 1, .verdict = WIRE_VERDICT_DEFERRED}};
     static const struct wire_answer waited = {
-        .verdict = WIRE_VERDICT_STALE,
-        .place_count = 2,
-        .places = {{.key = 0, .verdict = WIRE_VERDICT_DEFERRED},
-                   {.key = 1, .verdict = WIRE_VERDICT_DEFERRED}}};
+        .verdict = WIRE_VERDICT_STALE, .place_count = 2, .places = places};
     struct bench *bench = *state;
     struct bench_send send = submit(bench, 1, WIRE_OP_MGET, KEYS_ON(2, 2), 0, 0);
     for (int waits = 0; waits < 2; waits++) {

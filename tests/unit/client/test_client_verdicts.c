@@ -88,7 +88,9 @@ static void a_registration_that_was_done_before_is_taken_over(void **state)
 {
     struct bench *bench = *state;
     static struct wire_answer exists;
-    exists = (struct wire_answer){.verdict = WIRE_VERDICT_EXISTS, .number = 555, .hint = 0};
+    wire_answer_begin(&exists, WIRE_VERDICT_EXISTS);
+    exists.number = 555;
+    exists.hint = 0;
     bench_begin(bench, 1);
     assert_int_equal(bench_submit(bench, 1, WIRE_OP_PUT, "k", 20 * SECOND), STATUS_OK);
     const struct bench_send open = bench_expect_send(bench);
