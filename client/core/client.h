@@ -85,8 +85,6 @@ struct client_counters {
 #undef X
 };
 
-struct client;
-
 /* How an operation on keys of several partitions is executed: as the client's settings say, or as wire_policy of this name. */
 enum client_policy {
     CLIENT_POLICY_DEFAULT = 0,
@@ -95,6 +93,7 @@ enum client_policy {
     CLIENT_POLICY_BORROW
 };
 
+struct client;
 struct client_settings {
     uint64_t seed;
     enum wire_policy policy;  /* of operations that do not say another */
@@ -120,6 +119,7 @@ struct client_submit {
     bool
         least_loaded; /* CREATE with target 0: the partition with the fewest placed keys, as the oracle counts */
     bool map_is_old; /* a target that the map lacks is judged by the next map, and REFUSED then */
+    bool shared;     /* it ends as STUCK rather than wait for a stuck key [waiting.md, SK6] */
     const struct client_aim *aim; /* NULL, unless it is for a snapshot */
     void *context;                /* given back with the completion */
 };
@@ -158,6 +158,7 @@ enum client_result {
     CLIENT_REFUSED,  /* the cluster does not accept this client or this operation; not executed */
     CLIENT_CLOSED,   /* not executed */
     CLIENT_NO_SPACE, /* at its deadline, the disk of the group's leader was full; not executed */
+    CLIENT_STUCK,    /* only if it is `shared`; not executed */
     CLIENT_PROTOCOL  /* an answer that could not be understood; may have been executed */
 };
 
@@ -194,7 +195,7 @@ struct client_completion {
     uint32_t attempts;      /* sendings, on all legs */
     uint32_t partitions;    /* that the last attempt went to */
     bool via_oracle;        /* it went to the oracle, too, or to it alone */
-    const char *why;        /* a fixed text; "" when answered */
+    const char *why;        /* valid until the next step; "" when answered */
     kv_node_id unreachable; /* a leader that its replicas name, but that is silent here; or none */
 };
 

@@ -29,11 +29,25 @@ bool client_can_exec(const struct client_operation *operation)
            wire_op_is_per_key(operation->op) || operation->op == WIRE_OP_LOCK;
 }
 
+bool client_maybe_end_stuck(struct client *client, struct client_operation *operation)
+{
+    const bool ends = operation->stuck != NULL && operation->shared &&
+                      operation->role == CLIENT_ROLE_USER && !operation->changed &&
+                      !client_is_in_doubt(operation);
+    if (ends) {
+        client_fail(client, operation, CLIENT_STUCK, operation->stuck);
+    }
+    return ends;
+}
+
 void client_try_again(struct client *client, struct client_operation *operation, bool no,
                       bool pause)
 {
     KV_ASSERT(operation->role == CLIENT_ROLE_USER);
     KV_ASSERT(!client_is_in_doubt(operation));
+    if (client_maybe_end_stuck(client, operation)) {
+        return;
+    }
     const bool failed_exec = no && operation->exec;
     const bool used_up = failed_exec || operation->id.attempt >= KV_ATTEMPT_LAST;
     if (operation->session != NULL && used_up) {

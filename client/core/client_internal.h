@@ -202,6 +202,9 @@ void client_on_no(struct client *client, struct client_operation *operation,
 /* Go on from a definitive answer that is not the last: `no` counts towards EXEC. */
 void client_try_again(struct client *client, struct client_operation *operation, bool no,
                       bool pause);
+
+/* [waiting.md, SK6] True: it is shared, has met a stuck key, and was completed as not executed. */
+bool client_maybe_end_stuck(struct client *client, struct client_operation *operation);
 /* Start again under a new id; the present one has been given up. */
 void client_restart(struct client *client, struct client_operation *operation);
 

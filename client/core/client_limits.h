@@ -84,6 +84,9 @@
 /* Time that the end of a session is given to be heard. */
 #define CLIENT_CLOSE_US (1000 * 1000)
 
+/* Bytes that are kept of a node's text about a stuck key. */
+#define CLIENT_STUCK_BYTES_MAX 320
+
 /* What a cluster takes. */
 struct client_limits {
     uint32_t key_bytes_max, value_bytes_max, command_keys_max;

@@ -69,12 +69,27 @@ static void client_on_not_leader(struct client *client, struct client_operation 
     }
 }
 
-static void client_on_busy(struct client *client, struct client_operation *operation,
-                           struct client_leg *leg, kv_node_id from)
+static void client_keep_stuck(struct client_operation *operation, kv_slice why)
 {
-    const bool latest = client_is_latest(leg, from);
+    if (operation->stuck == NULL) {
+        operation->stuck = kv_alloc(CLIENT_STUCK_BYTES_MAX);
+    }
+    (void)snprintf(operation->stuck, CLIENT_STUCK_BYTES_MAX, "%.*s", (int)why.size,
+                   (const char *)why.data);
+}
+
+static void client_on_busy(struct client *client, struct client_operation *operation,
+                           struct client_leg *leg, const struct client_response *response)
+{
+    const bool latest = client_is_latest(leg, response->from);
     client->counters.busy++;
-    client_resolve(leg, from);
+    client_resolve(leg, response->from);
+    if (response->reply->outcome == WIRE_OUTCOME_BUSY && response->reply->body.size > 0) {
+        client_keep_stuck(operation, response->reply->body);
+    }
+    if (client_maybe_end_stuck(client, operation)) {
+        return;
+    }
     if (!client_maybe_end_abandoned(client, operation) && latest) {
         leg->avoid = KV_NODE_NONE;
         client_pause_busy(client, operation, leg);
@@ -432,7 +447,7 @@ static void client_on_refusal_of(struct client *client, struct client_operation 
         return;
     case WIRE_OUTCOME_BUSY:
     case WIRE_OUTCOME_NO_SPACE:
-        client_on_busy(client, operation, leg, response->from);
+        client_on_busy(client, operation, leg, response);
         return;
     case WIRE_OUTCOME_SESSION_UNKNOWN:
         client_on_session_unknown(client, operation, leg, response);

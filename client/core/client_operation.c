@@ -97,6 +97,10 @@ void client_recycle(struct client *client)
             kv_free(operation->verdicts);
             operation->verdicts = NULL;
         }
+        if (operation->stuck != NULL) {
+            kv_free(operation->stuck);
+            operation->stuck = NULL;
+        }
         if (operation->more_capacity > CLIENT_LEGS_KEEP) {
             kv_free(operation->more);
             operation->more = NULL;
@@ -113,6 +117,7 @@ void client_free_operation(struct client_operation *operation)
     kv_buffer_close(&operation->command);
     kv_buffer_close(&operation->body);
     kv_free(operation->verdicts);
+    kv_free(operation->stuck);
     kv_free(operation->more);
     kv_free(operation);
 }
@@ -164,6 +169,7 @@ static void client_count_result(struct client *client, enum client_result result
         return;
     case CLIENT_REFUSED:
     case CLIENT_CLOSED:
+    case CLIENT_STUCK:
         return;
     }
 }
@@ -366,6 +372,9 @@ static const char *client_why_sent(const struct client_operation *operation)
 /* Why an operation has no answer at its deadline. */
 static const char *client_why(const struct client *client, const struct client_operation *operation)
 {
+    if (operation->stuck != NULL) {
+        return operation->stuck;
+    }
     if (client_distance_missed_leader(client, operation).value != 0) {
         return "the leader of a group that this operation needs cannot be reached from here, and a "
                "client must reach every node";

@@ -107,7 +107,7 @@ struct client_operation {
     enum wire_op op;
     bool in_order;  /* ordered even if it only reads: it is about a lock, or runs under one */
     bool read_only; /* changes no value: never in doubt for its caller */
-    bool stale_ok;
+    bool stale_ok, shared;
     bool never_ordered; /* not by the oracle either; a TXN with ranges: only not by the oracle */
     enum wire_policy policy;
     kv_group_id target; /* of the policy; 0: choose */
@@ -138,6 +138,7 @@ struct client_operation {
     bool several; /* counted as one to several partitions */
     bool changed; /* some of its keys are done: it can no longer not have been executed */
     struct client_verdicts *verdicts; /* or NULL */
+    char *stuck;                      /* a node's last text about a stuck key; or NULL */
     kv_group_id answered_by;
     kv_node_id answered_from;
     bool gathered;                /* it has been tried without the log (client_gather.h) */

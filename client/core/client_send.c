@@ -199,6 +199,9 @@ void client_launch(struct client *client, struct client_operation *operation)
 static uint32_t client_budget_ms(const struct client *client,
                                  const struct client_operation *operation)
 {
+    if (operation->role == CLIENT_ROLE_ABANDONED) {
+        return 1; /* [locks.md, L12] its caller has gone */
+    }
     if (operation->deadline.us == KV_INSTANT_NEVER.us) {
         return UINT32_MAX;
     }

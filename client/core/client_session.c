@@ -158,11 +158,26 @@ void client_leave(struct client *client, struct client_operation *operation)
     client_detach(client, operation);
 }
 
+/* [waiting.md, SK7] Whether it is held up by its own groups or keys, while others are answered. */
+static bool client_is_left_behind(const struct client *client,
+                                  const struct client_operation *oldest)
+{
+    bool troubled = oldest->stuck != NULL || oldest->sendings > oldest->leg_count + 1;
+    for (uint32_t i = 0; i < oldest->leg_count; i++) {
+        const kv_node_id leader = client->groups[client_leg_see(oldest, i)->group.value].leader;
+        troubled = troubled || leader.value == 0 || client_is_silent(client, leader);
+    }
+    return troubled && oldest->session->live <= oldest->session->window / 2 &&
+           !kv_group_set_has(oldest->destinations, KV_GROUP_ORACLE);
+}
+
 /* Until when the window may stay full behind its oldest operation. Nobody waits for what was abandoned, and a LOCK that may
  * wait is expected to. */
-static kv_instant client_patience(const struct client_operation *oldest)
+static kv_instant client_patience(const struct client *client,
+                                  const struct client_operation *oldest)
 {
-    return oldest->role == CLIENT_ROLE_ABANDONED || client_may_wait(oldest)
+    return oldest->role == CLIENT_ROLE_ABANDONED || client_may_wait(oldest) ||
+                   client_is_left_behind(client, oldest)
                ? oldest->began
                : kv_instant_add(oldest->began, CLIENT_PINNED_US);
 }
@@ -178,7 +193,7 @@ static struct client_session *client_session_with_room(struct client *client)
     }
     if (session != NULL && session->next_sequence - 1 - session->floor >= session->window) {
         const struct client_operation *oldest = *client_place(session, session->floor + 1);
-        const kv_instant patience = client_patience(oldest);
+        const kv_instant patience = client_patience(client, oldest);
         if (!kv_instant_reached(patience, client->now)) {
             client_wake_at(client, patience);
             return NULL; /* its answer is on the way, so the floor will move */

@@ -151,6 +151,7 @@ enum status client_on_submit(struct client *client, const struct client_submit *
     operation->in_order = wire_command_has_token(command) || command->no_wait;
     operation->read_only = client_only_reads(command);
     operation->stale_ok = submit->stale_ok;
+    operation->shared = submit->shared;
     operation->never_ordered =
         command->ranges.count > 0 ||
         (command->number != 0 && (command->op == WIRE_OP_GET || command->op == WIRE_OP_MGET));

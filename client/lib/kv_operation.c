@@ -4,6 +4,7 @@
 #include <sys/random.h>
 
 #include "client/lib/kv_internal.h"
+#include "client/lib/kv_shared.h"
 
 static struct kv_call *kv_call_new(kv_client *client, kv_done done, void *context)
 {
@@ -103,6 +104,7 @@ static bool kv_is_placement(kv_op_code code)
 struct kv_submission {
     const kv_op *op;           /* of kv_submit */
     struct kv_sending sending; /* of kv_submit_command */
+    bool shared;               /* of kv_submit_shared */
     kv_done done;
     void *context;
     kv_status status;
@@ -161,6 +163,7 @@ static void kv_submit_work(kv_client *client, void *context)
     kv_call_remember(client, call, op);
     struct client_event event = kv_submit_event(client, call, sending, wait_ms);
     event.submit.target.value = kv_is_placement(op->code) ? (uint16_t)0 : (uint16_t)op->partition;
+    event.submit.shared = submission->shared;
     event.submit.least_loaded = op->least_loaded;
     kv_start(client, &event, submission);
 }
@@ -192,6 +195,14 @@ kv_status kv_submit(kv_client *client, const kv_op *op, kv_done done, void *cont
     if (client == NULL || op == NULL) {
         return KV_INVALID;
     }
+    (void)kv_try(client, kv_submit_work, &submission);
+    return submission.status;
+}
+
+kv_status kv_submit_shared(kv_client *client, const kv_op *op, kv_done done, void *context)
+{
+    struct kv_submission submission = {
+        .op = op, .shared = true, .done = done, .context = context, .status = KV_CLOSED};
     (void)kv_try(client, kv_submit_work, &submission);
     return submission.status;
 }

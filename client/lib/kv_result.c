@@ -69,6 +69,8 @@ static kv_status kv_status_of(const struct client_completion *completion)
         return strcmp(completion->why, CLIENT_WHY_LARGE) == 0 ? KV_TOO_LARGE : KV_REFUSED;
     case CLIENT_CLOSED:
         return KV_CLOSED;
+    case CLIENT_STUCK:
+        return KV_BUSY;
     case CLIENT_PROTOCOL:
         return KV_PROTOCOL;
     }

@@ -28,6 +28,7 @@ enum node_admission {
     NODE_SESSION_UNKNOWN, /* the session has ended */
     NODE_SESSION_FULL,    /* too many above the session's floor */
     NODE_BUSY,            /* too many messages wait for others */
+    NODE_STUCK,           /* it would wait for a failed group: ret->body says why */
     NODE_PAUSED,          /* order it when the pause is over (node_held.h) */
     NODE_MALFORMED        /* the body is not a valid command, or may not go to these destinations */
 };
@@ -80,13 +81,15 @@ void node_note(struct kv_buffer *notes, const char *format, ...)
 
 /* Execution. */
 struct node_application_ops {
-    /* Look a request up; changes nothing. *ret is set for NODE_RECORDED only, and valid until the
-     * next call. */
+    /* Look a request up; changes nothing that is replicated. *ret is set for NODE_RECORDED and
+     * NODE_STUCK only, and valid until the next call. */
     enum node_admission (*admit)(void *state, const struct wire_request *request,
                                  struct node_answer *ret);
     /* Whether a request that was admitted makes room, or is needed by those who do: it is taken on
      * an almost full disk, too. NULL: none is. */
     bool (*frees)(void *state, const struct wire_request *request);
+    /* As in order_settings. May be NULL. */
+    bool (*vetoes)(void *state, const struct wire_entry *entry);
     /* Whether `admit` may say PAUSED now. NULL: it never does. */
     bool (*pauses)(const void *state);
 

@@ -166,6 +166,17 @@ void node_answer_outcome(struct node *node, const struct net_route *route, kv_gr
     node_outbox_answer(&node->outbox, route, &message);
 }
 
+void node_answer_stuck(struct node *node, const struct net_route *route, kv_group_id group,
+                       kv_message_id id, kv_slice why)
+{
+    struct wire_message message = {
+        .kind = WIRE_MESSAGE_REPLY,
+        .group = group,
+        .as.reply = {.id = id, .outcome = WIRE_OUTCOME_BUSY, .leader = node->self, .body = why}};
+    node_meter_turn_away(node, group, id, WIRE_OUTCOME_BUSY);
+    node_outbox_answer(&node->outbox, route, &message);
+}
+
 void node_refuse(struct node *node, const struct net_route *route, enum wire_refusal_reason reason,
                  const char *text)
 {

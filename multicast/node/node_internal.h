@@ -42,7 +42,7 @@
 /* Reads of one member that await confirmation or delivery: as many as its raft takes. */
 #define NODE_READS_MAX RAFT_READS_MAX
 
-/* A read that waits for messages to several groups gives up after this time, longer than any client's patience. */
+/* A read that waits for messages to several groups gives up after this time, or with its client. */
 #define NODE_READ_WAIT_US 30000000
 
 /* Bytes of a path, with its final NUL. */
@@ -78,11 +78,12 @@ struct node_member {
     struct trace *trace; /* owned; the cores borrow it, and members move */
     uint64_t directed;   /* names the directory that it has been told of */
 
-    uint64_t appended;  /* persist sequence handed to the log */
-    uint64_t syncing;   /* the same, when the last sync began */
-    uint64_t durable;   /* persist sequence synced and told to raft */
-    bool touched;       /* had an event since the last flush */
-    bool has_caught_up; /* with a leader, at some time since the node started */
+    uint64_t appended;   /* persist sequence handed to the log */
+    uint64_t syncing;    /* the same, when the last sync began */
+    uint64_t durable;    /* persist sequence synced and told to raft */
+    bool touched;        /* had an event since the last flush */
+    bool has_caught_up;  /* with a leader, at some time since the node started */
+    kv_group_set failed; /* [waiting.md, SK1] */
     struct node_held held;
     struct node_read *reads;
     uint32_t read_capacity;
@@ -201,6 +202,8 @@ enum status node_step_raft(struct node *node, struct node_member *member, struct
 /* Answer with an outcome that is no verdict. */
 void node_answer_outcome(struct node *node, const struct net_route *route, kv_group_id group,
                          kv_message_id id, enum wire_outcome outcome);
+void node_answer_stuck(struct node *node, const struct net_route *route, kv_group_id group,
+                       kv_message_id id, kv_slice why);
 void node_refuse(struct node *node, const struct net_route *route, enum wire_refusal_reason reason,
                  const char *text);
 

@@ -5,6 +5,7 @@
 struct node_port node_port_of(struct node *node, struct node_member *member)
 {
     const uint64_t measured_us = node->pings.mesh.longest_us;
+    const bool leads = raft_role(order_raft(member->order)) == RAFT_LEADER;
     node_meter_step(node);
     return (struct node_port){
         .round_trip_us =
@@ -16,7 +17,8 @@ struct node_port node_port_of(struct node *node, struct node_member *member)
         .directory = &node->directory.copy,
         .members = raft_config(order_raft(member->order)),
         .silent = order_silent_groups(member->order),
-        .leads = raft_role(order_raft(member->order)) == RAFT_LEADER,
+        .failed = leads ? member->failed : (kv_group_set){0},
+        .leads = leads,
     };
 }
 

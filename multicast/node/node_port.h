@@ -43,6 +43,7 @@ struct node_port {
     const struct wire_directory *directory; /* the node's copy */
     const struct wire_config *members;      /* of its group */
     kv_group_set silent;                    /* node_port_submit refuses messages to these groups */
+    kv_group_set failed;                    /* these seem to be down; none unless it leads */
     uint64_t round_trip_us; /* the longest between any nodes, up to the limit above */
 };
 
@@ -56,6 +57,7 @@ void node_port_dismiss(const struct node_port *port, kv_message_id id);
 void node_port_answer_read(const struct node_port *port, const struct node_read_answer *answer);
 void node_port_refuse_read(const struct node_port *port,
                            uint64_t token); /* the body is no valid read */
+void node_port_refuse_stuck_read(const struct node_port *port, uint64_t token, kv_slice why);
 
 /* The longest round trip between any nodes, or to the client of this read if that is longer. */
 uint64_t node_port_read_round_trip_us(const struct node_port *port, uint64_t token);

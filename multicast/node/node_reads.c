@@ -81,6 +81,9 @@ void node_read_begin(struct node *node, struct node_member *member, const struct
     if (!confirm(node, member, read)) {
         return;
     }
+    const uint64_t budget_us = UINT64_C(1000) * request->budget_ms;
+    read->give_up = kv_instant_add(
+        node->now, budget_us > 0 && budget_us < NODE_READ_WAIT_US ? budget_us : NODE_READ_WAIT_US);
     read->arrived = node->now;
     read->timing = (struct node_timing){0};
     node_meter_take(node, &read->timing, request->body);
@@ -150,13 +153,19 @@ void node_port_refuse_read(const struct node_port *port, uint64_t token)
     end_read(member, read);
 }
 
+void node_port_refuse_stuck_read(const struct node_port *port, uint64_t token, kv_slice why)
+{
+    struct node_read *read = running_read(port->member, token);
+    node_answer_stuck(port->node, &read->route, port->member->group, read->id, why);
+    end_read(port->member, read);
+}
+
 /* Everything that it must see is delivered. */
 static void run_read(struct node *node, struct node_member *member, struct node_read *read)
 {
     const struct node_port port = node_port_of(node, member);
     node_meter_deliver(node, &read->timing);
     read->runs = true;
-    read->give_up = kv_instant_add(node->now, NODE_READ_WAIT_US);
     member->reads_running++;
     member->application.ops->read(member->application.state, &port,
                                   (uint64_t)(read - member->reads), kv_buffer_slice(&read->body));

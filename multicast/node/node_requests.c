@@ -146,7 +146,8 @@ static void answer_delivered(struct node *node, struct node_member *member,
     } else if (admission != NODE_ELSEWHERE) {
         /* The application would take it: then it is the order that no longer knows the ids of this session. */
         node_answer_outcome(node, route, member->group, request->id,
-                            admission == NODE_ADMIT || admission == NODE_PAUSED
+                            admission == NODE_ADMIT || admission == NODE_PAUSED ||
+                                    admission == NODE_STUCK
                                 ? WIRE_OUTCOME_SESSION_UNKNOWN
                                 : WIRE_OUTCOME_REFUSED);
     }
@@ -191,6 +192,9 @@ void node_on_ordered(struct node *node, struct node_member *member, const struct
     case NODE_SESSION_FULL:
     case NODE_BUSY:
         node_answer_outcome(node, route, member->group, request->id, WIRE_OUTCOME_BUSY);
+        return;
+    case NODE_STUCK:
+        node_answer_stuck(node, route, member->group, request->id, answer.body);
         return;
     case NODE_MALFORMED:
         node_answer_outcome(node, route, member->group, request->id, WIRE_OUTCOME_MALFORMED);

@@ -39,6 +39,7 @@ enum order_offer_phase {
 
 struct order_offer {
     enum order_offer_phase phase;
+    bool unwanted;    /* this replica has vetoed it for its application */
     kv_index placing; /* of its uncommitted PLACE or VETO; 0: none */
     kv_instant since; /* when this replica, as leader, began to wait for facts; 0: it never did */
 };

@@ -136,7 +136,11 @@ void order_offer_advance(struct order *order, struct order_message *message)
     kv_timestamp largest;
     const kv_group_set missing = largest_fact(message, &largest);
     if (missing.bits == 0) {
-        append(order, message, WIRE_ENTRY_PLACE, largest); /* I3 */
+        const struct order_settings *settings = &order->settings;
+        message->offer.unwanted =
+            settings->vetoes != NULL && settings->vetoes(settings->vetoes_context, message->entry);
+        append(order, message, message->offer.unwanted ? WIRE_ENTRY_VETO : WIRE_ENTRY_PLACE,
+               largest); /* I3 */
     } else if (order->settings.patience_us != 0) {
         maybe_veto(order, message, missing, largest); /* I6 */
     }

@@ -45,11 +45,13 @@ enum {
     WIRE_LEVEL_ZONES = 15,
     /* A backup may ask for hashes of blocks; its marker defers writes that await locks. */
     WIRE_LEVEL_BACKUPS = 16,
+    /* A RELEASE may withdraw commands that await locks; SESSION_END_PART. */
+    WIRE_LEVEL_WAITS = 17,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_BACKUPS
+#define WIRE_VERSION     WIRE_LEVEL_WAITS
 
 /* A level, and the cluster that has it. */
 struct wire_level {

@@ -237,13 +237,46 @@ enum wire_verdict oracle_lease_vote(struct oracle_machine *machine)
         }
         return WIRE_VERDICT_OK;
     }
-    const struct oracle_lease *lease = lease_find(leases, command->token);
+    struct oracle_lease *lease = lease_find(leases, command->token);
     if (lease == NULL) {
         return WIRE_VERDICT_LOCK_LOST;
     }
+    lease->awaits_votes = true;
     /* L8: a renewal that came first beats it. */
     return !lease->unlocked && lease->renewals > (uint64_t)command->number ? WIRE_VERDICT_LOCKED
                                                                            : WIRE_VERDICT_OK;
+}
+
+/* [K9] No renewal counts any more. The new count gives the next end another id. */
+static void lease_end_in_part(struct oracle_leases *leases, struct oracle_lease *lease,
+                              kv_group_set groups)
+{
+    leases->digest -= lease_hash(lease);
+    lease->renewals += 1;
+    lease->unlocked = true;
+    leases->digest += lease_hash(lease);
+    lease->ended.bits |= groups.bits;
+    lease_end(leases, lease);
+}
+
+static void lease_on_end(struct oracle_machine *machine, struct oracle_lease *lease,
+                         enum wire_verdict verdict)
+{
+    struct oracle_leases *leases = &machine->leases;
+    const bool again = verdict == WIRE_VERDICT_STALE || verdict == WIRE_VERDICT_DEFERRED;
+    lease->awaits_votes = false;
+    if (verdict == WIRE_VERDICT_DEFERRED) {
+        lease_rename_end(leases, lease, (uint64_t)machine->command.number);
+    }
+    if ((again && lease->ending != NULL) || lease->ending == &leases->postponed) {
+        lease_end(leases, lease); /* once more, to the new groups, too [B9] */
+    }
+    if (verdict == WIRE_VERDICT_OK && machine->command.op == WIRE_OP_SESSION_END_PART &&
+        lease->held) {
+        lease_end_in_part(leases, lease, machine->context.destinations);
+    } else if (!again && verdict != WIRE_VERDICT_LOCKED) {
+        lease_free(leases, lease); /* also after a NO of another kind: its owners do not know it */
+    }
 }
 
 void oracle_lease_execute(struct oracle_machine *machine, enum wire_verdict verdict)
@@ -269,15 +302,8 @@ void oracle_lease_execute(struct oracle_machine *machine, enum wire_verdict verd
         return;
     }
     struct oracle_lease *lease = lease_find(leases, machine->command.token);
-    if (lease != NULL && verdict == WIRE_VERDICT_DEFERRED) {
-        lease_rename_end(leases, lease, (uint64_t)machine->command.number);
-    }
-    if (lease != NULL && (verdict == WIRE_VERDICT_STALE || verdict == WIRE_VERDICT_DEFERRED)) {
-        if (lease->ending != NULL) {
-            lease_end(leases, lease); /* once more, to the new groups, too [B9] */
-        }
-    } else if (lease != NULL && verdict != WIRE_VERDICT_LOCKED) {
-        lease_free(leases, lease); /* a NO of another kind: its owners do not know it */
+    if (lease != NULL) {
+        lease_on_end(machine, lease, verdict);
     }
 }
 
@@ -346,6 +372,21 @@ void oracle_lease_alone(struct oracle_machine *machine, struct wire_answer *ret)
 
 /* ---- What the oracle says itself ---- */
 
+/* [K9] The partitions in which a session can end while others are silent. */
+static kv_group_set ends_in_part(const struct oracle_machine *machine,
+                                 const struct oracle_lease *lease)
+{
+    const kv_group_set all = kv_group_set_up_to(machine->leases.partitions);
+    const kv_group_set left = {all.bits & ~machine->leases.silent.bits & ~lease->ended.bits};
+    return kv_group_set_without(left, KV_GROUP_ORACLE);
+}
+
+static bool must_wait(const struct oracle_machine *machine, const struct oracle_lease *lease)
+{
+    return (lease->groups.bits & machine->leases.silent.bits) != 0 &&
+           (lease->locks || lease->awaits_votes || ends_in_part(machine, lease).bits == 0);
+}
+
 /* Numbers are given when there is room, so that they ascend with what is handed on. */
 static void send_ends(struct oracle_machine *machine, bool locks)
 {
@@ -353,7 +394,7 @@ static void send_ends(struct oracle_machine *machine, bool locks)
     struct oracle_lease_list *ending = &leases->ending[locks];
     struct oracle_lease *lease;
     while (leases->sent_count[locks] < ORACLE_ENDS_MAX && (lease = TAILQ_FIRST(ending)) != NULL) {
-        if ((lease->groups.bits & leases->silent.bits) != 0) {
+        if (must_wait(machine, lease)) {
             lease_enlist(leases, lease, &leases->postponed);
             continue;
         }
@@ -374,8 +415,11 @@ static void reconsider(struct oracle_leases *leases, struct oracle_lease_list *l
 void oracle_leases_send(struct oracle_machine *machine, kv_group_set silent)
 {
     struct oracle_leases *leases = &machine->leases;
-    if (silent.bits != leases->silent.bits) {
+    const uint32_t partitions =
+        machine->context.level < WIRE_LEVEL_WAITS ? 0 : machine->directory.partitions;
+    if (silent.bits != leases->silent.bits || leases->partitions != partitions) {
         leases->silent = silent;
+        leases->partitions = partitions;
         reconsider(leases, &leases->sent);
         reconsider(leases, &leases->postponed);
     }
@@ -407,15 +451,22 @@ bool oracle_lease_next(struct oracle_machine *machine, uint64_t after, uint64_t 
     revoke->no_wait = revoke->shared = false;
     revoke->ttl_ms = 0;
     revoke->number = (int64_t)next->renewals;
-    kv_buffer_clear(&next->body);
-    wire_command_encode(revoke, &next->body);
     *ret = (struct machine_dispatch){
         .number = next->number,
         .id = {.session = {token_of(next)},
                .sequence = births + 1 + 2 * next->renewals + (next->unlocked ? 1 : 0),
                .attempt = KV_ATTEMPT_OWN},
-        .destinations = wire_command_destinations(revoke, partitions),
-        .body = kv_buffer_slice(&next->body)};
+        .destinations = wire_command_destinations(revoke, partitions)};
+    if (!next->locks && machine->leases.silent.bits != 0) {
+        revoke->op = WIRE_OP_SESSION_END_PART;
+        ret->destinations.bits =
+            ends_in_part(machine, next).bits | kv_group_set_of(KV_GROUP_ORACLE).bits;
+        const uint64_t parts[] = {ret->id.sequence, ret->destinations.bits};
+        ret->id.sequence = oracle_hash(parts, sizeof parts) | 1; /* other groups, another id */
+    }
+    kv_buffer_clear(&next->body);
+    wire_command_encode(revoke, &next->body);
+    ret->body = kv_buffer_slice(&next->body);
     return true;
 }
 
@@ -509,7 +560,9 @@ static void read_session(struct oracle_machine *machine, const struct oracle_lea
 {
     char *text;
     struct wire_row *row =
-        lease->held && shows_client(machine, lease->session) ? next_row(machine, ret, &text) : NULL;
+        lease->held && lease->ended.bits == 0 && shows_client(machine, lease->session)
+            ? next_row(machine, ret, &text)
+            : NULL;
     if (row != NULL) {
         row->key = token_text(lease->key, text);
         row->value = lease_text(&machine->leases, lease, begin, text + KEY_TEXT_BYTES);

@@ -32,7 +32,8 @@ struct oracle_session_key {
  *   WAITING -> HELD -> ENDING -> SENT -> gone    [oracle_leases.c: granted everywhere; its time is over; dispatched; revoked]
  *                 <----------------'              renewed before that
  *
- * While one of its groups is silent, an ENDING or SENT lease is postponed instead. */
+ * While one of its groups is silent, an ENDING or SENT lease is postponed instead. A session
+ * first ends in the partitions that answer [K9]. */
 struct oracle_lease {
     struct oracle_session_key key; /* the token */
     kv_session_id session;         /* whose client asked */
@@ -46,6 +47,9 @@ struct oracle_lease {
     kv_timestamp armed;  /* TICKs that began to measure before this was delivered do not count */
     bool locks;          /* else it is a session's */
     kv_group_set groups; /* of a lock: where its REVOKE goes */
+    kv_group_set
+        ended;         /* of a session: where it has ended already; no part of the state, nor is: */
+    bool awaits_votes; /* an end has had its turn here, and another one would wait behind it */
     struct oracle_lease_list *ending; /* the list that it is in; NULL: its end is not wanted */
     uint64_t number;                  /* of the REVOKE or SESSION_END */
     struct kv_buffer asked;           /* the LOCK, with owners, or the SESSION_BEGIN */
@@ -61,6 +65,7 @@ struct oracle_leases {
         sent;                           /* of sessions, and of locks; `sent` by ascending number */
     struct oracle_lease_list postponed; /* ends that need one of the groups in `silent` */
     kv_group_set silent;
+    uint32_t partitions; /* in which sessions could end in part when they were postponed */
     uint32_t held, sent_count[2];
     uint64_t now;                           /* ordered time, us: all TICKs together */
     kv_timestamp seen;                      /* the largest timestamp that was opened here */

@@ -106,6 +106,10 @@ static bool oracle_machine_open(void *state, const struct machine_context *conte
         placement_take_births(false, ret);
     }
     ret->closes = command->op == WIRE_OP_SESSION_CLOSE && !wire_command_has_token(command);
+    if (command->op == WIRE_OP_UNLOCK) {
+        ret->withdraws =
+            (kv_message_id){.session = {command->token}, .sequence = (uint64_t)command->number};
+    }
     if (command->op == WIRE_OP_TICK) {
         ret->passes_us = (uint64_t)command->number;
         ret->since = command->token;

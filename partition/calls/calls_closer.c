@@ -31,10 +31,12 @@ static void sweep(struct calls_table *table, const struct machine_lead *lead)
     }
 }
 
-static bool wants_close(const struct calls_tag *tag)
+/* [waiting.md, SK5] A batch that waits for one key would hold all others of its tag. */
+static bool wants_close(const struct calls_tag *tag, const struct engine *engine)
 {
     return tag->closing.batches < BATCHES_AHEAD &&
-           (tag->closing.expected > 0 || (tag->open > 0 && tag->closing.batches == 0));
+           (tag->closing.expected > 0 || (tag->open > 0 && tag->closing.batches == 0)) &&
+           !engine_tag_is_stuck(engine, calls_tag_name(tag));
 }
 
 static unsigned modes_of(const struct calls_tag *tag, const struct wire_procedures *procedures)
@@ -83,7 +85,7 @@ const struct calls_tag *calls_closer_next(struct calls_closer *closer, struct ca
     }
     /* A copy of the directory that does not know of tags is too old to name the files. */
     while ((tag = TAILQ_FIRST(&table->stirred)) != NULL &&
-           !(lead->directory->homes.tags && wants_close(tag))) {
+           !(lead->directory->homes.tags && wants_close(tag, lead->engine))) {
         calls_table_stir(table, tag, false);
         calls_table_tidy(table, tag);
     }

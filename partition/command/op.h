@@ -81,6 +81,9 @@
       TO_ALL | OWN | TOKEN | COUNTS,                                                               \
       "by the oracle alone, to all groups: it ends, unless it was renewed more than `number` "     \
       "times")                                                                                     \
+    X(SESSION_END_PART, session_end_part, 31, 0, 0, 0, SESSION, NONE, NONE, NODE, WAITS, NO,       \
+      NEVER, OWN | TOKEN | COUNTS,                                                                 \
+      "the same to the groups that answer; a SESSION_END follows when all do")                     \
     X(SESSIONS, sessions, 29, 0, 0, 0, QUESTION, NONE, NONE, READER, FIRST, NO, ANY,               \
       READS | UNORDERED | LIMIT | COUNTS,                                                          \
       "oracle: a row for each session, then one for each client; limit rows")                      \

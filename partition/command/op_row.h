@@ -122,6 +122,11 @@ static inline bool wire_op_is_session(enum wire_op op)
     return wire_op_is(op, WIRE_KIND_SESSION);
 }
 
+static inline bool wire_op_ends_session(enum wire_op op)
+{
+    return op == WIRE_OP_SESSION_END || op == WIRE_OP_SESSION_END_PART;
+}
+
 static inline bool wire_op_is_passage(enum wire_op op)
 {
     return wire_op_is(op, WIRE_KIND_PASSAGE);

@@ -25,6 +25,8 @@ struct engine *engine_new(kv_group_id group, struct machine machine, uint32_t se
     TAILQ_INIT(&engine->ready);
     TAILQ_INIT(&engine->batches.active);
     engine->batches.at = KV_INSTANT_NEVER;
+    engine->releases.look_at = KV_INSTANT_NEVER;
+    engine->stuck.review_at = KV_INSTANT_NEVER;
     TAILQ_INIT(&engine->jobs.wanting);
     engine_sessions_init(&engine->sessions, sessions_max == 0 ? KV_SESSIONS_MAX : sessions_max);
     return engine;
@@ -49,6 +51,7 @@ void engine_destroy(struct engine **engine)
     kv_buffer_close(&(*engine)->releases.close);
     kv_buffer_close(&(*engine)->releases.trim);
     kv_buffer_close(&(*engine)->releases.waiters);
+    kv_buffer_close(&(*engine)->releases.withdrawn);
     engine_forecasts_close(&(*engine)->forecasts);
     engine_batches_close(&(*engine)->batches);
     kv_free((*engine)->jobs.slots);
@@ -57,25 +60,8 @@ void engine_destroy(struct engine **engine)
     *engine = NULL;
 }
 
-void engine_step(struct engine *engine, const struct engine_event *event,
-                 struct engine_effects *effects)
+static void engine_on_event(struct engine *engine, const struct engine_event *event)
 {
-    engine_effects_clear(effects);
-    engine->effects = effects;
-    engine->steps++;
-    engine->now = event->now.us > engine->now.us ? event->now : engine->now;
-    engine->jobs.max = event->jobs_max < ENGINE_JOBS_MAX ? event->jobs_max : ENGINE_JOBS_MAX;
-    engine->gate.round_trip_us = event->round_trip_us;
-    engine_on_gate_time(engine);
-    if (event->leads != engine->leads) {
-        engine_on_role(engine, event->leads);
-    }
-    /* Who waited behind a gate, or was loaded, comes before what is delivered now: registrations touch no variable, and their order is
-     * part of the oracle's state. */
-    if (!TAILQ_EMPTY(&engine->jobs.wanting)) {
-        engine_jobs_resume(engine);
-    }
-    engine_run_ready(engine);
     switch (event->kind) {
     case ENGINE_EVENT_DELIVER:
         engine_on_deliver(engine, event);
@@ -106,7 +92,32 @@ void engine_step(struct engine *engine, const struct engine_event *event,
         engine_on_tick(engine);
         break;
     }
+}
+
+void engine_step(struct engine *engine, const struct engine_event *event,
+                 struct engine_effects *effects)
+{
+    engine_effects_clear(effects);
+    engine->effects = effects;
+    engine->steps++;
+    engine->now = event->now.us > engine->now.us ? event->now : engine->now;
+    engine->jobs.max = event->jobs_max < ENGINE_JOBS_MAX ? event->jobs_max : ENGINE_JOBS_MAX;
+    engine->gate.round_trip_us = event->round_trip_us;
+    engine_on_gate_time(engine);
+    if (event->leads != engine->leads) {
+        engine_on_role(engine, event->leads);
+    }
+    /* Who waited behind a gate, or was loaded, comes before what is delivered now: registrations touch no variable, and their order is
+     * part of the oracle's state. */
+    if (!TAILQ_EMPTY(&engine->jobs.wanting)) {
+        engine_jobs_resume(engine);
+    }
     engine_run_ready(engine);
+    engine_on_event(engine, event);
+    engine_run_ready(engine);
+    if ((event->failed.bits | engine->stuck.failed.bits) != 0) {
+        engine_stuck_review(engine, event->failed);
+    }
     if (kv_instant_reached(engine->batches.at, engine->now)) {
         engine_batches_go_on(engine, event);
     }
@@ -120,6 +131,9 @@ void engine_step(struct engine *engine, const struct engine_event *event,
     engine_fences_decide(engine, event->batch_held);
     if (engine->obstacle.kind != ENGINE_OBSTACLE_NONE) {
         engine_obstacle_review(engine, event->directory);
+    }
+    if (engine->waiting_count > 0 || engine->releases.look_at.us != KV_INSTANT_NEVER.us) {
+        engine_withdraw_look(engine);
     }
     if (engine->sessions.large_bytes > KV_GROUP_RECORD_BYTES_MAX) {
         engine_release_trim(engine);
@@ -137,8 +151,10 @@ kv_instant engine_deadline(const struct engine *engine)
 {
     const kv_instant elastic =
         kv_instant_min(kv_instant_min(engine->fences.at, engine->errands.at), engine->sweep_at);
+    const kv_instant waits = kv_instant_min(
+        engine->wake, kv_instant_min(engine->stuck.review_at, engine->releases.look_at));
     return kv_instant_min(
-        kv_instant_min(kv_instant_min(engine->wake, engine->dispatch_at), elastic),
+        kv_instant_min(kv_instant_min(waits, engine->dispatch_at), elastic),
         kv_instant_min(kv_instant_min(engine->gate.at, engine->time_at), engine->batches.at));
 }
 

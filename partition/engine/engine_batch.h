@@ -56,6 +56,8 @@ struct engine_batches {
 
 /* Whether no batch stands in the way of the opened footprint. */
 bool engine_tag_is_free(const struct engine *engine);
+/* Whether the variable is a key that a stuck batch takes, or a tag with a stuck key. */
+bool engine_tag_stops(const struct engine *engine, kv_slice variable);
 /* The run has taken the places of the opened footprint; it leaves them. */
 void engine_tag_enter(struct engine *engine, struct engine_run *run);
 void engine_tag_leave(struct engine *engine, struct engine_run *run);

@@ -97,6 +97,10 @@ static void engine_deliver_run(struct engine *engine, const struct engine_event 
     engine_forecast_redeem(engine, run);
     engine_places_enter(engine, run);
     engine_open_look(engine, run);
+    run->wait.since = engine->now;
+    if (engine->stuck.failed.bits != 0) {
+        engine_stuck_judge(engine, run); /* before the next command queues for its other keys */
+    }
     engine->opened = run; /* the machine has its command open: it may have its turn in this step */
 }
 
@@ -292,6 +296,9 @@ static void engine_deliver(struct engine *engine, const struct engine_event *eve
         engine_deliver_elastic(engine, event);
         if (engine->footprint.closes) {
             engine_release_announce(engine, event->directory, entry->id.session);
+        }
+        if (engine->footprint.withdraws.sequence != 0) {
+            engine_caller_left(engine, engine->footprint.withdraws);
         }
         if (engine->footprint.passes_us > 0) {
             engine_deliver_time(engine, timestamp);

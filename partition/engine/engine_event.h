@@ -32,6 +32,7 @@ struct engine_event {
     const struct wire_directory *directory; /* the node's copy, for every kind; NULL: none */
     const struct wire_config *members;      /* of the group, at a leader; NULL: not known */
     kv_group_set silent;    /* for every kind: the order takes no message for these groups now */
+    kv_group_set failed;    /* for every kind, at a leader: these groups seem to be down */
     uint64_t round_trip_us; /* for every kind: the longest between nodes; 0: not known */
     struct wire_entry *entry;
     kv_timestamp timestamp; /* DELIVER: final, unless it is vetoed */

@@ -42,6 +42,7 @@ bool engine_open(struct engine *engine, kv_slice body, const struct machine_cont
     engine->footprint.elastic = (struct machine_elastic){0};
     engine->footprint.calls = NULL;
     engine->footprint.closes = false;
+    engine->footprint.withdraws.sequence = 0;
     engine->footprint.view.kind = MACHINE_VIEW_ALL;
     const bool opened =
         engine->machine.ops->open(engine->machine.state, &told, body, &engine->footprint);
@@ -95,7 +96,7 @@ bool engine_fits(struct engine *engine, kv_slice body, kv_message_id id, kv_grou
 }
 
 /* Open a read at this group as it is. */
-static bool engine_open_read(struct engine *engine, kv_slice body)
+bool engine_open_read(struct engine *engine, kv_slice body)
 {
     const struct machine_context context = {.group = engine->group,
                                             .destinations = kv_group_set_of(engine->group),

@@ -98,6 +98,15 @@ bool engine_fence_is_free(const struct engine *engine)
     return true;
 }
 
+bool engine_fence_is_stuck(const struct engine *engine, struct machine_variable variable)
+{
+    const struct engine_fence *fence = LIST_FIRST(&engine->fences.all);
+    while (fence != NULL && !(fence->run->stuck && covers(fence, variable.key, variable.write))) {
+        fence = LIST_NEXT(fence, link);
+    }
+    return fence != NULL;
+}
+
 void engine_wait_for(struct engine_run *waits, struct engine_run *front)
 {
     struct engine_edge *edge = kv_alloc(sizeof *edge);

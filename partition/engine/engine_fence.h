@@ -43,6 +43,9 @@ struct engine_fences {
 /* Whether no fence stands in the way of the opened footprint. */
 bool engine_fence_is_free(const struct engine *engine);
 
+/* Whether a stuck fence covers the variable. */
+bool engine_fence_is_stuck(const struct engine *engine, struct machine_variable variable);
+
 /* The run has taken the places of the opened footprint; it leaves them. */
 void engine_fence_enter(struct engine *engine, struct engine_run *run);
 void engine_fence_leave(struct engine *engine, struct engine_run *run);

@@ -74,6 +74,9 @@ void engine_cut_advance(struct engine *engine);
 /* Whether the opened read of everything can be answered at once. */
 bool engine_scan_is_free(struct engine *engine);
 
+/* Whether a read of this view would wait for a stuck command that has voted. */
+bool engine_scan_is_stuck(const struct engine *engine, const struct machine_view *view);
+
 /* Whether the execution of a waiting run could change a key of the range. */
 bool engine_run_may_change(const struct engine_run *run, struct wire_range range);
 

@@ -20,11 +20,14 @@
 #include "partition/engine/engine_gate.h"
 #include "partition/engine/engine_jobs.h"
 #include "partition/engine/engine_lock.h"
-#include "partition/engine/engine_obstacle.h"
+#include "partition/engine/waits/engine_obstacle.h"
 #include "partition/engine/engine_queue.h"
 #include "partition/engine/engine_release.h"
 #include "partition/engine/engine_session.h"
+#include "partition/engine/waits/engine_stuck.h"
+#include "partition/engine/engine_timer.h"
 #include "partition/engine/engine_veto.h"
+#include "partition/engine/waits/engine_withdraw.h"
 
 /* Messages known only by votes that are not in the log: beyond it new ones are dropped, and come again. */
 #define ENGINE_EXPECTED_MAX 16384
@@ -112,7 +115,9 @@ struct engine_run {
     bool inside_waits;           /* it has a token, and not its turn inside */
     bool releases, mere, brings, moves;
     bool yields; /* it moves keys, and is refused if a lock's holder overtakes it [locks.md, L8] */
-    bool stuck;  /* scratch of engine_scan.c */
+    bool stays;  /* scratch of engine_scan.c */
+    bool stuck;  /* engine_stuck.h */
+    struct engine_wait wait;
     struct machine_view view; /* of a read of everything */
     struct engine_fenced fenced;
     struct engine_tagged *tagged; /* its places in the lines of tags */
@@ -164,6 +169,7 @@ struct engine {
     struct engine_jobs jobs;
     struct engine_fences fences;
     struct engine_obstacle obstacle;
+    struct engine_stuck stuck;
     struct engine_releases releases;
     struct engine_errands errands;
     struct engine_batches batches;
@@ -231,6 +237,9 @@ bool engine_run_lets_go(const struct engine_run *run);
 uint32_t engine_run_votes(struct engine *engine, const struct engine_run *run);
 bool engine_run_has_votes(const struct engine_run *run);
 
+/* Its other destinations whose votes this replica has not seen. */
+kv_group_set engine_run_unheard(const struct engine *engine, const struct engine_run *run);
+
 /* Execute, or apply its job (else NULL), and answer. */
 void engine_run_finish(struct engine *engine, struct engine_run *run, const void *job);
 
@@ -258,6 +267,7 @@ void engine_answer_encode(struct engine *engine);
 
 /* Open the command of a message. False: it is none; the same at every destination. */
 bool engine_open(struct engine *engine, kv_slice body, const struct machine_context *context);
+bool engine_open_read(struct engine *engine, kv_slice body);
 
 /* Run the opened command. */
 enum machine_outcome engine_execute(struct engine *engine, const struct machine_vote *votes,
@@ -274,24 +284,11 @@ void engine_read_answer(struct engine *engine, uint64_t token, kv_timestamp time
 void engine_read_park(struct engine *engine, struct engine_run *run);
 void engine_read_resume(struct engine *engine, struct engine_run *run);
 
-/* ---- engine_timer.c ---- */
-
-void engine_schedule(struct engine *engine, struct engine_run *run, uint64_t after_us);
-
 static inline uint64_t engine_first_retry_us(const struct engine *engine)
 {
     return engine->leads ? kv_round_trip_retry_us(engine->round_trip, ENGINE_RETRY_US)
                          : ENGINE_FOLLOWER_RETRY_US;
 }
-
-void engine_on_tick(struct engine *engine);
-
-/* The member has begun or ceased to lead. */
-void engine_on_role(struct engine *engine, bool leads);
-
-/* Have what the machine wants to have run ordered; and what a leader has measured of time. */
-void engine_maybe_dispatch(struct engine *engine, kv_group_set silent);
-void engine_maybe_time(struct engine *engine);
 
 /* engine_load.c: back to an engine that has delivered nothing, but for parked reads. It also
  * empties the machine. */

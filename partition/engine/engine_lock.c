@@ -177,11 +177,23 @@ void engine_places_enter(struct engine *engine, struct engine_run *run)
     }
 }
 
-/* [L10] A LOCK keeps its place. A fence and a batch are decided by their leader. */
+/* A fence and a batch are decided by their leader. */
+bool engine_lock_is_awaited(const struct engine_run *run)
+{
+    return run->state == ENGINE_RUN_QUEUED && run->insides == NULL && run->fenced.fence == NULL &&
+           run->batch == NULL && engine_locks_ahead(run, NULL) > 0;
+}
+
+/* [L10] A LOCK keeps its place. */
 static bool engine_waits_for_lock(const struct engine_run *run)
 {
-    return run->state == ENGINE_RUN_QUEUED && run->insides == NULL && run->lock == NULL &&
-           run->fenced.fence == NULL && run->batch == NULL && engine_locks_ahead(run, NULL) > 0;
+    return run->lock == NULL && engine_lock_is_awaited(run);
+}
+
+void engine_lock_stop_waiting(struct engine *engine, struct engine_run *run)
+{
+    run->impatient_from = engine->serial;
+    engine_barriers_enter(engine, run);
 }
 
 bool engine_lock_has_waiters(const struct engine *engine)
@@ -202,8 +214,7 @@ void engine_lock_defer_waiters(struct engine *engine)
     TAILQ_FOREACH(run, &engine->waiting, link)
     {
         if (engine_waits_for_lock(run)) {
-            run->impatient_from = engine->serial;
-            engine_barriers_enter(engine, run);
+            engine_lock_stop_waiting(engine, run);
         }
     }
 }
@@ -214,7 +225,7 @@ void engine_lock_reload_waiters(struct engine *engine, kv_timestamp serial)
     TAILQ_FOREACH(run, &engine->waiting, link)
     {
         if (run->impatient_from.clock.value != 0 &&
-            kv_timestamp_compare(run->impatient_from, serial) < 0 && engine_waits_for_lock(run)) {
+            kv_timestamp_compare(run->impatient_from, serial) < 0 && engine_lock_is_awaited(run)) {
             engine_barriers_enter(engine, run);
         }
     }

@@ -62,7 +62,11 @@ void engine_lock_defer_waiters(struct engine *engine);
 /* Whether that would concern any command. */
 bool engine_lock_has_waiters(const struct engine *engine);
 
-/* While loading: repeat L10 for the commands that it concerned before this serial. */
+/* [L12] Whether the run waits for a lock and could stop; and make such a run stop as in L10. */
+bool engine_lock_is_awaited(const struct engine_run *run);
+void engine_lock_stop_waiting(struct engine *engine, struct engine_run *run);
+
+/* While loading: repeat L10 and L12 for the commands that they concerned before this serial. */
 void engine_lock_reload_waiters(struct engine *engine, kv_timestamp serial);
 
 /* Whether the run is a lock, held or not, whose release has not been delivered. */

@@ -23,6 +23,8 @@ struct engine_queue {
     struct engine_place_list places;
     struct engine_place_list locks; /* those of locks, held or not, in the same order */
     UT_hash_handle hh;
+    /* Who would have to wait for a stuck run (engine_stuck.h). */
+    enum { ENGINE_STUCK_NONE, ENGINE_STUCK_WRITERS, ENGINE_STUCK_ALL } stuck;
     uint32_t key_size;
     uint8_t key[];
 };

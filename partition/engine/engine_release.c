@@ -13,9 +13,10 @@
 _Static_assert(KEPT_BYTES >= KV_SESSION_RECORD_BYTES_MAX, "the last session keeps its answers");
 
 enum release_kind {
-    RELEASE_CLOSE = 1,  /* the session that the timestamp names has ended */
-    RELEASE_TRIM = 2,   /* messages up to the timestamp lose their large answers */
-    RELEASE_WAITERS = 3 /* commands stop waiting for locks; the timestamp is zero */
+    RELEASE_CLOSE = 1,   /* the session that the timestamp names has ended */
+    RELEASE_TRIM = 2,    /* messages up to the timestamp lose their large answers */
+    RELEASE_WAITERS = 3, /* commands stop waiting for locks; the timestamp is zero */
+    RELEASE_WITHDRAW = 4 /* so do the commands with these timestamps, LOCKs included */
 };
 
 static kv_slice encode(enum release_kind kind, kv_timestamp timestamp, struct kv_buffer *room)
@@ -76,18 +77,6 @@ void engine_release_announce(struct engine *engine, const struct wire_directory 
     }
 }
 
-/* The other destinations of a run whose votes this replica has not seen. */
-static kv_group_set unheard(const struct engine *engine, const struct engine_run *run)
-{
-    kv_group_set groups = kv_group_set_without(run->destinations, engine->group);
-    for (uint32_t i = 0; i < run->signal_count; i++) {
-        if (run->signals[i].present) {
-            groups = kv_group_set_without(groups, run->signals[i].group);
-        }
-    }
-    return groups;
-}
-
 void engine_release_ask_waiters(struct engine *engine)
 {
     struct engine_releases *releases = &engine->releases;
@@ -101,10 +90,30 @@ void engine_release_ask_waiters(struct engine *engine)
     TAILQ_FOREACH(run, &engine->waiting, link)
     {
         if (run->open == ENGINE_OPEN_TURNED) {
-            groups.bits |= unheard(engine, run).bits;
+            groups.bits |= engine_run_unheard(engine, run).bits;
         }
     }
     tell_partitions(engine, groups, encode(RELEASE_WAITERS, (kv_timestamp){0}, &releases->waiters));
+}
+
+void engine_release_withdraw(struct engine *engine, kv_group_set groups,
+                             const kv_timestamp *timestamps, uint32_t count)
+{
+    struct kv_buffer *body = &engine->releases.withdrawn;
+    (void)encode(RELEASE_WITHDRAW, timestamps[0], body);
+    for (uint32_t i = 1; i < count; i++) {
+        kv_le_write_timestamp(body, timestamps[i]);
+    }
+    if (kv_group_set_has(groups, engine->group)) {
+        order(engine, kv_buffer_slice(body));
+    } else {
+        tell_partitions(engine, groups, kv_buffer_slice(body));
+    }
+}
+
+static bool is_withdrawal(kv_slice body)
+{
+    return body.size > 0 && body.data[0] == RELEASE_WITHDRAW;
 }
 
 /* A client that only wrote is not worth an entry in the log. */
@@ -135,7 +144,9 @@ static bool would_free(struct engine *engine, kv_slice body)
 
 void engine_release_hear(struct engine *engine, kv_slice body)
 {
-    if (may_order(engine) && would_free(engine, body)) {
+    if (is_withdrawal(body)) {
+        engine_withdraw_hear(engine, kv_slice_of(body.data + 1, body.size - 1));
+    } else if (may_order(engine) && would_free(engine, body)) {
         order(engine, body);
     }
 }
@@ -168,6 +179,8 @@ void engine_release_deliver(struct engine *engine, kv_slice body)
         engine_session_end(sessions, (kv_session_id){named}, engine->serial);
     } else if (kind == RELEASE_WAITERS) {
         engine_lock_defer_waiters(engine);
+    } else if (is_withdrawal(body)) {
+        engine_withdraw_deliver(engine, kv_slice_of(body.data + 1, body.size - 1));
     } else if (kind == RELEASE_TRIM) {
         engine->releases.quiet_until = engine->now;
         TAILQ_FOREACH(session, &sessions->by_age, by_age)

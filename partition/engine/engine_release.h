@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine_release: frees recorded answers that nobody will ask for, or that take too much room.
  * [docs/execution.md, X13, X14] It also frees the keys of lock waiters that hold up a scan in
- * another partition. [docs/protocol/locks.md, L11]
+ * another partition, or whose callers have gone. [docs/protocol/locks.md, L11, L12]
  *
  * Records are replicated state, so a leader frees nothing by itself. From feature level 9 on it
  * orders a RELEASE: a message of its group to itself, which the engine executes at its delivery.
  * A RELEASE may be lost or come twice. It never makes a message run again: a record keeps its
  * sequence number when it loses its answer, and an ended session refuses everything.
  *
- *     u8 kind  u64+u16 timestamp
+ *     u8 kind  u64+u16 timestamp, or several for a withdrawal
  *
  * Pure; for the files of the engine. */
 #ifndef PARTITION_ENGINE_ENGINE_RELEASE_H
@@ -17,10 +17,12 @@
 #include "partition/engine/engine.h"
 
 struct engine_releases {
-    struct kv_buffer close, trim, waiters; /* bodies; the effects of a step borrow them */
-    uint64_t count;                        /* ordered by this member */
-    kv_instant quiet_until;                /* a trim is under way */
-    kv_instant ask_at; /* not before then are other partitions asked about waiters again */
+    struct kv_buffer close, trim, waiters,
+        withdrawn;          /* bodies; the effects of a step borrow them */
+    uint64_t count;         /* ordered by this member */
+    kv_instant quiet_until; /* a trim is under way */
+    kv_instant ask_at;      /* not before then are other partitions asked about waiters again */
+    kv_instant look_at;     /* for callers that have gone (engine_withdraw.h); or NEVER */
 };
 
 /* No other message of a group itself has this bit in its sequence number and no session. */
@@ -40,7 +42,12 @@ void engine_release_announce(struct engine *engine, const struct wire_directory 
  * reject their lock waiters. */
 void engine_release_ask_waiters(struct engine *engine);
 
-/* At a partition: either has arrived. The leader orders it, if there is something to free. */
+/* [L12] Withdraw the commands with these timestamps, in this partition or, at the oracle, in
+ * `groups`. A leader may call it once in a step. */
+void engine_release_withdraw(struct engine *engine, kv_group_set groups,
+                             const kv_timestamp *timestamps, uint32_t count);
+
+/* At a partition: one of these has arrived. The leader orders it, if there is something to free. */
 void engine_release_hear(struct engine *engine, kv_slice body);
 
 /* After a step in which large answers exceed KV_GROUP_RECORD_BYTES_MAX: the leader orders a trim.

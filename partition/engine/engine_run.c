@@ -272,6 +272,17 @@ bool engine_run_has_votes(const struct engine_run *run)
     return present == (uint32_t)kv_group_set_count(run->awaits);
 }
 
+kv_group_set engine_run_unheard(const struct engine *engine, const struct engine_run *run)
+{
+    kv_group_set groups = kv_group_set_without(run->destinations, engine->group);
+    for (uint32_t i = 0; i < run->signal_count; i++) {
+        if (run->signals[i].present) {
+            groups = kv_group_set_without(groups, run->signals[i].group);
+        }
+    }
+    return groups;
+}
+
 void engine_run_maybe_finish(struct engine *engine, struct engine_run *run)
 {
     if (run->state != ENGINE_RUN_GRANTED || run->wants_job || !engine_run_has_votes(run)) {

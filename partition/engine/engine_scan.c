@@ -5,7 +5,7 @@
  * acknowledged earlier, perhaps by another replica.
  *
  * 1. It waits for every delivered command that could change what it shows (its view), and for no
- *    other. A command that is stuck behind a held lock has executed at no replica, so it is left
+ *    other. A command that waits behind a held lock has executed at no replica, so it is left
  *    out.
  * 2. So that new commands cannot keep it waiting for ever, the gate is closed (engine_gate.c): what
  *    is delivered from now on takes its places and has no turn, and the read does not wait for it.
@@ -82,7 +82,7 @@ bool engine_run_may_change(const struct engine_run *run, struct wire_range range
 
 static bool stays(const struct engine_run *run)
 {
-    return run->state == ENGINE_RUN_HELD ? engine_lock_lasts(run) : run->stuck;
+    return run->state == ENGINE_RUN_HELD ? engine_lock_lasts(run) : run->stays;
 }
 
 static bool blocks(const struct engine_place *front, const struct engine_place *behind)
@@ -95,7 +95,7 @@ static bool may_leave_inside(const struct engine_run *run)
 {
     for (uint32_t i = 0; i < run->inside_count; i++) {
         const struct engine_lock *lock = run->insides[i].lock;
-        if (lock != NULL && !(lock->run->state == ENGINE_RUN_QUEUED && lock->run->stuck)) {
+        if (lock != NULL && !(lock->run->state == ENGINE_RUN_QUEUED && lock->run->stays)) {
             return true;
         }
     }
@@ -103,8 +103,8 @@ static bool may_leave_inside(const struct engine_run *run)
 }
 
 /* Whether it cannot have its turn, at any replica, before a release that is still to be delivered.
- * `stuck` of the runs in front of it is up to date. A wrong "no" only makes a read wait. */
-static bool is_stuck(const struct engine_run *run)
+ * `stays` of the runs in front of it is up to date. A wrong "no" only makes a read wait. */
+static bool is_behind_lock(const struct engine_run *run)
 {
     const struct engine_edge *edge;
     if (run->state != ENGINE_RUN_QUEUED || may_leave_inside(run) || run->fenced.fence != NULL) {
@@ -141,8 +141,8 @@ static bool must_wait(struct engine *engine, const struct machine_view *view, ui
             engine->now.us - engine->gate.since.us < engine_exchanges_us(engine)) {
             return false;
         }
-        run->stuck = !strict && is_stuck(run);
-        if (!run->stuck && shows(view, run)) {
+        run->stays = !strict && is_behind_lock(run);
+        if (!run->stays && shows(view, run)) {
             return true;
         }
     }
@@ -152,6 +152,16 @@ static bool must_wait(struct engine *engine, const struct machine_view *view, ui
 bool engine_scan_is_free(struct engine *engine)
 {
     return !must_wait(engine, &engine->footprint.view, engine->delivered);
+}
+
+bool engine_scan_is_stuck(const struct engine *engine, const struct machine_view *view)
+{
+    const struct engine_run *run =
+        engine->stuck.failed.bits == 0 ? NULL : TAILQ_FIRST(&engine->waiting);
+    while (run != NULL && !(run->stuck && run->state == ENGINE_RUN_GRANTED && shows(view, run))) {
+        run = TAILQ_NEXT(run, link);
+    }
+    return run != NULL;
 }
 
 uint64_t engine_scan_position(const struct engine *engine)

@@ -225,6 +225,26 @@ static bool is_held_up(const struct engine_run *run)
     return held;
 }
 
+bool engine_tag_is_stuck(const struct engine *engine, kv_slice tag)
+{
+    const struct engine_tag *found = engine->stuck.failed.bits == 0 ? NULL : find(engine, tag);
+    const struct engine_tagged *tagged = found == NULL ? NULL : TAILQ_FIRST(&found->line);
+    while (tagged != NULL && (!tagged->run->stuck || is_held_up(tagged->run))) {
+        tagged = TAILQ_NEXT(tagged, in_line); /* a batch spares the keys of the latter */
+    }
+    return tagged != NULL;
+}
+
+bool engine_tag_stops(const struct engine *engine, kv_slice variable)
+{
+    if (variable.size == MACHINE_TAG_VARIABLE_BYTES) {
+        return engine_tag_is_stuck(engine, wire_tag_of(variable));
+    }
+    const struct engine_batch *last =
+        is_tagged(variable) ? last_to_take(find(engine, wire_tag_of(variable)), variable) : NULL;
+    return last != NULL && last->run->stuck;
+}
+
 static void spare(kv_slice key, uint32_t most, struct wire_spared *ret)
 {
     if (key.size > 0 && ret->count == most && !ret->all) { /* many may wait for one key */

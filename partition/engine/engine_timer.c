@@ -126,6 +126,7 @@ static void engine_rouse(struct engine *engine, struct engine_run_list *list)
     TAILQ_FOREACH(run, list, link)
     {
         run->retries = 0;
+        run->wait.heard_at = (kv_instant){0}; /* resends went to another leader */
         engine_schedule(engine, run, engine->leads ? 0 : ENGINE_FOLLOWER_RETRY_US);
         for (uint32_t i = 0; i < run->signal_count; i++) {
             run->signals[i].appended = false;
@@ -199,8 +200,11 @@ void engine_maybe_dispatch(struct engine *engine, kv_group_set silent)
     }
     const bool all = engine->dispatched == 0;
     bool any = false;
-    const struct machine_moment now = {
-        .cursor = engine->cursor, .time_us = engine->clock.now_us, .silent = silent};
+    const struct machine_moment now = {.cursor = engine->cursor,
+                                       .time_us = engine->clock.now_us,
+                                       .silent = silent,
+                                       .failed = engine->stuck.failed,
+                                       .engine = engine};
     while (
         engine->machine.ops->dispatch(engine->machine.state, &now, engine->dispatched, &dispatch)) {
         engine->dispatched = dispatch.number;

@@ -101,6 +101,7 @@ struct machine_footprint {
     kv_session_id
         ends;    /* no message of this client runs any more that is delivered behind; {0}: none */
     bool closes; /* its own client needs no answer any more; false unless `open` sets it */
+    kv_message_id withdraws; /* [locks.md, T10] its sequence is 0 unless `open` sets it */
     uint64_t passes_us; /* so much time has passed at this group, since `since` was delivered */
     kv_timestamp since;
     struct machine_elastic elastic;
@@ -139,8 +140,13 @@ enum machine_outcome {
 struct machine_moment {
     kv_timestamp cursor;
     uint64_t time_us;
-    kv_group_set silent; /* for `dispatch`: a command to one of these is refused for now */
+    kv_group_set silent;         /* for `dispatch`: a command to one of these is refused for now */
+    kv_group_set failed;         /* for `dispatch`: these seem to be down [waiting.md, SK1] */
+    const struct engine *engine; /* for the question below, if any has failed */
 };
+
+/* Whether a command on the variable would wait until a failed group returns. */
+bool engine_is_stuck(const struct engine *engine, struct machine_variable variable);
 
 /* A command that a machine wants to have run on other groups, in its client's name (placement rule D2), or in its own. */
 struct machine_dispatch {

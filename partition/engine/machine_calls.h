@@ -42,6 +42,8 @@ struct machine_lead {
 
 /* Batches of a tag that are delivered and not over. */
 uint32_t engine_batches_of(const struct engine *engine, kv_slice tag);
+/* Whether another one would wait for a failed group (engine_stuck.h). */
+bool engine_tag_is_stuck(const struct engine *engine, kv_slice tag);
 /* Its keys that a lock has, or somebody who waits for one; ret->keys has room for `most`. They
  * borrow until the next step. */
 void engine_keys_to_spare(const struct engine *engine, kv_slice tag, uint32_t most,

@@ -163,15 +163,36 @@ static void add(struct kv_machine *machine, const struct kv_due *due, uint64_t h
 static void give_new_ids(struct kv_machine *machine, const struct machine_moment *now)
 {
     struct kv_expires *expires = &machine->expires;
+    const uint64_t patience_us = now->failed.bits == 0 ? KV_EXPIRE_PATIENCE_US : KV_EXPIRE_PAUSE_US;
     for (uint32_t left = expires->count; left > 0; left--) {
-        if (now->time_us - expires->list[0].wanted_us < KV_EXPIRE_PATIENCE_US) {
+        if (now->time_us - expires->list[0].wanted_us < patience_us) {
             return; /* they are in the order of when they were wanted */
         }
         move(expires, 0, expires->count - 1);
         struct kv_expire *expire = &expires->list[expires->count - 1];
+        if (now->failed.bits != 0) { /* the next round finds its key again, unless that is stuck */
+            expires->away -= is_away(expire);
+            expires->count--;
+            continue;
+        }
         expire->number = ++expires->numbered;
         give_id(machine, expire, now);
     }
+}
+
+/* [waiting.md, SK5] Its EXPIRE would only take the room of others. */
+static bool needs_failed_group(const struct kv_machine *machine, kv_slice key,
+                               const struct machine_moment *now)
+{
+    if (now->failed.bits == 0) {
+        return false;
+    }
+    const struct wire_homes *homes =
+        machine->drive.moves > 0 ? &machine->drive.homes : &machine->homes;
+    const kv_group_id home = {homes->of[wire_bucket_in(homes, key)]};
+    return (kv_group_set_has(now->failed, home) &&
+            !kv_group_equal(kv_home_of(machine, key), machine->group)) ||
+           engine_is_stuck(now->engine, (struct machine_variable){key, /* write */ true});
 }
 
 /* False: there is no room for it now. */
@@ -182,7 +203,8 @@ static bool want(struct kv_machine *machine, const struct kv_due *due,
     const uint64_t hash = hash_of(due->key);
     const bool away = !kv_group_equal(kv_home_of(machine, due->key), machine->group);
     expires->found = true;
-    if (find(expires, hash, due->version) < expires->count) {
+    if (find(expires, hash, due->version) < expires->count ||
+        needs_failed_group(machine, due->key, now)) {
         return true;
     }
     if (away && expires->away == KV_EXPIRES_AWAY_MAX) {

@@ -51,7 +51,7 @@ void kv_lives_open(struct kv_machine *machine, struct machine_footprint *footpri
         add_variable(machine, command->session, false, footprint);
     } else if (command->op == WIRE_OP_SESSION_BEGIN) {
         add_variable(machine, machine->context.timestamp, true, footprint);
-    } else if (command->op == WIRE_OP_SESSION_END) {
+    } else if (wire_op_ends_session(command->op)) {
         add_variable(machine, command->token, true, footprint);
     } else if (command->op == WIRE_OP_TICK) {
         footprint->passes_us = (uint64_t)command->number;

@@ -66,7 +66,7 @@ enum order_passing placement_classify(void *context, const struct wire_entry *en
     if (wire_command_has_session(command)) {
         add_lease_session(ret_keys, command->session);
     }
-    if (command->op == WIRE_OP_SESSION_END) {
+    if (wire_op_ends_session(command->op)) {
         add_lease_session(ret_keys, command->token);
     }
     return passes(entry, command) ? ORDER_PASSES : ORDER_STAYS;

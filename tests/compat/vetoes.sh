@@ -33,4 +33,19 @@ expect 0 wait $!
 same "values" "both both" "$(kvctl mget "${one[0]}" "${two[0]}" --timeout 20s | cut -f2 | xargs)"
 await 30 grep "${two[0]}.*both" "$work/watched"
 kill "$watcher" && wait "$watcher"
+
+say "its withdrawn lock frees a key, and it retries a write of a stuck key"
+await 60 status_is '.level >= 17'
+token="$(kvctl lock "${two[1]}" --ttl 5m)"
+expect 4 "$old/kvctl" lock "${two[1]}" "${one[1]}" --timeout 1s
+expect 0 "$old/kvctl" put "${one[1]}" free --timeout 8s
+hold_keys "${one[0]}" "${two[1]}"
+expect 0 kvctl cluster pause 4 5 6
+await 60 status_is 'any(.findings[]; tostring | test("stuck keys: 1"))'
+"$old/kvctl" mput "${one[0]}" last "${one[1]}" last --timeout 120s >/dev/null &
+expect 5 "$old/kvctl" get "${one[0]}" --timeout 1s
+expect 0 "$old/kvctl" get "${one[1]}" --timeout 20s
+expect 0 kvctl cluster resume 4 5 6
+expect 0 kvctl unlock "$token" --timeout 60s
+expect 0 wait "$holder" $!
 done_

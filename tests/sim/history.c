@@ -32,6 +32,7 @@ static enum history_state state_of(enum client_result result)
     case CLIENT_NO_SPACE:
     case CLIENT_REFUSED:
     case CLIENT_CLOSED:
+    case CLIENT_STUCK:
         return HISTORY_NOT_EXECUTED;
     case CLIENT_IN_DOUBT:
     case CLIENT_PROTOCOL:

@@ -201,6 +201,7 @@ uint32_t model_apply(struct model *model, const struct model_step *step, uint32_
     case WIRE_OP_EXPIRE:
     case WIRE_OP_SESSION_BEGIN:
     case WIRE_OP_SESSION_END:
+    case WIRE_OP_SESSION_END_PART:
     case WIRE_OP_SESSIONS:
         break;
     }

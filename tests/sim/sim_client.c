@@ -99,6 +99,7 @@ static const char *result_text(enum client_result result)
     switch (result) {
     case CLIENT_ANSWERED:
         return "answered";
+    case CLIENT_STUCK:
     case CLIENT_UNAVAILABLE:
         return "unavailable";
     case CLIENT_NO_SPACE:

@@ -141,6 +141,7 @@ void sim_execute(struct sim *sim, struct sim_node *node, struct sim_member *memb
     event.members = raft_config(order_raft(member->order));
     event.silent = order_silent_groups(member->order);
     event.jobs_max = sim_jobs_max(sim);
+    event.failed = event.leads ? event.silent : (kv_group_set){0};
     engine_step(member->engine, &event, &member->executions);
     sim_jobs_begin(sim, node, member);
     sim_calls_check(sim, member);

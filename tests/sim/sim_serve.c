@@ -6,6 +6,7 @@
 
 #include "multicast/base/assert.h"
 #include "partition/command/trim.h"
+#include "partition/engine/waits/engine_withdraw.h"
 #include "tests/sim/sim.h"
 
 /* Scans for a hundred reads. */
@@ -212,6 +213,7 @@ static void on_ordered(struct sim *sim, struct sim_node *node, struct sim_member
                                    .body = recorded.answer});
         return;
     case ENGINE_RUNNING:
+        engine_caller_waits(member->engine, request->id, request->budget_ms);
         add_waiter(member, request->id, client);
         return;
     case ENGINE_ELSEWHERE:

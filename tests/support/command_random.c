@@ -92,7 +92,7 @@ static void random_lock(struct wire_random *random, struct wire_command *command
 {
     const enum wire_op op = command->op;
     const bool about = op == WIRE_OP_UNLOCK || op == WIRE_OP_KEEPALIVE || op == WIRE_OP_REVOKE ||
-                       op == WIRE_OP_TICK || op == WIRE_OP_EXPIRE || op == WIRE_OP_SESSION_END ||
+                       op == WIRE_OP_TICK || op == WIRE_OP_EXPIRE || wire_op_ends_session(op) ||
                        op == WIRE_OP_SETTLE;
     const bool under =
         (wire_op_is_access(op) || op == WIRE_OP_DELETE) && command->policy == WIRE_POLICY_EXCHANGE;
@@ -154,7 +154,7 @@ void wire_random_command(struct wire_random *random, struct wire_command *ret)
         ret->values[i] = wire_random_bytes(random, value_max);
     }
     ret->number = ret->op == WIRE_OP_INCR ? (int64_t)wire_random_number(random, UINT64_MAX) : 0;
-    if (ret->op == WIRE_OP_TICK || ret->op == WIRE_OP_REVOKE || ret->op == WIRE_OP_SESSION_END) {
+    if (ret->op == WIRE_OP_TICK || ret->op == WIRE_OP_REVOKE || wire_op_ends_session(ret->op)) {
         ret->number = (int64_t)wire_random_number(random, INT64_MAX);
     }
     ret->limit = ret->op == WIRE_OP_SCAN || ret->op == WIRE_OP_HISTORY ||

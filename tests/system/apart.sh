@@ -27,3 +27,14 @@ find_keys() {
     mapfile -t two < <(awk '$2 == 2 { print $1 }' <<<"$out")
     mapfile -t three < <(awk '$2 == 3 { print $1 }' <<<"$out")
 }
+
+# hold_keys KEY...: a write of these keys waits for a lock on one of them, and so holds the first.
+# Its process is `holder`.
+# shellcheck disable=SC2034 # for the caller
+hold_keys() {
+    local pairs
+    pairs="$(printf ',["%s","held"]' "$@")"
+    kvctl pipe --strict --timeout 5m <<<"{\"op\":\"mput\",\"pairs\":[${pairs:1}]}" >/dev/null &
+    holder=$!
+    await 30 exits 5 kvctl get "$1" --timeout 1s
+}

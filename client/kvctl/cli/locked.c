@@ -35,6 +35,13 @@ const char *kvctl_locked_text(void)
     return locked_text;
 }
 
+static char waiter_text[256];
+
+const char *kvctl_waiter_text(kv_status status)
+{
+    return status == KV_UNAVAILABLE || status == KV_IN_DOUBT ? waiter_text : "";
+}
+
 bool kvctl_lock_fields(kv_bytes value, char text[KVCTL_LOCK_TEXT_BYTES],
                        char *fields[KVCTL_LOCK_FIELDS])
 {
@@ -144,30 +151,70 @@ static bool concerns(const kv_op *op, kv_bytes key)
 
 /* ---- Who holds the keys ---- */
 
-bool kvctl_find_holder(const kv_result *locks, const kv_op *op, bool queued, kv_token *holder)
+/* A lock or a request for one that excludes an operation. */
+struct obstacle {
+    char key[101]; /* escaped */
+    char text[KVCTL_LOCK_TEXT_BYTES];
+    char *fields[KVCTL_LOCK_FIELDS];
+    kv_token token;
+};
+
+/* The first one in this state, from the row *at on. *at is then the next row. */
+static bool find_obstacle(const kv_result *locks, const kv_op *op, const char *state, uint32_t *at,
+                          struct obstacle *ret)
 {
-    bool found = false;
-    for (uint32_t i = 0; i < kv_result_count(locks) && !found; i++) {
-        char text[KVCTL_LOCK_TEXT_BYTES];
-        char *fields[KVCTL_LOCK_FIELDS];
-        const kv_bytes key = kv_result_key(locks, i);
-        found = kvctl_lock_fields(kv_result_value(locks, i), text, fields) &&
-                strcmp(fields[0], "held") == 0 && concerns(op, key) &&
-                !(is_read_on_keys(op) && strcmp(fields[1], "read") == 0) &&
-                kvctl_token_parse(fields[2], holder);
-        if (found) {
+    while (*at < kv_result_count(locks)) {
+        const uint32_t row = (*at)++;
+        const kv_bytes key = kv_result_key(locks, row);
+        if (kvctl_lock_fields(kv_result_value(locks, row), ret->text, ret->fields) &&
+            strcmp(ret->fields[0], state) == 0 && concerns(op, key) &&
+            !(is_read_on_keys(op) && strcmp(ret->fields[1], "read") == 0) &&
+            kvctl_token_parse(ret->fields[2], &ret->token)) {
             struct kv_buffer escaped = {0};
             kvctl_encode(KVCTL_ENCODING_ESCAPE, key, &escaped);
-            snprintf(locked_text, sizeof(locked_text),
-                     "'%.*s' has been locked for %.1f s (by %.40s); %s",
-                     (int)(escaped.size < 100 ? escaped.size : 100), (const char *)escaped.data,
-                     strtod(fields[4], NULL) / 1000.0, fields[2],
-                     queued ? "the command is waiting for it, and may still be executed"
-                            : "not executed");
+            snprintf(ret->key, sizeof ret->key, "%.*s", (int)escaped.size,
+                     (const char *)escaped.data);
             kv_buffer_close(&escaped);
+            return true;
         }
     }
-    return found;
+    return false;
+}
+
+/* An exclusive LOCK finds its own request in the list, after those that it waits for. */
+static void find_waiter(const kv_result *locks, const kv_op *op)
+{
+    struct obstacle first;
+    struct obstacle later;
+    uint32_t at = 0;
+    if (!find_obstacle(locks, op, "waits", &at, &first)) {
+        return;
+    }
+    bool may_be_own = op->code == KV_OP_LOCK && !op->shared;
+    while (may_be_own && find_obstacle(locks, op, "waits", &at, &later)) {
+        may_be_own = strcmp(first.fields[2], later.fields[2]) == 0;
+    }
+    if (!may_be_own) {
+        snprintf(waiter_text, sizeof waiter_text,
+                 "; '%s' is reserved by a waiting lock (%.40s), which needs other keys too; see "
+                 "'kvctl locks'",
+                 first.key, first.fields[2]);
+    }
+}
+
+bool kvctl_find_holder(const kv_result *locks, const kv_op *op, bool queued, kv_token *holder)
+{
+    struct obstacle held;
+    waiter_text[0] = '\0';
+    if (!find_obstacle(locks, op, "held", &(uint32_t){0}, &held)) {
+        find_waiter(locks, op);
+        return false;
+    }
+    *holder = held.token;
+    snprintf(locked_text, sizeof(locked_text), "'%s' has been locked for %.1f s (by %.40s); %s",
+             held.key, strtod(held.fields[4], NULL) / 1000.0, held.fields[2],
+             queued ? "the command is waiting for it, and may still be executed" : "not executed");
+    return true;
 }
 
 /* Nobody is asked who has not answered the operation either: that would outlast --timeout. */
@@ -196,6 +243,9 @@ static kv_status write_behind_locks(kvctl_execute_once execute, kv_client **clie
         locked_text[0] = '\0'; /* "not executed" may not hold of the next try */
         op->no_wait = holders < HOLDERS_MAX;
         const kv_status status = execute(client, op, ret);
+        if (status == KV_IN_DOUBT) {
+            (void)find_holder(execute, client, op, /* queued */ true, &seen); /* for its text */
+        }
         if (status != KV_LOCKED) {
             return status;
         }
@@ -238,6 +288,7 @@ kv_status kvctl_execute_behind_locks(kvctl_execute_once execute, kv_client **cli
 {
     const bool outside = op->token.clock == 0 && !op->no_wait;
     locked_text[0] = '\0';
+    waiter_text[0] = '\0';
     kv_op again = *op;
     again.deadline_us = op->deadline_us != 0 ? op->deadline_us : kv_now_us() + timeout_ms * 1000;
     if (outside && is_write_on_keys(op)) {

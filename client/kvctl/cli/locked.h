@@ -31,6 +31,10 @@ kv_status kvctl_execute_behind_locks(kvctl_execute_once execute, kv_client **cli
  * 1732700000000.1); not executed"; "" if that is not known. Valid until the next operation. */
 const char *kvctl_locked_text(void);
 
+/* A clause to append to the error of that operation, if it has ended with this status behind a
+ * lock that is not granted yet; else "". */
+const char *kvctl_waiter_text(kv_status status);
+
 /* The fields of a row of KV_OP_LOCKS: state, mode, token, session, age and what is left, the last
  * two in ms. False: it has another form. */
 #define KVCTL_LOCK_FIELDS     6

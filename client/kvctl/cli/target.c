@@ -190,10 +190,10 @@ enum kvctl_exit kvctl_fail_status(const struct kvctl_options *options, const kv_
     const char *hint = kvctl_hint_after(status, specific);
     const bool has_hint = hint[0] != '\0';
     /* Only what changes something is in doubt; an answer that cannot be understood says nothing of that. */
-    return kvctl_fail(options, kvctl_exit_of(status, status == KV_IN_DOUBT), "%s: %s: %s%s%s", what,
-                      kv_status_name(status),
-                      specific[0] == '\0' ? kv_status_text(status) : specific, has_hint ? "; " : "",
-                      hint);
+    return kvctl_fail(options, kvctl_exit_of(status, status == KV_IN_DOUBT), "%s: %s: %s%s%s%s",
+                      what, kv_status_name(status),
+                      specific[0] == '\0' ? kv_status_text(status) : specific,
+                      kvctl_waiter_text(status), has_hint ? "; " : "", hint);
 }
 
 void kvctl_pause(uint64_t ms)

@@ -153,6 +153,11 @@ static void name_lock(struct pipe_request *request, const kv_result *locks)
     const kv_op *op = &request->operation.op;
     const bool queued = kvctl_is_write(op->code);
     if (!kvctl_find_holder(locks, op, queued, &(kv_token){0})) {
+        const char *text = json_string_value(json_object_get(request->answer, "text"));
+        if (text != NULL) {
+            json_object_set_new(request->answer, "text",
+                                kvctl_text_json("%s%s", text, kvctl_waiter_text(KV_UNAVAILABLE)));
+        }
         return;
     }
     json_object_set_new(request->answer, "text", kvctl_text_json("%s", kvctl_locked_text()));

@@ -80,11 +80,11 @@ enum kvctl_exit kvctl_request_fail(const struct kvctl_request *request, const kv
         kv_buffer_append(&present, "; current value: ", 17);
         kvctl_show_encoded(request->options->encoding, kv_result_value(result, 0), &present);
     }
-    char text[768];
-    snprintf(text, sizeof(text), "%s%s%s%.*s",
+    char text[1024];
+    snprintf(text, sizeof(text), "%s%s%s%s%.*s",
              (definitive && locked[0] == '\0') || specific[0] == '\0' ? kv_status_text(status)
                                                                       : specific,
-             hint[0] == '\0' ? "" : "; ", hint, (int)present.size,
+             kvctl_waiter_text(status), hint[0] == '\0' ? "" : "; ", hint, (int)present.size,
              present.size == 0 ? "" : (const char *)present.data);
     kv_buffer_close(&present);
     enum kvctl_exit code = kvctl_exit_of(status, write);

@@ -11,6 +11,9 @@
 #define NAMED_LINKS_MAX 3
 #define LINK_TEXT_BYTES 96
 
+/* Between two looks for failed groups, which take time linear in the unfinished messages. */
+#define FAILURES_US 50000
+
 static bool is_peer(const struct node *node, kv_node_id id)
 {
     return !kv_node_equal(id, node->self) && node->links.of[id.value].endpoint[0] != '\0' &&
@@ -29,10 +32,47 @@ static void follow_relay(struct node *node, kv_node_id id)
     }
 }
 
+static bool is_unreached(const struct node *node, const struct wire_config *group)
+{
+    const struct node_mesh *mesh = &node->pings.mesh;
+    uint32_t voters = 0;
+    uint32_t down = 0;
+    for (uint32_t i = 0; i < group->count; i++) {
+        const kv_node_id id = group->members[i].node;
+        voters += group->members[i].voter;
+        down += group->members[i].voter && node_mesh_state(mesh, id) == NODE_LINK_DOWN &&
+                mesh->of[id.value].via.value == 0;
+    }
+    return down > 0 && 2 * down >= voters;
+}
+
+static kv_group_set unreached_groups(const struct node *node)
+{
+    kv_group_set groups = {0};
+    for (kv_group_id group = {0}; group.value < node->config->group_count; group.value++) {
+        if (is_unreached(node, &node->config->groups[group.value])) {
+            groups.bits |= kv_group_set_of(group).bits;
+        }
+    }
+    return groups;
+}
+
+/* [waiting.md, SK1] */
+static void tell_failures(struct node *node, struct node_member *member)
+{
+    const kv_group_set failed = {order_silence(member->order).groups.bits |
+                                 kv_group_set_without(node->pings.unreached, member->group).bits};
+    if (failed.bits != member->failed.bits) {
+        member->failed = failed;
+        node_tick_application(node, member);
+    }
+}
+
 static void send_pings(struct node *node, const struct wire_node_set *peers)
 {
     struct node_mesh *mesh = &node->pings.mesh;
     node_mesh_begin_round(mesh, peers, node->now);
+    node->pings.unreached = unreached_groups(node);
     for (kv_node_id id = {1}; id.value <= node->links.last; id.value++) {
         follow_relay(node, id);
         if (wire_node_set_has(peers, id)) {
@@ -51,6 +91,12 @@ void node_pings_tick(struct node *node)
 {
     struct node_mesh *mesh = &node->pings.mesh;
     struct wire_node_set peers = {{0}};
+    if (kv_instant_reached(node->pings.failures_at, node->now)) {
+        node->pings.failures_at = kv_instant_add(node->now, FAILURES_US);
+        for (uint32_t i = 0; i < node->member_count; i++) {
+            tell_failures(node, &node->members[i]);
+        }
+    }
     if (!kv_instant_reached(node->pings.look_at, node->now)) {
         return;
     }

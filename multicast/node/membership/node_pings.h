@@ -11,6 +11,8 @@
 struct node_pings {
     struct node_mesh mesh;
     kv_instant look_at;
+    kv_group_set unreached; /* groups of which no majority was reached at the last look */
+    kv_instant failures_at; /* when the replicas are next told of failed groups */
 };
 
 /* Every few milliseconds. */

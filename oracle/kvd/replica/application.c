@@ -19,7 +19,9 @@
 #include "oracle/kvd/replica/state.h"
 #include "oracle/core/oracle_machine.h"
 #include "partition/engine/engine.h"
-#include "partition/engine/engine_obstacle.h"
+#include "partition/engine/waits/engine_obstacle.h"
+#include "partition/engine/waits/engine_stuck.h"
+#include "partition/engine/waits/engine_withdraw.h"
 #include "partition/command/footprint.h"
 #include "partition/command/trim.h"
 #include "partition/kv/kv_barriers.h"
@@ -38,6 +40,7 @@ struct application {
     struct kv_barriers barriers;
     struct kv_pause pause;
     struct state *checkpoints;
+    bool in_outage;              /* another group had failed at the last step */
     enum status health;          /* OK, or the damage on disk that was met */
     kv_instant voted_at;         /* when a vote last arrived outside of the log */
     struct kv_buffer remote;     /* scratch for the body of a REMOTE entry or an answer */
@@ -123,11 +126,34 @@ static bool application_pauses(const void *state)
     return ((const struct application *)state)->pause.active;
 }
 
+/* [waiting.md, SK3] Of the command that engine_fits has just seen. A LOCK must keep its place, and a
+ * command with a token enters no key queue. */
+static bool meets_stuck_key(struct application *application, kv_slice body, kv_slice *ret_key)
+{
+    struct wire_command *command = &application->command;
+    return engine_stuck_meets(application->engine, ret_key) &&
+           wire_command_decode(body, command) == STATUS_OK && !wire_command_has_token(command) &&
+           (wire_op_is_access(command->op) || wire_op_is_per_key(command->op) ||
+            command->op == WIRE_OP_CALL);
+}
+
+/* [SK4] At the oracle a vetoed command would enter its queues all the same. */
+static bool application_vetoes(void *state, const struct wire_entry *entry)
+{
+    struct application *application = state;
+    kv_slice key;
+    return application->in_outage && application->oracle.ops == NULL &&
+           engine_fits(application->engine, wire_entry_body(entry), entry->id,
+                       entry->destinations) &&
+           meets_stuck_key(application, wire_entry_body(entry), &key);
+}
+
 static enum node_admission application_admit(void *state, const struct wire_request *request,
                                              struct node_answer *ret)
 {
     struct application *application = state;
     struct engine_reply reply;
+    kv_slice key;
     if (!is_well_formed(application, request) ||
         (application->seat.host == NULL && is_about_calls(application, request))) {
         return NODE_MALFORMED;
@@ -142,6 +168,10 @@ static enum node_admission application_admit(void *state, const struct wire_requ
     }
     switch (engine_admit(application->engine, request->id, request->floor, &reply)) {
     case ENGINE_ADMIT:
+        if (application->in_outage && meets_stuck_key(application, request->body, &key)) {
+            ret->body = obstacle_why_stuck(application->engine, key, &application->remote);
+            return NODE_STUCK;
+        }
         if (is_paused(application, request)) {
             return NODE_PAUSED;
         }
@@ -151,6 +181,7 @@ static enum node_admission application_admit(void *state, const struct wire_requ
         *ret = answer_of(&reply);
         return NODE_RECORDED;
     case ENGINE_RUNNING:
+        engine_caller_waits(application->engine, request->id, request->budget_ms);
         return NODE_RUNNING;
     case ENGINE_ELSEWHERE:
         return NODE_ELSEWHERE;
@@ -293,6 +324,8 @@ static void step(struct application *application, const struct node_port *port,
     event.jobs_max = ENGINE_JOBS_MAX; /* without workers, the node's thread does them */
     event.members = port->members;
     event.silent = port->silent;
+    event.failed = port->failed;
+    application->in_outage = port->failed.bits != 0;
     event.round_trip_us = port->round_trip_us;
     event.paused = application->pause.active;
     event.batch_held = application->seat.held > 0;
@@ -404,8 +437,12 @@ static void application_read(void *state, const struct node_port *port, uint64_t
                              kv_slice body)
 {
     struct application *application = state;
+    kv_slice key;
     if (!is_read(application, body)) {
         node_port_refuse_read(port, token);
+    } else if (application->in_outage && engine_stuck_meets_read(application->engine, body, &key)) {
+        node_port_refuse_stuck_read(
+            port, token, obstacle_why_stuck(application->engine, key, &application->remote));
     } else if (application->command.op != WIRE_OP_VIEW ||
                !answers_pause(application, port, token)) {
         step(application, port,
@@ -621,6 +658,7 @@ static void application_destroy(void *state)
 static const struct node_application_ops application_ops = {
     .admit = application_admit,
     .frees = application_frees,
+    .vetoes = application_vetoes,
     .pauses = application_pauses,
     .trim = application_trim,
     .permit = application_permit,

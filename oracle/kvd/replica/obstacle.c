@@ -4,7 +4,8 @@
 
 #include "multicast/base/problem.h"
 #include "multicast/node/node.h"
-#include "partition/engine/engine_obstacle.h"
+#include "partition/engine/waits/engine_obstacle.h"
+#include "partition/engine/waits/engine_stuck.h"
 
 #include <stdio.h>
 
@@ -41,7 +42,7 @@ static void show_key(kv_slice key, char ret[KEY_TEXT_BYTES])
 {
     const size_t size = key.size < KEY_SHOWN_BYTES_MAX ? key.size : KEY_SHOWN_BYTES_MAX;
     for (size_t i = 0; i < size; i++) {
-        ret[i] = (char)(key.data[i] == '\0' ? '?' : key.data[i]); /* node_note does the others */
+        ret[i] = (char)(key.data[i] == '\0' ? '?' : key.data[i]); /* kv_text_tame does the rest */
     }
     (void)snprintf(ret + size, KEY_TEXT_BYTES - size, "%s", key.size > size ? "..." : "");
 }
@@ -99,21 +100,45 @@ void obstacle_note_silence(const struct engine *engine, kv_group_id group,
 {
     char silent[CLAUSE_BYTES];
     char waiting[CLAUSE_BYTES];
-    if (silence->groups.bits == 0) {
+    const struct engine_stuck *stuck = engine_stuck(engine);
+    const kv_group_set groups = {silence->groups.bits | (stuck->keys > 0 ? stuck->failed.bits : 0)};
+    if (groups.bits == 0) {
         return;
     }
-    name_groups(silence->groups, silent);
+    name_groups(groups, silent);
     if (silence->proposals > 0) {
         (void)snprintf(waiting, sizeof waiting,
                        "commands that were ordered without isolation: %u, and all later commands "
                        "of this group wait for them",
                        (unsigned)silence->proposals);
     } else {
-        name_waiters(engine_waiters(engine, silence->groups), scratch, waiting);
+        name_waiters(engine_waiters(engine, groups), scratch, waiting);
     }
     node_note(ret,
-              "%s=group %u gets no answer from %s; commands rejected so far: %u; %s; start that "
-              "group's nodes, or repair the links to them",
+              "%s=group %u gets no answer from %s; commands rejected so far: %u; stuck keys: %u; "
+              "the oldest wait: %.1f s; %s; start that group's nodes, or repair the links to them",
               problem_table[PROBLEM_GROUP_SILENT].note, (unsigned)group.value, silent,
-              (unsigned)silence->vetoed, waiting);
+              (unsigned)silence->vetoed, (unsigned)stuck->keys, (double)stuck->longest_us / 1e6,
+              waiting);
+}
+
+kv_slice obstacle_why_stuck(const struct engine *engine, kv_slice key, struct kv_buffer *room)
+{
+    char shown[KEY_TEXT_BYTES];
+    char subject[CLAUSE_BYTES] = "a key range or lease session of this command";
+    char failed[CLAUSE_BYTES];
+    char text[3 * CLAUSE_BYTES];
+    if (key.size > 0) {
+        show_key(key, shown);
+        (void)snprintf(subject, sizeof subject, "the %s '%s'", wire_is_tag(key) ? "tag" : "key",
+                       shown);
+    }
+    name_groups(engine_stuck(engine)->failed, failed);
+    const int size = snprintf(text, sizeof text,
+                              "%s is stuck: a command or lock holds it and gets no answer from %s",
+                              subject, failed);
+    kv_text_tame(text);
+    kv_buffer_clear(room);
+    kv_buffer_append(room, text, (size_t)size);
+    return kv_buffer_slice(room);
 }

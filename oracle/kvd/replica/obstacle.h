@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* obstacle: tells the operator what keeps a bucket or a key from moving. */
+/* obstacle: says in words what keeps a bucket or a key from moving, or a command from running. */
 #ifndef ORACLE_KVD_REPLICA_OBSTACLE_H
 #define ORACLE_KVD_REPLICA_OBSTACLE_H
 
@@ -14,5 +14,9 @@ void obstacle_note(const struct engine *engine, kv_group_id group, struct kv_buf
 void obstacle_note_silence(const struct engine *engine, kv_group_id group,
                            const struct order_silence *silence, struct wire_command *scratch,
                            struct kv_buffer *ret);
+
+/* Why a command on this stuck key or tag (empty: none is to blame) is refused: one line for its
+ * client, which borrows from `room`. */
+kv_slice obstacle_why_stuck(const struct engine *engine, kv_slice key, struct kv_buffer *room);
 
 #endif

@@ -5,7 +5,8 @@
  * scan and further spanning commands are attempted. It returns only when the probes are done.
  *
  * The probes avoid what may wait (docs/guarantees.md). They use keys that nobody has named before
- * the stop, and no scans, watches or lease sessions. No bucket migrates meanwhile. */
+ * the stop, and no scans or watches. No bucket migrates meanwhile. In half of the stops one key is
+ * certain to be stuck, and the probes also name keys together with it. */
 #include <string.h>
 
 #include "client/lib/kv.h"
@@ -18,6 +19,12 @@
 
 #define ROUNDS_MAX 4
 
+/* Until every leader has noticed the stop (waiting.md, SK1). */
+#define NOTICE_US (4 * OS_SECOND)
+
+/* Of the locks and the lease session that the probes end themselves. */
+#define LONG_TTL_MS 60000
+
 struct key {
     char text[24];
 };
@@ -27,6 +34,10 @@ struct isolation {
     struct wire_homes homes;
     struct key spanned[2]; /* on a running partition, and on the stopped one */
     struct os_process *spanner;
+    struct key held[2]; /* likewise: a write holds the first, and waits for a lock on the second */
+    struct os_process *holder; /* of that write; NULL: there is none */
+    struct key leased;
+    kv_token lock, session;
 };
 
 static kv_bytes bytes_of(const struct key *key)
@@ -74,12 +85,17 @@ static void start_spanner(struct isolation *isolation)
     world_identify(isolation->spanner);
 }
 
+static bool is_isolated(void)
+{
+    return world.isolation != WORLD_ISOLATION_MIXED && world.level_held == 0;
+}
+
 /* Where nodes may not offer, a command that is not served only ends the probes. */
 static bool is_served(const struct isolation *isolation, const kv_client *client, const char *what,
                       kv_status status)
 {
     os_count(COUNT_ISOLATION_PROBES);
-    if (status != KV_OK && world.isolation != WORLD_ISOLATION_MIXED && world.level_held == 0) {
+    if (status != KV_OK && is_isolated()) {
         os_fail("isolation", "only partition %u is stopped, but %s on others ends with %s: %s",
                 (unsigned)isolation->stopped.value, what, kv_status_name(status),
                 kv_client_error(client));
@@ -116,6 +132,100 @@ static bool probe(const struct isolation *isolation)
     return served;
 }
 
+/* ---- Waits that must not spread ---- */
+
+/* Zero: it was not granted. */
+static kv_token grant(kv_client *client, kv_op_code code, kv_bytes key)
+{
+    kv_result *result = NULL;
+    const kv_op op = {.code = code, .key = key, .ttl_ms = LONG_TTL_MS};
+    const kv_token token =
+        kv_execute(client, &op, &result) == KV_OK ? kv_result_token(result) : (kv_token){0};
+    kv_result_free(result);
+    return token;
+}
+
+static kv_status release(kv_client *client, kv_token token)
+{
+    return kv_execute(client, &(kv_op){.code = KV_OP_UNLOCK, .token = token}, NULL);
+}
+
+static int hold(void *context)
+{
+    const struct isolation *isolation = context;
+    const kv_bytes keys[] = {bytes_of(&isolation->held[0]), bytes_of(&isolation->held[1])};
+    kv_client *client = clients_open(LONG_TTL_MS);
+    (void)kv_mput(client, keys, keys, 2);
+    kv_client_close(&client);
+    return 0;
+}
+
+static void prepare_waits(struct isolation *isolation)
+{
+    kv_client *client = clients_open(PROBE_MS);
+    isolation->held[0] = new_key(isolation, /* stopped */ false);
+    isolation->held[1] = new_key(isolation, /* stopped */ true);
+    isolation->leased = new_key(isolation, /* stopped */ false);
+    isolation->lock = grant(client, KV_OP_LOCK, bytes_of(&isolation->held[1]));
+    isolation->session = grant(client, KV_OP_SESSION, (kv_bytes){0});
+    const kv_op put = {
+        .code = KV_OP_PUT, .key = bytes_of(&isolation->leased), .session = isolation->session};
+    (void)is_served(isolation, client, "a put", kv_execute(client, &put, NULL));
+    kv_client_close(&client);
+    isolation->holder = os_spawn(&world.machines[0], "holder", hold, isolation);
+    world_identify(isolation->holder);
+    os_sleep(OS_SECOND);
+}
+
+/* A command on `busy` and a new key times out. Then the new key has to be free. */
+static void probe_beside(const struct isolation *isolation, kv_client *client, kv_op_code code,
+                         kv_bytes busy)
+{
+    const struct key fresh = new_key(isolation, /* stopped */ false);
+    const kv_bytes keys[] = {busy, bytes_of(&fresh)};
+    const kv_op op = {.code = code,
+                      .keys = keys,
+                      .values = code == KV_OP_MPUT ? keys : NULL,
+                      .count = 2,
+                      .ttl_ms = code == KV_OP_LOCK ? 200 : 0,
+                      .deadline_us = kv_now_us() + os_spread(50 * OS_MS, OS_SECOND)};
+    (void)kv_execute(client, &op, NULL);
+    (void)is_served(isolation, client, "a put of the other key of a command that has timed out",
+                    kv_put(client, keys[1], keys[1]));
+}
+
+static void probe_waits(const struct isolation *isolation)
+{
+    const struct key locked = new_key(isolation, /* stopped */ false);
+    os_sleep(NOTICE_US);
+    kv_client *client = clients_open(PROBE_MS);
+    (void)is_served(isolation, client, "the end of a lease session",
+                    release(client, isolation->session));
+    probe_beside(isolation, client, KV_OP_MPUT, bytes_of(&isolation->held[0]));
+    const kv_token lock = grant(client, KV_OP_LOCK, bytes_of(&locked));
+    probe_beside(isolation, client, os_one_in(2) ? KV_OP_LOCK : KV_OP_MPUT, bytes_of(&locked));
+    (void)release(client, lock);
+    const uint64_t until = os.now + PROBE_MS * OS_MS;
+    while (kv_get(client, bytes_of(&isolation->leased), NULL) != KV_NOT_FOUND) {
+        if (os.now > until) {
+            os_fail("isolation", "a key outlives its lease session while partition %u is stopped",
+                    (unsigned)isolation->stopped.value);
+        }
+        os_sleep(100 * OS_MS);
+    }
+    kv_client_close(&client);
+}
+
+static void end_waits(const struct isolation *isolation)
+{
+    kv_client *client = clients_open(LONG_TTL_MS);
+    os_exit(isolation->holder, OS_KILLED);
+    (void)release(client, isolation->lock);
+    kv_client_close(&client);
+}
+
+/* ---- The stop ---- */
+
 /* A further node fails and restarts, if all other groups can spare it. */
 static void kill_another(const struct isolation *isolation, uint64_t stopped)
 {
@@ -150,6 +260,9 @@ bool operator_stop_partition(void)
         return false;
     }
     isolation.homes = hosts_map()->homes;
+    if (is_isolated() && os_one_in(2)) {
+        prepare_waits(&isolation);
+    }
     start_spanner(&isolation);
     struct os_process *before = isolation.spanner;
     (void)os_wait(&isolation, OS_NEVER);
@@ -166,10 +279,16 @@ bool operator_stop_partition(void)
         os_sleep(os_spread(100 * OS_MS, 4 * OS_SECOND));
         served = probe(&isolation);
     }
+    if (isolation.holder != NULL) {
+        probe_waits(&isolation);
+    }
     outage_end(&outage);
     os_exit(before, OS_KILLED);
     os_exit(isolation.spanner, OS_KILLED);
     os_exit(attempt, OS_KILLED);
+    if (isolation.holder != NULL) {
+        end_waits(&isolation);
+    }
     operator_await_health();
     return true;
 }

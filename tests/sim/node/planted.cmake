@@ -126,6 +126,15 @@ mutate(partition/kv/kv_execute.c
 mutate(multicast/order/order_offer.c
   "} else if (order->settings.patience_us != 0) {"
   "} else if (order->settings.patience_us != 0 && !PLANTED(NO_VETO)) {")
+mutate(partition/engine/waits/engine_stuck.c
+  "return !is_locked_out(engine);"
+  "return !is_locked_out(engine) && !PLANTED(STUCK_KEY_SPREADS);")
+mutate(partition/engine/waits/engine_withdraw.c
+  "if (named.count > 0) {"
+  "if (named.count > 0 && !PLANTED(WITHDRAWN_KEEPS_KEYS)) {")
+mutate(oracle/core/oracle_leases.c
+  "lease->locks || lease->awaits_votes"
+  "@OLD@ || PLANTED(SESSION_OUTLIVES)")
 
 mutate(partition/kv/kv_views.c
   "views->last_id += views->last_id == UINT64_MAX ? 2 : 1;"
@@ -147,11 +156,11 @@ mutate(oracle/kvd/replica/application.c
   "application->command.number != WIRE_VIEW_CLOSE && (!PLANTED(NO_READ_INDEX) || application->command.number == WIRE_VIEW_RESUME || application->oracle.ops != NULL)")
 
 mutate(partition/engine/engine_scan.c
-  "if (!run->stuck && shows(view, run)) {"
+  "if (!run->stays && shows(view, run)) {"
   "const bool settles = view->kind == MACHINE_VIEW_ROWS && view->keeps && (PLANTED(ALWAYS_SETTLED) ||
      (PLANTED(ONLY_VOTED_UNSETTLE) && run->state == ENGINE_RUN_QUEUED) ||
      (PLANTED(TOKEN_WRITE_SETTLED) && run->inside_count > 0));
-   if (!settles && !run->stuck && shows(view, run)) {")
+   if (!settles && !run->stays && shows(view, run)) {")
 
 mutate(client/lib/kv_snapshot.c
   "(has_view && number == view->id)"
@@ -179,8 +188,8 @@ mutate(client/lib/kv_snapshot.c
   "lookup->sought[i] = !lookup->rows[i].present && !PLANTED(GET_ASKS_OWNER_ONLY);")
 
 mutate(partition/engine/engine_scan.c
-  "run->stuck = !strict && is_stuck(run);"
-  "run->stuck = (!strict || PLANTED(WATCH_PAST_PARKED)) && is_stuck(run);")
+  "run->stays = !strict && is_behind_lock(run);"
+  "run->stays = (!strict || PLANTED(WATCH_PAST_PARKED)) && is_behind_lock(run);")
 
 mutate(client/lib/kv_snapshot.c
   "prefix, positions, snapshot->count,"

@@ -43,6 +43,9 @@
     X(WATCH_CUTS_VALUE, "watch_cuts_value", 100)                                                   \
     X(NO_RELAY, "no_relay", 300)                                                                   \
     X(NO_VETO, "no_veto", 100)                                                                     \
+    X(STUCK_KEY_SPREADS, "stuck_key_spreads", 300)                                                 \
+    X(WITHDRAWN_KEEPS_KEYS, "withdrawn_keeps_keys", 300)                                           \
+    X(SESSION_OUTLIVES, "session_outlives", 300)                                                   \
     X(LONE_REPLICA_UNSEEN, "lone_replica_unseen", 1000)
 
 /* The same for the profile of transactions.h. */

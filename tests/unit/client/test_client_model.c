@@ -119,6 +119,7 @@ static bool is_true(const struct model_operation *operation,
         return !is_read(operation->op) && is_done_at_most(operation, 1);
     case CLIENT_REFUSED:
     case CLIENT_CLOSED:
+    case CLIENT_STUCK:
     case CLIENT_PROTOCOL:
         return false;
     }

@@ -8,7 +8,7 @@
 #include <cmocka.h>
 #include <stdio.h>
 
-#include "partition/engine/engine_obstacle.h"
+#include "partition/engine/waits/engine_obstacle.h"
 #include "tests/unit/engine/commands.h"
 
 #define STEP_US   10000

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Commands that stop waiting for locks, because of a backup's marker or a snapshot (L10, L11). */
+/* Commands that stop waiting for locks, because of a backup's marker, a snapshot, or a caller that
+ * has gone (L10 to L12). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -7,6 +8,7 @@
 #include <cmocka.h>
 
 #include "multicast/wire/level.h"
+#include "partition/engine/waits/engine_withdraw.h"
 #include "tests/unit/engine/commands.h"
 
 #define SHORT_US UINT64_C(100000)
@@ -98,6 +100,67 @@ static void a_snapshot_skips_a_write_behind_a_waiting_lock_after_a_marker_too(vo
     run_for(together, VIEW_US);
 }
 
+static void order_withdrawal(struct together *together, kv_message_id id, uint64_t sequence)
+{
+    struct wire_command *command = command_begin(together, WIRE_OP_UNLOCK);
+    command->token = id.session.registered;
+    command->number = (int64_t)sequence;
+    (void)together_order(together, id, kv_group_set_of(KV_GROUP_ORACLE));
+}
+
+/* What a LOCK on A and B has got, soon after its withdrawal. A is locked. */
+static enum wire_verdict withdraw_lock(struct together *together, uint16_t level)
+{
+    order_level(together, level);
+    (void)order_lock(together, command_id(1, 1), KEY_A, 1);
+    (void)order_lock_two(together, command_id(2, 1), KEY_A, 1, KEY_B, 2);
+    order_put(together, command_id(3, 1), KEY_B, 2, "free");
+    order_withdrawal(together, command_id(4, 1), 2);
+    run_for(together, 3 * SHORT_US);
+    return verdict_of(together, command_id(2, 1));
+}
+
+static void a_withdrawn_lock_frees_its_other_keys(void **state)
+{
+    assert_int_equal(withdraw_lock(*state, WIRE_LEVEL_WAITS), WIRE_VERDICT_DEFERRED);
+    assert_int_equal(verdict_of(*state, command_id(3, 1)), WIRE_VERDICT_OK);
+}
+
+static void below_its_level_a_withdrawn_lock_keeps_its_place(void **state)
+{
+    assert_int_equal(withdraw_lock(*state, WIRE_LEVEL_WAITS - 1), 0);
+}
+
+static void a_write_stops_waiting_at_the_first_deadline_of_its_resends(void **state)
+{
+    struct together *together = *state;
+    (void)make_waiter(together, WIRE_LEVEL_WAITS);
+    engine_caller_waits(together_leader(together, 1)->engine, command_id(2, 1), 300);
+    run_for(together, 3 * SHORT_US);
+    assert_int_equal(verdict_of(together, command_id(2, 1)), 0);
+    engine_caller_waits(together_leader(together, 1)->engine, command_id(2, 1), 10000);
+    run_for(together, 3 * SHORT_US);
+    assert_int_equal(verdict_of(together, command_id(2, 1)), WIRE_VERDICT_DEFERRED);
+}
+
+static void a_lock_keeps_its_place_for_as_long_as_its_client_resends(void **state)
+{
+    struct together *together = *state;
+    order_level(together, WIRE_LEVEL_WAITS);
+    lock_begin(together, KEY_A, 1)->ttl_ms = 60000;
+    order(together, command_id(1, 1));
+    const kv_timestamp token = last(together);
+    (void)order_lock_two(together, command_id(2, 1), KEY_A, 1, KEY_B, 2);
+    for (int i = 0; i < 4; i++) {
+        run_for(together, ENGINE_CALLER_SILENT_US / 2);
+        engine_caller_waits(together_leader(together, 0)->engine, command_id(2, 1), UINT32_MAX);
+    }
+    assert_int_equal(verdict_of(together, command_id(2, 1)), 0);
+    run_for(together, ENGINE_CALLER_SILENT_US + 3 * SHORT_US);
+    assert_int_equal(verdict_of(together, command_id(2, 1)), WIRE_VERDICT_DEFERRED);
+    order_about(together, command_id(3, 1), WIRE_OP_UNLOCK, token);
+}
+
 /* ---- At random ---- */
 
 #define RUNS     300
@@ -109,6 +172,7 @@ struct draw {
     uint64_t sequence;
     kv_timestamp tokens[COMMANDS];
     uint32_t locked, unlocked;
+    bool withdraws; /* instead of markers */
 };
 
 static void order_pair(struct draw *draw, kv_message_id id, kv_timestamp token)
@@ -143,6 +207,10 @@ static void order_any(struct draw *draw)
         order_exec_incr(together, id, KEY_A);
     } else if (choice < 10) {
         order_move(together, id, KEY_A, 1, 3);
+    } else if (draw->withdraws && choice < 11) {
+        (void)order_lock_two(together, id, KEY_A, 1, together_key(2, 1), 2);
+    } else if (draw->withdraws) {
+        (void)order_lock_two(together, id, KEY_A, 1, KEY_B, 2);
     } else {
         order_mark(together, id);
     }
@@ -168,6 +236,10 @@ static void step(struct draw *draw)
     } else {
         together->now.us += 1000;
         engine_cut_end(member->engine, true);
+        if (draw->withdraws) {
+            engine_caller_left(member->engine,
+                               command_id(draw->sequence - kv_prng_below(&draw->prng, 4), 1));
+        }
         together_tick(together, member);
     }
 }
@@ -175,24 +247,25 @@ static void step(struct draw *draw)
 /* The fixture compares the replicas' answers. */
 static void replicas_agree_whenever_votes_arrive_and_wherever_they_restart(void **state)
 {
-    uint32_t deferred = 0;
+    uint32_t deferred[2] = {0};
     (void)state;
-    for (uint32_t seed = 1; seed <= RUNS; seed++) {
-        struct draw draw = {.together = together_new()};
+    for (uint32_t seed = 1; seed <= 2 * RUNS; seed++) {
+        struct draw draw = {.together = together_new(), .withdraws = seed > RUNS};
         draw.together->plain = true;
         kv_prng_init(&draw.prng, seed);
-        order_level(draw.together, WIRE_LEVEL_BACKUPS);
+        order_level(draw.together, draw.withdraws ? WIRE_LEVEL_WAITS : WIRE_LEVEL_BACKUPS);
         while (draw.sequence < COMMANDS) {
             step(&draw);
         }
         together_settle(draw.together);
         together_check_members(draw.together);
         for (uint64_t sequence = 1; sequence <= COMMANDS; sequence++) {
-            deferred += verdict_of(draw.together, command_id(sequence, 1)) == WIRE_VERDICT_DEFERRED;
+            deferred[draw.withdraws] +=
+                verdict_of(draw.together, command_id(sequence, 1)) == WIRE_VERDICT_DEFERRED;
         }
         together_close(&draw.together);
     }
-    assert_true(deferred > RUNS);
+    assert_true(deferred[false] > RUNS && deferred[true] > RUNS);
 }
 
 int main(void)
@@ -203,6 +276,10 @@ int main(void)
         TEST(a_marker_in_an_older_log_defers_nothing),
         TEST(a_snapshot_defers_a_write_that_waits_in_another_partition),
         TEST(a_snapshot_skips_a_write_behind_a_waiting_lock_after_a_marker_too),
+        TEST(a_withdrawn_lock_frees_its_other_keys),
+        TEST(below_its_level_a_withdrawn_lock_keeps_its_place),
+        TEST(a_write_stops_waiting_at_the_first_deadline_of_its_resends),
+        TEST(a_lock_keeps_its_place_for_as_long_as_its_client_resends),
         cmocka_unit_test(replicas_agree_whenever_votes_arrive_and_wherever_they_restart),
     };
 #undef TEST

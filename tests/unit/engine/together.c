@@ -275,8 +275,13 @@ static void append_remote(struct together *together, unsigned group,
 static void step(struct together *together, struct together_member *member,
                  struct engine_event event)
 {
+    if (kv_group_set_has(together->down, member->group)) {
+        return;
+    }
     event.now = together->now;
     event.leads = leads(together, member);
+    event.silent = event.leads ? together->down : (kv_group_set){0};
+    event.failed = event.silent;
     event.directory = together->directory;
     event.round_trip_us = together->round_trip_us;
     engine_step(member->engine, &event, &member->effects);
@@ -366,7 +371,7 @@ static kv_timestamp cursor_after(const struct together_log *log, uint32_t at)
 bool together_apply(struct together *together, struct together_member *member)
 {
     const struct together_log *log = &together->logs[member->group.value];
-    if (member->applied == log->count) {
+    if (member->applied == log->count || kv_group_set_has(together->down, member->group)) {
         return false;
     }
     const kv_timestamp cursor = cursor_after(log, member->applied);

@@ -73,6 +73,7 @@ struct together {
     const struct wire_directory *directory; /* that all members know; NULL: none */
     bool plain;                             /* without the reference, which knows no locks */
     struct reference *reference;            /* that has run everything ordered so far */
+    kv_group_set down;                      /* these take no step, and the other leaders know it */
     uint64_t clock;
     kv_instant now;
     uint64_t round_trip_us; /* that the engines are told */

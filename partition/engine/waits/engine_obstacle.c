@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine_obstacle: see the header. */
-#include "partition/engine/engine_obstacle.h"
+#include "partition/engine/waits/engine_obstacle.h"
 
 #include <string.h>
 

@@ -1,0 +1,13 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* kv_shared: operations that join the work of unrelated callers. For the programs of this tree; no
+ * part of libkv's interface. [docs/protocol/waiting.md, SK6] */
+#ifndef CLIENT_LIB_KV_SHARED_H
+#define CLIENT_LIB_KV_SHARED_H
+
+#include "client/lib/kv.h"
+
+/* As kv_submit, but the operation does not wait for a stuck key. `done` gets KV_BUSY as soon as it
+ * is certain that nothing was executed, so the caller can submit the parts separately. */
+kv_status kv_submit_shared(kv_client *client, const kv_op *op, kv_done done, void *context);
+
+#endif

@@ -1,0 +1,171 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine_stuck: see the header. */
+#include "partition/engine/waits/engine_stuck.h"
+
+#include "partition/engine/engine_internal.h"
+
+/* How long, beyond a few exchanges, a running group may take to vote. After that the command is
+ * taken to be stuck there. */
+#define PATIENCE_US 250000
+
+/* Between two reviews. A long review is repeated less often, so it takes a small part of a core. */
+#define REVIEW_US          25000
+#define REVIEW_US_PER_ITEM 2
+
+const struct engine_stuck *engine_stuck(const struct engine *engine)
+{
+    return &engine->stuck;
+}
+
+static bool queue_stops(const struct engine_queue *queue, bool write)
+{
+    return queue != NULL && queue->stuck >= (write ? ENGINE_STUCK_WRITERS : ENGINE_STUCK_ALL);
+}
+
+static bool is_overdue(const struct engine *engine, const struct engine_run *run)
+{
+    const kv_instant since = run->voted_at.us != 0 ? run->voted_at : run->wait.since;
+    const bool late = engine->now.us - since.us > PATIENCE_US + engine_exchanges_us(engine);
+    const uint64_t missing = engine_run_unheard(engine, run).bits & run->awaits.bits;
+    return run->state == ENGINE_RUN_GRANTED &&
+           (missing & (late ? UINT64_MAX : engine->stuck.failed.bits)) != 0;
+}
+
+static bool is_overdue_inside(const struct engine *engine, const struct engine_lock *lock)
+{
+    return !TAILQ_EMPTY(&lock->inside) && is_overdue(engine, TAILQ_FIRST(&lock->inside)->run);
+}
+
+static bool waits_for_stuck(const struct engine_run *run)
+{
+    const struct engine_edge *edge;
+    for (uint32_t i = 0; i < run->place_count; i++) {
+        if (queue_stops(run->places[i].queue, run->places[i].write)) {
+            return true;
+        }
+    }
+    LIST_FOREACH(edge, &run->fenced.front, in_front)
+    {
+        if (edge->front->stuck) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* [SK2] */
+static bool is_stuck(const struct engine *engine, const struct engine_run *run)
+{
+    if (run->state == ENGINE_RUN_HELD) { /* its REVOKE needs all its groups */
+        return (run->destinations.bits & engine->stuck.failed.bits) != 0 ||
+               is_overdue_inside(engine, run->lock);
+    }
+    if (run->state == ENGINE_RUN_QUEUED) { /* a fence gives up by itself */
+        return run->fenced.fence == NULL && waits_for_stuck(run);
+    }
+    return is_overdue(engine, run);
+}
+
+void engine_stuck_judge(struct engine *engine, struct engine_run *run)
+{
+    struct engine_stuck *stuck = &engine->stuck;
+    if (run->wait.since.us == 0) {
+        run->wait.since = engine->now; /* it was loaded */
+    }
+    run->stuck = is_stuck(engine, run);
+    if (!run->stuck) {
+        return;
+    }
+    const uint64_t waited_us = engine->now.us - run->wait.since.us;
+    if (run->state != ENGINE_RUN_HELD && waited_us > stuck->longest_us) {
+        stuck->longest_us = waited_us;
+    }
+    for (uint32_t i = 0; i < run->place_count; i++) {
+        struct engine_queue *queue = run->places[i].queue;
+        if (queue != NULL && queue->stuck != ENGINE_STUCK_ALL) {
+            stuck->keys += queue->stuck == ENGINE_STUCK_NONE && queue->key_size <= KV_KEY_BYTES_MAX;
+            queue->stuck = run->places[i].write ? ENGINE_STUCK_ALL : ENGINE_STUCK_WRITERS;
+        }
+    }
+}
+
+/* Returns how many runs and places it has looked at. */
+static uint64_t judge_all(struct engine *engine, const struct engine_run_list *list)
+{
+    struct engine_run *run;
+    uint64_t items = 0;
+    TAILQ_FOREACH(run, list, link)
+    {
+        engine_stuck_judge(engine, run);
+        items += 1 + run->place_count;
+    }
+    return items;
+}
+
+void engine_stuck_review(struct engine *engine, kv_group_set failed)
+{
+    struct engine_stuck *stuck = &engine->stuck;
+    if (failed.bits == stuck->failed.bits && !kv_instant_reached(stuck->review_at, engine->now)) {
+        return;
+    }
+    *stuck = (struct engine_stuck){.failed = failed, .review_at = KV_INSTANT_NEVER};
+    if (failed.bits == 0) {
+        return;
+    }
+    for (struct engine_queue *queue = engine->queues; queue != NULL; queue = queue->hh.next) {
+        queue->stuck = ENGINE_STUCK_NONE;
+    }
+    uint64_t items = judge_all(engine, &engine->held);
+    items += judge_all(engine, &engine->waiting);
+    stuck->review_at = kv_instant_add(engine->now, REVIEW_US + REVIEW_US_PER_ITEM * items);
+}
+
+/* ---- Questions ---- */
+
+bool engine_is_stuck(const struct engine *engine, struct machine_variable variable)
+{
+    return engine->stuck.failed.bits != 0 &&
+           (queue_stops(engine_queue_find(engine, variable.key), variable.write) ||
+            engine_fence_is_stuck(engine, variable) || engine_tag_stops(engine, variable.key));
+}
+
+/* [locks.md, L7] Whether the opened command gets LOCKED without a wait. */
+static bool is_locked_out(const struct engine *engine)
+{
+    const struct machine_footprint *footprint = &engine->footprint;
+    for (uint32_t i = 0; i < footprint->count && footprint->no_wait; i++) {
+        const struct engine_queue *queue = engine_queue_find(engine, footprint->variables[i].key);
+        const struct engine_place *front = queue == NULL ? NULL : TAILQ_FIRST(&queue->locks);
+        if (front != NULL && front->run->state == ENGINE_RUN_HELD &&
+            (front->write || footprint->variables[i].write) && engine_lock_lasts(front->run) &&
+            !is_overdue_inside(engine, front->run->lock)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool engine_stuck_meets(const struct engine *engine, kv_slice *ret)
+{
+    const struct machine_footprint *footprint = &engine->footprint;
+    for (uint32_t i = 0; i < footprint->count; i++) {
+        const kv_slice name = footprint->variables[i].key;
+        if (engine_is_stuck(engine, footprint->variables[i])) {
+            *ret = footprint->calls != NULL        ? footprint->calls->tag
+                   : name.size <= KV_KEY_BYTES_MAX ? name
+                                                   : (kv_slice){0};
+            return !is_locked_out(engine);
+        }
+    }
+    return false;
+}
+
+bool engine_stuck_meets_read(struct engine *engine, kv_slice body, kv_slice *ret)
+{
+    *ret = (kv_slice){0};
+    if (engine->stuck.failed.bits == 0 || !engine_open_read(engine, body)) {
+        return false;
+    }
+    return engine->footprint.everything ? engine_scan_is_stuck(engine, &engine->footprint.view)
+                                        : engine_stuck_meets(engine, ret);
+}

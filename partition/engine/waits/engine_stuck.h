@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine_stuck: the keys that cannot become free before a failed group returns.
+ * [docs/protocol/waiting.md, SK1 to SK5]
+ *
+ * A command that queues for such a key would hold its other keys just as long, so the leader keeps
+ * it out. Only the leader judges this, and only while a group has failed. A wrong judgement costs
+ * time and nothing else, and none of it is saved. Pure; called on the engine's thread. */
+#ifndef PARTITION_ENGINE_WAITS_ENGINE_STUCK_H
+#define PARTITION_ENGINE_WAITS_ENGINE_STUCK_H
+
+#include "partition/engine/engine.h"
+
+struct engine_run;
+
+/* As of the last review. */
+struct engine_stuck {
+    kv_group_set failed; /* none: nothing is stuck, whatever runs and queues say */
+    uint32_t keys;
+    uint64_t longest_us;  /* that a stuck command has waited here */
+    kv_instant review_at; /* NEVER, unless a group has failed */
+};
+
+const struct engine_stuck *engine_stuck(const struct engine *engine);
+
+/* Whether the command that engine_fits has just seen would wait for a stuck key. *ret is then one
+ * of its own keys or tags, or empty if it has none to blame; it borrows from the command. */
+bool engine_stuck_meets(const struct engine *engine, kv_slice *ret);
+
+/* The same for the body of a linearizable read. */
+bool engine_stuck_meets_read(struct engine *engine, kv_slice body, kv_slice *ret);
+
+/* The rest is for the files of the engine. */
+
+/* After a step in which a group has failed, or had before. */
+void engine_stuck_review(struct engine *engine, kv_group_set failed);
+
+/* Judge one run. Those that were delivered before it have been judged. */
+void engine_stuck_judge(struct engine *engine, struct engine_run *run);
+
+#endif
