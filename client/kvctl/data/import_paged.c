@@ -259,7 +259,11 @@ static uint64_t use_pages(const struct collection *collection)
 /* One attempt at a collection. */
 struct writing {
     struct collection *collection;
-    uint64_t generation;
+    uint64_t generation, epoch;
+    struct redis_pager pager;
+    kv_slice head;
+    const struct redis_row
+        *renamed;   /* the next page; NULL: pages are written as the file has them */
     size_t written; /* pages */
     bool staged;    /* the record exists, with the value `before` */
     struct redis_name record_name;
@@ -274,6 +278,52 @@ static void add_step(struct writing *writing, kv_step step)
     writing->steps[writing->step_count++] = step;
 }
 
+static uint32_t partition_of(const void *client, kv_slice key)
+{
+    return kv_client_partition_of(client, format_bytes(key));
+}
+
+/* [R45] Give the pages of a small collection ids that put them into its key's partition. */
+static void rename_pages(void *context)
+{
+    struct writing *writing = context;
+    struct collection *collection = writing->collection;
+    struct redis_pager *pager = &writing->pager;
+    struct redis_collection *items = redis_collection_open(pager, collection->key, writing->head);
+    if (items == NULL || redis_weight(items) > REDIS_TOGETHER_BYTES_MAX) {
+        return;
+    }
+    for (size_t i = 0; i < kvctl_paged_count(&collection->paged); i++) {
+        const struct page *page = page_at(collection, i);
+        struct redis_name room;
+        const kv_slice name = redis_page_name(collection->key, writing->generation,
+                                              kv_slice_of(page->id, sizeof page->id), &room);
+        kv_buffer_clear(&collection->page_bytes);
+        unspool(collection->import, page->bytes, &collection->page_bytes);
+        (void)redis_cache_add(pager->cache, name, kv_buffer_slice(&collection->page_bytes),
+                              &pager->pins);
+    }
+    for (int i = 0; i < REDIS_TREES; i++) {
+        redis_tree_touch(&items->trees[i]);
+    }
+    const kv_slice head = redis_collection_seal(items, /* nonce */ writing->generation);
+    /* Only a head that no gateway has written can change its shape here. */
+    if (!items->born && items->home.written.count == kvctl_paged_count(&collection->paged)) {
+        writing->head = head;
+        writing->epoch = items->home.epoch;
+        writing->renamed = items->home.written.first;
+    }
+}
+
+static void prepare(struct writing *writing)
+{
+    const struct collection *collection = writing->collection;
+    redis_head_set_generation(collection->head_bytes.data, writing->generation);
+    writing->head = kv_buffer_slice(&collection->head_bytes);
+    writing->epoch = collection->paged.epoch;
+    (void)redis_pager_try(&writing->pager, rename_pages, writing);
+}
+
 /* Begin a TXN with the next pages. */
 static void add_pages(struct writing *writing)
 {
@@ -286,6 +336,14 @@ static void add_pages(struct writing *writing)
     while (writing->written < kvctl_paged_count(&collection->paged) &&
            writing->step_count < TXN_PAGES_MAX && bytes->size < TXN_BYTES_MAX) {
         const struct page *page = page_at(collection, writing->written++);
+        const struct redis_row *row = writing->renamed;
+        if (row != NULL) {
+            kv_buffer_append(bytes, row->bytes.data, row->bytes.size); /* for the TXN's size */
+            add_step(writing,
+                     kv_step_of(KV_STEP_PUT, format_bytes(row->name), format_bytes(row->bytes)));
+            writing->renamed = row->next;
+            continue;
+        }
         const kv_slice name = redis_page_name(collection->key, writing->generation,
                                               kv_slice_of(page->id, sizeof page->id),
                                               &writing->page_names[writing->step_count]);
@@ -300,8 +358,7 @@ static void add_head(struct writing *writing)
     const struct collection *collection = writing->collection;
     const kv_bytes key = format_bytes(collection->key);
     const kv_step_code put = collection->import->if_absent ? KV_STEP_PUT_IF_ABSENT : KV_STEP_PUT;
-    redis_head_set_generation(collection->head_bytes.data, writing->generation);
-    add_step(writing, kv_step_of(put, key, format_bytes(kv_buffer_slice(&collection->head_bytes))));
+    add_step(writing, kv_step_of(put, key, format_bytes(writing->head)));
     if (collection->head->expires_at_ms != 0) {
         add_step(writing, kv_step_number(KV_STEP_END, key, collection->head->expires_at_ms));
     } else if (collection->head->ttl_ms != 0) {
@@ -364,7 +421,7 @@ static kv_status write_generation(struct writing *writing)
         }
         if (writing->written == kvctl_paged_count(&collection->paged)) {
             add_head(writing);
-            return commit(writing, GATE_RECORD_LIVE, collection->paged.epoch);
+            return commit(writing, GATE_RECORD_LIVE, writing->epoch);
         }
         status = commit(writing, GATE_RECORD_STAGING, unix_ms());
     }
@@ -376,12 +433,25 @@ static kv_status write_generation(struct writing *writing)
 static kv_status write_collection(struct collection *collection)
 {
     struct writing *writing = kv_alloc(sizeof *writing);
+    kv_client *client = collection->import->client;
+    const struct redis_placement placement = {partition_of, client};
     kv_status status = KV_CONFLICT;
+    if (partition_of(client, collection->key) == 0) { /* any request fetches the cluster map */
+        (void)kv_execute(client,
+                         &(kv_op){.code = KV_OP_WHERE, .key = format_bytes(collection->key)}, NULL);
+    }
     for (int attempt = 0; attempt < ATTEMPTS_MAX && status == KV_CONFLICT; attempt++) {
-        *writing = (struct writing){.collection = collection};
+        *writing = (struct writing){
+            .collection = collection,
+            .pager = {.cache = redis_cache_new(REDIS_PAGER_BYTES_MAX), .placement = placement}};
         arc4random_buf(&writing->generation, sizeof writing->generation);
         writing->generation |= 1;
+        writing->generation =
+            redis_draw_generation(placement, collection->key, writing->generation);
+        prepare(writing);
         status = write_generation(writing);
+        redis_pager_close(&writing->pager);
+        redis_cache_destroy(&writing->pager.cache);
     }
     kv_free(writing);
     return status;

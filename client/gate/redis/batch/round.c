@@ -610,10 +610,17 @@ static void find_needed_values(struct gate_batch *batch)
     }
 }
 
+static uint32_t partition_of(const void *queue, kv_slice key)
+{
+    const kv_client *client = ((const struct gate_queue *)queue)->client;
+    return client == NULL ? 0 : kv_client_partition_of(client, gate_bytes(key));
+}
+
 void gate_round_begin(struct gate_batch *batch)
 {
     const struct gate_task *task;
     batch->view.pager = (struct redis_pager){.cache = batch->queue->options.pages,
+                                             .placement = {partition_of, batch->queue},
                                              .converts = *batch->queue->options.paging};
     TAILQ_FOREACH(task, &batch->tasks, in_queue)
     {

@@ -27,9 +27,16 @@ struct redis_wanted {
     size_t bytes; /* an estimate */
 };
 
-/* Set `cache`; the rest begins as zero. */
+/* Tells the partition of a stored key, without side effects. Zero: pages may go anywhere. */
+struct redis_placement {
+    uint32_t (*partition_of)(const void *map, kv_slice key);
+    const void *map;
+};
+
+/* Set `cache`, and `placement` for writing; the rest begins as zero. */
 struct redis_pager {
     struct redis_cache *cache;
+    struct redis_placement placement;
     bool converts;    /* a flat collection that grows may become a paged one */
     uint32_t fetches; /* so far; the more, the further it reads ahead */
 

@@ -3,6 +3,7 @@
 #include <endian.h>
 #include <stdlib.h>
 #include <string.h>
+#include <xxhash.h>
 
 #include "client/gate/redis/pages/collection.h"
 #include "client/gate/redis/pages/names.h"
@@ -204,9 +205,12 @@ static bool write_head(struct redis_collection *collection, uint64_t nonce, stru
     bool fits = true;
     collection->born = home->epoch == 0;
     if (collection->born) {
-        home->generation = nonce;
+        /* An import finds pages by generation, so the collections of one commit must differ. */
+        const uint64_t own = XXH3_64bits_withSeed(home->key.data, home->key.size, nonce) | 1;
+        home->generation = redis_draw_generation(home->pager->placement, home->key, own);
     }
     home->nonce = nonce;
+    home->together = redis_weight(collection) <= REDIS_TOGETHER_BYTES_MAX;
     home->epoch++;
     redis_store_64(front + GENERATION_AT, home->generation);
     redis_store_64(front + EPOCH_AT, home->epoch);

@@ -28,6 +28,10 @@ enum { LEAF_SLOT_BYTES = 4, SCORE_BYTES = 10, INNER_SLOT_BYTES = 44 };
 
 #define HASH_BITS            52
 
+/* Names that are tried for one in the key's partition. With 63 equal partitions, all miss once in
+ * 10^14 times. A retiring partition may have no names, and the last one is then as good as any. */
+#define DRAWS_MAX 2048
+
 struct slot {
     struct redis_item item;
     size_t count, weight; /* of the items at or under it */
@@ -294,6 +298,50 @@ static void drop_subtree(const struct redis_tree *tree, struct slot *slot, uint3
     }
 }
 
+static void touch(struct redis_tree *tree, struct redis_node *node)
+{
+    for (size_t i = 0; node != NULL && node->height > 0 && i < node->used; i++) {
+        touch(tree, child_of(tree, node, &node->slots[i], 0));
+        drop_page(tree, &node->slots[i]);
+    }
+}
+
+void redis_tree_touch(struct redis_tree *tree)
+{
+    touch(tree, tree->root);
+}
+
+static bool is_beside(struct redis_placement placement, kv_slice key, kv_slice name)
+{
+    return placement.partition_of == NULL || placement.partition_of(placement.map, name) ==
+                                                 placement.partition_of(placement.map, key);
+}
+
+uint64_t redis_draw_generation(struct redis_placement placement, kv_slice key, uint64_t random)
+{
+    struct redis_name room;
+    for (int i = 0;
+         i < DRAWS_MAX && !is_beside(placement, key, redis_record_name(key, random, &room)); i++) {
+        random += 2; /* it stays odd, and so is never 0 */
+    }
+    return random;
+}
+
+/* [R45] Change the nonce of an id until its page is in the key's partition. */
+static void draw_id(const struct redis_home *home, uint8_t id[REDIS_PAGE_ID_BYTES])
+{
+    uint8_t *nonce = id + sizeof home->epoch;
+    struct redis_name room;
+    for (int i = 0; i < DRAWS_MAX && home->together; i++) {
+        const kv_slice name = redis_page_name(home->key, home->generation,
+                                              kv_slice_of(id, REDIS_PAGE_ID_BYTES), &room);
+        if (is_beside(home->pager->placement, home->key, name)) {
+            return;
+        }
+        redis_store_64(nonce, redis_load_64(nonce) + 1);
+    }
+}
+
 static bool write_children(struct redis_tree *tree, struct redis_node *node, struct kv_buffer *room)
 {
     struct redis_home *home = tree->home;
@@ -316,6 +364,7 @@ static bool write_children(struct redis_tree *tree, struct redis_node *node, str
         redis_store_64(id, home->epoch);
         redis_store_64(id + sizeof home->epoch, home->nonce);
         memcpy(id + sizeof id - sizeof index, &index, sizeof index);
+        draw_id(home, id);
         slot->item.value = redis_pager_keep(home->pager, kv_slice_of(id, sizeof id));
         add_row(tree, &home->written, slot, kv_buffer_slice(room));
     }

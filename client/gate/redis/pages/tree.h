@@ -19,6 +19,10 @@
 /* A write to a million items logs some pages of each level. With 8 KiB it took a quarter longer. */
 #define REDIS_PAGE_BYTES 4096
 
+/* A collection of up to this weight writes its pages into its key's partition. That is 1 MiB, and
+ * as much for the overhead of short items. Larger ones spread, to keep the partitions even. */
+#define REDIS_TOGETHER_BYTES_MAX ((size_t)2 * 1024 * 1024)
+
 struct redis_item {
     kv_slice name;  /* field, member, element or stream ID */
     kv_slice value; /* of a hash or a stream */
@@ -42,6 +46,7 @@ struct redis_home {
     kv_slice key; /* as stored */
     uint64_t generation, epoch, nonce;
     struct redis_rows written, dropped;
+    bool together;    /* new pages go into the partition of `key` */
     bool has_garbage; /* pages have become garbage that `dropped` does not name */
 };
 
@@ -89,6 +94,12 @@ void redis_tree_fill(struct redis_tree *tree, const struct redis_item *items, si
  * than a value may be. */
 bool redis_tree_write(struct redis_tree *tree, struct kv_buffer *head);
 void redis_tree_read(struct redis_tree *tree, struct wire_reader *head);
+
+/* Count all nodes as changed, so that the next write gives every page a new id. */
+void redis_tree_touch(struct redis_tree *tree);
+
+/* A generation whose record is in the partition of the stored key. `random` must be odd. */
+uint64_t redis_draw_generation(struct redis_placement placement, kv_slice key, uint64_t random);
 
 /* Append the ids of its pages. They are all there only if no page is wanted afterwards. */
 void redis_tree_list_pages(struct redis_tree *tree, struct kv_buffer *ids);
