@@ -196,12 +196,30 @@ enum gate_line gate_line_parse(struct gate_share *share, kv_slice line,
     if (!valid) {
         return GATE_LINE_INVALID;
     }
-    if ((options.sends_at_once && ret->op.code != KV_OP_SCAN) ||
-        add_for_line(share, gate_answer_bytes(&ret->op), options.client)) {
+    if (options.sends_at_once && ret->op.code != KV_OP_SCAN) {
         return GATE_LINE_READY;
     }
-    gate_share_set(share, before);
-    return GATE_LINE_NO_ROOM;
+    const size_t answer_bytes = gate_answer_bytes(&ret->op), line_bytes = share->bytes - before;
+    if (try_add(share, answer_bytes,
+                options.client == NULL ? SPARE_CEILING
+                                       : ceiling_of(answer_bytes, MEDIUM_CEILING))) {
+        return GATE_LINE_READY;
+    }
+    /* Lines that waited for more room while they kept theirs would wait for each other. */
+    json_t *id = json_incref(ret->id);
+    kvctl_operation_close(ret);
+    ret->id = id;
+    gate_share_set(share, before + gate_json_bytes(id));
+    if (options.client == NULL || !add_for_line(share, line_bytes + answer_bytes, options.client)) {
+        gate_share_set(share, before);
+        return GATE_LINE_NO_ROOM;
+    }
+    kvctl_operation_close(ret);
+    if (!kvctl_operation_parse_as(ret, options.op, (const char *)line.data, line.size)) {
+        return GATE_LINE_INVALID;
+    }
+    gate_share_set(share, before + line_bytes + gate_answer_bytes(&ret->op));
+    return GATE_LINE_READY;
 }
 
 json_t *gate_no_room_json(const struct kvctl_operation *operation)

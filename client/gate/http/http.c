@@ -15,7 +15,7 @@
 #define STACK_BYTES     (1024 * 1024)
 
 /* Requests and watches at once: each has a client of the store, with its connections and its
- * session. */
+ * session. Stalled requests do not count (http_exchange.c). */
 #define WORKING_MAX 512
 
 /* The size of the bodies of all requests together. */
@@ -293,6 +293,10 @@ static void give_client(struct http_request *request)
         kv_client_close(&request->client);
     }
     gate_account_give(request->account, &request->client);
+    if (request->stalled) {
+        request->http->stalled--;
+    }
+    request->stalled = false;
     if (request->working) {
         request->http->working--;
     }
@@ -304,7 +308,7 @@ static void handle(struct http_request *request)
     kv_status status = KV_OK;
     if (needs_login(request->route)) {
         request->working = true;
-        status = request->http->working++ >= WORKING_MAX
+        status = request->http->working++ >= WORKING_MAX + request->http->stalled
                      ? KV_BUSY
                      : gate_account_take(request->account, &request->client);
     }

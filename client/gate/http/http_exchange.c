@@ -19,6 +19,14 @@
 
 #define INTERRUPTION_BYTES_MAX 1024
 
+/* Requests that wait long for the store, and leave their places to others meanwhile. */
+#define STALLED_MAX 1024
+
+/* A caller that has closed only its sending side looks like one that has gone. So their requests
+ * are kept while so few are stalled, and so little memory is reserved. */
+#define KEPT_STALLED_MAX 64
+#define KEPT_BYTES_MAX   (GATE_BUDGET_BYTES / 4)
+
 const char *http_header(const struct http_request *request, const char *name)
 {
     return MHD_lookup_connection_value(request->connection, MHD_HEADER_KIND, name);
@@ -180,13 +188,43 @@ bool http_reserve(struct http_request *request, size_t bytes)
     return true;
 }
 
+static bool has_caller_gone(const struct http_request *request)
+{
+    struct pollfd wanted = {
+        .fd = MHD_get_connection_info(request->connection, MHD_CONNECTION_INFO_CONNECTION_FD)
+                  ->connect_fd,
+        .events = POLLRDHUP};
+    return poll(&wanted, 1, 0) > 0;
+}
+
+/* [R50] After a moment without an answer. Returns whether the request should be abandoned. */
+static bool note_wait(struct http_request *request)
+{
+    struct http *http = request->http;
+    if (kv_now_us() - request->waits_since_us < gate_patience_us(request->client)) {
+        return false;
+    }
+    if (!request->stalled) {
+        request->stalled = http->stalled++ < STALLED_MAX;
+        if (!request->stalled) {
+            http->stalled--;
+        }
+    }
+    return (http->stalled > KEPT_STALLED_MAX || request->gate->reserved_bytes > KEPT_BYTES_MAX) &&
+           has_caller_gone(request);
+}
+
 void http_run(struct http_request *request)
 {
-    (void)kv_client_run(request->client, GATE_LOOK_MS);
+    if (request->waits_since_us == 0) {
+        request->waits_since_us = kv_now_us();
+    }
+    const bool deserted = kv_client_run(request->client, GATE_LOOK_MS) == 0 && note_wait(request);
     if (request->revoked_us == 0 && !gate_account_is_valid(request->account)) {
         request->revoked_us = kv_now_us();
     }
-    if (request->revoked_us != 0 && kv_now_us() - request->revoked_us > GATE_REVOKED_GRACE_US) {
+    if (deserted ||
+        (request->revoked_us != 0 && kv_now_us() - request->revoked_us > GATE_REVOKED_GRACE_US)) {
         kv_client *client = request->client; /* its last callbacks still look at it */
         kv_client_close(&client);
         request->client = NULL;

@@ -12,6 +12,7 @@
 #include "client/format/listing.h"
 #include "client/gate/access/account.h"
 #include "client/gate/access/budget.h"
+#include "client/gate/access/lane.h"
 #include "client/gate/http/http.h"
 #include "client/gate/http/http_writer.h"
 #include "client/format/flight.h"
@@ -21,7 +22,9 @@ struct http {
     struct MHD_Daemon *daemon;
     atomic_size_t bodies_bytes;
     atomic_uint working;
-    pthread_mutex_t probing; /* of what follows: the last outcome for /readyz */
+    atomic_uint stalled;             /* of those, the ones that have waited long for the store */
+    atomic_bool slow[KV_GROUPS_MAX]; /* the partition's last read has had to wait */
+    pthread_mutex_t probing;         /* of what follows: the last outcome for /readyz */
     uint64_t probed_us;
     kv_status probed;
 };
@@ -38,10 +41,12 @@ struct http_request {
     struct kv_buffer body;
     size_t counted_bytes; /* of it, among those of all requests */
     struct gate_share share;
-    size_t response_bytes; /* of the share: what stays when the handler has returned */
-    size_t flying_bytes;   /* of the share: for lines of a pipe that are not answered yet */
-    bool working;          /* it counts among those with a client */
-    bool head;             /* the method is HEAD */
+    size_t response_bytes;   /* of the share: what stays when the handler has returned */
+    size_t flying_bytes;     /* of the share: for lines of a pipe that are not answered yet */
+    bool working;            /* it counts among those with a client */
+    bool stalled;            /* and among the stalled ones */
+    uint64_t waits_since_us; /* when it first waited for the store; 0: it has not */
+    bool head;               /* the method is HEAD */
     bool answered;
 
     /* The state of a response that is made while it is sent. */
@@ -105,7 +110,8 @@ void http_interrupt(struct http_request *request, unsigned code, const char *nam
 /* Wait for room in the budget. False: it has its response. */
 bool http_reserve(struct http_request *request, size_t bytes);
 
-/* Run the client for a moment. If the user has been revoked, abandon what is in flight. */
+/* Run the client for a moment. Abandon what is in flight if the user has been revoked, or if the
+ * caller has gone and others need the room. */
 void http_run(struct http_request *request);
 
 /* As kv_execute, but it ends with its user. */

@@ -105,7 +105,8 @@ static const char *type_of(kv_bytes value)
 
 /* A read needs room for the largest value. One that waits for a lock or a leader would keep that
  * from other keys, so it gives the room back and waits with its last step alone, which has no
- * value. False: the gateway is out of memory, and has said so. */
+ * value. Later reads of that partition begin so, until one is answered.
+ * False: the gateway is out of memory, and has said so. */
 static bool read_value(struct http_request *request, kv_op op, kv_status *ret_status,
                        kv_result **ret)
 {
@@ -115,14 +116,19 @@ static bool read_value(struct http_request *request, kv_op op, kv_status *ret_st
     if (!http_reserve(request, room)) {
         return false;
     }
-    const uint64_t soon_us = kv_now_us() + QUICK_READ_US +
-                             QUICK_READ_ROUND_TRIPS * kv_client_round_trip_us(request->client);
-    op.deadline_us = soon_us < until_us ? soon_us : 0;
-    *ret_status = http_execute(request, &op, ret);
-    if (*ret_status != KV_UNAVAILABLE || op.deadline_us == 0) {
-        return true;
+    atomic_bool *slow =
+        &request->http->slow[kv_client_partition_of(request->client, op.steps[0].key)];
+    if (!*slow) {
+        const uint64_t soon_us = kv_now_us() + QUICK_READ_US +
+                                 QUICK_READ_ROUND_TRIPS * kv_client_round_trip_us(request->client);
+        op.deadline_us = soon_us < until_us ? soon_us : 0;
+        *ret_status = http_execute(request, &op, ret);
+        if (*ret_status != KV_UNAVAILABLE || op.deadline_us == 0) {
+            return true;
+        }
+        kv_result_free(*ret);
+        *slow = true;
     }
-    kv_result_free(*ret);
     gate_share_set(&request->share, before);
     const kv_op wait = {.code = KV_OP_TXN,
                         .steps = &op.steps[op.step_count - 1],
@@ -132,6 +138,7 @@ static bool read_value(struct http_request *request, kv_op op, kv_status *ret_st
     if (*ret_status != KV_OK) {
         return true;
     }
+    *slow = false;
     kv_result_free(*ret);
     if (!http_reserve(request, room)) {
         return false;

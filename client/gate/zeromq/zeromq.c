@@ -11,18 +11,28 @@
 #include <pthread.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/queue.h>
 #include <zmq.h>
 
 #include "client/gate/access/account.h"
 #include "client/gate/access/address.h"
 #include "client/gate/access/budget.h"
+#include "client/gate/access/lane.h"
 #include "client/format/change.h"
 #include "client/format/flight.h"
 #include "client/format/reserved.h"
 
-/* Operations in flight for all peers; and the requests, or a watch's changes, that one iteration
- * takes. */
-#define OUTSTANDING_MAX 512
+/* Operations in flight for all peers: what a client takes. A lane may have as many as are free. */
+#define OUTSTANDING_MAX 1024
+
+/* A lane starts no further request while it has so much of the budget. */
+#define LANE_BYTES_MAX (64 * GATE_MIB)
+
+/* Requests that wait for room in their lanes. Beyond it, the socket is not read. */
+#define PARKED_BYTES_MAX (64 * GATE_MIB)
+
+/* The requests, or a watch's changes, that one iteration takes. */
+#define TURN_MAX 512
 
 /* What libzmq holds for one peer, in messages: room for a DEALER that sends some thousands before
  * it reads. */
@@ -55,8 +65,30 @@ struct watcher {
     json_t *unsent;
     uint64_t told_us;
     bool skips_reserved;
+    bool cancelled; /* while it was being opened */
     kv_client *client;
     kv_watch *watch;
+
+    /* Opening waits for every partition, so a thread does it. Until it is joined, it has the
+     * client, the watch and these, and `unsent` is the answer. */
+    bool opening;
+    pthread_t opener;
+    struct kv_buffer prefix;
+    kv_watch_position positions[KV_GROUPS_MAX];
+    uint32_t position_count;
+    kv_status status;
+};
+
+struct parked {
+    STAILQ_ENTRY(parked) in_lane;
+    size_t envelope_size, line_size;
+    uint8_t bytes[]; /* the used part of its envelope, and its line */
+};
+
+struct lane {
+    uint32_t count; /* in flight */
+    size_t bytes;   /* of their shares */
+    STAILQ_HEAD(, parked) parked;
 };
 
 struct zeromq_server {
@@ -66,6 +98,9 @@ struct zeromq_server {
     pthread_t thread;
     bool runs;
     atomic_size_t held_bytes;
+    struct lane lanes[GATE_LANES];
+    struct gate_share parked;
+    bool opens_slowly; /* the last watch was not opened at once */
     uint32_t watcher_count;
     struct watcher *watchers[WATCHES_MAX];
 };
@@ -127,6 +162,7 @@ static void answer(const struct envelope *to, json_t *json)
 struct flying {
     struct envelope to;
     struct gate_share share;
+    struct lane *lane;
 };
 
 static void on_landed(void *context, kv_status status, bool in_doubt, json_t *json)
@@ -134,6 +170,8 @@ static void on_landed(void *context, kv_status status, bool in_doubt, json_t *js
     (void)status, (void)in_doubt;
     struct flying *flying = context;
     answer(&flying->to, json);
+    flying->lane->count--;
+    flying->lane->bytes -= flying->share.bytes;
     gate_share_set(&flying->share, 0);
     kv_free(flying);
 }
@@ -144,6 +182,10 @@ static void remove_watcher(struct zeromq_server *server, uint32_t i)
 {
     struct watcher *watcher = server->watchers[i];
     server->watchers[i] = server->watchers[--server->watcher_count];
+    if (watcher->opening) {
+        pthread_join(watcher->opener, NULL);
+    }
+    kv_buffer_close(&watcher->prefix);
     kv_watch_close(&watcher->watch);
     gate_account_give(server->gate->anonymous, &watcher->client);
     json_decref(watcher->id);
@@ -163,14 +205,52 @@ static bool read_prefix(const json_t *prefix, struct kv_buffer *ret)
                          &error));
 }
 
+static json_t *with_status(json_t *json, kv_status status)
+{
+    if (status != KV_OK) {
+        json_object_update_new(json,
+                               json_pack("{ss ss ss}", "status", "failed", "error",
+                                         kv_status_name(status), "text", kv_status_text(status)));
+    }
+    return json;
+}
+
+static void *open_watch(void *context)
+{
+    struct watcher *watcher = context;
+    watcher->status = kv_watch_open(watcher->client, gate_bytes(kv_buffer_slice(&watcher->prefix)),
+                                    watcher->positions, watcher->position_count,
+                                    watcher->to.server->gate->timeout_ms, &watcher->watch);
+    return NULL;
+}
+
+/* Answer a watch if its thread ends within this time. This may remove the watcher. */
+static void await_opener(struct zeromq_server *server, uint32_t i, uint64_t wait_us)
+{
+    struct watcher *watcher = server->watchers[i];
+    const int64_t end_us = gate_unix_us() + (int64_t)wait_us;
+    const struct timespec end = {end_us / 1000000, end_us % 1000000 * 1000};
+    watcher->opening = pthread_timedjoin_np(watcher->opener, NULL, &end) != 0;
+    server->opens_slowly = watcher->opening || watcher->status == KV_UNAVAILABLE;
+    if (watcher->opening) {
+        return;
+    }
+    if (watcher->status == KV_OK) {
+        json_object_set_new(watcher->unsent, "positions", format_positions_json(watcher->watch));
+    }
+    answer(&watcher->to, with_status(watcher->unsent, watcher->status));
+    watcher->unsent = NULL;
+    if (watcher->status != KV_OK || watcher->cancelled) {
+        remove_watcher(server, i);
+    }
+}
+
+/* KV_OK: it has taken the answer. */
 static kv_status watch(const struct envelope *from, const struct kvctl_operation *operation,
                        json_t *json)
 {
     struct zeromq_server *server = from->server;
     const json_t *last = json_object_get(operation->request, "from");
-    kv_watch_position positions[KV_GROUPS_MAX];
-    struct kv_buffer prefix = {0};
-    uint32_t count = 0;
     if (server->watcher_count == WATCHES_MAX) {
         return KV_BUSY;
     }
@@ -179,55 +259,58 @@ static kv_status watch(const struct envelope *from, const struct kvctl_operation
     *watcher =
         (struct watcher){.to = *from, .id = json_incref(operation->id), .told_us = kv_now_us()};
     const bool valid =
-        read_prefix(json_object_get(operation->request, "prefix"), &prefix) &&
-        (last == NULL || (json_is_string(last) &&
-                          kvctl_positions_parse(json_string_value(last), positions, &count)));
+        read_prefix(json_object_get(operation->request, "prefix"), &watcher->prefix) &&
+        (last == NULL ||
+         (json_is_string(last) && kvctl_positions_parse(json_string_value(last), watcher->positions,
+                                                        &watcher->position_count)));
     const bool all = json_is_true(json_object_get(operation->request, "all"));
-    watcher->skips_reserved = !all && prefix.size == 0;
+    watcher->skips_reserved = !all && watcher->prefix.size == 0;
     kv_status status =
         valid ? gate_account_take(server->gate->anonymous, &watcher->client) : KV_INVALID;
-    if (status == KV_OK) {
-        status = kv_watch_open(watcher->client, kv_bytes_of(prefix.data, prefix.size), positions,
-                               count, server->gate->timeout_ms, &watcher->watch);
+    if (status == KV_OK && pthread_create(&watcher->opener, NULL, open_watch, watcher) != 0) {
+        status = KV_BUSY;
     }
-    if (status == KV_OK) {
-        json_object_set_new(json, "positions", format_positions_json(watcher->watch));
-    } else {
+    if (status != KV_OK) {
         remove_watcher(server, server->watcher_count - 1);
+        return status;
     }
-    kv_buffer_close(&prefix);
-    return status;
+    /* In a healthy cluster, the watch sees the writes that its peer has sent right after it. */
+    watcher->unsent = json;
+    await_opener(server, server->watcher_count - 1,
+                 server->opens_slowly ? 0 : 2 * gate_patience_us(server->client));
+    return KV_OK;
 }
 
 static kv_status unwatch(const struct envelope *from, const json_t *id)
 {
     for (uint32_t i = 0; i < from->server->watcher_count; i++) {
-        const struct watcher *watcher = from->server->watchers[i];
-        if (json_equal(watcher->id, id) &&
+        struct watcher *watcher = from->server->watchers[i];
+        if (!watcher->cancelled && json_equal(watcher->id, id) &&
             memcmp(watcher->to.frames, from->frames, sizeof from->frames) == 0) {
-            remove_watcher(from->server, i);
+            watcher->cancelled = true;
+            if (!watcher->opening) {
+                remove_watcher(from->server, i);
+            }
             return KV_OK;
         }
     }
     return KV_NOT_FOUND;
 }
 
-/* The answer to what is no operation of a pipe. */
-static json_t *on_other(const struct envelope *from, const struct kvctl_operation *operation)
+/* Answer what is no operation of a pipe. */
+static void on_other(const struct envelope *from, const struct kvctl_operation *operation)
 {
     const char *op = json_string_value(json_object_get(operation->request, "op"));
     if (op == NULL || (strcmp(op, "watch") != 0 && strcmp(op, "unwatch") != 0)) {
-        return format_flight_refusal(operation);
+        answer(from, format_flight_refusal(operation));
+        return;
     }
     json_t *json = json_pack("{sO ss ss}", "id", operation->id, "op", op, "status", "ok");
-    const kv_status status =
-        strcmp(op, "watch") == 0 ? watch(from, operation, json) : unwatch(from, operation->id);
-    if (status != KV_OK) {
-        json_object_update_new(json,
-                               json_pack("{ss ss ss}", "status", "failed", "error",
-                                         kv_status_name(status), "text", kv_status_text(status)));
+    const bool opens = strcmp(op, "watch") == 0;
+    const kv_status status = opens ? watch(from, operation, json) : unwatch(from, operation->id);
+    if (!opens || status != KV_OK) {
+        answer(from, with_status(json, status));
     }
-    return json;
 }
 
 /* NULL: there is nothing to tell. A long run of changes that are left out gives a quiet event, so
@@ -237,12 +320,11 @@ static json_t *next_event(struct watcher *watcher)
     kv_change change;
     bool changed = false;
     uint32_t left_out = 0;
-    while (!changed && left_out < OUTSTANDING_MAX && kv_watch_next(watcher->watch, 0, &change)) {
+    while (!changed && left_out < TURN_MAX && kv_watch_next(watcher->watch, 0, &change)) {
         changed = !watcher->skips_reserved || !kvctl_changes_reserved(&change);
         left_out += !changed;
     }
-    const bool is_due =
-        left_out == OUTSTANDING_MAX || kv_now_us() - watcher->told_us >= WATCH_QUIET_US;
+    const bool is_due = left_out == TURN_MAX || kv_now_us() - watcher->told_us >= WATCH_QUIET_US;
     if (!changed && !is_due) {
         return NULL;
     }
@@ -258,11 +340,15 @@ static json_t *next_event(struct watcher *watcher)
 static bool turn_watcher(struct zeromq_server *server, uint32_t i)
 {
     struct watcher *watcher = server->watchers[i];
+    if (watcher->opening) {
+        await_opener(server, i, 0);
+        return false;
+    }
     if (!gate_account_is_valid(server->gate->anonymous)) {
         remove_watcher(server, i);
         return false;
     }
-    for (uint32_t count = 0; count < OUTSTANDING_MAX; count++) {
+    for (uint32_t count = 0; count < TURN_MAX; count++) {
         if (watcher->unsent == NULL) {
             watcher->unsent = next_event(watcher);
         }
@@ -284,7 +370,68 @@ static bool turn_watcher(struct zeromq_server *server, uint32_t i)
 
 /* ---- Requests ---- */
 
-static void on_request(const struct envelope *from, kv_slice line)
+static uint64_t partitions_of_steps(const kv_client *client, const kv_step *steps, uint32_t count)
+{
+    uint64_t partitions = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        partitions |= gate_partition_set(client, steps[i].key);
+    }
+    return partitions;
+}
+
+/* Operations without keys, such as scans, share a lane. */
+static struct lane *lane_of(struct zeromq_server *server, const kv_op *op)
+{
+    const kv_client *client = server->client;
+    uint64_t partitions = partitions_of_steps(client, op->guards, op->guard_count) |
+                          partitions_of_steps(client, op->steps, op->step_count) |
+                          partitions_of_steps(client, op->otherwise, op->otherwise_count);
+    if (op->key.size > 0) {
+        partitions |= gate_partition_set(client, op->key);
+    }
+    for (uint32_t i = 0; op->key.size == 0 && op->keys != NULL && i < op->count; i++) {
+        partitions |= gate_partition_set(client, op->keys[i]);
+    }
+    return &server->lanes[gate_lane_of(partitions)];
+}
+
+static bool has_room(const struct zeromq_server *server, const struct lane *lane)
+{
+    return lane->count + kv_client_outstanding(server->client) < OUTSTANDING_MAX &&
+           lane->bytes < LANE_BYTES_MAX;
+}
+
+/* Lanes need the cluster map, which the client fetches for its first operation. */
+static bool takes_requests(const struct zeromq_server *server)
+{
+    return server->parked.bytes < PARKED_BYTES_MAX &&
+           (has_room(server, &server->lanes[0]) ||
+            kv_client_partition_of(server->client, kv_bytes_of("k", 1)) != 0);
+}
+
+/* The text is kept and parsed again, because it is much smaller than its operation. */
+static void park(const struct envelope *from, kv_slice line, struct lane *lane)
+{
+    const size_t used = offsetof(struct envelope, frames) + from->count * sizeof from->frames[0];
+    struct parked *parked = kv_alloc(sizeof *parked + used + line.size);
+    *parked = (struct parked){.envelope_size = used, .line_size = line.size};
+    memcpy(mempcpy(parked->bytes, from, used), line.data, line.size);
+    STAILQ_INSERT_TAIL(&lane->parked, parked, in_lane);
+    gate_share_set(&from->server->parked, from->server->parked.bytes + used + line.size);
+}
+
+/* The caller frees it. */
+static struct parked *unpark(struct zeromq_server *server, struct lane *lane)
+{
+    struct parked *parked = STAILQ_FIRST(&lane->parked);
+    STAILQ_REMOVE_HEAD(&lane->parked, in_lane);
+    gate_share_set(&server->parked,
+                   server->parked.bytes - parked->envelope_size - parked->line_size);
+    return parked;
+}
+
+/* `turn`: the lane in which the request has waited, or NULL. */
+static void on_request(const struct envelope *from, kv_slice line, struct lane *turn)
 {
     kv_client *client = from->server->client;
     struct kvctl_operation operation = {0};
@@ -292,18 +439,41 @@ static void on_request(const struct envelope *from, kv_slice line)
     const enum gate_line parsed = gate_line_parse(
         &share, line, (struct gate_line_options){.client = client, .sends_at_once = true},
         &operation);
-    if (parsed == GATE_LINE_READY) {
+    struct lane *lane =
+        turn == NULL && parsed == GATE_LINE_READY ? lane_of(from->server, &operation.op) : turn;
+    if (parsed == GATE_LINE_NO_ROOM) {
+        answer(from, gate_no_room_json(&operation));
+    } else if (parsed != GATE_LINE_READY) {
+        on_other(from, &operation);
+    } else if (turn == NULL && !(STAILQ_EMPTY(&lane->parked) && has_room(from->server, lane))) {
+        park(from, line, lane);
+    } else {
         struct flying *flying = kv_alloc(sizeof *flying);
-        *flying = (struct flying){*from, share};
+        *flying = (struct flying){*from, share, lane};
+        lane->count++;
+        lane->bytes += share.bytes;
+        share.bytes = 0;
         while (!format_flight_start(client, &operation, on_landed, flying)) {
             (void)kv_client_run(client, -1);
         }
-    } else {
-        answer(from, parsed == GATE_LINE_NO_ROOM ? gate_no_room_json(&operation)
-                                                 : on_other(from, &operation));
-        gate_share_set(&share, 0);
     }
+    gate_share_set(&share, 0);
     kvctl_operation_close(&operation);
+}
+
+static void start_parked(struct zeromq_server *server)
+{
+    for (uint32_t i = 0; i < GATE_LANES && server->parked.bytes > 0; i++) {
+        struct lane *lane = &server->lanes[i];
+        while (!STAILQ_EMPTY(&lane->parked) && has_room(server, lane)) {
+            struct parked *parked = unpark(server, lane);
+            struct envelope from = {0};
+            memcpy(&from, parked->bytes, parked->envelope_size);
+            on_request(&from, kv_slice_of(parked->bytes + parked->envelope_size, parked->line_size),
+                       lane);
+            kv_free(parked);
+        }
+    }
 }
 
 /* False: there is no message. One whose envelope is beyond the limits cannot be answered. */
@@ -323,7 +493,8 @@ static bool receive(struct zeromq_server *server)
         }
     }
     if (size >= 0 && fits) {
-        on_request(&from, format_line_trim(kv_slice_of(zmq_msg_data(&frame), (size_t)size)));
+        on_request(&from, format_line_trim(kv_slice_of(zmq_msg_data(&frame), (size_t)size)),
+                   /* turn */ NULL);
     }
     zmq_msg_close(&frame);
     return size >= 0;
@@ -344,11 +515,11 @@ static void *run_thread(void *context)
     while (!server->gate->stopping) {
         zmq_pollitem_t items[WATCHES_MAX + 2];
         int count = 0, wait_ms = GATE_LOOK_MS;
-        for (uint32_t taken = kv_client_outstanding(server->client);
-             taken < OUTSTANDING_MAX && receive(server);) {
+        for (uint32_t taken = 0; taken < TURN_MAX && takes_requests(server) && receive(server);) {
             taken++;
         }
         (void)kv_client_run(server->client, 0);
+        start_parked(server);
         for (uint32_t i = server->watcher_count; i-- > 0;) {
             if (turn_watcher(server, i)) {
                 wait_ms = 0;
@@ -360,7 +531,7 @@ static void *run_thread(void *context)
             }
         }
         items[count++] = item_of(server->client, &wait_ms);
-        if (kv_client_outstanding(server->client) < OUTSTANDING_MAX) {
+        if (takes_requests(server)) {
             items[count++] = (zmq_pollitem_t){.socket = server->socket, .events = ZMQ_POLLIN};
         }
         (void)zmq_poll(items, count, wait_ms);
@@ -392,6 +563,10 @@ struct zeromq_server *zeromq_server_new(struct gate *gate, int listener)
 {
     struct zeromq_server *server = kv_alloc_zero(1, sizeof *server);
     server->gate = gate;
+    server->parked.gate = gate;
+    for (uint32_t i = 0; i < GATE_LANES; i++) {
+        STAILQ_INIT(&server->lanes[i].parked);
+    }
     server->runs = bind_socket(server, listener) &&
                    gate_account_take(gate->anonymous, &server->client) == KV_OK &&
                    pthread_create(&server->thread, NULL, run_thread, server) == 0;
@@ -412,6 +587,11 @@ void zeromq_server_destroy(struct zeromq_server **server)
     }
     while (closed->watcher_count > 0) {
         remove_watcher(closed, 0);
+    }
+    for (struct lane *lane = closed->lanes; lane < closed->lanes + GATE_LANES; lane++) {
+        while (!STAILQ_EMPTY(&lane->parked)) {
+            kv_free(unpark(closed, lane));
+        }
     }
     kv_client_close(&closed->client);
     zmq_close(closed->socket);
