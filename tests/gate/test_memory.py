@@ -6,7 +6,7 @@ import resource
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-from rig import PATIENCE_S, Case, Wire, client, kvctl, place, until
+from rig import PATIENCE_S, Case, Wire, client, kvctl, pack, place, until
 
 MIB = 2**20
 
@@ -107,6 +107,22 @@ class Memory(Case):
         until(lambda: metric(b"kvgate_reserved_bytes") < 30 * MIB)
         kvctl("unlock", token)
         self.assertEqual({connection.getresponse().read() for connection in waiting}, {b"1"})
+
+    def test_many_short_keys_count_against_the_budget(self):
+        def ask(number):
+            wire = Wire(gate.redis)
+            wire.send(request.replace(b"###", b"%03d" % number))
+            return wire.read()
+
+        gate = self.another_gate("--timeout=30s", listeners=self.listeners)
+        request = pack("exists", *(f"###{i:x}" for i in range(16384)))
+        self.assertEqual(set(ThreadPoolExecutor(300).map(ask, range(300))), {b":0"})
+        self.assertLess(status_bytes(gate, "VmHWM"), 256 * MIB)
+
+    def test_parsed_requests_do_not_wait_for_each_other(self):
+        gate = self.another_gate("--timeout=5m", listeners=self.listeners)
+        body = json.dumps({"ops": [["get", str(i)] for i in range(16384)]})
+        self.assertEqual(set(ThreadPoolExecutor(32).map(lambda _: start(gate, "POST", "/v1/txn", body).status, range(32))), {200})
 
     def test_no_memory_for_a_password_is_not_a_wrong_password(self):
         kvctl("user", "add", "ann", "--role", "reader", "--password", input="secret\n")

@@ -11,6 +11,7 @@
 #ifndef CLIENT_GATE_BATCH_BATCH_H
 #define CLIENT_GATE_BATCH_BATCH_H
 
+#include "client/gate/access/lane.h"
 #include "client/gate/redis/batch/fetch.h"
 #include "client/gate/redis/batch/queue.h"
 #include "client/gate/redis/scripts/pool.h"
@@ -86,6 +87,10 @@ struct gate_batch {
     uint32_t weight; /* a bundle's steps, a round's keys */
     size_t bytes;
     bool writes, browses, scripts; /* one of its tasks does */
+    uint64_t partitions;           /* of its tasks */
+    uint32_t lane;                 /* of its first task */
+    uint64_t submitted_us;         /* when its last operation began */
+    kv_done done;                  /* of that operation */
     /* The rest is used only by rounds. */
     struct redis_view view;
     struct gate_key *keys; /* in the order of the view's entries */
@@ -121,6 +126,11 @@ struct gate_queue {
     struct gate_batch *ended; /* B2 */
     uint64_t pass;            /* over `waiting` */
     bool news;
+    uint64_t pass_us, patience_us;    /* as of the last pass */
+    uint32_t lane_counts[GATE_LANES]; /* of batches */
+    /* For each partition: since when it has been asked without any answer; 0: it has answered. */
+    uint64_t asked_us[KV_GROUPS_MAX];
+    uint64_t silent; /* the partitions for which that exceeds the patience */
     /* Scratch. */
     struct redis_view view;
     kv_step steps[5 * GATE_ROUND_KEYS_MAX]; /* kv_submit refuses a commit with too many */

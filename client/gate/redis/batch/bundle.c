@@ -7,11 +7,6 @@
 #include "client/gate/redis/batch/batch.h"
 #include "client/gate/redis/batch/direct.h"
 
-/* A read with no_wait would go through the log. So a shared read that waits for a lock is given up
- * after this time and these round trips instead. */
-#define SHARED_READ_US          250000
-#define SHARED_READ_ROUND_TRIPS 4
-
 static bool is_mget(const struct gate_batch *batch)
 {
     return !batch->writes && batch->kind == GATE_BUNDLE;
@@ -155,8 +150,8 @@ void gate_bundle_begin(struct gate_batch *batch)
         for (uint32_t i = 0; i < count; i++) {
             queue->keys[i] = queue->steps[i].key;
         }
-        const uint64_t patience_us =
-            SHARED_READ_US + SHARED_READ_ROUND_TRIPS * kv_client_round_trip_us(queue->client);
+        /* With no_wait it would go through the log, so a shared read has a short deadline. */
+        const uint64_t patience_us = queue->patience_us;
         op = (kv_op){.code = KV_OP_MGET,
                      .keys = queue->keys,
                      .count = count,

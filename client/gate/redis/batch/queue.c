@@ -15,6 +15,14 @@
 /* Batches in progress. A client takes 1024 operations, and the rest are for releasing locks. */
 #define BATCHES_MAX 768
 
+/* A lane may have so many batches for each one that is still free: alone, two thirds of all. */
+#define LANE_SHARE 2
+
+/* From so many batches on, a lane with a silent partition gets only a few, to notice its return.
+ * And in a lane with so many, reads of one key wait for each other. */
+#define CROWDED_BATCHES 256
+#define PROBING_BATCHES 2
+
 /* The size of a batch, unless its first task is larger. A node executes that much within a
  * millisecond, and little has to be repeated if the batch fails. */
 #define BATCH_TASKS_MAX 256
@@ -22,15 +30,20 @@
 
 #define RECENT_BYTES    (4 * 1024 * 1024)
 
+/* In a claim's hash. A task may take over the claim of a key, but never that of a sequence. */
+#define SEQUENCE_BIT (UINT64_C(1) << 63)
+
 struct gate_claim {
     UT_hash_handle hh;
     uint64_t hash;
     uint32_t references;
     uint64_t passed_over; /* the last pass that left a task with this key waiting */
+    bool stalled;         /* that task is */
     struct gate_batch *batch;
 };
 
-/* The batches of one pass; bundles by lane, and by whether their tasks have claims. */
+/* The batches of one pass; bundles by partition (0: several), and by whether their tasks have
+ * claims. */
 struct pass {
     struct gate_batch *first;
     struct gate_batch *bundles[KV_GROUPS_MAX][2];
@@ -124,10 +137,8 @@ struct visit {
     uint32_t count;
 };
 
-static void claim_key(void *context, kv_slice key)
+static void claim_hash(struct visit *visit, uint64_t hash)
 {
-    struct visit *visit = context;
-    const uint64_t hash = XXH3_64bits(key.data, key.size);
     struct gate_claim *claim;
     HASH_FIND(hh, visit->queue->claims, &hash, sizeof hash, claim);
     if (claim == NULL) {
@@ -137,6 +148,11 @@ static void claim_key(void *context, kv_slice key)
     }
     claim->references++;
     visit->task->claims[visit->count++] = claim;
+}
+
+static void claim_key(void *visit, kv_slice key)
+{
+    claim_hash(visit, XXH3_64bits(key.data, key.size) & ~SEQUENCE_BIT);
 }
 
 /* A sequence is claimed like one more key, so its tasks share a batch or wait for each other. */
@@ -149,7 +165,7 @@ static void ensure_claims(struct gate_queue *queue, struct gate_task *task)
     task->claims = kv_alloc((task->key_count + 1) * sizeof(struct gate_claim *));
     gate_task_each_key(task, claim_key, &visit);
     if (task->sequence != 0) {
-        claim_key(&visit, kv_slice_of(&task->sequence, sizeof task->sequence));
+        claim_hash(&visit, (uint64_t)task->sequence | SEQUENCE_BIT);
     }
 }
 
@@ -168,6 +184,15 @@ static void give_claims(const struct gate_task *task, struct gate_batch *batch)
     }
 }
 
+static void release_claims(const struct gate_task *task, const struct gate_batch *batch)
+{
+    for (uint32_t i = 0; i < claim_count(task); i++) {
+        if (task->claims[i]->batch == batch) {
+            task->claims[i]->batch = NULL;
+        }
+    }
+}
+
 static void end_task(struct gate_queue *queue, struct gate_task *task)
 {
     for (uint32_t i = 0; i < claim_count(task) && queue->claims != NULL; i++) {
@@ -179,6 +204,7 @@ static void end_task(struct gate_queue *queue, struct gate_task *task)
     }
     kv_free(task->claims);
     task->claims = NULL;
+    queue->options.room->work_bytes -= gate_room_work_bytes(task->bytes, task->key_count);
     queue->options.done(task);
 }
 
@@ -211,21 +237,25 @@ bool gate_queue_follow(struct gate_queue *queue, struct gate_task *earlier, stru
 
 /* ---- Into batches ---- */
 
-static void find_lane(void *context, kv_slice key)
+static void add_partition(void *context, kv_slice key)
 {
-    struct visit *visit = context;
-    const uint32_t partition = kv_client_partition_of(visit->queue->client, gate_bytes(key));
-    const bool same_partition = visit->count == 0 || visit->task->lane == partition;
-    visit->task->lane = same_partition ? partition : 0;
-    visit->count++;
+    const struct visit *visit = context;
+    visit->task->partitions |= gate_partition_set(visit->queue->client, gate_bytes(key));
+}
+
+static void find_partitions(struct gate_queue *queue, struct gate_task *task)
+{
+    task->partitions = 0;
+    gate_task_each_key(task, add_partition, &(struct visit){queue, task, 0});
 }
 
 void gate_queue_add(struct gate_queue *queue, struct gate_task *task)
 {
     task->deadline_us = kv_now_us() + 1000 * queue->options.timeout_ms;
     task->placed = false;
+    queue->options.room->work_bytes += gate_room_work_bytes(task->bytes, task->key_count);
     task->direct = task->direct && task->step_count <= gate_queue_steps_max(queue);
-    gate_task_each_key(task, find_lane, &(struct visit){queue, task, 0});
+    find_partitions(queue, task);
     if (!task->unordered) {
         ensure_claims(queue, task);
     }
@@ -247,49 +277,88 @@ static bool suits(const struct gate_batch *batch, const struct gate_task *task)
 
 static bool is_open(const struct gate_batch *batch)
 {
-    return batch != NULL && batch->phase == GATE_PHASE_FILLING &&
-           !TAILQ_FIRST(&batch->tasks)->alone;
+    return batch->phase == GATE_PHASE_FILLING && !TAILQ_FIRST(&batch->tasks)->alone;
 }
 
 static bool can_join(const struct gate_batch *batch, const struct gate_task *task)
 {
     return is_open(batch) && !task->alone && suits(batch, task) &&
+           ((batch->partitions ^ task->partitions) & batch->queue->silent) == 0 &&
            batch->task_count < BATCH_TASKS_MAX && batch->bytes + task->bytes <= BATCH_BYTES_MAX &&
            batch->weight + weight_in(batch, task) <=
                (batch->kind == GATE_ROUND ? GATE_ROUND_SHARED_MAX : KV_BATCH_KEYS_MAX);
+}
+
+/* [R47] Whether the task may begin a batch. */
+static bool has_room(const struct gate_queue *queue, const struct gate_task *task)
+{
+    const uint32_t count = queue->lane_counts[gate_lane_of(task->partitions)];
+    return count < LANE_SHARE * (BATCHES_MAX - queue->batch_count) &&
+           ((task->partitions & queue->silent) == 0 || queue->batch_count < CROWDED_BATCHES ||
+            count < PROBING_BATCHES);
+}
+
+/* Whether the store keeps it waiting for its keys. */
+static bool is_overdue(const struct gate_batch *batch)
+{
+    return (batch->phase == GATE_PHASE_BUNDLE || batch->phase == GATE_PHASE_READING ||
+            batch->phase == GATE_PHASE_COMMITTING) &&
+           batch->submitted_us + batch->queue->patience_us < batch->queue->pass_us;
+}
+
+/* [R48] The batch that the task must join or wait for because of claim i, or NULL. It overtakes one
+ * that may wait for another key. Without a sequence, only keys keep a connection's order. */
+static struct gate_batch *holder_of(const struct gate_task *task, uint32_t i)
+{
+    struct gate_batch *batch = task->claims[i]->batch;
+    if (batch == NULL || task->sequence == 0 || i == task->key_count) {
+        return batch;
+    }
+    const bool has_several_keys =
+        batch->kind == GATE_ROUND
+            ? batch->key_count > 1
+            : batch->task_count > 1 || TAILQ_FIRST(&batch->tasks)->key_count > 1;
+    const bool overtakes = (batch->partitions & batch->queue->silent & ~task->partitions) != 0 ||
+                           (has_several_keys && is_overdue(batch));
+    return overtakes ? NULL : batch;
 }
 
 /* The batch that the task joins, which may be a new one. NULL: the task has to wait. */
 static struct gate_batch *batch_for(struct gate_queue *queue, struct pass *pass,
                                     const struct gate_task *task)
 {
-    struct gate_batch *batch = NULL, **bundle = &pass->bundles[task->lane][task->claims != NULL];
+    const uint32_t lane = gate_lane_of(task->partitions);
+    struct gate_batch *batch = NULL;
+    struct gate_batch **bundle =
+        &pass->bundles[lane < KV_GROUPS_MAX ? lane : 0][task->claims != NULL];
     for (uint32_t i = 0; i < claim_count(task); i++) {
-        const struct gate_claim *claim = task->claims[i];
-        if (claim->passed_over == queue->pass ||
-            (claim->batch != NULL && batch != NULL && claim->batch != batch)) {
+        struct gate_batch *holder = holder_of(task, i);
+        if (task->claims[i]->passed_over == queue->pass ||
+            (holder != NULL && batch != NULL && holder != batch)) {
             return NULL;
         }
-        if (claim->batch != NULL) {
-            batch = claim->batch;
+        if (holder != NULL) {
+            batch = holder;
         }
     }
     if (batch != NULL) {
         return can_join(batch, task) ? batch : NULL;
     }
-    if (can_join(*bundle, task)) {
+    if (*bundle != NULL && can_join(*bundle, task)) {
         return *bundle;
     }
-    if (queue->batch_count == BATCHES_MAX) {
+    if (!has_room(queue, task)) {
         return NULL;
     }
     batch = kv_alloc(sizeof *batch);
     *batch = (struct gate_batch){.queue = queue,
                                  .phase = GATE_PHASE_FILLING,
                                  .kind = task->direct ? GATE_BUNDLE : GATE_ROUND,
+                                 .lane = lane,
                                  .next = pass->first};
     TAILQ_INIT(&batch->tasks);
     queue->batch_count++;
+    queue->lane_counts[batch->lane]++;
     pass->first = batch;
     if (task->direct && !task->alone) {
         *bundle = batch;
@@ -297,13 +366,35 @@ static struct gate_batch *batch_for(struct gate_queue *queue, struct pass *pass,
     return batch;
 }
 
+/* [R48] Later tasks wait for one that stays waiting, so that it does not starve. If it is stalled,
+ * only those of its sequence do. */
+static void pass_over(const struct gate_queue *queue, const struct gate_task *task)
+{
+    bool stalled = (task->partitions & queue->silent) != 0;
+    for (uint32_t i = 0; i < claim_count(task) && !stalled; i++) {
+        const struct gate_batch *holder = holder_of(task, i);
+        stalled =
+            (task->claims[i]->passed_over == queue->pass && task->claims[i]->stalled) ||
+            (holder != NULL && ((holder->partitions & queue->silent) != 0 || is_overdue(holder)));
+    }
+    for (uint32_t i = stalled && task->sequence != 0 ? task->key_count : 0; i < claim_count(task);
+         i++) {
+        task->claims[i]->passed_over = queue->pass;
+        task->claims[i]->stalled = stalled;
+    }
+}
+
 static void place(struct gate_queue *queue, struct pass *pass, struct gate_task *task)
 {
+    if ((task->partitions & 1) != 0) { /* the client may have the map by now */
+        find_partitions(queue, task);
+    }
+    if (queue->lane_counts[gate_lane_of(task->partitions)] >= CROWDED_BATCHES) {
+        ensure_claims(queue, task);
+    }
     struct gate_batch *batch = batch_for(queue, pass, task);
     if (batch == NULL) {
-        for (uint32_t i = 0; i < claim_count(task); i++) {
-            task->claims[i]->passed_over = queue->pass;
-        }
+        pass_over(queue, task);
         return;
     }
     TAILQ_REMOVE(&queue->waiting, task, in_queue);
@@ -311,6 +402,7 @@ static void place(struct gate_queue *queue, struct pass *pass, struct gate_task 
     give_claims(task, batch);
     task->placed = true;
     batch->task_count++;
+    batch->partitions |= task->partitions;
     batch->weight += weight_in(batch, task);
     batch->bytes += task->bytes;
     batch->writes = batch->writes || task->writes;
@@ -318,16 +410,31 @@ static void place(struct gate_queue *queue, struct pass *pass, struct gate_task 
     batch->scripts = batch->scripts || task->scripts;
 }
 
+static void find_silent(struct gate_queue *queue)
+{
+    queue->patience_us = queue->client == NULL ? 0 : gate_patience_us(queue->client);
+    queue->silent = 0;
+    for (uint32_t i = 1; i < KV_GROUPS_MAX; i++) {
+        if (queue->asked_us[i] != 0 && queue->asked_us[i] + queue->patience_us < queue->pass_us) {
+            queue->silent |= UINT64_C(1) << i;
+        }
+    }
+}
+
 void gate_queue_dispatch(struct gate_queue *queue)
 {
     free_ended_batches(queue);
-    if (!queue->news) {
+    /* Time alone makes batches stalled, and tasks late. */
+    if (!queue->news && (TAILQ_EMPTY(&queue->waiting) ||
+                         kv_now_us() - queue->pass_us < UINT64_C(1000) * GATE_LOOK_MS)) {
         return;
     }
     struct pass pass = {0};
     const uint64_t now_us = kv_now_us();
     queue->news = false;
     queue->pass++;
+    queue->pass_us = now_us;
+    find_silent(queue);
     for (struct gate_task *task = TAILQ_FIRST(&queue->waiting), *next; task != NULL; task = next) {
         next = TAILQ_NEXT(task, in_queue);
         if (now_us < task->deadline_us && queue->client != NULL) {
@@ -336,7 +443,7 @@ void gate_queue_dispatch(struct gate_queue *queue)
         }
         TAILQ_REMOVE(&queue->waiting, task, in_queue);
         gate_task_forget(task); /* a waiter still has the reply of its last run */
-        redis_error(&task->instead, "TRYAGAIN not executed: timed out behind other commands");
+        redis_error(&task->instead, GATE_TIMED_OUT);
         end_task(queue, task);
     }
     while (pass.first != NULL) {
@@ -375,12 +482,29 @@ void gate_batch_continue(struct gate_batch *batch, enum gate_phase phase)
     batch->phase = GATE_PHASE_RUNNING;
 }
 
+static void on_done(void *context, kv_status status, kv_result *result)
+{
+    struct gate_batch *batch = context;
+    for (uint64_t rest = batch->partitions; rest != 0 && status == KV_OK; rest &= rest - 1) {
+        batch->queue->asked_us[__builtin_ctzll(rest)] = 0;
+    }
+    batch->done(batch, status, result);
+}
+
 void gate_batch_submit(struct gate_batch *batch, enum gate_phase phase, const kv_op *op,
                        kv_done done)
 {
     kv_client *client = batch->queue->client;
     gate_batch_await(batch, phase);
-    const kv_status status = client == NULL ? KV_CLOSED : kv_submit(client, op, done, batch);
+    batch->done = done;
+    batch->submitted_us = kv_now_us();
+    for (uint64_t rest = batch->partitions; rest != 0; rest &= rest - 1) {
+        uint64_t *asked_us = &batch->queue->asked_us[__builtin_ctzll(rest)];
+        if (*asked_us == 0) {
+            *asked_us = batch->submitted_us;
+        }
+    }
+    const kv_status status = client == NULL ? KV_CLOSED : kv_submit(client, op, on_done, batch);
     if (status != KV_OK) {
         done(batch, status, NULL);
     }
@@ -392,7 +516,7 @@ void gate_batch_finish(struct gate_batch *batch)
     KV_ASSERT(batch->phase == GATE_PHASE_RUNNING);
     for (struct gate_task *task = TAILQ_FIRST(&batch->tasks), *next; task != NULL; task = next) {
         next = TAILQ_NEXT(task, in_queue);
-        give_claims(task, NULL);
+        release_claims(task, batch);
         queue->options.room->reply_bytes += gate_task_reply_bytes(task);
         end_task(queue, task);
     }
@@ -401,6 +525,7 @@ void gate_batch_finish(struct gate_batch *batch)
                         NULL);
     }
     queue->batch_count--;
+    queue->lane_counts[batch->lane]--;
     queue->news = !TAILQ_EMPTY(&queue->waiting);
     gate_round_close(batch);
     TAILQ_INIT(&batch->tasks);
@@ -418,7 +543,7 @@ static void put_back(struct gate_batch *batch, bool computes)
     {
         const bool fits = computes && task->key_count <= gate_queue_keys_max(queue);
         gate_task_forget(task);
-        give_claims(task, NULL);
+        release_claims(task, batch);
         ensure_claims(queue, task);
         task->direct = task->direct && !fits;
         task->alone = task->alone || !fits;

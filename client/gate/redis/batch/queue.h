@@ -6,6 +6,9 @@
  * join the next one. So a hot key costs one operation for all its tasks, and only other clients can
  * make a round fail. A task is executed at most once: none is retried when its outcome is in doubt.
  *
+ * A wait does not spread (R47, R48): tasks with different sequences may overtake each other on a
+ * key, if the earlier one is stalled.
+ *
  * One thread. The caller runs the client. */
 #ifndef CLIENT_GATE_BATCH_QUEUE_H
 #define CLIENT_GATE_BATCH_QUEUE_H

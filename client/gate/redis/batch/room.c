@@ -5,6 +5,15 @@
 #include "client/gate/redis/commands/reply.h"
 #include "multicast/base/assert.h"
 
+/* A request is copied into a command, its routed form and a frame. A key has a claim, rows in the
+ * answers, and in a round two entries. */
+#define WORK_COPIES    3
+#define WORK_KEY_BYTES 384
+
+/* The part of the room that tasks may take, and that they get however full it is. */
+#define WORK_BYTES_MAX (GATE_ROOM_BYTES / 2)
+#define WORK_BYTES_MIN (GATE_ROOM_BYTES / 16)
+
 void gate_room_init(struct gate_room *room, uint64_t patience_us)
 {
     *room = (struct gate_room){.patience_us = patience_us};
@@ -13,8 +22,19 @@ void gate_room_init(struct gate_room *room, uint64_t patience_us)
 
 bool gate_room_fits(const struct gate_room *room, size_t bytes)
 {
-    return room->connection_bytes + room->reply_bytes + room->round_bytes + bytes <=
+    return room->connection_bytes + room->reply_bytes + room->work_bytes + room->round_bytes +
+               bytes <=
            GATE_ROOM_BYTES;
+}
+
+size_t gate_room_work_bytes(size_t request_bytes, size_t key_count)
+{
+    return WORK_COPIES * request_bytes + WORK_KEY_BYTES * key_count;
+}
+
+bool gate_room_is_busy(const struct gate_room *room)
+{
+    return room->work_bytes > (gate_room_fits(room, 0) ? WORK_BYTES_MAX : WORK_BYTES_MIN);
 }
 
 static bool is_large(const struct gate_seat *seat)

@@ -19,6 +19,9 @@
 /* A round of up to this size never waits. */
 #define GATE_ROOM_SMALL_BYTES ((size_t)1024 * 1024)
 
+/* A connection whose requests need up to so much work memory never waits for it. */
+#define GATE_ROOM_SMALL_WORK_BYTES ((size_t)256 * 1024)
+
 /* What one round has. Zero is nothing. */
 struct gate_seat {
     size_t bytes;      /* the most that it has needed */
@@ -31,6 +34,7 @@ struct gate_room {
     size_t connection_bytes; /* requests and unsent replies; the owner keeps it current */
     size_t reply_bytes; /* of finished work, until the owner has counted them and resets this */
 
+    size_t work_bytes; /* of the tasks in the queues, also if their connections have closed */
     size_t round_bytes;
     uint32_t large_count; /* of the seats */
     uint64_t patience_us;
@@ -42,6 +46,12 @@ void gate_room_init(struct gate_room *room, uint64_t patience_us);
 
 /* Whether so many more bytes are within the budget. */
 bool gate_room_fits(const struct gate_room *room, size_t bytes);
+
+/* About the memory that a request of this size takes beside itself, while it is executed. */
+size_t gate_room_work_bytes(size_t request_bytes, size_t key_count);
+
+/* Whether large requests have to wait until some tasks have ended. */
+bool gate_room_is_busy(const struct gate_room *room);
 
 /* The seat needs `bytes` in all. False, only with `may_wait`: it has nothing now, and is in
  * line. */

@@ -19,6 +19,8 @@
 
 #define GATE_NO_AUTH          "NOAUTH Authentication required."
 
+#define GATE_TIMED_OUT        "TRYAGAIN not executed: timed out behind other commands"
+
 /* A key as WATCH has seen it. */
 struct gate_watched {
     struct gate_watched *next;
@@ -48,13 +50,13 @@ struct gate_task {
     uint32_t key_count, step_count; /* a key counts as often as it is named */
     size_t bytes;
 
-    /* Private to the queue. */
+    /* Private to the queue; a KV.CALL, which never enters it, uses them for its own wait. */
     TAILQ_ENTRY(gate_task) in_queue;
     uint64_t written_at;        /* the timestamp of its round's write; 0: there was none */
     uint64_t key_hash;          /* see gate_queue_follow; 0: not computed yet */
     bool placed;                /* it is in a batch, or has been */
     bool alone;                 /* it shares no batch */
-    uint32_t lane;              /* the partition of all its keys; 0: several, or not known */
+    uint64_t partitions;        /* of its keys (lane.h) */
     uint64_t deadline_us;       /* by which it must have joined a batch */
     struct gate_claim **claims; /* of its keys and its sequence; NULL: none */
     const char *failure;        /* its script was killed or its client has gone: rounds skip it */

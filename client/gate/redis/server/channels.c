@@ -532,7 +532,7 @@ static void run_subscribe(struct redis_call *call)
         kv_status status = gate_account_take(job->account, &feed->link.client);
         if (status == KV_OK) {
             status = kv_watch_open(feed->link.client, gate_bytes(prefixes[kind]), NULL, 0,
-                                   job->gate->timeout_ms, &feed->watch);
+                                   server_job_left_ms(job), &feed->watch);
         }
         if (status != KV_OK) {
             gate_reply_failure(&call->reply, status, feed->link.client,

@@ -27,6 +27,9 @@
 #define NAMELESS_S         60
 #define NAMELESS_BYTES_MAX (8 * READ_BYTES)
 
+/* Input that is parsed between two looks at the room, while that is short. */
+#define CAREFUL_BYTES 1024
+
 static size_t unsent(const struct server_connection *connection)
 {
     return connection->output.size - connection->output_sent;
@@ -186,6 +189,27 @@ static void free_connection(struct server_connection *connection)
     kv_free(connection);
 }
 
+/* [R49] Whether the connection's requests, with the one that is being read, must wait for room. */
+static bool lacks_room(const struct server_connection *connection)
+{
+    const struct redis_reader *reader = &connection->reader;
+    return gate_room_is_busy(&connection->server->room) &&
+           gate_room_work_bytes(reader->bytes.size + connection->task_bytes +
+                                    connection->queued_bytes,
+                                reader->sizes.size / sizeof(uint32_t) + connection->watched_count) >
+               GATE_ROOM_SMALL_WORK_BYTES;
+}
+
+static void set_paused(struct server_connection *connection, bool paused)
+{
+    if (paused && !connection->paused) {
+        TAILQ_INSERT_TAIL(&connection->server->paused, connection, in_paused);
+    } else if (!paused && connection->paused) {
+        TAILQ_REMOVE(&connection->server->paused, connection, in_paused);
+    }
+    connection->paused = paused;
+}
+
 static bool can_take_request(const struct server_connection *connection)
 {
     return connection->stream.socket >= 0 && connection->input_taken < connection->input.size &&
@@ -195,11 +219,15 @@ static bool can_take_request(const struct server_connection *connection)
 static void take_requests(struct server_connection *connection)
 {
     struct kv_buffer *input = &connection->input;
-    while (can_take_request(connection)) {
+    while (can_take_request(connection) && !lacks_room(connection)) {
         kv_slice rest = {input->data + connection->input_taken,
                          input->size - connection->input_taken};
+        if (rest.size > CAREFUL_BYTES && gate_room_is_busy(&connection->server->room)) {
+            rest.size = CAREFUL_BYTES;
+        }
+        const size_t end = connection->input_taken + rest.size;
         const enum redis_read read = redis_read(&connection->reader, &rest);
-        connection->input_taken = input->size - rest.size;
+        connection->input_taken = end - rest.size;
         if (read != REDIS_READ_MORE) {
             server_session_on_request(connection, read);
             redis_reader_clear(&connection->reader);
@@ -236,8 +264,11 @@ void server_connection_turn(struct server_connection *connection)
     if (connection->memory > NAMELESS_BYTES_MAX && is_nameless(connection)) {
         server_connection_drop(connection);
     }
+    set_paused(connection, can_take_request(connection) && lacks_room(connection));
     if (can_take_request(connection)) {
-        server_touch(connection);
+        if (!connection->paused) {
+            server_touch(connection);
+        }
     } else if (connection->ending && connection->task_count == 0 && unsent(connection) == 0) {
         server_connection_drop(connection);
     }

@@ -12,6 +12,9 @@
 #define NAME_BYTES_MAX 256
 #define LINE_BYTES_MAX (NAME_BYTES_MAX + GATE_ADDRESS_BYTES + 256)
 
+/* A known login waits for the oracle for this part of the timeout. */
+#define CHECK_PARTS 10
+
 static void run_ping(struct redis_call *call)
 {
     const struct server_connection *connection = call->context;
@@ -51,12 +54,15 @@ static bool set_name(struct redis_call *call, kv_slice name)
 /* ---- AUTH and HELLO: jobs, since a password takes time ---- */
 
 /* A cached account may have been revoked unnoticed. The nodes report that in reply to any
- * request. */
-static bool has_ended(struct gate_account *account)
+ * request. Without a reply the login stands, since they also check each of its commands. */
+static bool has_ended(const struct server_job *job, struct gate_account *account)
 {
+    const kv_op op = {.code = KV_OP_SESSIONS,
+                      .limit = 1,
+                      .deadline_us = job->arrived_us + 1000 * job->gate->timeout_ms / CHECK_PARTS};
     kv_client *client;
     if (gate_account_take(account, &client) == KV_OK) {
-        (void)kv_execute(client, &(kv_op){.code = KV_OP_SESSIONS, .limit = 1}, NULL);
+        (void)kv_execute(client, &op, NULL);
     }
     gate_account_give(account, &client);
     return !gate_account_is_valid(account);
@@ -69,14 +75,14 @@ static bool log_in(struct redis_call *call, kv_slice name, kv_slice password)
     const struct gate *gate = job->gate;
     const char *user = (const char *)name.data, *secret = (const char *)password.data;
     if (strcmp(user, "default") == 0 && gate_account_is_valid(gate->anonymous) &&
-        !has_ended(gate->anonymous)) {
+        !has_ended(job, gate->anonymous)) {
         job->login = gate->anonymous; /* Redis' default user accepts any password */
         return true;
     }
     kv_status status = strlen(user) == name.size && strlen(secret) == password.size
                            ? gate_login(gate, user, secret, &job->login)
                            : KV_REFUSED;
-    if (status == KV_OK && has_ended(job->login)) {
+    if (status == KV_OK && has_ended(job, job->login)) {
         status = gate_login(gate, user, secret, &job->login);
     }
     if (status == KV_REFUSED) {
@@ -102,7 +108,7 @@ static void run_auth(struct redis_call *call)
     if (call->count > 3) {
         redis_error(&call->reply, REDIS_SYNTAX);
     } else if (call->count == 2 && gate_account_is_valid(job->gate->anonymous) &&
-               !has_ended(job->gate->anonymous)) {
+               !has_ended(job, job->gate->anonymous)) {
         redis_error(&call->reply, "ERR AUTH <password> called without any password configured for "
                                   "the default user. Are you sure your configuration is correct?");
     } else if (log_in(call, call->count == 3 ? call->words[1] : kv_slice_of_text("default"),
@@ -174,18 +180,25 @@ static void greet(struct redis_call *call, const struct hello *hello)
     redis_array(reply, 0);
 }
 
-static void finish_hello(struct server_job *job)
+static void answer_hello(struct redis_call *call)
 {
-    struct redis_call *call = job->task->calls;
     const struct server_connection *connection = call->context;
     struct hello hello;
-    finish_login(job);
+    if (!read_hello(call, &hello)) {
+        return;
+    }
     if (!gate_account_is_valid(connection->tenant->account)) {
         redis_error(&call->reply, "NOAUTH HELLO must be called with the client already "
                                   "authenticated, or with AUTH <user> <pass>");
-    } else if (read_hello(call, &hello)) {
+    } else {
         greet(call, &hello);
     }
+}
+
+static void finish_hello(struct server_job *job)
+{
+    finish_login(job);
+    answer_hello(job->task->calls);
 }
 
 static void run_hello(struct redis_call *call)
@@ -195,6 +208,24 @@ static void run_hello(struct redis_call *call)
         (hello.user_at == 0 ||
          log_in(call, call->words[hello.user_at], call->words[hello.user_at + 1]))) {
         ((struct server_job *)call->context)->finish = finish_hello;
+    }
+}
+
+bool server_is_login(const struct redis_call *call)
+{
+    return call->command->run == run_auth || call->command->run == run_hello;
+}
+
+void server_maybe_greet_at_once(struct redis_call *call)
+{
+    static const struct redis_command plain = {"hello",           -1,           REDIS_KEYS_NONE,
+                                               REDIS_WAY_SESSION, answer_hello, 0};
+    bool is_plain = call->command->run == run_hello;
+    for (uint32_t i = 2; is_plain && i < call->count; i++) {
+        is_plain = !redis_word_is(call, i, "auth");
+    }
+    if (is_plain) {
+        call->command = &plain;
     }
 }
 

@@ -4,20 +4,35 @@
 #include "client/gate/redis/server/server_internal.h"
 #include "multicast/base/assert.h"
 
-/* The threads mostly wait. There are enough that a few long KEYS do not block other commands. */
+/* Of each pool. They mostly wait. There are enough that a few long KEYS do not block others. */
 #define THREADS 8
 
+/* The default of 8 MiB would count against a limit on address space. */
+#define STACK_BYTES ((size_t)2 * 1024 * 1024)
+
 STAILQ_HEAD(line, server_job);
+
+struct pool {
+    struct server_jobs *jobs;
+    pthread_t threads[THREADS];
+    pthread_cond_t changed;
+    struct line waiting;
+};
 
 struct server_jobs {
     struct server *server;
     ev_async returned;
-    pthread_t threads[THREADS];
     pthread_mutex_t mutex; /* of what follows */
-    pthread_cond_t changed;
-    struct line waiting, done;
+    struct pool pools[SERVER_POOLS];
+    struct line done;
     bool closing;
 };
+
+uint64_t server_job_left_ms(const struct server_job *job)
+{
+    const uint64_t spent_ms = (kv_now_us() - job->arrived_us) / 1000;
+    return spent_ms < job->gate->timeout_ms ? job->gate->timeout_ms - spent_ms : 1;
+}
 
 static void run_job(struct server_job *job)
 {
@@ -27,7 +42,9 @@ static void run_job(struct server_job *job)
     }
     struct redis_call *call = job->task->calls;
     call->context = job;
-    if (!job->gate->stopping) {
+    if (kv_now_us() - job->arrived_us > 1000 * job->gate->timeout_ms) {
+        redis_error(&call->reply, GATE_TIMED_OUT);
+    } else if (!job->gate->stopping) {
         call->command->run(call);
     }
     gate_account_give(job->account, &job->client);
@@ -35,15 +52,16 @@ static void run_job(struct server_job *job)
 
 static void *run_thread(void *context)
 {
-    struct server_jobs *jobs = context;
+    struct pool *pool = context;
+    struct server_jobs *jobs = pool->jobs;
     pthread_mutex_lock(&jobs->mutex);
-    while (!jobs->closing || !STAILQ_EMPTY(&jobs->waiting)) {
-        struct server_job *job = STAILQ_FIRST(&jobs->waiting);
+    while (!jobs->closing || !STAILQ_EMPTY(&pool->waiting)) {
+        struct server_job *job = STAILQ_FIRST(&pool->waiting);
         if (job == NULL) {
-            pthread_cond_wait(&jobs->changed, &jobs->mutex);
+            pthread_cond_wait(&pool->changed, &jobs->mutex);
             continue;
         }
-        STAILQ_REMOVE_HEAD(&jobs->waiting, in_line);
+        STAILQ_REMOVE_HEAD(&pool->waiting, in_line);
         pthread_mutex_unlock(&jobs->mutex);
         run_job(job);
         pthread_mutex_lock(&jobs->mutex);
@@ -86,25 +104,32 @@ static void returned_cb(struct ev_loop *loop, ev_async *returned, int events)
 struct server_jobs *server_jobs_new(struct server *server)
 {
     struct server_jobs *jobs = kv_alloc(sizeof *jobs);
-    *jobs = (struct server_jobs){
-        .server = server, .mutex = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER};
-    STAILQ_INIT(&jobs->waiting);
+    *jobs = (struct server_jobs){.server = server, .mutex = PTHREAD_MUTEX_INITIALIZER};
     STAILQ_INIT(&jobs->done);
     ev_async_init(&jobs->returned, returned_cb);
     jobs->returned.data = jobs;
     ev_async_start(server->loop, &jobs->returned);
-    for (uint32_t i = 0; i < THREADS; i++) {
-        const int failed = pthread_create(&jobs->threads[i], NULL, run_thread, jobs);
-        KV_ASSERT(failed == 0); /* a machine without room for a few threads */
+    pthread_attr_t attributes;
+    pthread_attr_init(&attributes);
+    pthread_attr_setstacksize(&attributes, STACK_BYTES);
+    for (struct pool *pool = jobs->pools; pool < jobs->pools + SERVER_POOLS; pool++) {
+        *pool = (struct pool){.jobs = jobs, .changed = PTHREAD_COND_INITIALIZER};
+        STAILQ_INIT(&pool->waiting);
+        for (uint32_t i = 0; i < THREADS; i++) {
+            const int failed = pthread_create(&pool->threads[i], &attributes, run_thread, pool);
+            KV_ASSERT(failed == 0); /* a machine without room for a few threads */
+        }
     }
+    pthread_attr_destroy(&attributes);
     return jobs;
 }
 
-void server_jobs_add(struct server_jobs *jobs, struct gate_task *task)
+void server_jobs_add(struct server_jobs *jobs, struct gate_task *task, enum server_pool pool)
 {
     const struct server_connection *connection = task->owner;
-    server_jobs_start(jobs,
-                      (struct server_job){.account = connection->tenant->account, .task = task});
+    server_jobs_start(
+        jobs,
+        (struct server_job){.pool = pool, .account = connection->tenant->account, .task = task});
 }
 
 void server_jobs_start(struct server_jobs *jobs, struct server_job job)
@@ -112,9 +137,10 @@ void server_jobs_start(struct server_jobs *jobs, struct server_job job)
     struct server_job *copy = kv_alloc(sizeof *copy);
     *copy = job;
     copy->gate = jobs->server->gate;
+    copy->arrived_us = kv_now_us();
     pthread_mutex_lock(&jobs->mutex);
-    STAILQ_INSERT_TAIL(&jobs->waiting, copy, in_line);
-    pthread_cond_signal(&jobs->changed);
+    STAILQ_INSERT_TAIL(&jobs->pools[job.pool].waiting, copy, in_line);
+    pthread_cond_signal(&jobs->pools[job.pool].changed);
     pthread_mutex_unlock(&jobs->mutex);
 }
 
@@ -134,10 +160,12 @@ void server_jobs_destroy(struct server_jobs **jobs)
     struct server_jobs *closed = *jobs;
     pthread_mutex_lock(&closed->mutex);
     closed->closing = true;
-    pthread_cond_broadcast(&closed->changed);
+    for (uint32_t i = 0; i < SERVER_POOLS; i++) {
+        pthread_cond_broadcast(&closed->pools[i].changed);
+    }
     pthread_mutex_unlock(&closed->mutex);
-    for (uint32_t i = 0; i < THREADS; i++) {
-        pthread_join(closed->threads[i], NULL);
+    for (uint32_t i = 0; i < SERVER_POOLS * THREADS; i++) {
+        pthread_join(closed->pools[i / THREADS].threads[i % THREADS], NULL);
     }
     finish_done(closed);
     ev_async_stop(closed->server->loop, &closed->returned);

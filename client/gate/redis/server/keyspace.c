@@ -81,10 +81,14 @@ static kv_status execute(struct server_job *job, const kv_op *op, kv_result **re
     if (job->gate->stopping) {
         return KV_CLOSED;
     }
+    const bool is_first = job->client == NULL;
     const kv_status status =
         job->client != NULL ? KV_OK : gate_account_take(job->account, &job->client);
     kv_op timed = *op;
     timed.deadline_us = job->deadline_us;
+    if (is_first && timed.deadline_us == 0) {
+        timed.deadline_us = kv_now_us() + 1000 * server_job_left_ms(job);
+    }
     return status != KV_OK ? status : kv_execute(job->client, &timed, ret);
 }
 
@@ -352,13 +356,15 @@ bool server_keyspace_is_due(const struct gate_task *task)
 void server_keyspace_count(struct gate_task *task)
 {
     const struct server_connection *connection = task->owner;
+    const bool plain = task->calls->count == 1;
     const uint64_t wait_us =
-        task->calls->count == 1 ? PLAIN_INFO_WAIT_US : 1000 * connection->server->gate->timeout_ms;
+        plain ? PLAIN_INFO_WAIT_US : 1000 * connection->server->gate->timeout_ms;
     struct tally *tally = kv_alloc(sizeof *tally);
     *tally = (struct tally){.began_us = kv_now_us()};
     connection->tenant->recount_us = UINT64_MAX; /* no plain INFO counts meanwhile */
     server_jobs_start(connection->server->jobs,
-                      (struct server_job){.account = connection->tenant->account,
+                      (struct server_job){.pool = plain ? SERVER_POOL_BRIEF : SERVER_POOL_WIDE,
+                                          .account = connection->tenant->account,
                                           .deadline_us = tally->began_us + wait_us,
                                           .work = count_databases,
                                           .finish = on_counted,

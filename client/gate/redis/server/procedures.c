@@ -2,10 +2,15 @@
 /* procedures: KV.CALL tag procedure [argument [WAIT ms] [KEYS name ...]]. It holds up its
  * connection as a job does, but takes no thread: calls that wait must not lock out the calls
  * that would wake them. */
+#include "client/gate/access/lane.h"
 #include "client/gate/redis/server/server_internal.h"
 
 /* Waiting calls of one account. Its client has room for so many operations beside its batches. */
 #define WAITING_MAX 200
+
+/* Its other calls in flight at one partition. Further ones are held, so that a failed partition
+ * cannot fill the client. A connection has one call at a time, which bounds those. */
+#define RUNNING_MAX 200
 
 enum { TAG = 1, PROCEDURE, ARGUMENT, OPTIONS };
 
@@ -14,14 +19,20 @@ static struct server_tenant *tenant_of(const struct gate_task *task)
     return ((const struct server_connection *)task->owner)->tenant;
 }
 
+static uint32_t *count_of(const struct gate_task *task)
+{
+    struct server_tenant *tenant = tenant_of(task);
+    return redis_word_is(task->calls, OPTIONS, "wait")
+               ? &tenant->waiting_calls
+               : &tenant->call_counts[gate_lane_of(task->partitions)];
+}
+
 static void on_done(void *context, kv_status status, kv_result *result)
 {
     struct gate_task *task = context;
     struct redis_reply *reply = &task->calls->reply;
     const kv_bytes text = kv_result_value(result, 0);
-    if (redis_word_is(task->calls, OPTIONS, "wait")) {
-        tenant_of(task)->waiting_calls--;
-    }
+    (*count_of(task))--;
     if (status == KV_OK) {
         redis_bulk(reply, gate_slice(text));
     } else if (status == KV_TIMED_OUT) {
@@ -76,14 +87,37 @@ static void run_call(struct redis_call *call)
     if (!read_options(call, &op, names)) {
         server_session_on_done(task);
     } else if (server_tenant_connect(tenant, task)) {
-        if (redis_word_is(call, OPTIONS, "wait")) {
-            tenant->waiting_calls++;
+        task->partitions = gate_partition_set(tenant->link.client, op.key);
+        if (!redis_word_is(call, OPTIONS, "wait") && *count_of(task) >= RUNNING_MAX) {
+            task->deadline_us = kv_now_us() + 1000 * tenant->server->gate->timeout_ms;
+            TAILQ_INSERT_TAIL(&tenant->held_calls, task, in_queue);
+            return;
         }
+        (*count_of(task))++;
         const kv_status status = tenant->waiting_calls > WAITING_MAX
                                      ? KV_BUSY
                                      : kv_submit(tenant->link.client, &op, on_done, task);
         if (status != KV_OK) {
             on_done(task, status, NULL);
+        }
+    }
+}
+
+void server_procedures_turn(struct server_tenant *tenant)
+{
+    struct gate_task *next = TAILQ_FIRST(&tenant->held_calls);
+    const uint64_t now_us = next == NULL ? 0 : kv_now_us();
+    while (next != NULL) {
+        struct gate_task *task = next;
+        next = TAILQ_NEXT(task, in_queue);
+        if (now_us >= task->deadline_us) {
+            TAILQ_REMOVE(&tenant->held_calls, task, in_queue);
+            redis_error(&task->instead, GATE_TIMED_OUT);
+            server_session_on_done(task);
+        } else if (*count_of(task) < RUNNING_MAX) {
+            TAILQ_REMOVE(&tenant->held_calls, task, in_queue);
+            task->calls->context = task;
+            run_call(task->calls);
         }
     }
 }

@@ -113,9 +113,10 @@ void server_pubsub_turn(struct server_pubsub *pubsub)
     pubsub->quiet_until = now + PAUSE_S + PAUSE_PER_NAME_S * (double)subscriptions;
     pubsub->changed = false;
     pubsub->writing = true;
-    server_jobs_start(
-        pubsub->server->jobs,
-        (struct server_job){.work = write_list, .finish = on_written, .context = pubsub});
+    server_jobs_start(pubsub->server->jobs, (struct server_job){.pool = SERVER_POOL_BRIEF,
+                                                                .work = write_list,
+                                                                .finish = on_written,
+                                                                .context = pubsub});
 }
 
 void server_pubsub_note(struct server_pubsub *pubsub)

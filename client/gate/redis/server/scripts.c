@@ -20,6 +20,15 @@
 /* The bytes of the scripts that one command or transaction fetches. */
 #define FETCHED_BYTES_MAX (16 * 1024 * 1024)
 
+/* A command does not name the partition that stores its script, so it waits for it only for this
+ * part of the timeout. */
+#define WAIT_PARTS 5
+
+/* Scripts that are stored later, because the cluster did not answer; and the pause after a failure.
+ * Further ones stay only in the cache. */
+#define UNSTORED_MAX   4096
+#define STORE_PAUSE_US 1000000
+
 struct name {
     char bytes[sizeof REDIS_OWN_PREFIX + SCRIPT_SHA_BYTES];
 };
@@ -58,18 +67,41 @@ static bool is_exists(const struct redis_call *call)
            call->count > 2;
 }
 
+static uint64_t deadline_after(const struct server_job *job, uint64_t since_us)
+{
+    return since_us + 1000 * job->gate->timeout_ms / WAIT_PARTS;
+}
+
+static bool is_unanswered(kv_status status)
+{
+    return status == KV_UNAVAILABLE || status == KV_IN_DOUBT;
+}
+
+/* Whether only a part of the cluster has failed. Otherwise the client is told of the outage. */
+static bool is_partial_outage(const struct server_job *job, kv_status status)
+{
+    const kv_op op = {.code = KV_OP_WHERE,
+                      .key = gate_bytes(REDIS_OWN_KEY("S")),
+                      .deadline_us = kv_now_us() + 1000 * server_job_left_ms(job)};
+    return is_unanswered(status) && server_execute_as_gate(job->gate, &op, NULL) == KV_OK;
+}
+
 /* ---- Finding scripts ---- */
 
+/* A script that cannot be read counts as unknown: after NOSCRIPT, clients send its source. */
 static void search_store(struct server_job *job)
 {
     struct search *search = job->context;
     size_t bytes = 0;
+    uint64_t since_us = job->arrived_us;
     for (size_t at = 0; at < search->shas.size && search->status == KV_OK; at += SCRIPT_SHA_BYTES) {
         struct name name;
         kv_result *result = NULL;
-        const kv_status status = server_execute_as_gate(
-            job->gate, &(kv_op){.code = KV_OP_GET, .key = name_of(search->shas.data + at, &name)},
-            &result);
+        const kv_op op = {.code = KV_OP_GET,
+                          .key = name_of(search->shas.data + at, &name),
+                          .deadline_us = deadline_after(job, since_us)};
+        const kv_status status = server_execute_as_gate(job->gate, &op, &result);
+        since_us = kv_now_us();
         bytes += kv_result_value(result, 0).size;
         if (status == KV_OK && bytes <= FETCHED_BYTES_MAX) {
             kv_buffer_append(&search->results, &result, sizeof(kv_result *));
@@ -77,6 +109,9 @@ static void search_store(struct server_job *job)
             kv_result_free(result);
             search->status = status == KV_NOT_FOUND ? KV_OK : status;
         }
+    }
+    if (is_partial_outage(job, search->status)) {
+        search->status = KV_OK;
     }
 }
 
@@ -146,7 +181,8 @@ static bool maybe_search(struct gate_task *task)
     struct search *search = kv_alloc(sizeof *search);
     *search = (struct search){.shas = shas};
     ((struct server_connection *)task->owner)->blocked = true;
-    server_jobs_start(server_of(task)->jobs, (struct server_job){.work = search_store,
+    server_jobs_start(server_of(task)->jobs, (struct server_job){.pool = SERVER_POOL_BRIEF,
+                                                                 .work = search_store,
                                                                  .finish = on_searched,
                                                                  .context = search,
                                                                  .task = task});
@@ -185,7 +221,7 @@ bool server_scripts_store(struct gate_task *task)
         return false;
     }
     kv_buffer_clear(&call->reply.bytes);
-    server_jobs_add(server_of(task)->jobs, task);
+    server_jobs_add(server_of(task)->jobs, task, SERVER_POOL_BRIEF);
     return true;
 }
 
@@ -193,14 +229,13 @@ bool server_scripts_store(struct gate_task *task)
 
 /* A new script counts against the allowance of the current period. Beyond that it stays only in
  * this gateway's cache, as that of a reader does. */
-static void store(struct redis_call *call)
+static kv_status store(const struct server_job *job, kv_slice script, uint64_t deadline_us)
 {
-    const struct server_job *job = call->context;
-    const kv_bytes source = gate_bytes(call->words[2]);
+    const kv_bytes source = gate_bytes(script);
     const int64_t cost = (int64_t)MAX(source.size, STORED_COST_MIN);
     char sha[SCRIPT_SHA_BYTES + 1], period[SCRIPT_SHA_BYTES + 1];
     struct name name, counter_name;
-    script_sha(call->words[2], sha);
+    script_sha(script, sha);
     (void)snprintf(period, sizeof period, "#%039lld",
                    (long long)(gate_unix_us() / 1000 / STORED_MS));
     const kv_bytes key = name_of(sha, &name), counter = name_of(period, &counter_name);
@@ -216,9 +251,79 @@ static void store(struct redis_call *call)
                       .steps = steps,
                       .step_count = 4,
                       .otherwise = &steps[1],
-                      .otherwise_count = 1};
-    const kv_status status = server_execute_as_gate(job->gate, &op, NULL);
-    if (status == KV_OK || status == KV_NOT_FOUND) {
+                      .otherwise_count = 1,
+                      .deadline_us = deadline_us};
+    return server_execute_as_gate(job->gate, &op, NULL);
+}
+
+/* On the loop's thread. */
+static void store_later(struct server *server, kv_slice source)
+{
+    struct kv_buffer *shas = &server->unstored;
+    char sha[SCRIPT_SHA_BYTES + 1];
+    script_sha(source, sha);
+    if (shas->size < (size_t)UNSTORED_MAX * SCRIPT_SHA_BYTES &&
+        (shas->size == 0 || memmem(shas->data, shas->size, sha, SCRIPT_SHA_BYTES) == NULL)) {
+        kv_buffer_append(shas, sha, SCRIPT_SHA_BYTES);
+    }
+}
+
+static void on_not_stored(struct server_job *job)
+{
+    store_later(server_of(job->task), job->task->calls->words[2]);
+}
+
+/* job->found has the source, and keeps it if another try is due. */
+static void store_again(struct server_job *job)
+{
+    if (!is_unanswered(store(job, kv_buffer_slice(&job->found), /* deadline_us */ 0))) {
+        kv_buffer_clear(&job->found);
+    }
+}
+
+static void on_tried_again(struct server_job *job)
+{
+    struct server *server = job->context;
+    server->store_at_us = 0;
+    if (job->found.size > 0) {
+        server->store_at_us = kv_now_us() + STORE_PAUSE_US;
+        store_later(server, kv_buffer_slice(&job->found));
+    }
+}
+
+/* A script that has left the cache, as by SCRIPT FLUSH, is not stored. */
+void server_scripts_turn(struct server *server)
+{
+    struct kv_buffer *shas = &server->unstored;
+    kv_slice source;
+    if (shas->size == 0 || kv_now_us() < server->store_at_us) {
+        return;
+    }
+    if (redis_cache_find(server->scripts, kv_slice_of(shas->data, SCRIPT_SHA_BYTES),
+                         /* pins */ NULL, &source)) {
+        struct server_job job = {.pool = SERVER_POOL_BRIEF,
+                                 .work = store_again,
+                                 .finish = on_tried_again,
+                                 .context = server};
+        kv_buffer_append(&job.found, source.data, source.size);
+        server->store_at_us = UINT64_MAX;
+        server_jobs_start(server->jobs, job);
+    }
+    shas->size -= SCRIPT_SHA_BYTES;
+    memmove(shas->data, shas->data + SCRIPT_SHA_BYTES, shas->size);
+}
+
+static void load(struct redis_call *call)
+{
+    struct server_job *job = call->context;
+    const kv_status status = store(job, call->words[2], deadline_after(job, job->arrived_us));
+    char sha[SCRIPT_SHA_BYTES + 1];
+    script_sha(call->words[2], sha);
+    const bool later = is_partial_outage(job, status);
+    if (later) {
+        job->finish = on_not_stored;
+    }
+    if (status == KV_OK || status == KV_NOT_FOUND || later) {
         redis_text(&call->reply, sha);
     } else {
         gate_reply_failure(&call->reply, status, /* client */ NULL, /* wrote */ true);
@@ -234,7 +339,7 @@ static void run_script(struct redis_call *call)
 {
     struct server_job *job = call->context;
     if (redis_word_is(call, 1, "load") && call->count == 3) {
-        store(call);
+        load(call);
     } else if (redis_word_is(call, 1, "kill") && call->count == 2) {
         redis_error(&call->reply,
                     "NOTBUSY No scripts can be killed: the gateway ends each one after 5 s.");

@@ -117,6 +117,7 @@ struct server_tenant *server_tenant_of(struct server *server, struct gate_accoun
     }
     tenant = kv_alloc(sizeof *tenant);
     *tenant = (struct server_tenant){.server = server, .account = account};
+    TAILQ_INIT(&tenant->held_calls);
     LIST_INSERT_HEAD(&server->tenants, tenant, in_server);
     return tenant;
 }
@@ -242,22 +243,36 @@ static void turn_connections(struct server *server)
     }
 }
 
+/* Oldest first, one in each iteration: together they would all read a part of a request. */
+static void resume_connections(struct server *server)
+{
+    if (!TAILQ_EMPTY(&server->paused) && !gate_room_is_busy(&server->room)) {
+        server_touch(TAILQ_FIRST(&server->paused));
+    }
+}
+
 static void turn_cb(struct ev_loop *loop, ev_prepare *turn, int events)
 {
     (void)events;
     struct server *server = turn->data;
     struct server_tenant *tenant;
     server_waiters_turn(server->waiters); /* first, so that no later command overtakes them */
-    server->room.reply_bytes = 0;         /* the connections count them now */
+    LIST_FOREACH(tenant, &server->tenants, in_server)
+    {
+        server_procedures_turn(tenant); /* likewise */
+    }
+    server->room.reply_bytes = 0; /* the connections count them now */
     turn_connections(server);
     gate_queues_resume(&server->room);
     server_pubsub_turn(server->pubsub);
     server_paging_turn(server);
+    server_scripts_turn(server);
     LIST_FOREACH(tenant, &server->tenants, in_server)
     {
         turn_tenant(tenant);
     }
     server_channels_settle(server);
+    resume_connections(server);
     struct gate_counters *counters = &server->gate->counters;
     atomic_store_explicit(&counters->redis_connections, server->connection_count,
                           memory_order_relaxed);
@@ -328,6 +343,7 @@ struct server *server_new(struct gate *gate, struct ev_loop *loop, int listener)
         .connections_max = descriptors < CONNECTIONS_MAX ? (uint32_t)descriptors : CONNECTIONS_MAX};
     STAILQ_INIT(&server->touched);
     STAILQ_INIT(&server->published);
+    TAILQ_INIT(&server->paused);
     gate_room_init(&server->room, 1000 * gate->timeout_ms);
     add_commands(server, redis_tables);
     add_commands(server, own);
@@ -372,6 +388,7 @@ void server_destroy(struct server **server)
     LIST_FOREACH(tenant, &closed->tenants, in_server)
     {
         close_queue(tenant);
+        server_procedures_turn(tenant);
     }
     server_channels_settle(closed);
     turn_connections(closed);
@@ -386,6 +403,7 @@ void server_destroy(struct server **server)
     server_sweeper_destroy(&closed->sweeper);
     redis_cache_destroy(&closed->pages);
     redis_cache_destroy(&closed->scripts);
+    kv_buffer_close(&closed->unstored);
     ev_timer_stop(closed->loop, &closed->listener_pause);
     ev_timer_stop(closed->loop, &closed->look);
     ev_prepare_stop(closed->loop, &closed->turn);

@@ -4,17 +4,9 @@
  *   server.c      accepts connections; before the loop waits, it serves them and then the queues
  *   connection.c  bytes in and out, and their limits
  *   session.c     which command may begin; MULTI and WATCH; replies in order
- *   greeting.c    commands about the connection
- *   info.c        commands about the gateway
  *   jobs.c        threads for commands that block
- *   keyspace.c    commands about all keys
- *   channels.c    subscriptions
- *   pubsub.c      PUBSUB
- *   waiters.c     BLPOP and the other blocking commands
- *   scripts.c     SCRIPT
- *   sweeper.c     deletes unused pages
- *   wide.c        an MGET of very many keys
- *   paging.c      the cluster's setting
+ *
+ * Each of the other files has a family of commands, or work in the background.
  *
  * Callbacks only note that a connection has work (server_touch). It is served, and perhaps freed,
  * before the loop next waits. */
@@ -25,6 +17,7 @@
 
 #include "client/gate/access/account.h"
 #include "client/gate/redis/batch/queue.h"
+#include "client/gate/redis/server/jobs.h"
 #include "client/gate/redis/server/pubsub.h"
 #include "client/gate/redis/server/server.h"
 #include "client/gate/redis/server/paging.h"
@@ -50,7 +43,9 @@ struct server_tenant {
     struct gate_account *account; /* NULL: of those who have yet to log in */
     struct server_link link;
     struct gate_queue *queue;
-    uint32_t waiting_calls; /* procedures.c */
+    uint32_t waiting_calls;              /* procedures.c */
+    uint32_t call_counts[KV_GROUPS_MAX]; /* its other calls in flight, by partition */
+    struct gate_tasks held_calls;
 
     /* For INFO's Keyspace section: the keys that its user sees in each database. [gate.md, R43] */
     int64_t key_counts[REDIS_DATABASES];
@@ -70,6 +65,8 @@ struct server_tenant {
 /* Work on a thread of jobs.c. That of a command is its call's context. */
 struct server_job {
     const struct gate *gate;
+    enum server_pool pool;
+    uint64_t arrived_us; /* of kv_now_us */
     struct gate_account *account;
     kv_client *client;                      /* of the account, if it takes one; it is given back */
     struct gate_account *login;             /* that AUTH has found */
@@ -86,12 +83,14 @@ struct server_job {
 struct server_connection {
     LIST_ENTRY(server_connection) in_server, in_subscribers;
     STAILQ_ENTRY(server_connection) in_touched;
+    TAILQ_ENTRY(server_connection) in_paused;
     struct server *server;
     struct server_tenant *tenant;
     struct gate_stream stream; /* when that is closed, it stays until its tasks are done */
     ev_io io;
     ev_timer stalled, nameless;
     bool touched;
+    bool paused; /* its next request waits for room */
     bool ending; /* nothing more is read; it closes when all is answered */
     bool deaf;   /* sending has failed: its commands still run, and replies are discarded */
     struct kv_buffer input, output;
@@ -142,6 +141,7 @@ struct server {
     ev_idle again;
     LIST_HEAD(, server_connection) connections;
     STAILQ_HEAD(server_touched, server_connection) touched;
+    TAILQ_HEAD(, server_connection) paused;
     LIST_HEAD(, server_tenant) tenants;
     struct server_jobs *jobs;
     struct server_waiters *waiters;
@@ -149,6 +149,8 @@ struct server {
     struct server_sweeper *sweeper;
     struct server_paging paging;
     struct redis_cache *pages, *scripts;
+    struct kv_buffer unstored; /* scripts.c: SHA-1s that SCRIPT LOAD has yet to store */
+    uint64_t store_at_us;      /* when it tries the first of them */
     const struct redis_command *commands[SERVER_COMMAND_SLOTS];
     uint32_t command_count, connection_count, connections_max, blocked_count;
     struct gate_room room;
@@ -221,20 +223,11 @@ void server_session_finish(struct gate_task *task);
 /* Leave MULTI, and watch nothing. */
 void server_session_discard(struct server_connection *connection);
 
-/* ---- jobs.c ---- */
+/* ---- greeting.c ---- */
 
-struct server_jobs *server_jobs_new(struct server *server);
-void server_jobs_add(struct server_jobs *jobs, struct gate_task *task);
-
-/* Work that is no command. Its `finish` is always called, and has to end the task, if there is
- * one. */
-void server_jobs_start(struct server_jobs *jobs, struct server_job job);
-
-/* On a job's thread: an operation with the gateway's own identity. */
-kv_status server_execute_as_gate(const struct gate *gate, const kv_op *op, kv_result **ret);
-
-/* Waits for the jobs that are running. All their tasks are done then. */
-void server_jobs_destroy(struct server_jobs **jobs);
+/* Whether a call is AUTH or HELLO. Let a HELLO without AUTH run on the loop's thread. */
+bool server_is_login(const struct redis_call *call);
+void server_maybe_greet_at_once(struct redis_call *call);
 
 /* ---- channels.c ---- */
 
@@ -263,6 +256,9 @@ void server_keyspace_count(struct gate_task *task);
 
 /* Whether the call is an INFO that prints this section. */
 bool server_info_has_section(const struct redis_call *call, const char *name);
+
+/* ---- procedures.c: start the held calls that have room or are late. ---- */
+void server_procedures_turn(struct server_tenant *tenant);
 
 /* ---- wide.c ---- */
 
@@ -293,5 +289,7 @@ void server_waiters_turn(struct server_waiters *waiters);
 /* A task with scripts or SCRIPT begins; one with scripts is back from the queue. */
 bool server_scripts_begin(struct gate_task *task);
 bool server_scripts_store(struct gate_task *task);
+
+void server_scripts_turn(struct server *server);
 
 #endif

@@ -321,6 +321,7 @@ static void take_call(struct server_connection *connection, struct gate_task *ta
         redis_status(&task->instead, "QUEUED");
     } else {
         server_maybe_widen(call);
+        server_maybe_greet_at_once(call);
     }
 }
 
@@ -418,6 +419,12 @@ static bool may_block(const struct gate_task *task)
                                   has_way(task, REDIS_WAY_POP, REDIS_WAY_POP));
 }
 
+/* A read whose reply nobody takes. A WATCH still decides about a later EXEC. */
+static bool is_pointless(const struct server_connection *connection, const struct gate_task *task)
+{
+    return connection->deaf && !task->writes && !task->transaction && !is_watch(task);
+}
+
 static void hand_over(struct server_connection *connection, struct gate_task *task, bool job)
 {
     if ((job || task->scripts) && server_scripts_begin(task)) {
@@ -427,8 +434,9 @@ static void hand_over(struct server_connection *connection, struct gate_task *ta
         task->calls->context = task;
         task->calls->command->run(task->calls);
     } else if (job) {
-        server_jobs_add(connection->server->jobs, task);
-    } else if (task->key_count > 0) {
+        server_jobs_add(connection->server->jobs, task,
+                        server_is_login(task->calls) ? SERVER_POOL_LOGINS : SERVER_POOL_WIDE);
+    } else if (task->key_count > 0 && !is_pointless(connection, task)) {
         if (may_block(task)) {
             server_waiters_add(task);
         }

@@ -181,7 +181,7 @@ static void open_watch(struct server_job *job)
     struct server_feed *feed = &watch->feed;
     if (gate_account_take(job->gate->own, &feed->link.client) == KV_OK) {
         (void)kv_watch_open(feed->link.client, gate_bytes(kv_buffer_slice(&watch->prefix)), NULL, 0,
-                            job->gate->timeout_ms, &feed->watch);
+                            server_job_left_ms(job), &feed->watch);
     }
 }
 
@@ -460,6 +460,11 @@ void server_waiters_add(struct gate_task *task)
     waiter->timeout.data = waiter;
     connection->waiter = waiter;
     task->waiter = waiter;
+    /* Each key may need a line, with a copy of the key. */
+    const size_t bytes =
+        task->bytes + place_count(task) * (sizeof(struct place) + sizeof(struct line));
+    task->counted_bytes += bytes;
+    connection->task_bytes += bytes;
     for (uint32_t i = 0; i < place_count(task); i++) {
         const kv_slice key = redis_key(task->calls, i);
         struct line *line = line_of(waiters, key);

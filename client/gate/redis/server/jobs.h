@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* jobs: threads for work that blocks. Unless noted, call these on the loop's thread. */
+#ifndef CLIENT_GATE_REDIS_SERVER_JOBS_H
+#define CLIENT_GATE_REDIS_SERVER_JOBS_H
+
+#include "client/gate/redis/batch/task.h"
+
+struct server;
+struct server_job;
+
+/* Each pool has its own threads, so that a job waits only behind its like. [gate.md, R46] */
+enum server_pool {
+    SERVER_POOL_WIDE,   /* these need every partition */
+    SERVER_POOL_BRIEF,  /* these give up early, or run one at a time */
+    SERVER_POOL_LOGINS, /* these need the oracle */
+    SERVER_POOLS
+};
+
+struct server_jobs *server_jobs_new(struct server *server);
+
+/* Run the task's command. It gets TRYAGAIN if no thread takes it within the gateway's timeout. */
+void server_jobs_add(struct server_jobs *jobs, struct gate_task *task, enum server_pool pool);
+
+/* On a job's thread: what is left of the gateway's timeout since its arrival; at least 1. */
+uint64_t server_job_left_ms(const struct server_job *job);
+
+/* Work that is no command. Its `finish` is always called, and has to end the task, if there is
+ * one. */
+void server_jobs_start(struct server_jobs *jobs, struct server_job job);
+
+/* On a job's thread: an operation with the gateway's own identity. */
+kv_status server_execute_as_gate(const struct gate *gate, const kv_op *op, kv_result **ret);
+
+/* Waits for the jobs that are running. All their tasks are done then. */
+void server_jobs_destroy(struct server_jobs **jobs);
+
+#endif
