@@ -68,6 +68,15 @@ class Collections(Case):
         ends = {(OWN + b"D\3work:queue").hex(): {"expires_at_ms": 4102444800000}}
         return [json.dumps({"key": {"hex": key}, "value": {"hex": value}, **ends.get(key, {})}) + "\n" for key, value in rows]
 
+    def test_collections_that_share_their_page_ids_keep_their_own_pages(self):
+        """Version 0.4 gave the same ids to collections that it created in one commit."""
+        rows = [json.loads(line) for line in self.old_export() if key_of(line).endswith(b"other")]
+        twins = [{"key": {"hex": row["key"]["hex"] + b"2".hex()},
+                  "value": {"hex": row["value"]["hex"].replace(b"queue".hex(), b"twins".hex())}} for row in rows]
+        self.assertEqual(run("import", "-", input="".join(json.dumps(row) + "\n" for row in rows + twins)).returncode, 0)
+        self.assertTrue(self.zero.lrange("other", 0, -1) == LIST)
+        self.assertTrue(self.zero.lrange("other2", 0, -1) == [job.replace(b"queue", b"twins") for job in LIST])
+
     def test_an_old_export_imports_whole_although_a_sweeper_runs_before_its_heads(self):
         self.zero.hset("hash", mapping=HASH)
         self.zero.publish("news", "old")

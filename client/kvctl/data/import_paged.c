@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* import_paged: pages are found by their generation and id, and not by their key. A collection
- * whose head was renamed in the file is therefore stored under its new name. */
+/* import_paged: pages are found by their generation and id. A collection whose head was renamed in
+ * the file is therefore stored under its new name. The key decides only among pages that share
+ * both, as do those of collections that a gateway up to version 0.4 has created in one commit. */
 #include "client/kvctl/data/import_paged.h"
 
 #include <errno.h>
@@ -11,6 +12,7 @@
 #include <time.h>
 #include <unistd.h>
 #include <uthash.h>
+#include <xxhash.h>
 
 #include "client/format/reserved.h"
 #include "client/gate/redis/pages/collection.h"
@@ -40,6 +42,7 @@ struct spooled {
 /* A record has the id 0, which no page has. */
 struct page {
     uint64_t generation;
+    uint64_t owner; /* a hash of the database and key in its name */
     uint8_t id[REDIS_PAGE_ID_BYTES];
     bool used;
     struct spooled bytes;
@@ -111,6 +114,9 @@ static void take_page(struct paged_import *import, const struct rows_row *row, c
 {
     struct page page = {.generation = redis_load_64(row->key.data + REDIS_DATABASE_FRONT),
                         .bytes = spool(import, kv_buffer_slice(&row->value))};
+    const size_t front = id == record_id ? REDIS_RECORD_FRONT : REDIS_PAGE_FRONT;
+    page.owner = XXH3_64bits_withSeed(row->key.data + front, row->key.size - front,
+                                      row->key.data[REDIS_DATABASE_FRONT - 1]);
     memcpy(page.id, id, sizeof page.id);
     kv_buffer_append(&import->pages, &page, sizeof page);
     import->unused++;
@@ -176,7 +182,7 @@ struct collection {
     struct kvctl_paged paged;    /* as the file has it */
 };
 
-static int compare_pages(const void *left, const void *right)
+static int compare_ids(const void *left, const void *right)
 {
     const struct page *a = left, *b = right;
     if (a->generation != b->generation) {
@@ -185,11 +191,37 @@ static int compare_pages(const void *left, const void *right)
     return memcmp(a->id, b->id, sizeof a->id);
 }
 
-/* NULL: the file does not have it. */
-static struct page *find_page(struct paged_import *import, uint64_t generation, const uint8_t *id)
+static int compare_pages(const void *left, const void *right)
 {
+    const struct page *a = left, *b = right;
+    const int order = compare_ids(a, b);
+    return order != 0 ? order : (a->owner > b->owner) - (a->owner < b->owner);
+}
+
+/* Whether the sorted pages of other keys have the same generation and id. */
+static bool is_ambiguous(const struct page *pages, size_t count, const struct page *page)
+{
+    const struct page *first = page, *last = page;
+    while (first > pages && compare_ids(first - 1, page) == 0) {
+        first--;
+    }
+    while (last + 1 < pages + count && compare_ids(last + 1, page) == 0) {
+        last++;
+    }
+    return first->owner != last->owner;
+}
+
+/* NULL: the file does not have it. */
+static struct page *find_page(const struct collection *collection, uint64_t generation,
+                              const uint8_t *id)
+{
+    struct paged_import *import = collection->import;
+    struct page *pages = (struct page *)import->pages.data;
+    const kv_slice key = redis_user_key(collection->key);
     const size_t count = import->pages.size / sizeof(struct page);
-    struct page wanted = {.generation = generation};
+    struct page wanted = {
+        .generation = generation,
+        .owner = XXH3_64bits_withSeed(key.data, key.size, redis_database_of(collection->key))};
     if (count == 0) {
         return NULL;
     }
@@ -198,21 +230,25 @@ static struct page *find_page(struct paged_import *import, uint64_t generation, 
         import->sorted = true;
     }
     memcpy(wanted.id, id, sizeof wanted.id);
-    return bsearch(&wanted, import->pages.data, count, sizeof wanted, compare_pages);
+    struct page *page = bsearch(&wanted, pages, count, sizeof wanted, compare_pages);
+    if (page != NULL) {
+        return page;
+    }
+    page = bsearch(&wanted, pages, count, sizeof wanted, compare_ids);
+    return page == NULL || is_ambiguous(pages, count, page) ? NULL : page;
 }
 
 static struct page *page_at(const struct collection *collection, size_t index)
 {
-    return find_page(collection->import, collection->paged.generation,
+    return find_page(collection, collection->paged.generation,
                      collection->paged.ids.data + index * REDIS_PAGE_ID_BYTES);
 }
 
 static bool read_page(void *context, kv_slice name, kv_slice *ret)
 {
     struct collection *collection = context;
-    const struct page *page =
-        find_page(collection->import, redis_load_64(name.data + REDIS_DATABASE_FRONT),
-                  name.data + REDIS_RECORD_FRONT);
+    const struct page *page = find_page(collection, redis_load_64(name.data + REDIS_DATABASE_FRONT),
+                                        name.data + REDIS_RECORD_FRONT);
     if (page == NULL) {
         return false;
     }
@@ -247,7 +283,7 @@ static uint64_t use(struct paged_import *import, struct page *page)
 static uint64_t use_pages(const struct collection *collection)
 {
     struct paged_import *import = collection->import;
-    uint64_t rows = use(import, find_page(import, collection->paged.generation, record_id));
+    uint64_t rows = use(import, find_page(collection, collection->paged.generation, record_id));
     for (size_t i = 0; i < kvctl_paged_count(&collection->paged); i++) {
         rows += use(import, page_at(collection, i));
     }

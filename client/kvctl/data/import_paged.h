@@ -6,7 +6,7 @@
  * is not there. So they wait in a temporary file until the input has ended. Each collection is then
  * written as a gateway writes a new one: under a new generation, staged, and with its head last.
  *
- * Memory grows by about 50 bytes per page, and by its key and 100 bytes per collection. */
+ * Memory grows by about 60 bytes per page, and by its key and 100 bytes per collection. */
 #ifndef CLIENT_KVCTL_DATA_IMPORT_PAGED_H
 #define CLIENT_KVCTL_DATA_IMPORT_PAGED_H
 
