@@ -43,6 +43,7 @@ static struct {
     struct gateway all[GATEWAYS];
     bool rages;
     uint64_t write_us;
+    uint64_t timeout_ms; /* 0: each start draws one */
     uint64_t stall_one_in;
     uint64_t unlucky_one_in; /* of batches; 0: none */
     uint32_t exits_left;
@@ -202,7 +203,8 @@ static int run_gateway(void *context)
     struct gateway *gateway = context;
     const struct world_text endpoints = hosts_addresses();
     struct gate gate = {.endpoints = endpoints.of,
-                        .timeout_ms = os_spread(500, 5000),
+                        .timeout_ms =
+                            gateways.timeout_ms != 0 ? gateways.timeout_ms : os_spread(500, 5000),
                         .messages_key = REDIS_OWN_KEY("messages"),
                         .paging = GATE_PAGING_ON};
     gateway->gate = &gate;
@@ -373,6 +375,14 @@ void gateways_calm(void)
 {
     gateways.rages = false;
     os_wake(&gateways, os.now);
+}
+
+void gateways_restart(uint64_t timeout_ms)
+{
+    gateways.timeout_ms = timeout_ms;
+    for (uint32_t i = 0; i < GATEWAYS; i++) {
+        os_exit(gateways.all[i].process, OS_KILLED);
+    }
 }
 
 void gateways_skip_time(uint64_t us)

@@ -15,6 +15,9 @@ void gateways_calm(void);
 /* Wait until a gateway runs, and connect to it. */
 struct stream *gateways_connect(uint32_t number);
 
+/* Kill them. They start again with this timeout. */
+void gateways_restart(uint64_t timeout_ms);
+
 /* Set their wall clocks forward. */
 void gateways_skip_time(uint64_t us);
 

@@ -9,7 +9,7 @@
 #include "tests/sim/gate/streams.h"
 #include "tests/sim/node/network.h"
 
-#define WATCHERS_MAX 512
+#define WATCHERS_MAX 2048
 
 /* kv_client_fd gives a descriptor from here on. */
 #define SET_FD_FIRST (STREAMS_FD_FIRST + STREAMS_MAX)

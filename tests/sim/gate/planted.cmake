@@ -58,3 +58,13 @@ mutate(client/gate/redis/batch/round.c
 mutate(client/gate/redis/batch/round.c
   "if (redis_entry_is_touched(entry) ||"
   "if ((redis_entry_is_touched(entry) && !PLANTED(R10_SAME_ROUND_UNSEEN)) ||")
+
+mutate(client/gate/redis/pages/tree.c
+  "draw_id(home, id);"
+  "if (!PLANTED(R45_PAGES_SPREAD)) { @OLD@ }")
+mutate(client/gate/redis/batch/queue.c
+  "!has_room(queue, task)"
+  "(PLANTED(R47_ONE_LANE) ? queue->batch_count == BATCHES_MAX : @OLD@)")
+mutate(client/gate/redis/batch/queue.c
+  "return overtakes ?"
+  "return overtakes && !PLANTED(R48_KEYS_STAY_CLAIMED) ?")

@@ -7,6 +7,7 @@
 #include "multicast/base/assert.h"
 #include "tests/sim/gate/garbage.h"
 #include "tests/sim/gate/gateways.h"
+#include "tests/sim/gate/isolation.h"
 #include "tests/sim/gate/session.h"
 #include "tests/sim/node/network.h"
 #include "tests/sim/node/operator.h"
@@ -314,8 +315,30 @@ static void check_quiet_watch(void)
     os_fail("liveness", "EXEC fails although nobody writes the watched key");
 }
 
+static int push_twice(void *session)
+{
+    for (int i = 0; i < 2; i++) {
+        const struct redis_model_operation push = alone(command_of(VERB_RPUSH, MODEL_LIST_A, 1));
+        (void)redis_session_run(session, &push, OS_NEVER);
+    }
+    return 0;
+}
+
+/* Chance alone seldom puts an EXEC into one round with a write of its watched key. */
+static void race_with_exec(void)
+{
+    struct redis_session session = {0};
+    redis_session_beat_us = 16 * run.write_us;
+    struct os_process *rival = spawn_client("rival", push_twice, 0);
+    (void)redis_session_run_watched(&session, MODEL_LIST_A,
+                                    alone(command_of(VERB_LRANGE, MODEL_LIST_A, 0)), 1);
+    (void)os_join(rival);
+    redis_session_beat_us = 0;
+}
+
 static void check_at_the_end(void)
 {
+    race_with_exec();
     /* The pages of a failed commit stay until its collection reaches their epoch. */
     insist(0, VERB_RPUSH, MODEL_LIST_A);
     insist(0, VERB_RPUSH, MODEL_LIST_B);
@@ -340,7 +363,7 @@ static void draw_workload(void)
     run.verbs |= 1 << VERB_RPUSH | 1 << VERB_SETNX | 1 << VERB_GETDEL;
     run.hot = (enum redis_model_key)os_between(MODEL_LIST_A, MODEL_LIST_B);
     run.next_element = 1;
-    run.watches_left = os_one_in(2) ? REDIS_MODEL_WATCHES_MAX - QUIET_WATCHES_MAX : 0;
+    run.watches_left = os_one_in(2) ? REDIS_MODEL_WATCHES_MAX - QUIET_WATCHES_MAX - 1 : 0;
     run.operations_left = (uint32_t)os_between(OPERATIONS_MAX / 2, OPERATIONS_MAX);
     redis_session_element_bytes = os_between(1100, 2200);
 }
@@ -381,6 +404,9 @@ void gate_run(void)
         release_waiter(waiters[i], i);
     }
     check_at_the_end();
+    if (world.apart.bits != 0) {
+        gate_check_isolation();
+    }
 }
 
 /* Pages are large, so limits that suit tiny values would only cost time. */
@@ -389,6 +415,11 @@ void gate_run_draw_world(void)
     world.nodes = world.replicas = os_one_in(4) ? 3 : 1;
     world.partitions = os_one_in(8) ? 1 : (uint32_t)os_between(2, 3);
     world.apart.bits = 0;
+    if (world.partitions > 1 && os_one_in(4)) {
+        world.apart = kv_group_set_of((kv_group_id){1});
+        world.nodes *= 2;
+        world.isolation = WORLD_ISOLATION_DEFAULT;
+    }
     world.level_held = 0;
     world.secure = false;
     world.procedures = false;

@@ -12,6 +12,7 @@
 #define DIGITS 5
 
 size_t redis_session_element_bytes;
+uint64_t redis_session_beat_us;
 
 /* ---- Requests ---- */
 
@@ -235,6 +236,9 @@ bool redis_session_run(struct redis_session *session, const struct redis_model_o
     if (session->stream == NULL || session->stream->closed_by_gateway) {
         session->stream = gateways_connect(session->gateway);
         session->read = 0;
+    }
+    if (redis_session_beat_us != 0) {
+        os_sleep(redis_session_beat_us - os.now % redis_session_beat_us);
     }
     const uint32_t number = redis_model_ask(operation);
     const uint32_t reply_count = encode(operation, &bytes);

@@ -16,6 +16,9 @@ struct redis_session {
 /* The size of every element and string. Set it before the first operation. */
 extern size_t redis_session_element_bytes;
 
+/* Requests are sent only at multiples of this time, so that they share batches. 0: at once. */
+extern uint64_t redis_session_beat_us;
+
 /* False: it was not executed, or its outcome is unknown. If there is no reply by the true time
  * `until`, the client closes its connection. */
 bool redis_session_run(struct redis_session *session, const struct redis_model_operation *operation,

@@ -55,6 +55,7 @@ enum count_scope {
     X(GATE_STAGED, GATEWAYS, "TXNs that stage pages")                                              \
     X(GATE_FETCHES, GATEWAYS, "fetches of pages")                                                  \
     X(GATE_RECORDS, GATEWAYS, "tries of sweepers to change a record")                              \
+    X(GATE_ISOLATED, GATEWAYS, "checks of commands beside a stopped partition")                    \
     X(GATE_IMPORTS, GATEWAYS, "imports of a list")
 
 enum count {

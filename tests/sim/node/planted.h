@@ -111,7 +111,10 @@
     X(R36_NO_REVOCATION, "r36_no_revocation", 100)                                                 \
     X(R36_LATER_EPOCHS, "r36_later_epochs", 100)                                                   \
     X(R38_NO_CONFIRMATION, "r38_no_confirmation", 100)                                             \
-    X(R40_GENERATION_REUSED, "r40_generation_reused", 600)
+    X(R40_GENERATION_REUSED, "r40_generation_reused", 600)                                         \
+    X(R45_PAGES_SPREAD, "r45_pages_spread", 100)                                                   \
+    X(R47_ONE_LANE, "r47_one_lane", 100)                                                           \
+    X(R48_KEYS_STAY_CLAIMED, "r48_keys_stay_claimed", 100)
 
 /* The same for the profile of backups.h. */
 #define PLANTED_BACKUPS_MAP(X)                                                                     \
