@@ -203,6 +203,9 @@ void order_set_offers(struct order *order, bool offers);
 /* [I7] The longest round trip between nodes: no group is expected to answer sooner. */
 void order_set_round_trip(struct order *order, uint64_t us);
 
+/* [I7] The groups of which this node reaches no majority: they get only the least patience. */
+void order_set_unreached(struct order *order, kv_group_set groups);
+
 /* [I10] The groups for which this replica, if it leads, refuses new messages. */
 kv_group_set order_silent_groups(const struct order *order);
 

@@ -25,6 +25,18 @@ void order_set_round_trip(struct order *order, uint64_t us)
     order->offers.round_trip_us = us;
 }
 
+void order_set_unreached(struct order *order, kv_group_set groups)
+{
+    const uint64_t lost = groups.bits & ~order->offers.unreached.bits;
+    order->offers.unreached = groups;
+    for (struct order_message *message = order->messages.first; message != NULL && lost != 0;
+         message = message->next) {
+        if (message->offer.phase == ORDER_OFFER_OPEN && !message->has_final && order_leads(order)) {
+            order_schedule(order, message, 0);
+        }
+    }
+}
+
 /* [I2, I17] Nobody votes on a LEVEL, so a veto could not stop it. */
 enum wire_entry_kind order_proposal_kind(const struct order *order, kv_message_id id)
 {
@@ -102,6 +114,9 @@ static kv_instant patience_ends(const struct order *order, const struct order_me
         pace->heard_at.us > message->offer.since.us ? pace->heard_at : message->offer.since;
     const uint64_t seen_us = expected_us(pace, order->now);
     const uint64_t least_us = order->offers.round_trip_us;
+    if (kv_group_set_has(order->offers.unreached, group)) {
+        return kv_instant_add(since, order->settings.patience_us + 2 * least_us);
+    }
     return kv_instant_add(since, (order->settings.patience_us << doublings) +
                                      2 * (seen_us > least_us ? seen_us : least_us));
 }

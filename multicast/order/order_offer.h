@@ -15,6 +15,7 @@
 struct order_offers {
     bool wanted;            /* order_set_offers */
     uint64_t round_trip_us; /* order_set_round_trip */
+    kv_group_set unreached; /* order_set_unreached */
     kv_group_set silent;    /* groups that have sent no fact since they caused a veto */
     struct order_pace {
         kv_instant heard_at; /* when the group's last fact on an offer came */

@@ -249,6 +249,26 @@ static void a_slow_group_is_not_vetoed(void **state)
     cluster_free(&cluster);
 }
 
+static void a_group_that_was_slow_and_is_unreached_gets_the_least_patience(void **state)
+{
+    (void)state;
+    struct cluster *cluster = cluster_of(2, "12");
+    cluster_rule(cluster, CLUSTER_HOLD, 0, 2, 1);
+    cluster_submit(cluster, 'a', "12");
+    cluster_run_timers(cluster, 10 * PATIENCE); /* an election there */
+    cluster_release(cluster);
+    cluster_run_timers(cluster, 10);
+    hold_group_2(cluster);
+    cluster_submit(cluster, 'b', "12");
+    cluster_run_timers(cluster, 15 * PATIENCE);
+    assert_int_equal(cluster_entries(cluster, 11, WIRE_ENTRY_VETO, 'b'), 0);
+    order_set_unreached(cluster_order(cluster, 11),
+                        kv_group_set_of((kv_group_id){2}));
+    cluster_run_timers(cluster, 10);
+    assert_int_equal(cluster_entries(cluster, 11, WIRE_ENTRY_VETO, 'b'), 1);
+    cluster_free(&cluster);
+}
+
 static void a_new_leader_vetoes_the_offer_of_its_predecessor(void **state)
 {
     (void)state;
@@ -365,6 +385,7 @@ int main(void)
         cmocka_unit_test(a_proposal_is_never_vetoed),
         cmocka_unit_test(a_silent_group_gets_no_new_message_until_it_sends_a_fact),
         cmocka_unit_test(a_slow_group_is_not_vetoed),
+        cmocka_unit_test(a_group_that_was_slow_and_is_unreached_gets_the_least_patience),
         cmocka_unit_test(a_new_leader_vetoes_the_offer_of_its_predecessor),
         cmocka_unit_test(a_snapshot_keeps_vetoes_and_what_has_passed),
         cmocka_unit_test(a_message_passes_an_offer_unless_keys_connect_them),

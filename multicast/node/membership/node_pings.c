@@ -84,6 +84,7 @@ static void send_pings(struct node *node, const struct wire_node_set *peers)
     }
     for (uint32_t i = 0; i < node->member_count; i++) {
         order_set_round_trip(node->members[i].order, mesh->longest_us);
+        order_set_unreached(node->members[i].order, node->pings.unreached);
     }
 }
 

@@ -420,6 +420,13 @@ struct bench_send bench_next_request(struct bench *bench, uint64_t patience_us)
     }
 }
 
+void bench_say_stuck(struct bench *bench, const struct bench_send *send)
+{
+    bench_reply(
+        bench, send,
+        (struct wire_reply){.outcome = WIRE_OUTCOME_BUSY, .body = kv_slice_of_text("stuck")});
+}
+
 void bench_refuse(struct bench *bench, const struct bench_send *send, enum wire_outcome outcome,
                   uint16_t hint)
 {

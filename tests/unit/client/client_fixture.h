@@ -140,6 +140,7 @@ void bench_skip(struct bench *bench);
 void bench_answer(struct bench *bench, const struct bench_send *send, enum wire_verdict verdict);
 void bench_answer_with(struct bench *bench, const struct bench_send *send,
                        const struct wire_answer *answer);
+void bench_say_stuck(struct bench *bench, const struct bench_send *send);
 void bench_refuse(struct bench *bench, const struct bench_send *send, enum wire_outcome outcome,
                   uint16_t hint);
 

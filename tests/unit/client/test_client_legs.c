@@ -204,6 +204,21 @@ static void a_redirect_concerns_its_leg_alone(void **state)
     }
 }
 
+static void a_shared_write_ends_at_a_stuck_key_only_when_nothing_is_in_doubt(void **state)
+{
+    struct bench *bench = *state;
+    (void)bench_begin_session(bench, PARTITIONS);
+    const struct client_submit shared = {
+        .command = bench_command(WIRE_OP_MPUT, keys_on_all(), "value"), .shared = true};
+    assert_int_equal(bench_submit_as(bench, 1, shared, 20 * SECOND), STATUS_OK);
+    const struct bench_send admitted = bench_expect_send(bench);
+    const struct bench_send refused = bench_expect_send(bench);
+    bench_say_stuck(bench, &refused);
+    bench_assert_open(bench, 1);
+    bench_answer(bench, &admitted, WIRE_VERDICT_DEFERRED);
+    bench_assert_completed(bench, 1, CLIENT_STUCK);
+}
+
 static void a_busy_group_pauses_its_leg_alone(void **state)
 {
     struct bench *bench = *state;
@@ -567,6 +582,7 @@ int main(void)
         TEST(what_concerns_the_oracle_has_one_leg_there),
         TEST(a_redirect_concerns_its_leg_alone),
         TEST(a_busy_group_pauses_its_leg_alone),
+        TEST(a_shared_write_ends_at_a_stuck_key_only_when_nothing_is_in_doubt),
         TEST(a_silent_leg_is_resent_to_the_next_member_until_there_is_an_answer),
         TEST(a_session_that_one_group_has_forgotten_ends_in_doubt_and_not_never),
         TEST(silence_about_a_message_to_several_groups_blames_no_node),

@@ -536,6 +536,23 @@ static void writes_beyond_the_window_wait_for_the_floor(void **state)
     }
 }
 
+static void a_window_full_behind_a_stuck_key_is_left_at_once(void **state)
+{
+    struct bench *bench = *state;
+    bench_advance(bench, 0);
+    bench_skip(bench);
+    bench_welcome(bench, 1, 2);
+    assert_int_equal(bench_submit(bench, 1, WIRE_OP_PUT, "k", SECOND), STATUS_OK);
+    (void)bench_open_session(bench);
+    const struct bench_send first = bench_expect_send(bench);
+    bench_say_stuck(bench, &first);
+    const struct bench_send second = put(bench, 2, SECOND);
+    bench_answer(bench, &second, WIRE_VERDICT_OK);
+    assert_int_equal(bench_submit(bench, 3, WIRE_OP_PUT, "k", SECOND), STATUS_OK);
+    assert_int_equal(bench_expect_send(bench).op, WIRE_OP_SESSION_OPEN);
+    bench_assert_open(bench, 1);
+}
+
 static void a_window_full_behind_a_write_in_doubt_is_left(void **state)
 {
     struct bench *bench = *state;
@@ -683,6 +700,7 @@ int main(void)
         TEST(a_write_in_doubt_that_turns_out_refused_is_let_go),
         TEST(writes_beyond_the_window_wait_for_the_floor),
         TEST(a_window_full_behind_a_write_in_doubt_is_left),
+        TEST(a_window_full_behind_a_stuck_key_is_left_at_once),
         TEST(a_write_meets_an_ended_session_and_starts_again_unseen),
         TEST(it_starts_again_also_when_the_session_is_found_ended_at_its_turn),
         TEST(it_starts_again_when_all_other_sendings_were_refused),
