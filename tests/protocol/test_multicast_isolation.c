@@ -262,8 +262,7 @@ static void a_group_that_was_slow_and_is_unreached_gets_the_least_patience(void 
     cluster_submit(cluster, 'b', "12");
     cluster_run_timers(cluster, 15 * PATIENCE);
     assert_int_equal(cluster_entries(cluster, 11, WIRE_ENTRY_VETO, 'b'), 0);
-    order_set_unreached(cluster_order(cluster, 11),
-                        kv_group_set_of((kv_group_id){2}));
+    order_set_unreached(cluster_order(cluster, 11), kv_group_set_of((kv_group_id){2}));
     cluster_run_timers(cluster, 10);
     assert_int_equal(cluster_entries(cluster, 11, WIRE_ENTRY_VETO, 'b'), 1);
     cluster_free(&cluster);

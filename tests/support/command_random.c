@@ -177,7 +177,8 @@ void wire_random_answer(struct wire_random *random, struct wire_answer *ret)
         WIRE_VERDICT_MAP(X)
 #undef X
     };
-    ret->verdict = verdicts[kv_prng_below(&random->prng, sizeof verdicts / sizeof verdicts[0])];
+    wire_answer_begin(ret,
+                      verdicts[kv_prng_below(&random->prng, sizeof verdicts / sizeof verdicts[0])]);
     ret->number = (int64_t)wire_random_number(random, UINT64_MAX);
     ret->row_count = (uint32_t)wire_random_number(random, KV_BATCH_KEYS_MAX);
     size_t value_max = ret->row_count > 3 ? 3000 : KV_VALUE_BYTES_MAX;

@@ -432,6 +432,7 @@ static void the_bytes_of_known_commands_do_not_change_within_a_version(void **st
     wire_answer_begin(&answer, WIRE_VERDICT_OK);
     answer.number = -1;
     answer.row_count = 1;
+    answer.rows[0] = (struct wire_row){0};
     kv_buffer_clear(&bytes);
     wire_answer_encode(&answer, &bytes);
     assert_true(kv_slice_equal(kv_buffer_slice(&bytes), kv_slice_of(row, sizeof row)));
