@@ -1,14 +1,16 @@
 """The clients of stories/gateway_isolation.sh, whose cluster has partition 2 on nodes 4 to 6."""
 import hashlib
 import http.client
+import json
 import socket
+import subprocess
 import tempfile
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 import zmq
 
-from rig import PATIENCE_S, Gate, Wire, client, kvctl, pack, place, until
+from rig import PATIENCE_S, Gate, Wire, client, kvctl, pack, place, program, until
 
 FIELDS = {b"field%d" % i: b"x" * 100 for i in range(300)}
 SCRIPTS = [f"return {i}" for i in range(8)]
@@ -44,7 +46,18 @@ class Outage(unittest.TestCase):
             kvctl("import", work + "/all.jsonl", "--timeout=30s")
         client(gate.redis).hset(cls.hashes[2], mapping={**FIELDS, b"own": cls.hashes[2]})
         gate.close()
+        cls.stuck = cls.one.pop()
+        cls.hold(cls.stuck, cls.dead.pop())
         kvctl("cluster", "pause", 4, 5, 6)
+
+    @classmethod
+    def hold(cls, key, locked):
+        """A write of both keys waits for a lock in partition 2."""
+        kvctl("lock", locked, "--ttl=10m", "--timeout=30s")
+        holder = subprocess.Popen([program("kvctl"), "pipe", "--timeout=10m"], stdin=subprocess.PIPE, text=True)
+        cls.addClassCleanup(holder.kill)
+        print(json.dumps({"op": "mput", "pairs": [[key, "1"], [locked, "1"]]}), file=holder.stdin, flush=True)
+        until(lambda: subprocess.run([program("kvctl"), "get", key, "--timeout=1s"], capture_output=True).returncode == 5)
 
     def setUp(self):
         self.open_gate("--timeout=5m")
@@ -91,6 +104,16 @@ class Outage(unittest.TestCase):
 
     def test_a_waiting_command_does_not_hold_its_other_keys(self):
         self.abandon([pack("rename", self.dead[0], self.one[0])] * 2 + [pack("append", self.dead[1], 1) + pack("get", self.one[0])])
+        self.assert_served()
+
+    def test_commands_that_share_a_batch_with_a_stuck_key_are_served(self):
+        until(lambda: "stuck keys: 1" in kvctl("status", check=False))
+        for command in ("set", "append"):
+            self.open_gate("--timeout=5m")
+            wire = Wire(self.gate.redis)
+            wire.send(pack(command, self.one[1], 1) + pack(command, self.stuck, 1))
+            self.assertIn(wire.read(), (b"+OK", b":2"))
+        self.abandon([pack("rename", self.stuck, self.one[0])] * 8)
         self.assert_served()
 
     def test_small_collections_need_only_their_partition(self):

@@ -14,6 +14,7 @@
 #include "client/gate/redis/batch/batch.h"
 #include "client/gate/redis/pages/record.h"
 #include "client/gate/redis/server/server_internal.h"
+#include "client/lib/kv_shared.h"
 #include "tests/sim/gate/loop.h"
 #include "tests/sim/node/network.h"
 #include "tests/sim/node/world.h"
@@ -142,16 +143,15 @@ static bool is_unlucky(const struct gate_batch *batch, const kv_op *op)
            TAILQ_FIRST(&batch->tasks)->deadline_us % gateways.unlucky_one_in == 0;
 }
 
-/* In a gateway only batches submit TXNs, and they are the context. */
-OS_WRAP(kv_submit, kv_status, (kv_client * client, const kv_op *op, kv_done done, void *context),
-        (client, op, done, context))
+/* In a gateway only batches submit TXNs, and they are the context. False: it meets a lock. */
+static bool steer(const kv_op *op, void *context)
 {
     struct gateway *gateway = own_gateway();
     if (gateway == NULL) {
-        return __real_kv_submit(client, op, done, context);
+        return true;
     }
     if (op->code == KV_OP_TXN && is_unlucky(context, op)) {
-        return KV_LOCKED;
+        return false;
     }
     if (op->code == KV_OP_TXN) {
         maybe_stall_commit(gateway, context, op);
@@ -164,7 +164,24 @@ OS_WRAP(kv_submit, kv_status, (kv_client * client, const kv_op *op, kv_done done
     } else if (op->code == KV_OP_LOCK) {
         os_count(COUNT_GATE_LOCKS);
     }
-    return __real_kv_submit(client, op, done, context);
+    return true;
+}
+
+OS_WRAP(kv_submit, kv_status, (kv_client * client, const kv_op *op, kv_done done, void *context),
+        (client, op, done, context))
+{
+    return steer(op, context) ? __real_kv_submit(client, op, done, context) : KV_LOCKED;
+}
+
+/* Sometimes as if it met a stuck key, so that batches are split in every phase. */
+OS_WRAP(kv_submit_shared, kv_status,
+        (kv_client * client, const kv_op *op, kv_done done, void *context),
+        (client, op, done, context))
+{
+    if (gateways.rages && os_one_in(16)) {
+        return KV_BUSY;
+    }
+    return steer(op, context) ? __real_kv_submit_shared(client, op, done, context) : KV_LOCKED;
 }
 
 /* Only sweepers that have work execute TXNs, and those that wait for no lock change a record. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* bundle: direct tasks as one MGET, or one TXN. [gate.md, R14]
  *
- * Unrelated clients share a bundle, so it never waits long for a lock on one of its keys. If one
+ * Unrelated clients share a bundle, so it never waits long for a locked or stuck key. If one
  * step cannot be executed, none is. Its tasks then run in rounds, where each waits or fails on its
  * own. */
 #include "client/gate/redis/batch/batch.h"
@@ -113,6 +113,7 @@ static void on_done(void *context, kv_status status, kv_result *result)
     const bool overdue = end_ms != 0 && end_ms <= gate_unix_us() / 1000; /* R18 */
     const bool unusual =
         overdue || status == KV_LOCKED || status == KV_NOT_A_NUMBER || status == KV_OVERFLOW ||
+        (status == KV_BUSY && batch->task_count > 1) ||
         (is_shared_read(batch) && (status == KV_UNAVAILABLE || status == KV_IN_DOUBT));
     if (unusual && has_other_way(batch)) {
         gate_batch_compute(batch);

@@ -10,6 +10,7 @@
 #include <uthash.h>
 
 #include "client/gate/redis/batch/batch.h"
+#include "client/lib/kv_shared.h"
 #include "multicast/base/assert.h"
 
 /* Batches in progress. A client takes 1024 operations, and the rest are for releasing locks. */
@@ -253,6 +254,7 @@ void gate_queue_add(struct gate_queue *queue, struct gate_task *task)
 {
     task->deadline_us = kv_now_us() + 1000 * queue->options.timeout_ms;
     task->placed = false;
+    task->met_stuck = false;
     queue->options.room->work_bytes += gate_room_work_bytes(task->bytes, task->key_count);
     task->direct = task->direct && task->step_count <= gate_queue_steps_max(queue);
     find_partitions(queue, task);
@@ -298,9 +300,12 @@ static bool has_room(const struct gate_queue *queue, const struct gate_task *tas
             count < PROBING_BATCHES);
 }
 
-/* Whether the store keeps it waiting for its keys. */
+/* Whether the store keeps it waiting for its keys, or probably will. */
 static bool is_overdue(const struct gate_batch *batch)
 {
+    if (TAILQ_FIRST(&batch->tasks)->met_stuck) {
+        return true;
+    }
     return (batch->phase == GATE_PHASE_BUNDLE || batch->phase == GATE_PHASE_READING ||
             batch->phase == GATE_PHASE_COMMITTING) &&
            batch->submitted_us + batch->queue->patience_us < batch->queue->pass_us;
@@ -315,11 +320,13 @@ static struct gate_batch *holder_of(const struct gate_task *task, uint32_t i)
         return batch;
     }
     const bool has_several_keys =
-        batch->kind == GATE_ROUND
-            ? batch->key_count > 1
-            : batch->task_count > 1 || TAILQ_FIRST(&batch->tasks)->key_count > 1;
+        TAILQ_FIRST(&batch->tasks)->key_count > 1 ||
+        (batch->kind == GATE_ROUND ? batch->key_count : batch->task_count) > 1;
+    /* Transfers from one stuck key must not fill their lane by overtaking each other. */
+    const bool crowds =
+        task->key_count > 1 && batch->queue->lane_counts[batch->lane] >= CROWDED_BATCHES;
     const bool overtakes = (batch->partitions & batch->queue->silent & ~task->partitions) != 0 ||
-                           (has_several_keys && is_overdue(batch));
+                           (has_several_keys && !crowds && is_overdue(batch));
     return overtakes ? NULL : batch;
 }
 
@@ -491,6 +498,12 @@ static void on_done(void *context, kv_status status, kv_result *result)
     batch->done(batch, status, result);
 }
 
+/* [R51] Whether a stuck key would keep tasks waiting that do not name it. */
+static bool is_shared(const struct gate_batch *batch)
+{
+    return batch->task_count > 1 && (batch->kind != GATE_ROUND || batch->key_count > 1);
+}
+
 void gate_batch_submit(struct gate_batch *batch, enum gate_phase phase, const kv_op *op,
                        kv_done done)
 {
@@ -504,7 +517,11 @@ void gate_batch_submit(struct gate_batch *batch, enum gate_phase phase, const kv
             *asked_us = batch->submitted_us;
         }
     }
-    const kv_status status = client == NULL ? KV_CLOSED : kv_submit(client, op, on_done, batch);
+    kv_status status = KV_CLOSED;
+    if (client != NULL) {
+        status = is_shared(batch) ? kv_submit_shared(client, op, on_done, batch)
+                                  : kv_submit(client, op, on_done, batch);
+    }
     if (status != KV_OK) {
         done(batch, status, NULL);
     }
@@ -573,7 +590,12 @@ void gate_batch_fail(struct gate_batch *batch, kv_status status, bool wrote)
 {
     const kv_client *client = batch->queue->client;
     struct gate_task *task;
-    if (batch->task_count > 1 && (status == KV_TOO_LARGE || status == KV_REFUSED)) {
+    if (batch->task_count > 1 &&
+        (status == KV_TOO_LARGE || status == KV_REFUSED || status == KV_BUSY)) {
+        TAILQ_FOREACH(task, &batch->tasks, in_queue)
+        {
+            task->met_stuck = status == KV_BUSY;
+        }
         put_back(batch, /* computes */ false);
         return;
     }

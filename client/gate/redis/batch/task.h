@@ -56,6 +56,7 @@ struct gate_task {
     uint64_t key_hash;          /* see gate_queue_follow; 0: not computed yet */
     bool placed;                /* it is in a batch, or has been */
     bool alone;                 /* it shares no batch */
+    bool met_stuck;             /* it has been in a round that was split for a stuck key */
     uint64_t partitions;        /* of its keys (lane.h) */
     uint64_t deadline_us;       /* by which it must have joined a batch */
     struct gate_claim **claims; /* of its keys and its sequence; NULL: none */
