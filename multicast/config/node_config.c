@@ -510,8 +510,8 @@ void node_config_of_directory(const struct wire_directory *directory, struct nod
     ret->group_count = wanted->group_count;
     ret->node_count = 0;
     for (uint16_t id = 1; id <= KV_NODES_MAX; id++) {
-        if (wanted->nodes[id].state == WIRE_NODE_IN ||
-            wanted->nodes[id].state == WIRE_NODE_LEAVING) {
+        if (wanted->nodes[id].state != WIRE_NODE_NONE &&
+            !wire_directory_is_away(directory, (kv_node_id){id})) {
             struct node_config_node *node = &ret->nodes[ret->node_count++];
             *node = (struct node_config_node){.node = {id}};
             memcpy(node->endpoint, wanted->nodes[id].endpoint, sizeof node->endpoint);

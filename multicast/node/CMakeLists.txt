@@ -6,7 +6,7 @@ kv_library(kv_node
   auth/node_audit.c auth/node_leases.c auth/node_door.c auth/node_door_files.c auth/node_guard.c auth/node_users.c
   membership/node_balance.c membership/node_compare.c membership/node_directory.c membership/node_doubt.c membership/node_identity.c
   membership/node_level.c membership/node_links.c membership/node_members.c membership/node_origin.c
-  membership/node_peers.c membership/node_pings.c membership/node_sites.c
+  membership/node_peers.c membership/node_pings.c membership/node_sites.c membership/node_stop.c
   storage/node_backup.c storage/node_backup_files.c
   storage/node_catch_up.c storage/node_checkpoint.c storage/node_compact.c storage/node_keep.c storage/node_kept.c
   storage/node_records.c storage/node_recover.c storage/node_retention.c

@@ -181,9 +181,21 @@ static bool leads_anything(const struct node *node)
     return false;
 }
 
-static void begin_stop(struct node *node)
+static void announce_stop(struct node *node)
 {
     node->now = node_clock();
+    node->pings.stop = WIRE_STOP_WAITS;
+    node->pings.stop_since = node->now;
+    node_crew_ignore_stop(node);
+    if (node->settings.stop_wait_us > 0) {
+        node_report(node,
+                    "asked to stop: serving until every group has a majority without this node");
+    }
+}
+
+static void begin_stop(struct node *node)
+{
+    node->pings.stop = WIRE_STOP_GOES;
     node->stop_by = kv_instant_add(node->now, STOP_US_MAX);
     node_report(node, "shutting down: transferring leadership");
     for (uint32_t i = 0; i < node->member_count; i++) {
@@ -228,8 +240,9 @@ enum status node_run(struct node *node, struct node_error *error)
         if (node->settings.observer != NULL) {
             node->settings.observer->turn(node->settings.observer, node, node->now);
         }
-        bool stopping = node->stop_by.us != KV_INSTANT_NEVER.us;
-        if (stopping && (!leads_anything(node) || kv_instant_reached(node->stop_by, node->now))) {
+        const bool stopping = node->pings.stop != WIRE_STOP_NONE;
+        if (node->pings.stop == WIRE_STOP_GOES &&
+            (!leads_anything(node) || kv_instant_reached(node->stop_by, node->now))) {
             node_report(node, "stopped");
             return STATUS_OK;
         }
@@ -239,12 +252,16 @@ enum status node_run(struct node *node, struct node_error *error)
             keep_pace(node);
             kv_instant deadline = node_deadline(node);
             uint64_t sleep = deadline.us > node->now.us ? deadline.us - node->now.us : 0;
-            stop = node_crew_sleep(node, stopping, sleep < SLEEP_US_MAX ? sleep : SLEEP_US_MAX) &&
+            stop = node_crew_sleep(node, node->pings.stop == WIRE_STOP_GOES,
+                                   sleep < SLEEP_US_MAX ? sleep : SLEEP_US_MAX) &&
                    is_readable(stop_fd);
         } else if (++turns % STOP_LOOK_TURNS == 0) {
             stop = is_readable(stop_fd);
         }
         if (stop) {
+            announce_stop(node);
+        }
+        if (node->pings.stop == WIRE_STOP_WAITS && node_pings_may_stop(node)) {
             begin_stop(node);
         }
     }

@@ -71,6 +71,11 @@ struct node_settings {
     uint64_t patience_us; /* order.h; 0: ORDER_PATIENCE_US */
     uint16_t
         level_max; /* to which the feature level may rise (node_level.h); 0: the application has no levels */
+    uint64_t stop_wait_us;      /* after stop_fd, it serves for so long while a group needs it */
+    const char *zone, *machine; /* valid labels that it reports; NULL: not known */
+    /* Not NULL: instead of bootstrapping, node_run returns STATUS_EXISTS with the clock for a
+     * restore here (node_origin.h). */
+    uint64_t *ret_restore_clock;
     bool balances_leaders; /* node_balance.h */
     bool workers_fixed;    /* else the node begins with none and finds out itself (node_tuner.h) */
     uint32_t workers;      /* fixed: threads that compute; 0: the node's own thread does */

@@ -134,6 +134,11 @@ bool node_crew_collect(struct node *node)
     return any;
 }
 
+void node_crew_ignore_stop(struct node *node)
+{
+    (void)epoll_ctl(node->crew.wake_fd, EPOLL_CTL_DEL, node->settings.stop_fd, NULL);
+}
+
 bool node_crew_sleep(struct node *node, bool stopping, uint64_t time_us)
 {
     struct node_crew *crew = &node->crew;

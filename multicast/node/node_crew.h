@@ -37,6 +37,9 @@ void node_crew_flush(struct node *node);
 /* Sleep until something has arrived, a result included, or the time is over. True: perhaps because the node is told to stop. */
 bool node_crew_sleep(struct node *node, bool stopping, uint64_t time_us);
 
+/* stop_fd stays readable, and is to end no further sleep. */
+void node_crew_ignore_stop(struct node *node);
+
 struct wire_workers_reply node_crew_status(const struct node *node);
 
 void node_crew_on_request(struct node *node, const struct net_route *route,

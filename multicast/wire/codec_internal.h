@@ -86,6 +86,7 @@ WIRE_MESSAGE_MAP(X)
     X(WATCH_REPLY, watch_reply, tail, WIRE_LEVEL_TRUST, 1)                                         \
     X(BACKUP_REQUEST, backup_request, tail, WIRE_LEVEL_BACKUPS, 2)                                 \
     X(BACKUP_REPLY, backup_reply, tail, WIRE_LEVEL_BACKUPS, 2)                                     \
+    X(PING, ping, tail, WIRE_LEVEL_PARKING, 4)                                                     \
     X(DONE, done, tail, WIRE_LEVEL_CROSS, 1)                                                       \
     X(FORGET, forget, tail, WIRE_LEVEL_CROSS, 1)                                                   \
     X(STATUS_REPLY, status_reply, tail, WIRE_LEVEL_EPOCH, 5)

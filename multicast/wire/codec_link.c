@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* codec_link: the messages of message_link.h. */
+#include <string.h>
+
 #include "multicast/base/assert.h"
 #include "multicast/wire/codec_internal.h"
 
@@ -32,6 +34,7 @@ void wire_pack_ping(struct kv_buffer *packer, const struct wire_ping *message)
 
 void wire_read_ping(struct wire_reader *reader, struct wire_ping *ret)
 {
+    *ret = (struct wire_ping){.serves = {UINT64_MAX}};
     ret->started_us = wire_read_u64(reader);
     ret->sent_us = wire_read_u64(reader);
     ret->echo_us = wire_read_u64(reader);
@@ -39,6 +42,31 @@ void wire_read_ping(struct wire_reader *reader, struct wire_ping *ret)
     ret->longest_us = wire_read_u32(reader);
     read_node_set(reader, &ret->reached);
     read_node_set(reader, &ret->bad);
+}
+
+void wire_pack_ping_tail(struct kv_buffer *packer, const struct wire_ping *message)
+{
+    wire_pack_uint(packer, message->stop);
+    wire_pack_uint(packer, message->serves.bits);
+    wire_pack_text(packer, kv_slice_of_text(message->zone));
+    wire_pack_text(packer, kv_slice_of_text(message->machine));
+}
+
+/* `ret` is zero. */
+static void read_label(struct wire_reader *reader, char ret[WIRE_MACHINE_BYTES_MAX + 1])
+{
+    const kv_slice text = wire_read_text(reader, WIRE_MACHINE_BYTES_MAX);
+    if (text.size > 0) {
+        memcpy(ret, text.data, text.size);
+    }
+}
+
+void wire_read_ping_tail(struct wire_reader *reader, struct wire_ping *ret)
+{
+    ret->stop = (enum wire_stop)wire_read_uint(reader, WIRE_STOP_GOES);
+    ret->serves.bits = wire_read_u64(reader);
+    read_label(reader, ret->zone);
+    read_label(reader, ret->machine);
 }
 
 void wire_pack_relay(struct kv_buffer *packer, const struct wire_relay *message)

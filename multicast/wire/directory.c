@@ -68,6 +68,16 @@ void wire_directory_renew(struct wire_directory *directory)
     want_what_is(directory);
 }
 
+bool wire_directory_is_away(const struct wire_directory *directory, kv_node_id node)
+{
+    const enum wire_node_state state = directory->wanted.nodes[node.value].state;
+    bool empty = state == WIRE_NODE_PARKED;
+    for (uint32_t g = 0; g < directory->wanted.group_count && empty; g++) {
+        empty = wire_config_find(&directory->members[g].config, node) == NULL;
+    }
+    return empty || state == WIRE_NODE_OUT;
+}
+
 /* What a cluster file says gives way to anything that the oracle has said. */
 static bool merge_facts(struct wire_directory *directory, const struct wire_directory *other)
 {
@@ -109,13 +119,17 @@ bool wire_directory_merge(struct wire_directory *directory, const struct wire_di
     return newer;
 }
 
+static bool state_may_follow(enum wire_node_state state, enum wire_node_state next)
+{
+    return state == WIRE_NODE_OUT ? next == WIRE_NODE_OUT
+                                  : state == WIRE_NODE_NONE || next != WIRE_NODE_NONE;
+}
+
 bool wire_wanted_may_follow(const struct wire_wanted *wanted, const struct wire_wanted *next)
 {
     bool may = next->group_count >= wanted->group_count;
     for (uint32_t id = 1; id <= KV_NODES_MAX; id++) {
-        const bool stays = wanted->nodes[id].state == WIRE_NODE_LEAVING &&
-                           next->nodes[id].state == WIRE_NODE_IN; /* sent from level 9 on */
-        may = may && (stays || next->nodes[id].state >= wanted->nodes[id].state);
+        may = may && state_may_follow(wanted->nodes[id].state, next->nodes[id].state);
     }
     for (uint32_t g = 0; g < next->group_count; g++) {
         const struct wire_config *voters = &next->voters[g];
@@ -321,7 +335,7 @@ static void read_node(struct wire_reader *reader, struct wire_wanted *ret)
     const uint32_t fields = wire_read_array(reader, NODE_FIELDS + 2);
     wire_reader_require(reader, fields >= NODE_FIELDS);
     struct wire_directory_node *node = &ret->nodes[wire_read_some_node(reader).value];
-    node->state = wire_read_choice(reader, WIRE_NODE_IN, WIRE_NODE_OUT);
+    node->state = wire_read_choice(reader, WIRE_NODE_IN, WIRE_NODE_PARKED);
     read_name(reader, node->endpoint, sizeof node->endpoint);
     const bool has_zone = fields == NODE_FIELDS + 2;
     if (fields > NODE_FIELDS) {

@@ -20,7 +20,8 @@ enum wire_node_state {
     WIRE_NODE_NONE, /* the id was never given */
     WIRE_NODE_IN,
     WIRE_NODE_LEAVING, /* no group wants it, some may still have it */
-    WIRE_NODE_OUT      /* for ever [N1] */
+    WIRE_NODE_OUT,     /* for ever [N1] */
+    WIRE_NODE_PARKED   /* as LEAVING, but it keeps its id and may be IN again [N11] */
 };
 
 enum wire_rebalance { WIRE_REBALANCE_OFF, WIRE_REBALANCE_DRY, WIRE_REBALANCE_ON };
@@ -53,9 +54,8 @@ struct wire_procedures {
     } modes[WIRE_MODES_MAX];
 };
 
-/* Of a machine's name; and what it may consist of, in words. */
-#define WIRE_MACHINE_BYTES_MAX 63
-#define WIRE_MACHINE_FORM      "1 to 63 lower-case letters, digits, '.', '-' or '_'"
+/* What a machine's name may consist of, in words. */
+#define WIRE_MACHINE_FORM "1 to 63 lower-case letters, digits, '.', '-' or '_'"
 
 /* Of one leader preference (zones.h). */
 #define WIRE_PREFERENCE_BYTES_MAX 127
@@ -108,6 +108,9 @@ void wire_directory_found(struct wire_directory *directory, uint32_t founded);
 /* Forget nodes and members, and want what is so, with the same settings: what a backup keeps
  * [N2]. */
 void wire_directory_renew(struct wire_directory *directory);
+
+/* Whether a node is out, or is parked and has no replica left. */
+bool wire_directory_is_away(const struct wire_directory *directory, kv_node_id node);
 
 /* Take the parts of `other` that are newer. Returns whether there were any. */
 bool wire_directory_merge(struct wire_directory *directory, const struct wire_directory *other);

@@ -47,11 +47,13 @@ enum {
     WIRE_LEVEL_BACKUPS = 16,
     /* A RELEASE may withdraw commands that await locks; SESSION_END_PART. */
     WIRE_LEVEL_WAITS = 17,
+    /* Parked nodes in the cluster map; a PING has its sender's labels and says whether it stops. */
+    WIRE_LEVEL_PARKING = 18,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_WAITS
+#define WIRE_VERSION     WIRE_LEVEL_PARKING
 
 /* A level, and the cluster that has it. */
 struct wire_level {

@@ -25,6 +25,12 @@ static inline void wire_node_set_add(struct wire_node_set *set, kv_node_id node)
     set->words[(node.value - 1) / 64] |= UINT64_C(1) << (node.value - 1) % 64;
 }
 
+/* Of the name of a machine or a zone. */
+#define WIRE_MACHINE_BYTES_MAX 63
+
+/* How far a node's stop has come (node_stop.h). */
+enum wire_stop { WIRE_STOP_NONE, WIRE_STOP_WAITS, WIRE_STOP_GOES };
+
 /* A PING is not answered. The addressee's next PING echoes it. */
 struct wire_ping {
     uint64_t started_us;          /* when the sender was started, by its clock */
@@ -34,6 +40,11 @@ struct wire_ping {
     uint32_t longest_us;          /* of the sender's round trips to its peers */
     struct wire_node_set reached; /* peers that echo the sender's PINGs */
     struct wire_node_set bad;     /* peers whose link has lately failed or lost packets */
+
+    /* From WIRE_LEVEL_PARKING on. Before that, `serves` has all groups and the rest is zero. */
+    enum wire_stop stop;
+    kv_group_set serves; /* the groups in which the sender is a voter that is up to date */
+    char zone[WIRE_MACHINE_BYTES_MAX + 1], machine[WIRE_MACHINE_BYTES_MAX + 1]; /* not checked */
 };
 
 /* Room that a frame leaves for the RELAY around it. */

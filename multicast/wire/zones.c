@@ -64,6 +64,9 @@ uint16_t wire_wanted_level(const struct wire_wanted *wanted)
     bool machines = false;
     bool zones = wanted->preferences.present;
     for (uint32_t id = 1; id <= KV_NODES_MAX; id++) {
+        if (wanted->nodes[id].state == WIRE_NODE_PARKED) {
+            return WIRE_LEVEL_PARKING;
+        }
         machines = machines || wanted->nodes[id].machine[0] != '\0';
         zones = zones || wanted->nodes[id].zone[0] != '\0';
     }
@@ -75,6 +78,11 @@ uint16_t wire_wanted_level(const struct wire_wanted *wanted)
 
 void wire_wanted_limit(struct wire_wanted *wanted, uint16_t level)
 {
+    for (uint32_t id = 1; id <= KV_NODES_MAX && level < WIRE_LEVEL_PARKING; id++) {
+        if (wanted->nodes[id].state == WIRE_NODE_PARKED) {
+            wanted->nodes[id].state = WIRE_NODE_OUT;
+        }
+    }
     if (level >= WIRE_LEVEL_ZONES) {
         return;
     }
@@ -91,6 +99,9 @@ void wire_wanted_inherit(struct wire_wanted *next, const struct wire_wanted *wan
 {
     for (uint32_t id = 1; id <= KV_NODES_MAX; id++) {
         struct wire_directory_node *node = &next->nodes[id];
+        if (node->state == WIRE_NODE_OUT && wanted->nodes[id].state == WIRE_NODE_PARKED) {
+            node->state = WIRE_NODE_PARKED; /* a removal would say LEAVING */
+        }
         if (node->machine[0] == '\0') {
             memcpy(node->machine, wanted->nodes[id].machine, sizeof node->machine);
         }

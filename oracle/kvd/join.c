@@ -2,16 +2,22 @@
 /* join: see the header. */
 #include "oracle/kvd/join.h"
 
+#include <poll.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "client/lib/kv_directory.h"
 #include "multicast/net/names.h"
 #include "multicast/node/membership/node_directory.h"
 #include "multicast/wire/codec.h"
+#include "oracle/kvd/monitor/monitor_log.h"
 
 /* The node that is asked may hear of `kvctl node add` a moment later: so often, with this pause. */
 #define ASKS_MAX     20
 #define ASK_PAUSE_MS 100
+
+/* Between two tries of --or-join. */
+#define WAIT_PAUSE_MS 500
 
 /* Several times what nodes take to connect again. */
 #define OVERHEAR_US 5000000
@@ -20,6 +26,8 @@ static enum status ask(const struct join_settings *settings, struct wire_directo
                        struct node_error *error)
 {
     const kv_client_options options = {.struct_size = sizeof options,
+                                       .cluster_name =
+                                           settings->file == NULL ? NULL : settings->file->name,
                                        .identity = settings->identity,
                                        .keyless = settings->identity == NULL};
     kv_client *client = NULL;
@@ -35,6 +43,34 @@ static enum status ask(const struct join_settings *settings, struct wire_directo
                    client == NULL ? "expected the HOST:PORT of a node" : kv_client_error(client));
     kv_client_close(&client);
     return status == KV_OK ? STATUS_OK : status == KV_UNAVAILABLE ? STATUS_NETWORK : STATUS_INVALID;
+}
+
+/* The founders may not have started yet, and with TLS they refuse a node that was not added. */
+static void await_addition(const struct join_settings *settings, struct wire_directory *ret)
+{
+    struct node_error last = {"none yet"};
+    for (;;) {
+        struct node_error error;
+        char line[2 * NODE_ERROR_BYTES];
+        const bool answered = ask(settings, ret, &error) == STATUS_OK;
+        const enum wire_node_state state =
+            answered ? ret->wanted.nodes[settings->self.value].state : WIRE_NODE_NONE;
+        if (state != WIRE_NODE_NONE && state != WIRE_NODE_PARKED) {
+            return;
+        }
+        if (answered || strstr(error.text, "feature level") != NULL) {
+            error.text[0] = '\0'; /* a cluster that is bootstrapping has no level yet */
+        }
+        if (strcmp(error.text, last.text) != 0) {
+            (void)snprintf(
+                line, sizeof line,
+                "waiting until this node is added by 'kvctl node resize' or 'kvctl node add'%s%s",
+                error.text[0] == '\0' ? "" : "; ", error.text);
+            monitor_log(NODE_INFO, line, NULL);
+            last = error;
+        }
+        (void)poll(NULL, 0, WAIT_PAUSE_MS);
+    }
 }
 
 /* The directory of a NEWS for this node in the frame, if there is one. */
@@ -85,12 +121,23 @@ static bool overhear(const struct join_settings *settings, struct wire_directory
 }
 
 /* An address that others can use is where the node is from now on [N3]. */
-static void listen_at(struct node_config_node *self, const char *listen)
+static void listen_at(struct node_config_node *self, const struct join_settings *settings)
 {
     struct names_endpoint parsed;
-    (void)snprintf(self->listen, sizeof self->listen, "tcp://%.100s", listen);
-    if (names_parse(self->listen, &parsed) && !names_is_wildcard(&parsed)) {
-        (void)snprintf(self->endpoint, sizeof self->endpoint, "tcp://%.100s", listen);
+    const struct node_config *file = settings->file;
+    if (settings->listen != NULL) {
+        (void)snprintf(self->listen, sizeof self->listen, "tcp://%.100s", settings->listen);
+        if (file == NULL && names_parse(self->listen, &parsed) && !names_is_wildcard(&parsed)) {
+            (void)snprintf(self->endpoint, sizeof self->endpoint, "tcp://%.100s", settings->listen);
+        }
+    } else if (file != NULL && names_parse(file->nodes[0].listen, &parsed) &&
+               names_is_wildcard(&parsed)) {
+        const char *like = file->nodes[0].listen; /* on all addresses, as the founders do */
+        const char *port = strrchr(self->endpoint, ':');
+        char listen[sizeof self->listen] = "";
+        (void)snprintf(listen, sizeof listen, "%.*s%.6s", (int)(strrchr(like, ':') - like), like,
+                       port == NULL ? "" : port);
+        memcpy(self->listen, listen, sizeof listen);
     }
 }
 
@@ -99,6 +146,10 @@ enum status join_cluster(const struct join_settings *settings, struct wire_direc
 {
     kv_group_set hosted;
     enum status status = node_directory_read(settings->directory, ret, &hosted, error);
+    if (status == STATUS_NOT_FOUND && settings->file != NULL) {
+        await_addition(settings, ret);
+        status = STATUS_OK;
+    }
     status = status == STATUS_NOT_FOUND ? ask(settings, ret, error) : status;
     if (status == STATUS_NETWORK && settings->listen != NULL && overhear(settings, ret)) {
         status = STATUS_OK;
@@ -118,10 +169,16 @@ enum status join_cluster(const struct join_settings *settings, struct wire_direc
                        (unsigned)settings->self.value, why);
         return STATUS_INVALID;
     }
+    ret->wanted.nodes[settings->self.value].state =
+        WIRE_NODE_IN; /* a parked node needs its entry too */
     node_config_of_directory(ret, ret_config);
-    for (uint32_t i = 0; i < ret_config->node_count && settings->listen != NULL; i++) {
+    ret->wanted.nodes[settings->self.value].state = state;
+    if (settings->file != NULL) {
+        ret_config->security = settings->file->security;
+    }
+    for (uint32_t i = 0; i < ret_config->node_count; i++) {
         if (kv_node_equal(ret_config->nodes[i].node, settings->self)) {
-            listen_at(&ret_config->nodes[i], settings->listen);
+            listen_at(&ret_config->nodes[i], settings);
         }
     }
     return STATUS_OK;

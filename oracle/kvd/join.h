@@ -12,6 +12,9 @@ struct join_settings {
     const char *identity; /* its key; NULL: none */
     const char *listen;   /* HOST:PORT; NULL: where the cluster expects it */
     kv_node_id self;
+    /* Of --or-join, else NULL. The node then waits until it has been added, and keeps its
+     * registered address whatever it listens on. */
+    const struct node_config *file;
 };
 
 /* STATUS_NETWORK: nobody answers. STATUS_INVALID: the cluster has no such node. Or a status of

@@ -33,11 +33,17 @@
 #include "partition/kv/kv_pause.h"
 
 /* Exit statuses, besides KV_EXIT_DISK. */
-#define EXIT_OK                0
-#define EXIT_FAILED            1
-#define EXIT_BAD_CONFIG        78 /* sysexits EX_CONFIG */
-#define EXIT_BAD_DATA          65 /* sysexits EX_DATAERR: files that cannot be trusted */
-#define EXIT_UNAVAILABLE       69 /* sysexits EX_UNAVAILABLE: directory or port in use */
+#define EXIT_OK          0
+#define EXIT_FAILED      1
+#define EXIT_BAD_CONFIG  78 /* sysexits EX_CONFIG */
+#define EXIT_BAD_DATA    65 /* sysexits EX_DATAERR: files that cannot be trusted */
+#define EXIT_UNAVAILABLE 69 /* sysexits EX_UNAVAILABLE: directory or port in use */
+
+/* No exit status: the node has ended in order to be restored (--restore). */
+#define RESTORE_NOW (-1)
+
+/* Nodes of the cluster file that --or-join asks: as many as a client takes. */
+#define JOIN_ENDPOINTS_MAX     16
 
 #define DEV_ENDPOINT_DEFAULT   "tcp://127.0.0.1:7400"
 #define DEV_PARTITIONS_DEFAULT 2
@@ -85,6 +91,32 @@ static int open_stop_signal(void)
     signal(SIGHUP, SIG_IGN);
     signal(SIGXFSZ, SIG_IGN);
     return signalfd(-1, &stop, SFD_CLOEXEC | SFD_NONBLOCK);
+}
+
+static void exit_at_once(int number)
+{
+    (void)number;
+    _exit(EXIT_OK);
+}
+
+/* For work before the node runs, which may end at any point. Process 1 would ignore a signal
+ * without a handler. The monitor answers the probes meanwhile; NULL: there is none. */
+static struct monitor *begin_preparing(const struct kvd_options *options)
+{
+    struct monitor_settings wanted = options->monitor;
+    struct monitor *monitor = NULL;
+    sigset_t none;
+    wanted.version = KVD_VERSION;
+    wanted.cluster = "";
+    signal(SIGTERM, exit_at_once);
+    signal(SIGINT, exit_at_once);
+    signal(SIGPIPE, SIG_IGN);
+    sigemptyset(&none);
+    sigprocmask(SIG_SETMASK, &none, NULL);
+    if (wanted.address != NULL) { /* the node's own monitor reports a failure */
+        (void)!monitor_new(&wanted, &monitor, &(struct node_error){{0}});
+    }
+    return monitor;
 }
 
 static int exit_status_of(enum status status)
@@ -198,6 +230,7 @@ static int run_lives(const struct kvd_options *options, struct node_settings *se
     settings->observer = monitor_observer(monitor);
     enum status status = STATUS_CORRUPT;
     bool again = true;
+    bool restores = false;
     for (uint32_t lives = 0; again && lives < LIVES_MAX; lives += status == STATUS_CORRUPT) {
         struct node *node = NULL;
         context->founded = founded_with(options, settings->directory);
@@ -207,15 +240,17 @@ static int run_lives(const struct kvd_options *options, struct node_settings *se
             status = node_run(node, &error);
             /* What cannot be trusted is set aside by then. */
             again = status == STATUS_CORRUPT || status == STATUS_END;
+            restores = status == STATUS_EXISTS && options->restore_clock != 0;
         }
         if (status != STATUS_OK) {
-            settings->observer->log(settings->observer, NODE_ERROR, error.text);
+            settings->observer->log(settings->observer, restores ? NODE_INFO : NODE_ERROR,
+                                    error.text);
         }
         monitor_on_closed(monitor);
         node_close(&node);
     }
     monitor_destroy(&monitor);
-    return exit_status_of(status);
+    return restores ? RESTORE_NOW : exit_status_of(status);
 }
 
 static struct calls_host *host_calls(const struct kvd_options *options, const char *directory)
@@ -227,8 +262,7 @@ static struct calls_host *host_calls(const struct kvd_options *options, const ch
     return calls_host_new(&settings);
 }
 
-static int run_node(const struct kvd_options *options, struct node_config *config,
-                    const char *directory)
+static int run_node(struct kvd_options *options, struct node_config *config, const char *directory)
 {
     const enum status settled = settle(options, config, directory);
     if (settled != STATUS_OK) {
@@ -266,6 +300,10 @@ static int run_node(const struct kvd_options *options, struct node_config *confi
         .level_max = kvd_options_level_max(),
         .config_path = options->config_path,
         .joins = options->joins,
+        .stop_wait_us = options->stop_wait_us,
+        .zone = options->zone,
+        .machine = options->machine,
+        .ret_restore_clock = options->first_backup == NULL ? NULL : &options->restore_clock,
         .faults_path = getenv("KV_LINK_FAULTS"),
         .transport = options->transport,
         .key_path = key_path(options, &key),
@@ -350,7 +388,69 @@ static int run_dev(struct kvd_options *options)
     return result;
 }
 
-static int run_cluster_node(const struct kvd_options *options)
+static int run_joined(struct kvd_options *options, const char *endpoints, const char *identity,
+                      const struct node_config *file)
+{
+    const struct join_settings settings = {endpoints,       options->directory,        identity,
+                                           options->listen, {(uint16_t)options->node}, file};
+    struct node_config *config = kv_alloc_zero(1, sizeof *config);
+    struct wire_directory *directory = kv_alloc(sizeof *directory);
+    struct node_error error = {{0}};
+    struct monitor *monitor = begin_preparing(options);
+    const enum status status = join_cluster(&settings, directory, config, &error);
+    monitor_destroy(&monitor);
+    int result = status == STATUS_INVALID ? EXIT_BAD_CONFIG : exit_status_of(status);
+    if (status == STATUS_OK) {
+        options->joins = directory;
+        result = run_node(options, config, options->directory);
+    } else {
+        monitor_log(NODE_ERROR, error.text, NULL);
+    }
+    kv_free(directory);
+    kv_free(config);
+    return result;
+}
+
+static int run_or_joined(struct kvd_options *options, const struct node_config *file)
+{
+    char endpoints[JOIN_ENDPOINTS_MAX * (WIRE_ENDPOINT_BYTES_MAX + 1)];
+    struct key_path room;
+    const char *identity = key_path(options, &room);
+    size_t size = 0;
+    for (uint32_t i = 0; i < file->node_count && i < JOIN_ENDPOINTS_MAX; i++) {
+        size += (size_t)snprintf(endpoints + size, sizeof endpoints - size, "%s%s",
+                                 i > 0 ? "," : "", file->nodes[i].endpoint);
+    }
+    return run_joined(options, endpoints,
+                      access(identity, F_OK) == 0 ? identity : options->identity, file);
+}
+
+static int run_founder(struct kvd_options *options, struct node_config *config)
+{
+    for (uint32_t i = 0; i < config->node_count && options->listen != NULL; i++) {
+        if (config->nodes[i].node.value == options->node) {
+            snprintf(config->nodes[i].listen, sizeof config->nodes[i].listen, "tcp://%.100s",
+                     options->listen);
+        }
+    }
+    if (options->first_backup != NULL && restore_is_unfinished(options->directory)) {
+        restore_discard(options->directory);
+    }
+    int result = run_node(options, config, options->directory);
+    if (result != RESTORE_NOW) {
+        return result;
+    }
+    struct monitor *monitor = begin_preparing(options);
+    options->restore_file = options->first_backup;
+    options->first_backup = NULL;
+    restore_discard(options->directory);
+    result = run_restore(options, config);
+    options->restore_clock = 0;
+    monitor_destroy(&monitor);
+    return result == EXIT_OK ? run_node(options, config, options->directory) : result;
+}
+
+static int run_cluster_node(struct kvd_options *options)
 {
     struct node_config *config = kv_alloc_zero(1, sizeof *config);
     struct node_config_error error = {{0}};
@@ -362,35 +462,16 @@ static int run_cluster_node(const struct kvd_options *options)
     if (status != STATUS_OK) {
         fprintf(stderr, "kvd: %s\n", error.text);
     } else if (node_config_find(config, (kv_node_id){(uint16_t)options->node}) == NULL) {
-        fprintf(stderr, "kvd: %s has no node %lu\n", options->config_path, options->node);
+        if (options->or_join) {
+            result = run_or_joined(options, config);
+        } else {
+            fprintf(stderr, "kvd: %s has no node %lu\n", options->config_path, options->node);
+        }
     } else if (options->restore_file != NULL) {
         result = run_restore(options, config);
     } else {
-        result = run_node(options, config, options->directory);
+        result = run_founder(options, config);
     }
-    kv_free(config);
-    return result;
-}
-
-static int run_joined(struct kvd_options *options)
-{
-    const struct join_settings settings = {options->join,
-                                           options->directory,
-                                           options->identity,
-                                           options->listen,
-                                           {(uint16_t)options->node}};
-    struct node_config *config = kv_alloc_zero(1, sizeof *config);
-    struct wire_directory *directory = kv_alloc(sizeof *directory);
-    struct node_error error = {{0}};
-    const enum status status = join_cluster(&settings, directory, config, &error);
-    int result = status == STATUS_INVALID ? EXIT_BAD_CONFIG : exit_status_of(status);
-    if (status == STATUS_OK) {
-        options->joins = directory;
-        result = run_node(options, config, options->directory);
-    } else {
-        monitor_log(NODE_ERROR, error.text, NULL);
-    }
-    kv_free(directory);
     kv_free(config);
     return result;
 }
@@ -424,7 +505,8 @@ int kvd_main(int argc, char **argv)
         return exit_status_of(check_directory(options.check_directory, stdout));
     }
     monitor_log_set_node(options.dev ? 1 : (uint32_t)options.node);
-    return options.dev            ? run_dev(&options)
-           : options.join != NULL ? run_joined(&options)
-                                  : run_cluster_node(&options);
+    return options.dev ? run_dev(&options)
+           : options.join != NULL
+               ? run_joined(&options, options.join, options.identity, /* file */ NULL)
+               : run_cluster_node(&options);
 }

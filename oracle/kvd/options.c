@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "multicast/base/failpoint.h"
+#include "multicast/wire/zones.h"
 #include "oracle/kvd/monitor/monitor_log.h"
 
 #define MIB    (UINT64_C(1) << 20)
@@ -97,6 +98,30 @@ static void set_election(struct kvd_options *options, const struct row *row, con
     }
 }
 
+static void set_stop_wait(struct kvd_options *options, const struct row *row, const char *value)
+{
+    (void)row;
+    char *unit = NULL;
+    const uint64_t count = strtoull(value, &unit, 10);
+    const uint64_t unit_s = strcmp(unit, "m") == 0 ? 60 : *unit == '\0' || strcmp(unit, "s") == 0;
+    if (*value < '0' || *value > '9' || unit_s == 0 || count > DAY_S / unit_s) {
+        usage_error("--stop-wait takes a time of up to a day, such as 90s or 10m, not '%s'", value);
+    }
+    options->stop_wait_us = count * unit_s * SECOND;
+}
+
+/* A scheduler fills these in, so a label that cannot be used must not keep the node down. */
+static void set_label(struct kvd_options *options, const struct row *row, const char *value)
+{
+    const bool is_zone = row->field == offsetof(struct kvd_options, zone);
+    const bool valid = is_zone ? wire_is_zone(value) : wire_is_machine(value);
+    if (!valid && *value != '\0') {
+        fprintf(stderr, "kvd: warning: --%s '%s' is ignored; use %s\n", row->name, value,
+                is_zone ? WIRE_ZONE_FORM : WIRE_MACHINE_FORM);
+    }
+    set_text(options, row, valid ? value : NULL);
+}
+
 static void set_workers(struct kvd_options *options, const struct row *row, const char *value)
 {
     options->workers_fixed = strcmp(value, "auto") != 0;
@@ -174,8 +199,18 @@ static const struct row table[] = {
     {"node", "N", "this node's id", NUMBER(node, KV_NODES_MAX, 1)},
     {"dir", "DIR", "the data directory; created if missing", TEXT(directory)},
     {"join", "HOST:PORT", "address of any node of the cluster; replaces --config", TEXT(join)},
+    {"or-join", NULL, "if the cluster file lacks this node: wait until it is added, and join",
+     FLAG(or_join)},
+    {"restore", "BACKUP", "load this backup if all nodes of the cluster file are new",
+     TEXT(first_backup)},
+    {"zone", "NAME", "report this zone to the cluster; empty: unknown", set_label,
+     offsetof(struct kvd_options, zone), 0, 0},
+    {"machine", "NAME", "report this machine to the cluster; empty: unknown", set_label,
+     offsetof(struct kvd_options, machine), 0, 0},
+    {"stop-wait", "TIME", "after SIGTERM, serve for up to TIME while a majority needs this node",
+     BY(set_stop_wait)},
     {"dev", NULL, "single-process cluster; without --dir, data is deleted at exit", FLAG(dev)},
-    {"listen", "HOST:PORT", "address to listen on, with --dev (127.0.0.1:7400) or --join",
+    {"listen", "HOST:PORT", "address to listen on, with --dev (127.0.0.1:7400) or a join",
      TEXT(listen)},
     {"partitions", "N", "with --dev: number of partitions (2)",
      NUMBER(partitions, KV_GROUPS_MAX - 1, 1)},
@@ -249,7 +284,8 @@ static const struct {
 } abbreviations[] = {
     {"lo", "log-mib-max"}, {"log", "log-mib-max"}, {"log-", "log-mib-max"}, {"p", "partitions"},
     {"t", "trace"},        {"tr", "trace"},        {"tra", "trace"},        {"se", "segment-mib"},
-    {"w", "workers"},      {"i", "identity"},
+    {"w", "workers"},      {"i", "identity"},      {"st", "state-gib-max"}, {"m", "monitor"},
+    {"r", "reserve-mib"},  {"re", "reserve-mib"},  {"res", "reserve-mib"},
 };
 #define ABBREVIATIONS (sizeof abbreviations / sizeof abbreviations[0])
 
@@ -333,8 +369,13 @@ static void check_options(const struct kvd_options *options)
     if (options->restore_file == NULL && options->restore_clock != 0) {
         usage_error("%s", "--clock is only for 'kvd restore'");
     }
-    if (options->restore_file == NULL && options->backup_key != NULL) {
-        usage_error("%s", "--backup-key is only for 'kvd restore' and 'kvd salvage'");
+    if ((options->or_join || options->first_backup != NULL) &&
+        (options->config_path == NULL || options->restore_file != NULL)) {
+        usage_error("%s", "--or-join and --restore are for a node that runs with --config");
+    }
+    if (options->restore_file == NULL && options->first_backup == NULL &&
+        options->backup_key != NULL) {
+        usage_error("%s", "--backup-key is only for --restore, 'kvd restore' and 'kvd salvage'");
     }
     if (options->join != NULL) {
         if (options->dev || options->config_path != NULL || options->restore_file != NULL ||
@@ -350,7 +391,7 @@ static void check_options(const struct kvd_options *options)
         }
     } else if (options->config_path == NULL || options->node == 0 || options->directory == NULL) {
         usage_error("%s", "--config, --node and --dir are required (or use --dev)");
-    } else if (options->listen != NULL || options->partitions != 0) {
+    } else if ((options->listen != NULL && !options->or_join) || options->partitions != 0) {
         usage_error("%s", "--listen and --partitions require --dev");
     }
 }

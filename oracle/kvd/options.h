@@ -16,7 +16,10 @@ struct kvd_options {
     const struct wire_directory *joins; /* what came of `join` */
     const char *check_directory;        /* kvd check */
     const char *restore_file;           /* kvd restore */
-    const char *backup_key;
+    const char *first_backup;           /* --restore */
+    const char *backup_key, *zone, *machine;
+    uint64_t stop_wait_us;
+    bool or_join;
     uint64_t restore_clock;
     uint64_t node, partitions;
     enum net_transport transport;

@@ -48,4 +48,10 @@ expect 0 "$old/kvctl" get "${one[1]}" --timeout 20s
 expect 0 kvctl cluster resume 4 5 6
 expect 0 kvctl unlock "$token" --timeout 60s
 expect 0 wait "$holder" $!
+
+say "a node stays parked when it changes the cluster map"
+await 60 status_is '.level >= 18'
+expect 0 kvctl node shrink 5 --timeout 120s
+expect 0 "$old/kvctl" rebalance off
+same "node 6" parked "$(kvctl node list -o json | strict_jq -r '.nodes[5].state')"
 done_

@@ -546,11 +546,15 @@ void wire_random_message(struct wire_random *random, enum wire_message_kind kind
                                               wire_random_number(random, 1) == 1};
         return;
     case WIRE_MESSAGE_PING:
-        ret->as.ping = (struct wire_ping){.started_us = any64(random),
-                                          .sent_us = any64(random),
-                                          .echo_us = any64(random),
-                                          .held_us = any64(random),
-                                          .longest_us = any32(random)};
+        ret->as.ping =
+            (struct wire_ping){.started_us = any64(random),
+                               .sent_us = any64(random),
+                               .echo_us = any64(random),
+                               .held_us = any64(random),
+                               .longest_us = any32(random),
+                               .stop = (enum wire_stop)wire_random_number(random, WIRE_STOP_GOES),
+                               .serves = {any64(random)},
+                               .zone = "a"};
         for (size_t i = 0; i < WIRE_NODE_SET_WORDS; i++) {
             ret->as.ping.reached.words[i] = any64(random);
             ret->as.ping.bad.words[i] = any64(random);

@@ -76,6 +76,16 @@ static const struct kvctl_command commands[] = {
     {"node even", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(REPLICAS)),
      KVCTL_ELASTIC_NODE_EVEN, kvctl_run_elastic,
      "spread the replicas evenly over the running nodes", "\n  kvctl node even --replicas 3\n"},
+    {"node resize", "N [PATTERN]", 1, 2, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(REPLICAS)),
+     KVCTL_ELASTIC_NODE_RESIZE, kvctl_run_elastic, "spread the replicas over the nodes 1 to N",
+     "Missing nodes are added at PATTERN, a HOST:PORT with %d for the id, and are waited for. "
+     "Nodes above N are parked: they lose their replicas, but keep their ids and can return. The "
+     "command may be repeated.\n"
+     "\n"
+     "  kvctl node resize 5 'kv-%d.kv:7400'\n"},
+    {"node shrink", "N", 1, 1, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(REPLICAS)),
+     KVCTL_ELASTIC_NODE_SHRINK, kvctl_run_elastic, "park the nodes above N, and add none",
+     "\n  kvctl node shrink 3\n"},
     {"node label", "NODE [MACHINE]", 1, 2,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(MACHINE), KVCTL_WITH(ZONE)), KVCTL_ELASTIC_NODE_LABEL,
      kvctl_run_elastic, "record the machine and zone of a node",

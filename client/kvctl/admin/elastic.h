@@ -18,6 +18,8 @@
     X(NODE_ADD, node_add)                                                                          \
     X(NODE_REMOVE, node_remove)                                                                    \
     X(NODE_EVEN, node_even)                                                                        \
+    X(NODE_RESIZE, node_resize)                                                                    \
+    X(NODE_SHRINK, node_shrink)                                                                    \
     X(NODE_LABEL, node_label)                                                                      \
     X(NODE_LIST, node_list)                                                                        \
     X(LEADER_PREFER, leader_prefer)                                                                \
@@ -89,6 +91,16 @@ void kvctl_elastic_result(const struct kvctl_elastic *elastic, json_t *json, con
  * until it has `size`. False: there are too few. */
 bool kvctl_fill_group(const struct kvctl_elastic *elastic, struct wire_wanted *wanted,
                       uint32_t group, uint32_t size);
+
+/* All groups get the size that is asked for, or keep theirs, without this node. */
+enum kvctl_exit kvctl_size_groups(const struct kvctl_elastic *elastic, struct wire_wanted *wanted,
+                                  kv_node_id without);
+
+/* Wait until a node is out; without one, until all groups have their members. */
+enum kvctl_exit kvctl_watch_members(struct kvctl_elastic *elastic, kv_node_id leaving);
+
+/* Set elastic->endpoint to an address at which no other kvd runs. */
+enum kvctl_exit kvctl_read_endpoint(struct kvctl_elastic *elastic, const char *word);
 
 /* elastic_zones.c: give the node that is added the labels of the options. Once nodes have labels
  * of a kind, it needs one too. */

@@ -89,9 +89,8 @@ bool kvctl_fill_group(const struct kvctl_elastic *elastic, struct wire_wanted *w
     return true;
 }
 
-/* All groups get the size that is asked for, or keep theirs, without this node. */
-static enum kvctl_exit resize(const struct kvctl_elastic *elastic, struct wire_wanted *wanted,
-                              kv_node_id without)
+enum kvctl_exit kvctl_size_groups(const struct kvctl_elastic *elastic, struct wire_wanted *wanted,
+                                  kv_node_id without)
 {
     const struct kvctl_options *options = elastic->options;
     for (uint32_t g = 0; g < wanted->group_count; g++) {
@@ -133,8 +132,7 @@ static uint32_t groups_done(const struct wire_directory *directory, kv_node_id *
     return done;
 }
 
-/* Until a node is out; without one, until all groups have their members. */
-static enum kvctl_exit watch_members(struct kvctl_elastic *elastic, kv_node_id leaving)
+enum kvctl_exit kvctl_watch_members(struct kvctl_elastic *elastic, kv_node_id leaving)
 {
     const struct wire_wanted *wanted = &elastic->directory.wanted;
     enum kvctl_exit code = KVCTL_EXIT_OK;
@@ -206,7 +204,7 @@ static bool is_taken(const struct kvctl_elastic *elastic, kv_node_id *ret)
     return taken;
 }
 
-static enum kvctl_exit read_endpoint(struct kvctl_elastic *elastic, const char *word)
+enum kvctl_exit kvctl_read_endpoint(struct kvctl_elastic *elastic, const char *word)
 {
     static const char letters[] =
         "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_:/[]%";
@@ -245,6 +243,11 @@ static enum kvctl_exit edit_add(struct kvctl_elastic *elastic, struct wire_wante
     uint16_t last = KV_NODES_MAX;
     while (last > 0 && wanted->nodes[last].state == WIRE_NODE_NONE) {
         last--;
+    }
+    if (there.value != 0 && wanted->nodes[there.value].state == WIRE_NODE_PARKED) {
+        elastic->added = there;
+        wanted->nodes[there.value].state = WIRE_NODE_IN;
+        return kvctl_label_added(elastic, wanted);
     }
     if (there.value != 0) {
         return kvctl_fail(elastic->options, KVCTL_EXIT_CONDITION,
@@ -300,7 +303,7 @@ static void tell_added(const struct kvctl_elastic *elastic)
 
 enum kvctl_exit kvctl_node_add(struct kvctl_elastic *elastic)
 {
-    enum kvctl_exit code = read_endpoint(elastic, elastic->arguments.words[0]);
+    enum kvctl_exit code = kvctl_read_endpoint(elastic, elastic->arguments.words[0]);
     code = code == KVCTL_EXIT_OK ? kvctl_elastic_change(elastic, edit_add) : code;
     if (code == KVCTL_EXIT_OK) {
         tell_added(elastic);
@@ -388,7 +391,8 @@ static enum kvctl_exit edit_remove(struct kvctl_elastic *elastic, struct wire_wa
                 "has a wrong address, remove or replace that node (see 'kvctl node list')",
                 elastic->command->name, elastic->subject);
         }
-        code = elastic->added.value == 0 || kv_node_equal(elastic->added, leaving)
+        code = elastic->added.value == 0 || kv_node_equal(elastic->added, leaving) ||
+                       wanted->nodes[elastic->added.value].state == WIRE_NODE_PARKED
                    ? edit_add(elastic, wanted)
                    : kvctl_label_added(elastic, wanted);
         for (uint32_t g = 0; g < wanted->group_count && code == KVCTL_EXIT_OK; g++) {
@@ -396,14 +400,14 @@ static enum kvctl_exit edit_remove(struct kvctl_elastic *elastic, struct wire_wa
             wire_config_remove(&others, leaving);
             if (wire_wanted_crowding(wanted, &others, elastic->added) == 0) {
                 swap_voter(&wanted->voters[g], leaving, elastic->added);
-            } /* else resize() finds the best node */
+            } /* else kvctl_size_groups() finds the best node */
         }
     } else {
         elastic->stays = KV_NODE_NONE;
         code = cancel_replacement(elastic, wanted, leaving);
     }
-    node->state = node->state == WIRE_NODE_IN ? WIRE_NODE_LEAVING : node->state;
-    return code == KVCTL_EXIT_OK ? resize(elastic, wanted, leaving) : code;
+    node->state = node->state == WIRE_NODE_OUT ? WIRE_NODE_OUT : WIRE_NODE_LEAVING;
+    return code == KVCTL_EXIT_OK ? kvctl_size_groups(elastic, wanted, leaving) : code;
 }
 
 static void warn_of_the_dead(const struct kvctl_elastic *elastic)
@@ -424,8 +428,9 @@ enum kvctl_exit kvctl_node_remove(struct kvctl_elastic *elastic)
     const struct kvctl_arguments arguments = elastic->arguments;
     enum kvctl_exit code =
         kvctl_elastic_number(elastic, arguments.words[0], KV_NODES_MAX, &elastic->subject);
-    code = code == KVCTL_EXIT_OK && arguments.count > 1 ? read_endpoint(elastic, arguments.words[1])
-                                                        : code;
+    code = code == KVCTL_EXIT_OK && arguments.count > 1
+               ? kvctl_read_endpoint(elastic, arguments.words[1])
+               : code;
     warn_of_the_dead(elastic);
     code = code == KVCTL_EXIT_OK ? kvctl_elastic_change(elastic, edit_remove) : code;
     if (code == KVCTL_EXIT_OK && elastic->stays.value != 0) {
@@ -438,8 +443,9 @@ enum kvctl_exit kvctl_node_remove(struct kvctl_elastic *elastic)
         !kvctl_elastic_is_up(elastic, elastic->added)) {
         tell_added(elastic);
     }
-    code = code == KVCTL_EXIT_OK ? watch_members(elastic, (kv_node_id){(uint16_t)elastic->subject})
-                                 : code;
+    code = code == KVCTL_EXIT_OK
+               ? kvctl_watch_members(elastic, (kv_node_id){(uint16_t)elastic->subject})
+               : code;
     if (code == KVCTL_EXIT_OK) {
         kvctl_elastic_result(
             elastic, json_pack("{si ss}", "node", elastic->subject, "state", "out"),
@@ -473,7 +479,7 @@ static kv_node_id worth_moving(const struct kvctl_elastic *elastic,
 
 static enum kvctl_exit edit_even(struct kvctl_elastic *elastic, struct wire_wanted *wanted)
 {
-    const enum kvctl_exit code = resize(elastic, wanted, KV_NODE_NONE);
+    const enum kvctl_exit code = kvctl_size_groups(elastic, wanted, KV_NODE_NONE);
     for (bool changed = code == KVCTL_EXIT_OK; changed;) {
         changed = false;
         for (uint32_t g = 0; g < wanted->group_count; g++) {
@@ -491,7 +497,7 @@ enum kvctl_exit kvctl_node_even(struct kvctl_elastic *elastic)
 {
     warn_of_the_dead(elastic);
     enum kvctl_exit code = kvctl_elastic_change(elastic, edit_even);
-    code = code == KVCTL_EXIT_OK ? watch_members(elastic, KV_NODE_NONE) : code;
+    code = code == KVCTL_EXIT_OK ? kvctl_watch_members(elastic, KV_NODE_NONE) : code;
     kvctl_elastic_ask(elastic);
     return code == KVCTL_EXIT_OK ? kvctl_node_list(elastic) : code;
 }
@@ -501,7 +507,7 @@ enum kvctl_exit kvctl_node_even(struct kvctl_elastic *elastic)
 static void list_node(const struct kvctl_elastic *elastic, kv_node_id node,
                       struct kvctl_table *table, json_t *list)
 {
-    static const char *const states[] = {"", "in", "leaving", "out"};
+    static const char *const states[] = {"", "in", "leaving", "out", "parked"};
     const struct wire_directory *directory = &elastic->directory;
     const struct wire_directory_node *entry = &directory->wanted.nodes[node.value];
     const bool up = kvctl_elastic_is_up(elastic, node);
@@ -518,7 +524,7 @@ static void list_node(const struct kvctl_elastic *elastic, kv_node_id node,
     kvctl_table_add(table, "%s", entry->endpoint);
     const char *lacked = kvctl_procedures_lacked(elastic, node);
     kvctl_table_add(table, "%s%s%s%s", states[entry->state],
-                    up || entry->state == WIRE_NODE_OUT ? "" : ",silent",
+                    up || wire_directory_is_away(directory, node) ? "" : ",silent",
                     lacked == NULL ? "" : ",lacks-procedures:", lacked == NULL ? "" : lacked);
     kvctl_table_add(table, "%d", members);
     kvctl_table_add(table, "%d", leads);

@@ -81,7 +81,8 @@ static bool admits_node(const struct node *node, kv_node_id id, bool as_peer)
 {
     const enum wire_node_state state = node->directory.copy.wanted.nodes[id.value].state;
     return state != WIRE_NODE_OUT &&
-           (node->links.of[id.value].endpoint[0] != '\0' || (as_peer && state == WIRE_NODE_NONE));
+           (node->links.of[id.value].endpoint[0] != '\0' ||
+            (as_peer && (state == WIRE_NODE_NONE || state == WIRE_NODE_PARKED)));
 }
 
 static bool admits(struct node *node, struct net_route *route, kv_node_id from, bool as_peer)

@@ -252,8 +252,9 @@ static void follow_addresses(struct node *node, const struct wire_wanted *next)
         if (next->nodes[id].state == WIRE_NODE_OUT && before->state != WIRE_NODE_OUT) {
             node->directory.of[id].heard_at = node->now;
             node_report(node, "node %u was removed from the cluster", (unsigned)id);
-        } else if (id != node->self.value &&
-                   strcmp(before->endpoint, next->nodes[id].endpoint) != 0) {
+        } else if ((id != node->self.value &&
+                    strcmp(before->endpoint, next->nodes[id].endpoint) != 0) ||
+                   (before->state == WIRE_NODE_PARKED && node->links.of[id].endpoint[0] == '\0')) {
             (void)!node_links_set(node, (kv_node_id){id}, next->nodes[id].endpoint);
         }
     }
@@ -317,7 +318,27 @@ static bool is_address(const char *endpoint)
     return names_parse(endpoint, &parsed) && !names_is_wildcard(&parsed);
 }
 
-/* What no person has to say: that a node has left or moved, or is labelled in the file. */
+/* [N12] A node that reports a label is the authority on it. Returns whether it has changed. */
+static bool label_as_told(const struct node *node, uint16_t id, struct wire_directory_node *entry)
+{
+    const struct node_mesh *mesh = &node->pings.mesh;
+    const struct wire_ping *told = id == node->self.value ? &mesh->own : &mesh->of[id].told;
+    if (entry->state != WIRE_NODE_IN || node->level.in_force.number < WIRE_LEVEL_PARKING) {
+        return false;
+    }
+    const bool zone = wire_is_zone(told->zone) && strcmp(entry->zone, told->zone) != 0;
+    const bool machine =
+        wire_is_machine(told->machine) && strcmp(entry->machine, told->machine) != 0;
+    if (zone) {
+        memcpy(entry->zone, told->zone, sizeof entry->zone);
+    }
+    if (machine) {
+        memcpy(entry->machine, told->machine, sizeof entry->machine);
+    }
+    return zone || machine;
+}
+
+/* What no person has to say: that a node has left or moved, or has labels. */
 static void maybe_change(struct node *node, struct node_member *oracle)
 {
     struct node_directory *directory = &node->directory;
@@ -328,9 +349,9 @@ static void maybe_change(struct node *node, struct node_member *oracle)
         if (entry->state == WIRE_NODE_LEAVING && !is_member_anywhere(node, (kv_node_id){id})) {
             entry->state = WIRE_NODE_OUT;
         } else if (entry->state == WIRE_NODE_IN && strcmp(entry->endpoint, said) != 0 &&
-                   is_address(said)) {
+                   is_address(said) && directory->copy.wanted.version > 0) {
             memcpy(entry->endpoint, said, sizeof entry->endpoint);
-        } else {
+        } else if (!label_as_told(node, id, entry)) {
             continue;
         }
         next->wanted.version = directory->copy.wanted.version + 1;
@@ -364,7 +385,9 @@ static void look_at_oracle(struct node *node)
         learn(node, truth);
         tell_all(directory);
     }
-    if (leads && truth->wanted.version > 0 && kv_instant_reached(directory->change_at, node->now)) {
+    /* [N2] The first change must not undo the settings of a restored oracle. */
+    if (leads && (truth->wanted.version > 0 || truth->moves <= directory->copy.moves) &&
+        kv_instant_reached(directory->change_at, node->now)) {
         directory->change_at = kv_instant_add(node->now, CHANGE_US);
         maybe_change(node, oracle);
     }
@@ -409,7 +432,7 @@ void node_directory_on_news(struct node *node, kv_node_id from, const struct wir
 void node_directory_on_stranger(struct node *node, kv_node_id from)
 {
     const struct wire_directory_node *entry = &node->directory.copy.wanted.nodes[from.value];
-    if (entry->state == WIRE_NODE_OUT) {
+    if (entry->state == WIRE_NODE_OUT || entry->state == WIRE_NODE_PARKED) {
         node->directory.of[from.value].heard_at = node->now;
         (void)!node_links_set(node, from, entry->endpoint);
     }
@@ -430,7 +453,7 @@ static void spread(struct node *node)
         directory->of[directory->round].due = true;
     }
     for (uint16_t id = 1; id <= node->links.last; id++) {
-        if (directory->copy.wanted.nodes[id].state == WIRE_NODE_OUT &&
+        if (wire_directory_is_away(&directory->copy, (kv_node_id){id}) &&
             node->links.of[id].endpoint[0] != '\0' &&
             kv_instant_reached(kv_instant_add(directory->of[id].heard_at, FAREWELL_US),
                                node->now)) {

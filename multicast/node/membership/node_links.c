@@ -26,7 +26,7 @@ static bool is_peer(const struct node *node, uint16_t id)
 
 static bool is_in(const struct node *node, uint16_t id)
 {
-    return node->directory.copy.wanted.nodes[id].state != WIRE_NODE_OUT;
+    return !wire_directory_is_away(&node->directory.copy, (kv_node_id){id});
 }
 
 enum status node_links_set(struct node *node, kv_node_id peer, const char *endpoint)

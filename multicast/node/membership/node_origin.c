@@ -22,6 +22,15 @@
 /* A node of another cluster that has been silent for so long has been stopped. */
 #define RIVAL_US 5000000
 
+/* Nodes that have agreed to restore say so for this time, so that all of them learn it. Then they
+ * are silent as long, because a node that is restored already would take them for different. */
+#define RESTORE_STEP_US UINT64_C(500000)
+
+static bool will_restore(const struct node *node)
+{
+    return node->origin.restore_at.us != KV_INSTANT_NEVER.us;
+}
+
 static bool has_id(const struct node *node)
 {
     return node->level.in_force.epoch.value != 0;
@@ -243,6 +252,9 @@ static bool may_be_new(const struct node *node)
 /* Whether a peer has said what the first phase needs, or the second. */
 static bool consents(const struct node *node, const struct node_origin_peer *peer, bool ready)
 {
+    if (!is_restored(node) && (node->origin.proposed_us != 0) != (peer->said.restore.cut_us != 0)) {
+        return false;
+    }
     return is_older_version(node, peer) ||
            (peer->told && !peer->has_id && difference_of(node, peer) == SAME &&
             (peer->said.ready || !ready));
@@ -274,7 +286,7 @@ static bool may_bootstrap(const struct node *node, kv_group_id group)
 {
     const struct wire_directory *copy = &node->directory.copy;
     return copy->wanted.version > 0 ? group.value > copy->partitions && map_is_confirmed(node)
-                                    : node->origin.agreed && !node->door.shy;
+                                    : node->origin.agreed && !node->door.shy && !will_restore(node);
 }
 
 static void tell(struct node *node, kv_node_id to, bool asks)
@@ -283,14 +295,19 @@ static void tell(struct node *node, kv_node_id to, bool asks)
     const bool is_founder =
         peer->told && peer->said.log == node->peers.witness.peers[to.value].tag.value;
     const bool is_new = may_be_new(node) && (is_founder || !has_served(node));
-    const struct wire_message message = {.kind = WIRE_MESSAGE_ORIGIN,
-                                         .to = to,
-                                         .as.origin = {.restore = node->origin.restore,
-                                                       .layout = own_layout(node),
-                                                       .ready = node->origin.ready && is_new,
-                                                       .asks = asks,
-                                                       .log = log_id(node->log),
-                                                       .exists = peer->told && !is_new}};
+    const struct wire_restore proposal = {.cut_us = node->origin.proposed_us};
+    if (node->now.us + RESTORE_STEP_US > node->origin.restore_at.us) {
+        return;
+    }
+    const struct wire_message message = {
+        .kind = WIRE_MESSAGE_ORIGIN,
+        .to = to,
+        .as.origin = {.restore = is_restored(node) ? node->origin.restore : proposal,
+                      .layout = own_layout(node),
+                      .ready = node->origin.ready && is_new,
+                      .asks = asks,
+                      .log = log_id(node->log),
+                      .exists = peer->told && !is_new}};
     node_outbox_send_alone(&node->outbox, &message);
 }
 
@@ -304,6 +321,17 @@ static void ask_all(struct node *node)
     }
 }
 
+static void agree_to_restore(struct node *node)
+{
+    uint64_t clock_us = node->origin.proposed_us;
+    for (uint32_t i = 0; i < node->config->node_count; i++) {
+        const uint64_t theirs_us = peer_at(node, i)->said.restore.cut_us;
+        clock_us = theirs_us > clock_us ? theirs_us : clock_us;
+    }
+    *node->settings.ret_restore_clock = clock_us;
+    node->origin.restore_at = kv_instant_add(node->now, 2 * RESTORE_STEP_US);
+}
+
 /* Draw the conclusions from what is known now. */
 static void decide(struct node *node)
 {
@@ -314,6 +342,9 @@ static void decide(struct node *node)
         ask_all(node);
     }
     origin->agreed = origin->ready && may_be_new(node) && all_consent(node, true);
+    if (origin->agreed && origin->proposed_us != 0 && !will_restore(node)) {
+        agree_to_restore(node);
+    }
     for (uint32_t i = 0; i < node->member_count; i++) {
         struct node_member *member = &node->members[i];
         const bool may =
@@ -335,7 +366,11 @@ static void decide(struct node *node)
 void node_origin_open(struct node *node)
 {
     node->origin.leave_at = KV_INSTANT_NEVER;
+    node->origin.restore_at = KV_INSTANT_NEVER;
     node->origin.ready = has_history(node);
+    if (node->settings.ret_restore_clock != NULL && may_be_new(node) && !has_history(node)) {
+        node->origin.proposed_us = node_clock_physical().value;
+    }
     decide(node);
 }
 
@@ -360,7 +395,7 @@ void node_origin_on_message(struct node *node, const struct wire_frame_reader *f
     struct node_origin_peer *peer = &node->origin.of[frame->from.value];
     const enum difference before = difference_of(node, peer);
     const bool was_alike = is_alike(node, frame->from);
-    if (node->settings.level_max == 0) {
+    if (node->settings.level_max == 0 || will_restore(node)) {
         return;
     }
     peer->told = true;
@@ -427,6 +462,14 @@ void node_origin_tick(struct node *node)
     }
     decide(node);
     maybe_leave(node);
+    if (kv_instant_reached(node->origin.restore_at, node->now)) {
+        /* Its directory is about to be emptied, so it must not have joined anything meanwhile. */
+        const bool is_new = may_be_new(node) && !has_history(node);
+        node->failure =
+            file_fail(&node->failure_text, is_new ? STATUS_EXISTS : STATUS_END, "%s",
+                      is_new ? "all nodes agree that the cluster is new; restoring the backup"
+                             : "the cluster exists already; restarting without a restore");
+    }
     /* Nodes with data of version 0.1 do not ask: its nodes would count that as damaged frames. */
     const bool asks = has_id(node)
                           ? is_newcomer(node) && node->now.us - node->started.us < SILENT_US
@@ -452,8 +495,8 @@ static void note_waiting(const struct node *node, struct kv_buffer *ret)
     if (used > 0) {
         node_problem(ret, PROBLEM_BOOTSTRAP_WAITS,
                      "it has no data, and will not bootstrap until every node in its cluster "
-                     "file confirms that the cluster is new; start or reconnect node %.300s",
-                     list);
+                     "file confirms that the cluster is new; start or reconnect node %.300s%s",
+                     list, node->origin.proposed_us != 0 ? ", also with --restore" : "");
     }
 }
 

@@ -12,6 +12,9 @@
  * 3. A restored node exchanges nothing else with a peer until that has shown the same restore.
  * 4. An added partition is bootstrapped only after a majority of the oracle's replicas has sent its
  *    cluster map: an old map would not show that the partition exists already.
+ * 5. A node with --restore proposes a clock, as the `cut_us` of a restore without a backup. Such
+ *    nodes consent only to each other. Where they would bootstrap, they end and restore with the
+ *    highest clock. A node that has lost its disk later finds no such agreement, and rejoins.
  *
  * Threads. The node's own. */
 #ifndef MULTICAST_NODE_NODE_ORIGIN_H
@@ -26,6 +29,8 @@ struct node_origin {
     struct wire_restore restore; /* that this node's data come from; zero: none */
     bool borrowed;               /* from a peer, by an empty node; not in its IDENTITY yet */
     bool ready, agreed;          /* this node is ready; and so are all others */
+    uint64_t proposed_us;        /* the clock for a restore; 0: it wants none */
+    kv_instant restore_at;       /* when it ends for that; NEVER until all have agreed */
     kv_instant ask_at;
     kv_instant leave_at; /* most nodes differ from this new one, which exits then */
     struct node_origin_peer {

@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "multicast/node/membership/node_stop.h"
 #include "multicast/node/node_internal.h"
 
 /* Bad links that the problem names; `kvctl top` has the others. */
@@ -17,7 +18,7 @@
 static bool is_peer(const struct node *node, kv_node_id id)
 {
     return !kv_node_equal(id, node->self) && node->links.of[id.value].endpoint[0] != '\0' &&
-           node->directory.copy.wanted.nodes[id.value].state != WIRE_NODE_OUT;
+           !wire_directory_is_away(&node->directory.copy, id);
 }
 
 static void follow_relay(struct node *node, kv_node_id id)
@@ -68,10 +69,47 @@ static void tell_failures(struct node *node, struct node_member *member)
     }
 }
 
+static void describe_self(const struct node *node, struct wire_ping *own)
+{
+    const struct node_settings *settings = &node->settings;
+    own->stop = node->pings.stop;
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        const struct node_member *member = &node->members[i];
+        const struct raft *raft = order_raft(member->order);
+        if (raft_role(raft) != RAFT_LEARNER && !raft_is_blank(raft) && !raft_is_recovering(raft) &&
+            !member->doubt.doubted) {
+            own->serves.bits |= kv_group_set_of(member->group).bits;
+        }
+    }
+    (void)snprintf(own->zone, sizeof own->zone, "%s", settings->zone == NULL ? "" : settings->zone);
+    (void)snprintf(own->machine, sizeof own->machine, "%s",
+                   settings->machine == NULL ? "" : settings->machine);
+}
+
+bool node_pings_may_stop(struct node *node)
+{
+    const uint64_t waited_us = node->now.us - node->pings.stop_since.us;
+    for (uint32_t i = 0; i < node->member_count && node->settings.stop_wait_us > 0; i++) {
+        const struct node_member *member = &node->members[i];
+        if (!node_stop_is_needed(&node->pings.mesh, node->pings.stop_since, member->group,
+                                 raft_config(order_raft(member->order)))) {
+            continue;
+        }
+        if (waited_us >= node->settings.stop_wait_us) {
+            node_complain(node, NODE_WARN,
+                          "--stop-wait has run out; group %u may lose its majority",
+                          (unsigned)member->group.value);
+        }
+        return waited_us >= node->settings.stop_wait_us;
+    }
+    return true;
+}
+
 static void send_pings(struct node *node, const struct wire_node_set *peers)
 {
     struct node_mesh *mesh = &node->pings.mesh;
     node_mesh_begin_round(mesh, peers, node->now);
+    describe_self(node, &mesh->own);
     node->pings.unreached = unreached_groups(node);
     for (kv_node_id id = {1}; id.value <= node->links.last; id.value++) {
         follow_relay(node, id);

@@ -10,6 +10,8 @@
 
 struct node_pings {
     struct node_mesh mesh;
+    enum wire_stop stop;   /* what the PINGs announce */
+    kv_instant stop_since; /* when it began to wait */
     kv_instant look_at;
     kv_group_set unreached; /* groups of which no majority was reached at the last look */
     kv_instant failures_at; /* when the replicas are next told of failed groups */
@@ -17,6 +19,9 @@ struct node_pings {
 
 /* Every few milliseconds. */
 void node_pings_tick(struct node *node);
+
+/* While its stop WAITS: whether no group needs this node, or its time is up. */
+bool node_pings_may_stop(struct node *node);
 
 /* By node id. */
 void node_pings_facts(const struct node *node, struct node_link_facts ret[KV_NODES_MAX + 1]);

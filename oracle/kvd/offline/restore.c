@@ -281,9 +281,9 @@ static enum status make(struct restore *restore, const char *ending)
     return fail_file(restore, file_make_directory(NULL, path, &error), &error);
 }
 
-/* What a data directory has after a restore. */
-static const char *const parts_of_node[] = {"state",  "wal",       "LOCK",    "META",
-                                            "CLOSED", "DIRECTORY", "IDENTITY"};
+/* What a data directory has after a restore, or before it has joined a group. */
+static const char *const parts_of_node[] = {"state",  "wal",       "LOCK",     "META",
+                                            "CLOSED", "DIRECTORY", "IDENTITY", "PEERS"};
 #define PARTS_OF_NODE (sizeof parts_of_node / sizeof parts_of_node[0])
 
 /* kvd does not start while the emptied directory is there. */
@@ -366,6 +366,17 @@ bool restore_is_unfinished(const char *directory)
     struct file_path path;
     return file_path_join(&path, directory, RESTORE_INSIDE, NULL) == STATUS_OK &&
            access(path.text, F_OK) == 0;
+}
+
+void restore_discard(const char *directory)
+{
+    struct restore *restore = kv_alloc_zero(1, sizeof *restore);
+    restore->inside = true;
+    snprintf(restore->target.text, sizeof restore->target.text, "%s", directory);
+    snprintf(restore->making, sizeof restore->making, "%s/" RESTORE_INSIDE, restore->target.text);
+    (void)!file_make_directory(NULL, restore->making, NULL); /* or the restore will say so */
+    remove_unfinished(restore);
+    kv_free(restore);
 }
 
 /* The cluster file cannot say how many partitions the store began with. */

@@ -31,4 +31,8 @@ KV_MUST_CHECK enum status restore_node(const struct restore_settings *settings,
 /* Whether a restore into this directory was interrupted, so that it may hold half a node. */
 bool restore_is_unfinished(const char *directory);
 
+/* Empty a data directory that holds no data: that of a node that has never joined a group, or of an
+ * interrupted restore. Files that kvd has not made stay. */
+void restore_discard(const char *directory);
+
 #endif

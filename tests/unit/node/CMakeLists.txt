@@ -16,6 +16,7 @@ kv_test(unit node_outbox test_node_outbox.c
   LIBS kv_node -Wl,--wrap=net_server_send_peer,--wrap=net_server_waiting)
 kv_test(unit node_tuner test_node_tuner.c LIBS kv_node_tuner)
 kv_test(unit node_workers test_node_workers.c LIBS kv_node_workers)
+kv_test(unit node_stop test_node_stop.c LIBS kv_node)
 kv_test(unit node_mesh test_node_mesh.c LIBS kv_node_mesh)
 set(faked order_raft raft_snapshot_index raft_commit raft_last raft_term raft_role raft_config
   raft_durable raft_follower node_step_raft node_outbox_add)
