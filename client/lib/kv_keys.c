@@ -72,7 +72,7 @@ static bool try_file(kv_client *client, const char *path, uint64_t authority)
     struct kv_keys *keys = &client->keys;
     struct keys_error error;
     keys_drop(&keys->tried);
-    (void)file_has_changed(path, &keys->stamp);
+    (void)keys_have_changed(path, &keys->stamp);
     const enum status status = keys_load(path, &keys->tried, &error);
     if (status != STATUS_OK && (status != STATUS_NOT_FOUND || path == keys->path)) {
         keys->error = error;
@@ -230,7 +230,7 @@ void kv_keys_turn(kv_client *client, kv_instant now)
         return;
     }
     keys->look_at = kv_instant_add(now, LOOK_US);
-    if (file_has_changed(keys->path, &keys->stamp) ||
+    if (keys_have_changed(keys->path, &keys->stamp) ||
         (keys->retry_at.us != 0 &&
          (kv_instant_reached(keys->retry_at, now) || distrusts_any(client)))) {
         read_path(client, NULL);

@@ -87,7 +87,7 @@ const char *service_secret_read(const char *path, bft_secret *ret)
     struct stat about;
     const char *why = read_text(path, text);
     if (why == NULL && stat(path, &about) == 0 && (about.st_mode & S_IRWXO) != 0) {
-        why = "other users can read it; run chmod 600 on it";
+        why = "other users can read it; run chmod 600 on it" KEYS_SECRET_MODE_ADVICE;
     }
     if (why == NULL && !bft_secret_parse(value_of(text, "secret:"), ret)) {
         why = "it has no 'secret:' of 64 hex digits";

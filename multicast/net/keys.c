@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,6 +14,7 @@
 #include <xxhash.h>
 
 #include "multicast/base/limits.h"
+#include "multicast/file/file_stamp.h"
 #include "multicast/net/keys_internal.h"
 
 /* KEYS_CERTIFICATES_MAX large ones, also in UTF-16. */
@@ -115,13 +117,15 @@ bool keys_is_untimely(const struct keys_who *who, char ret[KEYS_UNTIMELY_BYTES])
     return early || now > who->ends_s;
 }
 
-/* PEM is ASCII, so without its zeros UTF-16 is the same text. */
-static enum status read_text(const char *path, gnutls_datum_t *text, struct keys_error *error)
+/* Append a file. PEM is ASCII, so without its zeros UTF-16 is the same text. */
+static enum status read_text(const char *path, bool is_private, gnutls_datum_t *text,
+                             struct keys_error *error)
 {
+    uint8_t *bytes = text->data + text->size;
     struct stat file;
     const int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     const ssize_t size =
-        fd < 0 || fstat(fd, &file) != 0 ? -1 : read(fd, text->data, FILE_BYTES_MAX);
+        fd < 0 || fstat(fd, &file) != 0 ? -1 : read(fd, bytes, FILE_BYTES_MAX - text->size);
     const int code = errno;
     if (fd >= 0) {
         (void)close(fd);
@@ -131,16 +135,70 @@ static enum status read_text(const char *path, gnutls_datum_t *text, struct keys
         return code == ENOENT || code == ENOTDIR ? STATUS_NOT_FOUND : STATUS_INVALID;
     }
     for (ssize_t i = 0; i < size; i++) {
-        text->data[text->size] = text->data[i];
-        text->size += text->data[i] != 0;
+        text->data[text->size] = bytes[i];
+        text->size += bytes[i] != 0;
     }
     text->data[text->size] = 0;
+    if (!is_private) {
+        return (file.st_mode & S_IWOTH) == 0
+                   ? STATUS_OK
+                   : keys_fail(error, "other users can change this certificate; run chmod 644 '%s'",
+                               path);
+    }
     return (file.st_mode & (S_IWGRP | S_IRWXO)) == 0
                ? STATUS_OK
                : keys_fail(error,
                            "other users can read or change this private key; run chmod 600 '%s' "
-                           "(or 640)",
+                           "(or 640)" KEYS_SECRET_MODE_ADVICE,
                            path);
+}
+
+/* The files of an identity directory; the private key is the first. */
+static const char *const parts[] = {"tls.key", "tls.crt", "ca.crt"};
+#define PARTS (sizeof parts / sizeof parts[0])
+
+static bool is_directory(const char *path)
+{
+    struct stat about;
+    return stat(path, &about) == 0 && S_ISDIR(about.st_mode);
+}
+
+/* A renewal between two reads gives a key without its certificate. That is refused, and the caller
+ * sees another change. */
+static enum status read_directory(const char *path, gnutls_datum_t *text, struct keys_error *error)
+{
+    enum status status = STATUS_OK;
+    for (size_t i = 0; i < PARTS && status == STATUS_OK; i++) {
+        char part[PATH_MAX + sizeof "/tls.key"];
+        (void)snprintf(part, sizeof part, "%s/%s", path, parts[i]);
+        status = read_text(part, /* is_private */ i == 0, text, error);
+        if (status == STATUS_NOT_FOUND) {
+            return keys_fail(error,
+                             "%s lacks %s; an identity directory needs tls.key, tls.crt and ca.crt",
+                             path, parts[i]);
+        }
+        if (text->size < FILE_BYTES_MAX) { /* its last line may lack a line end */
+            text->data[text->size++] = '\n';
+            text->data[text->size] = 0;
+        }
+    }
+    return status;
+}
+
+bool keys_have_changed(const char *path, uint64_t *stamp)
+{
+    if (path == NULL || !is_directory(path)) {
+        return file_has_changed(path, stamp);
+    }
+    const uint64_t before = *stamp;
+    uint64_t stamps[PARTS] = {0};
+    for (size_t i = 0; i < PARTS; i++) {
+        char part[PATH_MAX + sizeof "/tls.key"];
+        (void)snprintf(part, sizeof part, "%s/%s", path, parts[i]);
+        (void)file_has_changed(part, &stamps[i]);
+    }
+    *stamp = XXH3_64bits(stamps, sizeof stamps);
+    return *stamp != before;
 }
 
 enum status keys_parse(const char *path, const gnutls_datum_t *text, struct keys *keys,
@@ -172,7 +230,8 @@ enum status keys_read(const char *path, struct keys **ret, struct keys_error *er
         (void)keys_fail(error, "%s: out of memory", path);
         return STATUS_INVALID;
     }
-    enum status status = read_text(path, &text, error);
+    enum status status = is_directory(path) ? read_directory(path, &text, error)
+                                            : read_text(path, /* is_private */ true, &text, error);
     status = status == STATUS_OK ? keys_parse(path, &text, *ret, error) : status;
     explicit_bzero(text.data, FILE_BYTES_MAX);
     free(text.data);

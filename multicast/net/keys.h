@@ -2,7 +2,8 @@
 /* keys: who somebody is, and the file that proves it (docs/security.md).
  *
  * A key file is PEM: a private key, its certificate, and those of the trusted authorities, in any
- * order. The subject of a certificate is O=<cluster>, OU=node or user, CN=<id or name>.
+ * order. The subject of a certificate is O=<cluster>, OU=node or user, CN=<id or name>. A
+ * directory with tls.key, tls.crt and ca.crt, as Kubernetes mounts a Secret, counts as one file.
  *
  * Threads.    One at a time for keys and all links that use them.
  * Ownership.  Keys are counted: each load or keep is ended by a drop. What they return is valid as
@@ -48,6 +49,12 @@ struct keys;
 
 /* STATUS_NOT_FOUND; STATUS_INVALID: others may read it, it is not whole, or not valid now. */
 KV_MUST_CHECK enum status keys_load(const char *path, struct keys **ret, struct keys_error *error);
+
+/* As file_has_changed, but of a directory it looks at the three files. */
+bool keys_have_changed(const char *path, uint64_t *stamp);
+
+/* Ends the advice to run chmod, which cannot change a mounted Secret. */
+#define KEYS_SECRET_MODE_ADVICE "; for a Kubernetes Secret, set defaultMode: 0440 and an fsGroup"
 
 /* Both take NULL. */
 struct keys *keys_keep(struct keys *keys);

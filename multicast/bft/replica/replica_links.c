@@ -5,7 +5,6 @@
 
 #include "multicast/bft/counter/counter_sodium.h"
 #include "multicast/bft/replica/replica_internal.h"
-#include "multicast/file/file_stamp.h"
 
 /* Frames handled in one turn. Verifying their signatures takes at most 20 ms. */
 #define TURN_FRAMES_MAX 256
@@ -37,7 +36,7 @@ enum status replica_secure(struct replica *replica, struct file_error *error)
         return STATUS_OK;
     }
     const bool is_loaded = replica->figures.certificate_expiry_timestamp_seconds != 0;
-    if (!file_has_changed(path, &replica->key_stamp) && is_loaded) {
+    if (!keys_have_changed(path, &replica->key_stamp) && is_loaded) {
         return STATUS_OK;
     }
     if (keys_load(path, &keys, &failure) != STATUS_OK) {

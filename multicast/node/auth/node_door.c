@@ -8,7 +8,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "multicast/file/file_stamp.h"
 #include "multicast/node/node_internal.h"
 
 #define MARK_FILE "CLOSED"
@@ -162,7 +161,7 @@ enum status node_door_decide(struct node *node, struct node_error *error)
     if (settings->key_path == NULL) {
         return STATUS_OK;
     }
-    const bool has_key = file_has_changed(settings->key_path, &door->key_stamp);
+    const bool has_key = keys_have_changed(settings->key_path, &door->key_stamp);
     door->marked = file_path_join(&mark, settings->directory, MARK_FILE, NULL) == STATUS_OK &&
                    access(mark.text, F_OK) == 0;
     door->wanted = settings->security != NODE_SECURITY_UNSAID ? settings->security
@@ -280,8 +279,8 @@ void node_door_look(struct node *node)
     }
     const enum node_security wanted =
         said(node) == NODE_SECURITY_UNSAID ? door->wanted : said(node);
-    const bool new_key =
-        wanted != NODE_SECURITY_NONE && file_has_changed(node->settings.key_path, &door->key_stamp);
+    const bool new_key = wanted != NODE_SECURITY_NONE &&
+                         keys_have_changed(node->settings.key_path, &door->key_stamp);
     if (new_key || wanted != door->wanted ||
         (door->trouble.text[0] != '\0' && kv_instant_reached(door->retry_at, node->now))) {
         follow(node, wanted, new_key);
