@@ -28,7 +28,15 @@
 /* Between two looks at the file of --addresses. */
 #define ORPHAN_LOOK_S 1
 
-#define DAY_S         86400
+/* Between two looks at the files of --tls-cert and --tls-key. */
+#define RELOAD_S 1
+
+/* Commands in flight at a signal have so long: more than their default timeout, and less than the
+ * 10 s after which Docker kills. */
+#define DRAIN_US_MAX 7000000
+#define DRAIN_LOOK_S 0.01
+
+#define DAY_S        86400
 
 /* By itself glibc gives many threads an arena each, and lets each keep tens of MiB that were freed.
  * With these, the memory of a large request goes back to the system, and the budget holds. */
@@ -36,7 +44,7 @@
 #define MAPPED_BYTES_MIN    (4 * 1024 * 1024)
 #define UNTRIMMED_BYTES_MAX (16 * 1024 * 1024)
 
-/* X(NAME, "name", "ARGUMENT", "help"); the listeners come first. */
+/* X(NAME, "name", "ARGUMENT" or "", "help"); the listeners come first. */
 #define OPTION_MAP(X)                                                                              \
     X(REDIS, "redis", "HOST:PORT", "serve the Redis protocol; port 0 picks a free port")           \
     X(HTTP, "http", "HOST:PORT", "serve HTTP")                                                     \
@@ -50,6 +58,7 @@
       "serve clients that do not log in as this user; loopback only")                              \
     X(CERTIFICATE, "tls-cert", "FILE", "PEM certificate for TLS on the Redis and HTTP listeners")  \
     X(KEY, "tls-key", "FILE", "its private key")                                                   \
+    X(PLAINTEXT, "plaintext", "", "allow any address without TLS; every client must log in")       \
     X(ORIGIN, "allow-origin", "ORIGIN", "origin allowed by CORS, such as https://example.org")     \
     X(HOST, "allow-host", "NAME,...", "also accept this HTTP Host, for use behind a proxy")        \
     X(PAGING, "paging", "on|off", "Redis collections above 1 MiB; default: on in a new cluster")   \
@@ -65,7 +74,8 @@ enum option_name {
 };
 
 static const struct option names[] = {
-#define X(NAME, name, argument, help) {name, required_argument, NULL, OPTION_##NAME},
+#define X(NAME, name, argument, help)                                                              \
+    {name, sizeof(argument) > 1 ? required_argument : no_argument, NULL, OPTION_##NAME},
     OPTION_MAP(X)
 #undef X
     /* These abbreviations are older than --allow-host. */
@@ -88,6 +98,7 @@ struct program {
     int listeners[LISTENERS];
     struct kv_buffer addresses; /* a line for each listener */
     struct kv_buffer hosts;     /* of all --allow-host */
+    uint64_t drain_end_us;      /* of kv_now_us */
     struct server *redis;
     struct http *http;
     struct zeromq_server *zeromq;
@@ -131,7 +142,7 @@ static void read_options(struct program *program, int argc, char **argv)
     const char **options = program->options;
     int option;
     while ((option = getopt_long(argc, argv, "h", names, NULL)) >= 0 && option < OPTIONS) {
-        options[option] = optarg;
+        options[option] = option == OPTION_PLAINTEXT ? "" : optarg;
         if (option == OPTION_HOST) {
             add_hosts(program, optarg);
         }
@@ -206,6 +217,12 @@ static void load_tls(struct program *program)
     if ((certificate == NULL) != (key == NULL)) {
         fail(EXIT_USAGE, "--tls-cert and --tls-key", "give both");
     }
+    program->gate.plaintext = program->options[OPTION_PLAINTEXT] != NULL;
+    if (program->gate.plaintext && (key != NULL || program->options[OPTION_ANONYMOUS] != NULL ||
+                                    program->options[OPTION_ZEROMQ] != NULL)) {
+        fail(EXIT_USAGE, "--plaintext",
+             "it means logins without TLS; omit --tls-cert, --anonymous and --zeromq");
+    }
     if (key != NULL && !gate_tls_load(&program->tls, certificate, key, &error)) {
         fail(EXIT_FAILURE, "TLS", error.text);
     }
@@ -216,7 +233,8 @@ static void open_accounts(struct program *program)
 {
     const char *user = program->options[OPTION_ANONYMOUS];
     struct gate *gate = &program->gate;
-    gate_accounts_open(gate, /* open */ !program->exposed && user == NULL);
+    /* The proxy of a service mesh brings remote clients to a loopback listener. */
+    gate_accounts_open(gate, /* open */ !program->exposed && !gate->plaintext && user == NULL);
     const kv_status status =
         user == NULL ? KV_OK : gate_login(gate, user, /* password */ NULL, &gate->anonymous);
     if (status != KV_OK) {
@@ -232,7 +250,8 @@ static void open_accounts(struct program *program)
 
 static void open_listeners(struct program *program)
 {
-    const bool may_expose = program->gate.tls != NULL && program->options[OPTION_ANONYMOUS] == NULL;
+    const bool may_expose = (program->gate.tls != NULL || program->gate.plaintext) &&
+                            program->options[OPTION_ANONYMOUS] == NULL;
     const char *const schemes[LISTENERS] = {"", program->gate.tls == NULL ? "http://" : "https://",
                                             "tcp://"};
     for (int listener = 0; listener < LISTENERS; listener++) {
@@ -310,12 +329,43 @@ static void expiry_cb(struct ev_loop *loop, ev_timer *daily, int events)
     (void)loop, (void)events;
     const struct program *program = daily->data;
     kv_client *client = NULL;
-    warn_of_expiry("--tls-cert (read at startup only)", program->tls.ends_s);
+    warn_of_expiry("--tls-cert", program->tls.ends_s);
     if (gate_account_take(program->gate.own, &client) == KV_OK) {
         (void)kv_client_run(client, 0); /* it reads a renewed file */
         warn_of_expiry("its identity file", kv_client_key_ends(client));
         gate_account_give(program->gate.own, &client);
     }
+}
+
+static void reload_cb(struct ev_loop *loop, ev_timer *reload, int events)
+{
+    (void)loop, (void)events;
+    gate_tls_reload(reload->data);
+}
+
+static void drain_cb(struct ev_loop *loop, ev_timer *look, int events)
+{
+    (void)events;
+    const struct program *program = look->data;
+    const bool redis = server_drain(program->redis), http = http_drain(program->http);
+    if (redis && http && zeromq_server_is_drained(program->zeromq)) {
+        ev_break(loop, EVBREAK_ALL);
+    } else if (kv_now_us() >= program->drain_end_us) {
+        fputs("kvgate: exiting with unanswered commands; they may have been executed\n", stderr);
+        ev_break(loop, EVBREAK_ALL);
+    }
+}
+
+/* Another signal ends it early. */
+static void drain(struct program *program, struct ev_loop *loop)
+{
+    ev_timer look = {.data = program};
+    program->gate.draining = true;
+    program->drain_end_us = kv_now_us() + DRAIN_US_MAX;
+    ev_timer_init(&look, drain_cb, DRAIN_LOOK_S, DRAIN_LOOK_S);
+    ev_timer_start(loop, &look);
+    ev_run(loop, 0);
+    ev_timer_stop(loop, &look);
 }
 
 static void serve(struct program *program, struct ev_loop *loop)
@@ -325,6 +375,11 @@ static void serve(struct program *program, struct ev_loop *loop)
     ev_signal interrupt, terminate;
     ev_timer look = {.data = (void *)file};
     ev_timer daily = {.data = program};
+    ev_timer reload = {.data = &program->tls};
+    ev_timer_init(&reload, reload_cb, RELOAD_S, RELOAD_S);
+    if (program->gate.tls != NULL) {
+        ev_timer_start(loop, &reload);
+    }
     ev_timer_init(&daily, expiry_cb, 0, DAY_S);
     ev_timer_start(loop, &daily);
     ev_signal_init(&interrupt, signal_cb, SIGINT);
@@ -341,6 +396,8 @@ static void serve(struct program *program, struct ev_loop *loop)
     fwrite(program->addresses.data, 1, program->addresses.size, stdout);
     fflush(stdout);
     ev_run(loop, 0);
+    drain(program, loop);
+    ev_timer_stop(loop, &reload);
     ev_timer_stop(loop, &daily);
     ev_timer_stop(loop, &look);
     ev_signal_stop(loop, &interrupt);

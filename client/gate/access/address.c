@@ -55,8 +55,8 @@ int gate_listen(const char *address, bool anywhere, const char **ret_error)
         return -1;
     }
     if (!anywhere && !gate_is_loopback(address)) {
-        *ret_error = "a non-loopback address requires --tls-cert and --tls-key; --zeromq and "
-                     "--anonymous work only on loopback";
+        *ret_error = "a non-loopback address requires --tls-cert and --tls-key, or --plaintext; "
+                     "--zeromq and --anonymous work only on loopback";
         return -1;
     }
     const int failure = getaddrinfo(strcasecmp(host, "localhost") == 0 ? "127.0.0.1" : host, port,

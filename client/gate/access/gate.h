@@ -38,6 +38,8 @@ struct gate {
     struct gate_accounts *accounts;
     struct gate_account *own;       /* with the gate's key: never for a user's command */
     struct gate_account *anonymous; /* for clients that do not log in; NULL: refuse them */
+    bool plaintext;       /* --plaintext: any address without TLS, and no client without a login */
+    atomic_bool draining; /* requests that have arrived are answered; then `stopping` is set */
     atomic_bool stopping;
     atomic_size_t reserved_bytes; /* budget.h */
     struct gate_counters counters;

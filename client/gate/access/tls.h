@@ -3,16 +3,19 @@
 #ifndef CLIENT_GATE_TLS_H
 #define CLIENT_GATE_TLS_H
 
-#include <gnutls/gnutls.h>
+#include <gnutls/abstract.h>
 
 #include "multicast/file/file.h"
 
 #define GATE_TLS_PRIORITIES "NORMAL:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2"
 
-/* Zero is valid to close. Any thread reads it. */
+/* Zero is valid to close. A process has one at most. One thread loads, reloads and closes it; any
+ * thread may read ends_s and make handshakes. */
 struct gate_tls {
-    struct kv_buffer certificate, key; /* PEM, with a NUL */
-    int64_t ends_s; /* Unix time: the earliest expiry in the chain; 0: not known */
+    const char *certificate_path, *key_path; /* borrowed */
+    uint64_t certificate_stamp, key_stamp;
+    bool refused;           /* the files as they are now */
+    _Atomic int64_t ends_s; /* Unix time: the earliest expiry in the chain; 0: not known */
     gnutls_certificate_credentials_t credentials;
     gnutls_priority_t priorities;
 };
@@ -21,6 +24,13 @@ struct gate_tls {
 bool gate_tls_load(struct gate_tls *tls, const char *certificate, const char *key,
                    struct file_error *error);
 void gate_tls_close(struct gate_tls *tls);
+
+/* Use the files for new connections if they have changed, fit together and have not expired. The
+ * outcome of each change goes to stderr. */
+void gate_tls_reload(struct gate_tls *tls);
+
+/* For GnuTLS: gives a handshake its own copy of the current certificate and key. */
+gnutls_certificate_retrieve_function3 gate_tls_retrieve_cb;
 
 /* A socket that does not block, with or without TLS. One thread. */
 struct gate_stream {

@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
 
 #include "client/gate/access/tls.h"
 #include "client/gate/http/http_internal.h"
@@ -333,6 +335,10 @@ static void admit(struct http_request *request, const char *method, const char *
     if (!http_head_is_sound(request, version)) {
         return;
     }
+    if (request->gate->draining) {
+        http_send_busy(request, "not executed: the gateway is shutting down; connect again");
+        return;
+    }
     if (!is_probe(path) && !http_is_from_here(request, authority)) {
         return;
     }
@@ -355,6 +361,7 @@ static enum MHD_Result request_cb(void *context, struct MHD_Connection *connecti
     if (request == NULL) {
         request = kv_alloc(sizeof *request);
         *state = request;
+        http->requests++;
         *request = (struct http_request){.http = http,
                                          .gate = http->gate,
                                          .connection = connection,
@@ -389,6 +396,7 @@ static void completed_cb(void *context, struct MHD_Connection *connection, void 
     gate_share_release(&request->share, 0);
     kv_buffer_close(&request->key);
     kv_buffer_close(&request->output);
+    request->http->requests--;
     kv_free(request);
     *state = NULL;
 }
@@ -404,7 +412,6 @@ struct http *http_new(struct gate *gate, int listener)
 {
     const unsigned flags = MHD_USE_THREAD_PER_CONNECTION | MHD_USE_POLL_INTERNAL_THREAD |
                            MHD_USE_ITC | (gate->tls == NULL ? 0 : MHD_USE_TLS);
-    const struct gate_tls *tls = gate->tls == NULL ? &(const struct gate_tls){0} : gate->tls;
     struct http *http = kv_alloc_zero(1, sizeof *http);
     struct MHD_OptionItem options[] = {
         {MHD_OPTION_LISTEN_SOCKET, listener, NULL},
@@ -414,11 +421,11 @@ struct http *http_new(struct gate *gate, int listener)
         {MHD_OPTION_NOTIFY_COMPLETED, (intptr_t)completed_cb, NULL},
         {MHD_OPTION_UNESCAPE_CALLBACK, (intptr_t)keep_encoded_cb, NULL},
         {gate->tls == NULL ? MHD_OPTION_END : MHD_OPTION_HTTPS_PRIORITIES, 0, GATE_TLS_PRIORITIES},
-        {MHD_OPTION_HTTPS_MEM_CERT, 0, tls->certificate.data},
-        {MHD_OPTION_HTTPS_MEM_KEY, 0, tls->key.data},
+        {MHD_OPTION_HTTPS_CERT_CALLBACK2, 0, __extension__(void *) gate_tls_retrieve_cb},
         {MHD_OPTION_END, 0, NULL},
     };
     http->gate = gate;
+    http->listener = -1;
     pthread_mutex_init(&http->probing, NULL);
     http->daemon = MHD_start_daemon(flags, 0, NULL, NULL, request_cb, http, MHD_OPTION_ARRAY,
                                     options, MHD_OPTION_END);
@@ -429,10 +436,23 @@ struct http *http_new(struct gate *gate, int listener)
     return http;
 }
 
+bool http_drain(struct http *http)
+{
+    if (http != NULL && http->listener < 0) {
+        /* The daemon's thread may still use the descriptor, so it is closed later. */
+        http->listener = MHD_quiesce_daemon(http->daemon);
+        (void)shutdown(http->listener, SHUT_RDWR);
+    }
+    return http == NULL || http->requests == 0;
+}
+
 void http_destroy(struct http **http)
 {
     if (*http != NULL) {
         MHD_stop_daemon((*http)->daemon);
+        if ((*http)->listener >= 0) {
+            close((*http)->listener);
+        }
         kv_free(*http);
         *http = NULL;
     }

@@ -11,6 +11,10 @@ struct http;
  * not started. */
 struct http *http_new(struct gate *gate, int listener);
 
+/* When gate->draining is set: accept no more connections. Returns whether every request has been
+ * answered; call it until then. NULL is fine. */
+bool http_drain(struct http *http);
+
 /* When gate->stopping is set. Waits for requests that are under way; NULL inside is fine. */
 void http_destroy(struct http **http);
 

@@ -379,7 +379,7 @@ static ssize_t stream_cb(void *context, uint64_t position, char *piece, size_t r
         if (output->capacity > GATE_MIB) {
             kv_buffer_close(output);
         }
-        if (request->gate->stopping) {
+        if (request->gate->stopping || (request->gate->draining && request->watch != NULL)) {
             return MHD_CONTENT_READER_END_WITH_ERROR;
         }
         if (request->more == NULL || !request->more(request)) {

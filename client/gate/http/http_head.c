@@ -156,7 +156,7 @@ bool http_is_from_here(struct http_request *request, kv_slice authority)
     const char *host =
         authority.data != NULL ? (const char *)text.data : http_field(request, "Host", &text);
     const bool allowed = host == NULL || gate_is_loopback(host) || is_listed(gate->hosts, host) ||
-                         (gate->tls != NULL && gate->hosts == NULL);
+                         ((gate->tls != NULL || gate->plaintext) && gate->hosts == NULL);
     kv_buffer_close(&text);
     if (!allowed) {
         http_send(

@@ -21,6 +21,8 @@ struct http {
     struct gate *gate;
     struct MHD_Daemon *daemon;
     atomic_size_t bodies_bytes;
+    int listener;         /* once http_drain has taken it back from the daemon; else -1 */
+    atomic_uint requests; /* from their head to the end of their response */
     atomic_uint working;
     atomic_uint stalled;             /* of those, the ones that have waited long for the store */
     atomic_bool slow[KV_GROUPS_MAX]; /* the partition's last read has had to wait */

@@ -245,7 +245,7 @@ static bool more_events(struct http_request *request)
     if (request->listing.active) {
         return more_listed(request);
     }
-    for (int ms = 0; ms < WATCH_QUIET_MS && !changed && !request->gate->stopping &&
+    for (int ms = 0; ms < WATCH_QUIET_MS && !changed && !request->gate->draining &&
                      gate_account_check(request->account, request->client);
          ms += GATE_LOOK_MS) {
         changed = kv_watch_next(request->watch, GATE_LOOK_MS, &change);

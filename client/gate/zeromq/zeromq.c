@@ -85,6 +85,9 @@ struct parked {
     uint8_t bytes[]; /* the used part of its envelope, and its line */
 };
 
+/* At the exit, the last answers have so long to leave. */
+#define LINGER_MS 500
+
 struct lane {
     uint32_t count; /* in flight */
     size_t bytes;   /* of their shares */
@@ -97,6 +100,7 @@ struct zeromq_server {
     kv_client *client;
     pthread_t thread;
     bool runs;
+    atomic_bool drained;
     atomic_size_t held_bytes;
     struct lane lanes[GATE_LANES];
     struct gate_share parked;
@@ -404,7 +408,7 @@ static bool has_room(const struct zeromq_server *server, const struct lane *lane
 /* Lanes need the cluster map, which the client fetches for its first operation. */
 static bool takes_requests(const struct zeromq_server *server)
 {
-    return server->parked.bytes < PARKED_BYTES_MAX &&
+    return !server->gate->draining && server->parked.bytes < PARKED_BYTES_MAX &&
            (has_room(server, &server->lanes[0]) ||
             kv_client_partition_of(server->client, kv_bytes_of("k", 1)) != 0);
 }
@@ -520,6 +524,8 @@ static void *run_thread(void *context)
         }
         (void)kv_client_run(server->client, 0);
         start_parked(server);
+        server->drained = server->gate->draining && server->parked.bytes == 0 &&
+                          kv_client_outstanding(server->client) == 0;
         for (uint32_t i = server->watcher_count; i-- > 0;) {
             if (turn_watcher(server, i)) {
                 wait_ms = 0;
@@ -542,7 +548,7 @@ static void *run_thread(void *context)
 static bool bind_socket(struct zeromq_server *server, int listener)
 {
     const int options[][2] = {{ZMQ_USE_FD, listener},    {ZMQ_ROUTER_MANDATORY, 1},
-                              {ZMQ_LINGER, 0},           {ZMQ_RCVHWM, REQUESTS_MAX},
+                              {ZMQ_LINGER, LINGER_MS},   {ZMQ_RCVHWM, REQUESTS_MAX},
                               {ZMQ_SNDHWM, ANSWERS_MAX}, {ZMQ_IPV6, 1}};
     const int64_t most = KVCTL_LINE_BYTES_MAX;
     char address[sizeof "tcp://" + GATE_ADDRESS_BYTES] = "tcp://";
@@ -574,6 +580,11 @@ struct zeromq_server *zeromq_server_new(struct gate *gate, int listener)
         zeromq_server_destroy(&server);
     }
     return server;
+}
+
+bool zeromq_server_is_drained(const struct zeromq_server *server)
+{
+    return server == NULL || server->drained;
 }
 
 void zeromq_server_destroy(struct zeromq_server **server)

@@ -369,6 +369,23 @@ struct server *server_new(struct gate *gate, struct ev_loop *loop, int listener)
     return server;
 }
 
+bool server_drain(struct server *server)
+{
+    struct server_connection *connection;
+    if (server == NULL) {
+        return true;
+    }
+    ev_io_stop(server->loop, &server->listener);
+    ev_timer_stop(server->loop, &server->listener_pause);
+    (void)shutdown(server->listener.fd, SHUT_RDWR);
+    LIST_FOREACH(connection, &server->connections, in_server)
+    {
+        connection->ending = true;
+        server_touch(connection);
+    }
+    return server->connection_count == 0;
+}
+
 void server_destroy(struct server **server)
 {
     struct server *closed = *server;

@@ -13,6 +13,10 @@ struct server;
  * destroyed. */
 struct server *server_new(struct gate *gate, struct ev_loop *loop, int listener);
 
+/* When gate->draining is set: accept and read no more, and close each connection after its last
+ * reply. Returns whether all are closed; run the loop and call it until then. NULL is fine. */
+bool server_drain(struct server *server);
+
 /* When gate->stopping is set. Closes all connections; NULL inside is fine. */
 void server_destroy(struct server **server);
 

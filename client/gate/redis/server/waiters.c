@@ -425,12 +425,19 @@ static void timeout_cb(struct ev_loop *loop, ev_timer *timeout, int events)
 
 static bool is_deserted(const struct server_connection *connection)
 {
-    return connection->ending || connection->deaf || connection->stream.socket < 0 ||
-           !gate_account_is_valid(connection->tenant->account);
+    return (connection->ending && !connection->server->gate->draining) || connection->deaf ||
+           connection->stream.socket < 0 || !gate_account_is_valid(connection->tenant->account);
 }
 
 void server_waiters_check(struct server_connection *connection)
 {
+    /* At shutdown a null reply would claim that the timeout has passed, so there is no reply. */
+    if (connection->waiter != NULL && connection->server->gate->draining &&
+        connection->waiter->parked &&
+        STAILQ_FIRST(&connection->tasks) == connection->waiter->task &&
+        connection->output.size == 0) {
+        server_connection_drop(connection);
+    }
     if (connection->waiter == NULL || !is_deserted(connection)) {
         return;
     }
