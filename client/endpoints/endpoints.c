@@ -10,9 +10,10 @@
 #include "client/endpoints/endpoints_internal.h"
 #include "client/lib/service_card.h"
 #include "multicast/base/address.h"
+#include "multicast/wire/message.h"
 
-/* Bytes of "host:port": a DNS name has at most 253, a port 5. */
-#define ENDPOINT_BYTES_MAX 260
+/* Bytes of "host:port": kv_client_open takes no more. */
+#define ENDPOINT_BYTES_MAX (WIRE_ENDPOINT_BYTES_MAX - sizeof KV_ADDRESS_SCHEME)
 #define PORT_DIGITS_MAX    5
 
 /* Letters, digits and what stands in host names and addresses; colons only inside of brackets. */
@@ -61,7 +62,7 @@ enum status endpoints_add(struct endpoints_builder *builder, const char *text, s
     if (size == 0) {
         *ret_why = "is empty";
     } else if (size > ENDPOINT_BYTES_MAX) {
-        *ret_why = "is too long";
+        *ret_why = "is too long: host:port has at most 121 bytes; use a shorter host name";
     } else if (address.form == KV_PORT_MISSING) {
         *ret_why = "has no port: write host:port";
     } else if (address.form != KV_PORT_DIGITS || address.port == 0 ||

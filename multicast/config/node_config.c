@@ -96,8 +96,12 @@ static enum status read_endpoint(struct reader *reader, const yaml_node_t *node,
     }
     const char *text = config_yaml_text(node);
     const struct kv_address address = kv_address_parse(kv_slice_of_text(text));
-    if (!address.has_scheme || address.form == KV_PORT_MISSING || address.host.size == 0 ||
-        strlen(text) >= WIRE_ENDPOINT_BYTES_MAX) {
+    if (strlen(text) >= WIRE_ENDPOINT_BYTES_MAX) {
+        return fail(reader, node,
+                    "%s is too long: %zu bytes, of at most %d; use a shorter host name", what,
+                    strlen(text), WIRE_ENDPOINT_BYTES_MAX - 1);
+    }
+    if (!address.has_scheme || address.form == KV_PORT_MISSING || address.host.size == 0) {
         return fail(reader, node, "%s must look like tcp://127.0.0.1:7401", what);
     }
     if (address.port == 0 || address.form == KV_PORT_NEGATED) {

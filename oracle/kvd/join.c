@@ -40,7 +40,8 @@ static enum status ask(const struct join_settings *settings, struct wire_directo
         (void)kv_client_run(client, ASK_PAUSE_MS);
     }
     (void)snprintf(error->text, sizeof error->text, "--join %.100s: %s", settings->endpoints,
-                   client == NULL ? "expected the HOST:PORT of a node" : kv_client_error(client));
+                   client == NULL ? "expected the HOST:PORT of a node, of at most 121 bytes"
+                                  : kv_client_error(client));
     kv_client_close(&client);
     return status == KV_OK ? STATUS_OK : status == KV_UNAVAILABLE ? STATUS_NETWORK : STATUS_INVALID;
 }
@@ -99,7 +100,7 @@ static bool overhear(const struct join_settings *settings, struct wire_directory
     struct keys_error trouble;
     const char *why = NULL;
     bool found = false;
-    (void)snprintf(endpoint, sizeof endpoint, "tcp://%.100s", settings->listen);
+    (void)snprintf(endpoint, sizeof endpoint, "tcp://%.121s", settings->listen);
     const bool listens =
         (settings->identity == NULL ||
          keys_load(settings->identity, &keys, &trouble) == STATUS_OK) &&
@@ -126,9 +127,9 @@ static void listen_at(struct node_config_node *self, const struct join_settings 
     struct names_endpoint parsed;
     const struct node_config *file = settings->file;
     if (settings->listen != NULL) {
-        (void)snprintf(self->listen, sizeof self->listen, "tcp://%.100s", settings->listen);
+        (void)snprintf(self->listen, sizeof self->listen, "tcp://%.121s", settings->listen);
         if (file == NULL && names_parse(self->listen, &parsed) && !names_is_wildcard(&parsed)) {
-            (void)snprintf(self->endpoint, sizeof self->endpoint, "tcp://%.100s", settings->listen);
+            (void)snprintf(self->endpoint, sizeof self->endpoint, "tcp://%.121s", settings->listen);
         }
     } else if (file != NULL && names_parse(file->nodes[0].listen, &parsed) &&
                names_is_wildcard(&parsed)) {

@@ -369,7 +369,7 @@ static int run_dev(struct kvd_options *options)
     }
     char endpoint[WIRE_ENDPOINT_BYTES_MAX] = DEV_ENDPOINT_DEFAULT;
     if (options->listen != NULL) {
-        snprintf(endpoint, sizeof endpoint, "tcp://%.100s", options->listen);
+        snprintf(endpoint, sizeof endpoint, "tcp://%.121s", options->listen);
     }
     struct node_config *config = kv_alloc_zero(1, sizeof *config);
     uint32_t partitions =
@@ -429,7 +429,7 @@ static int run_founder(struct kvd_options *options, struct node_config *config)
 {
     for (uint32_t i = 0; i < config->node_count && options->listen != NULL; i++) {
         if (config->nodes[i].node.value == options->node) {
-            snprintf(config->nodes[i].listen, sizeof config->nodes[i].listen, "tcp://%.100s",
+            snprintf(config->nodes[i].listen, sizeof config->nodes[i].listen, "tcp://%.121s",
                      options->listen);
         }
     }

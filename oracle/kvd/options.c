@@ -216,7 +216,7 @@ static const struct row table[] = {
      NUMBER(partitions, KV_GROUPS_MAX - 1, 1)},
     {"log-mib-max", "N", "log size that limits what is kept for others, and then writes (8192)",
      NUMBER(log_bytes_max, MIB, MIB)},
-    {"write-buffer-mib", "N", "memory for changes that are not yet in a checkpoint (512)",
+    {"write-buffer-mib", "N", "memory for changes before a checkpoint (512, or memory limit / 4)",
      NUMBER(memory_bytes, MIB, MIB)},
     {"snapshot-pause-ms", "N", "longest pause of writers for a snapshot; 0: none (250, or more)",
      set_pause, offsetof(struct kvd_options, pause_us), 10000, 1000},
@@ -363,6 +363,10 @@ static char **all_words(int argc, char **argv, int *ret_count)
 
 static void check_options(const struct kvd_options *options)
 {
+    if (options->listen != NULL &&
+        sizeof "tcp://" + strlen(options->listen) > WIRE_ENDPOINT_BYTES_MAX) {
+        usage_error("%s", "--listen is too long; use a HOST:PORT of at most 121 bytes");
+    }
     if (options->calls.checks && !options->dev) {
         usage_error("%s", "--procedures-check requires --dev");
     }

@@ -211,9 +211,14 @@ enum kvctl_exit kvctl_read_endpoint(struct kvctl_elastic *elastic, const char *w
     struct names_endpoint parsed;
     const int size = snprintf(elastic->endpoint, sizeof elastic->endpoint, "%s%s",
                               strstr(word, "://") == NULL ? scheme : "", word);
-    if (size >= (int)sizeof elastic->endpoint || word[strspn(word, letters)] != '\0' ||
-        !names_parse(elastic->endpoint, &parsed) || names_is_wildcard(&parsed) ||
-        parsed.port == 0) {
+    if (size >= (int)sizeof elastic->endpoint) {
+        return kvctl_fail(
+            elastic->options, KVCTL_EXIT_USAGE,
+            "%s: the endpoint is too long: %d bytes, of at most %d; use a shorter host name",
+            elastic->command->name, size, WIRE_ENDPOINT_BYTES_MAX - 1);
+    }
+    if (word[strspn(word, letters)] != '\0' || !names_parse(elastic->endpoint, &parsed) ||
+        names_is_wildcard(&parsed) || parsed.port == 0) {
         return kvctl_fail(elastic->options, KVCTL_EXIT_USAGE,
                           "%s: '%s' is not an address that other nodes can reach; give HOST:PORT",
                           elastic->command->name, word);
