@@ -7,6 +7,7 @@
 
 #include <time.h>
 
+#include "multicast/file/resources.h"
 #include "multicast/turns/turns_pool.h"
 #include "partition/calls/calls_closer.h"
 #include "partition/calls/calls_run.h"
@@ -120,7 +121,7 @@ static void run_round(const struct calls_load *load, uint32_t s, uint32_t round,
     kv_prng_init(&prng, round);
     while (took_ns < ns) {
         const struct turns_setting setting =
-            s == CHOSEN ? turns_choose(&trial->choice, ~TURNS_BIT(TURNS_VERIFY), turns_cores())
+            s == CHOSEN ? turns_choose(&trial->choice, ~TURNS_BIT(TURNS_VERIFY), resources_cores())
                         : turns_choice_size(&trial->choice, settings[s]);
         took_ns += run_batch(load, setting, &prng, trial);
         calls += setting.count;

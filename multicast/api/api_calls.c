@@ -10,6 +10,7 @@
 #include "multicast/base/clock.h"
 #include "multicast/base/hash_table.h"
 #include "multicast/base/prng.h"
+#include "multicast/file/resources.h"
 #include "multicast/turns/turns_choice.h"
 #include "multicast/turns/turns_pool.h"
 #include "multicast/turns/turns_runner.h"
@@ -354,7 +355,7 @@ struct api_calls *api_calls_new(kv_group_id group, multicast_service service, mu
     calls->service = service;
     calls->run = run;
     calls->owner = owner;
-    calls->cores = turns_cores();
+    calls->cores = resources_cores();
     calls->steps = STEPS_FIRST;
     TAILQ_INIT(&calls->reads);
     sem_init(&calls->left, 0, 0);

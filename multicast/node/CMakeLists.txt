@@ -11,4 +11,4 @@ kv_library(kv_node
   storage/node_catch_up.c storage/node_checkpoint.c storage/node_compact.c storage/node_keep.c storage/node_kept.c
   storage/node_records.c storage/node_recover.c storage/node_retention.c
   storage/node_space.c storage/node_staging.c storage/node_transfer.c storage/node_writer.c
-  LIBS kv_node_config kv_node_mesh kv_node_tuner kv_node_witness kv_node_workers kv_order kv_log kv_net PkgConfig::XXHASH)
+  LIBS kv_node_config kv_node_mesh kv_node_tuner kv_node_witness kv_node_workers kv_order kv_log kv_net kv_resources PkgConfig::XXHASH)

@@ -13,6 +13,7 @@
 #include <unistd.h>
 #include <time.h>
 
+#include "multicast/file/resources.h"
 #include "multicast/node/membership/node_identity.h"
 #include "multicast/node/node_internal.h"
 #include "multicast/wire/codec.h"
@@ -84,6 +85,17 @@ static enum status open_net(struct node *node, struct node_error *error)
     return status;
 }
 
+static void report_resources(struct node *node)
+{
+    char limit[sizeof "18446744073709551615 MiB"] = "none";
+    if (resources_memory_bytes() != 0) {
+        snprintf(limit, sizeof limit, "%llu MiB",
+                 (unsigned long long)(resources_memory_bytes() >> 20));
+    }
+    node_report(node, "cores %u, memory limit %s, write buffer %llu MiB", resources_cores(), limit,
+                (unsigned long long)(node->settings.memory_bytes >> 20));
+}
+
 enum status node_open(const struct node_settings *settings, struct node **ret,
                       struct node_error *error)
 {
@@ -118,6 +130,11 @@ enum status node_open(const struct node_settings *settings, struct node **ret,
         node->settings.memory_bytes =
             NODE_MEMORY_CHECKPOINTS *
             (period > NODE_CHECKPOINT_BYTES ? period : NODE_CHECKPOINT_BYTES);
+        /* A node takes up to three times its buffer, and its files need some cache. */
+        const uint64_t quarter = resources_memory_bytes() / 4;
+        if (quarter != 0 && quarter < node->settings.memory_bytes) {
+            node->settings.memory_bytes = quarter;
+        }
     }
     if (node->settings.checkpoint_us == 0) {
         node->settings.checkpoint_us = NODE_CHECKPOINT_US;
@@ -153,6 +170,7 @@ enum status node_open(const struct node_settings *settings, struct node **ret,
         node_close(&node);
         return status;
     }
+    report_resources(node);
     struct log_counters counters = log_counters(node->log);
     node_report(node,
                 "node %u of cluster %s serves at %s: %u groups, %llu records recovered in %llu ms",

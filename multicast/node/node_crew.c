@@ -6,6 +6,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "multicast/file/resources.h"
 #include "multicast/node/node_internal.h"
 
 /* The node's thread computes for so long in one turn, when it has no workers: others wait for its heartbeats. */
@@ -15,17 +16,11 @@ _Static_assert((int)NODE_TUNER_IDLE == (int)WIRE_WORKERS_IDLE &&
                    (int)NODE_TUNER_FEWER == (int)WIRE_WORKERS_FEWER,
                "states are told as they are");
 
-static uint32_t core_count(void)
-{
-    const long count = sysconf(_SC_NPROCESSORS_ONLN);
-    return count < 1 ? 1 : (uint32_t)count;
-}
-
 static void begin_automatic(struct node *node)
 {
     struct node_crew *crew = &node->crew;
     crew->automatic = true;
-    node_tuner_init(&crew->tuner, core_count(), node_workers_count(crew->workers));
+    node_tuner_init(&crew->tuner, resources_cores(), node_workers_count(crew->workers));
     crew->sampled = node_workers_measure(crew->workers);
     crew->sampled_at = node->now;
 }

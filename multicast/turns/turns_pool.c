@@ -3,7 +3,6 @@
 #include "multicast/turns/turns_pool.h"
 
 #include <pthread.h>
-#include <sched.h>
 #include <semaphore.h>
 #include <signal.h>
 #include <stdbool.h>
@@ -99,10 +98,4 @@ void turns_pool_run(void (*work)(void *context), void *context)
     } else {
         start(work, context);
     }
-}
-
-uint32_t turns_cores(void)
-{
-    cpu_set_t set;
-    return sched_getaffinity(0, sizeof set, &set) == 0 ? (uint32_t)CPU_COUNT(&set) : CPU_SETSIZE;
 }

@@ -12,7 +12,4 @@
  * it does without memory. */
 void turns_pool_run(void (*work)(void *context), void *context);
 
-/* Cores that this process may use; and a monotonic clock. */
-uint32_t turns_cores(void);
-
 #endif

@@ -8,6 +8,7 @@
 #include <xxhash.h>
 
 #include "multicast/base/clock.h"
+#include "multicast/file/resources.h"
 #include "multicast/turns/turns_pool.h"
 #include "partition/calls/calls_crash.h"
 #include "partition/calls/calls_modules.h"
@@ -279,7 +280,7 @@ struct calls_host *calls_host_new(const struct calls_host_settings *settings)
     pthread_condattr_t monotonic;
     host->settings = *settings;
     host->settings.seconds = settings->seconds == 0 ? CALLS_SECONDS : settings->seconds;
-    host->cores = turns_cores();
+    host->cores = resources_cores();
     calls_modules_open(&host->modules, settings->data_directory);
     pthread_mutex_init(&host->mutex, NULL);
     pthread_condattr_init(&monotonic);

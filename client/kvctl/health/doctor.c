@@ -238,6 +238,27 @@ static void list_links(struct doctor *doctor)
     json_decref(rows);
 }
 
+static void list_resources(struct doctor *doctor)
+{
+    for (uint32_t i = 0; i < kv_cluster_status_nodes(doctor->survey->status); i++) {
+        const struct patient patient = patient_at(doctor, i);
+        const json_t *machine = json_object_get(patient.report, "machine");
+        char limit[sizeof "18446744073709551615 MiB"] = "none";
+        if (json_object_get(machine, "cores") == NULL) { /* no answer, or older than version 0.5 */
+            continue;
+        }
+        if (survey_number(machine, "memory_limit_bytes") > 0) {
+            (void)snprintf(limit, sizeof limit, "%.0f MiB",
+                           survey_number(machine, "memory_limit_bytes") / MIB);
+        }
+        json_t *text = json_sprintf("node %u: cores %.0f, memory limit %s, write buffer %.0f MiB",
+                                    patient.node.node, survey_number(machine, "cores"), limit,
+                                    survey_number(machine, "write_buffer_bytes") / MIB);
+        json_array_append_new(doctor->findings, json_pack("{ss ss so}", "verdict", "ok", "check",
+                                                          "resources", "finding", text));
+    }
+}
+
 static void check_answers(struct doctor *doctor)
 {
     for (uint32_t i = 0; i < kv_cluster_status_nodes(doctor->survey->status); i++) {
@@ -336,6 +357,7 @@ enum kvctl_exit kvctl_doctor(struct kvctl_inspect *inspect)
     check_health(&doctor, inspect->target.config, kv_client_key_ends(inspect->client));
     check_answers(&doctor);
     check_nodes(&doctor);
+    list_resources(&doctor);
     list_links(&doctor);
     if (inspect->options->output == KVCTL_OUTPUT_JSON) {
         kvctl_print_records_result(inspect->options, doctor.findings);

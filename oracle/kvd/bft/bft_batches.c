@@ -9,6 +9,7 @@
 
 #include "multicast/base/clock.h"
 #include "multicast/bft/counter/counter_sodium.h"
+#include "multicast/file/resources.h"
 #include "multicast/turns/turns_pool.h"
 #include "oracle/kvd/bft/bft_store_internal.h"
 #include "partition/calls/calls_crash.h"
@@ -64,7 +65,7 @@ static void choose_next(struct bft_batches *batches, const struct bft_policy *po
     } else if (batches->declares) {
         modes |= TURNS_BIT(TURNS_DECLARED);
     }
-    const struct turns_setting chosen = turns_choose(&batches->choice, modes, turns_cores());
+    const struct turns_setting chosen = turns_choose(&batches->choice, modes, resources_cores());
     batches->next = (struct wire_plan){.mode = chosen.mode, .width = chosen.width, .count = 1};
     memcpy(batches->next.steps, batches->steps, sizeof batches->steps);
 }

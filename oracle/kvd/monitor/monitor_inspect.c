@@ -8,6 +8,7 @@
 #include <xxhash.h>
 
 #include "multicast/base/clock.h"
+#include "multicast/file/resources.h"
 #include "oracle/kvd/monitor/monitor_internal.h"
 
 static json_t *slow_rows(const struct monitor *monitor, kv_node_id node, json_int_t wanted)
@@ -69,9 +70,11 @@ static json_t *machine_of(const struct node_settings *settings)
     struct statfs system = {0};
     (void)getrlimit(RLIMIT_NOFILE, &files);
     (void)statfs(settings->directory, &system);
-    return json_pack("{sf sb sb sI}", "files_max", (double)files.rlim_cur, "in_memory",
+    return json_pack("{sf sb sb sI sI sI si}", "files_max", (double)files.rlim_cur, "in_memory",
                      system.f_type == TMPFS_MAGIC, "no_sync", settings->unsafe_no_sync,
-                     "reserve_bytes", (json_int_t)settings->reserve_bytes);
+                     "reserve_bytes", (json_int_t)settings->reserve_bytes, "memory_limit_bytes",
+                     (json_int_t)resources_memory_bytes(), "write_buffer_bytes",
+                     (json_int_t)settings->memory_bytes, "cores", (int)resources_cores());
 }
 
 /* The snapshot is read without its lock: this thread is the one that writes it. */

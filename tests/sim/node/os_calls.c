@@ -64,7 +64,12 @@ OS_WRAP(turns_pool_run, void, (void (*work)(void *), void *context), (work, cont
     (void)os_thread(run_job, job);
 }
 
-OS_WRAP(turns_cores, uint32_t, (void), ())
+OS_WRAP(resources_memory_bytes, uint64_t, (void), ())
+{
+    return 0;
+}
+
+OS_WRAP(resources_cores, uint32_t, (void), ())
 {
     return CORES;
 }

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* resources: the memory and cores that this process may use, as its cgroup (version 1 or 2) and
+ * that group's ancestors limit them. Nothing fails: a file that is missing or malformed sets no
+ * limit. Any thread; texts are borrowed. */
+#ifndef KV_FILE_RESOURCES_H
+#define KV_FILE_RESOURCES_H
+
+#include <stdint.h>
+
+/* 0: no limit. */
+struct resources {
+    uint64_t memory_bytes;
+    uint64_t cores; /* the CPU quota, rounded up */
+};
+
+/* `root` stands for /sys/fs/cgroup, and `membership` for /proc/self/cgroup. */
+struct resources resources_read(const char *root, const char *membership);
+
+/* Those of this process, read once; $KV_CGROUP_ROOT replaces the root. The memory limit may be 0.
+ * The cores are also limited by the caller's affinity, and are at least 1. */
+uint64_t resources_memory_bytes(void);
+uint32_t resources_cores(void);
+
+#endif
