@@ -211,6 +211,16 @@ deb: ## Debian packages in build/deb
 	@cmake --build $(BUILD) -j $(JOBS) --target kv_installed
 	@cmake/packaging/build.sh $(BUILD) $(BUILD)/deb
 
+# The packages need the libraries of the Debian release that they are built on.
+IMAGE := kv
+BASE = docker.io/library/debian:$(shell . /etc/os-release && echo $$VERSION_ID)-slim
+BUILDER = $(shell command -v docker || command -v podman || command -v buildah)
+
+.PHONY: image
+image: deb ## the container image IMAGE=kv; BASE, BUILDER and BUILDER_OPTIONS say how to build it
+	$(if $(BUILDER),,$(error there is no image builder; install Docker, Podman or buildah))
+	@$(BUILDER) build $(BUILDER_OPTIONS) --build-arg BASE=$(BASE) -t $(IMAGE) -f cmake/packaging/container/Containerfile $(BUILD)/deb
+
 first-week: everything ## the manual's commands on three fresh Debian systems; lintian; completions (root)
 	@cmake/install-dependencies.sh --first-week
 	@ctest --test-dir $(BUILD) --output-on-failure -L operate -L long

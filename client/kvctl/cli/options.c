@@ -60,8 +60,8 @@ static bool set_number(struct value *value, uint32_t max, uint32_t *ret)
 
 static bool set_output(struct value *value, struct kvctl_options *options)
 {
-    static const char *const names[] = {"plain", "json", "table"};
-    for (unsigned i = 0; i < 3; i++) {
+    static const char *const names[] = {"plain", "json", "table", "secret"};
+    for (unsigned i = 0; i < sizeof names / sizeof names[0]; i++) {
         if (strcmp(value->text, names[i]) == 0) {
             options->output = (enum kvctl_output)i;
             return true;
@@ -130,6 +130,11 @@ static const struct option abbreviations[] = {
     {"gate", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_GATEWAY},
     {"gatew", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_GATEWAY},
     {"gatewa", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_GATEWAY},
+    {"cl", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_CLUSTER},
+    {"clu", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_CLUSTER},
+    {"clus", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_CLUSTER},
+    {"clust", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_CLUSTER},
+    {"cluste", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_CLUSTER},
     {NULL, 0, NULL, 0},
 };
 
@@ -242,5 +247,9 @@ bool kvctl_options_parse(struct kvctl_options *options, int argc, char *const *a
     }
     parse(options, argc, argv, shadow, error, error_size);
     kv_free(shadow);
+    if (options->output == KVCTL_OUTPUT_SECRET &&
+        !kvctl_given(options, KVCTL_OPTION_CLUSTER_NAME)) {
+        REPORT("--output secret is only for 'kvctl keygen --cluster-name NAME'");
+    }
     return error[0] == '\0';
 }

@@ -133,6 +133,8 @@
     X(REPLICAS, "replicas", 0, "N", NUMBER(replicas, KV_MEMBERS_MAX),                              \
       "replicas per group; default for a new cluster: 3, or the number of nodes if lower")         \
     X(NAME, "name", 0, "NAME", TEXT(name), "name of a new cluster; default: demo")                 \
+    X(CLUSTER_NAME, "cluster-name", 0, "NAME", TEXT(name),                                         \
+      "the cluster that certificates are for, if there is no cluster file")                        \
     X(MACHINE, "machine", 0, "NAME", TEXT(machine),                                                \
       "the machine that the new node runs on, which it may share with others")                     \
     X(ZONE, "zone", 0, "NAME", TEXT(zone), "the zone or region that the node runs in")             \
@@ -167,6 +169,7 @@ enum kvctl_output {
     KVCTL_OUTPUT_PLAIN,
     KVCTL_OUTPUT_JSON,
     KVCTL_OUTPUT_TABLE,
+    KVCTL_OUTPUT_SECRET, /* only with --cluster-name, which only keygen knows */
 };
 
 /* Arguments of one command line: an mput of the most keys and values, and the words of the

@@ -45,8 +45,7 @@ static void choose_addresses(struct addresses *ret)
     snprintf(ret->http, sizeof ret->http, "127.0.0.1:%u", http);
 }
 
-/* Next to this program. */
-static bool find_program(struct file_path *ret)
+bool kvctl_gate_find(struct file_path *ret)
 {
     struct file_path self = {""}, directory;
     return readlink("/proc/self/exe", self.text, sizeof self.text - 1) > 0 &&
@@ -101,7 +100,7 @@ void kvctl_gate_ensure(struct kvctl_cluster *cluster)
         (void)file_replace(NULL, kvctl_node_path(&cluster->local, KVCTL_GATE, "paging"),
                            (kv_slice){0}, NULL);
     }
-    if (find_program(&program) &&
+    if (kvctl_gate_find(&program) &&
         (cluster->local.lock >= 0 || kvctl_cluster_lock(cluster) == KVCTL_EXIT_OK) &&
         kvctl_process_of(&cluster->local, KVCTL_GATE) == 0 && !start(cluster, &program, error)) {
         kvctl_note(cluster->options, "note: the gateway did not start: %s", error);
@@ -175,7 +174,7 @@ enum kvctl_exit kvctl_gate_act(struct kvctl_cluster *cluster)
     const pid_t pid = kvctl_process_of(&cluster->local, KVCTL_GATE);
     struct file_path program;
     char error[ERROR_BYTES] = "there is no kvgate next to kvctl";
-    if (signal == 0 && !(find_program(&program) && start(cluster, &program, error))) {
+    if (signal == 0 && !(kvctl_gate_find(&program) && start(cluster, &program, error))) {
         return kvctl_fail(options, KVCTL_EXIT_FAILURE, "%s: %s", cluster->command->name, error);
     }
     if (signal != 0 && (pid == 0 || kill(pid, signal) != 0)) {

@@ -5,6 +5,10 @@
 #define CLIENT_KVCTL_CLUSTER_GATE_H
 
 #include "client/kvctl/local/cluster.h"
+#include "multicast/file/file.h"
+
+/* The path of the kvgate next to this program. False: there is none. */
+bool kvctl_gate_find(struct file_path *ret);
 
 /* Start it unless it runs, on its ports of before if they are free; takes the lock on the
  * directory. A failure is a note. */

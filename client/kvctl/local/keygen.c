@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* keygen: key files beside a cluster file. It talks to no node. */
+/* keygen: key files beside a cluster file, or as a Kubernetes Secret. It talks to no node. */
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -13,6 +13,12 @@
 
 /* Of a certificate, unless --days says otherwise. */
 #define DAYS_DEFAULT 730
+
+/* With --cluster-name, unless --nodes says otherwise. */
+#define NODES_DEFAULT 3
+
+/* Of an identity file: keys_load reads no more. */
+#define IDENTITY_BYTES_MAX ((size_t)64 * 1024)
 
 struct maker {
     const struct kvctl_options *options;
@@ -133,13 +139,94 @@ enum kvctl_exit kvctl_run_keygen_backup(const struct kvctl_command *command,
     return kvctl_flush(options, KVCTL_EXIT_OK);
 }
 
-enum kvctl_exit kvctl_run_keygen(const struct kvctl_command *command,
-                                 const struct kvctl_options *options)
+/* Add an identity file to the data of a Secret, if it is valid for this cluster. */
+static enum kvctl_exit add_identity(const struct maker *maker, const char *path, json_t *data)
 {
-    const struct kvctl_arguments arguments = kvctl_arguments_of(command, options);
+    const struct kvctl_options *options = maker->options;
+    struct keys *keys = NULL;
+    struct keys_error invalid;
+    struct file_error unreadable;
+    struct kv_buffer text = {0};
+    enum kvctl_exit code = KVCTL_EXIT_OK;
+    if (keys_load(path, &keys, &invalid) != STATUS_OK) {
+        code = kvctl_fail(options, KVCTL_EXIT_FAILURE, "keygen: %s", invalid.text);
+    } else if (strcmp(keys_who(keys)->cluster, options->name) != 0) {
+        code = kvctl_fail(options, KVCTL_EXIT_FAILURE,
+                          "keygen: %s belongs to cluster '%s'; run this in another directory", path,
+                          keys_who(keys)->cluster);
+    } else if (file_load(NULL, path, IDENTITY_BYTES_MAX, &text, &unreadable) != STATUS_OK) {
+        code = kvctl_fail(options, KVCTL_EXIT_FAILURE, "keygen: %s", unreadable.text);
+    } else {
+        json_object_set_new(
+            data, strrchr(path, '/') + 1,
+            kvctl_bytes_json(KVCTL_ENCODING_BASE64, kv_bytes_of(text.data, text.size)));
+    }
+    kv_buffer_close(&text);
+    keys_drop(&keys);
+    return code;
+}
+
+/* It has every node that has a file, so that a forgotten --nodes takes no node's identity away. */
+static enum kvctl_exit print_secret(const struct maker *maker)
+{
+    json_t *data = json_object();
+    enum kvctl_exit code = add_identity(maker, path_of(maker, KEYS_USER, "admin").text, data);
+    for (uint16_t node = 1; node <= KV_NODES_MAX && code == KVCTL_EXIT_OK; node++) {
+        char name[sizeof "65535"];
+        snprintf(name, sizeof name, "%hu", node);
+        const struct file_path path = path_of(maker, KEYS_NODE, name);
+        code = access(path.text, F_OK) == 0 ? add_identity(maker, path.text, data) : code;
+    }
+    if (code == KVCTL_EXIT_OK) {
+        kvctl_print_json(stdout, json_pack("{ss ss s{ss+} ss sO}", "apiVersion", "v1", "kind",
+                                           "Secret", "metadata", "name", maker->options->name,
+                                           "-keys", "type", "Opaque", "data", data));
+        kvctl_note(maker->options, "note: keep ./keys; renewals and new nodes need its "
+                                   "authority.pem, which is not in the Secret");
+    }
+    json_decref(data);
+    return code;
+}
+
+static enum kvctl_exit make_for_name(const struct maker *maker, struct kvctl_arguments arguments)
+{
+    const struct kvctl_options *options = maker->options;
+    const char *name = options->name;
+    if (options->cluster != NULL) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "keygen: give either --cluster or --cluster-name");
+    }
+    if (strlen(name) > NODE_CONFIG_NAME_BYTES_MAX || name[0] == '-' ||
+        name[strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789-")] != '\0') {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "--cluster-name takes a Kubernetes name of up to %d lowercase letters, "
+                          "digits and -, not '%s'",
+                          NODE_CONFIG_NAME_BYTES_MAX, name);
+    }
+    if (arguments.count > 0) {
+        return make_named(maker, arguments);
+    }
+    struct node_config *config = kv_alloc_zero(1, sizeof *config);
+    snprintf(config->name, sizeof config->name, "%s", name);
+    config->node_count = options->nodes == 0 ? NODES_DEFAULT : options->nodes;
+    for (uint32_t i = 0; i < config->node_count; i++) {
+        config->nodes[i].node.value = (uint16_t)(i + 1);
+    }
+    const enum kvctl_exit code =
+        kvctl_keygen_missing(options, maker->directory, config, maker->made);
+    kv_free(config);
+    return code;
+}
+
+static enum kvctl_exit make_for_file(const struct kvctl_options *options,
+                                     struct kvctl_arguments arguments, json_t *made)
+{
     struct kvctl_target target;
     struct file_path directory = {""};
-    const struct maker maker = {options, directory.text, json_array()};
+    const struct maker maker = {options, directory.text, made};
+    if (options->nodes != 0) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE, "keygen: --nodes requires --cluster-name");
+    }
     enum kvctl_exit code = kvctl_target_find(options, &target);
     if (code == KVCTL_EXIT_OK &&
         (target.config == NULL ||
@@ -150,6 +237,22 @@ enum kvctl_exit kvctl_run_keygen(const struct kvctl_command *command,
         code = arguments.count > 0
                    ? make_named(&maker, arguments)
                    : kvctl_keygen_missing(options, directory.text, target.config, maker.made);
+    }
+    kvctl_target_close(&target);
+    return code;
+}
+
+enum kvctl_exit kvctl_run_keygen(const struct kvctl_command *command,
+                                 const struct kvctl_options *options)
+{
+    const struct kvctl_arguments arguments = kvctl_arguments_of(command, options);
+    const struct maker maker = {options, ".", json_array()};
+    const enum kvctl_exit code = options->name != NULL
+                                     ? make_for_name(&maker, arguments)
+                                     : make_for_file(options, arguments, maker.made);
+    if (options->name != NULL && options->output == KVCTL_OUTPUT_SECRET) {
+        json_decref(maker.made);
+        return kvctl_flush(options, code == KVCTL_EXIT_OK ? print_secret(&maker) : code);
     }
     for (size_t i = 0; i < json_array_size(maker.made) && options->output != KVCTL_OUTPUT_JSON;
          i++) {
@@ -162,6 +265,5 @@ enum kvctl_exit kvctl_run_keygen(const struct kvctl_command *command,
                             "or 'kvctl keygen user NAME'");
     }
     json_decref(maker.made);
-    kvctl_target_close(&target);
     return kvctl_flush(options, code);
 }

@@ -25,6 +25,14 @@ static const struct kvctl_command commands[] = {
      "  kvctl cluster start --dir /tmp/kv --nodes 5 --partitions 4\n"
      "  kvctl cluster start --dir /tmp/far --zones eu,us,asia --delay 70ms\n"
      "  eval \"$(kvctl cluster start -q)\"\n"},
+    {"cluster run", "[NODE REDIS HTTP]", 0, 3, KVCTL_SET(KVCTL_WITH(DIR), KVCTL_WITH(KVD)), 0,
+     kvctl_run_cluster_run, "run one node and a gateway in the foreground",
+     "This is the command of the container image. The arguments are the addresses to listen on; "
+     "the defaults are ports 7400, 6379 and 7380 of 127.0.0.1. The node requires mutual TLS. The "
+     "gateway has no TLS, and requires a login: the first start prints the password of the user "
+     "'gate'. SIGTERM stops both. If one exits, the other is stopped, and the exit code is 1.\n"
+     "\n"
+     "  kvctl cluster run --dir /var/lib/kv 0.0.0.0:7400 0.0.0.0:6379 0.0.0.0:7380\n"},
     {"cluster secure", "", 0, 0, KVCTL_SET(KVCTL_WITH_LOCAL), 0, kvctl_run_cluster_secure,
      "require mutual TLS on a running cluster",
      "Creates the certificates and enables TLS without a restart. Your own commands and "
@@ -65,13 +73,17 @@ static const struct kvctl_command commands[] = {
      "apart from the cluster and its backups: nothing can be restored without it.\n"
      "\n"
      "  kvctl keygen backup backup.key\n"},
-    {"keygen", "[user NAME | node ID]", 0, 2, KVCTL_SET(KVCTL_WITH(CLUSTER), KVCTL_WITH(DAYS)), 0,
-     kvctl_run_keygen, "create or renew TLS certificates",
+    {"keygen", "[user NAME | node ID]", 0, 2,
+     KVCTL_SET(KVCTL_WITH(CLUSTER), KVCTL_WITH(DAYS), KVCTL_WITH(CLUSTER_NAME), KVCTL_WITH(NODES)),
+     0, kvctl_run_keygen, "create or renew TLS certificates",
      "Writes identity files to keys/ beside the cluster file, and prints their paths. Without "
      "arguments, creates whichever are missing for the CA, the nodes and the admin. Running "
-     "nodes and programs reload a renewed file.\n"
+     "nodes and programs reload a renewed file. With --cluster-name it needs no cluster file "
+     "and writes to ./keys; -o secret then prints the Kubernetes Secret NAME-keys, which has the "
+     "identities of the nodes and the admin, but not the CA's key.\n"
      "\n"
      "  kvctl keygen --cluster cluster.yaml\n"
+     "  kvctl keygen --cluster-name kv --nodes 5 -o secret\n"
      "  kvctl keygen node 2\n"},
 };
 

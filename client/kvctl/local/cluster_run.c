@@ -1,0 +1,264 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* cluster_run: one node and its gateway as children of this process, which may be process 1 of a
+ * container. They share its output, and the directory is laid out as in process.h. Nothing is
+ * restarted here: that is for whoever runs the container. */
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "client/kvctl/cli/target.h"
+#include "client/kvctl/local/cluster_gate.h"
+#include "client/kvctl/local/local_commands.h"
+#include "client/kvctl/local/security.h"
+#include "multicast/file/file_stamp.h"
+#include "multicast/net/keys.h"
+#include "multicast/net/names.h"
+
+#define NODE       1
+#define FIRST_LINE "# Written by kvctl cluster run at each start.\n"
+
+/* Of the cluster file and the password file, as they are written here. */
+#define TEXT_BYTES_MAX 1024
+
+/* Replaying the longest log takes less. */
+#define SERVE_TIMEOUT_MS 3600000
+
+/* Between two looks at the children. */
+#define LOOK_MS 100
+
+enum { ADDRESS_NODE, ADDRESS_REDIS, ADDRESS_HTTP, ADDRESSES };
+
+struct run {
+    struct kvctl_cluster *cluster;
+    const char *const *addresses;
+    pid_t children[NODE + 1]; /* by KVCTL_GATE and NODE; 0: none */
+    int lock;                 /* -1: none */
+};
+
+static enum kvctl_exit fail(const struct run *run, const char *what, const char *why)
+{
+    return kvctl_fail(run->cluster->options, KVCTL_EXIT_FAILURE, "cluster run: %s: %s", what, why);
+}
+
+static struct file_path path_of(const struct run *run, const char *name)
+{
+    struct file_path path;
+    snprintf(path.text, sizeof path.text, "%s/%s", run->cluster->local.directory, name);
+    return path;
+}
+
+/* A pid file cannot show that another container uses the volume, but a lock does. */
+static enum kvctl_exit claim_directory(struct run *run)
+{
+    const char *directory = run->cluster->local.directory;
+    const struct file_path gate = path_of(run, "gate");
+    struct kv_buffer text = {0};
+    struct file_error error;
+    const bool is_ours =
+        file_load(NULL, path_of(run, KVCTL_FILE_NAME).text, TEXT_BYTES_MAX, &text, NULL) ==
+            STATUS_NOT_FOUND ||
+        (text.size >= strlen(FIRST_LINE) && memcmp(text.data, FIRST_LINE, strlen(FIRST_LINE)) == 0);
+    kv_buffer_close(&text);
+    if (!is_ours) {
+        return fail(run, directory, "this command did not create its cluster; give another --dir");
+    }
+    if (file_make_directory(NULL, gate.text, &error) != STATUS_OK ||
+        file_make_directory(NULL, path_of(run, "node-1").text, &error) != STATUS_OK) {
+        return fail(run, error.text, "give a --dir or volume that this user can write");
+    }
+    run->lock = open(gate.text, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (run->lock < 0 || flock(run->lock, LOCK_EX | LOCK_NB) != 0) {
+        return fail(run, directory,
+                    errno == EWOULDBLOCK ? "it is in use; stop the other 'kvctl cluster run'"
+                                         : strerror(errno));
+    }
+    return KVCTL_EXIT_OK;
+}
+
+/* A container's own address changes and is of no use outside, so the node advertises loopback. */
+static enum kvctl_exit write_cluster_file(const struct run *run)
+{
+    char listen[WIRE_ENDPOINT_BYTES_MAX], loopback[sizeof "tcp://127.0.0.1:65535"];
+    char text[TEXT_BYTES_MAX];
+    struct names_endpoint parsed;
+    struct file_error error;
+    const char *given = run->addresses[ADDRESS_NODE];
+    if (snprintf(listen, sizeof listen, "tcp://%s", given) >= (int)sizeof listen ||
+        strpbrk(given, "'/ \n") != NULL || !names_parse(listen, &parsed) || parsed.port == 0) {
+        return kvctl_fail(
+            run->cluster->options, KVCTL_EXIT_USAGE,
+            "cluster run: the node cannot listen on '%s'; give an address such as 0.0.0.0:7400",
+            given);
+    }
+    snprintf(loopback, sizeof loopback, "tcp://127.0.0.1:%hu", parsed.port);
+    snprintf(text, sizeof text,
+             FIRST_LINE "cluster: kv\npartitions: 2\nsecurity: keys\n"
+                        "nodes:\n  - id: 1\n    endpoint: '%s'\n    listen: '%s'\n",
+             names_is_wildcard(&parsed) ? loopback : listen, listen);
+    return file_publish(path_of(run, KVCTL_FILE_NAME).text, kv_slice_of_text(text), &error) ==
+                   STATUS_OK
+               ? kvctl_cluster_open(run->cluster, /* required */ true)
+               : fail(run, "cannot write the cluster file", error.text);
+}
+
+/* Nobody would renew these certificates, so they last as long as the CA beside them. */
+static enum kvctl_exit make_certificates(const struct run *run)
+{
+    struct kvctl_options *options = kv_alloc(sizeof *options);
+    *options = *run->cluster->options;
+    options->days = KVCTL_DAYS_MAX;
+    const enum kvctl_exit code =
+        kvctl_keygen_missing(options, run->cluster->local.directory, &run->cluster->file, NULL);
+    kv_free(options);
+    (void)setenv("KV_IDENTITY", path_of(run, KEYS_ADMIN_FILE).text, 1);
+    return code;
+}
+
+static enum kvctl_exit spawn(struct run *run, uint32_t child, const char *const *words)
+{
+    char text[sizeof "-2147483648\n"];
+    const pid_t pid = fork();
+    if (pid < 0) {
+        return fail(run, words[0], strerror(errno));
+    }
+    if (pid == 0) {
+        (void)signal(SIGTERM, SIG_DFL);
+        (void)setsid(); /* Ctrl-C must not stop the node before the gateway */
+        (void)prctl(PR_SET_PDEATHSIG, SIGTERM);
+        if (!kvctl_interrupted()) {
+            execv(words[0], (char *const *)words);
+            perror(words[0]);
+        }
+        _exit(EXIT_FAILURE);
+    }
+    run->children[child] = pid;
+    snprintf(text, sizeof text, "%d\n", (int)pid);
+    /* Only a hint for 'kvctl cluster status'. */
+    (void)file_publish(kvctl_node_path(&run->cluster->local, child, "pid"), kv_slice_of_text(text),
+                       NULL);
+    return KVCTL_EXIT_OK;
+}
+
+static enum kvctl_exit start_node(struct run *run)
+{
+    struct kvctl_cluster *cluster = run->cluster;
+    const struct file_path file = path_of(run, KVCTL_FILE_NAME), data = path_of(run, "node-1/data");
+    const char *const words[] = {cluster->local.kvd, "--config", file.text, "--node", "1", "--dir",
+                                 data.text,          NULL};
+    (void)setenv("KVD_NEW_CLUSTER", "1", 1); /* there is no other node to wait for */
+    const enum kvctl_exit code = spawn(run, NODE, words);
+    if (code != KVCTL_EXIT_OK) {
+        return code;
+    }
+    cluster->pids[0] = run->children[NODE];
+    const enum kvctl_wait wait = kvctl_cluster_wait(cluster, 0, SERVE_TIMEOUT_MS, &(uint32_t){0});
+    if (wait == KVCTL_WAIT_ENDED) {
+        run->children[NODE] = 0;
+    }
+    return wait == KVCTL_WAIT_READY ? KVCTL_EXIT_OK
+           : wait == KVCTL_WAIT_INTERRUPTED
+               ? KVCTL_EXIT_INTERRUPTED
+               : fail(run, "kvd did not start", "see its messages above");
+}
+
+static enum kvctl_exit ensure_user(const struct run *run)
+{
+    const struct file_path file = path_of(run, "gate/password");
+    struct kv_buffer password = {0};
+    uint64_t stamp = 0;
+    (void)file_has_changed(file.text, &stamp);
+    const enum kvctl_exit code = kvctl_gate_secure(run->cluster);
+    if (code == KVCTL_EXIT_OK && file_has_changed(file.text, &stamp) &&
+        file_load(NULL, file.text, TEXT_BYTES_MAX, &password, NULL) == STATUS_OK) {
+        printf("user gate, password %.*s\n", (int)password.size, (const char *)password.data);
+    }
+    if (code == KVCTL_EXIT_OK) {
+        printf("password file: %s\nidentity for kvctl: %s\n", file.text,
+               path_of(run, KEYS_ADMIN_FILE).text);
+    }
+    kv_buffer_close(&password);
+    return kvctl_flush(run->cluster->options, code);
+}
+
+static enum kvctl_exit start_gateway(struct run *run)
+{
+    const struct file_path addresses = path_of(run, "gate/addresses");
+    struct file_path program;
+    const char *const words[] = {program.text,
+                                 "--cluster",
+                                 run->cluster->local.directory,
+                                 "--plaintext",
+                                 "--paging=on",
+                                 "--redis",
+                                 run->addresses[ADDRESS_REDIS],
+                                 "--http",
+                                 run->addresses[ADDRESS_HTTP],
+                                 "--addresses",
+                                 addresses.text,
+                                 NULL};
+    return kvctl_gate_find(&program)
+               ? spawn(run, KVCTL_GATE, words)
+               : fail(run, "there is no kvgate next to kvctl", "install kv-server");
+}
+
+/* It waits for any child, because process 1 inherits orphans. */
+static enum kvctl_exit supervise(struct run *run)
+{
+    while (!kvctl_interrupted()) {
+        int status = 0;
+        const pid_t pid = waitpid(-1, &status, WNOHANG);
+        if (pid <= 0) {
+            kvctl_pause(LOOK_MS);
+        } else if (pid == run->children[NODE] || pid == run->children[KVCTL_GATE]) {
+            const bool is_node = pid == run->children[NODE];
+            run->children[is_node ? NODE : KVCTL_GATE] = 0;
+            return fail(run, is_node ? "kvd has exited" : "kvgate has exited",
+                        WIFSIGNALED(status) ? strsignal(WTERMSIG(status))
+                                            : "see its messages above");
+        }
+    }
+    return KVCTL_EXIT_OK;
+}
+
+static void stop(pid_t child)
+{
+    if (child != 0 && kill(child, SIGTERM) == 0) {
+        (void)kill(child, SIGCONT);
+        (void)TEMP_FAILURE_RETRY(waitpid(child, NULL, 0));
+    }
+}
+
+enum kvctl_exit kvctl_run_cluster_run(const struct kvctl_command *command,
+                                      const struct kvctl_options *options)
+{
+    static const char *const defaults[ADDRESSES] = {"127.0.0.1:7400", "127.0.0.1:6379",
+                                                    "127.0.0.1:7380"};
+    const struct kvctl_arguments arguments = kvctl_arguments_of(command, options);
+    if (arguments.count != 0 && arguments.count != ADDRESSES) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "cluster run: give three addresses (node, Redis and HTTP), or none");
+    }
+    struct run run = {.cluster = kvctl_cluster_new(command, options),
+                      .addresses = arguments.count == 0 ? defaults : arguments.words,
+                      .lock = -1};
+    enum kvctl_exit code = kvctl_cluster_open(run.cluster, /* required */ false);
+    code = code == KVCTL_EXIT_OK ? kvctl_cluster_find_kvd(run.cluster) : code;
+    code = code == KVCTL_EXIT_OK ? claim_directory(&run) : code;
+    code = code == KVCTL_EXIT_OK ? write_cluster_file(&run) : code;
+    code = code == KVCTL_EXIT_OK ? make_certificates(&run) : code;
+    code = code == KVCTL_EXIT_OK ? start_node(&run) : code;
+    code = code == KVCTL_EXIT_OK ? ensure_user(&run) : code;
+    code = code == KVCTL_EXIT_OK ? start_gateway(&run) : code;
+    code = code == KVCTL_EXIT_OK ? supervise(&run) : code;
+    stop(run.children[KVCTL_GATE]); /* first: its last commands need the node */
+    stop(run.children[NODE]);
+    file_close(NULL, &run.lock);
+    kvctl_cluster_close(run.cluster);
+    return code == KVCTL_EXIT_INTERRUPTED ? KVCTL_EXIT_OK : code;
+}
