@@ -174,6 +174,16 @@ OS_WRAP(epoll_ctl, int, (int epoll, int change, int fd, struct epoll_event *even
         (epoll, change, fd, event))
 {
     struct descriptor *descriptor = descriptor_of(epoll);
+    if (change == EPOLL_CTL_DEL) {
+        for (uint32_t i = 0; i < descriptor->count; i++) {
+            if (descriptor->watched[i] == fd) {
+                descriptor->watched[i] = descriptor->watched[--descriptor->count];
+                return 0;
+            }
+        }
+        errno = ENOENT;
+        return -1;
+    }
     KV_ASSERT(change == EPOLL_CTL_ADD && event->events == EPOLLIN);
     KV_ASSERT(descriptor->count < WATCHED_MAX);
     descriptor->watched[descriptor->count++] = fd;
