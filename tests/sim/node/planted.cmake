@@ -59,8 +59,8 @@ mutate(client/survey/recovery.c
   "const bool old = is_old(status, place); if (PLANTED(LAG_IGNORED)) { recovery.groups.bits = 0; }")
 
 mutate(multicast/node/membership/node_origin.c
-  ": node->origin.agreed && !node->door.shy;"
-  ": (node->origin.agreed || PLANTED(BOOTSTRAP_AGAIN)) && !node->door.shy;")
+  ": node->origin.agreed && !node->door.shy"
+  ": (node->origin.agreed || PLANTED(BOOTSTRAP_AGAIN)) && !node->door.shy")
 mutate(multicast/node/membership/node_origin.c
   "if (!joins && own->backup != theirs->backup) {"
   "if (!joins && own->backup != theirs->backup && !PLANTED(MIXED_RESTORES)) {")
