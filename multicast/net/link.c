@@ -105,6 +105,7 @@ static void hang_up(struct link *link)
     link->steps = 0;
     tls_destroy(&link->tls);
     link->trusted = false;
+    link->expires = false;
     link_forget_input(link);
 }
 

@@ -102,6 +102,9 @@ void link_dismiss(struct link *link, const char *why, kv_slice frame);
 void link_report_refusal(const struct link *link, const char *why, const char *consequence);
 uint64_t link_set_refused(const struct link_set *set);
 
+/* As net_server_expire, for an open link that was accepted. */
+void link_expire(struct link *link, const char *why);
+
 /* End the connection of a link that we made, for a reason that will not pass by itself; and whether
  * that is why it is not open. */
 void link_distrust(struct link *link, const char *why);

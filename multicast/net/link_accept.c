@@ -20,6 +20,9 @@
 /* How long accepting pauses when there are none left; connections wait in the backlog. */
 #define ACCEPT_PAUSE_US 100000
 
+/* Links expire together, at most this often: that bounds the rate at which they come back. */
+#define EXPIRE_US (NET_RECONNECT_MS_MAX * NET_US_PER_MS)
+
 /* One line for each address, user and reason in this time. */
 #define STRANGER_QUIET_US (60 * KV_US_PER_S)
 
@@ -146,8 +149,31 @@ void link_accept(struct link_set *set, int listener)
     }
 }
 
+void link_expire(struct link *link, const char *why)
+{
+    struct link_set *set = link->set;
+    if (!link->expires) {
+        link->expires = true;
+        link_report_stranger(link, why);
+    }
+    if (set->expire_us == 0) {
+        set->expire_us = set->now_us + EXPIRE_US;
+        link_set_wake_at(set, set->expire_us);
+    }
+}
+
 void link_accept_on_time(struct link_set *set)
 {
+    if (set->expire_us > set->now_us) {
+        link_set_wake_at(set, set->expire_us);
+    } else if (set->expire_us != 0) {
+        set->expire_us = 0;
+        for (uint32_t i = 0; i < set->link_count; i++) {
+            if (set->links[i]->expires) {
+                link_close(set->links[i]);
+            }
+        }
+    }
     if (set->accept_us > set->now_us) {
         link_set_wake_at(set, set->accept_us);
     } else if (set->accept_us != 0) {

@@ -104,6 +104,7 @@ struct link {
     enum link_input input;
     bool hung_up; /* so a short read does not mean that nothing more is to be learnt */
     bool trusted;
+    bool expires;
     uint32_t reserved;      /* of the set's unfinished_bytes */
     uint64_t due_us;        /* when its state has lasted too long */
     uint64_t read_us;       /* when bytes came last */
@@ -148,6 +149,7 @@ struct link_set {
     int listeners[NAMES_ADDRESSES_MAX];
     uint32_t listener_count;
     uint64_t accept_us; /* accepting pauses until then; 0: it does not */
+    uint64_t expire_us; /* when the links that expire are closed; 0: there are none */
     struct link_stranger {
         uint64_t digest; /* of the line */
         uint64_t quiet_until_us;

@@ -526,6 +526,13 @@ void net_server_dismiss(struct net_server *server, const struct net_route *route
     }
 }
 
+void net_server_expire(struct net_server *server, const struct net_route *route, const char *why)
+{
+    if (link_of(server, route) != NULL) {
+        link_expire(link_of(server, route), why);
+    }
+}
+
 uint64_t net_server_refused(const struct net_server *server)
 {
     return has_links(server) ? link_set_refused(direct_set(server->self)) : 0;

@@ -163,6 +163,10 @@ void net_server_dismiss(struct net_server *server, const struct net_route *route
                         kv_slice frame);
 uint64_t net_server_refused(const struct net_server *server); /* those at the handshake included */
 
+/* Report a connection that was meant for another server, and close it within half a second, so that
+ * its owner resolves the name again. Until then it is served as before. Not under libzmq. */
+void net_server_expire(struct net_server *server, const struct net_route *route, const char *why);
+
 /* The routes of all connections, one by one from *place = 0; false: no more. */
 bool net_server_next_route(const struct net_server *server, uint32_t *place, struct net_route *ret);
 

@@ -240,10 +240,32 @@ static void on_node(struct node *node, const struct wire_message *message, bool 
     }
 }
 
+/* A sender resolves a name only when it connects, so it would stay with the wrong node for ever. A
+ * peer is dismissed, and so reports its link as down. The others are served for a moment: a client
+ * needs its refusal or the map, and a cluster with the same name must raise the alarm. */
+static void close_if_misdirected(struct node *node, const struct net_route *route,
+                                 const struct wire_frame_reader *frame)
+{
+    static const char why[] = "expects another node or cluster at this address (if that lasts, "
+                              "check its endpoints and name server)";
+    const kv_epoch own = node->level.in_force.epoch;
+    const bool for_other =
+        (frame->to.value != 0 && !kv_node_equal(frame->to, node->self)) ||
+        (frame->cluster.value != 0 && frame->cluster.value != node->cluster.value);
+    const bool other_id =
+        frame->epoch.value != 0 && own.value != 0 && frame->epoch.value != own.value;
+    if (for_other && frame->from.value != 0) {
+        net_server_dismiss(node->net, route, why, node_guard_refusal(why, node));
+    } else if (for_other || other_id) {
+        net_server_expire(node->net, route, why);
+    }
+}
+
 /* Whether a frame is meant for this node and comes from a client or a peer of this cluster. */
 static bool accepts_frame(struct node *node, const struct net_route *route,
                           const struct wire_frame_reader *frame)
 {
+    close_if_misdirected(node, route, frame);
     bool from_client = frame->from.value == 0;
     bool any_cluster =
         from_client && frame->cluster.value == 0; /* a client that does not know yet */

@@ -542,6 +542,12 @@ void link_dismiss(struct link *link, const char *why, kv_slice frame)
     link->due = os.now;
 }
 
+/* There are no names here, so the next connection would reach the same machine. */
+void link_expire(struct link *link, const char *why)
+{
+    (void)link, (void)why;
+}
+
 void link_report_refusal(const struct link *link, const char *why, const char *consequence)
 {
     os_say("machine %u: %s: %s", link->from, why, consequence);
