@@ -335,11 +335,13 @@ void client_on_refusal(struct client *client, uint32_t slot, const struct wire_r
     }
 }
 
-/* Another connection to the same node would cost three round trips. */
-static void client_leave_endpoint(struct client *client, uint32_t slot, kv_node_id id)
+/* Another connection to the same node would cost three round trips. One on which the node has
+ * answered is offered in any case: behind a published port it is the only way there. */
+static void client_leave_endpoint(struct client *client, uint32_t slot, kv_node_id id,
+                                  bool answered)
 {
     struct client_node *node = &client->nodes[id.value];
-    if (node->known && !node->connected) {
+    if (node->known && (answered || !node->connected)) {
         node->connected = true;
         node->distance.greeted_at = client->endpoints[slot].greeted_at;
         client_emit_connect(client, client_slot_of(id), client_node_endpoint(client, id), slot);
@@ -353,12 +355,12 @@ static void client_begin(struct client *client, const struct client_event *event
     const kv_node_id from =
         event->message->from.value <= KV_NODES_MAX ? event->message->from : KV_NODE_NONE;
     if (event->slot < client->endpoint_count && client->endpoints[event->slot].connected) {
-        client_leave_endpoint(client, event->slot, from); /* whatever address it was given */
+        client_leave_endpoint(client, event->slot, from, /* answered */ true);
     }
     for (uint32_t i = 0; i < client->endpoint_count; i++) {
         if (client->endpoints[i].connected) {
             const kv_slice address = kv_buffer_slice(&client->endpoints[i].text);
-            client_leave_endpoint(client, i, client_node_at(client, address));
+            client_leave_endpoint(client, i, client_node_at(client, address), /* answered */ false);
         }
     }
     if (client->nodes[from.value].known) {

@@ -288,9 +288,16 @@ static void kv_connect(kv_client *client, const struct client_effect *effect)
     const kv_slice endpoint = effect->as.endpoint;
     char text[WIRE_ENDPOINT_BYTES_MAX + 1];
     (void)snprintf(text, sizeof text, "%.*s", (int)endpoint.size, (const char *)endpoint.data);
-    if (effect->predecessor != CLIENT_SLOTS_MAX &&
-        net_client_move(client->net, effect->predecessor, effect->slot, text)) {
-        return;
+    if (effect->predecessor != CLIENT_SLOTS_MAX) {
+        /* A connection that works stays, because requests may be waiting on it. */
+        const char *before = net_client_endpoint(client->net, effect->slot);
+        if (before != NULL &&
+            (strcmp(before, text) != 0 || net_client_why(client->net, effect->slot)[0] != '\0')) {
+            net_client_disconnect(client->net, effect->slot);
+        }
+        if (net_client_move(client->net, effect->predecessor, effect->slot, text)) {
+            return;
+        }
     }
     if (net_client_connect(client->net, effect->slot, text) != STATUS_OK) {
         kv_set_error(client, "cannot connect to %s: %s", text, strerror(errno));
