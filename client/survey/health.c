@@ -73,7 +73,8 @@ static bool is_learner(kv_member_status member)
 
 bool health_has_quorum(const struct health_group *group, uint32_t lost)
 {
-    return 2 * (group->reachable - group->learners - group->behind) > group->members + 2 * lost;
+    return 2 * (group->reachable + group->hidden - group->learners - group->behind) >
+           group->members + 2 * lost;
 }
 
 uint32_t health_voters(const kv_cluster_status *status, uint32_t group)
@@ -169,8 +170,50 @@ static void judge_leaderless(const kv_cluster_status *status, uint32_t group, st
     json_object_set_new(finding, "node", json_integer(leader.node));
 }
 
+/* Nodes that do not answer this client. A hidden one is running, as another node reports. */
+struct absent {
+    uint32_t hidden, down;
+};
+
+static struct absent count_absent(const kv_cluster_status *status)
+{
+    struct absent absent = {0};
+    for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
+        const kv_node_status node = kv_cluster_status_node(status, i);
+        bool reported = false; /* nodes before version 0.4 say nothing of a link that works */
+        for (uint32_t k = 0; k < kv_cluster_status_nodes(status) && !node.reachable && !reported;
+             k++) {
+            reported = survey_link_of(status, k, node.node).state[0] != '\0';
+        }
+        const bool hidden = reported && survey_is_reached_by_peers(status, node.node);
+        absent.hidden += hidden;
+        absent.down += !node.reachable && !hidden;
+    }
+    return absent;
+}
+
+/* The status does not say which absent nodes have the group's replicas. So a quorum counts as lost
+ * only if the hidden nodes cannot complete it. False: they cannot, or are not needed. */
+static bool judge_hidden(struct absent absent, uint32_t group, struct health *health)
+{
+    struct health_group *judged = &health->groups[group];
+    const uint32_t voting = judged->reachable - judged->learners;
+    const uint32_t missing =
+        judged->members > judged->reachable ? judged->members - judged->reachable : 0;
+    const uint32_t most = missing < absent.hidden ? missing : absent.hidden;
+    if (2 * voting > judged->members || 2 * (voting + most) <= judged->members) {
+        return false;
+    }
+    judged->hidden = missing > absent.down ? missing - absent.down : 0;
+    find(health, PROBLEM_QUORUM_UNREACHABLE,
+         "%s: %u of %u replicas can be reached from here, but more nodes are running; check the "
+         "network from this machine, or run kvctl beside the nodes",
+         name_of(group).text, judged->reachable, judged->members);
+    return true;
+}
+
 static void judge_group(const kv_cluster_status *status, const struct node_config *config,
-                        uint32_t group, struct health *health)
+                        struct absent absent, uint32_t group, struct health *health)
 {
     struct health_group *judged = &health->groups[group];
     const struct group_name name = name_of(group);
@@ -190,8 +233,12 @@ static void judge_group(const kv_cluster_status *status, const struct node_confi
         }
     }
     judged->members = size_of(status, config, group, judged->reachable);
-    if (judged->leader == 0) {
+    const bool hidden = judge_hidden(absent, group, health);
+    if (judged->leader == 0 && (judged->reachable > 0 || !hidden)) {
         judge_leaderless(status, group, health);
+    }
+    if (hidden) {
+        return;
     }
     if (judged->reachable * 2 <= judged->members) {
         find(health, PROBLEM_NO_QUORUM, "%s has no quorum: %u of %u replicas are reachable%s",
@@ -207,8 +254,10 @@ static void judge_group(const kv_cluster_status *status, const struct node_confi
              name.text);
     } else if (judged->reachable < judged->members && !health_has_quorum(judged, 1)) {
         find(health, PROBLEM_NO_SPARE,
-             "%s is degraded and cannot survive another failure: %u of %u replicas are reachable",
-             name.text, judged->reachable, judged->members);
+             "%s is degraded and cannot survive another failure: %u of %u replicas are reachable%s",
+             name.text, judged->reachable, judged->members,
+             absent.hidden > 0 && absent.down == 0 ? " (as seen from here; the others are running)"
+                                                   : "");
     }
 }
 
@@ -402,8 +451,9 @@ void health_of(const kv_cluster_status *status, const struct node_config *config
     for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
         count_behind(status, i, health);
     }
+    const struct absent absent = count_absent(status);
     for (uint32_t group = 0; group < health->group_count; group++) {
-        judge_group(status, config, group, health);
+        judge_group(status, config, absent, group, health);
     }
     judge_digests(status, health);
     for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {

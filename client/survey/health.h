@@ -21,6 +21,7 @@ struct health_group {
     uint32_t reachable; /* of them */
     uint32_t learners;  /* of those: they do not vote */
     uint32_t behind;    /* of those that vote: they cannot take part in a commit yet */
+    uint32_t hidden;    /* if no majority is reachable: at least so many more run, by their peers */
     uint64_t term;
 };
 

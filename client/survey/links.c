@@ -23,7 +23,7 @@ struct survey_link survey_link_of(const kv_cluster_status *status, uint32_t plac
 
 static bool is_down(struct survey_link link)
 {
-    return strcmp(link.state, "down") == 0 || strcmp(link.state, "relayed") == 0;
+    return strcmp(link.state, "down") == 0;
 }
 
 bool survey_is_reached_by_peers(const kv_cluster_status *status, uint32_t node)
@@ -32,6 +32,9 @@ bool survey_is_reached_by_peers(const kv_cluster_status *status, uint32_t node)
     (void)snprintf(failure, sizeof failure, "link.%u", node);
     for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
         const kv_node_status peer = kv_cluster_status_node(status, i);
+        if (strcmp(survey_link_of(status, i, node).state, "relayed") == 0) {
+            return true; /* by a third node, which this client may not reach either */
+        }
         if (peer.reachable && peer.node != node && !is_down(survey_link_of(status, i, node)) &&
             kv_cluster_status_node_note(status, i, failure)[0] == '\0') {
             return true;

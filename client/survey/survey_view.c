@@ -200,6 +200,10 @@ static bool has_finding(const struct health *health, enum problem kind)
 /* The worst thing that is true, so that an outage never looks like the loss of one node. */
 static json_t *verdict_of(const struct view *view, const struct health *health)
 {
+    if (has_finding(health, PROBLEM_QUORUM_UNREACHABLE) &&
+        !has_finding(health, PROBLEM_NO_QUORUM)) {
+        return json_string("unavailable: a majority cannot be reached from here");
+    }
     if (view->lacks_majority || has_finding(health, PROBLEM_NO_QUORUM)) {
         return json_string("unavailable: a group has no majority");
     }

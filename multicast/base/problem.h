@@ -28,6 +28,8 @@ enum problem_flag {
     X(NO_LEADER, "no_leader", UNHEALTHY, STATUS, PLAIN, "a group has no leader")                   \
     X(LEADER_UNREACHABLE, "leader_unreachable", UNHEALTHY, STATUS, PLAIN,                          \
       "a group's leader cannot be reached from here")                                              \
+    X(QUORUM_UNREACHABLE, "quorum_unreachable", UNHEALTHY, STATUS, PLAIN,                          \
+      "a group's majority cannot be reached from here")                                            \
     X(NO_QUORUM, "no_quorum", UNHEALTHY, STATUS, PLAIN, "a group has no quorum")                   \
     X(DATA_SUSPECT, "data_suspect", UNHEALTHY, NODE, ALARM,                                        \
       "a node's data contradicts what its peers recorded")                                         \

@@ -21,8 +21,9 @@ static enum kvctl_exit report_silence(const struct kvctl_options *options,
 {
     const char *reasons = strchr(kv_client_error(client), ';');
     return kvctl_fail(options, KVCTL_EXIT_UNHEALTHY,
-                      "status: no node answered; asked %s%s; are they running? ('kvctl cluster "
-                      "start' starts a local cluster); if their data are lost, restore a backup",
+                      "status: no node answered; asked %s%s; are they running, and reachable "
+                      "from here? ('kvctl cluster start' starts a local cluster); if their data "
+                      "are lost, restore a backup",
                       target->endpoints.list, reasons == NULL ? "" : reasons);
 }
 
