@@ -71,6 +71,10 @@ enum problem_flag {
       "the loss of one zone would take a group's majority")                                        \
     X(SHARED_HOST, "shared_host", ADVICE, NODE, GUESS,                                             \
       "unlabelled nodes with one host name have a group's majority")                               \
+    X(ZONES_PARTIAL, "zones_partial", ADVICE, NODE, PLAIN, "only some nodes have a zone")          \
+    X(PREFERENCE_UNMET, "preference_unmet", ADVICE, NODE, PLAIN,                                   \
+      "a leader preference names no replica of a group")                                           \
+    X(NODE_IDS_LOW, "node_ids_low", ADVICE, NODE, PLAIN, "most node ids are used up")              \
     X(BAD_LINK, "bad_link", ADVICE, NODE, PLAIN,                                                   \
       "a link between nodes loses packets, or has lately failed")                                  \
     X(ORACLE_RETRIED, "oracle_retried", ADVICE, NODE, ALARM,                                       \

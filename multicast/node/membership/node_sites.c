@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_sites: finds the groups whose replicas would fail together. [docs/protocol/elastic.md,
- * N9] */
+/* node_sites: finds the groups whose replicas would fail together, and gives other advice on the
+ * cluster map. [docs/protocol/elastic.md, N1, N9, N10] */
 #include <stdio.h>
 #include <string.h>
 
 #include "multicast/node/node_internal.h"
+
+/* From this id on the operator is told: the rest leaves time to plan a new cluster. */
+#define NODE_IDS_WARNED 150
 
 struct place {
     char name[NAMES_ENDPOINT_BYTES];
@@ -96,6 +99,63 @@ static bool leads_oracle(const struct node *node)
     return position != 0 && raft_role(order_raft(node->members[position - 1].order)) == RAFT_LEADER;
 }
 
+static void note_nodes(const struct wire_wanted *wanted, struct kv_buffer *ret)
+{
+    unsigned last = 0;
+    unsigned unlabelled = 0;
+    bool has_zones = false;
+    for (unsigned id = 1; id <= KV_NODES_MAX; id++) {
+        const struct wire_directory_node *entry = &wanted->nodes[id];
+        last = entry->state != WIRE_NODE_NONE ? id : last;
+        if (entry->state == WIRE_NODE_IN && entry->zone[0] != '\0') {
+            has_zones = true;
+        } else if (entry->state == WIRE_NODE_IN && unlabelled == 0) {
+            unlabelled = id;
+        }
+    }
+    if (has_zones && unlabelled != 0) {
+        node_problem(ret, PROBLEM_ZONES_PARTIAL,
+                     "only some nodes have a zone, so a majority may share one unnoticed; run "
+                     "'kvctl node label %u --zone ZONE', and then 'kvctl node even'",
+                     unlabelled);
+    }
+    if (last >= NODE_IDS_WARNED) {
+        node_problem(ret, PROBLEM_NODE_IDS_LOW,
+                     "the cluster has used %u of its %u node ids, and never reuses one; restart "
+                     "a node that lost its disk under its old id instead of replacing it",
+                     last, (unsigned)KV_NODES_MAX);
+    }
+}
+
+/* The group's preference if it names none of its voters, or else "". A voter that is down counts,
+ * because that has a finding of its own. */
+static const char *unmet_preference(const struct wire_wanted *wanted, kv_group_id group)
+{
+    const struct wire_config *voters = &wanted->voters[group.value];
+    const char *own = wanted->preferences.of[group.value];
+    const uint32_t unnamed = own[0] != '\0' ? WIRE_PREFERENCE_BYTES_MAX : WIRE_RANK_UNNAMED;
+    for (uint32_t i = 0; i < voters->count; i++) {
+        if (wire_preference_rank(wanted, group, voters->members[i].node) < unnamed) {
+            return "";
+        }
+    }
+    return own[0] != '\0' ? own : wanted->preferences.of[WIRE_PREFERENCE_OF_ALL];
+}
+
+static void note_preferences(const struct wire_wanted *wanted, struct kv_buffer *ret)
+{
+    for (kv_group_id group = {0}; group.value < wanted->group_count; group.value++) {
+        const char *unmet = unmet_preference(wanted, group);
+        if (unmet[0] != '\0' && !kv_group_set_has(wanted->retired, group)) {
+            node_problem(ret, PROBLEM_PREFERENCE_UNMET,
+                         "the leader preference '%s' cannot be met, because group %u has no "
+                         "replica there; change it with 'kvctl leader prefer'",
+                         unmet, (unsigned)group.value);
+            return;
+        }
+    }
+}
+
 void node_sites_notes(const struct node *node, struct kv_buffer *ret)
 {
     const struct wire_wanted *wanted = &node->directory.copy.wanted;
@@ -109,6 +169,8 @@ void node_sites_notes(const struct node *node, struct kv_buffer *ret)
     if (!leads_oracle(node)) {
         return; /* so that each problem is reported once */
     }
+    note_nodes(wanted, ret);
+    note_preferences(wanted, ret);
     struct crowds crowds = find_crowds(wanted, share_machine, /* fatal */ false);
     if (crowds.count > 0) {
         node_problem(ret, PROBLEM_SHARED_MACHINE,
