@@ -52,6 +52,8 @@ enum problem_flag {
       "there is no room for a checkpoint")                                                         \
     X(NO_SYNC, "no_sync", UNHEALTHY, NODE, PLAIN, "a node runs with --unsafe-no-sync")             \
     X(CATCHING_UP, "catching_up", RECOVERING, NODE, UNREADY, "a replica is catching up")           \
+    X(NOT_YET_REACHED, "not_yet_reached", RECOVERING, NODE, UNREADY,                               \
+      "a running peer has not reached this node since it started")                                 \
     X(NO_SPARE, "no_spare", DEGRADED, STATUS, PLAIN, "a group cannot survive another failure")     \
     X(LINK_DOWN, "link_down", DEGRADED, STATUS, PLAIN, "a node cannot reach another node")         \
     X(REPLICA_ISOLATED, "replica_isolated", DEGRADED, NODE, UNREADY,                               \

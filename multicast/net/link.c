@@ -181,7 +181,9 @@ void link_fail(struct link *link, const char *why)
         link_close(link);
         return;
     }
-    link->target->why = why;
+    if (!link->target->guessing || link->state == LINK_OPEN) {
+        link->target->why = why; /* the operator needs to know why the name fails */
+    }
     hang_up(link);
     if (link->state == LINK_OPEN) {
         link_forget_output(link);
@@ -195,9 +197,28 @@ void link_fail(struct link *link, const char *why)
     try_next_address(link);
 }
 
+static void try_guess(struct link *link)
+{
+    struct link_target *target = link->target;
+    target->guess_waits = false;
+    target->tried = target->addresses.count;
+    if (begin_connect(link, &target->guess)) {
+        link_set_state(link, LINK_CONNECT, FIRST_CONNECT_US);
+    } else {
+        hang_up(link);
+        pause_link(link);
+    }
+}
+
 static void begin_round(struct link *link)
 {
     struct link_target *target = link->target;
+    /* A guess and the name take turns, so a wrong one cannot keep the other from being tried. */
+    target->guessing = target->guess_waits && !target->guessing;
+    if (target->guessing) {
+        try_guess(link);
+        return;
+    }
     target->tried = 0;
     if (names_numeric(&target->endpoint, &target->addresses)) {
         try_next_address(link);
@@ -242,6 +263,30 @@ void link_hurry(struct link *link)
 {
     if (link->state == LINK_PAUSE) {
         begin_round(link);
+    }
+}
+
+void link_guess(struct link *link, const struct link *accepted)
+{
+    struct link_target *target = link->target;
+    struct names_endpoint source;
+    struct names_addresses found = {0};
+    if (link->state == LINK_OPEN || names_numeric(&target->endpoint, &found) ||
+        !names_of_socket(accepted->fd, true /* other_side */, &source)) {
+        return;
+    }
+    source.port = target->endpoint.port;
+    if (!names_numeric(&source, &found)) {
+        return;
+    }
+    const bool is_new = memcmp(&target->guess.v6, &found.at[0].v6, sizeof target->guess.v6) != 0;
+    target->guess = found.at[0];
+    target->guess_waits = true;
+    /* Only a new address interrupts an attempt: a slow name server must get to answer. */
+    if (is_new && link->state <= LINK_CONNECT) {
+        hang_up(link);
+        target->guessing = true;
+        try_guess(link);
     }
 }
 

@@ -83,6 +83,9 @@ void link_reassign(struct link *link, const struct names_endpoint *endpoint, uin
 /* The other side is known to be back: do not pause before the next attempt. */
 void link_hurry(struct link *link);
 
+/* As net_server_guess, for a link that we made. */
+void link_guess(struct link *link, const struct link *accepted);
+
 /* Send a frame; only what the kernel does not take at once is copied. False: dropped. */
 bool link_send(struct link *link, enum net_lane lane, kv_slice frame);
 

@@ -88,7 +88,10 @@ struct link_target {
     uint32_t tried;    /* of them, in this round */
     uint64_t pause_us; /* behind the last round; 0: none has failed since the link was open */
     const char *why;
-    bool plain; /* the next connection does without TLS */
+    bool plain;                /* the next connection does without TLS */
+    union names_address guess; /* the last one of link_guess */
+    bool guess_waits;          /* it has not been tried since */
+    bool guessing;             /* this round tries it instead of the name */
     char distrust[TLS_WHY_BYTES];
 };
 

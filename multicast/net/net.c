@@ -453,6 +453,14 @@ struct net_quality net_server_quality(const struct net_server *server, kv_node_i
     return quality;
 }
 
+void net_server_guess(struct net_server *server, const struct net_route *route, kv_node_id peer)
+{
+    const struct link *accepted = link_of(server, route);
+    if (accepted != NULL && direct_link_in(server->self, slot_of(peer)) != NULL) {
+        link_guess(direct_link_in(server->self, slot_of(peer)), accepted);
+    }
+}
+
 uint64_t net_server_round_trip_us(const struct net_server *server, const struct net_route *route)
 {
     const struct link *link = link_of(server, route);

@@ -107,6 +107,10 @@ void net_server_disconnect(struct net_server *server, kv_node_id peer);
  * fault has cut that way, and the frame is to be taken as lost. */
 bool net_server_admit(struct net_server *server, const struct net_route *route, kv_node_id peer);
 
+/* A frame of this peer came by this route. If the peer's host is a name and it is not connected, try
+ * the route's source address once, with the peer's port. Not under libzmq. */
+void net_server_guess(struct net_server *server, const struct net_route *route, kv_node_id peer);
+
 /* Send one frame to a peer, or to where a request came from; dropped if that is not connected. */
 void net_server_send_peer(struct net_server *server, kv_node_id peer, enum net_lane lane,
                           kv_slice frame);

@@ -119,6 +119,13 @@ void node_problems_notes(const struct node *node, struct kv_buffer *ret)
         note_unheard(node, node->config->nodes[i].node, ret);
     }
     note_recovering(node, ret);
+    const kv_node_id awaited = node_links_awaited(node);
+    if (awaited.value != 0) {
+        node_problem(ret, PROBLEM_NOT_YET_REACHED,
+                     "node %u has not reached it since it started; do not stop another node yet, "
+                     "and if this lasts, check that node's name server and network",
+                     (unsigned)awaited.value);
+    }
     node_pings_problems(node, ret);
     node_directory_notes(node, ret);
 }

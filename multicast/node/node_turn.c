@@ -295,6 +295,11 @@ static bool accepts_frame(struct node *node, const struct net_route *route,
         return false;
     }
     node_origin_on_frame(node, frame);
+    node->links.of[frame->from.value].heard |= accepts;
+    /* A node of an earlier level would keep a connection that a wrong guess has made. */
+    if (is_of_this_epoch(node, frame) && node->level.in_force.number >= WIRE_LEVEL_BACKUPS) {
+        net_server_guess(node->net, route, frame->from);
+    }
     return accepts;
 }
 

@@ -16,6 +16,9 @@
  * that stays below NET_FULL_BYTES, so the other groups' entries still pass. */
 #define CROWDED_BYTES (NET_FULL_BYTES * 3 / 8)
 
+/* How long a node that has started waits to be found: longer than name servers usually cache. */
+#define AWAITED_US UINT64_C(120000000)
+
 /* A line for each peer of the largest cluster. */
 #define FAULTS_BYTES_MAX (32 * 1024)
 
@@ -225,6 +228,42 @@ uint32_t node_links_welcome(struct node *node, struct wire_node ret[KV_NODES_MAX
 static const char *why_down(const struct node *node, uint16_t id)
 {
     return is_peer(node, id) && is_in(node, id) ? net_server_why(node->net, (kv_node_id){id}) : "";
+}
+
+/* It is connected, or another node reaches it. */
+static bool is_running(const struct node *node, kv_node_id peer)
+{
+    const struct node_mesh *mesh = &node->pings.mesh;
+    for (uint16_t id = 1; id <= node->links.last; id++) {
+        const kv_instant stale_at = kv_instant_add(
+            mesh->of[id].heard_at, (uint64_t)NODE_MESH_UNANSWERED_MAX * NODE_MESH_LOOK_US);
+        if (wire_node_set_has(&mesh->of[id].told.reached, peer) &&
+            !kv_instant_reached(stale_at, node->now)) {
+            return true;
+        }
+    }
+    return why_down(node, peer.value)[0] == '\0' && net_server_quality(node->net, peer).packets > 0;
+}
+
+kv_node_id node_links_awaited(const struct node *node)
+{
+    const struct node_mesh *mesh = &node->pings.mesh;
+    /* Without PINGs, two followers may have nothing to say to each other. */
+    if (!mesh->pings || kv_instant_reached(kv_instant_add(mesh->started, AWAITED_US), node->now)) {
+        return KV_NODE_NONE;
+    }
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        const struct wire_config *voters =
+            &node->directory.copy.wanted.voters[node->members[i].group.value];
+        for (uint32_t m = 0; m < voters->count; m++) {
+            const kv_node_id peer = voters->members[m].node;
+            if (is_peer(node, peer.value) && !node->links.of[peer.value].heard &&
+                is_running(node, peer)) {
+                return peer;
+            }
+        }
+    }
+    return KV_NODE_NONE;
 }
 
 uint32_t node_links_down(const struct node *node)

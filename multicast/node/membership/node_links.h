@@ -21,6 +21,7 @@ struct node_links {
         char endpoint[WIRE_ENDPOINT_BYTES_MAX]; /* "": there is no such node */
         char welcomed[NAMES_ENDPOINT_BYTES];    /* scratch of node_links_welcome */
         bool full, crowded;                     /* as the members were told */
+        bool heard;                             /* since this node started */
     } of[KV_NODES_MAX + 1];
 };
 
@@ -44,6 +45,10 @@ void node_links_note_crowds(struct node *node);
 /* The nodes as the sender of the last frame can reach them; returns how many. Valid until the next
  * call. */
 uint32_t node_links_welcome(struct node *node, struct wire_node ret[KV_NODES_MAX]);
+
+/* A running voter of this node's groups that has not reached it since its start, in the first two
+ * minutes; else KV_NODE_NONE. */
+kv_node_id node_links_awaited(const struct node *node);
 
 /* How many peers are not connected. */
 uint32_t node_links_down(const struct node *node);

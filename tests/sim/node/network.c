@@ -406,6 +406,12 @@ void link_trust(struct link *link, bool trusted)
     (void)link, (void)trusted;
 }
 
+/* There are no names here. */
+void link_guess(struct link *link, const struct link *accepted)
+{
+    (void)link, (void)accepted;
+}
+
 void link_hurry(struct link *link)
 {
     if (!link->is_open) {
