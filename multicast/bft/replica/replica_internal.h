@@ -144,7 +144,8 @@ struct replica {
 
     struct replica_figures figures; /* its counters are kept up to date */
     kv_instant watch_at, ping_at, heard[BFT_REPLICAS_MAX + 1];
-    const char *monitor; /* the last result of `publish` */
+    bool misdirected[BFT_REPLICAS_MAX + 1]; /* so that it is logged once */
+    const char *monitor;                    /* the last result of `publish` */
     uint64_t key_stamp;
     bool named; /* its certificate names it, or it has none */
 

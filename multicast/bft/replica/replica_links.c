@@ -260,6 +260,36 @@ static void on_message(struct replica *replica, const struct bft_message *messag
     }
 }
 
+/* A name is resolved only on reconnection, so a link to the wrong replica must end. An unknown key
+ * of this service may be a successor at that address, from which this replica can learn. The report
+ * need not be attested: a false one only ends its sender's own connection. */
+static void leave_if_misdirected(struct replica *replica, uint32_t slot,
+                                 const struct bft_message *message)
+{
+    const struct bft_replica *expected = &replica->list.replicas[slot];
+    if (message->kind != BFT_REPORT) {
+        return;
+    }
+    bool wrong = false;
+    if (!BFT_SAME(message->report.key, expected->key)) {
+        for (uint32_t i = 0; i < replica->list.count; i++) {
+            wrong = wrong || BFT_SAME(message->report.key, replica->list.replicas[i].key);
+        }
+        wrong = wrong || (message->report.ready &&
+                          !bft_list_is_signed(&replica->trust, &message->report.list));
+    }
+    if (wrong && !replica->misdirected[slot]) {
+        replica_journal_say(replica->application.journal,
+                            "%s leads to another replica; if that lasts, check the name server",
+                            expected->address);
+    }
+    replica->misdirected[slot] = wrong;
+    if (wrong) {
+        replica->heard[slot] = (kv_instant){0};
+        link_distrust(replica->peers[slot], "is another replica");
+    }
+}
+
 bool replica_receive(struct replica *replica)
 {
     struct bft_message message;
@@ -275,6 +305,9 @@ bool replica_receive(struct replica *replica)
             replica->heard[slot] = replica->now;
         }
         if (bft_decode(frame, &message)) {
+            if (link_is_made(link, &slot)) {
+                leave_if_misdirected(replica, slot, &message);
+            }
             on_message(replica, &message);
         }
     }

@@ -139,7 +139,7 @@ void replica_watch_turn(struct replica *replica)
     if (replica->settings->publish != NULL) {
         publish(replica);
     }
-    if (replica->monitor[0] != '\0' && kv_instant_reached(replica->ping_at, replica->now)) {
+    if (kv_instant_reached(replica->ping_at, replica->now)) {
         replica->ping_at = kv_instant_add(replica->now, PING_US);
         replica_send(replica, BFT_TO_ALL, &(struct bft_message){.kind = BFT_ASK});
     }
