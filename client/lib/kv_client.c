@@ -336,6 +336,7 @@ void kv_carry_out(kv_client *client)
         switch (effect.kind) {
         case CLIENT_EFFECT_CONNECT:
             kv_connect(client, &effect);
+            net_client_allow_relay(client->net, effect.slot, kv_node_of_slot(effect.slot));
             break;
         case CLIENT_EFFECT_DISCONNECT:
             net_client_disconnect(client->net, effect.slot);

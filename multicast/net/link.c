@@ -20,8 +20,10 @@
  * use up the deadline of an operation. Later rounds have full patience with each. */
 #define FIRST_CONNECT_US 250000
 
+/* Longer than a round trip between continents, and within the second that `kvctl status` waits. */
+#define RELAY_AFTER_US   400000
+
 #define GENERATION_SHIFT 32
-#define SOCKET_EVENTS    (EPOLLIN | EPOLLOUT | EPOLLRDHUP | EPOLLET)
 
 static const char looking_up[] = "no answer from the name server yet";
 static const char connecting[] = "no answer yet";
@@ -106,6 +108,7 @@ static void hang_up(struct link *link)
     tls_destroy(&link->tls);
     link->trusted = false;
     link->expires = false;
+    link->screened = false;
     link_forget_input(link);
 }
 
@@ -146,16 +149,53 @@ static void pause_link(struct link *link)
                    kv_prng_between(&link->set->prng, target->pause_us / 2, target->pause_us));
 }
 
+int link_dial(const union names_address *address)
+{
+    const int fd = socket(address->any.sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (fd < 0) {
+        return -1;
+    }
+    set_options(fd, NET_KEEPALIVE_MADE_S, NET_SILENCE_MADE_MS);
+    if (connect(fd, &address->any, sizeof *address) != 0 && errno != EINPROGRESS) {
+        const int error = errno;
+        (void)close(fd);
+        errno = error;
+        return -1;
+    }
+    return fd;
+}
+
 /* False: errno. */
 static bool begin_connect(struct link *link, const union names_address *address)
 {
-    link->fd = socket(address->any.sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    if (link->fd < 0) {
+    link->fd = link_dial(address);
+    return link->fd >= 0 && link_set_add(link->set, link->fd, LINK_SOCKET_EVENTS, link_id(link));
+}
+
+/* The last attempt of a round. A node that accepts connections gains nothing from a relay. */
+static bool try_relay(struct link *link)
+{
+    struct link_target *target = link->target;
+    union names_address relay;
+    if (target->relaying || target->answered || !link_relay_choose(link, &relay)) {
         return false;
     }
-    set_options(link->fd, NET_KEEPALIVE_MADE_S, NET_SILENCE_MADE_MS);
-    return (connect(link->fd, &address->any, sizeof *address) == 0 || errno == EINPROGRESS) &&
-           link_set_add(link->set, link->fd, SOCKET_EVENTS, link_id(link));
+    target->relaying = true;
+    if (!begin_connect(link, &relay)) {
+        hang_up(link);
+        return false;
+    }
+    link_set_state(link, LINK_CONNECT, link->set->settings.patience_us);
+    return true;
+}
+
+/* In a first round, a silent host or name server must leave an operation the time for a relay. */
+static void leave_time_for_relay(struct link *link)
+{
+    union names_address relay;
+    if (link->target->pause_us == 0 && link_relay_choose(link, &relay)) {
+        link_set_state(link, link->state, RELAY_AFTER_US);
+    }
 }
 
 static void try_next_address(struct link *link)
@@ -166,13 +206,18 @@ static void try_next_address(struct link *link)
             const bool hasty = target->pause_us == 0 && target->tried < target->addresses.count;
             link_set_state(link, LINK_CONNECT,
                            hasty ? FIRST_CONNECT_US : link->set->settings.patience_us);
+            if (!hasty) {
+                leave_time_for_relay(link);
+            }
             return;
         }
         /* Usable addresses are sorted first: a family that this machine lacks is not the reason. */
         target->why = target->tried == 1 ? link_error_text(errno) : target->why;
         hang_up(link);
     }
-    pause_link(link);
+    if (!try_relay(link)) {
+        pause_link(link);
+    }
 }
 
 void link_fail(struct link *link, const char *why)
@@ -181,8 +226,9 @@ void link_fail(struct link *link, const char *why)
         link_close(link);
         return;
     }
-    if (!link->target->guessing || link->state == LINK_OPEN) {
-        link->target->why = why; /* the operator needs to know why the name fails */
+    const bool at_relay = link->target->relaying && link->state <= LINK_RELAY;
+    if (!(link->target->guessing || at_relay) || link->state == LINK_OPEN) {
+        link->target->why = why; /* the operator needs to know why the endpoint fails */
     }
     hang_up(link);
     if (link->state == LINK_OPEN) {
@@ -220,11 +266,14 @@ static void begin_round(struct link *link)
         return;
     }
     target->tried = 0;
+    target->relaying = false;
+    target->answered = false;
     if (names_numeric(&target->endpoint, &target->addresses)) {
         try_next_address(link);
         return;
     }
     link_set_state(link, LINK_NAME, 0); /* the resolver has time-outs of its own */
+    leave_time_for_relay(link);
     target->lookup = names_lookup_new(&target->endpoint);
     if (target->lookup == NULL ||
         !link_set_add(link->set, names_lookup_fd(target->lookup), EPOLLIN, link_id(link))) {
@@ -257,6 +306,18 @@ void link_reassign(struct link *link, const struct names_endpoint *endpoint, uin
 {
     link->target->slot = slot;
     link->target->endpoint = *endpoint;
+}
+
+void link_allow_relay(struct link *link, kv_node_id node)
+{
+    const bool is_new = link->target->node.value == 0;
+    link->target->node = node;
+    if (is_new && link->state == LINK_PAUSE) {
+        link->target->pause_us = 0; /* its first round goes on */
+        (void)try_relay(link);
+    } else if (is_new && link->state <= LINK_CONNECT) {
+        leave_time_for_relay(link);
+    }
 }
 
 void link_hurry(struct link *link)
@@ -328,6 +389,23 @@ static bool on_connected(struct link *link)
     return link_id(link) == id;
 }
 
+/* Connecting has ended, well or not. False: the link has failed, or waits for a relay. */
+static bool on_dialed(struct link *link)
+{
+    struct link_target *target = link->target;
+    union names_address address;
+    if (!target->relaying) {
+        target->answered = target->answered || link_peer_address(link->fd, &address);
+        return on_connected(link);
+    }
+    if (link_relay_send_preface(link->fd, target->node)) {
+        link_set_state(link, LINK_RELAY, link->set->settings.patience_us);
+    } else {
+        link_fail(link, NULL);
+    }
+    return false;
+}
+
 void link_adopt(struct link_set *set, int fd)
 {
     if (set->greeting_count >= set->settings.handshakes_max) {
@@ -337,7 +415,7 @@ void link_adopt(struct link_set *set, int fd)
     link->fd = fd;
     link->reader.role = ZMTP_ROUTER;
     set_options(fd, NET_KEEPALIVE_ACCEPTED_S, NET_SILENCE_ACCEPTED_MS);
-    if (on_connected(link) && !link_set_add(set, fd, SOCKET_EVENTS, link_id(link))) {
+    if (on_connected(link) && !link_set_add(set, fd, LINK_SOCKET_EVENTS, link_id(link))) {
         link_close(link);
     }
 }
@@ -363,10 +441,16 @@ void link_on_event(struct link *link, uint32_t events)
         on_name(link);
         return;
     }
-    if (link->state == LINK_CONNECT && !on_connected(link)) {
+    if (link->state == LINK_CONNECT && !on_dialed(link)) {
         return;
     }
     link->hung_up = link->hung_up || (events & (EPOLLRDHUP | EPOLLHUP | EPOLLERR)) != 0;
+    if (link->state == LINK_RELAY && !(link_relay_take_answer(link) && on_connected(link))) {
+        return;
+    }
+    if (link->target == NULL && !link->screened && !link_relay_screen(link)) {
+        return;
+    }
     if (link->state == LINK_DISMISSED) {
         if (link->hung_up) {
             link_close(link);
@@ -390,6 +474,8 @@ void link_on_time(struct link *link)
         link_set_wake_at(set, link->due_us);
     } else if (link->state == LINK_PAUSE) {
         begin_round(link);
+    } else if (link->state == LINK_NAME) {
+        link_fail(link, looking_up);
     } else if (link->input == LINK_INPUT_READY) {
         /* It is we who are late: its hello may be there. */
         link_set_wake_at(set, set->now_us + NET_RECONNECT_MS * NET_US_PER_MS);
@@ -441,6 +527,9 @@ const char *link_why(const struct link *link)
 {
     if (link->state == LINK_OPEN || link->target == NULL) {
         return "";
+    }
+    if (link->target->relaying && link->target->pause_us == 0 && link->state != LINK_PAUSE) {
+        return connecting; /* callers take a refusal for a node that is down */
     }
     if (link->target->why != NULL) {
         return link->target->why;

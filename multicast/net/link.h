@@ -86,6 +86,10 @@ void link_hurry(struct link *link);
 /* As net_server_guess, for a link that we made. */
 void link_guess(struct link *link, const struct link *accepted);
 
+/* As net_server_relay and net_client_allow_relay. */
+void link_set_relay(struct link_set *set, kv_node_id self);
+void link_allow_relay(struct link *link, kv_node_id node);
+
 /* Send a frame; only what the kernel does not take at once is copied. False: dropped. */
 bool link_send(struct link *link, enum net_lane lane, kv_slice frame);
 

@@ -107,7 +107,7 @@ static void watch_listeners(struct link_set *set, uint32_t events)
 }
 
 /* A new descriptor has the lowest free number, so that tells how many the whole process uses. */
-static bool has_descriptors(int any)
+bool link_has_descriptors(int any)
 {
     struct rlimit limit;
     const int next = fcntl(any, F_DUPFD_CLOEXEC, 0);
@@ -130,11 +130,11 @@ static void pause_accepting(struct link_set *set)
 void link_accept(struct link_set *set, int listener)
 {
     for (uint32_t i = 0; i < ACCEPTS_MAX; i++) {
-        if (set->greeting_count > ACCEPTS_MAX && !has_descriptors(listener)) {
+        if (set->greeting_count > ACCEPTS_MAX && !link_has_descriptors(listener)) {
             link_close(
                 TAILQ_FIRST(&set->greeting)); /* those who never finish must not keep others out */
         }
-        if (!has_descriptors(listener)) {
+        if (!link_has_descriptors(listener)) {
             pause_accepting(set);
             return;
         }

@@ -22,11 +22,17 @@
 /* Strangers that are told of in one minute: a scan from many addresses must not fill the log. */
 #define LINK_STRANGERS_MAX 64
 
+/* Connections that a node relays: with two descriptors each, half of the usual limit. */
+#define LINK_TUNNELS_MAX   256
+
+#define LINK_SOCKET_EVENTS (EPOLLIN | EPOLLOUT | EPOLLRDHUP | EPOLLET)
+
 /* Life of a link. One that is accepted begins with SHAKE or HELLO, and is FREE after any failure.
  *
  *   PAUSE   -> NAME     [begin_round]     its host is a name; else on to CONNECT
  *   NAME    -> CONNECT  [on_name]         there are addresses
  *   CONNECT -> SHAKE    [on_connected]    TCP is connected, and there are keys; else on to HELLO
+ *   CONNECT -> RELAY    [on_dialed]       it leads to a relay; after its answer, as from CONNECT
  *   SHAKE   -> HELLO    [link_say_hello]  the other side is known, or plain; greeting and READY
  *                                         leave
  *   HELLO   -> OPEN     [link_on_ready]   the other side's READY is there; frames may leave
@@ -38,6 +44,7 @@ enum link_state {
     LINK_PAUSE,
     LINK_NAME,
     LINK_CONNECT,
+    LINK_RELAY,
     LINK_SHAKE,
     LINK_HELLO,
     LINK_OPEN,
@@ -92,6 +99,9 @@ struct link_target {
     union names_address guess; /* the last one of link_guess */
     bool guess_waits;          /* it has not been tried since */
     bool guessing;             /* this round tries it instead of the name */
+    kv_node_id node;           /* to ask a relay for; none: it uses no relay */
+    bool relaying;             /* this round has gone on to a relay */
+    bool answered;             /* in this round, an address has accepted a connection */
     char distrust[TLS_WHY_BYTES];
 };
 
@@ -108,6 +118,7 @@ struct link {
     bool hung_up; /* so a short read does not mean that nothing more is to be learnt */
     bool trusted;
     bool expires;
+    bool screened;          /* its first bytes have been checked for a preface */
     uint32_t reserved;      /* of the set's unfinished_bytes */
     uint64_t due_us;        /* when its state has lasted too long */
     uint64_t read_us;       /* when bytes came last */
@@ -149,6 +160,9 @@ struct link_set {
     uint64_t shake_us; /* no step of a handshake before */
     uint64_t refused;
 
+    struct link_relay *relay;       /* NULL: it relays nothing */
+    union names_address last_relay; /* that has served one of its links */
+
     int listeners[NAMES_ADDRESSES_MAX];
     uint32_t listener_count;
     uint64_t accept_us; /* accepting pauses until then; 0: it does not */
@@ -159,8 +173,9 @@ struct link_set {
     } strangers[LINK_STRANGERS_MAX];
 };
 
-/* What an event of the epoll names, if not a link: ids of links have a generation above these. */
-enum { LINK_ID_TIMER = NAMES_ADDRESSES_MAX, LINK_ID_WAKE }; /* below them: the listeners */
+/* What an event of the epoll names, if not a link: ids of links have a generation above these.
+ * The listeners come before them, and the other tunnels after. */
+enum { LINK_ID_TIMER = NAMES_ADDRESSES_MAX, LINK_ID_WAKE, LINK_ID_TUNNEL };
 
 /* link.c: the life of a link. `why` is a fixed text. */
 struct link *link_of_id(const struct link_set *set, uint64_t id); /* in any state, or NULL */
@@ -172,6 +187,18 @@ void link_on_ready(struct link *link);
 void link_on_time(struct link *link);
 void link_fail(struct link *link, const char *why);
 const char *link_error_text(int error);
+int link_dial(
+    const union names_address *address); /* a socket that is connecting, or -1 and errno */
+
+/* link_relay.c. Two of them may end the link, and return true only if its handshake can go on:
+ * `take_answer` in the state RELAY, and `screen` for the first bytes of an accepted link. */
+bool link_peer_address(int fd, union names_address *ret); /* false: it is not connected */
+bool link_relay_choose(struct link *link, union names_address *ret); /* false: there is none */
+bool link_relay_send_preface(int fd, kv_node_id node);
+bool link_relay_take_answer(struct link *link);
+bool link_relay_screen(struct link *link);
+void link_relay_on_event(struct link_set *set, uint32_t place);
+void link_relay_close(struct link_set *set);
 
 /* link_secure.c: bytes have come in SHAKE; the next step; the next of those that wait; dismiss for
  * its key (NULL: it has none). */
@@ -191,6 +218,7 @@ void link_write_on(struct link *link);
 void link_forget_output(struct link *link);
 
 /* link_accept.c */
+bool link_has_descriptors(int any);
 void link_accept(struct link_set *set, int listener);
 void link_accept_on_time(struct link_set *set);
 void link_report_stranger(const struct link *link, const char *why);

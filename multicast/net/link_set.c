@@ -85,6 +85,7 @@ void link_set_destroy(struct link_set **set)
     for (uint32_t i = 0; i < closed->link_count; i++) {
         kv_free(closed->links[i]);
     }
+    link_relay_close(closed);
     if (closed->timer_fd >= 0) {
         (void)close(closed->timer_fd);
     }
@@ -178,6 +179,8 @@ static bool on_events(struct link_set *set, const struct epoll_event *events, in
             link_on_event(link, events[i].events);
         } else if (id < set->listener_count) {
             link_accept(set, set->listeners[id]);
+        } else if (id >= LINK_ID_TUNNEL && id < LINK_ID_TUNNEL + LINK_TUNNELS_MAX) {
+            link_relay_on_event(set, (uint32_t)(id - LINK_ID_TUNNEL));
         }
         woken = woken || id == LINK_ID_WAKE;
         timer = timer || id == LINK_ID_TIMER;

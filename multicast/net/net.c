@@ -493,6 +493,20 @@ bool net_client_move(struct net_client *client, uint32_t from, uint32_t to, cons
     return true;
 }
 
+void net_server_relay(struct net_server *server, kv_node_id self)
+{
+    if (has_links(server)) {
+        link_set_relay(direct_set(server->self), self);
+    }
+}
+
+void net_client_allow_relay(struct net_client *client, uint32_t slot, kv_node_id node)
+{
+    if (insight_into(client, slot) != NULL && node.value != 0) {
+        link_allow_relay(direct_link_in(client->self, slot), node);
+    }
+}
+
 /* ---- Keys ---- */
 
 bool net_server_is_local(const struct net_server *server)

@@ -100,6 +100,10 @@ bool net_server_reached_at(struct net_server *server, struct names_endpoint *ret
 KV_MUST_CHECK enum status net_server_connect(struct net_server *server, kv_node_id peer,
                                              const char *endpoint);
 
+/* From now on, relay the connections of clients to connected peers (docs/links.md). Call it at most
+ * once. Not under libzmq. */
+void net_server_relay(struct net_server *server, kv_node_id self);
+
 /* Forget a peer: what waits for it is lost. */
 void net_server_disconnect(struct net_server *server, kv_node_id peer);
 
@@ -207,6 +211,10 @@ void net_client_disconnect(struct net_client *client, uint32_t slot);
 /* Let a free slot take over the connection of another one, which becomes free. If that connection
  * ends, the next one goes to `endpoint`. False: the transport cannot, and nothing has changed. */
 bool net_client_move(struct net_client *client, uint32_t from, uint32_t to, const char *endpoint);
+
+/* A slot leads to this node, so another slot's server may relay it while its endpoint cannot be
+ * reached. Does nothing for a free slot, for KV_NODE_NONE, or under libzmq. */
+void net_client_allow_relay(struct net_client *client, uint32_t slot, kv_node_id node);
 
 /* What a slot was connected to; NULL: it is free. Valid until that changes. */
 const char *net_client_endpoint(const struct net_client *client, uint32_t slot);

@@ -77,6 +77,7 @@ struct node_settings {
      * restore here (node_origin.h). */
     uint64_t *ret_restore_clock;
     bool balances_leaders; /* node_balance.h */
+    bool relays;           /* clients to its peers (net_server_relay) */
     bool workers_fixed;    /* else the node begins with none and finds out itself (node_tuner.h) */
     uint32_t workers;      /* fixed: threads that compute; 0: the node's own thread does */
     struct node_application (*application)(kv_group_id group,

@@ -319,6 +319,7 @@ static int run_node(struct kvd_options *options, struct node_config *config, con
         .hash_blocks = backup_blocks_hash,
         .report = report,
         .balances_leaders = !options->keeps_leaders,
+        .relays = !options->no_relay,
         .workers_fixed = options->workers_fixed,
         .workers = options->workers,
     };

@@ -236,6 +236,7 @@ static const struct row table[] = {
      NUMBER(reserve_bytes, MIB, MIB)},
     {"segment-mib", "N", "size of new log segments, in MiB (64)", NUMBER(segment_bytes, 1024, MIB)},
     {"workers", "N|auto", "threads for long commands (auto); see 'kvctl workers'", BY(set_workers)},
+    {"no-relay", NULL, "do not relay clients to nodes that they cannot reach", FLAG(no_relay)},
     {"keep-leaders", NULL, "do not move leaders to balance them over the nodes",
      FLAG(keeps_leaders)},
     {"isolation", "WORD", "auto (default), on or off: keep a failed group from stalling others",

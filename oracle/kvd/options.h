@@ -27,7 +27,7 @@ struct kvd_options {
     enum node_isolation isolation;
     struct monitor_settings monitor;
     struct calls_host_settings calls;
-    bool dev, unsafe_no_sync, keeps_leaders, workers_fixed, never_pauses;
+    bool dev, unsafe_no_sync, keeps_leaders, workers_fixed, never_pauses, no_relay;
     uint32_t workers;
     uint64_t log_bytes_max, memory_bytes, state_bytes, checkpoint_bytes, segment_bytes,
         reserve_bytes;

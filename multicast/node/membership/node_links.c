@@ -66,6 +66,8 @@ enum status node_links_open(struct node *node, struct node_error *error)
                  settings.listen, why, strrchr(settings.listen, ':'));
     } else if (status != STATUS_OK) {
         snprintf(error->text, sizeof error->text, "cannot listen on %s: %s", settings.listen, why);
+    } else if (node->settings.relays) {
+        net_server_relay(node->net, node->self);
     }
     for (uint32_t i = 0; i < node->config->node_count && status == STATUS_OK; i++) {
         /* The file may know of a move that the directory does not; if it is wrong, that node says

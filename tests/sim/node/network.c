@@ -412,6 +412,17 @@ void link_guess(struct link *link, const struct link *accepted)
     (void)link, (void)accepted;
 }
 
+/* Relays work on bytes, below what is simulated here. */
+void link_set_relay(struct link_set *set, kv_node_id self)
+{
+    (void)set, (void)self;
+}
+
+void link_allow_relay(struct link *link, kv_node_id node)
+{
+    (void)link, (void)node;
+}
+
 void link_hurry(struct link *link)
 {
     if (!link->is_open) {
