@@ -12,6 +12,12 @@ foreach(script ${scripts})
   kv_script(story ${name} ${name}.sh)
 endforeach()
 
+foreach(name moved_addresses one_address)
+  kv_script(story secure.${name} ${name}.sh ENV KV_SECURE=1)
+  kv_label(direct story.${name} story.secure.${name})
+  kv_label(slow story.secure.${name})
+endforeach()
+
 kv_label(check story.sync_before_answer story.lock_waiters)
 kv_label(direct story.catching_up story.clients_outlive_nodes story.replaced_nodes story.stale_reads)
 kv_label(direct story.backup_slow_link story.certificate_chains story.rights_end)
