@@ -286,7 +286,8 @@ static const struct {
     {"lo", "log-mib-max"}, {"log", "log-mib-max"}, {"log-", "log-mib-max"}, {"p", "partitions"},
     {"t", "trace"},        {"tr", "trace"},        {"tra", "trace"},        {"se", "segment-mib"},
     {"w", "workers"},      {"i", "identity"},      {"st", "state-gib-max"}, {"m", "monitor"},
-    {"r", "reserve-mib"},  {"re", "reserve-mib"},  {"res", "reserve-mib"},
+    {"r", "reserve-mib"},  {"re", "reserve-mib"},  {"res", "reserve-mib"},  {"n", "node"},
+    {"no", "node"},
 };
 #define ABBREVIATIONS (sizeof abbreviations / sizeof abbreviations[0])
 
