@@ -36,7 +36,8 @@ background lease kvctl --endpoints "$old" session open --ttl 5s -- \
 holder=$!
 background watch kvctl --endpoints "$old" watch piped
 background pipe kvctl --endpoints "$old" pipe --timeout 15s
-background series kvctl --endpoints "$old" backup "$work/backups" --every 1s
+# Node 3 may die during a backup, which then waits for its timeout before it asks another node.
+background series kvctl --endpoints "$old" backup "$work/backups" --every 1s --timeout 10s
 background gate kvgate --endpoints "$old" --redis 127.0.0.1:0 --http 127.0.0.1:0
 background idle_with_file story_idle_client "$old" "$KV_CLUSTER"
 background idle_at_old_address story_idle_client "$old"
