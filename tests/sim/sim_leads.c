@@ -92,9 +92,11 @@ static const struct {
     {"resume_other_snapshot", 87},
     {"retry_in_doubt", 6},
     {"rounds_overlap", 19},
+    {"session_outlives", 45},
     {"snapshot_file_sync", 161},
     {"stale_needs_leader", 10},
     {"stamp_of_last_key", 17},
+    {"stuck_key_spreads", 45},
     {"token_write_settled", 515},
     {"trim_view", 5},
     {"view_ids_reused", 15},
@@ -102,6 +104,7 @@ static const struct {
     {"view_misses_new_partition", 6},
     {"watch_misses_creation", 5},
     {"watch_past_parked", 43},
+    {"withdrawn_keeps_keys", 45},
 };
 
 uint64_t sim_lead_of(const char *bug)
