@@ -21,7 +21,10 @@
 #define FIRST_CONNECT_US 250000
 
 /* Longer than a round trip between continents, and within the second that `kvctl status` waits. */
-#define RELAY_AFTER_US   400000
+#define RELAY_AFTER_US 400000
+
+/* Between two attempts to reach a relayed node at its own address. */
+#define PROBE_US         (10 * KV_US_PER_S)
 
 #define GENERATION_SHIFT 32
 
@@ -145,8 +148,8 @@ static void pause_link(struct link *link)
     target->pause_us = target->pause_us == 0
                            ? NET_RECONNECT_MS * NET_US_PER_MS
                            : net_min(2 * target->pause_us, NET_RECONNECT_MS_MAX * NET_US_PER_MS);
-    link_set_state(link, LINK_PAUSE,
-                   kv_prng_between(&link->set->prng, target->pause_us / 2, target->pause_us));
+    const uint64_t most_us = target->probe_for != 0 ? PROBE_US : target->pause_us;
+    link_set_state(link, LINK_PAUSE, kv_prng_between(&link->set->prng, most_us / 2, most_us));
 }
 
 int link_dial(const union names_address *address)
@@ -389,11 +392,42 @@ static bool on_connected(struct link *link)
     return link_id(link) == id;
 }
 
+/* A node's address often fails only briefly, as while DNS caches its previous one. So each relayed
+ * connection has a probe: a link that only connects, and that the set itself owns. */
+static void begin_probe(const struct link *relayed)
+{
+    struct link *probe = unused_link(relayed->set);
+    probe->target = kv_alloc_zero(1, sizeof *probe->target);
+    probe->target->endpoint = relayed->target->endpoint;
+    probe->target->probe_for = link_id(relayed);
+    pause_link(probe);
+}
+
+static void on_probe_dialed(struct link *probe)
+{
+    struct link *relayed = link_find(probe->set, probe->target->probe_for);
+    union names_address address;
+    if (!link_peer_address(probe->fd, &address)) {
+        link_fail(probe, NULL);
+        return;
+    }
+    link_close(probe);
+    if (relayed != NULL) {
+        link_fail(relayed, connecting);
+        relayed->target->pause_us = NET_RECONNECT_MS * NET_US_PER_MS; /* no haste for a relay now */
+        link_hurry(relayed);
+    }
+}
+
 /* Connecting has ended, well or not. False: the link has failed, or waits for a relay. */
 static bool on_dialed(struct link *link)
 {
     struct link_target *target = link->target;
     union names_address address;
+    if (target->probe_for != 0) {
+        on_probe_dialed(link);
+        return false;
+    }
     if (!target->relaying) {
         target->answered = target->answered || link_peer_address(link->fd, &address);
         return on_connected(link);
@@ -428,6 +462,9 @@ void link_on_ready(struct link *link)
     link_set_state(link, LINK_OPEN, 0);
     if (link->target != NULL) {
         link->target->pause_us = 0;
+        if (link->target->relaying) {
+            begin_probe(link);
+        }
     } else if (link->set->closed && link->tls == NULL) {
         link_turn_away(link, NULL);
         return;
@@ -472,6 +509,9 @@ void link_on_time(struct link *link)
     struct link_set *set = link->set;
     if (link->due_us > set->now_us) {
         link_set_wake_at(set, link->due_us);
+    } else if (link->state == LINK_PAUSE && link->target->probe_for != 0 &&
+               link_find(set, link->target->probe_for) == NULL) {
+        link_close(link);
     } else if (link->state == LINK_PAUSE) {
         begin_round(link);
     } else if (link->state == LINK_NAME) {

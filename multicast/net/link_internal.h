@@ -102,6 +102,7 @@ struct link_target {
     kv_node_id node;           /* to ask a relay for; none: it uses no relay */
     bool relaying;             /* this round has gone on to a relay */
     bool answered;             /* in this round, an address has accepted a connection */
+    uint64_t probe_for;        /* of a probe: the id of the relayed link; else 0 */
     char distrust[TLS_WHY_BYTES];
 };
 

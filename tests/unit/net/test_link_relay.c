@@ -140,6 +140,52 @@ static void tunnels_are_bounded_and_reused(void **state)
     assert_int_equal(close(ask_for(2)), 0);
 }
 
+/* Takes a step of all three sets, in which the client's pauses are cut short. */
+static void step_with(struct link_set *client)
+{
+    kv_slice frame;
+    for (uint32_t i = 0; i < client->link_count; i++) {
+        if (client->links[i]->state == LINK_PAUSE) {
+            link_set_state(client->links[i], LINK_PAUSE, 1);
+        }
+    }
+    assert_null(link_set_receive(client, &frame));
+    step();
+}
+
+static void a_client_is_relayed_until_the_nodes_own_address_works(void **state)
+{
+    (void)state;
+    struct link_set *client = link_set_new(&nodes[0]->settings);
+    /* The relay keeps this port from being given to another program. */
+    const struct names_endpoint own = {.host = "127.0.0.2",
+                                       .port = ntohs(relay_address.v4.sin_port)};
+    struct names_addresses addresses = {0};
+    assert_true(names_numeric(&own, &addresses));
+    client->last_relay = relay_address;
+    struct link *link = link_connect(client, &own, 0);
+    link_allow_relay(link, (kv_node_id){2});
+    for (int connection = 0; connection < 3; connection++) {
+        while (link->state != LINK_OPEN) {
+            step_with(client);
+        }
+        const uint64_t id = link_id(link);
+        for (int i = 0; i < 100; i++) {
+            step_with(client);
+        }
+        assert_true(link_id(link) == id && link->target->relaying);
+        if (connection < 2) {
+            link_fail(link, "");
+        }
+    }
+    assert_int_equal(link_set_listen(nodes[1], &addresses.at[0]), own.port);
+    while (link->state != LINK_OPEN || link->target->relaying ||
+           TAILQ_FIRST(&client->made) != TAILQ_LAST(&client->made, link_list)) {
+        step_with(client);
+    }
+    link_set_destroy(&client);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -148,6 +194,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_tunnel_ends_when_the_far_node_gives_up_on_the_handshake,
                                         begin, end),
         cmocka_unit_test_setup_teardown(tunnels_are_bounded_and_reused, begin, end),
+        cmocka_unit_test_setup_teardown(a_client_is_relayed_until_the_nodes_own_address_works,
+                                        begin, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
