@@ -329,7 +329,8 @@ static int run_node(struct kvd_options *options, struct node_config *config, con
     return result;
 }
 
-static int run_restore(const struct kvd_options *options, const struct node_config *config)
+static int run_restore(const struct kvd_options *options, const struct node_config *config,
+                       bool is_blank)
 {
     struct key_path key;
     const struct node_settings node = {.config = config,
@@ -341,6 +342,7 @@ static int run_restore(const struct kvd_options *options, const struct node_conf
         .config = config,
         .self = node.self,
         .directory = options->directory,
+        .is_blank = is_blank,
         .file = options->restore_file,
         .key_path = options->backup_key,
         .clock = options->restore_clock,
@@ -443,9 +445,9 @@ static int run_founder(struct kvd_options *options, struct node_config *config)
     }
     struct monitor *monitor = begin_preparing(options);
     options->restore_file = options->first_backup;
-    options->first_backup = NULL;
     restore_discard(options->directory);
-    result = run_restore(options, config);
+    result = run_restore(options, config, /* is_blank */ true);
+    options->first_backup = NULL;
     options->restore_clock = 0;
     monitor_destroy(&monitor);
     return result == EXIT_OK ? run_node(options, config, options->directory) : result;
@@ -469,7 +471,7 @@ static int run_cluster_node(struct kvd_options *options)
             fprintf(stderr, "kvd: %s has no node %lu\n", options->config_path, options->node);
         }
     } else if (options->restore_file != NULL) {
-        result = run_restore(options, config);
+        result = run_restore(options, config, /* is_blank */ false);
     } else {
         result = run_founder(options, config);
     }

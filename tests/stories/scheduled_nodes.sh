@@ -84,6 +84,7 @@ stop 1 3
 say "--restore loads a backup into a new cluster, and only then"
 rm -r "$work"/data-* "$work"/log-*
 more=(--restore "$work/backup")
+install -D /dev/null "$work/data-2/procedures/notes"
 launch 1 2 3
 await 60 kvctl cas second 2 3
 await 60 kvctl status
@@ -94,6 +95,7 @@ await 60 kvctl status
 stop 1 2 3
 launch 1 2 3
 expect 0 kvctl get second --timeout 60s
+[ -e "$work/data-2/procedures/notes" ] || complain "the restore has deleted a file of the operator"
 same "the value" 3 "$out"
 same "restores" 3 "$(cat "$work"/log-* | grep -c "restoring the backup")"
 stop 1 2 3

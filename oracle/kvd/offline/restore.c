@@ -347,7 +347,7 @@ static enum status check_directory(struct restore *restore)
     if (result == 1 || result == -ENOENT || restore_is_unfinished(path)) {
         remove_unfinished(restore);
     }
-    if (result == -ENOENT || file_is_empty(path) == 1) {
+    if (result == -ENOENT || restore->settings->is_blank || file_is_empty(path) == 1) {
         return STATUS_OK;
     }
     return fail_file(
