@@ -52,8 +52,9 @@ test-slow: deps-ci ## what CI adds for every commit: planted bugs, clang-tidy, o
 deps-all:
 	@cmake/install-dependencies.sh --all
 
-release-check: ## every test: those of CI, with all ten shares of the long ones (root)
+release-check: ## every test: those of CI, all ten shares of the long ones, and Kubernetes (root)
 	@KV_WERROR=ON $(MAKE) --no-print-directory test ALSO="slow $(SHARES)"
+	@$(MAKE) --no-print-directory kubernetes
 
 durations: ## record how long the tests took here, so that a new clone starts the longest first
 	@awk '$$3 >= 5 { printf "%s 1 %d\n", $$1, $$3 }' $(BUILD)/Testing/Temporary/CTestCostData.txt | sort >tests/ci/durations.txt
@@ -220,6 +221,10 @@ BUILDER = $(shell command -v docker || command -v podman || command -v buildah)
 image: deb ## the container image IMAGE=kv; BASE, BUILDER and BUILDER_OPTIONS say how to build it
 	$(if $(BUILDER),,$(error there is no image builder; install Docker, Podman or buildah))
 	@$(BUILDER) build $(BUILDER_OPTIONS) --build-arg BASE=$(BASE) -t $(IMAGE) -f cmake/packaging/container/Containerfile $(BUILD)/deb
+
+.PHONY: kubernetes
+kubernetes: ## test the image and the Helm chart against a real control plane (root); or only SCENARIOS="..."
+	@tests/operate/kubernetes/run.sh $(BUILD) $(SCENARIOS) || test $$? = 77
 
 first-week: everything ## the manual's commands on three fresh Debian systems; lintian; completions (root)
 	@cmake/install-dependencies.sh --first-week

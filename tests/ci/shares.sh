@@ -6,9 +6,10 @@ project="$(realpath "$(dirname "$0")/../..")"
 unset MAKEFLAGS
 
 # A copy of the entry points, in which the tests are listed instead of run.
-cd "$work" && mkdir tests cmake || exit 1
+cd "$work" && mkdir -p tests/operate/kubernetes cmake || exit 1
 cp -r "$project/Makefile" "$project/.ci" .
 ln -s /bin/true cmake/install-dependencies.sh
+ln -s /bin/true tests/operate/kubernetes/run.sh
 echo "subdirs(\"$KV_BIN/..\")" >CTestTestfile.cmake
 printf '#!/bin/sh\nshift\nctest -N "$@"\n' >tests/run.sh
 chmod +x tests/run.sh

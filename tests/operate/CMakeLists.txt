@@ -11,7 +11,8 @@ if(NOT KV_SANITIZE AND NOT KV_COVERAGE) # nobody packages those
   kv_script(operate packages packages.sh TIMEOUT 1200)
   # `cmake --install` writes libkv.pc in the build directory.
   set_tests_properties(operate.first_week operate.first_week_fresh operate.packages PROPERTIES RESOURCE_LOCK install)
-  kv_label(slow operate.first_week)
+  kv_script(operate chart kubernetes/lint.sh)
+  kv_label(slow operate.first_week operate.chart)
   kv_long(5 operate.packages)
   kv_long(6 operate.first_week_fresh)
 endif()

@@ -1,0 +1,55 @@
+{{- $backup := .Values.backup }}
+{{- $claim := ternary (print .Release.Name "-backups") "" (empty $backup.uploader) }}
+{{- if $backup.schedule }}
+apiVersion: batch/v1
+kind: CronJob
+metadata: {name: {{ .Release.Name }}-backup}
+spec:
+  schedule: {{ quote $backup.schedule }}
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      backoffLimit: 3
+      template:
+        spec:
+          {{- include "kv.pod" . | nindent 10 }}
+          restartPolicy: Never
+          {{- with $backup.uploader }}
+          # The uploader starts only after the backup has succeeded, so it never sends a partial one.
+          containers: [{{ include "kv.transfer" . }}]
+          initContainers:
+          {{- else }}
+          containers:
+          {{- end }}
+            - name: kvctl
+              {{- include "kv.client" . | nindent 14 }}
+              {{- if $claim }}
+              command: [kvctl, backup, --keep={{ int $backup.keep }}, /backups/files]
+              {{- else }}
+              command: [kvctl, backup, /backups/backup.kvb]
+              {{- end }}
+              volumeMounts:
+                - {name: keys, mountPath: /keys}
+                - {name: backups, mountPath: /backups}
+              {{- if $backup.keySecret }}
+                - {name: backup-key, mountPath: /backup-key}
+              args: [--backup-key=/backup-key/backup.key]
+              {{- end }}
+          volumes:
+            {{- include "kv.keys" (list . "user-admin") | nindent 12 }}
+            {{- include "kv.backupVolumes" (list . $claim) | nindent 12 }}
+{{- if $claim }}
+---
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: {{ $claim }}
+  annotations: {helm.sh/resource-policy: keep}
+spec:
+  accessModes: [{{ $backup.accessMode }}]
+  {{- with $backup.storageClass }}
+  storageClassName: {{ quote . }}
+  {{- end }}
+  resources: {requests: {storage: {{ quote $backup.storage }}}}
+{{- end }}
+{{- end }}

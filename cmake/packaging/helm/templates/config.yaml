@@ -1,0 +1,38 @@
+{{- $replicas := int .Values.replicas }}
+{{- if or (lt $replicas 1) (eq $replicas 2) }}
+{{- fail "replicas must be at least 3, or 1 for a trial: two nodes survive no failure" }}
+{{- end }}
+{{- if not (has .Values.security (list "keys" "none")) }}
+{{- fail "security must be keys or none" }}
+{{- end }}
+{{- if and .Values.restore (not (regexMatch "^[^/]+/.+" .Values.restore)) }}
+{{- fail "restore must name a volume claim and a file on it, such as kv-backups/files/NAME.kvb" }}
+{{- end }}
+{{- if and (include "kv.old" .) (or (gt $replicas 3) .Values.restore .Values.backup.downloader .Values.certManagerIssuer) }}
+{{- fail "version 0.4 cannot resize, restore or read cert-manager's files; use a newer image" }}
+{{- end }}
+{{- if not (regexMatch "^[a-z][a-z0-9-]{0,31}$" .Release.Name) }}
+{{- fail "the release name is part of host names, so it needs a letter and then at most 31 letters, digits or dashes" }}
+{{- end }}
+
+{{- define "kv.clusterFile" -}}
+cluster: {{ quote .Release.Name }}
+partitions: {{ int .Values.partitions }}
+security: {{ .Values.security }}
+nodes:
+{{- range $i, $address := splitList "," (include "kv.founders" .) }}
+  - {id: {{ add1 $i }}, endpoint: "tcp://{{ $address }}", listen: "tcp://*:7400"}
+{{- end }}
+{{- end }}
+
+{{- $file := include "kv.clusterFile" . }}
+{{- $installed := dig "data" "cluster.yaml" $file (lookup "v1" "ConfigMap" .Release.Namespace .Release.Name) }}
+{{- if not (deepEqual (fromYaml $installed) (fromYaml $file)) }}
+{{- fail "partitions, security and clusterDomain cannot change, nor can replicas to or from 1; restore a backup into a new release instead" }}
+{{- end }}
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: {{ quote .Release.Name }}}
+immutable: true
+data:
+  cluster.yaml: | {{- nindent 4 $file }}

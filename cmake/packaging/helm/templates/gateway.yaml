@@ -1,0 +1,56 @@
+{{- $gateway := .Values.gateway }}
+{{- $labels := include "kv.labels" (list . "kvgate") }}
+{{- $name := print .Release.Name "-gateway" }}
+{{- if int $gateway.replicas }}
+apiVersion: v1
+kind: Service
+metadata: {name: {{ $name }}}
+spec:
+  selector: {{ $labels }}
+  ports: [{name: redis, port: 6379}, {name: http, port: 7380}]
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: {{ $name }}}
+spec:
+  replicas: {{ int $gateway.replicas }}
+  selector: {matchLabels: {{ $labels }}}
+  template:
+    metadata:
+      labels: {{ $labels }}
+      annotations: {{ toJson .Values.podAnnotations }}
+    spec:
+      {{- include "kv.pod" . | nindent 6 }}
+      containers:
+        - name: kvgate
+          {{- include "kv.client" . | nindent 10 }}
+          command:
+            - kvgate
+            - --redis=0.0.0.0:6379
+            - --http=0.0.0.0:7380
+            {{- if $gateway.plaintext }}
+            - --plaintext
+            {{- else }}
+            - --tls-cert=/tls/tls.crt
+            - --tls-key=/tls/tls.key
+            {{- end }}
+          args: {{ toStrings $gateway.options | toJson }}
+          ports: [{name: redis, containerPort: 6379}, {name: http, containerPort: 7380}]
+          readinessProbe:
+            httpGet: {path: /readyz, port: 7380, scheme: {{ ternary "HTTP" "HTTPS" $gateway.plaintext }}}
+            periodSeconds: 5
+            timeoutSeconds: 3
+          # The Service sends new connections to a deleted pod for a moment longer.
+          lifecycle: {preStop: {sleep: {seconds: 5}}}
+          resources: {{ toJson $gateway.resources }}
+          volumeMounts:
+            - {name: keys, mountPath: /keys}
+            {{- if not $gateway.plaintext }}
+            - {name: tls, mountPath: /tls}
+            {{- end }}
+      volumes:
+        {{- include "kv.keys" (list . "user-admin") | nindent 8 }}
+        {{- if not $gateway.plaintext }}
+        - {name: tls, secret: {secretName: {{ $gateway.tlsSecret | default $name | quote }}, defaultMode: 0440}}
+        {{- end }}
+{{- end }}

@@ -1,0 +1,39 @@
+{{/* Takes (list $ WORD...), the words after `kvctl node`. */}}
+{{- define "kv.nodeJob" -}}
+template:
+  spec:
+    {{- include "kv.pod" (first .) | nindent 4 }}
+    restartPolicy: Never
+    containers:
+      - name: kvctl
+        {{- include "kv.client" (first .) | nindent 8 }}
+        command: [kvctl, node]
+        args: {{ rest . | toStrings | toJson }}
+        volumeMounts: [{name: keys, mountPath: /keys}]
+    volumes: {{- include "kv.keys" (list (first .) "user-admin") | nindent 6 }}
+{{- end }}
+
+{{- $replicas := int .Values.replicas }}
+{{- if and (ge $replicas 3) (not (include "kv.old" .)) }}
+# Nodes give up their replicas before their pods are deleted.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ .Release.Name }}-shrink
+  annotations:
+    helm.sh/hook: pre-upgrade,pre-rollback
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  backoffLimit: 2
+  {{- include "kv.nodeJob" (list . "shrink" $replicas) | nindent 2 }}
+{{- end }}
+{{- if gt $replicas 3 }}
+---
+# This cannot be a hook: `helm --wait` runs hooks after the pods are ready, and new pods wait for it.
+apiVersion: batch/v1
+kind: Job
+metadata: {name: {{ .Release.Name }}-resize-{{ .Release.Revision }}}
+spec:
+  backoffLimit: 20 # it fails until the first three nodes serve
+  {{- include "kv.nodeJob" (list . "resize" $replicas (include "kv.address" .)) | nindent 2 }}
+{{- end }}

@@ -1,0 +1,35 @@
+#!/usr/bin/env bash
+# run.sh BUILD [SCENARIO...]: builds the image, and tests the chart against a real control plane.
+# Logs stay in BUILD/kubernetes/run. Exit status 77 without root or micromamba.
+set -euo pipefail
+cd "$(dirname "$0")/../../.."
+. tests/operate/kubernetes/tools.sh
+[ "$(id -u)" = 0 ] || { echo "skipped: the pods' namespaces need root" >&2; exit 77; }
+mkdir -p "$1/kubernetes"
+build="$(realpath "$1")"
+work="$build/kubernetes"
+use_tools helm kubernetes-helm=4
+use_tools kubernetes kubernetes-server=1.34 kubernetes-client=1.34 etcd
+cmake/install-dependencies.sh --kubernetes
+bash tests/compat/build_released.sh 0.4 "$work/0.4"
+
+# The images are kept apart from the machine's own, and need no registry.
+export CONTAINERS_STORAGE_CONF="$work/storage.conf"
+printf '[storage]\ndriver = "vfs"\ngraphroot = "%s"\nrunroot = "%s"\n' "$work/images" "$work/images/run" >"$CONTAINERS_STORAGE_CONF"
+if [ ! -f "$work/base.tar" ]; then
+    unshare -m mmdebstrap --quiet --variant=apt "$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)" "$work/partial.tar"
+    mv "$work/partial.tar" "$work/base.tar"
+fi
+rm -rf "$work/images" "$work/roots" "$work/run"
+base="$(buildah from scratch)"
+buildah add -q "$base" "$work/base.tar" >/dev/null
+buildah commit -q --rm "$base" localhost/base >/dev/null
+make --no-print-directory image BUILDER=buildah BASE=localhost/base BUILDER_OPTIONS="-q --isolation chroot --pull-never"
+
+mkdir "$work/roots" "$work/run"
+for image in kv kv:0.4.0; do
+    ln -s "$(buildah mount "$(buildah from --pull-never kv)")" "$work/roots/$image"
+done
+cp "$work"/0.4/bin/{kvd,kvctl,kvgate} "$work/roots/kv:0.4.0/usr/bin/" # that version had no image
+
+PATH="$build/bin:$PATH" exec tests/operate/kubernetes/control_plane.sh "$work/run" "${@:2}"
