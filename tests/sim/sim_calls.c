@@ -166,6 +166,7 @@ static void draw_gathering(struct sim *sim, const struct wire_directory *directo
 {
     struct wire_command *command = &sim->work.command;
     const kv_slice tag = kv_slice_of_text(tags[below(sim, TAGS)]);
+    wire_command_begin(command, WIRE_OP_MOVE); /* it has no arrays before */
     struct wire_spared keys = {.keys = command->keys};
     for (uint32_t i = 0; i < sim->parameters.partitions * SIM_FAMILIES * SIM_KEYS_MAX; i++) {
         keys.keys[keys.count] =

@@ -323,6 +323,7 @@ static void ask_all(struct node *node)
 
 static void agree_to_restore(struct node *node)
 {
+    KV_ASSERT(node->settings.ret_restore_clock != NULL);
     uint64_t clock_us = node->origin.proposed_us;
     for (uint32_t i = 0; i < node->config->node_count; i++) {
         const uint64_t theirs_us = peer_at(node, i)->said.restore.cut_us;
