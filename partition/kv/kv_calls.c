@@ -243,9 +243,9 @@ static kv_instant close_next(void *state, const struct machine_lead *lead, struc
     struct wire_plan plan;
     const struct calls_tag *tag = calls_closer_next(&calls->closer, &calls->table, lead, &plan);
     if (tag != NULL) {
+        wire_command_begin(close, WIRE_OP_CLOSE);
         struct wire_spared spared = {.keys = close->keys + 1};
         struct kv_buffer value = {0};
-        wire_command_begin(close, WIRE_OP_CLOSE);
         close->keys[0] = calls_tag_name(tag);
         engine_keys_to_spare(lead->engine, close->keys[0], KV_BATCH_KEYS_MAX - 1, &spared);
         close->key_count = 1 + spared.count;
