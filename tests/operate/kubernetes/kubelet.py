@@ -24,6 +24,7 @@ from pathlib import Path
 
 DNS_CACHE_SECONDS = 6
 POLL_SECONDS = 0.3
+RESTART_BACKOFF_SECONDS = 5  # a kubelet delays a restart too; no scenario waits for this
 HOSTS = 12
 CORE = "/api/v1/namespaces/default/"
 LISTS = {kind: CORE + kind for kind in ("secrets", "configmaps", "persistentvolumeclaims", "pods")}
@@ -241,7 +242,7 @@ class Pod(threading.Thread):
                 break
             log(self.name, "restarts")
             self.report("Running")
-            time.sleep(5)
+            time.sleep(RESTART_BACKOFF_SECONDS)
         run("umount", "--lazy", root)
         return succeeded
 
