@@ -19,6 +19,27 @@ function(kv_plant name list)
   target_link_libraries(${name} PUBLIC kv_flags ${KV_LIBS})
 endfunction()
 
+# The linker can redirect LMDB's calls only if it is linked statically. It comes first, so that the shared one is not used.
+find_library(KV_LMDB_ARCHIVE liblmdb.a HINTS ${LMDB_LIBRARY_DIRS})
+if(NOT KV_LMDB_ARCHIVE)
+  message(FATAL_ERROR "kvsim-node needs liblmdb.a (Debian: liblmdb-dev); or configure with -DKV_TESTS=OFF")
+endif()
+
+# kv_simulated(NAME sources... LIBS ...): in a program that links NAME, LIBS call the replacements
+# that the sources define by OS_WRAP. KV_SIM_OS are the sources of the operating system, in node/.
+set(KV_SIM_OS os.c os_calls.c os_files.c disk.c network.c)
+function(kv_simulated name)
+  kv_split_(${ARGN})
+  target_link_libraries(${name} PUBLIC -Wl,--whole-archive ${KV_LMDB_ARCHIVE} -Wl,--no-whole-archive kv_flags ${KV_LIBS})
+  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${KV_UNPARSED_ARGUMENTS})
+  foreach(source ${KV_UNPARSED_ARGUMENTS})
+    file(READ ${source} text)
+    string(REGEX MATCHALL "\nOS_(WRAP|IGNORE)\\([A-Za-z_0-9]+" wrapped "${text}")
+    list(TRANSFORM wrapped REPLACE ".*\\(" "-Wl,--wrap=")
+    target_link_options(${name} INTERFACE ${wrapped})
+  endforeach()
+endfunction()
+
 kv_library(kv_sim_command sim_command.c sim_leads.c LIBS kv_base)
 
 set(sim_sources sim_report.c sim_queue.c sim_packet.c sim_net.c sim_disk.c sim_parameters.c history.c model.c search.c
@@ -68,3 +89,4 @@ endif()
 add_subdirectory(multicast)
 add_subdirectory(bft)
 add_subdirectory(node)
+add_subdirectory(scale)

@@ -1,5 +1,5 @@
 # kvsim-node: the product's own objects on a simulated operating system (docs/simulator.md).
-set(sources os.c os_calls.c os_files.c disk.c network.c procedures.c world.c hosts.c check_nodes.c faults.c
+set(sources ${KV_SIM_OS} procedures.c world.c hosts.c check_nodes.c faults.c
   record.c workload.c clients.c operator.c operator_nodes.c operator_backups.c operator_return.c
   operator_isolation.c operator_planner.c operator_zones.c outage.c expiry.c large.c limits.c serial.c transactions.c)
 list(APPEND sources serial_search.c watched.c backups.c operator_minority.c os_sockets.c bft_hosts.c bft_operator.c)
@@ -7,22 +7,8 @@ foreach(name garbage gateways isolation libc loop model run scripts session stre
   list(APPEND sources ../gate/${name}.c)
 endforeach()
 add_library(kv_sim_node OBJECT ${sources})
-
-# The linker can redirect LMDB's calls only if it is linked statically. It comes first, so that the shared one is not used.
-find_library(KV_LMDB_ARCHIVE liblmdb.a HINTS ${LMDB_LIBRARY_DIRS})
-if(NOT KV_LMDB_ARCHIVE)
-  message(FATAL_ERROR "kvsim-node needs liblmdb.a (Debian: liblmdb-dev); or configure with -DKV_TESTS=OFF")
-endif()
-target_link_libraries(kv_sim_node PUBLIC -Wl,--whole-archive ${KV_LMDB_ARCHIVE} -Wl,--no-whole-archive
-  kv_flags gate_servers kv_counter_program kvctl_commands kvd_daemon kv_scout kv_survey kv_client kv_sim)
-
-set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${sources})
-foreach(source ${sources})
-  file(READ ${source} text)
-  string(REGEX MATCHALL "\nOS_(WRAP|IGNORE)\\([A-Za-z_0-9]+" wrapped "${text}")
-  list(TRANSFORM wrapped REPLACE ".*\\(" "-Wl,--wrap=")
-  target_link_options(kv_sim_node INTERFACE ${wrapped})
-endforeach()
+kv_simulated(kv_sim_node ${sources}
+  LIBS gate_servers kv_counter_program kvctl_commands kvd_daemon kv_scout kv_survey kv_client kv_sim)
 
 # These objects take the place of those in the libraries (sizes.h).
 set(resized node/storage/node_catch_up.c raft/raft_replicate.c bft/core/bft_fetch.c

@@ -60,7 +60,9 @@ struct disk *disk_new(uint64_t sync_us)
 
 static void take_time(void)
 {
-    os_sleep(os_between(1, CALL_US_MAX));
+    if (!OS_METERED) {
+        os_sleep(os_between(1, CALL_US_MAX));
+    }
 }
 
 /* ---- Names ---- */

@@ -439,8 +439,10 @@ bool link_send(struct link *link, enum net_lane lane, kv_slice bytes)
     if (!link->is_open ? !settings->keeps_frames : link_waiting(link) > settings->made_bytes_max) {
         return false;
     }
-    os_digest(bytes.data, bytes.size);
-    network.on_send(bytes);
+    if (!OS_METERED) {
+        os_digest(bytes.data, bytes.size);
+        network.on_send(bytes);
+    }
     if (link->is_open && link->peer == NULL) {
         return true;
     }

@@ -18,15 +18,15 @@
 #include "multicast/base/assert.h"
 #include "tests/sim/node/network.h"
 
-#define FIBERS_MAX  256
+#define FIBERS_MAX  1024
 #define STACK_BYTES ((size_t)4 * 1024 * 1024)
 
 /* A run that takes longer has a process that never comes to rest. */
 #define VIRTUAL_US_MAX (3600 * OS_SECOND)
-#define SWITCHES_MAX   20000000
+#define SWITCHES_MAX   (OS_METERED ? 2000000000 : 20000000)
 
 /* From being woken to running. */
-#define WAKE_US_MAX 60
+#define WAKE_US_MAX (OS_METERED ? 20 : 60)
 
 struct os_fiber {
     struct os_process *process;
@@ -272,9 +272,13 @@ bool os_wait(const void *channel, uint64_t until)
     fiber->due = until > os.now ? until : os.now + 1;
     fiber->channel = channel;
     fiber->woken = false;
+    struct os_meter *paused = OS_METERED ? os_meter_pause() : NULL;
     struct os_fiber *next = next_due();
     if (next != fiber) {
         switch_to(next);
+    }
+    if (OS_METERED) {
+        os_meter_resume(paused);
     }
     return fiber->woken;
 }

@@ -16,11 +16,21 @@
 #include "tests/sim/node/counts.h"
 #include "tests/sim/sim_report.h"
 
-#define OS_NEVER     UINT64_MAX
-#define OS_MS        UINT64_C(1000)
-#define OS_SECOND    UINT64_C(1000000)
+#define OS_NEVER  UINT64_MAX
+#define OS_MS     UINT64_C(1000)
+#define OS_SECOND UINT64_C(1000000)
 
-#define OS_MACHINES  16
+/* 1 in kvsim-scale, whose meter charges time for all work. The system then adds no delays of its
+ * own to shake out races, and has room for more machines. */
+#ifndef OS_METERED
+#define OS_METERED 0
+#endif
+
+#if OS_METERED
+#define OS_MACHINES 56
+#else
+#define OS_MACHINES 16
+#endif
 #define OS_WORDS_MAX 32
 
 /* The exit status of a process that was killed. */
@@ -111,6 +121,10 @@ void os_thread_join(struct os_fiber *fiber);
 bool os_wait(const void *channel, uint64_t until);
 void os_sleep(uint64_t us);
 void os_wake(const void *channel, uint64_t at);
+
+/* Only with OS_METERED: the meter stops while its fiber waits. NULL stands for no meter. */
+struct os_meter *os_meter_pause(void);
+void os_meter_resume(struct os_meter *meter);
 
 /* The channel on which a process waits for descriptors and connections. */
 static inline const void *os_events_of(const struct os_process *process)

@@ -87,7 +87,7 @@ OS_WRAP(pthread_mutex_trylock, int, (pthread_mutex_t * mutex), (mutex))
 
 OS_WRAP(pthread_mutex_lock, int, (pthread_mutex_t * mutex), (mutex))
 {
-    if (os_one_in(PREEMPT_ONE_IN)) {
+    if (!OS_METERED && os_one_in(PREEMPT_ONE_IN)) {
         os_sleep(os_between(1, PREEMPT_US_MAX));
     }
     while (pthread_mutex_trylock(mutex) != 0) {
@@ -175,7 +175,9 @@ OS_WRAP(sem_timedwait, int, (sem_t * semaphore, const struct timespec *until), (
 
 OS_WRAP(clock_gettime, int, (clockid_t clock, struct timespec *ret), (clock, ret))
 {
-    os.now++; /* so that a loop that only watches the clock ends */
+    if (!OS_METERED) {
+        os.now++; /* so that a loop that only watches the clock ends */
+    }
     const uint64_t us =
         clock == CLOCK_REALTIME ? os.self->machine->wall_base_us + os.now : os_monotonic_us();
     *ret = (struct timespec){(time_t)(us / OS_SECOND), (long)(us % OS_SECOND * 1000)};

@@ -1,0 +1,196 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* load: clients in a closed loop, each with one command in flight. */
+#include <string.h>
+
+#include "client/lib/kv.h"
+#include "multicast/base/limits.h"
+#include "tests/sim/scale/scale.h"
+
+#define ENDPOINTS   "10.0.0.1:7400,10.0.0.2:7400,10.0.0.3:7400"
+#define KEY_BYTES   16
+#define VALUE_BYTES 100
+#define BATCH_KEYS  200 /* of an MPUT that stores the records */
+#define ALL         0   /* in place of a partition */
+
+struct user {
+    kv_client *client;
+    uint32_t home; /* partition */
+    bool reads;
+    bool spans;     /* its current command does */
+    uint32_t parts; /* of that command, without an answer */
+    uint64_t began;
+};
+
+struct load_totals load_totals;
+
+static struct {
+    kv_bytes *keys;
+    uint32_t count;
+} records[KV_GROUPS_MAX]; /* by partition */
+
+static kv_bytes values[BATCH_KEYS];
+static int64_t connected;
+
+static void expect_ok(kv_status status, const char *what)
+{
+    if (status != KV_OK) {
+        os_fail("load", "cannot %s: %s", what, kv_status_text(status));
+    }
+}
+
+static void submit(struct user *user);
+
+static void on_done(void *context, kv_status status, kv_result *result)
+{
+    struct user *user = context;
+    (void)result;
+    load_totals.failed += status != KV_OK;
+    user->parts--;
+    if (user->parts > 0) {
+        return;
+    }
+    const uint32_t us = (uint32_t)(os.now - user->began);
+    kv_buffer_append(&load_totals.latencies_us, &us, sizeof us);
+    load_totals.done[user->spans]++;
+    load_totals.waited_us[user->spans] += us;
+    submit(user);
+}
+
+/* Sends a command for those of the keys that are in `partition`. */
+static void send_part(struct user *user, const kv_bytes *keys, uint32_t count, uint32_t partition)
+{
+    kv_bytes own[SCALE_KEYS_MAX];
+    kv_op op = {.code = user->reads ? KV_OP_MGET : KV_OP_MPUT,
+                .keys = own,
+                .values = user->reads ? NULL : values};
+    for (uint32_t i = 0; i < count; i++) {
+        if (partition == ALL || kv_client_partition_of(user->client, keys[i]) == partition) {
+            own[op.count++] = keys[i];
+        }
+    }
+    if (op.count == 0) {
+        return;
+    }
+    if (op.count == 1) {
+        op = user->reads ? (kv_op){.code = KV_OP_GET, .key = own[0]}
+                         : (kv_op){.code = KV_OP_PUT, .key = own[0], .value = values[0]};
+    }
+    user->parts++;
+    expect_ok(kv_submit(user->client, &op, on_done, user), "submit a command");
+}
+
+/* A key of the partition that is not among the `count` keys drawn so far. */
+static kv_bytes draw_key(uint32_t partition, const kv_bytes *drawn, uint32_t count)
+{
+    if (records[partition].count <= count) {
+        os_fail("load", "a partition has too few keys for a command; raise `records`");
+    }
+    for (;;) {
+        const kv_bytes key = records[partition].keys[os_between(0, records[partition].count - 1)];
+        uint32_t i = 0;
+        while (i < count && drawn[i].data != key.data) {
+            i++;
+        }
+        if (i == count) {
+            return key;
+        }
+    }
+}
+
+static void submit(struct user *user)
+{
+    kv_bytes keys[SCALE_KEYS_MAX];
+    const uint32_t count = (uint32_t)scale.keys;
+    const uint32_t partitions = (uint32_t)scale.partitions;
+    const bool spans = partitions > 1 && !(scale.writers > 0 && user->reads) &&
+                       (int64_t)os_between(0, 99) < scale.span;
+    for (uint32_t i = 0; i < count; i++) {
+        uint32_t partition = scale.span < 0 ? ALL : user->home;
+        if (spans && i == 1) {
+            partition = 1 + (user->home + (uint32_t)os_between(0, partitions - 2)) % partitions;
+        }
+        keys[i] = draw_key(partition, keys, i);
+    }
+    user->spans = spans;
+    user->began = os.now;
+    if (!scale.split) {
+        send_part(user, keys, count, ALL);
+        return;
+    }
+    for (uint32_t partition = 1; partition <= partitions; partition++) {
+        send_part(user, keys, count, partition);
+    }
+}
+
+static kv_client *open_client(void)
+{
+    const kv_client_options options = {.struct_size = sizeof options, .timeout_ms = 20000};
+    kv_client *client = NULL;
+    expect_ok(kv_client_open(ENDPOINTS, &options, &client), "connect");
+    expect_ok(kv_put(client, kv_bytes_of("first", 5), values[0]), "register");
+    return client;
+}
+
+static int run_connection(void *context)
+{
+    struct user *users = context;
+    kv_client *client = open_client();
+    const int64_t number = connected++;
+    while (connected < scale.connections) {
+        (void)kv_client_run(client, 1);
+    }
+    const int64_t end = (number + 1) * scale.clients / scale.connections;
+    for (int64_t i = number * scale.clients / scale.connections; i < end; i++) {
+        users[i] = (struct user){.client = client,
+                                 .home = 1 + (uint32_t)(i * scale.partitions / scale.clients),
+                                 .reads = scale.get && i % 100 >= scale.writers};
+        submit(&users[i]);
+    }
+    while (!os.result->finished) {
+        (void)kv_client_run(client, 100);
+    }
+    return 0;
+}
+
+static void add_record(uint32_t partition, kv_bytes key)
+{
+    if (records[partition].keys == NULL) {
+        records[partition].keys = kv_alloc((size_t)scale.records * sizeof key);
+    }
+    records[partition].keys[records[partition].count++] = key;
+}
+
+static void store_records(void)
+{
+    kv_client *client = open_client();
+    for (uint32_t i = 0; i < scale.records; i++) {
+        char *name = kv_alloc(KEY_BYTES);
+        (void)snprintf(name, KEY_BYTES, "user%07u", i);
+        const kv_bytes key = kv_bytes_of(name, strlen(name));
+        add_record(ALL, key);
+        add_record(kv_client_partition_of(client, key), key);
+    }
+    for (uint32_t p = 1; p <= scale.partitions; p++) {
+        for (uint32_t at = 0; at < records[p].count; at += BATCH_KEYS) {
+            const uint32_t left = records[p].count - at;
+            const uint32_t count = left < BATCH_KEYS ? left : BATCH_KEYS;
+            expect_ok(kv_mput(client, records[p].keys + at, values, count), "store the records");
+        }
+    }
+}
+
+void load_start(struct os_machine *machine)
+{
+    static const char value[VALUE_BYTES];
+    for (uint32_t i = 0; i < BATCH_KEYS; i++) {
+        values[i] = kv_bytes_of(value, sizeof value);
+    }
+    store_records();
+    struct user *users = kv_alloc_zero((size_t)scale.clients, sizeof *users);
+    for (int64_t i = 0; i < scale.connections; i++) {
+        (void)os_spawn(machine, "client", run_connection, users);
+    }
+    while (connected < scale.connections) {
+        os_sleep(OS_MS);
+    }
+}
