@@ -14,6 +14,7 @@ struct gather_part {
     int64_t stamp;
     kv_timestamp timestamp; /* of its last answer */
     kv_index index;
+    kv_timestamp finished; /* [R10] what the client knew before the first round */
 };
 
 struct gather_row {
@@ -26,7 +27,8 @@ struct gather_row {
 
 struct client_gather {
     enum round round;
-    bool versions; /* [snapshots.md, SN19] such an MGET cannot be ordered */
+    bool versions;          /* [snapshots.md, SN19] such an MGET cannot be ordered */
+    kv_group_set unchanged; /* [R10] groups whose keys have not changed since the MGET began */
     kv_group_set awaited;
     uint32_t key_count;
     struct kv_buffer values;
@@ -50,6 +52,14 @@ kv_slice client_gather_body(const struct client_operation *operation, kv_group_i
     return kv_slice_of(operation->body.data + at[0], at[1] - at[0]);
 }
 
+static int64_t first_question(const struct client *client, const struct client_gather *gather)
+{
+    if (gather->versions) {
+        return WIRE_MGET_VERSIONS;
+    }
+    return client->level.number >= WIRE_LEVEL_SCALE ? WIRE_MGET_DATED : WIRE_MGET_STAMPED;
+}
+
 static void encode_part(struct client *client, struct client_operation *operation,
                         kv_group_id group)
 {
@@ -63,12 +73,12 @@ static void encode_part(struct client *client, struct client_operation *operatio
             command->keys[command->key_count++] = gather->rows[i].key;
         }
     }
-    *part = (struct gather_part){.key_count = command->key_count};
+    *part = (struct gather_part){.key_count = command->key_count,
+                                 .finished = client->groups[group.value].finished};
     for (uint32_t round = 0; round < ROUNDS; round++) {
         part->body_at[round] = (uint32_t)operation->body.size;
-        command->number = round != ROUND_VALUES ? WIRE_MGET_STAMP_ONLY
-                          : gather->versions    ? WIRE_MGET_VERSIONS
-                                                : WIRE_MGET_STAMPED;
+        command->number =
+            round == ROUND_VALUES ? first_question(client, gather) : WIRE_MGET_STAMP_ONLY;
         wire_command_encode(command, &operation->body);
     }
     part->body_at[ROUNDS] = (uint32_t)operation->body.size;
@@ -97,6 +107,7 @@ bool client_gather_start(struct client *client, struct client_operation *operati
     struct client_gather *gather = kv_alloc(sizeof *gather + count * sizeof *gather->rows);
     gather->key_count = count;
     gather->versions = versions;
+    gather->unchanged = (kv_group_set){0};
     gather->values = (struct kv_buffer){0};
     operation->gather = gather;
     operation->gathered = true;
@@ -142,6 +153,20 @@ static bool keep_values(struct client_gather *gather, kv_group_id group,
     gather->parts[group.value].stamp = answer->number;
     return gather->values.size + (size_t)gather->key_count * ROW_OVERHEAD_BYTES <=
            KV_SIGNAL_BYTES_MAX;
+}
+
+/* [R10] */
+static void take_dates(struct client *client, struct client_gather *gather, kv_group_id group)
+{
+    const struct wire_place *dates = client->answer->places;
+    kv_timestamp *finished = &client->groups[group.value].finished;
+    if (kv_timestamp_compare(dates[WIRE_DATE_CHANGED].version,
+                             gather->parts[group.value].finished) <= 0) {
+        gather->unchanged.bits |= kv_group_set_of(group).bits;
+    }
+    if (kv_timestamp_compare(dates[WIRE_DATE_FINISHED].version, *finished) > 0) {
+        *finished = dates[WIRE_DATE_FINISHED].version;
+    }
 }
 
 /* Answers in the name of the first key's owner, as an ordered read would. */
@@ -207,6 +232,9 @@ void client_gather_on_answer(struct client *client, struct client_operation *ope
         order_instead(client, operation, leg->group);
         return;
     }
+    if (answer->place_count == WIRE_DATES) {
+        take_dates(client, gather, leg->group);
+    }
     part->timestamp = response->reply->timestamp;
     part->index = response->reply->index;
     leg->state = CLIENT_LEG_PAUSED;
@@ -215,7 +243,8 @@ void client_gather_on_answer(struct client *client, struct client_operation *ope
     if (gather->awaited.bits != 0) {
         return;
     }
-    if (gather->round == ROUND_VALUES && !client_is_alone(operation)) {
+    const bool may_differ = gather->unchanged.bits != operation->destinations.bits;
+    if (may_differ && gather->round == ROUND_VALUES && !client_is_alone(operation)) {
         begin_round(client, operation, ROUND_STAMPS);
     } else {
         finish(client, operation);

@@ -98,6 +98,10 @@ static inline bool client_limits_are_large(struct client_limits limits)
     return limits.command_keys_max > KV_BATCH_KEYS_MAX;
 }
 
+/* [locks.md, L6] */
+#define CLIENT_WHY_MOVED                                                                           \
+    "a key outside its home partition cannot be deleted under a lock; unlock it first"
+
 /* Why a command is refused that was submitted before the cluster had told its limits. */
 #define CLIENT_WHY_LARGE                                                                           \
     "this cluster allows at most 1024 keys, 1024 guards and steps, and 16 ranges"

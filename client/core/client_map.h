@@ -31,6 +31,7 @@ struct client_group {
     kv_node_id named; /* the leader that a replica has named last, even if it is silent */
     kv_instant named_at;
     uint64_t answers_us[2]; /* how long its last two answers took */
+    kv_timestamp finished;  /* [placement.md, R10] the highest that a replica has reported */
 };
 
 #endif

@@ -305,9 +305,13 @@ static void client_on_verdict(struct client *client, struct client_operation *op
     client_release(client, operation);
 }
 
-static const char *client_why_unsupported(enum wire_op op)
+static const char *client_why_unsupported(struct client *client,
+                                          const struct client_operation *operation)
 {
-    return wire_op_has(op, WIRE_TRAIT_TARGET)
+    if (operation->exec && client_decode(client, client_body_of(operation))->refuses_moved) {
+        return CLIENT_WHY_MOVED;
+    }
+    return wire_op_has(operation->op, WIRE_TRAIT_TARGET)
                ? "a key with a hash tag cannot leave its tag's partition"
                : "the cluster does not support the operation; upgrade its nodes";
 }
@@ -381,7 +385,7 @@ static void client_on_answered(struct client *client, struct client_operation *o
             return;
         }
         client_resolve_all(operation);
-        client_fail(client, operation, CLIENT_REFUSED, client_why_unsupported(operation->op));
+        client_fail(client, operation, CLIENT_REFUSED, client_why_unsupported(client, operation));
         return;
     }
 }

@@ -113,6 +113,9 @@ static bool client_route_over(struct client *client, struct client_operation *op
     struct wire_command *command = client->command;
     client_apply_policy(client, operation, command);
     command->exec = operation->exec;
+    command->refuses_moved = command->exec && wire_command_has_token(command) &&
+                             wire_op_runs_under_lock(command->op) &&
+                             client->level.number >= WIRE_LEVEL_SCALE;
     command->ranges.span = client->partitions;
     command->owner_count = operation->exec ? 0 : command->key_count;
     memcpy(command->owners, client->owners, command->owner_count);
@@ -134,9 +137,7 @@ static bool client_route_over(struct client *client, struct client_operation *op
             operation->exec = true;
             return client_route_over(client, operation);
         }
-        client_fail(client, operation, CLIENT_REFUSED,
-                    "a key outside its home partition cannot be deleted under a lock; unlock it "
-                    "first");
+        client_fail(client, operation, CLIENT_REFUSED, CLIENT_WHY_MOVED);
         return false;
     }
     KV_ASSERT(

@@ -153,6 +153,8 @@ void kv_buffer_append(struct kv_buffer *buffer, const void *data, size_t size)
 
 void kv_buffer_close(struct kv_buffer *buffer)
 {
-    kv_free(buffer->data);
+    if (buffer->data != NULL) { /* most are never used */
+        kv_free(buffer->data);
+    }
     *buffer = (struct kv_buffer){0};
 }

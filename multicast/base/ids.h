@@ -175,8 +175,9 @@ static inline bool kv_group_set_has(kv_group_set set, kv_group_id group)
 
 static inline int kv_group_set_count(kv_group_set set)
 {
-    const bool several = (set.bits & (set.bits - 1)) != 0; /* nearly always there is one: no call */
-    return several ? __builtin_popcountll(set.bits) : set.bits != 0;
+    /* Counting bits is a call. Written like this, a comparison with 1 or 2 needs none. */
+    const uint64_t others = set.bits & (set.bits - 1);
+    return others != 0 ? 2 + __builtin_popcountll(others & (others - 1)) : set.bits != 0;
 }
 
 static inline kv_group_set kv_group_set_without(kv_group_set set, kv_group_id group)

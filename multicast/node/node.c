@@ -243,6 +243,25 @@ static void keep_pace(struct node *node)
     }
 }
 
+static void look_at_load(struct node *node)
+{
+    if (node->now.us - node->load.began.now.us < NODE_LOAD_WINDOW_US) {
+        return;
+    }
+    const struct log_counters log = log_counters(node->log);
+    struct node_load_counts counts = {.now = node->now,
+                                      .slept_us = node->load.slept_us,
+                                      .syncs = log.batches,
+                                      .records = log.records};
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        counts.reads += node->members[i].reads_served;
+    }
+    node_load_judge(&node->load, &counts);
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        order_set_busy(node->members[i].order, node->load.busy);
+    }
+}
+
 /* The stop request ends a sleep, and is looked at every so many busy turns: a system call saved in each. */
 #define STOP_LOOK_TURNS 64
 
@@ -273,9 +292,13 @@ enum status node_run(struct node *node, struct node_error *error)
             stop = node_crew_sleep(node, node->pings.stop == WIRE_STOP_GOES,
                                    sleep < SLEEP_US_MAX ? sleep : SLEEP_US_MAX) &&
                    is_readable(stop_fd);
+            const kv_instant woke = node_clock();
+            node->load.slept_us += woke.us - node->now.us;
+            node->now = woke;
         } else if (++turns % STOP_LOOK_TURNS == 0) {
             stop = is_readable(stop_fd);
         }
+        look_at_load(node);
         if (stop) {
             announce_stop(node);
         }

@@ -23,6 +23,7 @@
 #include "multicast/node/membership/node_level.h"
 #include "multicast/node/membership/node_links.h"
 #include "multicast/node/membership/node_origin.h"
+#include "multicast/node/node_load.h"
 #include "multicast/node/node_outbox.h"
 #include "multicast/node/node_pace.h"
 #include "multicast/node/membership/node_peers.h"
@@ -156,6 +157,7 @@ struct node {
     kv_instant now;
     kv_instant started;
     kv_instant stop_by; /* KV_INSTANT_NEVER until told to stop */
+    struct node_load load;
     struct node_pace pace;
     kv_instant balance_at;  /* when leaders are looked at next */
     kv_instant compare_at;  /* when digests are told next */

@@ -7,6 +7,9 @@
 /* Below this, the two wake-ups of a thread cost writers more than the wait costs readers. */
 #define SLOW_SYNC_US 1000
 
+/* The limit while reads dominate (node_load.h). */
+#define READING_SYNC_US 100
+
 /* The weight of one sync in the smoothed time is one in so many, and it counts up to this: a
  * single hiccup of a fast disk changes nothing. */
 #define SMOOTHING     16
@@ -28,8 +31,9 @@ bool node_is_dirty(const struct node *node)
 /* A stopping node does not hear the bell. */
 bool node_sync_is_beside(const struct node *node)
 {
+    const uint64_t least_us = node->load.reading ? READING_SYNC_US : SLOW_SYNC_US;
     return node->sync.running ||
-           (node->sync.usual_us >= SLOW_SYNC_US && node->stop_by.us == KV_INSTANT_NEVER.us);
+           (node->sync.usual_us >= least_us && node->stop_by.us == KV_INSTANT_NEVER.us);
 }
 
 void node_sync_expect_more(struct node *node)

@@ -33,7 +33,7 @@ static bool on_application_message(struct node *node, struct node_member *member
 static void tell_settled(struct node *node, struct node_member *member,
                          const struct wire_message *message)
 {
-    if (wire_message_settled(message).bits != 0 && member->application.ops->message != NULL) {
+    if (wire_message_settles(message) && member->application.ops->message != NULL) {
         const struct node_port port = node_port_of(node, member);
         member->application.ops->message(member->application.state, &port, message);
     }
@@ -145,6 +145,8 @@ static bool on_peer(struct node *node, const struct wire_message *message)
         tell_settled(node, member, message);
         if (message->kind == WIRE_MESSAGE_SOFT) {
             node_held_on_proposal(node, member, message->as.soft.id);
+        } else if (message->kind == WIRE_MESSAGE_FIX) { /* a busy leader sends no SOFT */
+            node_held_on_proposal(node, member, message->as.fix.id);
         }
         /* A message never fails a step: what is stale or wrong in it is ignored inside. */
         (void)node_step_raft(node, member,

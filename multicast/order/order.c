@@ -46,6 +46,7 @@ void order_destroy(struct order **order)
     order_drop_candidates(*order);
     order_pass_close(&(*order)->pass);
     order_messages_close(&(*order)->messages);
+    kv_buffer_close(&(*order)->forgotten);
     order_tail_close(&(*order)->tail);
     order_company_drop(&(*order)->company);
     order_sessions_close(&(*order)->sessions);
@@ -342,6 +343,10 @@ enum status order_step(struct order *order, const struct order_event *event,
     order->led = leads;
     order_scan_committed(order);
     order_deliver(order);
+    if (order->forgotten.size > 0 && event->kind == ORDER_EVENT_RAFT &&
+        event->raft.kind == RAFT_EVENT_FLUSH) {
+        order_send_forgotten(order);
+    }
     order_take_confirmed(order, reads);
     order_check(order);
     order->effects = NULL;
@@ -352,6 +357,11 @@ kv_instant order_deadline(const struct order *order)
 {
     const kv_instant due = order->company.count > 0 ? order->company.due : KV_INSTANT_NEVER;
     return kv_instant_min(kv_instant_min(raft_deadline(order->raft), order->wake), due);
+}
+
+void order_set_busy(struct order *order, bool busy)
+{
+    order->busy = busy;
 }
 
 void order_set_level(struct order *order, uint16_t level)

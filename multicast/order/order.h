@@ -206,6 +206,9 @@ void order_set_round_trip(struct order *order, uint64_t us);
 /* [I7] The groups of which this node reaches no majority: they get only the least patience. */
 void order_set_unreached(struct order *order, kv_group_set groups);
 
+/* [rule 49] Whether the node is short of CPU time. It then omits messages that only save a delay. */
+void order_set_busy(struct order *order, bool busy);
+
 /* [I10] The groups for which this replica, if it leads, refuses new messages. */
 kv_group_set order_silent_groups(const struct order *order);
 

@@ -75,7 +75,9 @@ void order_drop_candidates(struct order *order)
 void order_deliver_one(struct order *order, struct order_message *message)
 {
     struct wire_entry *entry = message->entry;
-    leave_candidates(order, message);
+    if (message->is_candidate) {
+        leave_candidates(order, message);
+    }
     if (kv_timestamp_compare(message->key, order->cursor) > 0) { /* O3 */
         KV_ASSERT(message->committed &&
                   message->key.clock.value <= order->scanned_reach.value); /* O4 */

@@ -95,7 +95,11 @@ struct order {
     struct order_offers offers;
     struct order_pass pass;
     struct kv_prng prng;
-    struct order_effects *effects; /* of the running step */
+    bool busy;                         /* order_set_busy */
+    kv_instant soft_at[KV_GROUPS_MAX]; /* when a busy leader next sends a first SOFT there */
+    kv_instant softs_until;            /* it omits none before then */
+    struct kv_buffer forgotten;        /* for the next FORGET, by wire_forget_append */
+    struct order_effects *effects;     /* of the running step */
     struct trace *trace;
     char prefix[32];
 };
@@ -227,6 +231,7 @@ void order_send_acks(struct order *order, const struct wire_entry *entry, uint64
 void order_send_done(struct order *order, kv_message_id id, kv_group_id to_group, kv_node_id to);
 void order_send_dones(struct order *order, struct order_message *message);
 void order_send_done_requests(struct order *order, struct order_message *message);
+void order_send_forgotten(struct order *order); /* `forgotten` must not be empty */
 void order_send_forget(struct order *order, const struct order_message *message);
 void order_send_ask(struct order *order, const struct order_question *question, kv_group_id group);
 

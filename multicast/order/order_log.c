@@ -66,9 +66,10 @@ static void on_message_entry(struct order *order, struct wire_entry *entry, bool
     }
     /* rule 17: the entry's term is the own current one, and no configuration is on its way */
     bool own_term = entry->term.value == raft_term(order->raft).value;
-    bool wide = message->fact_count > 1 && order_is_lean(order, entry); /* rule 46 */
-    if (own_term && !wide && !order->settings.no_fast_path && raft_config_is_settled(order->raft) &&
-        !order_waits_for_commit(order)) {
+    const bool busy = order->busy && entry->kind == WIRE_ENTRY_OFFER;              /* rule 49 */
+    bool omits = (message->fact_count > 1 || busy) && order_is_lean(order, entry); /* rule 46 */
+    if (own_term && !omits && !order->settings.no_fast_path &&
+        raft_config_is_settled(order->raft) && !order_waits_for_commit(order)) {
         order_send_acks(order, entry, sequence);
     }
     if (order_leads(order)) {
@@ -239,6 +240,19 @@ static void deliver_at(struct order *order, kv_index index)
     }
 }
 
+/* A CMD that waits for nothing need not become a candidate. */
+static bool deliver_at_once(struct order *order, struct order_message *command)
+{
+    if (order->candidates.count > 0 && !order_passes_all(order, command)) {
+        return false;
+    }
+    command->committed = true;
+    command->key = command->final;
+    order->scanned_reach = command->entry->reach;
+    order_deliver_one(order, command);
+    return true;
+}
+
 void order_scan_committed(struct order *order)
 {
     kv_index commit = raft_commit(order->raft);
@@ -249,6 +263,9 @@ void order_scan_committed(struct order *order)
     while ((item = order_tail_first(&order->tail)) != NULL && item->index.value <= commit.value) {
         struct order_tail_item settled = *item;
         order_tail_pop_first(&order->tail);
+        if (settled.kind == WIRE_ENTRY_CMD && deliver_at_once(order, settled.message)) {
+            continue;
+        }
         if (is_message(settled.kind)) {
             commit_message(order, settled.message);
         } else if (is_placing(settled.kind)) {

@@ -18,10 +18,14 @@ struct order_message_hash {
     UT_hash_handle hh;
 };
 
+/* Facts that a block has room for. Those of a wider message are allocated separately. */
+#define BLOCK_FACTS 1
+
 /* A message and its hash node in one piece of memory. */
 struct message_block {
     struct order_message message;
     struct order_message_hash hash;
+    struct order_fact facts[BLOCK_FACTS];
 };
 
 struct order_message *order_messages_add(struct order_messages *messages, struct wire_entry *entry,
@@ -33,7 +37,7 @@ struct order_message *order_messages_add(struct order_messages *messages, struct
     } else {
         block = kv_alloc(sizeof *block);
     }
-    memset(block, 0, sizeof *block);
+    memset(block, 0, offsetof(struct message_block, facts));
     struct order_message *message = &block->message;
     message->hash = &block->hash;
     message->hash->key = kv_message_key_of(entry->id);
@@ -49,9 +53,11 @@ struct order_message *order_messages_add(struct order_messages *messages, struct
     }
     message->offer.phase = entry->kind == WIRE_ENTRY_OFFER ? ORDER_OFFER_OPEN : ORDER_OFFER_NONE;
     uint64_t others = entry->destinations.bits & ~kv_group_set_of(self).bits;
-    message->facts = kv_alloc_zero((size_t)__builtin_popcountll(others), sizeof *message->facts);
+    const size_t count = (size_t)kv_group_set_count((kv_group_set){others});
+    message->facts = count <= BLOCK_FACTS ? block->facts : kv_alloc(count * sizeof *message->facts);
     while (others != 0) {
-        message->facts[message->fact_count++].group.value = (uint16_t)__builtin_ctzll(others);
+        message->facts[message->fact_count++] =
+            (struct order_fact){.group = {(uint16_t)__builtin_ctzll(others)}};
         others &= others - 1;
     }
     message->previous = messages->last;
@@ -92,7 +98,9 @@ void order_messages_remove(struct order_messages *messages, struct order_message
     wire_entry_drop(&message->entry);
     if (message->facts != NULL) {
         kv_buffer_close(&message->votes);
-        kv_free(message->facts);
+        if (message->fact_count > BLOCK_FACTS) {
+            kv_free(message->facts);
+        }
         message->facts = NULL;
     }
     message->next = messages->free;
@@ -164,6 +172,17 @@ static void insert_by_key(struct order_candidates *candidates, struct order_mess
     message->key = key;
     struct order_message *clash = RB_INSERT(order_tree, tree_of(candidates), message);
     KV_ASSERT(clash == NULL);
+    if (candidates->first == NULL || order_message_compare(message, candidates->first) < 0) {
+        candidates->first = message;
+    }
+}
+
+static void remove_by_key(struct order_candidates *candidates, struct order_message *message)
+{
+    if (candidates->first == message) {
+        candidates->first = order_candidates_next(message);
+    }
+    RB_REMOVE(order_tree, tree_of(candidates), message);
 }
 
 void order_candidates_insert(struct order_candidates *candidates, struct order_message *message,
@@ -190,14 +209,16 @@ void order_candidates_rekey(struct order_candidates *candidates, struct order_me
                             kv_timestamp key)
 {
     KV_ASSERT(message->is_candidate);
-    RB_REMOVE(order_tree, tree_of(candidates), message);
-    insert_by_key(candidates, message, key);
+    if (kv_timestamp_compare(key, message->key) != 0) {
+        remove_by_key(candidates, message);
+        insert_by_key(candidates, message, key);
+    }
 }
 
 void order_candidates_remove(struct order_candidates *candidates, struct order_message *message)
 {
     KV_ASSERT(message->is_candidate);
-    RB_REMOVE(order_tree, tree_of(candidates), message);
+    remove_by_key(candidates, message);
     if (message->earlier == NULL) {
         candidates->earliest = message->later;
     } else {
@@ -213,10 +234,6 @@ void order_candidates_remove(struct order_candidates *candidates, struct order_m
     candidates->offers -= message->offer.phase != ORDER_OFFER_NONE;
 }
 
-struct order_message *order_candidates_first(const struct order_candidates *candidates)
-{
-    return candidates->count == 0 ? NULL : RB_MIN(order_tree, tree_of(candidates));
-}
 struct order_message *order_candidates_next(struct order_message *message)
 {
     return RB_NEXT(order_tree, NULL, message);

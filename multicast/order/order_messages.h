@@ -109,6 +109,7 @@ static inline bool order_message_is_ready(const struct order_message *message)
 
 struct order_candidates {
     struct order_message *rbh_root;
+    struct order_message *first;             /* by key */
     struct order_message *earliest, *latest; /* by index */
     uint32_t count;
     uint32_t offers; /* among them */
@@ -124,7 +125,12 @@ void order_candidates_insert(struct order_candidates *candidates, struct order_m
 void order_candidates_rekey(struct order_candidates *candidates, struct order_message *message,
                             kv_timestamp key);
 void order_candidates_remove(struct order_candidates *candidates, struct order_message *message);
-struct order_message *order_candidates_first(const struct order_candidates *candidates);
+
+static inline struct order_message *
+order_candidates_first(const struct order_candidates *candidates)
+{
+    return candidates->first;
+}
 
 struct order_message *order_candidates_next(struct order_message *message); /* by key; NULL: none */
 

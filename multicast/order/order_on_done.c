@@ -8,9 +8,7 @@ bool order_done_awaits_delivery(struct order *order, const struct order_message 
         !order_waits_for_oracle(order, message->entry->destinations)) {
         return false;
     }
-    kv_buffer_clear(&order->pass.keys);
-    return order->settings.classify(order->settings.classify_context, message->entry,
-                                    &order->pass.keys) == ORDER_BLOCKS;
+    return order_pass_classify(order, message) == ORDER_BLOCKS;
 }
 
 static bool is_done(struct order *order, const struct order_message *message)
@@ -77,12 +75,9 @@ void order_on_done(struct order *order, const struct wire_message *message)
     order_maybe_forget(order, known);
 }
 
-void order_on_forget(struct order *order, const struct wire_message *message)
+static void forget_one(struct order *order, kv_message_id id)
 {
-    if (!kv_group_equal(message->as.forget.speaker.group, order->group)) {
-        return;
-    }
-    struct order_message *known = order_messages_find(&order->messages, message->as.forget.id);
+    struct order_message *known = order_messages_find(&order->messages, id);
     if (known == NULL) {
         return;
     }
@@ -90,4 +85,15 @@ void order_on_forget(struct order *order, const struct wire_message *message)
         known->facts[i].done = true; /* the sender had a DONE of each */
     }
     order_maybe_forget(order, known);
+}
+
+void order_on_forget(struct order *order, const struct wire_message *message)
+{
+    struct wire_forget forget = message->as.forget;
+    if (!kv_group_equal(forget.speaker.group, order->group)) {
+        return;
+    }
+    do {
+        forget_one(order, forget.id);
+    } while (wire_forget_next(&forget));
 }

@@ -6,6 +6,11 @@ void order_on_fix(struct order *order, const struct wire_message *message)
 {
     const struct wire_fix *fix = &message->as.fix;
     struct order_message *known = order_messages_find(&order->messages, fix->id);
+    if (known == NULL &&
+        order_sessions_look(order_sessions_of(order, fix->id), fix->id) == ORDER_ID_NEW) {
+        /* [rule 49] It has overtaken the request. Only our SOFT will bring it again. */
+        order->softs_until = kv_instant_add(order->now, order_retry_us(order));
+    }
     struct order_fact *fact = known == NULL ? NULL : order_message_fact(known, fix->speaker.group);
     if (fact == NULL || known->has_final) {
         return; /* not ours, or not needed any more */

@@ -58,6 +58,10 @@ static void propose_unknown(struct order *order, const struct wire_message *mess
         order_waits_for_oracle(order, soft->destinations) && soft->oracle.value < ORDER_CLOCK_MAX
             ? soft->oracle
             : (kv_clock){0};
+    /* [rule 49] The other groups' FIX may have come long ago, so the next SOFT must ask for it. */
+    for (kv_group_set left = soft->destinations; left.bits != 0;) {
+        order->soft_at[kv_group_set_take(&left).value] = order->now;
+    }
     /* A full log refuses, and so is what group 0 has not committed; the SOFT comes again. */
     (void)order_propose(order, &submit, soft->lts.clock, oracle);
 }

@@ -90,15 +90,22 @@ static void insert_after(struct order_line_list *list, struct order_claim *befor
     }
 }
 
-static struct order_line *line_of(struct order_pass *pass, uint64_t key)
+/* The key is a hash already. */
+static struct order_line *find_line(const struct order_pass *pass, uint64_t key)
 {
     struct order_line *line = NULL;
-    HASH_FIND(hh, pass->lines, &key, sizeof key, line);
+    HASH_FIND_BYHASHVALUE(hh, pass->lines, &key, sizeof key, (unsigned)key, line);
+    return line;
+}
+
+static struct order_line *line_of(struct order_pass *pass, uint64_t key)
+{
+    struct order_line *line = find_line(pass, key);
     if (line == NULL) {
-        line = kv_alloc_zero(1, sizeof *line);
+        line = kv_alloc(sizeof *line);
         line->key = key;
         TAILQ_INIT(&line->claims);
-        HASH_ADD(hh, pass->lines, key, sizeof line->key, line);
+        HASH_ADD_BYHASHVALUE(hh, pass->lines, key, sizeof line->key, (unsigned)key, line);
     }
     return line;
 }
@@ -164,12 +171,17 @@ static void leave_lines(struct order_pass *pass, struct order_claims *claims)
     }
 }
 
+enum order_passing order_pass_classify(struct order *order, const struct order_message *message)
+{
+    kv_buffer_clear(&order->pass.keys);
+    return order->settings.classify(order->settings.classify_context, message->entry,
+                                    &order->pass.keys);
+}
+
 static void enter(struct order *order, struct order_message *message)
 {
-    struct kv_buffer *keys = &order->pass.keys;
-    kv_buffer_clear(keys);
-    const enum order_passing passing =
-        order->settings.classify(order->settings.classify_context, message->entry, keys);
+    const enum order_passing passing = order_pass_classify(order, message);
+    const struct kv_buffer *keys = &order->pass.keys;
     const uint32_t count = (uint32_t)(keys->size / sizeof(uint64_t));
     struct order_claims *claims = kv_alloc(sizeof *claims + count * sizeof claims->of[0]);
     *claims = (struct order_claims){
@@ -211,6 +223,33 @@ void order_pass(struct order *order)
         }
         order_deliver_one(order, next->message);
     }
+}
+
+/* [rule 4] At a settled position no candidate's sort key exceeds the reach, so the walk would come
+ * to this message last. It would deliver nothing else first unless a candidate is free. */
+bool order_passes_all(struct order *order, const struct order_message *command)
+{
+    struct order_pass *pass = &order->pass;
+    if (order->settings.classify == NULL || order->candidates.offers == 0 ||
+        order->unresolved > 0 ||
+        order_message_is_ready(order_candidates_first(&order->candidates))) {
+        return false;
+    }
+    if (order->candidates.latest->claims == NULL) {
+        enter_new(order);
+    }
+    if (pass->rbh_root != NULL || !TAILQ_EMPTY(&pass->blockers) ||
+        order_pass_classify(order, command) != ORDER_PASSES) {
+        return false;
+    }
+    for (size_t at = 0; at < pass->keys.size; at += sizeof(uint64_t)) {
+        uint64_t key;
+        memcpy(&key, pass->keys.data + at, sizeof key);
+        if (find_line(pass, key) != NULL) {
+            return false;
+        }
+    }
+    return true;
 }
 
 void order_pass_rekey(struct order *order, struct order_message *message, kv_timestamp key)

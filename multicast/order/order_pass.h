@@ -12,6 +12,7 @@
 #include <sys/queue.h>
 
 #include "multicast/order/order_messages.h"
+#include "multicast/order/order_passing.h"
 
 struct order;
 
@@ -31,6 +32,13 @@ void order_pass_close(struct order_pass *pass);
 
 /* Deliver every candidate that may pass. The log position must be settled, and rule 24 applied. */
 void order_pass(struct order *order);
+
+/* Whether a CMD that has just been committed, and is no candidate yet, would pass all candidates at
+ * once. Most do, and then need no lines. */
+bool order_passes_all(struct order *order, const struct order_message *command);
+
+/* Leaves the hashes of the message's keys in `keys`. The application must classify. */
+enum order_passing order_pass_classify(struct order *order, const struct order_message *message);
 
 /* Give a candidate its last sort key. */
 void order_pass_rekey(struct order *order, struct order_message *message, kv_timestamp key);

@@ -10,6 +10,12 @@
 /* How often a leader makes itself known to all members of another group. */
 #define INTRODUCE_US 1000000
 
+/* How often a busy leader sends a first SOFT to another group, which keeps their clocks together. */
+#define BUSY_SOFT_US 100000
+
+/* A FORGET is sent when its list of messages has this size, or else with the next flush. */
+#define FORGET_BYTES 4096
+
 static void grow_sends(struct order_effects *effects)
 {
     if (effects->send_count == effects->send_capacity) {
@@ -108,6 +114,18 @@ static bool introduces(struct order *order, const struct order_message *message,
     return true;
 }
 
+/* [rule 49] A group that the client did not reach needs the body, which the retry must then bring
+ * well before the offer's patience ends. */
+static bool may_omit_soft(const struct order *order, const struct order_message *message, bool bare)
+{
+    if (!order->busy || !kv_instant_reached(order->softs_until, order->now) ||
+        !order_is_lean(order, message->entry)) {
+        return false;
+    }
+    return bare || (message->entry->kind == WIRE_ENTRY_OFFER &&
+                    2 * order_retry_us(order) <= order->settings.patience_us);
+}
+
 void order_send_soft(struct order *order, struct order_message *message, bool everyone)
 {
     kv_node_id to[KV_MEMBERS_MAX];
@@ -118,8 +136,13 @@ void order_send_soft(struct order *order, struct order_message *message, bool ev
         order->level >= WIRE_LEVEL_WIDE && order_is_lean(order, message->entry) &&
         (uint64_t)message->entry->body_size * message->fact_count >= order->settings.bare_bytes;
     const bool bare = !everyone && (large || order->request_bytes != 0); /* rules 45, 47 */
+    const bool omits = !everyone && may_omit_soft(order, message, bare);
     for (uint32_t f = 0; f < message->fact_count; f++) {
         kv_group_id group = message->facts[f].group;
+        if (omits && !kv_instant_reached(order->soft_at[group.value], order->now)) {
+            continue;
+        }
+        order->soft_at[group.value] = kv_instant_add(order->now, BUSY_SOFT_US);
         uint32_t count =
             order_receivers(order, group, everyone || introduces(order, message, group), to);
         for (uint32_t i = 0; i < count; i++) {
@@ -212,15 +235,41 @@ void order_send_done_requests(struct order *order, struct order_message *message
     }
 }
 
-void order_send_forget(struct order *order, const struct order_message *message)
+static void send_forget(struct order *order, const struct wire_forget *forget)
 {
     const struct wire_config *members = raft_config(order->raft);
     for (uint32_t i = 0; i < members->count; i++) {
         if (!kv_node_equal(members->members[i].node, order->self)) {
             order_emit(order, WIRE_MESSAGE_FORGET, order->group, members->members[i].node, 0)
-                ->as.forget =
-                (struct wire_forget){order_speaker(order), message->id, message->settled};
+                ->as.forget = *forget;
         }
+    }
+}
+
+void order_send_forgotten(struct order *order)
+{
+    /* An entry is what effects can keep alive. It goes into no log. */
+    struct wire_entry *list = wire_entry_new(WIRE_ENTRY_NOOP, kv_buffer_slice(&order->forgotten));
+    struct wire_forget forget = {.speaker = order_speaker(order), .more = wire_entry_body(list)};
+    const bool any = wire_forget_next(&forget);
+    KV_ASSERT(any);
+    send_forget(order, &forget);
+    hold(order->effects, list);
+    wire_entry_drop(&list);
+    kv_buffer_clear(&order->forgotten);
+}
+
+void order_send_forget(struct order *order, const struct order_message *message)
+{
+    if (order->level < WIRE_LEVEL_SCALE) {
+        send_forget(order, &(struct wire_forget){.speaker = order_speaker(order),
+                                                 .id = message->id,
+                                                 .settled = message->settled});
+        return;
+    }
+    wire_forget_append(&order->forgotten, message->id, message->settled);
+    if (order->forgotten.size >= FORGET_BYTES) {
+        order_send_forgotten(order);
     }
 }
 

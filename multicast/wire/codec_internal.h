@@ -89,6 +89,7 @@ WIRE_MESSAGE_MAP(X)
     X(PING, ping, tail, WIRE_LEVEL_PARKING, 4)                                                     \
     X(DONE, done, tail, WIRE_LEVEL_CROSS, 1)                                                       \
     X(FORGET, forget, tail, WIRE_LEVEL_CROSS, 1)                                                   \
+    X(FORGET, forget, more, WIRE_LEVEL_SCALE, 1)                                                   \
     X(STATUS_REPLY, status_reply, tail, WIRE_LEVEL_EPOCH, 5)
 
 /* The reader of the message itself leaves the fields of the tail as they are for a frame without one. */

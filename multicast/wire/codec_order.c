@@ -119,6 +119,7 @@ void wire_pack_forget(struct kv_buffer *packer, const struct wire_forget *messag
 void wire_read_forget(struct wire_reader *reader, struct wire_forget *ret)
 {
     ret->settled.bits = 0;
+    ret->more = (kv_slice){0};
     ret->speaker = read_speaker(reader);
     ret->id = wire_read_id(reader);
 }
@@ -230,6 +231,34 @@ void wire_pack_forget_tail(struct kv_buffer *packer, const struct wire_forget *m
 void wire_read_forget_tail(struct wire_reader *reader, struct wire_forget *ret)
 {
     ret->settled.bits = wire_read_u64(reader);
+}
+
+void wire_pack_forget_more(struct kv_buffer *packer, const struct wire_forget *message)
+{
+    wire_pack_bytes(packer, message->more);
+}
+
+void wire_read_forget_more(struct wire_reader *reader, struct wire_forget *ret)
+{
+    ret->more = wire_read_bytes(reader, KV_BODY_BYTES_MAX);
+}
+
+void wire_forget_append(struct kv_buffer *more, kv_message_id id, kv_group_set settled)
+{
+    wire_pack_id(more, id);
+    wire_pack_uint(more, settled.bits);
+}
+
+bool wire_forget_next(struct wire_forget *forget)
+{
+    if (forget->more.size == 0) {
+        return false;
+    }
+    struct wire_reader reader = wire_reader_of(forget->more);
+    forget->id = wire_read_id(&reader);
+    forget->settled.bits = wire_read_u64(&reader);
+    forget->more = kv_slice_of(reader.at, wire_reader_rest(&reader));
+    return reader.status == STATUS_OK;
 }
 
 void wire_pack_forecast(struct kv_buffer *packer, const struct wire_forecast *message)

@@ -49,11 +49,14 @@ enum {
     WIRE_LEVEL_WAITS = 17,
     /* Parked nodes in the cluster map; a PING has its sender's labels and says whether it stops. */
     WIRE_LEVEL_PARKING = 18,
+    /* An MGET may ask when its keys last changed; one FORGET for several messages; deleting a moved
+     * key under its lock is always refused. */
+    WIRE_LEVEL_SCALE = 19,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_PARKING
+#define WIRE_VERSION     WIRE_LEVEL_SCALE
 
 /* A level, and the cluster that has it. */
 struct wire_level {

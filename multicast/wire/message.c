@@ -14,10 +14,10 @@ const char *wire_message_kind_name(enum wire_message_kind kind)
     return "UNKNOWN";
 }
 
-kv_group_set wire_message_settled(const struct wire_message *message)
+bool wire_message_settles(const struct wire_message *message)
 {
-    if (message->kind == WIRE_MESSAGE_DONE && message->as.done.settled) {
-        return kv_group_set_of(message->as.done.speaker.group);
+    if (message->kind == WIRE_MESSAGE_FORGET) {
+        return message->as.forget.settled.bits != 0 || message->as.forget.more.size > 0;
     }
-    return message->kind == WIRE_MESSAGE_FORGET ? message->as.forget.settled : (kv_group_set){0};
+    return message->kind == WIRE_MESSAGE_DONE && message->as.done.settled;
 }

@@ -294,7 +294,7 @@ _Static_assert(sizeof(struct wire_message) <= 256, "messages are copied by value
 /* "APPEND" etc.; never NULL. */
 const char *wire_message_kind_name(enum wire_message_kind kind);
 
-/* Groups that have the addressee's vote in their logs, as far as it is a DONE or FORGET that says so (multicast rule 41). */
-kv_group_set wire_message_settled(const struct wire_message *message);
+/* Whether it is a DONE or FORGET that may acknowledge a vote of its addressee (multicast rule 41). */
+bool wire_message_settles(const struct wire_message *message);
 
 #endif

@@ -63,7 +63,14 @@ struct wire_forget {
     struct wire_speaker speaker;
     kv_message_id id;
     kv_group_set settled; /* [rule 41] groups whose DONE said so */
+    kv_slice more;        /* further messages, from WIRE_LEVEL_SCALE on; borrowed */
 };
+
+/* Adds a message to a list for `more`. */
+void wire_forget_append(struct kv_buffer *more, kv_message_id id, kv_group_set settled);
+
+/* Moves the first message of `more` into `id` and `settled`. False: there is no valid one. */
+bool wire_forget_next(struct wire_forget *forget);
 
 /* [placement rule X9] */
 struct wire_ask {

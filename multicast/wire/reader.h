@@ -117,6 +117,28 @@ static inline kv_slice wire_read_bytes(struct wire_reader *reader, size_t max)
     reader->at = at + HEAD_BYTES + at[1];
     return kv_slice_of(at + HEAD_BYTES, at[1]);
 }
+
+/* `count` of those in a row. While they are short, the position stays in registers. */
+static inline void wire_read_slices(struct wire_reader *reader, size_t max, uint32_t count,
+                                    kv_slice *ret)
+{
+    enum { SHORT_FORM = 0xc4, HEAD_BYTES = 2 };
+    const uint8_t *at = reader->at;
+    size_t rest = wire_reader_rest(reader);
+    uint32_t i = 0;
+    while (i < count && rest >= HEAD_BYTES && at[0] == SHORT_FORM && at[1] <= max &&
+           at[1] <= rest - HEAD_BYTES) {
+        const size_t size = at[1];
+        ret[i++] = kv_slice_of(at + HEAD_BYTES, size);
+        at += HEAD_BYTES + size;
+        rest -= HEAD_BYTES + size;
+    }
+    reader->at = at;
+    while (i < count) {
+        ret[i++] = wire_read_bytes(reader, max);
+    }
+}
+
 kv_slice wire_read_text(struct wire_reader *reader, size_t max);
 
 /* Pass over `count` values of the types above, arrays with all that is in them; without recursion. STATUS_CORRUPT: another type. */

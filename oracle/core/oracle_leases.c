@@ -153,19 +153,19 @@ static int compare_keys(const void *left, const void *right)
     return kv_slice_compare(*(const kv_slice *)left, *(const kv_slice *)right);
 }
 
-bool oracle_lease_address(struct oracle_machine *machine, struct kv_buffer *ret)
+enum wire_verdict oracle_lease_address(struct oracle_machine *machine, struct kv_buffer *ret)
 {
     struct wire_command *command = &machine->command;
     const struct oracle_lease *lease = lease_find(&machine->leases, command->token);
     if (lease == NULL || !lease->held) {
-        return false;
+        return WIRE_VERDICT_LOCK_LOST;
     }
     const struct wire_command *lock = lease_asked(machine, lease);
     for (uint32_t i = 0; i < command->key_count; i++) {
         const kv_slice *held =
             bsearch(&command->keys[i], lock->keys, lock->key_count, sizeof *held, compare_keys);
         if (held == NULL) {
-            return false;
+            return WIRE_VERDICT_LOCK_LOST;
         }
         command->owners[i] = lock->owners[held - lock->keys];
     }
@@ -178,11 +178,11 @@ bool oracle_lease_address(struct oracle_machine *machine, struct kv_buffer *ret)
     command->home_count = elastic ? command->key_count : 0;
     memcpy(command->homes, command->owners, command->home_count);
     const kv_group_set groups = wire_command_destinations(command, machine->partitions);
-    const bool fits = !kv_group_set_has(groups, KV_GROUP_ORACLE);
-    if (fits) {
-        wire_command_encode(command, ret);
+    if (kv_group_set_has(groups, KV_GROUP_ORACLE)) { /* L6 */
+        return command->refuses_moved ? WIRE_VERDICT_UNSUPPORTED : WIRE_VERDICT_LOCK_LOST;
     }
-    return fits;
+    wire_command_encode(command, ret);
+    return WIRE_VERDICT_OK;
 }
 
 /* ---- Life ---- */

@@ -85,9 +85,9 @@ bool oracle_lease_is_full(const struct oracle_machine *machine);
 /* The variable that commands about one token share, so that they have their turns in the order of their deliveries. */
 void oracle_lease_footprint(struct oracle_machine *machine, struct machine_footprint *ret);
 
-/* The EXEC that is open, under a token: as it is sent to the owners that the lock's keys have for as long as it is held. False: it is not
+/* The EXEC that is open, under a token: as it is sent to the owners that the lock's keys have for as long as it is held. Not OK: it is not
  * held, or not of these keys, or the command would concern a place. The command that is open is another one then. */
-bool oracle_lease_address(struct oracle_machine *machine, struct kv_buffer *ret);
+enum wire_verdict oracle_lease_address(struct oracle_machine *machine, struct kv_buffer *ret);
 
 enum wire_verdict oracle_lease_vote(struct oracle_machine *machine);
 

@@ -203,9 +203,10 @@ enum wire_verdict oracle_exec_begin(struct oracle_machine *machine)
 {
     struct kv_buffer addressed = {0};
     const bool token = wire_command_has_token(&machine->command);
-    if (token && !oracle_lease_address(machine, &addressed)) {
-        kv_buffer_close(&addressed);
-        return WIRE_VERDICT_LOCK_LOST;
+    const enum wire_verdict verdict =
+        token ? oracle_lease_address(machine, &addressed) : WIRE_VERDICT_OK;
+    if (verdict != WIRE_VERDICT_OK) {
+        return verdict;
     }
     /* Whether there is room has been asked before it was ordered: how many are under way now is each member's own. */
     exec_begin(machine, token ? kv_buffer_slice(&addressed) : machine->body);

@@ -149,8 +149,12 @@ static void answer_places(struct oracle_machine *machine, struct wire_answer *re
 }
 
 /* [L6] A key that is held is where its lock says. So STALE means that it is away from home and was to be removed. */
-static enum wire_verdict keep_held_places(struct wire_answer *ret)
+static enum wire_verdict keep_held_places(const struct wire_command *command,
+                                          struct wire_answer *ret)
 {
+    if (command->refuses_moved && ret->verdict == WIRE_VERDICT_STALE) {
+        wire_answer_begin(ret, WIRE_VERDICT_UNSUPPORTED);
+    }
     for (uint32_t i = 0; i < ret->place_count; i++) {
         if (ret->places[i].verdict == WIRE_VERDICT_STALE) {
             ret->places[i] =
@@ -189,7 +193,7 @@ enum machine_outcome oracle_execute_shared(struct oracle_machine *machine,
         }
     }
     if (machine->command.home_count > 0 && wire_command_is_inside(&machine->command)) {
-        verdict = keep_held_places(ret);
+        verdict = keep_held_places(&machine->command, ret);
     }
     if (machine->command.op == WIRE_OP_MOVE && wire_command_is_own(&machine->command)) {
         oracle_drive_moved(machine, ret);

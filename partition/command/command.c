@@ -80,6 +80,9 @@ uint16_t wire_command_level(const struct wire_command *command)
 {
     uint16_t level =
         command->trimmed_for.value != 0 ? WIRE_LEVEL_TRIM : wire_op_row(command->op)->level;
+    if (command->refuses_moved) {
+        return WIRE_LEVEL_SCALE;
+    }
     if (wire_command_is_large(command)) {
         return WIRE_LEVEL_LARGE;
     }
@@ -123,6 +126,7 @@ void wire_command_begin(struct wire_command *command, enum wire_op op)
     command->token = (kv_timestamp){0};
     command->no_wait = false;
     command->shared = false;
+    command->refuses_moved = false;
     command->ttl_ms = 0;
     command->session = (kv_timestamp){0};
     command->guard_count = 0;
@@ -148,16 +152,6 @@ bool wire_command_steps_fit_ranges(const struct wire_command *command)
         }
     }
     return true;
-}
-
-bool wire_command_has_token(const struct wire_command *command)
-{
-    return command->token.clock.value != 0;
-}
-
-bool wire_command_has_session(const struct wire_command *command)
-{
-    return command->session.clock.value != 0;
 }
 
 void wire_answer_begin(struct wire_answer *answer, enum wire_verdict verdict)

@@ -20,8 +20,9 @@ enum { WIRE_GET_TTL = 1, WIRE_TTL_NONE = -1, WIRE_TTL_SESSION = -2 };
 
 /* The `number` of an MGET that is not ordered and asks for a stamp of its keys, which is the
  * `number` of its answer: with their values, or without [placement.md, R5]; or with values and
- * versions [snapshots.md, SN19]. */
-enum { WIRE_MGET_STAMPED = 1, WIRE_MGET_STAMP_ONLY = 2, WIRE_MGET_VERSIONS = 3 };
+ * versions [snapshots.md, SN19]; or with values, and with two timestamps as places [R8]. */
+enum { WIRE_MGET_STAMPED = 1, WIRE_MGET_STAMP_ONLY, WIRE_MGET_VERSIONS, WIRE_MGET_DATED };
+enum { WIRE_DATE_CHANGED, WIRE_DATE_FINISHED, WIRE_DATES };
 
 /* `number` of a SCAN whose rows have no values; the answer's is how many keys the partition has. */
 enum { WIRE_SCAN_KEYS = 1 };
@@ -89,6 +90,8 @@ struct wire_command {
     kv_timestamp token;
     bool no_wait; /* LOCKED, rather than wait for a lock */
     bool shared;  /* LOCK: others may share the keys for reading */
+    /* [locks.md, L6] Under a token: deleting a moved key is UNSUPPORTED instead of LOCK_LOST. */
+    bool refuses_moved;
     /* LOCK, SESSION_BEGIN: 1..KV_LOCK_TTL_MS_MAX. Of a command that sets keys: how long what it sets lasts; 0: for ever. Else 0. */
     uint32_t ttl_ms;
     kv_timestamp
@@ -193,6 +196,9 @@ void wire_command_encode(const struct wire_command *command, struct kv_buffer *r
  * STATUS_CORRUPT or STATUS_TOO_LARGE: *ret is undefined. */
 KV_MUST_CHECK enum status wire_command_decode(kv_slice bytes, struct wire_command *ret);
 
+/* For bytes that wire_command_decode has accepted. It saves the costly checks. */
+void wire_command_decode_again(kv_slice bytes, struct wire_command *ret);
+
 /* The same for an answer: at most KV_BODY_BYTES_MAX (asserted), so a machine answers TOO_LARGE before it comes to that. */
 void wire_answer_encode(const struct wire_answer *answer, struct kv_buffer *ret);
 KV_MUST_CHECK enum status wire_answer_decode(kv_slice bytes, struct wire_answer *ret);
@@ -250,10 +256,16 @@ bool wire_command_steps_fit_ranges(const struct wire_command *command);
 void wire_command_mark_uses(struct wire_command *command);
 
 /* Whether it runs under a token or is about one. */
-bool wire_command_has_token(const struct wire_command *command);
+static inline bool wire_command_has_token(const struct wire_command *command)
+{
+    return command->token.clock.value != 0;
+}
 
 /* Whether what it sets is bound to a session. */
-bool wire_command_has_session(const struct wire_command *command);
+static inline bool wire_command_has_session(const struct wire_command *command)
+{
+    return command->session.clock.value != 0;
+}
 
 /* An answer without rows and places. Neither this nor the next clears the arrays (room.h). */
 void wire_answer_begin(struct wire_answer *answer, enum wire_verdict verdict);

@@ -11,6 +11,7 @@
  *   txn        [guards, then, [step ...]] or nil; how many of the steps are guards and the first branch
  *   step       [kind, key, operand ...]
  *   lock       [token clock, token group, no wait, shared, ttl, session clock, session group]
+ *              with a token, `refuses_moved` takes the place of `shared`
  *   answer     [verdict, number, [[key, value or nil] ...], more, hint]             without places
  *              [verdict, number, [[key, value or nil] ...], more, hint, [place ...]]
  *              a row may have a third field, its stat
@@ -114,7 +115,7 @@ static bool numbers_fit(const struct wire_command *command)
             (command->op == WIRE_OP_SCAN && scan_bits_fit(command->number)) ||
             (command->op == WIRE_OP_MOVE && command->number == WIRE_MOVE_OWN) ||
             (command->op == WIRE_OP_MGET && command->number >= WIRE_MGET_STAMPED &&
-             command->number <= WIRE_MGET_VERSIONS) ||
+             command->number <= WIRE_MGET_DATED) ||
             (command->op == WIRE_OP_GET && command->number == WIRE_GET_TTL)) &&
            (limited ? command->limit >= 1 : command->limit == 0);
 }
@@ -155,7 +156,8 @@ static bool lock_fits(const struct wire_command *command)
     const bool has_token = wire_command_has_token(command);
     return (has_token ? may_have : !about && command->token.group.value == 0) &&
            (!command->no_wait || (!has_token && (on_keys || op == WIRE_OP_LOCK))) &&
-           (!command->shared || op == WIRE_OP_LOCK) && life_fits(command);
+           (!command->shared || op == WIRE_OP_LOCK) &&
+           (!command->refuses_moved || (has_token && under)) && life_fits(command);
 }
 
 static bool has_placement(const struct wire_command *command)
@@ -294,7 +296,7 @@ static void pack_lock(struct kv_buffer *packer, const struct wire_command *comma
     wire_pack_uint(packer, command->token.clock.value);
     wire_pack_uint(packer, command->token.group.value);
     wire_pack_bool(packer, command->no_wait);
-    wire_pack_bool(packer, command->shared);
+    wire_pack_bool(packer, command->shared || command->refuses_moved);
     wire_pack_uint(packer, command->ttl_ms);
     wire_pack_uint(packer, command->session.clock.value);
     wire_pack_uint(packer, command->session.group.value);
@@ -382,12 +384,20 @@ static void read_keys(struct wire_reader *reader, const struct wire_op_row *shap
     ret->key_count = read_count(reader, KV_COMMAND_KEYS_MAX, ret);
     wire_reader_require(reader,
                         ret->key_count >= shape->keys_min && ret->key_count <= shape->keys_max);
-    for (uint32_t i = 0; i < ret->key_count && reader->status == STATUS_OK; i++) {
-        ret->keys[i] = wire_read_bytes(reader, KV_KEY_BYTES_MAX);
-        wire_reader_require(reader, key_fits(ret->op, ret->keys[i]));
-        wire_reader_require(reader, i == 0 || !keys_ascend(ret->op) ||
-                                        kv_slice_compare(ret->keys[i - 1], ret->keys[i]) < 0);
+    wire_read_slices(reader, KV_KEY_BYTES_MAX, ret->key_count, ret->keys);
+}
+
+static bool keys_fit(const struct wire_command *command)
+{
+    const bool ascend = keys_ascend(command->op);
+    const kv_slice *keys = command->keys;
+    for (uint32_t i = 0; i < command->key_count; i++) {
+        if (!key_fits(command->op, keys[i]) ||
+            (ascend && i > 0 && kv_slice_compare(keys[i - 1], keys[i]) >= 0)) {
+            return false;
+        }
     }
+    return ascend || !has_placement(command) || keys_differ(command);
 }
 
 static uint32_t read_partitions(struct wire_reader *reader, uint8_t ret[KV_COMMAND_KEYS_MAX])
@@ -492,7 +502,9 @@ static void read_lock(struct wire_reader *reader, struct wire_command *ret)
     ret->token.clock.value = wire_read_uint(reader, UINT64_MAX);
     ret->token.group.value = (uint16_t)wire_read_uint(reader, KV_GROUPS_MAX - 1);
     ret->no_wait = wire_read_bool(reader);
-    ret->shared = wire_read_bool(reader);
+    const bool flag = wire_read_bool(reader);
+    ret->refuses_moved = flag && wire_command_has_token(ret);
+    ret->shared = flag && !ret->refuses_moved;
     ret->ttl_ms = (uint32_t)wire_read_uint(reader, KV_KEY_TTL_MS_MAX);
     ret->session.clock.value = wire_read_uint(reader, UINT64_MAX);
     ret->session.group.value = (uint16_t)wire_read_uint(reader, KV_GROUPS_MAX - 1);
@@ -515,7 +527,7 @@ static void read_more(struct wire_reader *reader, struct wire_command *ret)
     wire_reader_require(reader, reader->status != STATUS_OK || (has_more(ret) && more_fits(ret)));
 }
 
-enum status wire_command_decode(kv_slice bytes, struct wire_command *ret)
+static enum status read_command(kv_slice bytes, struct wire_command *ret)
 {
     if (bytes.size > KV_BODY_BYTES_MAX) {
         return STATUS_TOO_LARGE;
@@ -532,10 +544,8 @@ enum status wire_command_decode(kv_slice bytes, struct wire_command *ret)
     read_keys(&reader, shape, ret);
     ret->value_count = read_count(&reader, KV_COMMAND_KEYS_MAX, ret);
     wire_reader_require(&reader, values_fit(ret, shape));
-    for (uint32_t i = 0; i < ret->value_count && reader.status == STATUS_OK; i++) {
-        ret->values[i] = wire_read_bytes(&reader, shape->values_per_key == 0 ? KV_KEY_BYTES_MAX
-                                                                             : KV_VALUE_BYTES_MAX);
-    }
+    wire_read_slices(&reader, shape->values_per_key == 0 ? KV_KEY_BYTES_MAX : KV_VALUE_BYTES_MAX,
+                     ret->value_count, ret->values);
     ret->number = wire_read_int(&reader);
     ret->limit = (uint32_t)wire_read_uint(&reader, UINT32_MAX);
     wire_reader_require(&reader, numbers_fit(ret));
@@ -552,10 +562,25 @@ enum status wire_command_decode(kv_slice bytes, struct wire_command *ret)
         }
         wire_reader_require(&reader, has_placement(ret) || has_tail(ret) || has_more(ret));
     }
-    wire_reader_require(&reader, reader.status != STATUS_OK ||
-                                     (placement_fits(ret) && txn_fits(ret) && lock_fits(ret) &&
-                                      (!has_placement(ret) || keys_differ(ret))));
     return wire_reader_finish(&reader);
+}
+
+enum status wire_command_decode(kv_slice bytes, struct wire_command *ret)
+{
+    const enum status status = read_command(bytes, ret);
+    if (status != STATUS_OK) {
+        return status;
+    }
+    const bool simple = wire_op_is_access(ret->op) && !has_placement(ret) && !has_tail(ret);
+    const bool fits =
+        keys_fit(ret) && (simple || (placement_fits(ret) && txn_fits(ret) && lock_fits(ret)));
+    return fits ? STATUS_OK : STATUS_CORRUPT;
+}
+
+void wire_command_decode_again(kv_slice bytes, struct wire_command *ret)
+{
+    const enum status status = read_command(bytes, ret);
+    KV_ASSERT(status == STATUS_OK);
 }
 
 /* ---- Answers ---- */

@@ -10,56 +10,6 @@ bool wire_command_is_inside(const struct wire_command *command)
            (wire_op_runs_under_lock(command->op) || command->op == WIRE_OP_REVOKE);
 }
 
-unsigned wire_command_use(const struct wire_command *command, uint32_t i)
-{
-    if (command->op == WIRE_OP_TXN) {
-        return command->uses[i];
-    }
-    const unsigned use = wire_op_row(command->op)->use;
-    KV_ASSERT(use != 0); /* has no keys */
-    return command->op == WIRE_OP_LOCK && command->shared ? WIRE_USE_READ : use;
-}
-
-uint32_t wire_command_steps(const struct wire_command *command, enum wire_branch branch)
-{
-    KV_ASSERT(wire_op_is_access(command->op));
-    if (command->op == WIRE_OP_TXN) {
-        return command->branch_count[branch];
-    }
-    return branch == WIRE_BRANCH_THEN ? command->key_count : 0;
-}
-
-struct wire_step wire_command_step(const struct wire_command *command, enum wire_branch branch,
-                                   uint32_t i)
-{
-    KV_ASSERT(i < wire_command_steps(command, branch));
-    if (command->op == WIRE_OP_TXN) {
-        const uint32_t first =
-            command->guard_count +
-            (branch == WIRE_BRANCH_ELSE ? command->branch_count[WIRE_BRANCH_THEN] : 0);
-        return command->steps[first + i];
-    }
-    struct wire_step step = {.kind = (enum wire_step_kind)wire_op_row(command->op)->step,
-                             .key = i,
-                             .number = command->number};
-    if (wire_op_row(command->op)->values_per_key == 2) {
-        step.expected = command->values[0];
-        step.value = command->values[1];
-    } else if (command->value_count > 0) {
-        step.value = command->values[i];
-    }
-    return step;
-}
-
-kv_group_id wire_command_owner(const struct wire_command *command, uint32_t i,
-                               kv_group_set destinations)
-{
-    if (command->owner_count > 0) {
-        return (kv_group_id){command->owners[i]};
-    }
-    return (kv_group_id){(uint16_t)__builtin_ctzll(destinations.bits)};
-}
-
 /* The partition that key i is brought to, if the command brings it anywhere: else 0. */
 static kv_group_id moves_to(const struct wire_command *command)
 {
@@ -73,13 +23,6 @@ struct parties {
     kv_group_id owner, home, target; /* target 0: none */
     bool places;                     /* stub and map may change */
 };
-
-/* Whether key i concerns its owner alone, wherever its home is. True of most keys, and it saves
- * hashing them. */
-static bool stays(const struct wire_command *command, uint32_t i)
-{
-    return command->target.value == 0 && (wire_command_use(command, i) & WIRE_USE_REMOVE) == 0;
-}
 
 static struct parties parties_of(const struct wire_command *command, uint32_t i,
                                  kv_group_set destinations, uint32_t partitions)
@@ -102,13 +45,9 @@ static struct parties parties_of(const struct wire_command *command, uint32_t i,
     return parties;
 }
 
-unsigned wire_command_duties(const struct wire_command *command, uint32_t i, kv_group_id group,
-                             kv_group_set destinations, uint32_t partitions)
+unsigned wire_command_all_duties(const struct wire_command *command, uint32_t i, kv_group_id group,
+                                 kv_group_set destinations, uint32_t partitions)
 {
-    if (stays(command, i) && !kv_group_equal(group, KV_GROUP_ORACLE)) {
-        return kv_group_equal(group, wire_command_owner(command, i, destinations)) ? WIRE_DUTY_OWNER
-                                                                                   : 0;
-    }
     const struct parties parties = parties_of(command, i, destinations, partitions);
     unsigned duties = 0;
     if (kv_group_equal(group, KV_GROUP_ORACLE)) {
@@ -137,8 +76,8 @@ bool wire_command_writes(const struct wire_command *command, uint32_t i, kv_grou
     const unsigned duties = wire_command_duties(command, i, group, destinations, partitions);
     const bool only_reads = wire_command_use(command, i) == WIRE_USE_READ;
     if (duties == WIRE_DUTY_OWNER) {
-        return !only_reads ||
-               (!stays(command, i) && parties_of(command, i, destinations, partitions).places);
+        return !only_reads || (!wire_command_key_stays(command, i) &&
+                               parties_of(command, i, destinations, partitions).places);
     }
     if (duties == WIRE_DUTY_TARGET && command->policy == WIRE_POLICY_BORROW) {
         return !only_reads;
@@ -214,7 +153,7 @@ kv_group_set wire_command_destinations(const struct wire_command *command, uint3
     }
     KV_ASSERT(command->owner_count == command->key_count);
     for (uint32_t i = 0; i < command->key_count; i++) {
-        if (stays(command, i)) {
+        if (wire_command_key_stays(command, i)) {
             set.bits |= kv_group_set_of((kv_group_id){command->owners[i]}).bits;
             continue;
         }

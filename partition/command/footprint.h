@@ -8,6 +8,7 @@
 #ifndef KV_COMMAND_FOOTPRINT_H
 #define KV_COMMAND_FOOTPRINT_H
 
+#include "multicast/base/assert.h"
 #include "multicast/wire/directory.h"
 #include "partition/command/call.h"
 #include "partition/command/command.h"
@@ -21,23 +22,90 @@ enum wire_duty {
 };
 
 /* Bits of enum wire_use: what the command does to key i, whichever branch it takes. */
-unsigned wire_command_use(const struct wire_command *command, uint32_t i);
+static inline unsigned wire_command_use(const struct wire_command *command, uint32_t i)
+{
+    if (command->op == WIRE_OP_TXN) {
+        return command->uses[i];
+    }
+    const unsigned use = wire_op_row(command->op)->use;
+    KV_ASSERT(use != 0); /* has no keys */
+    return command->op == WIRE_OP_LOCK && command->shared ? WIRE_USE_READ : use;
+}
 
 /* Whether it has its place inside of the lock of its token [locks.md, L4, L5]. */
 bool wire_command_is_inside(const struct wire_command *command);
 
 /* Steps of an ACCESS command that is no TXN are made up: GET of each key of an MGET, and so on. */
-uint32_t wire_command_steps(const struct wire_command *command, enum wire_branch branch);
-struct wire_step wire_command_step(const struct wire_command *command, enum wire_branch branch,
-                                   uint32_t i);
+static inline uint32_t wire_command_steps(const struct wire_command *command,
+                                          enum wire_branch branch)
+{
+    KV_ASSERT(wire_op_is_access(command->op));
+    if (command->op == WIRE_OP_TXN) {
+        return command->branch_count[branch];
+    }
+    return branch == WIRE_BRANCH_THEN ? command->key_count : 0;
+}
+
+static inline struct wire_step wire_command_step(const struct wire_command *command,
+                                                 enum wire_branch branch, uint32_t i)
+{
+    KV_ASSERT(i < wire_command_steps(command, branch));
+    if (command->op == WIRE_OP_TXN) {
+        const uint32_t first =
+            command->guard_count +
+            (branch == WIRE_BRANCH_ELSE ? command->branch_count[WIRE_BRANCH_THEN] : 0);
+        return command->steps[first + i];
+    }
+    struct wire_step step = {.kind = (enum wire_step_kind)wire_op_row(command->op)->step,
+                             .key = i,
+                             .number = command->number};
+    if (wire_op_row(command->op)->values_per_key == 2) {
+        step.expected = command->values[0];
+        step.value = command->values[1];
+    } else if (command->value_count > 0) {
+        step.value = command->values[i];
+    }
+    return step;
+}
+
+static inline uint32_t wire_command_step_key(const struct wire_command *command,
+                                             enum wire_branch branch, uint32_t i)
+{
+    return command->op == WIRE_OP_TXN ? wire_command_step(command, branch, i).key : i;
+}
 
 /* The partition that the command believes key i to be in. `destinations`: of the message; of one group, if there are no owners. */
-kv_group_id wire_command_owner(const struct wire_command *command, uint32_t i,
-                               kv_group_set destinations);
+static inline kv_group_id wire_command_owner(const struct wire_command *command, uint32_t i,
+                                             kv_group_set destinations)
+{
+    if (command->owner_count > 0) {
+        return (kv_group_id){command->owners[i]};
+    }
+    return (kv_group_id){(uint16_t)__builtin_ctzll(destinations.bits)};
+}
+
+/* Whether key i concerns its owner alone, wherever its home is. True of most keys, and it saves
+ * hashing them. */
+static inline bool wire_command_key_stays(const struct wire_command *command, uint32_t i)
+{
+    return command->target.value == 0 && (wire_command_use(command, i) & WIRE_USE_REMOVE) == 0;
+}
+
+/* For wire_command_duties: every case. */
+unsigned wire_command_all_duties(const struct wire_command *command, uint32_t i, kv_group_id group,
+                                 kv_group_set destinations, uint32_t partitions);
 
 /* Bits of enum wire_duty: what `group` is to key i. */
-unsigned wire_command_duties(const struct wire_command *command, uint32_t i, kv_group_id group,
-                             kv_group_set destinations, uint32_t partitions);
+static inline unsigned wire_command_duties(const struct wire_command *command, uint32_t i,
+                                           kv_group_id group, kv_group_set destinations,
+                                           uint32_t partitions)
+{
+    if (wire_command_key_stays(command, i) && !kv_group_equal(group, KV_GROUP_ORACLE)) {
+        return kv_group_equal(group, wire_command_owner(command, i, destinations)) ? WIRE_DUTY_OWNER
+                                                                                   : 0;
+    }
+    return wire_command_all_duties(command, i, group, destinations, partitions);
+}
 
 /* Whether `group` takes key i's queue for writing: exclusively. */
 bool wire_command_writes(const struct wire_command *command, uint32_t i, kv_group_id group,

@@ -9,6 +9,7 @@ struct engine *engine_new(kv_group_id group, struct machine machine, uint32_t se
     struct engine *engine = kv_alloc_zero(1, sizeof(*engine));
     engine->group = group;
     engine->machine = machine;
+    engine->store_count = machine.ops->stores(machine.state, engine->stores);
     engine->level.number = WIRE_LEVEL_FIRST;
     engine->wake = engine->sweep_at = KV_INSTANT_NEVER;
     engine->dispatch_at = KV_INSTANT_NEVER;
@@ -200,9 +201,8 @@ uint64_t engine_keys(const struct engine *engine)
 
 enum status engine_status(const struct engine *engine)
 {
-    struct machine_store stores[MACHINE_STORES_MAX];
-    const uint32_t count = engine->machine.ops->stores(engine->machine.state, stores);
-    for (uint32_t i = 0; i < count; i++) {
+    const struct machine_store *stores = engine->stores;
+    for (uint32_t i = 0; i < engine->store_count; i++) {
         if (store_status(stores[i].store) != STATUS_OK) {
             return store_status(stores[i].store);
         }

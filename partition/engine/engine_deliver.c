@@ -76,6 +76,7 @@ static void engine_deliver_run(struct engine *engine, const struct engine_event 
     run->entry = wire_entry_keep(entry);
     run->body = wire_entry_body(entry);
     run->timestamp = reply->timestamp;
+    run->before = engine->before;
     run->serial = reply->serial;
     run->index = reply->index;
     run->position = engine->delivered;
@@ -325,6 +326,7 @@ void engine_on_deliver(struct engine *engine, const struct engine_event *event)
     KV_ASSERT(kv_timestamp_compare(event->timestamp, engine->cursor) > 0);
     engine_deliver_make_way(engine, event->entry->id);
     const bool has_cursor = kv_timestamp_compare(event->cursor, (kv_timestamp){0}) != 0;
+    engine->before = engine->cursor;
     engine->cursor = has_cursor ? event->cursor : event->timestamp;
     engine->serial = engine_next_serial(engine->serial, event->timestamp);
     engine_deliver_count(engine, event->position);

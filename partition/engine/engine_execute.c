@@ -29,6 +29,14 @@ void engine_answer_verdict(struct engine *engine, enum wire_verdict verdict)
     engine_answer_encode(engine);
 }
 
+/* [placement.md, R8] Runs wait in the order of delivery, and each was above the cursor when it was
+ * delivered. So none that waits is at or below the result. */
+static kv_timestamp engine_finished(const struct engine *engine)
+{
+    const struct engine_run *first = TAILQ_FIRST(&engine->waiting);
+    return first == NULL ? engine->cursor : first->before;
+}
+
 bool engine_open(struct engine *engine, kv_slice body, const struct machine_context *context)
 {
     engine->opened = NULL;
@@ -39,6 +47,9 @@ bool engine_open(struct engine *engine, kv_slice body, const struct machine_cont
     told.level = engine->level.number;
     told.arrived = engine->cursor;
     told.latest = engine->serial;
+    if (context->read) {
+        told.finished = engine_finished(engine);
+    }
     engine->footprint.elastic = (struct machine_elastic){0};
     engine->footprint.calls = NULL;
     engine->footprint.closes = false;

@@ -52,25 +52,8 @@ enum engine_run_state {
     ENGINE_RUN_HELD
 };
 
-/* The vote of another group. */
-struct engine_signal {
-    kv_group_id group;
-    bool present;
-    bool logged;   /* it is in the committed log */
-    bool appended; /* by this member, as the leader that it is */
-    uint8_t verdict;
-    struct kv_buffer payload;
-};
-
-/* The own vote, as another group needs it. */
-struct engine_owed {
-    kv_group_id group;
-    bool ready;
-    bool acknowledged;
-    uint64_t sent; /* the step that sent it last; its effects borrow the payload */
-    uint8_t verdict;
-    struct kv_buffer payload;
-};
+/* Places, signals and debts for which a run has room in itself. More are allocated separately. */
+#define ENGINE_RUN_ROOM 3
 
 struct engine_run {
     struct kv_message_key key;
@@ -82,6 +65,7 @@ struct engine_run {
     struct wire_entry *entry; /* a reference, until executed; NULL: EXPECTED, FINISHED, local */
     kv_timestamp timestamp;   /* final; of a read: the cursor at which it came */
     kv_timestamp serial;      /* of its delivery */
+    kv_timestamp before;      /* the cursor before its delivery; zero if it was loaded */
     struct engine_veto veto;
     kv_index index;
     kv_group_set destinations;
@@ -93,6 +77,7 @@ struct engine_run {
     uint32_t blocked; /* places that are not granted */
     struct engine_place *places;
     enum wire_verdict verdict; /* GRANTED: its vote */
+    bool plain;                /* that vote is known to be an OK without a payload; not saved */
     struct kv_buffer no;       /* GRANTED with a NO: what it has to remember of it */
     uint32_t signal_count, signal_capacity;
     struct engine_signal *signals;
@@ -128,6 +113,11 @@ struct engine_run {
     uint64_t time_us;      /* at its delivery */
     uint64_t position; /* of the delivery, counted by this engine; of a read: of the last before */
     UT_hash_handle hh;
+    struct {
+        struct engine_place places[ENGINE_RUN_ROOM];
+        struct engine_signal signals[ENGINE_RUN_ROOM];
+        struct engine_owed owed[ENGINE_RUN_ROOM];
+    } room; /* stays the last field, because it is not cleared */
 };
 
 /* Ordered time [locks.md, K4]: the sum of the TICKs that counted, and when the last two of them were delivered. */
@@ -140,8 +130,11 @@ struct engine {
     kv_group_id group;
     uint64_t steps; /* counted */
     struct machine machine;
+    struct machine_store stores[MACHINE_STORES_MAX];
+    uint32_t store_count;
     struct engine_sessions sessions;
     kv_timestamp cursor; /* everything up to it is delivered; replicas may differ in it */
+    kv_timestamp before; /* the cursor before the last delivery */
     kv_timestamp serial; /* of the last delivery: no delivered timestamp is above it */
     struct engine_clock clock;
     struct wire_level level;

@@ -85,14 +85,18 @@ static void engine_queue_advance(struct engine *engine, struct engine_queue *que
 
 static void engine_queue_append(struct engine *engine, struct engine_place *place, kv_slice key)
 {
-    struct engine_queue *queue = engine_queue_find(engine, key);
+    struct engine_queue *queue = NULL;
+    unsigned hash;
+    HASH_VALUE(key.data, key.size, hash);
+    HASH_FIND_BYHASHVALUE(hh, engine->queues, key.data, key.size, hash, queue);
     if (queue == NULL) {
-        queue = kv_alloc_zero(1, sizeof(*queue) + key.size);
+        queue = kv_alloc(sizeof(*queue) + key.size);
+        queue->stuck = ENGINE_STUCK_NONE;
         TAILQ_INIT(&queue->places);
         TAILQ_INIT(&queue->locks);
         queue->key_size = (uint32_t)key.size;
         memcpy(queue->key, key.data, key.size);
-        HASH_ADD_KEYPTR(hh, engine->queues, queue->key, queue->key_size, queue);
+        HASH_ADD_KEYPTR_BYHASHVALUE(hh, engine->queues, queue->key, queue->key_size, hash, queue);
     }
     struct engine_place *last = TAILQ_LAST(&queue->places, engine_place_list);
     if (last != NULL && last->run == place->run) {
@@ -119,12 +123,13 @@ void engine_queue_enter(struct engine *engine, struct engine_run *run)
 {
     const struct machine_footprint *footprint = &engine->footprint;
     KV_ASSERT(run->places == NULL);
-    run->places = kv_alloc_zero(footprint->count + 1, sizeof(*run->places));
+    run->places = footprint->count <= ENGINE_RUN_ROOM
+                      ? run->room.places
+                      : kv_alloc(footprint->count * sizeof(*run->places));
     run->place_count = footprint->count;
     run->blocked = 1; /* nothing is granted before all places are taken */
     for (uint32_t i = 0; i < run->place_count; i++) {
-        run->places[i].run = run;
-        run->places[i].write = footprint->variables[i].write;
+        run->places[i] = (struct engine_place){.run = run, .write = footprint->variables[i].write};
         engine_queue_append(engine, &run->places[i], footprint->variables[i].key);
     }
     for (uint32_t i = 0; i < run->place_count; i++) {
@@ -180,7 +185,9 @@ void engine_queue_leave(struct engine *engine, struct engine_run *run)
             engine_queue_advance(engine, queue);
         }
     }
-    kv_free(run->places);
+    if (run->place_count > ENGINE_RUN_ROOM) {
+        kv_free(run->places);
+    }
     run->places = NULL;
     run->place_count = 0;
     run->blocked = 0;

@@ -20,7 +20,11 @@ struct engine_run *engine_run_find(const struct engine *engine, kv_message_id id
 
 static struct engine_run *engine_run_alloc(kv_message_id id)
 {
-    struct engine_run *run = kv_alloc_zero(1, sizeof(*run));
+    struct engine_run *run = kv_alloc(sizeof(*run));
+    memset(run, 0, offsetof(struct engine_run, room));
+    run->signals = run->room.signals;
+    run->signal_capacity = ENGINE_RUN_ROOM;
+    run->owed = run->room.owed;
     run->key = kv_message_key_of(id);
     run->id = id;
     run->refusal = WIRE_VERDICT_OK;
@@ -103,8 +107,12 @@ void engine_run_free(struct engine *engine, struct engine_run *run)
     for (uint32_t i = 0; i < run->owed_count; i++) {
         kv_buffer_close(&run->owed[i].payload);
     }
-    kv_free(run->signals);
-    kv_free(run->owed);
+    if (run->signals != run->room.signals) {
+        kv_free(run->signals);
+    }
+    if (run->owed != run->room.owed) {
+        kv_free(run->owed);
+    }
     kv_buffer_close(&run->no);
     wire_entry_drop(&run->entry);
     kv_free(run);
@@ -124,6 +132,8 @@ void engine_run_open(struct engine *engine, struct engine_run *run)
         .position = engine->begun != 0 && run->position >= engine->begun ? run->position : 0,
         .time_us = run->time_us,
         .read = run->local,
+        .again = true,
+        .plain = run->plain,
     };
     const bool opened = engine_open(engine, run->body, &context);
     KV_ASSERT(opened); /* it was, when it came */

@@ -23,8 +23,13 @@ struct engine_signal *engine_signal_add(struct engine_run *run, kv_group_id grou
 {
     KV_ASSERT(engine_signal_of(run, group) == NULL);
     if (run->signal_count == run->signal_capacity) {
-        run->signal_capacity = run->signal_capacity == 0 ? 4 : 2 * run->signal_capacity;
-        run->signals = kv_realloc(run->signals, run->signal_capacity * sizeof(*run->signals));
+        struct engine_signal *few = run->signals;
+        run->signal_capacity = 2 * run->signal_capacity + 1;
+        run->signals = kv_alloc(run->signal_capacity * sizeof *few);
+        memcpy(run->signals, few, run->signal_count * sizeof *few);
+        if (few != run->room.signals) {
+            kv_free(few);
+        }
     }
     struct engine_signal *signal = &run->signals[run->signal_count++];
     *signal = (struct engine_signal){.group = group};
@@ -72,9 +77,12 @@ void engine_signal_keep_awaited(struct engine *engine, struct engine_run *run)
     }
     const kv_group_set owed = {run->tells.bits | run->reports.bits};
     KV_ASSERT((run->tells.bits & run->reports.bits) == 0);
-    run->owed = kv_alloc_zero((size_t)kv_group_set_count(owed) + 1, sizeof(*run->owed));
+    const size_t count = (size_t)kv_group_set_count(owed);
+    if (count > ENGINE_RUN_ROOM) {
+        run->owed = kv_alloc(count * sizeof(*run->owed));
+    }
     for (kv_group_set left = owed; left.bits != 0;) {
-        run->owed[run->owed_count++].group = kv_group_set_take(&left);
+        run->owed[run->owed_count++] = (struct engine_owed){.group = kv_group_set_take(&left)};
     }
 }
 
@@ -168,6 +176,7 @@ void engine_owe(struct engine *engine, struct engine_run *run, kv_group_id group
     } else if (payload) {
         engine->machine.ops->payload(engine->machine.state, group, &owed->payload);
         KV_ASSERT(owed->payload.size < KV_BODY_BYTES_MAX);
+        run->plain = verdict == WIRE_VERDICT_OK && owed->payload.size == 0;
     }
     run->voted_at = engine->leads ? engine->now : (kv_instant){0};
     if (!engine_forecast_was_said(engine, run, owed) && engine->leads) {
@@ -320,6 +329,13 @@ static void engine_on_acknowledged(struct engine *engine, kv_message_id id, kv_g
     }
 }
 
+static void engine_on_forget(struct engine *engine, struct wire_forget forget)
+{
+    do {
+        engine_on_acknowledged(engine, forget.id, forget.settled);
+    } while (wire_forget_next(&forget));
+}
+
 void engine_send_forward(struct engine *engine, const struct machine_dispatch *dispatch)
 {
     struct wire_forward *forward =
@@ -367,8 +383,11 @@ void engine_on_message(struct engine *engine, const struct wire_message *message
     } else if (message->kind == WIRE_MESSAGE_SIGNAL_ACK) {
         engine_on_acknowledged(engine, message->as.signal_ack.id,
                                kv_group_set_of(message->as.signal_ack.speaker.group));
-    } else if (message->kind == WIRE_MESSAGE_DONE || message->kind == WIRE_MESSAGE_FORGET) {
-        engine_on_acknowledged(engine, message->as.done.id, wire_message_settled(message));
+    } else if (message->kind == WIRE_MESSAGE_DONE && message->as.done.settled) {
+        engine_on_acknowledged(engine, message->as.done.id,
+                               kv_group_set_of(message->as.done.speaker.group));
+    } else if (message->kind == WIRE_MESSAGE_FORGET) {
+        engine_on_forget(engine, message->as.forget);
     } else if (message->kind == WIRE_MESSAGE_FORECAST) {
         engine_forecast_hear(engine, &message->as.forecast);
     } else if (message->kind == WIRE_MESSAGE_FORWARD) {

@@ -13,9 +13,27 @@ struct engine_early {
     kv_group_set groups;
 };
 
-struct engine_owed;
+/* The vote of another group. */
+struct engine_signal {
+    kv_group_id group;
+    bool present;
+    bool logged;   /* it is in the committed log */
+    bool appended; /* by this member, as the leader that it is */
+    uint8_t verdict;
+    struct kv_buffer payload;
+};
+
+/* The own vote, as another group needs it. */
+struct engine_owed {
+    kv_group_id group;
+    bool ready;
+    bool acknowledged;
+    uint64_t sent; /* the step that sent it last; its effects borrow the payload */
+    uint8_t verdict;
+    struct kv_buffer payload;
+};
+
 struct engine_run;
-struct engine_signal;
 
 void engine_on_message(struct engine *engine, const struct wire_message *message);
 void engine_on_remote(struct engine *engine, const struct wire_entry *entry);

@@ -42,9 +42,13 @@ struct machine_context {
         position; /* in the group's delivered sequence; 0: not known, of what was loaded unfinished. Of a VIEW: the last one that it shows */
     uint64_t time_us; /* ordered time at its delivery: the same at every member [locks.md, K4] */
     uint16_t level;   /* the member's, of now: nothing that is replicated may depend on it */
-    kv_timestamp arrived; /* of a read: all rows that messages up to this one bring are here */
-    kv_timestamp latest;  /* of a read: no delivered message has a higher timestamp */
-    bool read; /* it is not a message: it runs here, on the state as it is, and changes nothing */
+    kv_timestamp arrived;  /* of a read: all rows that messages up to this one bring are here */
+    kv_timestamp latest;   /* of a read: no delivered message has a higher timestamp */
+    kv_timestamp finished; /* of a read: every message up to this one has been executed here */
+    bool read;  /* it is not a message: it runs here, on the state as it is, and changes nothing */
+    bool again; /* `open` has accepted this command before, and need not check it */
+    bool
+        plain; /* this replica's vote on it was an OK without a payload; false if that is not known */
 };
 
 /* A variable that a command touches here. */

@@ -87,10 +87,10 @@ void kv_branch_run(struct kv_machine *machine, enum wire_branch branch, const bo
     *ret = (struct placement_branch){.verdict = WIRE_VERDICT_OK};
     branch_begin(machine, mine);
     for (uint32_t s = 0; s < steps; s++) {
-        const struct wire_step step = wire_command_step(command, branch, s);
-        if (mine != NULL && !mine[step.key]) {
+        if (mine != NULL && !mine[wire_command_step_key(command, branch, s)]) {
             continue;
         }
+        const struct wire_step step = wire_command_step(command, branch, s);
         struct kv_pending *pending = branch_pending(machine, step.key);
         struct kv_outcome outcome;
         kv_step_run(machine, &step, &pending->state, &outcome);

@@ -29,8 +29,7 @@ static void add_plain_votes(struct kv_machine *machine, kv_group_set groups)
         const enum wire_branch branch = (enum wire_branch)b;
         const uint32_t steps = wire_command_steps(command, branch);
         for (uint32_t s = 0; s < steps; s++) {
-            const uint32_t key =
-                command->op == WIRE_OP_TXN ? wire_command_step(command, branch, s).key : s;
+            const uint32_t key = wire_command_step_key(command, branch, s);
             if (kv_group_set_has(groups, (kv_group_id){command->owners[key]})) {
                 sum->branches[branch].bytes += KV_ANSWER_ROW_OVERHEAD_MAX;
             }
@@ -46,19 +45,21 @@ static void add_votes(struct kv_machine *machine, const struct machine_vote *vot
     for (uint32_t i = 0; i < count; i++) {
         said_no = said_no || kv_group_equal(votes[i].group, machine->group);
     }
-    if (!said_no && machine->plain) {
-        kv_branch_reset(machine); /* the vote borrows nothing from the store, but these states do */
-    } else if (!said_no) {
-        const enum wire_verdict verdict = kv_vote(machine);
-        KV_ASSERT(verdict == WIRE_VERDICT_OK || kv_is_damaged(machine)); /* it was, at its turn, and
-                                                                 nobody changed anything since */
-    }
-    placement_tally_begin(&machine->tally, &machine->command);
-    if (!said_no) {
-        placement_tally_add(&machine->tally, WIRE_VERDICT_OK, &machine->own);
-    }
     const bool may_be_plain = kv_has_plain_votes(machine);
     kv_group_set plain = {0};
+    placement_tally_begin(&machine->tally, &machine->command);
+    if (!said_no && may_be_plain && (machine->plain || machine->context.plain)) {
+        plain = kv_group_set_of(machine->group);
+        kv_branch_reset(machine);
+        for (uint32_t i = 0; i < machine->command.key_count; i++) {
+            machine->mine[i] = machine->command.owners[i] == machine->group.value;
+        }
+    } else if (!said_no) {
+        const enum wire_verdict verdict = kv_vote(machine);
+        /* It was OK at the command's turn, and its keys have not changed since. */
+        KV_ASSERT(verdict == WIRE_VERDICT_OK || kv_is_damaged(machine));
+        placement_tally_add(&machine->tally, WIRE_VERDICT_OK, &machine->own);
+    }
     for (uint32_t i = 0; i < count; i++) {
         if (may_be_plain && votes[i].verdict == WIRE_VERDICT_OK && votes[i].payload.size == 0) {
             plain.bits |= kv_group_set_of(votes[i].group).bits;

@@ -78,6 +78,7 @@ struct kv_machine {
     /* [R6] No row, stub or bucket has been removed by a command with a later timestamp. Not part of
      * the state, so after loading it is unknown until the next stamp. */
     kv_timestamp removed_at;
+    kv_timestamp moved_at; /* [R9] likewise, for commands that change where keys are */
     bool removed_unknown;
     bool always_wide; /* kv_machine_set_wide */
     uint8_t bucket_variable[MACHINE_ELASTIC_VARIABLE_BYTES];

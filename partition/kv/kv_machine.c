@@ -41,7 +41,9 @@ static bool kv_machine_open(void *state, const struct machine_context *context, 
     machine->stale = false;
     machine->plain = false;
     machine->executed = false;
-    if (wire_command_decode(body, &machine->command) != STATUS_OK) {
+    if (context->again) {
+        wire_command_decode_again(body, &machine->command);
+    } else if (wire_command_decode(body, &machine->command) != STATUS_OK) {
         return false;
     }
     if (context->read) {
@@ -58,9 +60,10 @@ static bool kv_machine_open(void *state, const struct machine_context *context, 
         kv_message_id_is_own(context->id) != own) {
         return false; /* a registration goes to the oracle; and nobody else says so */
     }
-    if (command->exec ||
-        !wire_command_fits(command, context->destinations, kv_message_id_is_execution(context->id),
-                           machine->partitions)) {
+    if (!context->again &&
+        (command->exec ||
+         !wire_command_fits(command, context->destinations, kv_message_id_is_execution(context->id),
+                            machine->partitions))) {
         return false;
     }
     if (wire_op_is_passage(command->op)) {
@@ -131,12 +134,24 @@ static void note_use(struct kv_machine *machine)
     }
 }
 
+/* [R9] Also if no row arrives: a key that is absent may just have been deleted elsewhere. */
+static void note_move(struct kv_machine *machine)
+{
+    const enum wire_op op = machine->command.op;
+    const bool moves =
+        machine->command.target.value != 0 || op == WIRE_OP_HANDOVER || op == WIRE_OP_TAGS;
+    if (moves && kv_timestamp_compare(machine->context.timestamp, machine->moved_at) > 0) {
+        machine->moved_at = machine->context.timestamp;
+    }
+}
+
 static enum machine_outcome kv_machine_execute(void *state, const struct machine_vote *votes,
                                                uint32_t count, struct wire_answer *ret)
 {
     struct kv_machine *machine = state;
     const enum wire_op op = machine->command.op;
     note_use(machine);
+    note_move(machine);
     if (wire_op_is_of_calls(op)) {
         return kv_calls_execute(machine, votes, count, ret);
     }

@@ -45,6 +45,25 @@ static void tell_passages(const struct kv_machine *machine, struct wire_answer *
     }
 }
 
+/* [R8, R9] */
+static void tell_dates(const struct kv_machine *machine, struct wire_answer *ret)
+{
+    kv_timestamp changed = machine->moved_at;
+    for (uint32_t i = 0; i < machine->command.key_count; i++) {
+        const struct kv_state *state = &machine->pending[i].state;
+        const kv_timestamp since = !state->present ? machine->removed_at : state->version;
+        changed = kv_timestamp_compare(since, changed) > 0 ? since : changed;
+    }
+    if (changed.group.value >= KV_GROUPS_MAX) { /* a serial [isolation.md, I16] */
+        changed = (kv_timestamp){.clock = {changed.clock.value + 1}};
+    }
+    ret->places[WIRE_DATE_CHANGED] =
+        (struct wire_place){.verdict = WIRE_VERDICT_OK, .version = changed};
+    ret->places[WIRE_DATE_FINISHED] =
+        (struct wire_place){.verdict = WIRE_VERDICT_OK, .version = machine->context.finished};
+    ret->place_count = WIRE_DATES;
+}
+
 /* [R6] Replace the answer's number by a hash that differs from that of any later state in which one
  * of the keys has changed. DEFERRED: there is no such hash. */
 static void stamp(struct kv_machine *machine, struct wire_answer *ret)
@@ -52,6 +71,7 @@ static void stamp(struct kv_machine *machine, struct wire_answer *ret)
     if (machine->removed_unknown) {
         machine->removed_unknown = false;
         machine->removed_at = machine->context.latest;
+        machine->moved_at = machine->context.latest;
     }
     /* Every later removal of these keys is ordered after the read, and so raises removed_at. */
     const bool vouches = kv_timestamp_compare(machine->removed_at, machine->context.timestamp) <= 0;
@@ -69,6 +89,9 @@ static void stamp(struct kv_machine *machine, struct wire_answer *ret)
         return;
     }
     ret->number = (int64_t)hash;
+    if (machine->command.number == WIRE_MGET_DATED) {
+        tell_dates(machine, ret);
+    }
     ret->row_count = machine->command.number == WIRE_MGET_STAMP_ONLY ? 0 : ret->row_count;
     size_t bytes = KV_ANSWER_OVERHEAD_MAX;
     for (uint32_t i = 0; i < ret->row_count && machine->command.number == WIRE_MGET_VERSIONS; i++) {

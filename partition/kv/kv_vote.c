@@ -76,7 +76,7 @@ static uint32_t vote_rows(struct kv_machine *machine, enum wire_branch branch, u
     uint32_t used = met->verdict == WIRE_VERDICT_OK ? met->bytes : 0;
     for (uint32_t s = met->verdict == WIRE_VERDICT_OK ? 0 : met->step; s < steps; s++) {
         const struct placement_result *result = &machine->results[branch][s];
-        if (!machine->mine[wire_command_step(command, branch, s).key] || !result->present) {
+        if (!machine->mine[wire_command_step_key(command, branch, s)] || !result->present) {
             continue;
         }
         if (met->verdict != WIRE_VERDICT_OK) {

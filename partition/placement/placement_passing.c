@@ -11,13 +11,14 @@
 
 #include "multicast/base/little_endian.h"
 #include "multicast/wire/level.h"
+#include "multicast/wire/packer.h"
 #include "partition/command/call.h"
 #include "partition/engine/engine_release.h"
 
 static void add_key(struct kv_buffer *keys, kv_slice name)
 {
     const uint64_t hash = XXH3_64bits(name.data, name.size);
-    kv_buffer_append(keys, &hash, sizeof hash);
+    (void)wire_pack_raw(keys, &hash, sizeof hash);
 }
 
 static void add_lease_session(struct kv_buffer *keys, kv_timestamp token)

@@ -2,7 +2,7 @@
 if(KV_TESTS)
   kv_library(kv_order_cluster order_cluster.c order_cluster_net.c order_cluster_trace.c LIBS kv_order PkgConfig::CMOCKA)
 endif()
-foreach(test traces recovery latency isolation)
+foreach(test traces recovery latency isolation load)
   kv_test(protocol multicast_${test} ${CMAKE_CURRENT_SOURCE_DIR}/test_multicast_${test}.c LIBS kv_order_cluster)
 endforeach()
 if(KV_TESTS)

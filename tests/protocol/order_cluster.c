@@ -68,6 +68,7 @@ static void start(struct cluster *cluster, struct cluster_member *member)
         .group_count = cluster->settings.groups + 1,
         .groups = cluster->configs,
         .no_fast_path = cluster->settings.no_fast_path,
+        .company_us = cluster->settings.company_us,
         .patience_us = cluster->settings.patience_us,
         .classify = offering != NULL ? classify : NULL,
         .classify_context = cluster,

@@ -31,6 +31,7 @@ struct cluster_settings {
     bool no_fast_path;
     uint64_t skew_us[CLUSTER_GROUPS_MAX + 1]; /* how far the clock of group g is ahead */
     const char *offering; /* the groups whose leaders log offers, such as "12"; NULL: none */
+    uint64_t company_us;  /* as order_settings */
     uint64_t patience_us; /* as order_settings */
 };
 

@@ -88,5 +88,6 @@ endif()
 
 add_subdirectory(multicast)
 add_subdirectory(bft)
+add_subdirectory(mget)
 add_subdirectory(node)
 add_subdirectory(scale)

@@ -126,6 +126,8 @@ enum status sim_member_step(struct sim *sim, struct sim_node *node, struct sim_m
     order_set_level(member->order, sim_level(sim, node));
     order_set_offers(member->order,
                      kv_prng_chance(&sim->offers, (uint32_t)sim->parameters.offers_percent, 100));
+    /* A node is busy for a quarter of the time, in periods of 65 ms. */
+    order_set_busy(member->order, (event.raft.now.us >> 16) % 4 == 0);
     enum status status = order_step(member->order, &event, &member->effects);
     if (sim->options.trace != NULL) {
         trace_step(sim, member);

@@ -248,7 +248,7 @@ static void handle_packet(struct sim *sim, struct sim_node *node, struct sim_pac
         message->kind == WIRE_MESSAGE_SIGNAL || message->kind == WIRE_MESSAGE_SIGNAL_REQUEST ||
         message->kind == WIRE_MESSAGE_SIGNAL_ACK || message->kind == WIRE_MESSAGE_FORWARD ||
         message->kind == WIRE_MESSAGE_FORECAST;
-    if (member->order != NULL && wire_message_settled(message).bits != 0) {
+    if (member->order != NULL && wire_message_settles(message)) {
         sim_execute(sim, node, member,
                     (struct engine_event){.kind = ENGINE_EVENT_MESSAGE, .message = message});
     }

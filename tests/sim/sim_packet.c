@@ -55,6 +55,9 @@ static struct attachments attachments_of(struct wire_message *message)
     case WIRE_MESSAGE_FORWARD:
         attached.bytes = &message->as.forward.body;
         break;
+    case WIRE_MESSAGE_FORGET:
+        attached.bytes = &message->as.forget.more;
+        break;
     case WIRE_MESSAGE_VOTE_REQUEST:
     case WIRE_MESSAGE_VOTE_REPLY:
     case WIRE_MESSAGE_APPEND_REPLY:
@@ -68,7 +71,6 @@ static struct attachments attachments_of(struct wire_message *message)
     case WIRE_MESSAGE_ACK:
     case WIRE_MESSAGE_DONE_REQUEST:
     case WIRE_MESSAGE_DONE:
-    case WIRE_MESSAGE_FORGET:
     case WIRE_MESSAGE_ASK:
     case WIRE_MESSAGE_TELL:
     case WIRE_MESSAGE_SIGNAL_REQUEST:

@@ -406,7 +406,7 @@ void wire_random_message(struct wire_random *random, enum wire_message_kind kind
         ret->as.done = (struct wire_done){any_speaker(random), any_id(random), false};
         return;
     case WIRE_MESSAGE_FORGET:
-        ret->as.forget = (struct wire_forget){any_speaker(random), any_id(random), {0}};
+        ret->as.forget = (struct wire_forget){any_speaker(random), any_id(random), {0}, {0}};
         return;
     case WIRE_MESSAGE_ASK:
         ret->as.ask = (struct wire_ask){any_speaker(random), any_id(random), any64(random)};

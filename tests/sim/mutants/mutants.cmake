@@ -536,8 +536,8 @@ mutate(partition/kv/kv_vote.c
 
 # gather_one_round
 mutate(client/core/client_gather.c
-  "if (gather->round == ROUND_VALUES && !client_is_alone(operation)) {"
-  "if (gather->round == ROUND_VALUES && !client_is_alone(operation) && !PLANTED(GATHER_ONE_ROUND)) {")
+  "gather->round == ROUND_VALUES && !client_is_alone(operation)) {"
+  "gather->round == ROUND_VALUES && !client_is_alone(operation) && !PLANTED(GATHER_ONE_ROUND)) {")
 
 # gather_same_id
 mutate(client/core/client_gather.c
@@ -782,7 +782,7 @@ mutate(multicast/order/order_pass.c
   "bool open = false;
    for (uint32_t i = 0; i < claims->count && PLANTED(OFFER_PASS_WAITERS) && claims->message->claims != NULL && claims->blocked > 0; i++) {
        struct order_line *line = NULL;
-       HASH_FIND(hh, pass->lines, &claims->of[i].key, sizeof(uint64_t), line);
+       HASH_FIND_BYHASHVALUE(hh, pass->lines, &claims->of[i].key, sizeof(uint64_t), (unsigned)claims->of[i].key, line);
        for (struct order_claim *c = line == NULL ? NULL : TAILQ_FIRST(&line->claims); c != NULL && compare(c->owner, claims) < 0; c = TAILQ_NEXT(c, link)) { open = open || !order_message_is_ready(c->owner->message); }
    }
    set_free(pass, claims, claims->passing == ORDER_PASSES && (claims->blocked == 0 || (PLANTED(OFFER_PASS_WAITERS) && !open)) &&")

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* An MGET of several partitions is two rounds of reads, and is ordered if they disagree.
- * [placement.md, R5 to R7] */
+ * [placement.md, R5 to R10] */
 #include "tests/unit/client/client_fixture.h"
 
 #define SECOND     UINT64_C(1000000)
@@ -157,6 +157,50 @@ static void below_level_10_the_read_is_ordered(void **state)
     expect_ordered(bench);
 }
 
+static void answer_dated(struct bench *bench, const struct bench_send *send, uint64_t changed,
+                         uint64_t finished)
+{
+    static struct wire_answer given;
+    wire_answer_begin(&given, WIRE_VERDICT_OK);
+    given.rows[given.row_count++] = (struct wire_row){0};
+    given.places[WIRE_DATE_CHANGED] =
+        (struct wire_place){.verdict = WIRE_VERDICT_OK, .version.clock = {changed}};
+    given.places[WIRE_DATE_FINISHED] =
+        (struct wire_place){.verdict = WIRE_VERDICT_OK, .version.clock = {finished}};
+    given.place_count = WIRE_DATES;
+    bench_answer_with(bench, send, &given);
+}
+
+static void begin_dated(struct bench *bench, uint64_t token, struct bench_send ret[PARTITIONS])
+{
+    assert_int_equal(bench_submit_command(bench, token, mget(), SECOND, false), STATUS_OK);
+    expect_round(bench, WIRE_MGET_DATED, ret);
+}
+
+/* [R10] Partition 1 says that it has finished up to 10, and partition 2 up to 20. */
+static void only_what_had_finished_before_an_mget_began_saves_its_second_round(void **state)
+{
+    struct bench *bench = *state;
+    struct bench_send early[2][PARTITIONS], sends[PARTITIONS];
+    bench->version = WIRE_LEVEL_SCALE;
+    (void)bench_begin_session(bench, PARTITIONS);
+    begin_dated(bench, 1, early[0]);
+    begin_dated(bench, 2, early[1]);
+    for (uint32_t i = 0; i < 2; i++) {
+        answer_dated(bench, &early[i][0], 10, 10);
+        answer_dated(bench, &early[i][1], 20, 20);
+        expect_round(bench, WIRE_MGET_STAMP_ONLY, sends);
+    }
+    begin_dated(bench, 3, sends);
+    answer_dated(bench, &sends[0], 10, 10);
+    answer_dated(bench, &sends[1], 20, 20);
+    bench_assert_completed(bench, 3, CLIENT_ANSWERED);
+    begin_dated(bench, 4, sends);
+    answer_dated(bench, &sends[0], 11, 11);
+    answer_dated(bench, &sends[1], 20, 20);
+    expect_round(bench, WIRE_MGET_STAMP_ONLY, sends);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, open_bench, close_bench)
 
 int main(void)
@@ -167,6 +211,7 @@ int main(void)
         TEST(a_partition_that_gives_no_stamp_has_the_read_ordered),
         TEST(only_the_silent_partition_is_asked_again),
         TEST(a_read_that_must_not_wait_for_locks_is_ordered),
+        TEST(only_what_had_finished_before_an_mget_began_saves_its_second_round),
         TEST(below_level_10_the_read_is_ordered),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -10,6 +10,7 @@
 #include <stdio.h>
 
 #include "multicast/base/assert.h"
+#include "oracle/core/oracle_machine.h"
 #include "partition/command/footprint.h"
 
 kv_group_id group_of(unsigned value)
@@ -289,4 +290,30 @@ int command_teardown(void **state)
     together_check_members(together);
     together_close(&together);
     return 0;
+}
+
+void move_bucket(struct together *together, kv_slice key, unsigned from, uint8_t to)
+{
+    const uint64_t short_us = 100000;
+    static struct wire_directory next;
+    struct kv_buffer room = {0}, body = {0};
+    together->directory = oracle_machine_directory(&together_leader(together, 0)->machine);
+    next = *together->directory;
+    next.wanted.version++;
+    next.wanted.nodes[1].state = WIRE_NODE_IN;
+    next.wanted.homes.of[wire_bucket_of(key)] = to;
+    for (uint32_t group = 0; group < TOGETHER_GROUPS; group++) {
+        next.wanted.voters[group] = next.wanted.founders[group] =
+            (struct wire_config){1, {{{1}, true}}};
+    }
+    wire_command_begin_directory(&together->command, &next, &room);
+    wire_command_encode(&together->command, &body);
+    together_order_body(together, command_id(from, KV_ATTEMPT_OWN),
+                        kv_group_set_of(KV_GROUP_ORACLE), 0, kv_buffer_slice(&body));
+    kv_buffer_close(&room);
+    kv_buffer_close(&body);
+    run_for(together, short_us);
+    together_tick(together, together_leader(together, from));
+    run_for(together, 10 * short_us);
+    together->directory = NULL;
 }

@@ -55,6 +55,9 @@ void order_about(struct together *together, kv_message_id id, enum wire_op op, k
 void order_under(struct together *together, kv_message_id id, kv_timestamp token, kv_slice key,
                  unsigned at, const char *value);
 
+/* Migrate the bucket of a key, and let a second pass. Once for each `from`. */
+void move_bucket(struct together *together, kv_slice key, unsigned from, uint8_t to);
+
 /* Raise the feature level of all groups. */
 void order_level(struct together *together, uint16_t number);
 

@@ -10,7 +10,6 @@
 #include <string.h>
 
 #include "multicast/wire/level.h"
-#include "oracle/core/oracle_machine.h"
 #include "partition/command/footprint.h"
 #include "partition/kv/kv_machine.h"
 #include "tests/unit/engine/commands.h"
@@ -147,32 +146,6 @@ static void the_stamp_of_an_absent_key_changes_if_it_has_come_and_gone(void **st
     assert_true(stamp_of(together, key) != never);
 }
 
-static void move_bucket(struct together *together, kv_slice key, unsigned from, uint8_t to)
-{
-    static struct wire_directory next;
-    struct kv_buffer room = {0}, body = {0};
-    together->directory = oracle_machine_directory(&together_leader(together, 0)->machine);
-    next = *together->directory;
-    next.wanted.version++;
-    next.wanted.nodes[1].state = WIRE_NODE_IN;
-    next.wanted.homes.of[wire_bucket_of(key)] = to;
-    for (uint32_t group = 0; group < TOGETHER_GROUPS; group++) {
-        next.wanted.voters[group] = next.wanted.founders[group] =
-            (struct wire_config){1, {{{1}, true}}};
-    }
-    wire_command_begin_directory(&together->command, &next, &room);
-    wire_command_encode(&together->command, &body);
-    together_order_body(together, command_id(from, KV_ATTEMPT_OWN),
-                        kv_group_set_of(KV_GROUP_ORACLE), 0, kv_buffer_slice(&body));
-    kv_buffer_close(&room);
-    kv_buffer_close(&body);
-    run_for(together, SHORT_US);
-    together_tick(together, together_leader(together, from));
-    run_for(together, 10 * (uint64_t)SHORT_US);
-    together->directory = NULL;
-    assert_int_equal(read_verdict(together, read_one(together, key, to)), WIRE_VERDICT_NOT_FOUND);
-}
-
 /* The key may have come and gone at the other home. */
 static void the_stamp_of_an_absent_key_changes_if_its_bucket_has_been_away(void **state)
 {
@@ -181,7 +154,9 @@ static void the_stamp_of_an_absent_key_changes_if_its_bucket_has_been_away(void 
     order_level(together, WIRE_LEVEL_WIDE);
     const int64_t stamp = stamp_of(together, key);
     move_bucket(together, key, 1, 2);
+    assert_int_equal(read_verdict(together, read_one(together, key, 2)), WIRE_VERDICT_NOT_FOUND);
     move_bucket(together, key, 2, 1);
+    assert_int_equal(read_verdict(together, read_one(together, key, 1)), WIRE_VERDICT_NOT_FOUND);
     assert_true(stamp_of(together, key) != stamp);
 }
 

@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_load: what the event loop has spent its time on lately. Only speed depends on it. Pure. */
+#ifndef KV_NODE_NODE_LOAD_H
+#define KV_NODE_NODE_LOAD_H
+
+#include "multicast/base/ids.h"
+
+#define NODE_LOAD_WINDOW_US 10000
+
+/* Totals since the node started. */
+struct node_load_counts {
+    kv_instant now;
+    uint64_t slept_us;
+    uint64_t syncs, records; /* of the log */
+    uint64_t reads;          /* that were served */
+};
+
+/* Zero-initialise. */
+struct node_load {
+    uint64_t slept_us;             /* the driver adds to it */
+    struct node_load_counts began; /* when the current window did */
+    bool busy;                     /* short of CPU time [multicast.md, rule 49] */
+    bool reading;                  /* many reads would wait for each sync (decision 0003) */
+};
+
+/* Judges the current window, and begins the next one. */
+void node_load_judge(struct node_load *load, const struct node_load_counts *counts);
+
+#endif

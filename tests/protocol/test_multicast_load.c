@@ -1,0 +1,105 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What a busy node omits causes neither a retry nor a veto. [multicast.md, rules 49 and 50]
+ *
+ * Nodes 11, 12, 13 are group 1, and 21, 22, 23 group 2. Times are in message delays. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "multicast/wire/level.h"
+#include "tests/protocol/order_cluster.h"
+
+#define RETRY 20
+
+/* The message 'a' has introduced the leaders to each other. */
+static struct cluster *busy_cluster(uint64_t patience)
+{
+    struct cluster *cluster =
+        cluster_new(&(struct cluster_settings){.groups = 2,
+                                               .retry_us = (uint64_t)RETRY * CLUSTER_UNIT_US,
+                                               .offering = "12",
+                                               .patience_us = patience * CLUSTER_UNIT_US,
+                                               .company_us = CLUSTER_UNIT_US});
+    for (uint32_t i = 1; i <= CLUSTER_MEMBERS; i++) {
+        order_set_busy(cluster_order(cluster, 10 + i), true);
+        order_set_busy(cluster_order(cluster, 20 + i), true);
+    }
+    cluster_submit(cluster, 'a', "12");
+    cluster_run(cluster, 10);
+    return cluster;
+}
+
+static void expect_both_delivered(struct cluster *cluster)
+{
+    for (uint32_t leader = 11; leader <= 21; leader += 10) {
+        assert_string_equal(cluster_delivered(cluster, leader), "ab");
+        assert_int_equal(cluster_entries(cluster, leader, WIRE_ENTRY_VETO, 'b'), 0);
+    }
+    cluster_free(&cluster);
+}
+
+static void an_offer_needs_neither_soft_nor_ack(void **state)
+{
+    (void)state;
+    struct cluster *cluster = busy_cluster(100);
+    const uint64_t softs = cluster_sent(cluster, WIRE_MESSAGE_SOFT);
+    cluster_submit(cluster, 'b', "12");
+    cluster_run(cluster, 10);
+    assert_int_equal(cluster_sent(cluster, WIRE_MESSAGE_SOFT), softs);
+    assert_int_equal(cluster_sent(cluster, WIRE_MESSAGE_ACK), 0);
+    expect_both_delivered(cluster);
+}
+
+static void a_fix_that_overtakes_the_request_is_asked_for_again(void **state)
+{
+    (void)state;
+    struct cluster *cluster = busy_cluster(100);
+    cluster_submit_to(cluster, 'b', "12", "1");
+    cluster_run(cluster, 5);
+    cluster_submit_to(cluster, 'b', "12", "2");
+    cluster_run(cluster, 10);
+    expect_both_delivered(cluster);
+}
+
+static void a_group_that_the_client_did_not_reach_costs_one_retry_at_most(void **state)
+{
+    (void)state;
+    for (uint64_t patience = 10; patience <= 100; patience += 10) {
+        struct cluster *cluster = busy_cluster(patience);
+        cluster_submit_to(cluster, 'b', "12", "1");
+        cluster_run_timers(cluster, RETRY + 10);
+        expect_both_delivered(cluster);
+    }
+}
+
+static void one_forget_serves_all_messages_of_a_turn_from_level_19(void **state)
+{
+    (void)state;
+    for (uint16_t level = WIRE_LEVEL_PARKING; level <= WIRE_LEVEL_SCALE; level++) {
+        struct cluster *cluster = cluster_new(&(struct cluster_settings){.groups = 2});
+        order_set_level(cluster_order(cluster, 11), level);
+        order_set_level(cluster_order(cluster, 21), level);
+        for (const char *name = "abc"; *name != '\0'; name++) {
+            cluster_submit(cluster, *name, "12");
+        }
+        cluster_run(cluster, 10);
+        assert_int_equal(cluster_sent(cluster, WIRE_MESSAGE_FORGET),
+                         level == WIRE_LEVEL_SCALE ? 4 : 12);
+        assert_int_equal(order_records(cluster_order(cluster, 12)), 0);
+        cluster_free(&cluster);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(an_offer_needs_neither_soft_nor_ack),
+        cmocka_unit_test(a_fix_that_overtakes_the_request_is_asked_for_again),
+        cmocka_unit_test(a_group_that_the_client_did_not_reach_costs_one_retry_at_most),
+        cmocka_unit_test(one_forget_serves_all_messages_of_a_turn_from_level_19),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

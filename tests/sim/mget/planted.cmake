@@ -1,0 +1,31 @@
+# The bugs of planted.h, for ../plant.cmake.
+
+mutate(partition/engine/engine_execute.c
+  "return first == NULL ? engine->cursor : first->before;"
+  "while (first != NULL && (PLANTED(CURSOR) || (PLANTED(LOCK_WAITER) && first->state == ENGINE_RUN_QUEUED))) {
+       first = TAILQ_NEXT(first, link);
+   }
+   if (first != NULL && PLANTED(PASSED)) {
+       return (kv_timestamp){.clock = {first->timestamp.clock.value - 1}};
+   }
+   @OLD@")
+
+mutate(partition/kv/kv_read.c
+  "!state->present ? machine->removed_at"
+  "PLANTED(VERSION) || @OLD@")
+
+mutate(partition/kv/kv_places.c
+  "kv_timestamp_compare(machine->context.timestamp, machine->removed_at) > 0"
+  "!(machine->command.op == WIRE_OP_EXPIRE ? PLANTED(EXPIRY) : PLANTED(DELETE)) && @OLD@")
+
+mutate(partition/kv/kv_machine.c
+  "machine->command.target.value != 0 || op == WIRE_OP_HANDOVER || op == WIRE_OP_TAGS;"
+  "(machine->command.target.value != 0 && !PLANTED(MOVE)) || (op == WIRE_OP_HANDOVER && !PLANTED(MIGRATION)) ||
+   (op == WIRE_OP_TAGS && !PLANTED(TAGS));")
+
+mutate(partition/kv/kv_read.c
+  "if (machine->removed_unknown) {"
+  "if (machine->removed_unknown && !PLANTED(LOADED_REMOVAL)) {")
+mutate(partition/kv/kv_read.c
+  "machine->moved_at = machine->context.latest;"
+  "if (!PLANTED(LOADED_MOVE)) { @OLD@ }")

@@ -1,0 +1,41 @@
+#!/usr/bin/env bash
+# The simulated cluster scales as docs/bench/scaling.md says. usage: targets.sh KVSIM_SCALE
+set -euo pipefail
+shopt -s inherit_errexit
+program="$1"
+missed=0
+
+# measure FIELD OPTION...
+measure() {
+    "$program" warm=100 ms=200 "${@:2}" | awk -v field="$1" '
+        { for (i = 1; i < NF; i += 2) of[$i] = $(i + 1) }
+        END { if (of["failed"] != 0) { print "commands have failed: " $0 >"/dev/stderr"; exit 1 } print of[field] }'
+}
+
+# expect WHAT EXPRESSION BOUND
+expect() {
+    awk "BEGIN { value = $2; printf \"%s: %.2f (must be $3)\\n\", \"$1\", value; exit !(value $3) }" || missed=1
+}
+
+one="$(measure rate apart=1 keys=2 clients=256 records=2000 span=0 ms=1000)"
+for target in 1:0.82 10:0.68; do
+    four="$(measure rate apart=1 keys=2 partitions=4 clients=1024 connections=4 records=8000 "span=${target%:*}")"
+    expect "share of linear on four partitions, ${target%:*} % spanning" "$four / 4 / $one" ">= ${target#*:}"
+done
+
+fast="$(measure rate partitions=4 keys=2 get=1 writers=3 span=100)"
+slow="$(measure rate partitions=4 keys=2 get=1 writers=3 span=100 sync=2000)"
+expect "readers beside spanning writers, fast disk to slow disk" "$fast / $slow" ">= 0.72"
+
+one="$(measure rate keys=10 get=1)"
+four="$(measure rate keys=10 get=1 partitions=4)"
+expect "MGET of ten keys, four partitions to one" "$four / $one" ">= 0.8"
+
+two="$(measure user partitions=2 keys=2 span=100 ms=500)"
+expect "thousand instructions for two keys on two partitions" "$two" "<= 150"
+ten="$(measure user partitions=4 keys=10 ms=500)"
+expect "thousand instructions for ten keys on four partitions" "$ten" "<= 490"
+
+again="$(measure user partitions=4 keys=10 ms=500)"
+expect "difference between two runs" "$ten - $again" "== 0"
+exit "$missed"
