@@ -156,6 +156,13 @@ regions: all ## a cluster across three regions, beside etcd, and with broken lin
 scaling: everything ## throughput on 1 to 8 partitions, every node under the same CPU quota (root)
 	@bench/scripts/scaling.sh $(BUILD)/bin
 
+.PHONY: scaling-curves
+scaling-curves: ## plot simulated throughput and latency on 1 to 16 partitions, into build/scaling.svg
+	@cmake/install-dependencies.sh --scaling-curves
+	@cmake --preset release >/dev/null
+	@cmake --build $(BUILD) -j $(JOBS) --target kvsim-scale
+	@bench/scripts/scaling_curves.sh $(BUILD)/bin $(BUILD)/scaling.svg
+
 redis-suite: everything ## Redis' own tests against kvgate (needs tcl, and fetches Debian's source of Redis)
 	@KV_BIN=$(abspath $(BUILD))/bin tests/gate/redis_suite.sh
 

@@ -2,7 +2,8 @@
 # Install what building, testing and the demo need on Debian 12 or 13; does nothing, and needs no root, when all is there.
 # Without apt it only says what the build lacks. With --list as the second argument, it prints the packages.
 # --programs: only what building the programs and the library needs. --demo: that, the drivers of kvbench, and jq. --checks: what all checks need, too.
-# --packages: what `make deb` needs. --ci, --first-week, --kubernetes and --redis-apps: what the make targets of those names need.
+# --packages: what `make deb` needs. --ci, --first-week, --kubernetes, --redis-apps and --scaling-curves:
+# what the make targets of those names need.
 # --all: what every test needs, also the long ones.
 set -euo pipefail
 
@@ -24,6 +25,7 @@ case "${1:-}" in
 --checks) wanted="$programs $tests $checks $packages $operating" ;;
 --ci) wanted="$programs $tests $checks $packages $operating mmdebstrap libclang-rt-dev" ;;
 --redis-apps) wanted="$programs $tests $redis_apps" ;;
+--scaling-curves) wanted="$programs gnuplot-nox" ;;
 --packages) wanted="$programs $packages" ;;
 --kubernetes) wanted="$programs $packages buildah mmdebstrap python3 git jq curl openssl redis-tools iproute2" ;;
 --first-week) wanted="$programs $tests $checks $packages $operating lintian mmdebstrap zsh fish" ;;

@@ -205,6 +205,10 @@ bool client_verdicts_on_answer(struct client *client, struct client_operation *o
         client_verdict_is_of_message(client->answer->verdict)) {
         return false;
     }
+    if (client->answer->verdict == WIRE_VERDICT_LOCK_LOST && !operation->exec &&
+        client_can_exec(operation)) {
+        return false; /* only the oracle can tell a lost lock from a wrong partition */
+    }
     switch (client_make_sense(client->answer, client_decode(client, client_body_of(operation)))) {
     case CLIENT_SENSE_WHOLE:
         return false;

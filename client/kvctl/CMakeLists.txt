@@ -14,7 +14,7 @@ kv_library(kvctl_commands
   data/delete_all.c data/request_report.c data/session.c data/snapshot.c data/trace.c data/txn_command.c data/watch.c
   data/export.c data/import.c data/import_redis.c data/rows.c data/rows_csv.c data/rows_json.c data/transfer.c
   data/export_walk.c data/import_paged.c data/paged.c data/redis_link.c data/rows_source.c
-  local/cluster.c local/cluster_file.c local/cluster_fill.c local/cluster_gate.c
+  local/cluster.c local/cluster_file.c local/cluster_fill.c local/cluster_gate.c local/cluster_layout.c
   local/cluster_remove.c local/cluster_run.c local/cluster_secure.c local/cluster_wait.c local/cluster_zones.c local/demo.c local/keygen.c
   local/local_commands.c local/process.c
   admin/admin_commands.c admin/elastic.c admin/elastic_nodes.c admin/elastic_partitions.c

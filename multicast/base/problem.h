@@ -92,6 +92,8 @@ enum problem_flag {
       "a round trip is too long for the election timeout")                                         \
     X(CLOCK, "clock", ADVICE, DOCTOR, PLAIN, "clocks differ")                                      \
     X(FILE_LIMIT, "file_limit", ADVICE, DOCTOR, PLAIN, "the limit on open files is low")           \
+    X(LOOP_SATURATED, "loop_saturated", ADVICE, DOCTOR, GUESS,                                     \
+      "an event loop is saturated while its machine has idle cores")                               \
     X(VERSIONS, "versions", ADVICE, DOCTOR, PLAIN, "an upgrade is not finished")                   \
     X(SETTINGS, "settings", ADVICE, DOCTOR, PLAIN, "settings differ, or debug logging is on")
 

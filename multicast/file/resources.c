@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 /* Version 1 writes "no limit" as -1, or as nearly 2^63. */
 #define LIMIT_MAX (UINT64_C(1) << 62)
@@ -114,4 +115,19 @@ uint32_t resources_cores(void)
     pthread_once(&own_once, read_own);
     lower(&cores, own.cores);
     return (uint32_t)cores;
+}
+
+struct resources_times resources_times(void)
+{
+    struct timespec used = {0};
+    char line[LINE_BYTES_MAX];
+    (void)clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
+    struct resources_times times = {.thread = (double)used.tv_sec + (double)used.tv_nsec / 1e9};
+    FILE *file = fopen("/proc/uptime", "re");
+    if (file != NULL) {
+        const char *second = fgets(line, sizeof line, file) != NULL ? strchr(line, ' ') : NULL;
+        times.idle = second != NULL ? strtod(second, NULL) : 0;
+        (void)fclose(file);
+    }
+    return times;
 }

@@ -21,4 +21,11 @@ struct resources resources_read(const char *root, const char *membership);
 uint64_t resources_memory_bytes(void);
 uint32_t resources_cores(void);
 
+/* Seconds of CPU time so far. */
+struct resources_times {
+    double thread; /* that the calling thread has used */
+    double idle;   /* that all cores of the machine have left unused; 0: not known */
+};
+struct resources_times resources_times(void);
+
 #endif

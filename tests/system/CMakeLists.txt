@@ -4,9 +4,12 @@ kv_program(oracle_away oracle_away.c LIBS kv_client)
 # Clients of locks.sh, and what makes the wall clock jump.
 kv_program(lock_contenders lock_contenders.c LIBS kv_client)
 if(NOT KV_SANITIZE) # whose runtime has to be the first that is loaded
-  add_library(clock_shim SHARED clock_shim.c)
-  target_link_libraries(clock_shim PRIVATE dl)
-  set_target_properties(clock_shim PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/bin)
+  foreach(shim clock_shim load_shim)
+    add_library(${shim} SHARED ${shim}.c)
+    target_compile_definitions(${shim} PRIVATE _GNU_SOURCE)
+    target_link_libraries(${shim} PRIVATE dl)
+    set_target_properties(${shim} PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/bin)
+  endforeach()
 endif()
 
 # A client of users.sh and keys.sh.

@@ -24,8 +24,12 @@
 #define RESERVES_LEAST 4
 /* An election takes two round trips and two syncs, and has to fit into its timeout. */
 #define ROUND_TRIPS_PER_ELECTION 3
+/* An event loop also waits for its syncs, so it is saturated before it uses a whole core. */
+#define LOOP_CORES_MAX 0.7
+/* Less than one, so that a machine with two cores gets the hint too. */
+#define IDLE_CORES_LEAST 0.5
 
-#define MIB                      (1024.0 * 1024)
+#define MIB              (1024.0 * 1024)
 
 struct doctor {
     const struct survey *survey;
@@ -112,6 +116,20 @@ static void check_limits(struct doctor *doctor, const struct patient *patient)
         find(doctor, PROBLEM_FILE_LIMIT, "start it with 'ulimit -n 65536' or LimitNOFILE=65536",
              "node %u can open only %.0f files, and each client needs one", patient->node.node,
              files);
+    }
+}
+
+static void check_cores(struct doctor *doctor, const struct patient *patient)
+{
+    const double used = json_number_value(machine_field(patient, "loop_cores"));
+    const double idle = json_number_value(machine_field(patient, "idle_cores"));
+    if (used >= LOOP_CORES_MAX && idle >= IDLE_CORES_LEAST) {
+        find(doctor, PROBLEM_LOOP_SATURATED,
+             "a node uses one core; run more nodes on each machine ('kvctl node add'), and add "
+             "partitions for them (docs/operations/scaling.md)",
+             "node %u: its event loop is saturated (%.0f %% of a core), while its machine has %.1f "
+             "idle cores",
+             patient->node.node, 100 * used, idle);
     }
 }
 
@@ -308,7 +326,8 @@ static void check_nodes(struct doctor *doctor)
                   {"space", check_space},
                   {"versions", check_version},
                   {"configuration", check_settings},
-                  {"distance", check_distance}};
+                  {"distance", check_distance},
+                  {"cores", check_cores}};
     const uint32_t nodes = kv_cluster_status_nodes(doctor->survey->status);
     for (size_t c = 0; c < sizeof checks / sizeof checks[0]; c++) {
         const size_t before = json_array_size(doctor->findings);

@@ -182,12 +182,9 @@ static void ignore_identity(struct kvctl_cluster *cluster)
     (void)unsetenv("KV_IDENTITY");
 }
 
-/* The file of a new cluster, in memory. */
-static enum kvctl_exit describe(struct kvctl_cluster *cluster)
+enum kvctl_exit kvctl_cluster_take_name(const struct kvctl_options *options, const char *otherwise,
+                                        struct node_config *file)
 {
-    const struct kvctl_options *options = cluster->options;
-    struct node_config *file = &cluster->file;
-    const char *otherwise = cluster->backup == NULL ? "demo" : cluster->head.cluster;
     const char *name = options->name == NULL ? otherwise : options->name;
     if (!is_plain_name(name)) {
         return kvctl_fail(
@@ -195,6 +192,18 @@ static enum kvctl_exit describe(struct kvctl_cluster *cluster)
             "--name takes a letter and then up to 63 letters, digits, - and _, not '%s'", name);
     }
     snprintf(file->name, sizeof(file->name), "%.*s", CLUSTER_NAME_BYTES_MAX, name);
+    return KVCTL_EXIT_OK;
+}
+
+/* The file of a new cluster, in memory. */
+static enum kvctl_exit describe(struct kvctl_cluster *cluster)
+{
+    const struct kvctl_options *options = cluster->options;
+    struct node_config *file = &cluster->file;
+    const char *otherwise = cluster->backup == NULL ? "demo" : cluster->head.cluster;
+    if (kvctl_cluster_take_name(options, otherwise, file) != KVCTL_EXIT_OK) {
+        return KVCTL_EXIT_USAGE;
+    }
     file->partitions = cluster->backup != NULL    ? cluster->head.partitions
                        : options->partitions == 0 ? PARTITIONS_DEFAULT
                                                   : options->partitions;

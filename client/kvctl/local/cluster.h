@@ -93,4 +93,8 @@ enum kvctl_exit kvctl_cluster_choose_zones(struct kvctl_cluster *cluster);
 #define KVCTL_DELAYS_NAME "delays"
 enum kvctl_exit kvctl_cluster_write_delays(const struct kvctl_cluster *cluster, const char *delays);
 
+/* Sets the file's name from --name, if that is given. A failure has been reported. */
+enum kvctl_exit kvctl_cluster_take_name(const struct kvctl_options *options, const char *otherwise,
+                                        struct node_config *file);
+
 #endif

@@ -25,6 +25,9 @@ void kvctl_cluster_file_print(const struct node_config *config, bool write_group
     for (uint32_t i = 0; i < config->node_count; i++) {
         fprintf(stream, "  - id: %u\n    endpoint: %s\n", (unsigned)config->nodes[i].node.value,
                 config->nodes[i].endpoint);
+        if (config->nodes[i].listen[0] != '\0') {
+            fprintf(stream, "    listen: \"%s\"\n", config->nodes[i].listen);
+        }
         if (config->nodes[i].zone[0] != '\0') {
             fprintf(stream, "    zone: \"%s\"\n", config->nodes[i].zone);
         }

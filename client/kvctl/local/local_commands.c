@@ -33,6 +33,18 @@ static const struct kvctl_command commands[] = {
      "'gate'. SIGTERM stops both. If one exits, the other is stopped, and the exit code is 1.\n"
      "\n"
      "  kvctl cluster run --dir /var/lib/kv 0.0.0.0:7400 0.0.0.0:6379 0.0.0.0:7380\n"},
+    {"cluster layout", "DIR N HOST[:PORT]...", 3, 2 + KV_NODES_MAX,
+     KVCTL_SET(KVCTL_WITH(PARTITIONS), KVCTL_WITH(REPLICAS), KVCTL_WITH(NAME)), 0,
+     kvctl_run_cluster_layout, "write the files for N nodes on each machine",
+     "A node uses one core, so a machine with many cores should run several. Writes "
+     "DIR/cluster.yaml, "
+     "and DIR/HOST/kvd-ID.env for each unit kvd@ID; it starts nothing. A machine's nodes use the "
+     "ports "
+     "from PORT (7400) upwards, and no two of them have a replica of the same group. The cluster "
+     "requires "
+     "mutual TLS. Here the default name is 'main', and there is a partition for each node.\n"
+     "\n"
+     "  kvctl cluster layout main 4 db1 db2 db3\n"},
     {"cluster secure", "", 0, 0, KVCTL_SET(KVCTL_WITH_LOCAL), 0, kvctl_run_cluster_secure,
      "require mutual TLS on a running cluster",
      "Creates the certificates and enables TLS without a restart. Your own commands and "

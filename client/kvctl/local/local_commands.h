@@ -17,6 +17,7 @@ extern const struct kvctl_command_group kvctl_local_commands;
 kvctl_run kvctl_run_keygen;
 kvctl_run kvctl_run_keygen_backup;
 kvctl_run kvctl_run_cluster_start;
+kvctl_run kvctl_run_cluster_layout;
 kvctl_run kvctl_run_cluster_run;
 kvctl_run kvctl_run_cluster_secure;
 kvctl_run kvctl_run_cluster_stop;

@@ -85,6 +85,23 @@ static void on_first_turn(const struct monitor *monitor, struct node *node)
 #define SYNC_PERIOD_US UINT64_C(5000000)
 #define SYNC_OLD_US    UINT64_C(60000000)
 
+#define LOAD_PERIOD_US UINT64_C(2000000)
+
+static void measure_load(struct monitor_load *load, kv_instant now)
+{
+    if (now.us - load->at.us < LOAD_PERIOD_US) {
+        return;
+    }
+    const struct resources_times times = resources_times();
+    const double seconds = (double)(now.us - load->at.us) / 1e6;
+    if (load->times.idle > 0) {
+        load->loop_cores = (times.thread - load->times.thread) / seconds;
+        load->idle_cores = (times.idle - load->times.idle) / seconds;
+    }
+    load->at = now;
+    load->times = times;
+}
+
 static void on_turn(struct node_observer *self, struct node *node, kv_instant now)
 {
     struct monitor *monitor = (struct monitor *)self;
@@ -99,6 +116,7 @@ static void on_turn(struct node_observer *self, struct node *node, kv_instant no
     pthread_mutex_unlock(&monitor->snapshot_lock);
     monitor->publish_at = kv_instant_add(now, PUBLISH_US);
     monitor_traces_expire(monitor, now);
+    measure_load(&monitor->load, now);
     if (now.us - monitor->sync_period_at.us >= SYNC_OLD_US) {
         monitor->sync_before[0] = monitor->sync;
     }

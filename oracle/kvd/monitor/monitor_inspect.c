@@ -64,17 +64,18 @@ static json_t *settings_of(const struct monitor *monitor, const struct node *nod
                      json_sprintf("%" PRIu64, settings->election_timeout_us / 1000));
 }
 
-static json_t *machine_of(const struct node_settings *settings)
+static json_t *machine_of(const struct node_settings *settings, const struct monitor_load *load)
 {
     struct rlimit files = {0};
     struct statfs system = {0};
     (void)getrlimit(RLIMIT_NOFILE, &files);
     (void)statfs(settings->directory, &system);
-    return json_pack("{sf sb sb sI sI sI si}", "files_max", (double)files.rlim_cur, "in_memory",
-                     system.f_type == TMPFS_MAGIC, "no_sync", settings->unsafe_no_sync,
+    return json_pack("{sf sb sb sI sI sI si sf sf}", "files_max", (double)files.rlim_cur,
+                     "in_memory", system.f_type == TMPFS_MAGIC, "no_sync", settings->unsafe_no_sync,
                      "reserve_bytes", (json_int_t)settings->reserve_bytes, "memory_limit_bytes",
                      (json_int_t)resources_memory_bytes(), "write_buffer_bytes",
-                     (json_int_t)settings->memory_bytes, "cores", (int)resources_cores());
+                     (json_int_t)settings->memory_bytes, "cores", (int)resources_cores(),
+                     "loop_cores", load->loop_cores, "idle_cores", load->idle_cores);
 }
 
 /* The snapshot is read without its lock: this thread is the one that writes it. */
@@ -107,7 +108,7 @@ static json_t *report(const struct monitor *monitor, const struct node *node,
         "slow",
         slow_rows(monitor, facts->node, json_integer_value(json_object_get(question, "slow"))),
         "settings", settings_of(monitor, node), "machine",
-        machine_of(node_settings_in_force(node)));
+        machine_of(node_settings_in_force(node), &monitor->load));
 }
 
 /* Returns whether the question had anything to change. */

@@ -7,6 +7,7 @@
 
 #include "client/survey/latency.h"
 #include "client/survey/survey.h"
+#include "multicast/file/resources.h"
 #include "oracle/kvd/monitor/monitor.h"
 #include "oracle/kvd/monitor/monitor_http.h"
 #include "oracle/kvd/monitor/monitor_log.h"
@@ -57,6 +58,11 @@ struct monitor {
     /* The node's thread only. */
     kv_instant now, publish_at, slow_line_at;
     uint64_t slow_us;
+    struct monitor_load {
+        kv_instant at;
+        struct resources_times times;  /* at that moment */
+        double loop_cores, idle_cores; /* averages of the period that ended then */
+    } load;
     struct monitor_slow slow[MONITOR_SLOW_MAX]; /* a ring; slow_count is its end */
     struct monitor_trace *traces[MONITOR_TRACES_MAX];
     struct wire_command command; /* scratch of traces */

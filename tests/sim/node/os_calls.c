@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "multicast/base/assert.h"
+#include "multicast/file/resources.h"
 #include "tests/sim/node/os.h"
 
 #define CORES 4
@@ -72,6 +73,11 @@ OS_WRAP(resources_memory_bytes, uint64_t, (void), ())
 OS_WRAP(resources_cores, uint32_t, (void), ())
 {
     return CORES;
+}
+
+OS_WRAP(resources_times, struct resources_times, (void), ())
+{
+    return (struct resources_times){0};
 }
 
 /* A mutex is its first two bytes: whether it is held, and whether somebody waits for it. */
