@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-#include "client/gate/redis/pages/names.h"
+#include "client/collections/names.h"
 
 struct wire_range format_reserved_range(void)
 {

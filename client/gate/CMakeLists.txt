@@ -2,18 +2,13 @@ pkg_check_modules(MICROHTTPD REQUIRED IMPORTED_TARGET libmicrohttpd)
 pkg_check_modules(LUA REQUIRED IMPORTED_TARGET lua5.1 lua5.1-cjson lua5.1-bitop libseccomp)
 find_library(KV_EV_LIBRARY ev REQUIRED)
 
-# The stored forms of collections, which kvctl also reads to export and import them.
-kv_library(gate_pages
-  redis/pages/cache.c redis/pages/collection.c redis/pages/names.c redis/pages/pager.c redis/pages/stored.c redis/pages/tree.c
-  LIBS kv_base kv_wire PkgConfig::XXHASH m)
-
 # The protocol and its commands: no I/O, no clock, no client.
 kv_library(gate_redis
   redis/commands/algebra.c redis/commands/bind.c redis/commands/bits.c redis/commands/call.c redis/commands/collections.c redis/commands/hashes.c
   redis/commands/keys.c redis/commands/lcs.c redis/commands/lists.c redis/commands/messages.c redis/commands/pattern.c
   redis/commands/pops.c redis/commands/ranges.c redis/commands/reply.c redis/commands/request.c redis/commands/sets.c
   redis/commands/sorted.c redis/commands/streams.c redis/commands/strings.c redis/commands/view.c
-  LIBS gate_pages kv_base kv_wire PkgConfig::XXHASH m)
+  LIBS kv_collections kv_base kv_wire PkgConfig::XXHASH m)
 
 # The program contains its own description, and the Lua that prepares for scripts.
 foreach(path http/openapi.json redis/scripts/prelude.lua)

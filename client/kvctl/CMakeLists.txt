@@ -12,8 +12,8 @@ kv_library(kvctl_commands
   health/health_keys.c health/inspect.c health/records.c health/upgrade.c
   data/data.c data/data_commands.c data/held.c data/lock.c data/pipe.c data/pipe_requests.c data/range.c data/request.c
   data/delete_all.c data/request_report.c data/session.c data/snapshot.c data/trace.c data/txn_command.c data/watch.c
-  data/export.c data/import.c data/import_redis.c data/rows.c data/rows_csv.c data/rows_json.c data/transfer.c
-  data/export_walk.c data/import_paged.c data/paged.c data/redis_link.c data/rows_source.c
+  transfer/export.c transfer/import.c transfer/import_redis.c transfer/rows.c transfer/rows_csv.c transfer/rows_json.c transfer/transfer.c
+  transfer/export_walk.c transfer/import_paged.c transfer/paged.c transfer/redis_link.c transfer/rows_source.c
   local/cluster.c local/cluster_file.c local/cluster_fill.c local/cluster_gate.c local/cluster_layout.c
   local/cluster_remove.c local/cluster_run.c local/cluster_secure.c local/cluster_wait.c local/cluster_zones.c local/demo.c local/keygen.c
   local/local_commands.c local/process.c
@@ -23,7 +23,7 @@ kv_library(kvctl_commands
   backup/backup.c backup/backup_commands.c backup/backup_copy.c backup/backup_cut.c
   backup/backup_input.c backup/backup_series.c backup/restore_time.c backup/restore.c backup/salvage.c
   LIBS kv_base kv_command kv_backup kv_endpoints kv_file kv_format kv_keys_make kv_net kv_node_config PkgConfig::JANSSON PkgConfig::EDIT PkgConfig::HIREDIS)
-target_link_libraries(kvctl_commands PUBLIC kv_scout kv_survey gate_pages PkgConfig::ZLIB)
+target_link_libraries(kvctl_commands PUBLIC kv_scout kv_survey kv_collections PkgConfig::ZLIB)
 target_compile_definitions(kvctl_commands PRIVATE KVCTL_VERSION="${PROJECT_VERSION}")
 
 # `kvctl procedures new` writes this header.

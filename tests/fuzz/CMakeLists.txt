@@ -1,6 +1,6 @@
 kv_fuzzer(txn_text fuzz_txn_text.c LIBS kv_format)
 kv_fuzzer(redis fuzz_redis.c LIBS gate_redis)
-kv_fuzzer(pages fuzz_pages.c LIBS gate_pages)
+kv_fuzzer(pages fuzz_pages.c LIBS kv_collections)
 kv_fuzzer(http fuzz_http.c LIBS gate_servers)
 kv_fuzzer(import fuzz_import.c LIBS kvctl_commands kv_client)
 kv_fuzzer(backup fuzz_backup.c LIBS kv_backup)

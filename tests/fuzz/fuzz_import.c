@@ -3,7 +3,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "client/kvctl/data/import_paged.h"
+#include "client/kvctl/transfer/import_paged.h"
 #include "multicast/base/assert.h"
 #include "multicast/base/limits.h"
 

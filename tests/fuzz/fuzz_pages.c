@@ -3,7 +3,7 @@
  *
  * The input is a sequence of pieces, each after its size in two bytes. The first piece is the value
  * of the key. The others are its pages, in the order in which they are wanted. */
-#include "client/gate/redis/pages/collection.h"
+#include "client/collections/collection.h"
 
 /* The cache must take all pages of an input. */
 #define CACHE_BYTES ((size_t)16 * 1024 * 1024)

@@ -2,6 +2,7 @@
 /* data_commands: the rows of this folder in the table of commands. */
 #include "client/kvctl/data/data_commands.h"
 
+#include "client/kvctl/transfer/transfer.h"
 #include "client/format/txn.h"
 
 #define WITH_LOCK   KVCTL_WITH(TOKEN), KVCTL_WITH(NO_WAIT)

@@ -20,8 +20,6 @@ kvctl_run kvctl_run_snapshot_open;
 kvctl_run kvctl_run_snapshot_close;
 kvctl_run kvctl_run_begin;
 kvctl_run kvctl_run_watch;
-kvctl_run kvctl_run_export;
-kvctl_run kvctl_run_import;
 kvctl_run kvctl_run_pipe;
 kvctl_run kvctl_run_ttl;
 kvctl_run kvctl_run_lock;

@@ -3,7 +3,7 @@
 #include "tests/sim/gate/garbage.h"
 
 #include "client/gate/access/gate.h"
-#include "client/kvctl/data/paged.h"
+#include "client/kvctl/transfer/paged.h"
 #include "tests/sim/gate/model.h"
 #include "tests/sim/node/world.h"
 

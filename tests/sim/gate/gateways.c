@@ -12,7 +12,7 @@
 #include <sys/eventfd.h>
 
 #include "client/gate/redis/batch/batch.h"
-#include "client/gate/redis/pages/record.h"
+#include "client/collections/record.h"
 #include "client/gate/redis/server/server_internal.h"
 #include "client/lib/kv_shared.h"
 #include "tests/sim/gate/loop.h"

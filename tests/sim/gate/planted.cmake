@@ -13,7 +13,7 @@ mutate(client/gate/redis/server/waiters.c
   "!redis_reply_is_error(&task->instead, \"TRYAGAIN\")"
   "(@OLD@ && !PLANTED(R28_DOUBT_WAITS))")
 
-mutate(client/gate/redis/pages/tree.c
+mutate(client/collections/tree.c
   "sizeof home->epoch, home->nonce);"
   "sizeof home->epoch, PLANTED(R33_ID_WITHOUT_NONCE) ? 1 : home->nonce);")
 mutate(client/gate/redis/batch/commit.c
@@ -48,7 +48,7 @@ mutate(client/gate/redis/batch/round.c
   "batch->scattered = true; batch->has_guessed = true;"
   "@OLD@ batch->scattered = !PLANTED(R38_NO_CONFIRMATION);")
 
-mutate(client/kvctl/data/import_paged.c
+mutate(client/kvctl/transfer/import_paged.c
   "writing->generation |= 1;"
   "@OLD@ if (PLANTED(R40_GENERATION_REUSED)) { writing->generation = collection->paged.generation; }")
 
@@ -59,7 +59,7 @@ mutate(client/gate/redis/batch/round.c
   "if (redis_entry_is_touched(entry) ||"
   "if ((redis_entry_is_touched(entry) && !PLANTED(R10_SAME_ROUND_UNSEEN)) ||")
 
-mutate(client/gate/redis/pages/tree.c
+mutate(client/collections/tree.c
   "draw_id(home, id);"
   "if (!PLANTED(R45_PAGES_SPREAD)) { @OLD@ }")
 mutate(client/gate/redis/batch/queue.c

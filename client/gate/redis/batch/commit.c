@@ -6,7 +6,7 @@
  * new pages go first, in TXNs that change nothing anybody sees, and the old ones are left to the
  * sweeper. */
 #include "client/gate/redis/batch/batch.h"
-#include "client/gate/redis/pages/record.h"
+#include "client/collections/record.h"
 #include "multicast/base/assert.h"
 
 /* The size of one TXN with pages, and of all of a commit's staged pages. */

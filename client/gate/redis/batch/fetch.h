@@ -5,7 +5,7 @@
 #define CLIENT_GATE_BATCH_FETCH_H
 
 #include "client/gate/access/gate.h"
-#include "client/gate/redis/pages/pager.h"
+#include "client/collections/pager.h"
 #include "multicast/base/limits.h"
 
 /* Begins as zero. */

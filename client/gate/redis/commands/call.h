@@ -9,7 +9,7 @@
 #include "client/gate/redis/commands/reply.h"
 #include "client/gate/redis/commands/request.h"
 #include "client/gate/redis/commands/view.h"
-#include "client/gate/redis/pages/names.h"
+#include "client/collections/names.h"
 
 #define REDIS_WRONG_TYPE  "WRONGTYPE Operation against a key holding the wrong kind of value"
 #define REDIS_NO_DATABASE "ERR DB index is out of range"

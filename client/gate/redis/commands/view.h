@@ -7,7 +7,7 @@
 #ifndef CLIENT_GATE_REDIS_VIEW_H
 #define CLIENT_GATE_REDIS_VIEW_H
 
-#include "client/gate/redis/pages/collection.h"
+#include "client/collections/collection.h"
 #include "multicast/base/prng.h"
 
 /* What a round does to a key's expiry. */

@@ -19,8 +19,8 @@
 #include "client/format/operation.h"
 #include "client/gate/access/account.h"
 #include "client/gate/redis/batch/fetch.h"
-#include "client/gate/redis/pages/collection.h"
-#include "client/gate/redis/pages/record.h"
+#include "client/collections/collection.h"
+#include "client/collections/record.h"
 #include "multicast/base/assert.h"
 
 /* The pause between two passes is so long, plus so many times as long as the last pass took. */

@@ -3,10 +3,10 @@
  *
  * A large Redis collection is a head under its own key, a record, and the pages that the head
  * reaches. These rows are exported and imported together or not at all. One thread at a time. */
-#ifndef CLIENT_KVCTL_DATA_PAGED_H
-#define CLIENT_KVCTL_DATA_PAGED_H
+#ifndef CLIENT_KVCTL_TRANSFER_PAGED_H
+#define CLIENT_KVCTL_TRANSFER_PAGED_H
 
-#include "client/gate/redis/pages/names.h"
+#include "client/collections/names.h"
 
 enum kvctl_row_kind {
     KVCTL_ROW_PLAIN,    /* it stands for itself */

@@ -3,16 +3,16 @@
  * The walk first opens a snapshot of the prefix alone. It replaces that with one that reaches the
  * gateway's keys only if some of them belong to the prefix, because writes to a wider range pause
  * for it and use up its memory. */
-#include "client/kvctl/data/export_walk.h"
+#include "client/kvctl/transfer/export_walk.h"
 
 #include <string.h>
 
 #include "client/format/operation.h"
 #include "client/format/reserved.h"
-#include "client/gate/redis/pages/record.h"
+#include "client/collections/record.h"
 #include "client/kvctl/cli/renewer.h"
 #include "client/kvctl/cli/target.h"
-#include "client/kvctl/data/paged.h"
+#include "client/kvctl/transfer/paged.h"
 
 /* The ttl of a row that lasts as long as a lease. */
 #define TTL_LEASE (-2)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* import_redis: 'kvctl import redis://...' copies a running Redis through a gateway. */
-#ifndef CLIENT_KVCTL_DATA_IMPORT_REDIS_H
-#define CLIENT_KVCTL_DATA_IMPORT_REDIS_H
+#ifndef CLIENT_KVCTL_TRANSFER_IMPORT_REDIS_H
+#define CLIENT_KVCTL_TRANSFER_IMPORT_REDIS_H
 
 #include "client/kvctl/cli/options.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* redis_link: see the header. */
-#include "client/kvctl/data/redis_link.h"
+#include "client/kvctl/transfer/redis_link.h"
 
 #include <ctype.h>
 #include <errno.h>
@@ -10,7 +10,7 @@
 
 #include "client/format/input.h"
 #include "client/kvctl/cli/target.h"
-#include "client/kvctl/data/import_redis.h"
+#include "client/kvctl/transfer/import_redis.h"
 #include "multicast/file/file.h"
 
 #define SCHEME       "redis://"

@@ -2,7 +2,7 @@
 /* import_paged: pages are found by their generation and id. A collection whose head was renamed in
  * the file is therefore stored under its new name. The key decides only among pages that share
  * both, as do those of collections that a gateway up to version 0.4 has created in one commit. */
-#include "client/kvctl/data/import_paged.h"
+#include "client/kvctl/transfer/import_paged.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -15,11 +15,11 @@
 #include <xxhash.h>
 
 #include "client/format/reserved.h"
-#include "client/gate/redis/pages/collection.h"
-#include "client/gate/redis/pages/record.h"
+#include "client/collections/collection.h"
+#include "client/collections/record.h"
 #include "client/kvctl/cli/report.h"
 #include "client/kvctl/cli/target.h"
-#include "client/kvctl/data/paged.h"
+#include "client/kvctl/transfer/paged.h"
 
 /* Of the pages of one TXN. One more page and the head must still fit into a command. */
 #define TXN_PAGES_MAX 256

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* transfer: see the header. */
-#include "client/kvctl/data/transfer.h"
+#include "client/kvctl/transfer/transfer.h"
 
 #include <inttypes.h>
 #include <stdio.h>

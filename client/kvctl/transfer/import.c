@@ -7,11 +7,10 @@
  * so that only the rows at fault fail. Paged Redis collections are stored last (import_paged.h). */
 #include "client/kvctl/cli/command.h"
 #include "client/kvctl/cli/target.h"
-#include "client/kvctl/data/data_commands.h"
-#include "client/kvctl/data/import_paged.h"
-#include "client/kvctl/data/import_redis.h"
-#include "client/kvctl/data/rows.h"
-#include "client/kvctl/data/transfer.h"
+#include "client/kvctl/transfer/import_paged.h"
+#include "client/kvctl/transfer/import_redis.h"
+#include "client/kvctl/transfer/rows.h"
+#include "client/kvctl/transfer/transfer.h"
 
 #include <errno.h>
 #include <fcntl.h>

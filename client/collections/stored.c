@@ -5,8 +5,8 @@
 #include <string.h>
 #include <xxhash.h>
 
-#include "client/gate/redis/pages/collection.h"
-#include "client/gate/redis/pages/names.h"
+#include "client/collections/collection.h"
+#include "client/collections/names.h"
 #include "multicast/wire/packer.h"
 
 /* A flat collection that is larger becomes paged. */

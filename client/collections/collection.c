@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* collection: operations on items, over the trees of each kind. */
-#include "client/gate/redis/pages/collection.h"
+#include "client/collections/collection.h"
 
-#include "client/gate/redis/pages/names.h"
+#include "client/collections/names.h"
 
 /* The weight of the front or back in a head. An end that overflows keeps a quarter, and one that
  * runs dry gets three quarters, so that many pushes or pops follow before pages change again. */

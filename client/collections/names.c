@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* names: see the header. */
-#include "client/gate/redis/pages/names.h"
+#include "client/collections/names.h"
 
 #include <endian.h>
 #include <string.h>

@@ -5,7 +5,7 @@
  * jansson reads only whole documents, and rewrites numbers (1.50 as 1.5). So this file finds where
  * each value begins and ends, and leaves strings and nested values to jansson. */
 #include "client/format/encoding.h"
-#include "client/kvctl/data/rows.h"
+#include "client/kvctl/transfer/rows.h"
 
 #include <jansson.h>
 #include <inttypes.h>

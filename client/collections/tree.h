@@ -13,7 +13,7 @@
 #ifndef CLIENT_GATE_REDIS_TREE_H
 #define CLIENT_GATE_REDIS_TREE_H
 
-#include "client/gate/redis/pages/pager.h"
+#include "client/collections/pager.h"
 #include "multicast/wire/reader.h"
 
 /* A write to a million items logs some pages of each level. With 8 KiB it took a quarter longer. */

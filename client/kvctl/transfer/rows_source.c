@@ -3,7 +3,7 @@
  * file, and iconv converts the character set. The head of the unpacked bytes decides whether the
  * file is text at all. */
 #include "client/kvctl/cli/report.h"
-#include "client/kvctl/data/rows.h"
+#include "client/kvctl/transfer/rows.h"
 
 #include <errno.h>
 #include <poll.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* pager: see the header. */
-#include "client/gate/redis/pages/pager.h"
+#include "client/collections/pager.h"
 
 #include <string.h>
 

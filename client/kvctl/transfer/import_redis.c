@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* import_redis: a Redis client of both ends. It scans each database, reads each key in parts with
  * the commands of its type, and pipelines the commands that build the key anew. */
-#include "client/kvctl/data/import_redis.h"
+#include "client/kvctl/transfer/import_redis.h"
 
 #include <hiredis/hiredis.h>
 #include <inttypes.h>
@@ -9,10 +9,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/gate/redis/pages/names.h"
+#include "client/collections/names.h"
 #include "client/kvctl/cli/target.h"
-#include "client/kvctl/data/redis_link.h"
-#include "client/kvctl/data/transfer.h"
+#include "client/kvctl/transfer/redis_link.h"
+#include "client/kvctl/transfer/transfer.h"
 
 #define TIMEOUT_MS_DEFAULT 60000
 

@@ -3,8 +3,8 @@
  *
  * A password comes from a file, from the address, or from the environment, in that order. One in an
  * address is overwritten in the process's arguments, so that ps shows it only for a moment. */
-#ifndef CLIENT_KVCTL_DATA_REDIS_LINK_H
-#define CLIENT_KVCTL_DATA_REDIS_LINK_H
+#ifndef CLIENT_KVCTL_TRANSFER_REDIS_LINK_H
+#define CLIENT_KVCTL_TRANSFER_REDIS_LINK_H
 
 #include "client/kvctl/cli/options.h"
 

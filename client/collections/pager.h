@@ -13,7 +13,7 @@
 #include <setjmp.h>
 #include <sys/queue.h>
 
-#include "client/gate/redis/pages/cache.h"
+#include "client/collections/cache.h"
 
 /* The limit on pinned pages and working memory together. */
 #define REDIS_PAGER_BYTES_MAX ((size_t)512 * 1024 * 1024)

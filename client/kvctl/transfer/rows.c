@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* rows: which format the text has, and what all formats share. A format's `next` reads from the
  * text that is there, or says ROWS_INCOMPLETE and is called again with more. */
-#include "client/kvctl/data/rows.h"
+#include "client/kvctl/transfer/rows.h"
 
 #include "client/format/parse.h"
 #include "multicast/base/limits.h"

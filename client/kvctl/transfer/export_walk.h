@@ -4,8 +4,8 @@
  * A prefix selects keys in every Redis database. The record and pages of a paged collection come
  * directly before its head. Pages that no head reaches, and the gateway's transient keys, are left
  * out. */
-#ifndef CLIENT_KVCTL_DATA_EXPORT_WALK_H
-#define CLIENT_KVCTL_DATA_EXPORT_WALK_H
+#ifndef CLIENT_KVCTL_TRANSFER_EXPORT_WALK_H
+#define CLIENT_KVCTL_TRANSFER_EXPORT_WALK_H
 
 #include "client/kvctl/cli/options.h"
 

@@ -7,12 +7,12 @@
  * written as a gateway writes a new one: under a new generation, staged, and with its head last.
  *
  * Memory grows by about 60 bytes per page, and by its key and 100 bytes per collection. */
-#ifndef CLIENT_KVCTL_DATA_IMPORT_PAGED_H
-#define CLIENT_KVCTL_DATA_IMPORT_PAGED_H
+#ifndef CLIENT_KVCTL_TRANSFER_IMPORT_PAGED_H
+#define CLIENT_KVCTL_TRANSFER_IMPORT_PAGED_H
 
 #include <stdio.h>
 
-#include "client/kvctl/data/rows.h"
+#include "client/kvctl/transfer/rows.h"
 #include "client/lib/kv.h"
 
 /* Zero-initialise it, and set the first three fields. */

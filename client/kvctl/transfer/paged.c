@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* paged: the gateway's own decoder reads the head. Each pass over the trees names the inner pages
  * of the next level, until it needs no more. */
-#include "client/kvctl/data/paged.h"
+#include "client/kvctl/transfer/paged.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "client/format/shown.h"
-#include "client/gate/redis/pages/collection.h"
+#include "client/collections/collection.h"
 
 /* Of a key in a message, once it is escaped. */
 #define SHOWN_BYTES_MAX 160

@@ -4,7 +4,7 @@
 #ifndef CLIENT_GATE_REDIS_RECORD_H
 #define CLIENT_GATE_REDIS_RECORD_H
 
-#include "client/gate/redis/pages/names.h"
+#include "client/collections/names.h"
 #include "client/lib/kv.h"
 
 enum gate_record_state {

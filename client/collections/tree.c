@@ -3,14 +3,14 @@
  *
  * The item of an inner slot is the lower bound of its child, which does not count for the first
  * slot. Its value is the id of the child's page, or empty if the child has changed. */
-#include "client/gate/redis/pages/tree.h"
+#include "client/collections/tree.h"
 
 #include <endian.h>
 #include <math.h>
 #include <string.h>
 #include <xxhash.h>
 
-#include "client/gate/redis/pages/names.h"
+#include "client/collections/names.h"
 #include "multicast/base/assert.h"
 #include "multicast/wire/packer.h"
 

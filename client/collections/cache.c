@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* cache: a hash table of all entries, and a queue of those without pins. */
-#include "client/gate/redis/pages/cache.h"
+#include "client/collections/cache.h"
 
 #include <string.h>
 #include <sys/queue.h>

@@ -4,8 +4,8 @@
  * docs/import.md describes the formats.
  *
  * A fault of one row leaves the others readable. A fault of the file ends the reading. */
-#ifndef CLIENT_KVCTL_DATA_ROWS_H
-#define CLIENT_KVCTL_DATA_ROWS_H
+#ifndef CLIENT_KVCTL_TRANSFER_ROWS_H
+#define CLIENT_KVCTL_TRANSFER_ROWS_H
 
 #include "client/format/input.h"
 #include "multicast/base/bytes.h"

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* transfer: how many rows an import or export has done, as one line that changes on a terminal.
  * Anywhere else, and with -q, nothing is shown. */
-#ifndef CLIENT_KVCTL_DATA_TRANSFER_H
-#define CLIENT_KVCTL_DATA_TRANSFER_H
+#ifndef CLIENT_KVCTL_TRANSFER_TRANSFER_H
+#define CLIENT_KVCTL_TRANSFER_TRANSFER_H
 
+#include "client/kvctl/cli/command.h"
 #include "client/kvctl/cli/options.h"
 
 struct kvctl_transfer {
@@ -19,5 +20,8 @@ void kvctl_transfer_tell(struct kvctl_transfer *transfer, uint64_t rows, uint64_
 
 /* Remove the line, before other text is printed. */
 void kvctl_transfer_clear(struct kvctl_transfer *transfer);
+
+kvctl_run kvctl_run_export;
+kvctl_run kvctl_run_import;
 
 #endif

@@ -4,10 +4,9 @@
 #include "client/format/json.h"
 #include "client/kvctl/cli/command.h"
 #include "client/kvctl/cli/target.h"
-#include "client/kvctl/data/data_commands.h"
-#include "client/kvctl/data/export_walk.h"
-#include "client/kvctl/data/rows.h"
-#include "client/kvctl/data/transfer.h"
+#include "client/kvctl/transfer/export_walk.h"
+#include "client/kvctl/transfer/rows.h"
+#include "client/kvctl/transfer/transfer.h"
 
 #include <errno.h>
 #include <inttypes.h>

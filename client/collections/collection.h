@@ -19,7 +19,7 @@
 #ifndef CLIENT_GATE_REDIS_COLLECTION_H
 #define CLIENT_GATE_REDIS_COLLECTION_H
 
-#include "client/gate/redis/pages/tree.h"
+#include "client/collections/tree.h"
 
 /* The values are stored, and are the classes of keyspace notifications. */
 enum redis_kind {

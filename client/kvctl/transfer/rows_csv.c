@@ -4,7 +4,7 @@
 #include "client/format/encoding.h"
 #include "client/format/parse.h"
 #include "client/format/shown.h"
-#include "client/kvctl/data/rows.h"
+#include "client/kvctl/transfer/rows.h"
 
 #include <ctype.h>
 #include <inttypes.h>
