@@ -33,6 +33,7 @@ static void note_record(struct node *node, struct node_member *member,
         member->held_bytes += bytes;
         member->cut.log_bytes += bytes;
         if (wire_entry_is_proposal(persist->entry->kind)) {
+            node->load.proposals++;
             node_sync_expect_more(node);
         }
         node_meter_pass(node,

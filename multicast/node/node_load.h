@@ -12,12 +12,13 @@ struct node_load_counts {
     kv_instant now;
     uint64_t slept_us;
     uint64_t syncs, records; /* of the log */
+    uint64_t proposals;      /* among those records */
     uint64_t reads;          /* that were served */
 };
 
 /* Zero-initialise. */
 struct node_load {
-    uint64_t slept_us;             /* the driver adds to it */
+    uint64_t slept_us, proposals;  /* the driver adds to these */
     struct node_load_counts began; /* when the current window did */
     bool busy;                     /* short of CPU time [multicast.md, rule 49] */
     bool reading;                  /* many reads would wait for each sync (decision 0003) */
