@@ -110,6 +110,16 @@ static const char *words_of(int argc, char *const *argv, const char *first, char
     return ret;
 }
 
+/* The word in which getopt_long, starting at `from`, has met an unknown option. optind does not
+ * tell: it passes a word of several letters only after the last one. */
+static const char *unknown_word(int argc, char *const *argv, int from)
+{
+    while (from < argc - 1 && (argv[from][0] != '-' || argv[from][1] == '\0')) {
+        from++;
+    }
+    return argv[from];
+}
+
 int bench_option_table_read(const struct bench_option_table *table, int argc, char *const *argv,
                             bench_option_set *set, void *settings, char error[BENCH_ERROR_BYTES])
 {
@@ -120,14 +130,16 @@ int bench_option_table_read(const struct bench_option_table *table, int argc, ch
     make_tables(table, &tables);
     opterr = 0;
     optind = 0; /* start over, also with the permutation of arguments */
-    while ((found = getopt_long(argc, argv, tables.letters, tables.longs, NULL)) != -1) {
+    for (int from = 1; (found = getopt_long(argc, argv, tables.letters, tables.longs, NULL)) != -1;
+         from = optind) {
         const int word = word_option_of(table, found, argc, argv);
         const bool incomplete =
             word < 0 ? found == ':' : table->texts[word].argument != NULL && optarg == NULL;
 
         if (found == '?' || incomplete) {
             snprintf(error, BENCH_ERROR_BYTES, "%s: %.60s",
-                     found == '?' ? "no such option" : "argument missing", argv[optind - 1]);
+                     found == '?' ? "no such option" : "argument missing",
+                     found == '?' ? unknown_word(argc, argv, from) : argv[optind - 1]);
             return 0;
         }
         const int option = word < 0 ? option_of(table, found) : word;

@@ -477,6 +477,28 @@ static enum bench_command parse(int argc, char *const *argv, struct parsing *par
     return BENCH_COMMAND_RUN;
 }
 
+/* YCSB's Java client takes -load and -t for its commands. Before a number, -t is --threads. The
+ * caller frees the array. */
+static char **translate_commands(int argc, char *const *argv)
+{
+    static char load[] = "load", run[] = "run";
+    char **words = kv_alloc_zero((size_t)argc + 1, sizeof *words);
+    bool has_command = false;
+
+    for (int i = 0; i < argc; i++) {
+        words[i] = argv[i];
+        has_command |= strcmp(argv[i], load) == 0 || strcmp(argv[i], run) == 0;
+    }
+    for (int i = 1; i < argc && !has_command; i++) {
+        if (strcmp(argv[i], "-load") == 0) {
+            words[i] = load;
+        } else if (strcmp(argv[i], "-t") == 0 && (i + 1 == argc || argv[i + 1][0] == '-')) {
+            words[i] = run;
+        }
+    }
+    return words;
+}
+
 enum bench_command bench_options_parse(int argc, char *const *argv, struct bench_settings *ret,
                                        char error[BENCH_ERROR_BYTES])
 {
@@ -494,7 +516,9 @@ enum bench_command bench_options_parse(int argc, char *const *argv, struct bench
                                            .timeout_ms = 5000}};
 
     parsing.error = error;
-    const enum bench_command command = parse(argc, argv, &parsing);
+    char **words = translate_commands(argc, argv);
+    const enum bench_command command = parse(argc, words, &parsing);
+    kv_free(words);
     bench_properties_close(&parsing.properties);
     if (command != BENCH_COMMAND_RUN) {
         kv_buffer_close(&parsing.settings.notes);

@@ -65,7 +65,7 @@ static void close_property(struct bench_property *property)
 static bool define(struct bench_properties *properties, kv_slice name, kv_slice value,
                    const char *source, uint32_t line)
 {
-    struct bench_property property = {copy_trimmed(name), copy_trimmed(value), source, line};
+    struct bench_property property = {copy_trimmed(name), copy_trimmed(value), source, line, 0};
 
     for (uint32_t i = 0; i < properties->count; i++) {
         struct bench_property *known = &properties->items[i];
@@ -76,6 +76,9 @@ static bool define(struct bench_properties *properties, kv_slice name, kv_slice 
         if (known->source == NULL && source != NULL) {
             close_property(&property);
         } else {
+            if (known->source == source && strcmp(known->value, property.value) != 0) {
+                property.replaced_line = known->line;
+            }
             close_property(known);
             *known = property;
         }

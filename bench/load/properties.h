@@ -19,8 +19,9 @@
 struct bench_property {
     char *name;
     char *value;
-    const char *source; /* a file, or NULL for the command line */
-    uint32_t line;      /* where it begins in the file */
+    const char *source;     /* a file, or NULL for the command line */
+    uint32_t line;          /* where it begins in the file */
+    uint32_t replaced_line; /* of the same file, which gave another value; 0: none */
 };
 
 /* Zero-initialise. Each name occurs once. The command line overrides every file; otherwise the

@@ -15,6 +15,7 @@
 #include "bench/load/keys.h"
 #include "bench/load/value.h"
 #include "multicast/base/assert.h"
+#include "multicast/base/limits.h"
 #include "multicast/base/bytes.h"
 
 /* Longest stay in the library before pausing virtual clients and the stop flag are looked at. */
@@ -338,7 +339,7 @@ static void make_question(struct player *player, struct question *ret)
     case BENCH_SCAN:
         ret->op.code = KV_OP_SCAN;
         ret->op.from = ret->op.key;
-        ret->op.limit = player->rows;
+        ret->op.limit = player->rows < KV_SCAN_ROWS_MAX ? player->rows : KV_SCAN_ROWS_MAX;
         return;
     case BENCH_READ_MODIFY_WRITE:
     case BENCH_OPS:

@@ -18,6 +18,9 @@
 /* Proportions are weights, which people also write as percentages or counts. */
 #define WEIGHT_MAX 1000000000
 
+/* Each thread sums over all lengths of a Zipf distribution before it starts. */
+#define ZIPFIAN_SCAN_ROWS_MAX 10000000
+
 const struct bench_workload bench_ycsb_core = {
     .name = "core",
     .share = {[BENCH_READ] = 0.95, [BENCH_UPDATE] = 0.05},
@@ -185,8 +188,9 @@ static bool set_value(struct bench_settings *settings, const struct meaning *mea
         store(settings, meaning, &ordered, sizeof ordered);
         return ordered || strcasecmp(text, "hashed") == 0;
     case KIND_CLASS:
-        snprintf(must_be, MUST_BE_BYTES, "site.ycsb.workloads.CoreWorkload");
-        return strcmp(dot != NULL ? dot + 1 : text, "CoreWorkload") == 0;
+        snprintf(must_be, MUST_BE_BYTES, "site.ycsb.workloads.CoreWorkload, or core");
+        return strcmp(dot != NULL ? dot + 1 : text, "CoreWorkload") == 0 ||
+               strcmp(text, "core") == 0;
     case KIND_ALWAYS:
         return true;
     }
@@ -233,10 +237,11 @@ static const char *why_ignored(const struct bench_property *property, const stru
 
 static void note_ignored(struct bench_settings *settings, const char *shown, const char *why)
 {
-    char line[BENCH_ERROR_BYTES];
+    const char *const parts[] = {"kvbench: ignored ", shown, " (", why, ")\n"};
 
-    snprintf(line, sizeof line, "kvbench: ignored %s (%s)\n", shown, why);
-    kv_buffer_append(&settings->notes, line, strlen(line));
+    for (size_t i = 0; i < COUNT_OF(parts); i++) {
+        kv_buffer_append(&settings->notes, parts[i], strlen(parts[i]));
+    }
 }
 
 static bool apply(const struct bench_property *property, bool given[BENCH_OPTIONS],
@@ -250,6 +255,18 @@ static bool apply(const struct bench_property *property, bool given[BENCH_OPTION
     bench_property_show(property, shown);
     if (why != NULL) {
         note_ignored(settings, shown, why);
+        return true;
+    }
+    if (property->replaced_line != 0) {
+        char earlier[sizeof shown + sizeof "line 4294967295 in favour of "];
+
+        snprintf(earlier, sizeof earlier, "line %u in favour of %s", property->replaced_line,
+                 shown);
+        note_ignored(settings, earlier, "the file sets it twice");
+    }
+    if (meaning->option == BENCH_OPTION_RECORDS && parse_whole(property->value, 0, 0, &zero)) {
+        note_ignored(settings, shown,
+                     "using the default, or insertstart + insertcount if that is more");
         return true;
     }
     if (meaning->kind == KIND_LIMIT && parse_whole(property->value, 0, 0, &zero)) {
@@ -298,8 +315,12 @@ static const char *complete(struct bench_settings *settings)
     if (rows->min > rows->max) {
         return "minscanlength must not exceed maxscanlength";
     }
+    if (rows->shape == BENCH_SHAPE_ZIPFIAN && rows->max > ZIPFIAN_SCAN_ROWS_MAX) {
+        return "maxscanlength must not exceed 10000000 with scanlengthdistribution=zipfian";
+    }
     if (rows->max > KV_SCAN_ROWS_MAX) {
-        return "maxscanlength must not exceed 1000, the rows of one page";
+        note_ignored(settings, "the part of maxscanlength above 1000",
+                     "a longer scan ends after one page of 1000 rows");
     }
     if (workload->field_shape != BENCH_SHAPE_CONSTANT &&
         workload->field_bytes_min > settings->field_bytes) {
@@ -312,6 +333,19 @@ static const char *complete(struct bench_settings *settings)
     return NULL;
 }
 
+/* In YCSB, recordcount=0 sets no bound on the records that a load inserts. */
+static bool counts_by_inserts(const struct bench_properties *properties)
+{
+    uint64_t zero;
+
+    for (uint32_t i = 0; i < properties->count; i++) {
+        if (strcmp(properties->items[i].name, "recordcount") == 0) {
+            return parse_whole(properties->items[i].value, 0, 0, &zero);
+        }
+    }
+    return false;
+}
+
 bool bench_ycsb_apply(const struct bench_properties *properties, bool given[BENCH_OPTIONS],
                       struct bench_settings *settings, char error[BENCH_ERROR_BYTES])
 {
@@ -321,6 +355,11 @@ bool bench_ycsb_apply(const struct bench_properties *properties, bool given[BENC
         if (!apply(&properties->items[i], given, settings, error)) {
             return false;
         }
+    }
+    const uint64_t end = settings->custom.first_record + settings->custom.record_count;
+    if (counts_by_inserts(properties) && !given[BENCH_OPTION_RECORDS] && end > settings->records &&
+        end <= BENCH_RECORDS_MAX) {
+        settings->records = end;
     }
     const char *wrong = complete(settings);
     if (wrong != NULL) {

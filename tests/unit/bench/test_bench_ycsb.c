@@ -183,6 +183,32 @@ static void every_ignored_property_is_named(void **state)
     assert_int_equal(settings.fields, 1);
 }
 
+static void the_forms_of_other_ycsb_clients_are_accepted(void **state)
+{
+    (void)state;
+    parse_valid("-load -p workload=core -p recordcount=0 -p insertstart=5 -p insertcount=20000");
+    assert_true(settings.load_only);
+    assert_int_equal(settings.records, 20005);
+    parse_valid("-t -w e -p maxscanlength=10000");
+    assert_false(settings.load_only);
+    assert_non_null(strstr(notes, "maxscanlength above 1000"));
+}
+
+static void a_property_that_one_file_sets_twice_is_named(void **state)
+{
+    struct bench_properties properties = {0};
+    bool given[BENCH_OPTIONS] = {false};
+
+    (void)state;
+    parse_valid("run");
+    assert_true(bench_properties_parse(&properties, "f", TEXT("target=5\ntarget=7"), error));
+    assert_true(bench_ycsb_apply(&properties, given, &settings, error));
+    kv_buffer_append(&settings.notes, "", 1);
+    assert_non_null(strstr((const char *)settings.notes.data, "line 1 in favour of f:2: target=7"));
+    kv_buffer_close(&settings.notes);
+    bench_properties_close(&properties);
+}
+
 static void what_cannot_be_run_is_refused(void **state)
 {
     static const char *const wrong[][2] = {
@@ -199,7 +225,9 @@ static void what_cannot_be_run_is_refused(void **state)
         {"run -p fieldlengthdistribution=histogram", "one of constant uniform zipfian"},
         {"run -p fieldlengthdistribution=uniform -p minfieldlength=101", "minfieldlength"},
         {"run -p fieldlength=200000", "fieldcount times fieldlength"},
-        {"run -w e -p maxscanlength=1001", "maxscanlength must not exceed 1000"},
+        {"run -w e -p scanlengthdistribution=zipfian -p maxscanlength=10000001", "must not exceed"},
+        {"-xyz", "no such option: -xyz"},
+        {"run -n 5 kv -load", "no such option: -load"},
         {"run -w e -p minscanlength=101", "minscanlength"},
         {"load -p insertstart=10000", "insertstart"},
         {"load -p insertstart=1 -p insertcount=10000", "insertstart"},
@@ -280,6 +308,8 @@ int main(void)
         cmocka_unit_test(ycsb_options_stand_anywhere),
         cmocka_unit_test(properties_bring_the_defaults_of_ycsb),
         cmocka_unit_test(every_ignored_property_is_named),
+        cmocka_unit_test(the_forms_of_other_ycsb_clients_are_accepted),
+        cmocka_unit_test(a_property_that_one_file_sets_twice_is_named),
         cmocka_unit_test(what_cannot_be_run_is_refused),
         cmocka_unit_test(records_are_drawn_as_the_properties_say),
         cmocka_unit_test(zipfian_scan_lengths_favour_the_shortest),
