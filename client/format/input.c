@@ -68,17 +68,34 @@ static bool convert(struct kvctl_input *input, bool last, struct kv_buffer *text
     return good;
 }
 
+/* Some converters hold a letter back, because a combining mark may follow it. */
+static void flush(struct kvctl_input *input, struct kv_buffer *text)
+{
+    size_t room = CHARACTER_BYTES_MAX;
+    kv_buffer_reserve(text, room);
+    char *to = (char *)text->data + text->size;
+    (void)iconv(input->converter, NULL, NULL, &to, &room);
+    text->size = (size_t)(to - (char *)text->data);
+}
+
 bool kvctl_input_take(struct kvctl_input *input, kv_slice bytes, bool last, struct kv_buffer *text)
 {
     kv_buffer_append(&input->pending, bytes.data, bytes.size);
     if (!input->decided) {
         maybe_decide(input, last);
     }
+    if (input->converts) {
+        const bool good = input->pending.size == 0 || convert(input, last, text);
+        if (last) {
+            flush(input, text);
+        }
+        return good;
+    }
     if (!input->decided || input->pending.size == 0) {
         return true;
     }
     if (input->encoding != NULL) {
-        return input->converts && convert(input, last, text);
+        return false;
     }
     kv_buffer_append(text, input->pending.data, input->pending.size);
     kv_buffer_clear(&input->pending);

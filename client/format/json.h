@@ -18,4 +18,22 @@ json_t *kvctl_bytes_json(enum kvctl_encoding encoding, kv_bytes bytes);
 /* A JSON string from "%016llx" and the like. */
 json_t *kvctl_text_json(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
+/* Follows JSON text byte by byte, so that limits can be checked before a tree is built. It does not
+ * validate the text. Zero-initialise it. */
+struct format_json_scan {
+    enum { FORMAT_JSON_OUTSIDE, FORMAT_JSON_STRING, FORMAT_JSON_ESCAPE } place;
+    size_t depth, depth_max; /* of open brackets */
+    size_t values;           /* within brackets; an empty array or object counts as holding one */
+};
+
+void format_json_scan_byte(struct format_json_scan *scan, uint8_t byte);
+struct format_json_scan format_json_scan_all(kv_slice text);
+
+/* Append a JSON object's text to *ret, with a placeholder for each field that holds more than
+ * `values_max` values. */
+void format_json_prune(kv_slice object, size_t values_max, struct kv_buffer *ret);
+
+/* Whether a parsed field is that placeholder. `field` may be NULL. */
+bool format_json_is_pruned(const json_t *field);
+
 #endif

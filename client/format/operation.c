@@ -4,10 +4,17 @@
 
 #include <string.h>
 
+#include "client/format/json.h"
 #include "client/lib/kv_simple.h"
 #include "multicast/base/limits.h"
 
 #include "partition/command/call.h"
+
+/* More JSON values than any field can use: a cas step with three operands in hex has eight. */
+#define FIELD_VALUES_MAX ((size_t)9 * KV_TXN_STEPS_MAX)
+
+/* JSON values that are parsed of one request. Each takes up to 250 bytes in jansson's tree. */
+#define REQUEST_VALUES_MAX 500000
 
 /* Fields that any request may have. */
 #define COMMON_FIELDS "id op stale timeout_ms ttl_ms session"
@@ -75,26 +82,6 @@ static bool op_code_parse(const char *name, kv_op_code *ret)
 }
 
 /* ---- Requests ---- */
-
-/* jansson recurses for each bracket, so they are counted before it sees the line. */
-static bool nesting_fits(const char *line, size_t size)
-{
-    unsigned open = 0;
-    bool in_string = false;
-    for (size_t i = 0; i < size; i++) {
-        const char c = line[i];
-        if (in_string && c == '\\') {
-            i++;
-        } else if (c == '"') {
-            in_string = !in_string;
-        } else if (!in_string && (c == '{' || c == '[') && ++open > KVCTL_NESTING_MAX) {
-            return false;
-        } else if (!in_string && (c == '}' || c == ']') && open > 0) {
-            open--;
-        }
-    }
-    return true;
-}
 
 bool operation_bytes(struct kvctl_operation *operation, const char *field, const json_t *json,
                      kv_bytes *ret)
@@ -466,6 +453,64 @@ static void find_ignored(struct kvctl_operation *operation)
     }
 }
 
+static bool load(struct kvctl_operation *operation, const char *line, size_t size)
+{
+    json_error_t json_error;
+    operation->request =
+        json_loadb(line, size, JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, &json_error);
+    if (operation->request == NULL) {
+        return REFUSE(operation, "not JSON: %.100s%s", json_error.text,
+                      json_error_code(&json_error) == json_error_invalid_utf8 ? "; save it as UTF-8"
+                      : memchr(line, '\r', size) != NULL
+                          ? "; lines end with LF or CR LF, not CR alone"
+                          : "");
+    }
+    return true;
+}
+
+/* jansson recurses for each bracket and allocates for each value, so both are counted first. Huge
+ * fields are left out: the request may ignore them, and a refusal needs its id. */
+static bool load_within_limits(struct kvctl_operation *operation, kv_slice line)
+{
+    const struct format_json_scan scan = format_json_scan_all(line);
+    if (scan.depth_max > KVCTL_NESTING_MAX) {
+        return REFUSE(operation, "JSON is nested more than %d levels deep", KVCTL_NESTING_MAX);
+    }
+    if (scan.values <= REQUEST_VALUES_MAX) {
+        return load(operation, (const char *)line.data, line.size);
+    }
+    struct kv_buffer pruned = {0};
+    format_json_prune(line, FIELD_VALUES_MAX, &pruned);
+    const bool loaded =
+        format_json_scan_all(kv_buffer_slice(&pruned)).values <= REQUEST_VALUES_MAX
+            ? load(operation, (const char *)pruned.data, pruned.size)
+            : REFUSE(operation, "a request can have at most %d JSON values; split it",
+                     REQUEST_VALUES_MAX);
+    kv_buffer_close(&pruned);
+    return loaded;
+}
+
+/* Refuse a request that needs a field which was left out. `ignored` has the order of the fields. */
+static bool check_pruned(struct kvctl_operation *operation)
+{
+    size_t passed = 0;
+    const char *field;
+    const json_t *value;
+    json_object_foreach(operation->request, field, value)
+    {
+        const char *ignored = json_string_value(json_array_get(operation->ignored, passed));
+        if (ignored != NULL && strcmp(ignored, field) == 0) {
+            passed++;
+        } else if (format_json_is_pruned(value)) {
+            return REFUSE(
+                operation,
+                "\"%.20s\" has too many values; a request can have at most %d keys or steps", field,
+                KV_COMMAND_KEYS_MAX);
+        }
+    }
+    return true;
+}
+
 bool kvctl_operation_parse(struct kvctl_operation *operation, const char *line, size_t size)
 {
     return kvctl_operation_parse_as(operation, /* op */ NULL, line, size);
@@ -479,24 +524,14 @@ bool kvctl_operation_parse_as(struct kvctl_operation *operation, const char *op,
     if (size > KVCTL_LINE_BYTES_MAX) {
         return REFUSE(operation, "a line can have at most %d bytes", KVCTL_LINE_BYTES_MAX);
     }
-    if (!nesting_fits(line, size)) {
-        return REFUSE(operation, "JSON is nested more than %d levels deep", KVCTL_NESTING_MAX);
-    }
-    json_error_t json_error;
-    operation->request =
-        json_loadb(line, size, JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, &json_error);
-    if (operation->request == NULL) {
-        return REFUSE(operation, "not JSON: %.100s%s", json_error.text,
-                      json_error_code(&json_error) == json_error_invalid_utf8 ? "; save it as UTF-8"
-                      : memchr(line, '\r', size) != NULL
-                          ? "; lines end with LF or CR LF, not CR alone"
-                          : "");
+    if (!load_within_limits(operation, kv_slice_of(line, size))) {
+        return false;
     }
     if (!json_is_object(operation->request)) {
         return REFUSE(operation, "a request must be a JSON object with \"op\"");
     }
     json_t *id = json_object_get(operation->request, "id");
-    operation->id = id == NULL ? json_null() : json_incref(id);
+    operation->id = id == NULL || format_json_is_pruned(id) ? json_null() : json_incref(id);
     if (op != NULL && json_object_get(operation->request, "op") == NULL) {
         json_object_set_new(operation->request, "op", json_string(op));
     }
@@ -509,7 +544,7 @@ bool kvctl_operation_parse_as(struct kvctl_operation *operation, const char *op,
     }
     find_ignored(operation);
     kv_buffer_reserve(&operation->bytes, size / 2 + 1);
-    if (!common_parse(operation) || !fields_parse(operation)) {
+    if (!check_pruned(operation) || !common_parse(operation) || !fields_parse(operation)) {
         return false;
     }
     operation->op.keys = operation->keys;

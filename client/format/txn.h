@@ -98,6 +98,7 @@ struct kvctl_txn {
     uint32_t continued[KVCTL_TXN_PARTS]; /* bit N: step N + 1 is the second half of step N */
     bool has_else;                       /* also if it is empty */
     bool deletes_all;                    /* a step is a range delete without bounds */
+    uint32_t hidden_number_line;         /* the first like "incr a #5"; 0: none */
     struct kv_buffer bytes;
     char error[240]; /* why it is none */
 };

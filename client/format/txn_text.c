@@ -36,7 +36,8 @@ struct reader {
     enum section section;
     kv_bytes words[WORDS_MAX];
     uint32_t word_count;
-    bool commented; /* the line's comment begins like a word, as in #ff0000 */
+    bool commented;    /* the line's comment begins like a word, as in #ff0000 */
+    bool hides_number; /* it begins like a number, as in #5 */
 };
 
 /* Say what is wrong with this line; evaluates to false. */
@@ -148,6 +149,7 @@ static bool take_words(struct reader *reader)
     reader->line++;
     reader->word_count = 0;
     reader->commented = false;
+    reader->hides_number = false;
     while (reader->at < end) {
         if (is_blank(*reader->at)) {
             reader->at++;
@@ -162,6 +164,8 @@ static bool take_words(struct reader *reader)
                               "save it with LF");
             }
             reader->commented = end - reader->at > 1 && !is_blank(reader->at[1]);
+            reader->hides_number =
+                reader->commented && reader->at[1] >= '0' && reader->at[1] <= '9';
             reader->at = end;
         } else if (!take_word(reader, end)) {
             return false;
@@ -256,6 +260,9 @@ static bool take_operands(struct reader *reader, const struct kvctl_step_form *f
     case KVCTL_OPERANDS_NUMBER:
     case KVCTL_OPERANDS_NUMBER_OR_ONE:
         step->number = 1;
+        if (optional && reader->hides_number && reader->txn->hidden_number_line == 0) {
+            reader->txn->hidden_number_line = reader->line;
+        }
         return optional || number_of(reader, words[0], &step->number);
     }
     return false;

@@ -82,6 +82,11 @@ enum kvctl_exit kvctl_command_run(const struct kvctl_command *command,
     if (code != KVCTL_EXIT_OK) {
         return code;
     }
+    /* Only a user has several prefixes. */
+    if (options->prefix_count > 1 && !kvctl_command_knows(command, KVCTL_OPTION_ROLE)) {
+        kvctl_warn(options, "%s: only the last --prefix is used; run the command once for each",
+                   command->name);
+    }
     /* Only `get` knows --receipt, and only a service signs its answers. */
     return kvctl_given(options, KVCTL_OPTION_RECEIPT) ? kvctl_run_service(command, options)
                                                       : command->run(command, options);

@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "client/endpoints/scout.h"
+#include "client/kvctl/cli/lines.h"
 #include "client/kvctl/commands.h"
 #include "client/format/operation.h"
 #include "client/kvctl/local/process.h"
@@ -301,6 +302,10 @@ static bool run_line(struct prompt *prompt, const char *typed)
             stderr);
     }
     const bool runs = !prompt->tab_hides_comment && read_as_shell(line);
+    const char *doubt = runs ? kvctl_line_doubt(line) : NULL;
+    if (doubt != NULL) {
+        fprintf(stderr, "kvctl: warning: %s\n", doubt);
+    }
     tok_reset(prompt->tokenizer);
     const int result = tok_str(prompt->tokenizer, runs ? line : "", &prompt->count, &prompt->words);
     kv_free(line);

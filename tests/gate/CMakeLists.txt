@@ -1,6 +1,7 @@
 foreach(test redis promises same_as_redis faults http memory zeromq habits secure container scripts rounds queues placed pages paging_default import export apps.Quick)
   kv_python(system gate_${test} test_${test})
 endforeach()
+kv_python(system inputs test_inputs)
 kv_label(direct system.gate_secure system.gate_container)
 kv_label(slow system.gate_memory)
 

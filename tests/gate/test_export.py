@@ -68,6 +68,15 @@ class Collections(Case):
         ends = {(OWN + b"D\3work:queue").hex(): {"expires_at_ms": 4102444800000}}
         return [json.dumps({"key": {"hex": key}, "value": {"hex": value}, **ends.get(key, {})}) + "\n" for key, value in rows]
 
+    def test_an_export_can_leave_the_other_databases_out(self):
+        for prefix in (), ("--prefix=work:",):
+            self.setUp()
+            rows = kvctl("export", "-q", "--skip-databases", "--timeout=30s", *prefix)
+            self.wipe()
+            self.assertEqual(run("import", "-", input=rows).stderr, "")
+            self.assertTrue(self.zero.lrange("work:queue", 0, -1) == LIST)
+            self.assertEqual(self.three.exists("work:queue"), 0)
+
     def test_collections_that_share_their_page_ids_keep_their_own_pages(self):
         """Version 0.4 gave the same ids to collections that it created in one commit."""
         rows = [json.loads(line) for line in self.old_export() if key_of(line).endswith(b"other")]

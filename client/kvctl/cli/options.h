@@ -58,6 +58,7 @@
     X(ATOMIC, "atomic", 0, NULL, SWITCH, "delete all keys of the prefix at one moment, or none")   \
     X(FORMAT, "format", 0, "NAME", TEXT(format),                                                   \
       "format of the file: json or csv; 'kvctl help import' has more")                             \
+    X(SKIP_DATABASES, "skip-databases", 0, NULL, SWITCH, "leave out Redis databases 1 to 15")      \
     X(IF_ABSENT, "if-absent", 0, NULL, SWITCH, "leave keys that exist as they are")                \
     X(KEY_COLUMN, "key-column", 0, "NAME|N", TEXT(key_column),                                     \
       "the column or field that has the keys; default: key")                                       \

@@ -196,8 +196,9 @@ static const struct kvctl_command commands[] = {
      "  kvctl watch user: --from 1:2048,2:4096\n"
      "  kvctl watch -o json --count 10 --timeout 5s\n"},
     {"export", "[FILE]", 0, 1,
-     KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(PREFIX), KVCTL_WITH(FORMAT)), 0,
-     kvctl_run_export, "write keys and values of one moment as JSON lines or CSV",
+     KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(PREFIX), KVCTL_WITH(FORMAT),
+               KVCTL_WITH(SKIP_DATABASES)),
+     0, kvctl_run_export, "write keys and values of one moment as JSON lines or CSV",
      "Writes a snapshot to FILE, or to stdout, with each key's expiry. Any bytes survive the way "
      "back through 'kvctl import'. The format is CSV if FILE ends in .csv, else JSON lines. FILE "
      "appears only when it is complete, and only its owner can read it.\n"

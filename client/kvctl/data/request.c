@@ -203,6 +203,12 @@ static enum kvctl_exit build_txn(struct kvctl_request *request, struct kvctl_arg
         code = kvctl_fail(request->options, KVCTL_EXIT_USAGE, "txn: %s: %s",
                           is_stdin ? "stdin" : name, request->txn.error);
     }
+    if (code == KVCTL_EXIT_OK && request->txn.hidden_number_line != 0) {
+        kvctl_warn(
+            request->options,
+            "txn: line %u: # starts a comment, so the step adds 1; remove the # to add that number",
+            request->txn.hidden_number_line);
+    }
     const bool typed = is_stdin && isatty(STDIN_FILENO) == 1;
     if (code == KVCTL_EXIT_OK && request->txn.deletes_all &&
         !kvctl_delete_all_confirm(request->options, "txn", typed)) {

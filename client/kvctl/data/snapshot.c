@@ -5,6 +5,7 @@
 #include "client/format/operation.h"
 #include "client/format/range_answer.h"
 #include "client/kvctl/cli/command.h"
+#include "client/kvctl/cli/lines.h"
 #include "client/kvctl/cli/target.h"
 #include "client/kvctl/data/data_commands.h"
 #include "client/kvctl/data/delete_all.h"
@@ -216,25 +217,47 @@ static enum kvctl_exit commit(struct conversation *talk)
     return KVCTL_EXIT_OK;
 }
 
+static void warn(const struct conversation *talk, const char *text)
+{
+    kvctl_warn(talk->request->options, "begin: line %u: %s", talk->line, text);
+}
+
 /* *over: the line has ended the transaction. */
 static enum kvctl_exit run_line(struct conversation *talk, Tokenizer *tokenizer, char *line,
                                 size_t size, bool *over)
 {
     const char **words = NULL;
     int count = 0;
-    while (size > 0 && (line[size - 1] == '\n' || line[size - 1] == '\r')) {
+    if (size > KVCTL_LINE_BYTES_MAX) {
+        return kvctl_fail(talk->request->options, KVCTL_EXIT_LIMIT,
+                          "begin: line %u: a line can have at most %d bytes; nothing was written",
+                          talk->line, KVCTL_LINE_BYTES_MAX);
+    }
+    while (size > 0 && line[size - 1] == '\r') {
         line[--size] = '\0';
     }
     if (strlen(line) != size) {
         return refuse(talk, "it has a NUL byte; save the text as UTF-8");
     }
     line += kvctl_input_mark(line, size);
+    if (strchr(line, '\r') != NULL) {
+        warn(talk, "a CR alone does not end a line; save the text with LF or CR LF");
+    }
     tok_reset(tokenizer);
     if (line[strspn(line, " \t")] != '#' && tok_str(tokenizer, line, &count, &words) != 0) {
         return refuse(talk, "a quote is not closed");
     }
+    const char *doubt = count > 0 ? kvctl_line_doubt(line) : NULL;
+    if (doubt != NULL) {
+        warn(talk, doubt);
+    }
     const bool commits = count == 1 && strcmp(words[0], "commit") == 0;
     *over = commits || (count == 1 && strcmp(words[0], "abort") == 0);
+    /* Look before answering: what a program sends after the answer is for the next reader. */
+    if (*over && !talk->terminal && kvctl_lines_remain()) {
+        warn(talk, "the transaction ends here, so the remaining lines were not run; use one 'kvctl "
+                   "begin' for each transaction");
+    }
     return commits               ? commit(talk)
            : *over || count == 0 ? KVCTL_EXIT_OK
                                  : run_words(talk, words, count);
@@ -244,19 +267,18 @@ static enum kvctl_exit converse(struct conversation *talk)
 {
     Tokenizer *tokenizer = tok_init(NULL);
     enum kvctl_exit code = KVCTL_EXIT_OK;
-    char *line = NULL;
-    size_t capacity = 0;
+    struct kv_buffer line = {0};
     for (bool over = false; !over && code == KVCTL_EXIT_OK;) {
         fputs(talk->terminal ? "tx> " : "", stderr);
-        const ssize_t size = tokenizer == NULL ? -1 : getline(&line, &capacity, stdin);
+        const bool has_line = tokenizer != NULL && kvctl_line_read(KVCTL_LINE_BYTES_MAX, &line);
         talk->line++;
-        code = size >= 0 && !kvctl_interrupted()
-                   ? run_line(talk, tokenizer, line, (size_t)size, &over)
+        code = has_line && !kvctl_interrupted()
+                   ? run_line(talk, tokenizer, (char *)line.data, line.size, &over)
                    : kvctl_fail(talk->request->options,
                                 kvctl_interrupted() ? KVCTL_EXIT_INTERRUPTED : KVCTL_EXIT_USAGE,
                                 "begin: the input ended without 'commit'; nothing was written");
     }
-    free(line);
+    kv_buffer_close(&line);
     if (tokenizer != NULL) {
         tok_end(tokenizer);
     }

@@ -210,6 +210,11 @@ static void skip_pages(struct cursor *cursor)
     }
 }
 
+static bool skips_databases(const struct walk *walk)
+{
+    return kvctl_given(walk->options, KVCTL_OPTION_SKIP_DATABASES);
+}
+
 static void emit_prefix(struct walk *walk, kv_slice prefix)
 {
     struct cursor cursor;
@@ -220,6 +225,9 @@ static void emit_prefix(struct walk *walk, kv_slice prefix)
             const kv_bytes value = kv_result_value(cursor.page, row);
             const enum kvctl_row_kind kind =
                 kvctl_row_kind_of(format_slice(key), format_slice(value));
+            if (skips_databases(walk) && redis_database_of(format_slice(key)) != 0) {
+                continue;
+            }
             if (kind == KVCTL_ROW_HEAD) {
                 emit_collection(walk, format_slice(key), format_slice(value));
             }
@@ -308,7 +316,8 @@ static void open_snapshot(struct walk *walk, struct wire_range range)
         walk->reach = REACH_GATEWAY;
         return;
     }
-    const uint32_t database = names_user_keys(walk->prefix) ? find_database(walk) : 0;
+    const uint32_t database =
+        !skips_databases(walk) && names_user_keys(walk->prefix) ? find_database(walk) : 0;
     if (database != 0 || redis_is_own_key(walk->prefix) || finds_record(walk)) {
         widen(walk, range);
     }
@@ -334,7 +343,7 @@ enum kvctl_exit kvctl_export_walk(const struct kvctl_options *options, kv_client
     kvctl_prefix_end(prefix, &end);
     open_snapshot(&walk, (struct wire_range){walk.prefix, kv_buffer_slice(&end)});
     kvctl_snapshot_keep(options, walk.snapshot, &renewer);
-    if (walk.reach == REACH_GATEWAY && names_user_keys(walk.prefix)) {
+    if (walk.reach == REACH_GATEWAY && !skips_databases(&walk) && names_user_keys(walk.prefix)) {
         for (uint32_t database = 1; database < REDIS_DATABASES; database++) {
             struct redis_name room;
             emit_prefix(&walk, redis_stored_key(database, walk.prefix, &room));

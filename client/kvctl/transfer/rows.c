@@ -6,6 +6,7 @@
 #include "client/format/parse.h"
 #include "multicast/base/limits.h"
 
+#include <inttypes.h>
 #include <jansson.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -21,14 +22,32 @@ enum rows_found rows_say(struct rows *rows, enum rows_found found, const char *f
     return found;
 }
 
-void rows_warn(struct rows *rows, const char *format, ...)
+__attribute__((format(printf, 2, 0))) static void warn(struct rows *rows, const char *format,
+                                                       va_list arguments)
 {
     char text[sizeof rows->why];
+    (void)vsnprintf(text, sizeof text, format, arguments);
+    rows->warn(rows->context, text);
+}
+
+void rows_warn(struct rows *rows, const char *format, ...)
+{
     va_list arguments;
     va_start(arguments, format);
-    (void)vsnprintf(text, sizeof text, format, arguments);
+    warn(rows, format, arguments);
     va_end(arguments);
-    rows->warn(rows->context, text);
+}
+
+void rows_warn_once(struct rows *rows, enum rows_doubt doubt, const char *format, ...)
+{
+    if (rows->told[doubt]) {
+        return;
+    }
+    rows->told[doubt] = true;
+    va_list arguments;
+    va_start(arguments, format);
+    warn(rows, format, arguments);
+    va_end(arguments);
 }
 
 void rows_pass(struct rows *rows, size_t size)
@@ -46,17 +65,76 @@ bool rows_is_named(kv_slice name, const char *text)
     return strlen(text) == name.size && strncasecmp(text, (const char *)name.data, name.size) == 0;
 }
 
+kv_slice rows_trimmed(kv_slice name)
+{
+    static const char *const blanks[] = {" ", "\xc2\xa0", "\xef\xbb\xbf"};
+    for (size_t before = 0; before != name.size;) {
+        before = name.size;
+        for (size_t i = 0; i < sizeof blanks / sizeof blanks[0]; i++) {
+            const size_t size = strlen(blanks[i]);
+            if (name.size >= size && memcmp(name.data, blanks[i], size) == 0) {
+                name = rows_after(name, size);
+            }
+            if (name.size >= size && memcmp(name.data + name.size - size, blanks[i], size) == 0) {
+                name.size -= size;
+            }
+        }
+    }
+    return name;
+}
+
+static bool is_column_name(const struct kv_buffer *cell)
+{
+    static const char *const names[] = {"key",   "keys",   "id",  "name",
+                                        "value", "values", "val", "data"};
+    const kv_slice name = rows_trimmed(kv_buffer_slice(cell));
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        if (rows_is_named(name, names[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool rows_resembles_header(const struct rows *rows)
+{
+    return is_column_name(&rows->row.key) && is_column_name(&rows->row.value);
+}
+
+void rows_warn_of_header(struct rows *rows)
+{
+    const bool is_item = rows->row.item != 0;
+    rows_warn_once(rows, ROWS_DOUBT_HEADER_AS_ROW,
+                   "%s %" PRIu64
+                   " looks like a header, but is taken as a row and does not change the order of "
+                   "the columns; if it is one, remove it, or import joined files one by one",
+                   is_item ? "item" : "line", is_item ? rows->row.item : rows->row.line);
+}
+
+const char *rows_charset_advice(const struct rows *rows, kv_slice text)
+{
+    const bool names_are_ascii = rows_is_ascii(kv_slice_of_text(rows->names[ROWS_COLUMN_KEY])) &&
+                                 rows_is_ascii(kv_slice_of_text(rows->names[ROWS_COLUMN_VALUE]));
+    if (!rows_is_utf8(text)) {
+        return "the text is not UTF-8, so give the --charset that it was saved in, such as "
+               "windows-1252";
+    }
+    return rows->charset != NULL && !names_are_ascii ? "check that it was saved in this --charset"
+                                                     : NULL;
+}
+
 void rows_check_ignored(struct rows *rows, kv_slice name)
 {
-    static const char *const names[] = {"ttl",    "pttl",    "ttl_s",      "ttl_seconds", "expire",
-                                        "expiry", "expires", "expires_at", "expiration"};
-    for (size_t i = 0; i < sizeof names / sizeof names[0] && !rows->told_of_expiry; i++) {
+    static const char *const names[] = {
+        "ttl",       "pttl",        "ttl_s",      "ttl_seconds", "expire",        "expiry",
+        "expires",   "expires_at",  "expiration", "ttlms",       "ttl-ms",        "ttl ms",
+        "expiresat", "expiresatms", "expire_at",  "expires_in",  "expiration_ttl"};
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         if (rows_is_named(name, names[i])) {
-            rows->told_of_expiry = true;
-            rows_warn(rows,
-                      "'%s' is ignored; a key expires only by " ROWS_TTL " or " ROWS_EXPIRES
-                      ", in milliseconds",
-                      names[i]);
+            rows_warn_once(rows, ROWS_DOUBT_IGNORED_EXPIRY,
+                           "'%s' is ignored; a key expires only by " ROWS_TTL " or " ROWS_EXPIRES
+                           ", in milliseconds",
+                           names[i]);
         }
     }
 }
@@ -70,13 +148,19 @@ enum rows_column rows_column_of(const struct rows *rows, kv_slice name)
     return column;
 }
 
-bool rows_is_utf8(kv_slice text)
+bool rows_is_ascii(kv_slice text)
 {
     uint8_t bits = 0;
     for (size_t i = 0; i < text.size; i++) {
         bits |= text.data[i];
     }
-    json_t *checked = bits < 0x80 ? json_true() : json_stringn((const char *)text.data, text.size);
+    return bits < 0x80;
+}
+
+bool rows_is_utf8(kv_slice text)
+{
+    json_t *checked =
+        rows_is_ascii(text) ? json_true() : json_stringn((const char *)text.data, text.size);
     json_decref(checked);
     return checked != NULL;
 }
@@ -96,6 +180,13 @@ enum rows_found rows_take_life(struct rows *rows, enum rows_column column, kv_sl
     if (word[0] == '\0' || strcmp(word, "0") == 0 || strcmp(word, "null") == 0 ||
         strcasecmp(word, "false") == 0) {
         return ROWS_ROW;
+    }
+    if (rows->row.ttl_ms != 0 || rows->row.expires_at_ms != 0) {
+        rows_warn_once(rows, ROWS_DOUBT_TWO_EXPIRIES,
+                       "line %" PRIu64
+                       " gives more than one expiry; only the first of " ROWS_EXPIRES
+                       ", " ROWS_LEASE " and " ROWS_TTL " is used",
+                       rows->row.line);
     }
     if (column == ROWS_COLUMN_LEASE && rows->lease_ttl_ms != 0) {
         rows->row.ttl_ms = rows->lease_ttl_ms;
@@ -150,9 +241,9 @@ static enum rows_found begin(struct rows *rows)
     if (rows_open_source(rows) == ROWS_BAD_FILE) {
         return ROWS_BAD_FILE;
     }
-    const char *separators = rows->format != NULL ? formats[format].separators
-                             : rows_is_json(rows) ? NULL
-                                                  : ",;\t";
+    const char *separators = rows->format != NULL            ? formats[format].separators
+                             : rows_is_json(rows_rest(rows)) ? NULL
+                                                             : ",;\t";
     return separators == NULL ? rows_begin_json(rows) : rows_begin_csv(rows, separators);
 }
 
@@ -169,6 +260,44 @@ static enum rows_found check_sizes(struct rows *rows)
     return ROWS_ROW;
 }
 
+/* Pass the row at the start of the text, piece by piece. */
+static enum rows_found skip_long_row(struct rows *rows)
+{
+    struct rows_skip skip = {0};
+    /* The first byte belongs to the row whatever it is, so that the reading moves on. */
+    (void)rows->skips(rows, &skip, rows_rest(rows).data[0]);
+    rows_pass(rows, 1);
+    for (;;) {
+        const kv_slice text = rows_rest(rows);
+        /* The last byte waits for the next piece, so that CR LF counts as one line end. */
+        const size_t usable = rows->ended || text.size == 0 ? text.size : text.size - 1;
+        size_t size = 0;
+        while (size < usable && rows->skips(rows, &skip, text.data[size])) {
+            size++;
+        }
+        rows_pass(rows, size);
+        if (size < usable || rows->ended) {
+            break;
+        }
+        if (rows_fill(rows, ROWS_READ_BYTES) == ROWS_BAD_FILE) {
+            return ROWS_BAD_FILE;
+        }
+    }
+    if (skip.is_open) {
+        rows->line = rows->row.line;
+        return rows_say(rows, ROWS_BAD_FILE,
+                        "a row is longer than %zu bytes; is a quote not closed?",
+                        ROWS_ROW_BYTES_MAX);
+    }
+    if (rows->json.depth > 0) {
+        rows->row.item = ++rows->json.items;
+    }
+    return rows_say(rows, ROWS_BAD_ROW,
+                    "the row, which ends on line %" PRIu64
+                    ", is longer than %zu bytes; a value can have at most %d",
+                    rows->line, ROWS_ROW_BYTES_MAX, KV_VALUE_BYTES_MAX);
+}
+
 enum rows_found rows_next(struct rows *rows)
 {
     enum rows_found found = rows->line == 0 ? begin(rows) : ROWS_SKIPPED;
@@ -180,11 +309,8 @@ enum rows_found rows_next(struct rows *rows)
         found = rows->next(rows);
         const size_t rest = rows_rest(rows).size;
         if (found == ROWS_INCOMPLETE) {
-            found = rest <= ROWS_ROW_BYTES_MAX
-                        ? rows_fill(rows, 2 * rest + ROWS_READ_BYTES)
-                        : rows_say(rows, ROWS_BAD_FILE,
-                                   "a row is longer than %zu bytes; is a quote not closed?",
-                                   ROWS_ROW_BYTES_MAX);
+            found = rest <= ROWS_ROW_BYTES_MAX ? rows_fill(rows, 2 * rest + ROWS_READ_BYTES)
+                                               : skip_long_row(rows);
         }
     }
     return found == ROWS_ROW ? check_sizes(rows) : found;

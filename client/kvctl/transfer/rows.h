@@ -8,7 +8,10 @@
 #define CLIENT_KVCTL_TRANSFER_ROWS_H
 
 #include "client/format/input.h"
+#include "client/format/json.h"
 #include "multicast/base/bytes.h"
+
+#include <string.h>
 
 /* Text of one row: the largest value with every byte as \u00NN, and other columns. */
 #define ROWS_ROW_BYTES_MAX ((size_t)8 * 1024 * 1024)
@@ -58,6 +61,7 @@ struct rows_source {
     struct kv_buffer packed; /* as they were read */
     struct kv_buffer bytes;  /* unpacked, in the file's character set */
     struct z_stream_s *gzip; /* NULL: the file is not compressed */
+    bool lacks_backslash;    /* the character set has a currency sign in its place */
     bool between_members;    /* the gzip data may end here */
     bool holds_output;       /* zlib may give more bytes without further input */
     bool file_ended, ended;  /* of `packed`, and of `bytes` */
@@ -79,6 +83,32 @@ enum rows_shape {
 /* Who has written the rows. etcd encodes keys and values in base64, and Consul only values. */
 enum rows_writer { ROWS_WRITER_ANY, ROWS_WRITER_ETCD, ROWS_WRITER_CONSUL };
 
+/* Ways in which a file may not be read as it was meant. Each gets one warning. */
+enum rows_doubt {
+    ROWS_DOUBT_IGNORED_EXPIRY,
+    ROWS_DOUBT_TWO_EXPIRIES,
+    ROWS_DOUBT_FLAGS,
+    ROWS_DOUBT_ETCD_FIELD,
+    ROWS_DOUBT_COLUMN_OPTIONS,
+    ROWS_DOUBT_NESTED_KEY,
+    ROWS_DOUBT_EXTRA_CELLS,
+    ROWS_DOUBT_QUOTED_LINES,
+    ROWS_DOUBT_QUOTES,
+    ROWS_DOUBT_SPACES,
+    ROWS_DOUBT_HEADER_AS_ROW,
+    ROWS_DOUBT_NEW_HEADER,
+    ROWS_DOUBT_TITLE,
+    ROWS_DOUBT_CHARSET,
+    ROWS_DOUBTS
+};
+
+/* The position within a row that is too long to be kept. Zero is its beginning. */
+struct rows_skip {
+    struct format_json_scan json;
+    enum { ROWS_CELL_START, ROWS_CELL_PLAIN, ROWS_CELL_QUOTED } cell;
+    bool is_open; /* the row cannot end here */
+};
+
 /* Zero-initialise, and set the fields up to `context`. The texts are borrowed. */
 struct rows {
     int descriptor;
@@ -91,7 +121,7 @@ struct rows {
     void *context;
 
     struct rows_row row; /* the last one found */
-    char why[400];
+    char why[640];
     uint64_t bytes_read;
 
     struct rows_source source;
@@ -101,15 +131,19 @@ struct rows {
     uint64_t line;         /* of that place; 0: it has not begun */
     bool ended, broken;
     enum rows_found (*next)(struct rows *rows);
+    /* Take the next byte of a row that is skipped. False: the row has ended before it. */
+    bool (*skips)(const struct rows *rows, struct rows_skip *skip, uint8_t byte);
     const char *names[ROWS_COLUMNS];
-    /* Each of these is one warning for the whole file. */
-    bool told_of_expiry, told_of_flags, told_of_extra_cells, told_of_quoted_lines;
+    bool told[ROWS_DOUBTS];
 
     struct {
         char separator;
         enum rows_quotes quotes;
         uint64_t header_line;         /* 0: it has none */
         bool skips_spaces;            /* after a separator, because the header has them */
+        bool spaces_vary;             /* some separator so far had no space after it */
+        bool has_title;               /* above the first header */
+        uint64_t names_hash;          /* of the header's names, in any order and case */
         uint32_t width;               /* cells of the header, or of the shortest row */
         uint32_t place[ROWS_COLUMNS]; /* from 1; 0: there is no such column */
         struct kv_buffer header;      /* its text */
@@ -137,6 +171,22 @@ enum rows_found rows_say(struct rows *rows, enum rows_found found, const char *f
 
 void rows_warn(struct rows *rows, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
+void rows_warn_once(struct rows *rows, enum rows_doubt doubt, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+
+/* Whether the key and the value of the present row are both usual names of columns. */
+bool rows_resembles_header(const struct rows *rows);
+
+/* Warn that the present row is taken as data, although it may be a header. */
+void rows_warn_of_header(struct rows *rows);
+
+/* For a message about a name that this text lacks: advice if the character set may be the cause,
+ * or NULL. */
+const char *rows_charset_advice(const struct rows *rows, kv_slice text);
+
+/* Without spaces, no-break spaces and byte order marks at its ends. */
+kv_slice rows_trimmed(kv_slice name);
+
 /* Read the head of the file. Then read until the unread text has `wanted` bytes, or no more has
  * arrived yet; that moves the text. Both return ROWS_SKIPPED or ROWS_BAD_FILE. */
 enum rows_found rows_open_source(struct rows *rows);
@@ -146,6 +196,16 @@ void rows_close_source(struct rows *rows);
 static inline kv_slice rows_rest(const struct rows *rows)
 {
     return kv_slice_of(rows->text.data + rows->at, rows->text.size - rows->at);
+}
+
+static inline kv_slice rows_after(kv_slice text, size_t size)
+{
+    return kv_slice_of(text.data + size, text.size - size);
+}
+
+static inline bool rows_has_byte(kv_slice text, char byte)
+{
+    return text.size > 0 && memchr(text.data, byte, text.size) != NULL;
 }
 
 /* Move on by so many bytes, and count their lines. */
@@ -166,13 +226,14 @@ enum rows_found rows_take_life(struct rows *rows, enum rows_column column, kv_sl
 /* Whether --format has this name. */
 bool rows_has_format(const struct rows *rows, const char *name);
 
+bool rows_is_ascii(kv_slice text);
 bool rows_is_utf8(kv_slice text);
 
 /* Prepare for that format, from the head of the text. Return ROWS_SKIPPED or ROWS_BAD_FILE. */
 enum rows_found rows_begin_csv(struct rows *rows, const char *separators);
 enum rows_found rows_begin_json(struct rows *rows);
 
-/* Whether the head of the text looks like JSON. */
-bool rows_is_json(const struct rows *rows);
+/* Whether the start of the text looks like JSON. */
+bool rows_is_json(kv_slice text);
 
 #endif

@@ -6,6 +6,7 @@
  * each value begins and ends, and leaves strings and nested values to jansson. */
 #include "client/format/encoding.h"
 #include "client/kvctl/transfer/rows.h"
+#include "multicast/base/limits.h"
 
 #include <jansson.h>
 #include <inttypes.h>
@@ -14,24 +15,22 @@
 /* Of the name of a field, in a message. */
 #define NAME_SHOWN_BYTES_MAX 40
 
-#define NOT_JSON             "it is not valid JSON"
-#define CHARSET_ADVICE       "; for another character set give --charset, such as windows-1252"
-#define ETCD_COMMAND         "etcdctl get --prefix '' -w json"
+/* Of a name with escapes that is compared: 256 characters as \uNNNN. */
+#define NAME_BYTES_MAX 1536
+
+#define NOT_JSON       "it is not valid JSON"
+#define CHARSET_ADVICE "; for another character set give --charset, such as windows-1252"
+#define ETCD_COMMAND   "etcdctl get --prefix '' -w json"
 
 static bool is_space(uint8_t c)
 {
     return c == ' ' || c == '\t' || c == '\r' || c == '\n';
 }
 
-static kv_slice after(kv_slice text, size_t size)
-{
-    return kv_slice_of(text.data + size, text.size - size);
-}
-
 /* Without the white space and byte order marks in front, and without `also` among them. */
 static kv_slice skip(kv_slice text, uint8_t also)
 {
-    for (size_t size = 1; size > 0 && text.size > 0; text = after(text, size)) {
+    for (size_t size = 1; size > 0 && text.size > 0; text = rows_after(text, size)) {
         size = is_space(text.data[0]) || text.data[0] == also
                    ? 1
                    : kvctl_input_mark((const char *)text.data, text.size);
@@ -71,18 +70,45 @@ static size_t value_size(kv_slice text)
 static bool take_name(kv_slice *text, kv_slice *ret)
 {
     const size_t size = starts(*text, "\"") ? value_size(*text) : 0;
-    const kv_slice colon = skip(after(*text, size), ' ');
+    const kv_slice colon = skip(rows_after(*text, size), ' ');
     if (size == 0 || !starts(colon, ":")) {
         return false;
     }
     *ret = kv_slice_of(text->data + 1, size - 2);
-    *text = skip(after(colon, 1), ' ');
+    *text = skip(rows_after(colon, 1), ' ');
     return true;
+}
+
+static bool is_literal(kv_slice value, const char *text)
+{
+    return kv_slice_equal(value, kv_slice_of_text(text));
+}
+
+/* A name from take_name, without its escapes. One that is invalid or too long stays as it is. */
+static kv_slice decoded(kv_slice name, char room[NAME_BYTES_MAX])
+{
+    if (name.size > NAME_BYTES_MAX || !rows_has_byte(name, '\\')) {
+        return name;
+    }
+    json_t *json = json_loadb((const char *)name.data - 1, name.size + 2, JSON_DECODE_ANY, NULL);
+    if (json != NULL) {
+        memcpy(room, json_string_value(json), json_string_length(json));
+        name = kv_slice_of(room, json_string_length(json));
+    }
+    json_decref(json);
+    return name;
 }
 
 static bool is_named(kv_slice name, const char *text)
 {
-    return kv_slice_equal(name, kv_slice_of_text(text));
+    char room[NAME_BYTES_MAX];
+    return is_literal(decoded(name, room), text);
+}
+
+static bool is_named_in_any_case(kv_slice name, const char *text)
+{
+    char room[NAME_BYTES_MAX];
+    return rows_is_named(decoded(name, room), text);
 }
 
 /* Take the next field of an object from the text. False: there is none, or it is not complete. */
@@ -91,7 +117,7 @@ static bool take_field(kv_slice *text, kv_slice *ret_name, kv_slice *ret_value)
     kv_slice rest = skip(*text, ',');
     const size_t size = take_name(&rest, ret_name) ? value_size(rest) : 0;
     *ret_value = kv_slice_of(rest.data, size);
-    *text = after(rest, size);
+    *text = rows_after(rest, size);
     return size > 0;
 }
 
@@ -99,8 +125,8 @@ static bool take_field(kv_slice *text, kv_slice *ret_name, kv_slice *ret_value)
 static kv_slice field_of(kv_slice object, const char *wanted)
 {
     kv_slice name, value;
-    for (kv_slice text = after(object, 1); take_field(&text, &name, &value);) {
-        if (rows_is_named(name, wanted)) {
+    for (kv_slice text = rows_after(object, 1); take_field(&text, &name, &value);) {
+        if (is_named_in_any_case(name, wanted)) {
             return value;
         }
     }
@@ -119,6 +145,11 @@ static bool take_bytes(kv_slice value, struct kv_buffer *ret)
     if (plain) {
         kv_buffer_append(ret, value.data + 1, value.size - 2);
         return rows_is_utf8(value);
+    }
+    /* Its size will get the row refused, and its tree could fill the memory. */
+    if (value.size > KV_VALUE_BYTES_MAX && format_json_scan_all(value).values > 1) {
+        kv_buffer_append(ret, value.data, value.size);
+        return true;
     }
     json_t *json = json_loadb((const char *)value.data, value.size,
                               JSON_DECODE_ANY | JSON_ALLOW_NUL | JSON_DECODE_INT_AS_REAL, NULL);
@@ -149,6 +180,23 @@ static bool decode_base64(struct kv_buffer *bytes)
     return decoded;
 }
 
+/* An option may also spell the name with the file's escapes. */
+static enum rows_column column_of_field(struct rows *rows, kv_slice written)
+{
+    char room[NAME_BYTES_MAX];
+    enum rows_column column = rows_column_of(rows, written);
+    if (column == ROWS_COLUMNS) {
+        const kv_slice name = decoded(written, room);
+        /* Converters from CSV leave its byte order mark in the first name. */
+        column = rows_column_of(
+            rows, rows_after(name, kvctl_input_mark((const char *)name.data, name.size)));
+        if (column == ROWS_COLUMNS) {
+            rows_check_ignored(rows, name);
+        }
+    }
+    return column;
+}
+
 /* The values of an object's fields or of a pair, by column. NULL, or what is wrong. */
 static const char *split(struct rows *rows, kv_slice text, kv_slice ret[ROWS_COLUMNS + 1])
 {
@@ -156,28 +204,26 @@ static const char *split(struct rows *rows, kv_slice text, kv_slice ret[ROWS_COL
     if (!pair && !starts(text, "{")) {
         return "a row must be an object, or an array of a key and a value";
     }
-    text = skip(after(text, 1), ' ');
+    text = skip(rows_after(text, 1), ' ');
     for (uint32_t i = 0; !starts(text, pair ? "]" : "}"); i++) {
         kv_slice name = {0};
         const size_t size = pair || take_name(&text, &name) ? value_size(text) : 0;
-        const enum rows_column column = pair ? (enum rows_column)i : rows_column_of(rows, name);
         if (size == 0 || starts(text, ",]}")) {
             return NOT_JSON;
         }
+        const enum rows_column column = pair ? (enum rows_column)i : column_of_field(rows, name);
         if (pair ? i > ROWS_COLUMN_VALUE : column < ROWS_COLUMNS && ret[column].size > 0) {
             return pair ? "an array must have only a key and a value" : "it has a field twice";
         }
-        if (column == ROWS_COLUMNS) {
-            rows_check_ignored(rows, name);
-        }
         ret[column] = kv_slice_of(text.data, size);
-        text = skip(after(text, size), ' ');
+        text = skip(rows_after(text, size), ' ');
         if (!starts(text, pair ? ",]" : ",}")) {
             return NOT_JSON;
         }
-        text = starts(text, ",") ? skip(after(text, 1), ' ') : text;
+        text = starts(text, ",") ? skip(rows_after(text, 1), ' ') : text;
     }
-    return skip(after(text, 1), ',').size == 0 ? NULL : "more text follows the row on its line";
+    return skip(rows_after(text, 1), ',').size == 0 ? NULL
+                                                    : "more text follows the row on its line";
 }
 
 /* Take the key or the value of a row. */
@@ -187,7 +233,7 @@ static enum rows_found take_part(struct rows *rows, enum rows_column column, kv_
     const bool is_key = column == ROWS_COLUMN_KEY;
     const bool is_base64 = writer == ROWS_WRITER_ETCD || (writer == ROWS_WRITER_CONSUL && !is_key);
     struct kv_buffer *bytes = is_key ? &rows->row.key : &rows->row.value;
-    const bool is_null = is_named(value, "null");
+    const bool is_null = is_literal(value, "null");
     /* etcd leaves an empty value out, and Consul may write it as null. */
     if (!is_key && (writer == ROWS_WRITER_ETCD ? value.size == 0 : is_base64 && is_null)) {
         return ROWS_ROW;
@@ -211,11 +257,58 @@ static enum rows_found take_part(struct rows *rows, enum rows_column column, kv_
 static void check_flags(struct rows *rows, kv_slice row)
 {
     const kv_slice flags = field_of(row, "flags");
-    if (flags.size > 0 && !is_named(flags, "0")) {
-        rows->told_of_flags = true;
-        rows_warn(rows, "Consul's flags are not imported; the first are on line %" PRIu64,
-                  rows->row.line);
+    if (flags.size > 0 && !is_literal(flags, "0")) {
+        rows_warn_once(rows, ROWS_DOUBT_FLAGS,
+                       "Consul's flags are not imported; the first are on line %" PRIu64,
+                       rows->row.line);
     }
+}
+
+static void warn_of_column_options(struct rows *rows, const char *what)
+{
+    if (rows->key_column != NULL || rows->value_column != NULL) {
+        rows_warn_once(rows, ROWS_DOUBT_COLUMN_OPTIONS,
+                       "--key-column and --value-column are ignored: they do not apply to %s",
+                       what);
+    }
+}
+
+/* Warn if the row that was just taken from this text may have been meant otherwise. */
+static void check_meaning(struct rows *rows, kv_slice text, kv_slice key)
+{
+    const bool options_agree = (rows->key_column == NULL || strcmp(rows->key_column, "1") == 0) &&
+                               (rows->value_column == NULL || strcmp(rows->value_column, "2") == 0);
+    if (starts(text, "[") && !options_agree) {
+        warn_of_column_options(rows, "JSON pairs, which are read as [key, value]");
+    }
+    if (starts(text, "[") && rows_resembles_header(rows)) {
+        rows_warn_of_header(rows);
+    }
+    if (starts(key, "[{") && kv_slice_equal(key, kv_buffer_slice(&rows->row.key))) {
+        rows_warn_once(rows, ROWS_DOUBT_NESTED_KEY,
+                       "the key on line %" PRIu64
+                       " is a JSON array or object, and is taken as text; if it holds rows, write "
+                       "each on its own line",
+                       rows->row.line);
+    }
+}
+
+/* Name the cause if a field is missing because of the character set or the options. */
+static enum rows_found explain_missing(struct rows *rows, kv_slice text, enum rows_column column)
+{
+    const char *name = rows->names[column];
+    const char *advice = rows_charset_advice(rows, text);
+    if (starts(text, "[")) {
+        return rows_say(rows, ROWS_BAD_ROW, "an array must have a key and a value");
+    }
+    if (name[strspn(name, "0123456789")] == '\0') {
+        advice = "the fields of a JSON object are chosen by name, not by number";
+    } else if (rows_column_of(rows, kv_slice_of_text(name)) != column) {
+        advice = "--key-column and --value-column must name different fields";
+    }
+    return advice == NULL
+               ? ROWS_BAD_ROW
+               : rows_say(rows, ROWS_BAD_ROW, "its \"%.40s\" is missing; %s", name, advice);
 }
 
 static enum rows_found take_row(struct rows *rows, kv_slice text)
@@ -227,13 +320,16 @@ static enum rows_found take_row(struct rows *rows, kv_slice text)
     }
     rows->json.lacks_values &= values[ROWS_COLUMN_VALUE].size == 0;
     rows->row.value_in_doubt = rows->json.lacks_values;
-    enum rows_found found = take_part(rows, ROWS_COLUMN_KEY, values[ROWS_COLUMN_KEY]);
-    if (found == ROWS_ROW) {
-        found = take_part(rows, ROWS_COLUMN_VALUE, values[ROWS_COLUMN_VALUE]);
+    for (enum rows_column column = ROWS_COLUMN_KEY; column <= ROWS_COLUMN_VALUE; column++) {
+        if (take_part(rows, column, values[column]) != ROWS_ROW) {
+            return values[column].size == 0 ? explain_missing(rows, text, column) : ROWS_BAD_ROW;
+        }
     }
-    if (rows->json.writer == ROWS_WRITER_CONSUL && !rows->told_of_flags) {
+    check_meaning(rows, text, values[ROWS_COLUMN_KEY]);
+    if (rows->json.writer == ROWS_WRITER_CONSUL && !rows->told[ROWS_DOUBT_FLAGS]) {
         check_flags(rows, text);
     }
+    enum rows_found found = ROWS_ROW;
     for (enum rows_column column = ROWS_COLUMN_TTL;
          column <= ROWS_COLUMN_LEASE && found == ROWS_ROW; column++) {
         const kv_slice value = values[column];
@@ -260,6 +356,8 @@ static kv_slice pass_space(struct rows *rows)
     const kv_slice rest = skip(rows_rest(rows), ',');
     if (rest.size > 0 || rows->ended) {
         pass_to(rows, rest);
+    } else if (rows_rest(rows).size > 0) {
+        rows_pass(rows, rows_rest(rows).size - 1);
     }
     return rest;
 }
@@ -276,6 +374,19 @@ static enum rows_found next_line(struct rows *rows)
     }
     rows->at += size;
     return take_row(rows, kv_slice_of(text.data, size));
+}
+
+static bool skips_byte(const struct rows *rows, struct rows_skip *skip, uint8_t byte)
+{
+    if (rows->json.shape == ROWS_SHAPE_LINES) {
+        return byte != '\n' && byte != '\r';
+    }
+    if (!skip->is_open && (skip->json.depth_max > 0 || byte == ',' || byte == ']' || byte == '}')) {
+        return false;
+    }
+    format_json_scan_byte(&skip->json, byte);
+    skip->is_open = skip->json.depth > 0 || skip->json.place != FORMAT_JSON_OUTSIDE;
+    return true;
 }
 
 static enum rows_found cut_short(struct rows *rows)
@@ -299,11 +410,17 @@ static enum rows_found next_etcd_field(struct rows *rows, kv_slice text)
     }
     rows->json.depth += opens;
     rows->json.had_rows |= opens;
-    pass_to(rows, after(text, size));
+    pass_to(rows, rows_after(text, size));
     const bool counts = is_named(name, "count") && starts(skip(text, '"'), "123456789");
     const bool is_known = is_named(name, "header") || is_named(name, "kvs") ||
                           is_named(name, "more") || is_named(name, "count");
     rows->json.lists_other |= counts || (!is_known && starts(text, "[{"));
+    if (!is_known) {
+        rows_warn_once(rows, ROWS_DOUBT_ETCD_FIELD,
+                       "it is read as etcd's answers, so a field outside \"kvs\" on line %" PRIu64
+                       " is ignored; import other rows from a file of their own",
+                       rows->line);
+    }
     return is_named(name, "more") && starts(text, "t")
                ? rows_say(rows, ROWS_BAD_FILE,
                           "etcd has more keys than this; run etcdctl without --limit")
@@ -380,7 +497,7 @@ static enum rows_found next_field(struct rows *rows)
     }
     rows->row.item = ++rows->json.items;
     rows_pass(rows, rows_rest(rows).size - text.size);
-    if (is_named(value, "null")) {
+    if (is_literal(value, "null")) {
         return rows_say(rows, ROWS_BAD_ROW, "its value is null; write \"\" for an empty one");
     }
     const enum rows_found found =
@@ -390,10 +507,10 @@ static enum rows_found next_field(struct rows *rows)
 
 /* ---- What the head of the file shows ---- */
 
-bool rows_is_json(const struct rows *rows)
+bool rows_is_json(kv_slice text)
 {
-    const kv_slice text = skip(rows_rest(rows), ' ');
-    const kv_slice second = text.size == 0 ? text : skip(after(text, 1), ' ');
+    text = skip(text, ' ');
+    const kv_slice second = text.size == 0 ? text : skip(rows_after(text, 1), ' ');
     return (starts(text, "{") && starts(second, "\"}")) ||
            (starts(text, "[") && starts(second, "{[]\""));
 }
@@ -402,13 +519,14 @@ bool rows_is_json(const struct rows *rows)
 static bool is_etcd_answer(kv_slice text)
 {
     kv_slice name = {0};
-    for (text = skip(after(text, 1), ','); take_name(&text, &name) && !is_named(name, "key");) {
+    for (text = skip(rows_after(text, 1), ',');
+         take_name(&text, &name) && !is_named(name, "key");) {
         const size_t size = value_size(text);
         if ((is_named(name, "kvs") && starts(text, "[")) ||
             (is_named(name, "header") && memmem(text.data, size, "\"cluster_id\"", 12) != NULL)) {
             return true;
         }
-        text = skip(after(text, size), ',');
+        text = skip(rows_after(text, size), ',');
     }
     return false;
 }
@@ -433,7 +551,7 @@ static bool has_consul_fields(kv_slice row)
 {
     kv_slice name, value;
     bool exported = true;
-    for (kv_slice text = after(row, 1); take_field(&text, &name, &value);) {
+    for (kv_slice text = rows_after(row, 1); take_field(&text, &name, &value);) {
         exported = exported &&
                    (is_named(name, "key") || is_named(name, "flags") || is_named(name, "value") ||
                     is_named(name, "namespace") || is_named(name, "partition"));
@@ -451,18 +569,18 @@ static void survey_row(kv_slice row, struct survey *survey)
     survey->with_value += value.size > 0;
     survey->of_etcd +=
         has_revision && is_base64(field_of(row, "key")) && (value.size == 0 || is_base64(value));
-    survey->of_consul += has_consul_fields(row) && (is_named(value, "null") || is_base64(value));
+    survey->of_consul += has_consul_fields(row) && (is_literal(value, "null") || is_base64(value));
 }
 
 /* Look at the objects that follow each other in the text, or in the array that it begins with. */
 static struct survey survey_rows(kv_slice text)
 {
     struct survey survey = {0};
-    text = skip(starts(text, "[") ? after(text, 1) : text, ',');
+    text = skip(starts(text, "[") ? rows_after(text, 1) : text, ',');
     while (starts(text, "{") && value_size(text) > 0) {
         const size_t size = value_size(text);
         survey_row(kv_slice_of(text.data, size), &survey);
-        text = skip(after(text, size), ',');
+        text = skip(rows_after(text, size), ',');
     }
     return survey;
 }
@@ -471,8 +589,8 @@ static struct survey survey_rows(kv_slice text)
 static kv_slice find_kvs(kv_slice answer)
 {
     kv_slice name = {0};
-    for (kv_slice text = skip(after(answer, 1), ','); take_name(&text, &name);
-         text = skip(after(text, value_size(text)), ',')) {
+    for (kv_slice text = skip(rows_after(answer, 1), ','); take_name(&text, &name);
+         text = skip(rows_after(text, value_size(text)), ',')) {
         if (is_named(name, "kvs")) {
             return text;
         }
@@ -512,6 +630,12 @@ static void choose_writer(struct rows *rows, kv_slice text)
     } else if (all_etcd || all_consul) {
         guess_writer(rows, all_etcd ? ROWS_WRITER_ETCD : ROWS_WRITER_CONSUL);
     }
+    if (is_answer && !rows_has_format(rows, "etcd") && survey.rows > 0 && survey.of_etcd == 0 &&
+        field_of(text, "header").size == 0) {
+        rows_warn(rows,
+                  "\"kvs\" is taken for rows of etcd, so they are decoded from base64; --format "
+                  "etcd confirms that; to store them as they are, import the output of: jq .kvs");
+    }
     /* etcd leaves an empty value out, so such rows look like those of --keys-only. */
     if (rows->json.writer == ROWS_WRITER_ETCD && survey.rows > 0 && survey.with_value == 0) {
         rows->json.lacks_values = true;
@@ -524,11 +648,11 @@ static void choose_writer(struct rows *rows, kv_slice text)
 static bool lacks_row_fields(kv_slice object)
 {
     kv_slice name, value;
-    kv_slice text = after(object, 1);
+    kv_slice text = rows_after(object, 1);
     for (bool whole = true; whole;) {
         name = kv_slice_of("", 0);
         whole = take_field(&text, &name, &value);
-        if (rows_is_named(name, "key") || rows_is_named(name, "value")) {
+        if (is_named_in_any_case(name, "key") || is_named_in_any_case(name, "value")) {
             return false;
         }
     }
@@ -539,9 +663,9 @@ static bool lacks_row_fields(kv_slice object)
 static enum rows_found check_not_wrapper(struct rows *rows, kv_slice object)
 {
     kv_slice name = {0};
-    for (kv_slice text = skip(after(object, 1), ','); take_name(&text, &name);
-         text = skip(after(text, value_size(text)), ',')) {
-        if (starts(text, "[") && starts(skip(after(text, 1), ' '), "[{")) {
+    for (kv_slice text = skip(rows_after(object, 1), ','); take_name(&text, &name);
+         text = skip(rows_after(text, value_size(text)), ',')) {
+        if (starts(text, "[") && starts(skip(rows_after(text, 1), ' '), "[{")) {
             return rows_say(
                 rows, ROWS_BAD_FILE,
                 "its field \"%.*s\" may hold the rows; if so, import only that field, "
@@ -567,7 +691,7 @@ static enum rows_found detect_object(struct rows *rows)
     }
     text = skip(rows_rest(rows), ' ');
     const size_t size = value_size(text);
-    const bool is_alone = size == 0 ? !rows->ended : skip(after(text, size), ' ').size == 0;
+    const bool is_alone = size == 0 ? !rows->ended : skip(rows_after(text, size), ' ').size == 0;
     const bool is_one_row = size > 0 && !lacks_row_fields(text);
     if (!is_alone || is_one_row) {
         return ROWS_SKIPPED;
@@ -578,9 +702,9 @@ static enum rows_found detect_object(struct rows *rows)
 
 static enum rows_shape shape_of(const struct rows *rows, kv_slice text)
 {
-    kv_slice second = text.size == 0 ? text : after(text, 1);
+    kv_slice second = text.size == 0 ? text : rows_after(text, 1);
     while (starts(second, " \t")) {
-        second = after(second, 1);
+        second = rows_after(second, 1);
     }
     if (rows_has_format(rows, "object")) {
         return ROWS_SHAPE_OBJECT;
@@ -603,11 +727,14 @@ enum rows_found rows_begin_json(struct rows *rows)
     rows->json.shape = shape_of(rows, text);
     if (rows->json.shape != ROWS_SHAPE_OBJECT) {
         choose_writer(rows, text);
+    } else {
+        warn_of_column_options(rows, "--format object, which takes each field as a key");
     }
     if (rows->json.writer == ROWS_WRITER_ANY && rows->json.shape != ROWS_SHAPE_OBJECT &&
         !rows_has_format(rows, "jsonl")) {
         found = detect_object(rows);
     }
+    rows->skips = skips_byte;
     rows->next = rows->json.shape == ROWS_SHAPE_LINES    ? next_line
                  : rows->json.shape == ROWS_SHAPE_OBJECT ? next_field
                                                          : next_value;

@@ -12,6 +12,8 @@
 #include <unistd.h>
 #include <zlib.h>
 
+#define GZIP_MAGIC "\x1f\x8b"
+
 /* zlib reads the gzip format if this is added to the size of its window. */
 #define GZIP_WINDOW_BITS (MAX_WBITS + 16)
 
@@ -48,14 +50,33 @@ static bool read_piece(struct rows *rows)
     return true;
 }
 
+/* Tapes and block devices pad a file with zeros. */
+static void drop_padding(struct kv_buffer *packed)
+{
+    size_t zeros = 0;
+    while (zeros < packed->size && packed->data[zeros] == 0) {
+        zeros++;
+    }
+    packed->size -= zeros;
+    memmove(packed->data, packed->data + zeros, packed->size);
+}
+
 /* Unpack at most one piece, so that a small file cannot fill the memory. */
 static bool inflate_piece(struct rows *rows)
 {
     struct rows_source *source = &rows->source;
     z_stream *stream = source->gzip;
+    if (source->between_members) {
+        drop_padding(&source->packed);
+    }
     if (source->between_members && source->packed.size == 0) {
         source->ended = source->file_ended;
         return true;
+    }
+    if (source->between_members && source->packed.data[0] != (uint8_t)GZIP_MAGIC[0]) {
+        (void)rows_say(rows, ROWS_BAD_FILE,
+                       "other data follows the gzip data; import joined files one by one");
+        return false;
     }
     kv_buffer_reserve(&source->bytes, ROWS_READ_BYTES);
     stream->next_in = source->packed.data;
@@ -99,12 +120,72 @@ static bool unpack_piece(struct rows *rows)
     return true;
 }
 
+/* ---- The character set ---- */
+
+static bool is_unicode(const char *charset)
+{
+    return strncasecmp(charset, "utf", strlen("utf")) == 0;
+}
+
+static bool contains(kv_slice text, const char *part)
+{
+    return text.size > 0 && memmem(text.data, text.size, part, strlen(part)) != NULL;
+}
+
+/* Whether a piece has characters outside ASCII, and is valid UTF-8 up to the last ASCII byte. */
+static bool looks_like_utf8(kv_slice piece, bool is_last)
+{
+    while (!is_last && piece.size > 0 && piece.data[piece.size - 1] >= 0x80) {
+        piece.size--;
+    }
+    return !rows_is_ascii(piece) && rows_is_utf8(piece);
+}
+
+/* U+0080 to U+009F. Windows has letters and signs where ISO 8859 has these. */
+static bool has_c1_controls(kv_slice text)
+{
+    for (size_t i = 1; i < text.size; i++) {
+        if (text.data[i - 1] == 0xc2 && text.data[i] < 0xa0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Warn if --charset seems wrong for these bytes, which have become this text. */
+static void check_charset(struct rows *rows, kv_slice bytes, kv_slice text)
+{
+    if (looks_like_utf8(bytes, rows->source.ended) || contains(bytes, "\n\xef\xbb\xbf")) {
+        rows_warn_once(rows, ROWS_DOUBT_CHARSET,
+                       "all or part of it looks like UTF-8, but is read as %.40s; leave --charset "
+                       "out if its characters are stored wrongly",
+                       rows->charset);
+    } else if (rows->source.lacks_backslash &&
+               (contains(text, "\u00a5") || contains(text, "\u203e") || contains(text, "\u20a9"))) {
+        rows_warn_once(rows, ROWS_DOUBT_CHARSET,
+                       "%.40s turns a backslash into a yen or won sign, and may turn a tilde into "
+                       "an overline; for Japanese text, --charset CP932 keeps both",
+                       rows->charset);
+    } else if (has_c1_controls(text)) {
+        rows_warn_once(rows, ROWS_DOUBT_CHARSET,
+                       "read as %.40s, it has control characters; it may need a --charset of "
+                       "Windows, such as windows-1252",
+                       rows->charset);
+    }
+}
+
 static void convert(struct rows *rows)
 {
+    const size_t before = rows->text.size;
     struct rows_source *source = &rows->source;
     rows->broken = !kvctl_input_take(&rows->input, kv_buffer_slice(&source->bytes), source->ended,
                                      &rows->text);
     rows->ended = source->ended && !rows->broken;
+    if (rows->charset != NULL && rows->input.encoding == rows->charset &&
+        !is_unicode(rows->charset)) {
+        check_charset(rows, kv_buffer_slice(&source->bytes),
+                      rows_after(kv_buffer_slice(&rows->text), before));
+    }
     kv_buffer_clear(&source->bytes);
 }
 
@@ -165,7 +246,7 @@ static const char *binary_kind(kv_slice head)
         KIND(0, "\0KVBINC", "this is an incremental backup; use 'kvctl restore'"),
         KIND(0, "PK\3\4", "this is a workbook or a zip archive; save it as CSV, or unpack it"),
         KIND(0, "\xd0\xcf\x11\xe0", "this is an Excel workbook; save it as CSV"),
-        KIND(0, "\x1f\x8b", "this is compressed twice; use: zcat FILE | kvctl import -"),
+        KIND(0, GZIP_MAGIC, "this is compressed twice; use: zcat FILE | kvctl import -"),
         KIND(0, "\3757zXZ\0", "this is compressed with xz; use: xzcat FILE | kvctl import -"),
         KIND(4, "1AY&SY", "this is compressed with bzip2; use: bzcat FILE | kvctl import -"),
         KIND(0, "\x28\xb5\x2f\xfd",
@@ -201,7 +282,7 @@ static bool read_head(struct rows *rows)
     while (good && source->packed.size < 2 && !source->file_ended) {
         good = read_piece(rows);
     }
-    if (good && HAS_AT(kv_buffer_slice(&source->packed), 0, "\x1f\x8b")) {
+    if (good && HAS_AT(kv_buffer_slice(&source->packed), 0, GZIP_MAGIC)) {
         source->gzip = kv_alloc_zero(1, sizeof *source->gzip);
         if (inflateInit2(source->gzip, GZIP_WINDOW_BITS) != Z_OK) {
             (void)rows_say(rows, ROWS_BAD_FILE, "cannot unpack the file: out of memory");
@@ -214,17 +295,16 @@ static bool read_head(struct rows *rows)
     return good;
 }
 
-/* Whether the head has characters outside ASCII, and is valid UTF-8 up to the last ASCII byte. */
-static bool looks_like_utf8(kv_slice head)
+static bool lacks_backslash(const char *charset)
 {
-    bool ascii = true;
-    while (head.size > 0 && head.data[head.size - 1] >= 0x80) {
-        head.size--;
-    }
-    for (size_t i = 0; i < head.size; i++) {
-        ascii = ascii && head.data[i] < 0x80;
-    }
-    return !ascii && rows_is_utf8(head);
+    struct kvctl_input probe = {0};
+    struct kv_buffer text = {0};
+    const bool converted = kvctl_input_assume(&probe, charset) &&
+                           kvctl_input_take(&probe, kv_slice_of_text("\\"), /* last */ true, &text);
+    const bool lacks = converted && text.size > 1;
+    kv_buffer_close(&text);
+    kvctl_input_close(&probe);
+    return lacks;
 }
 
 /* A byte order mark says more about a file than the option does. */
@@ -232,9 +312,8 @@ static bool apply_charset(struct rows *rows, kv_slice head)
 {
     const bool has_mark = HAS_AT(head, 0, "\xef\xbb\xbf") || HAS_AT(head, 0, "\xff\xfe") ||
                           HAS_AT(head, 0, "\xfe\xff");
-    const bool is_unicode = strncasecmp(rows->charset, "utf", strlen("utf")) == 0;
     if (has_mark) {
-        if (!is_unicode) {
+        if (!is_unicode(rows->charset)) {
             rows_warn(rows,
                       "its byte order mark shows that it is Unicode, so --charset is ignored");
         }
@@ -247,12 +326,7 @@ static bool apply_charset(struct rows *rows, kv_slice head)
                        rows->charset);
         return false;
     }
-    if (!is_unicode && looks_like_utf8(head)) {
-        rows_warn(rows,
-                  "it looks like UTF-8, but is read as %.40s; leave --charset out if its "
-                  "characters are stored wrongly",
-                  rows->charset);
-    }
+    rows->source.lacks_backslash = lacks_backslash(rows->charset);
     return true;
 }
 
@@ -279,7 +353,8 @@ enum rows_found rows_open_source(struct rows *rows)
     const size_t checked = rows->text.size < TEXT_CHECK_BYTES ? rows->text.size : TEXT_CHECK_BYTES;
     if (memchr(rows->text.data, '\0', checked) != NULL) {
         return rows_say(rows, ROWS_BAD_FILE,
-                        "this is not text; the import reads JSON, CSV and TSV, also in gzip files");
+                        "this is not text, as it has a NUL byte; the import reads JSON, CSV and "
+                        "TSV, also in gzip files");
     }
     rows->at = kvctl_input_mark((const char *)rows->text.data, rows->text.size);
     return ROWS_SKIPPED;

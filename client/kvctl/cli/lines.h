@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* lines: the lines that 'kvctl begin' and the prompt read. Texts are borrowed; one thread only. */
+#ifndef CLIENT_KVCTL_CLI_LINES_H
+#define CLIENT_KVCTL_CLI_LINES_H
+
+#include "multicast/base/bytes.h"
+
+/* Replace *ret with the next line of stdin, without its LF; a NUL follows it. Reading stops as soon
+ * as it has more than `bytes_max`. False: the input has ended. */
+bool kvctl_line_read(size_t bytes_max, struct kv_buffer *ret);
+
+/* Whether stdin already has more than blank lines and comments. It never waits. A file keeps its
+ * position, but bytes of a pipe are consumed. */
+bool kvctl_lines_remain(void);
+
+/* NULL, or a warning that splitting this line as a shell does may change what was meant. */
+const char *kvctl_line_doubt(const char *line);
+
+#endif

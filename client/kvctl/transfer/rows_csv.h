@@ -1,0 +1,66 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* rows_csv: the records of CSV and TSV, for rows_table.c. All texts are borrowed. */
+#ifndef CLIENT_KVCTL_TRANSFER_ROWS_CSV_H
+#define CLIENT_KVCTL_TRANSFER_ROWS_CSV_H
+
+#include "client/kvctl/transfer/rows.h"
+
+#define CSV_SEPARATORS       ",;\t|"
+
+#define CSV_PLAIN_TSV_ADVICE "if the file's quotes are ordinary text, give --format plain-tsv"
+
+/* Of the first line, in a message. */
+#define CSV_SHOWN_BYTES_MAX 60
+
+/* A record that has been split into rows->csv. */
+struct csv_record {
+    size_t size;          /* with its line end */
+    size_t text_size;     /* without */
+    uint32_t count;       /* of cells, up to the last one that is not empty */
+    uint32_t cells;       /* with the empty ones at its end */
+    bool unclosed, stray; /* a quote; text after a closing quote */
+    bool may_hold_rows;   /* a quoted cell of TSV has both a line break and a tab */
+    bool escapes_quotes;  /* a quoted cell has a doubled quote */
+    bool value_quoted;
+    bool quotes_needless;      /* the key or value is in quotes that TSV does not need */
+    uint32_t padded, unpadded; /* cells after a separator, with and without skipped spaces */
+    size_t spaces_dropped;     /* the most that an unquoted key or value has lost */
+    bool spaced_after_value;   /* the cell after the value is unquoted, and begins with a space */
+    uint32_t spaced; /* the first unquoted cell that begins with a space, from 1; 0: none */
+};
+
+/* The start of the first line of the text, for a message. */
+struct csv_shown_line {
+    char text[4 * CSV_SHOWN_BYTES_MAX + 1];
+};
+
+/* A cell of the last record, from 1; empty if there is none. It lasts until the next split. */
+kv_slice csv_cell_of(const struct rows *rows, uint32_t place);
+
+/* The size of the line at the start of the text, without its end. */
+size_t csv_line_text_size(kv_slice text);
+
+/* The size of that line with its end. */
+size_t csv_line_size(kv_slice text);
+
+struct csv_shown_line csv_show_line(kv_slice text);
+
+/* Split the record at the start of the text. False: its end has not been read yet. */
+bool csv_split(struct rows *rows, kv_slice text, struct csv_record *ret);
+
+/* Set the separator and the meaning of quotes. Only TSV comes both with and without quoting. */
+void csv_use_separator(struct rows *rows, char separator);
+
+/* Whether the record that was just split has a key, and a cell for the value. */
+bool csv_has_both_cells(const struct rows *rows, const struct csv_record *record);
+
+/* Make rows->row of the record that was just split and passed. Returns ROWS_ROW or ROWS_BAD_ROW. */
+enum rows_found csv_take_record(struct rows *rows, const struct csv_record *record, kv_slice text);
+
+/* Whether the record has the form of a plain row of 'kvctl export', and so is no header. */
+bool csv_is_exported(const struct rows *rows, const struct csv_record *record);
+
+/* The `skips` of struct rows. */
+bool csv_skips_byte(const struct rows *rows, struct rows_skip *skip, uint8_t byte);
+
+#endif

@@ -1,0 +1,219 @@
+"""Input is taken as it was meant, or a message names the cause. KV_SEEDS=FIRST:END draws other files."""
+import csv
+import gzip
+import io
+import json
+import os
+import random
+import resource
+import subprocess
+
+from rig import PATIENCE_S, Case, kvctl, program
+
+NUMBERS = ("--key-column=1", "--value-column=2")
+MIB = 1 << 20
+LETTERS = {"utf-8": "é键😀", "utf-8-sig": "é键😀", "utf-16": "é键😀", "utf-32": "é键😀",
+           "windows-1251": "Ключ", "windows-1252": "éü", "windows-1258": "ơư", "cp932": "表ソ"}
+
+
+def run(data, *words, **options):
+    data = data.encode() if isinstance(data, str) else data
+    done = subprocess.run([program("kvctl"), *words, "--timeout=30s"], input=data, capture_output=True, **options)
+    return done.returncode, done.stdout.decode(), done.stderr.decode(errors="replace")
+
+
+def limit_memory():
+    with open(program("kvctl"), "rb") as file:
+        sanitized = b"san_init" in file.read()  # A sanitizer reserves terabytes.
+    if not sanitized:
+        resource.setrlimit(resource.RLIMIT_DATA, (200 * MIB, 200 * MIB))
+
+
+class Drawn:
+    """Rows, and a file that holds them. `doubt` is None if it is clean, or else part of the message that it needs."""
+
+    def __init__(self, seed):
+        self.random = random.Random(seed)
+        pick = self.random.choice
+        self.charset = pick(list(LETTERS))
+        self.names = pick([("key", "value"), ("path/name", "x" + LETTERS[self.charset])])
+        self.end = pick(["\n", "\r\n"])
+        self.doubt, self.exact = None, True
+        self.options = [] if self.charset.startswith("utf") else ["--charset", self.charset]
+        parts = [[(f"k{part}{row}{self.text()}", self.text()) for row in range(pick([1, 2, 5]))] for part in range(pick([1, 1, 2, 3]))]
+        self.rows = dict(sum(parts, []))
+        texts = pick([self.table, self.table, self.objects, self.pairs, self.one_object])(parts)
+        texts[-1] = texts[-1].removesuffix(pick(["", self.end]))
+        files = [text.encode(self.charset) for text in texts]
+        if pick([False, True]):
+            files = [gzip.compress(file) + bytes(pick([0, 1, 512])) for file in files]
+        self.data = b"".join(files)
+
+    def text(self):
+        return "".join(self.random.choices("ai07 ,;|\t\n\"'\\/{]" + LETTERS[self.charset], k=self.random.randrange(7)))
+
+    def name_columns(self):
+        if self.names[0] != "key":
+            self.options += ["--key-column", self.names[0], "--value-column", self.names[1]]
+
+    def dump(self, value, **options):
+        text = json.dumps(value, ensure_ascii=self.random.choice([False, True]), **options)
+        text = text.replace("/", self.random.choice(["/", "\\/"])).replace("y", self.random.choice(["y", "\\u0079"]))
+        return (text + "\n").replace("\n", self.end)
+
+    def objects(self, parts):
+        self.name_columns()
+        parts = [[dict(self.random.sample(list(zip(self.names, row)), 2)) for row in part] for part in parts]
+        if self.random.choice([False, True]):
+            return ["".join(map(self.dump, part)) for part in parts]
+        return [self.dump(part, indent=self.random.choice([None, 2])) for part in parts]
+
+    def pairs(self, parts):
+        if self.random.choice([False, True]):
+            self.random.choice(parts).insert(0, ("Key", "Value"))
+            self.rows["Key"] = "Value"
+            self.doubt = "looks like a header"
+        return list(map(self.dump, parts))
+
+    def one_object(self, _):
+        return [self.dump(self.rows, indent=self.random.choice([None, 2]))]
+
+    def table(self, parts):
+        pick = self.random.choice
+        self.name_columns()
+        separator, width = pick(",;\t|"), pick([2, 3])
+        self.options += ["--format=quoted-tsv"] if separator == "\t" else []
+        texts = []
+        for part in parts:
+            if not texts or pick([False, True]):
+                order, quoting = self.random.sample(range(width), width), pick([csv.QUOTE_MINIMAL, csv.QUOTE_ALL])
+                header = (pick([str.lower, str.upper])(self.names[0]), self.names[1])
+            file = io.StringIO()
+            writer = csv.writer(file, delimiter=separator, quoting=quoting, lineterminator=self.end)
+            writer.writerows([(*row, "a, b")[column] for column in order] for row in [header, *part])
+            texts.append(file.getvalue())
+        if len({text.splitlines()[0] for text in texts}) > 1:
+            self.doubt, self.exact = ("is another header", True) if width == 3 else ("looks like a header", False)
+        return texts
+
+
+class Inputs(Case):
+    cluster = ("--nodes", 1, "--partitions", 1)
+    listeners = ("redis",)
+
+    def check(self, data, words, rows, cause, code=0, **options):
+        """The command stores these rows, unless they are None. Without a cause it prints no message."""
+        self.assertEqual(run("delete-range '' ''", "txn")[0], 0)
+        status, out, err = run(data, *words, **options)
+        self.assertEqual(status, code, err)
+        if cause is None:
+            self.assertEqual(err, "")
+        else:
+            self.assertIn(cause, err)
+        if rows is not None:
+            self.assertEqual(dict(json.loads(kvctl("scan", "-o", "json", "--timeout=30s"))["result"]), rows)
+        return out
+
+    def test_a_drawn_file_gives_its_rows_or_names_the_cause(self):
+        for seed in range(*map(int, os.environ.get("KV_SEEDS", "0:100").split(":"))):
+            drawn = Drawn(seed)
+            with self.subTest(seed=seed, options=drawn.options):
+                # If columns change places unnoticed, an empty value becomes a key, and is refused.
+                code = 0 if drawn.exact else min(1, run(drawn.data, "import", "-", "--dry-run", *drawn.options)[0])
+                self.check(drawn.data, ["import", "-", *drawn.options], drawn.rows if drawn.exact else None, drawn.doubt, code)
+
+    def test_a_doubtful_file_is_stored_with_a_warning(self):
+        for data, rows, cause, *options in [
+            ('[["red","a"]]', {"red": "a"}, "do not apply", "--key-column=2", "--value-column=1"),
+            ('{"a":"1"}', {"a": "1"}, "do not apply", "--format=object", "--key-column=a"),
+            ('{"kvs":[]}\n{"key":"a","value":"1"}', {}, 'outside "kvs"'),
+            ('{"kvs":[{"key":"YQ==","value":"MQ=="}]}', {"a": "1"}, "decoded from base64"),
+            ('["a","1"]\n[["b",2],["c",3]]', {"a": "1", '["b",2]': '["c",3]'}, "taken as text"),
+            ("key,value,ttl_ms,expires_at_ms\na,1,1,4102444800000", {"a": "1"}, "more than one expiry"),
+            ("sep=;\na,1", {"a": "1"}, "sep= is ignored", "--format=comma", *NUMBERS),
+            ('key,value\n"Key","Value"', {"Key": "Value"}, "line 2 looks like a header"),
+            ("key,value\nid,name", {"id": "name"}, "line 2 looks like a header"),
+            ("a,1,x\nnote,Value,Key", {"a": "1", "note": "Value"}, "line 2 looks like a header", *NUMBERS),
+            ("sep=;\nkey;value\n" * 2, {"sep=": ""}, "line 3 looks like a header"),
+            ("Title,\nkey,value\na,1\n" * 2, {"Title": "", "a": "1"}, "any title above it"),
+            ("key,value, note\na,  x,y", {"a": "x"}, "spaces at the start"),
+            ("key, value\na,1\nb, 2", {"a": "1", "b": "2"}, "spaces at the start"),
+            ('key\tvalue\na\t"x"', {"a": "x"}, "plain-tsv"),
+            ("key,value\na,C:\\x", {"a": "C:¥x"}, "CP932", "--charset=shift_jis"),
+            (b"key,value\na,\x80", {"a": "\x80"}, "windows-1252", "--charset=latin1"),
+            ("key,value\na,é", {"a": "Ã©"}, "looks like UTF-8", "--charset=latin1"),
+            ('{"key":"a","flags":0,"value":"MQ=="}', {"a": "1"}, "--format json stores them as they are"),
+            ('{"key":"a","flags":0,"value":"MQ=="}', {"a": "MQ=="}, "stay in base64", "--format=json"),
+        ]:
+            with self.subTest(data):
+                self.check(data, ["import", "-", *options], rows, cause)
+
+    def test_a_clean_file_gets_no_warning(self):
+        for data, rows, *options in [
+            ("key, value\na, 1", {"a": "1"}),
+            ('[["a","1"]]', {"a": "1"}, *NUMBERS),
+            ("key,value\na,Hanoi", {"a": "Hanoi"}, "--charset=windows-1258"),
+            ("key,value\na,表".encode("shift_jis"), {"a": "表"}, "--charset=shift_jis"),
+            ("key,2024\na,1", {"a": "1"}, "--value-column=2024"),
+            ('{"\\ufeffkey":"a","value":"1"}', {"a": "1"}),
+            ('key,value,ttl_ms,expires_at_ms,lease,kv_escape\n"key","value",,,,', {"key": "value"}),
+        ]:
+            with self.subTest(data):
+                self.check(data, ["import", "-", *options], rows, None)
+
+    def test_a_refusal_names_the_real_cause(self):
+        for data, code, cause, *options in [
+            ("Ключ;value\na;1".encode("cp1251"), 2, "--charset", "--key-column=Ключ"),
+            ('{"Ключ":"a","value":1}'.encode("cp1251"), 1, "--charset", "--key-column=Ключ"),
+            ('// rows\n{"key":"a","value":"1"}', 2, "JSON below other text"),
+            ("key:value\na:1", 2, "separator ':'"),
+            ("key;value\na;1", 2, "separator ';'", "--format=comma"),
+            ("key,value\nkey;value\na;1", 1, "the separator changes"),
+            ("key,value\na,1", 2, "different columns", "--value-column=key"),
+            ('{"key":"a","value":"1"}', 2, "looks like JSON", "--format=csv"),
+            ('{"key":"a","value":"1"}', 1, "not by number", *NUMBERS),
+            (gzip.compress(b"key,value\n") + b"a,1", 2, "other data follows"),
+            ('key,value\na,"' + "x\n" * 9 * MIB, 2, "quote not closed"),
+        ]:
+            with self.subTest(data[:40]):
+                self.check(data, ["import", "-", *options], {}, cause, code)
+
+    def test_an_oversized_row_is_refused_and_the_rest_is_imported(self):
+        tree = '{"x":[' + "[1,2]," * 1200000 + "0]}"
+        text = '"' + 'a long text, with ]} and \\"' * 700000 + '"'
+        cases = [(form, value) for value in (tree, text) for form in (
+            '["a",1]\n{"key":"b","value":%s}\n["c",3]', '[["a",1],["b",%s],["c",3]]', '{"a":1,"b":%s,"c":3}')]
+        cases += [("key,value\na,1\nb,%s\nc,3", cell) for cell in ("," * 17 * MIB, '"' + 'some key,some ""text""\n' * MIB + '"')]
+        for form, value in cases:
+            with self.subTest(form=form, value=value[:20]):
+                self.check(form % value, ["import", "-"], {"a": "1", "c": "3"}, "at most", 1, preexec_fn=limit_memory)
+
+    def test_pipe_refuses_only_the_lines_that_it_cannot_execute(self):
+        pairs = "[" + '["a","1"],' * 1400000 + '["a","1"]]'
+        steps = [["cas", {"hex": "%04x" % (0x6100 + i)}, {"hex": "00"}, {"hex": "01"}] for i in range(16384)]
+        lines = ['{"op":"mput","pairs":%s,"id":1}' % pairs, '{"id":2,"note":%s,"op":"put","key":"b","value":"2"}' % pairs,
+                 json.dumps({"id": 3, "op": "txn", "ops": steps}), pairs]
+        out = self.check("\n".join(lines), ["pipe"], {"b": "2"}, "at most 16384 keys", preexec_fn=limit_memory)
+        self.assertEqual({answer["id"]: answer.get("error") for answer in map(json.loads, out.splitlines())},
+                         {1: "BAD_REQUEST", 2: None, 3: "NOT_FOUND", None: "BAD_REQUEST"})
+
+    def test_begin_names_what_it_does_not_use(self):
+        self.check("put a 1\nabort\nput b 2\ncommit\n", ["begin"], {}, "remaining lines were not run")
+        self.check("put a 1\ncommit\n# next\nput b 2", ["begin"], {"a": "1"}, "remaining lines were not run")
+        self.check("put a 'C:\\x'\r\ncommit\r\n\r\n# done\r\n", ["begin"], {"a": "C:\\x"}, None)
+        self.check("put a C:\\x\ncommit", ["begin"], {"a": "C:x"}, "backslash")
+        self.check('put a {"b":1}\ncommit', ["begin"], {"a": "{b:1}"}, "quotes within JSON")
+        self.check("put a 1\rcommit\r", ["begin"], {}, "CR alone", 2)
+        self.check("put a " + "x" * 17 * MIB, ["begin"], {}, "a line can have at most", 8)
+
+    def test_begin_does_not_wait_for_input_after_its_end(self):
+        with subprocess.Popen([program("kvctl"), "begin", "--timeout=30s"], stdin=subprocess.PIPE, bufsize=0) as process:
+            process.stdin.write(b"abort\n")
+            self.assertEqual(process.wait(PATIENCE_S), 0)
+
+    def test_a_number_that_a_comment_hides_is_named(self):
+        self.check("incr a #5", ["txn"], {"a": "1"}, "line 1: # starts a comment")
+        self.check("incr a # 5 times a day\nincr a #visits", ["txn"], {"a": "2"}, None)
+
+    def test_an_unused_prefix_is_named(self):
+        self.check("", ["export", "--prefix=a", "--prefix=b"], None, "only the last --prefix")
