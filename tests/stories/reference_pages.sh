@@ -31,6 +31,8 @@ metrics() {
         function flush() { if (name) print "| `" name "` | " type " | " labels " | " help " |" }
         $2 == "HELP" { flush(); name = $3; labels = ""; help = $0; sub(/^# HELP [^ ]+ /, "", help) }
         $2 == "TYPE" { type = $4 }
+        # A single node has no peers, and so no samples that would show this label.
+        $2 == "TYPE" && name ~ /^kv_(peer|catch_up)_/ { labels = "peer" }
         !/^#/ && labels == "" {
             for (rest = $0; match(rest, /[a-z_]+="/); rest = substr(rest, RSTART + RLENGTH)) {
                 label = substr(rest, RSTART, RLENGTH - 2)
