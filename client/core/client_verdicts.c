@@ -27,19 +27,19 @@ bool client_verdict_is_final(enum wire_verdict verdict)
     case WIRE_VERDICT_TIMED_OUT:
     case WIRE_VERDICT_FAILED:
     case WIRE_VERDICT_TOO_OLD:
+    case WIRE_VERDICT_UNSUPPORTED:
         return true;
     case WIRE_VERDICT_STALE:
     case WIRE_VERDICT_PINNED:
     case WIRE_VERDICT_DEFERRED:
     case WIRE_VERDICT_REFUSED:
     case WIRE_VERDICT_SESSION_UNKNOWN:
-    case WIRE_VERDICT_UNSUPPORTED:
         return false;
     }
     KV_UNREACHABLE();
 }
 
-/* A verdict on the message as a whole, which no key can have. */
+/* A verdict on the message as a whole. */
 static bool client_verdict_is_of_message(enum wire_verdict verdict)
 {
     return verdict == WIRE_VERDICT_REFUSED || verdict == WIRE_VERDICT_SESSION_UNKNOWN ||
@@ -102,7 +102,10 @@ static enum client_sense client_make_sense(struct wire_answer *answer,
         answer->places[0].verdict = answer->verdict;
     }
     for (uint32_t i = 0; i < answer->place_count; i++) {
-        if (client_verdict_is_of_message(answer->places[i].verdict)) {
+        const enum wire_verdict verdict = answer->places[i].verdict;
+        const bool stays =
+            verdict == WIRE_VERDICT_UNSUPPORTED && wire_command_has_token(command); /* [L6] */
+        if (client_verdict_is_of_message(verdict) && !stays) {
             return CLIENT_SENSE_NONE;
         }
     }

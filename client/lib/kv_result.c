@@ -91,7 +91,9 @@ static void kv_make_places(kv_client *client, const struct kv_call *call,
     for (uint32_t i = 0; i < answer->place_count; i++) {
         const uint32_t at = call->place_of == NULL ? i : call->place_of[i];
         const struct wire_place *place = &answer->places[at];
-        places[i] = (kv_place){.status = kv_status_of_verdict(place->verdict),
+        places[i] = (kv_place){.status = place->verdict == WIRE_VERDICT_UNSUPPORTED
+                                             ? KV_REFUSED
+                                             : kv_status_of_verdict(place->verdict),
                                .partition = place->group.value,
                                .version = place->version.clock.value};
     }

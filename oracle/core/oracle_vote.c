@@ -158,7 +158,9 @@ static enum wire_verdict keep_held_places(const struct wire_command *command,
     for (uint32_t i = 0; i < ret->place_count; i++) {
         if (ret->places[i].verdict == WIRE_VERDICT_STALE) {
             ret->places[i] =
-                (struct wire_place){.key = ret->places[i].key, .verdict = WIRE_VERDICT_LOCK_LOST};
+                (struct wire_place){.key = ret->places[i].key,
+                                    .verdict = command->refuses_moved ? WIRE_VERDICT_UNSUPPORTED
+                                                                      : WIRE_VERDICT_LOCK_LOST};
         }
     }
     ret->verdict = ret->verdict == WIRE_VERDICT_STALE ? WIRE_VERDICT_LOCK_LOST : ret->verdict;

@@ -134,13 +134,15 @@ static void note_use(struct kv_machine *machine)
     }
 }
 
-/* [R9] Also if no row arrives: a key that is absent may just have been deleted elsewhere. */
+/* [R9] Also if no row arrives: a key that is absent may just have been deleted elsewhere. The end
+ * of a lock counts too, because only then may others see what was written under it. */
 static void note_move(struct kv_machine *machine)
 {
     const enum wire_op op = machine->command.op;
     const bool moves =
         machine->command.target.value != 0 || op == WIRE_OP_HANDOVER || op == WIRE_OP_TAGS;
-    if (moves && kv_timestamp_compare(machine->context.timestamp, machine->moved_at) > 0) {
+    if ((moves || op == WIRE_OP_REVOKE) &&
+        kv_timestamp_compare(machine->context.timestamp, machine->moved_at) > 0) {
         machine->moved_at = machine->context.timestamp;
     }
 }

@@ -29,3 +29,7 @@ mutate(partition/kv/kv_read.c
 mutate(partition/kv/kv_read.c
   "machine->moved_at = machine->context.latest;"
   "if (!PLANTED(LOADED_MOVE)) { @OLD@ }")
+
+mutate(partition/kv/kv_machine.c
+  "moves || op == WIRE_OP_REVOKE"
+  "moves || (op == WIRE_OP_REVOKE && !PLANTED(RELEASE) && !PLANTED(LOCK_WAITER))")

@@ -6,7 +6,7 @@
 enum mget_bug {
     MGET_NO_BUG,
     MGET_CURSOR,      /* `finished` is the cursor */
-    MGET_LOCK_WAITER, /* it skips a write that waits for a lock */
+    MGET_LOCK_WAITER, /* it skips a write that waits for a lock; with RELEASE, or that hides it */
     MGET_PASSED,      /* it skips a write that the first unfinished one has passed */
     MGET_VERSION,     /* from here on: `changed` ignores this */
     MGET_DELETE,
@@ -14,6 +14,7 @@ enum mget_bug {
     MGET_MOVE,
     MGET_MIGRATION,
     MGET_TAGS,
+    MGET_RELEASE,
     MGET_LOADED_REMOVAL,
     MGET_LOADED_MOVE
 };

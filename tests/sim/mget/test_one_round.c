@@ -67,6 +67,17 @@ static kv_slice a_write_awaits_a_lock(struct together *together)
     return HERE;
 }
 
+static kv_slice a_write_is_still_locked(struct together *together)
+{
+    const kv_timestamp token = order_lock(together, next_id(), HERE, 1);
+    run_for(together, SHORT_US);
+    order_under(together, next_id(), token, HERE, 1, "new");
+    run_for(together, SHORT_US);
+    begin(together);
+    order_about(together, next_id(), WIRE_OP_UNLOCK, token);
+    return HERE;
+}
+
 static kv_slice a_write_has_been_passed(struct together *together)
 {
     order_put_two(together, next_id(), HERE, 1, THERE, 2, "new");
@@ -213,6 +224,12 @@ static void an_unchanged_key_needs_one_round(void **state)
     assert_false(needs_second_round((struct history){only_other_keys_change, MGET_NO_BUG}));
 }
 
+static void a_lock_waiter_holds_finished_back_by_itself(void **state)
+{
+    (void)state;
+    assert_true(needs_second_round((struct history){a_write_awaits_a_lock, MGET_RELEASE}));
+}
+
 #define HISTORY(run, bug)                                                                          \
     ((struct CMUnitTest){.name = #run,                                                             \
                          .test_func = only_the_bug_hides_the_change,                               \
@@ -223,6 +240,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         HISTORY(a_write_awaits_a_vote, MGET_CURSOR),
         HISTORY(a_write_awaits_a_lock, MGET_LOCK_WAITER),
+        HISTORY(a_write_is_still_locked, MGET_RELEASE),
         HISTORY(a_write_has_been_passed, MGET_PASSED),
         HISTORY(a_waiting_write_is_loaded, MGET_CURSOR),
         HISTORY(a_key_is_written, MGET_VERSION),
@@ -234,6 +252,7 @@ int main(void)
         HISTORY(a_key_is_deleted_and_its_tag_takes_effect, MGET_TAGS),
         HISTORY(a_snapshot_lacks_a_deleted_key, MGET_LOADED_REMOVAL),
         HISTORY(a_snapshot_has_a_moved_key, MGET_LOADED_MOVE),
+        cmocka_unit_test(a_lock_waiter_holds_finished_back_by_itself),
         cmocka_unit_test(an_unchanged_key_needs_one_round),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -13,8 +13,10 @@
 #include "tests/sim/node/network.h"
 #include "tests/sim/scale/scale.h"
 
-#define REPLICAS                                     3
-#define NODES_MAX                                    (OS_MACHINES - 2) /* the first and the last machine run clients */
+#define REPLICAS 3
+
+/* The first and the last machine run clients. */
+#define NODES_MAX                                    (OS_MACHINES - 2)
 
 #define USUAL(name, usual, lowest, highest, meaning) (usual),
 struct scale_options scale = {SCALE_OPTIONS(USUAL)};
