@@ -8,9 +8,10 @@
 #include "client/format/input.h"
 #include "client/format/range_answer.h"
 
-/* The size of the rows of one answer, beyond which a scan takes no further page: the answer is held
- * whole. */
-#define SCAN_BYTES_MAX (16 * 1024 * 1024)
+struct scan {
+    struct format_range range;
+    struct kv_buffer from, to;
+};
 
 /* What an answer needs of its request. */
 struct flight {
@@ -18,15 +19,9 @@ struct flight {
     format_landed landed;
     void *context;
     kv_op_code code;
+    bool fenced;
     json_t *id, *ignored;
-    /* A scan with a limit takes as many pages as that needs. */
-    uint32_t rows_left;
-    size_t bytes; /* of its rows so far */
-    bool stale_ok;
-    bool skips_reserved;
-    uint64_t deadline_us;
-    struct kv_buffer to;
-    json_t *pages;
+    struct scan *scan;                   /* NULL: it is none */
     uint32_t continued[KVCTL_TXN_PARTS]; /* as in struct kvctl_txn */
 };
 
@@ -39,6 +34,11 @@ static json_t *answer_of(json_t *id, json_t *ignored, json_t *rest)
     if (ignored != NULL) {
         json_object_set(answer, "ignored", ignored);
     }
+    for (size_t i = 0; i < json_array_size(ignored); i++) {
+        if (strcmp(json_string_value(json_array_get(ignored, i)), "token") == 0) {
+            json_object_set_new(answer, "warning", json_string(KVCTL_TOKEN_WARNING));
+        }
+    }
     return answer;
 }
 
@@ -46,59 +46,31 @@ static void flight_free(struct flight *flight)
 {
     json_decref(flight->id);
     json_decref(flight->ignored);
-    kv_buffer_close(&flight->to);
+    if (flight->scan != NULL) {
+        kv_buffer_close(&flight->scan->from);
+        kv_buffer_close(&flight->scan->to);
+        kv_free(flight->scan);
+    }
     kv_free(flight);
 }
 
-static void on_done(void *context, kv_status status, kv_result *result);
-
-/* Remove the rows that the scan leaves out from the answer to a page. Returns how many stay. */
-static uint32_t remove_reserved(struct flight *flight, const kv_result *page, json_t *answer)
+static struct scan *scan_new(const struct kvctl_operation *operation)
 {
-    json_t *rows = json_object_get(answer, "result");
-    for (uint32_t row = kv_result_count(page); row-- > 0;) {
-        const kv_bytes key = kv_result_key(page, row);
-        if (flight->skips_reserved && format_is_reserved(key)) {
-            json_array_remove(rows, row);
-        } else {
-            flight->bytes += key.size + kv_result_value(page, row).size;
-        }
-    }
-    return (uint32_t)json_array_size(rows);
-}
-
-/* False: the scan ends with this page, whose "more" says whether there are further rows. `kept`
- * of the page's rows are in the answer. */
-static bool ask_next_page(struct flight *flight, const kv_result *page, uint32_t kept)
-{
-    const uint32_t count = kv_result_count(page);
-    struct kv_buffer from = {0};
-    if (count == 0 || !kv_result_more(page)) {
-        return false;
-    }
-    if (flight->rows_left == 0 && kept < count) { /* A scan without a limit still gets a page. */
-        flight->rows_left = KV_SCAN_ROWS_MAX;
-    }
-    if (kept >= flight->rows_left || flight->bytes >= SCAN_BYTES_MAX) {
-        return false;
-    }
-    const kv_bytes last = kv_result_key(page, count - 1);
-    if (flight->skips_reserved && format_is_reserved(last)) {
-        const kv_slice end = format_reserved_range().to;
-        kv_buffer_append(&from, end.data, end.size);
-    } else if (!kvctl_key_after(last, &from)) {
-        return false;
-    }
-    flight->rows_left -= kept;
-    const kv_op op = {.code = KV_OP_SCAN,
-                      .from = kv_bytes_of(from.data, from.size),
-                      .to = kv_bytes_of(flight->to.data, flight->to.size),
-                      .limit = flight->rows_left,
-                      .stale_ok = flight->stale_ok,
-                      .deadline_us = flight->deadline_us};
-    const kv_status status = kv_submit(flight->client, &op, on_done, flight);
-    kv_buffer_close(&from);
-    return status == KV_OK;
+    kv_op op = operation->op;
+    const bool skips = !operation->all && format_skips_reserved(op.from);
+    struct scan *scan = kv_alloc(sizeof *scan);
+    *scan =
+        (struct scan){.range = {.reserved = skips ? FORMAT_RESERVED_SKIPPED : FORMAT_RESERVED_SHOWN,
+                                .limit = op.limit,
+                                .bytes_max = FORMAT_RANGE_BYTES_MAX,
+                                .wants_json = true,
+                                .encoding = KVCTL_ENCODING_UTF8}};
+    kv_buffer_append(&scan->from, op.from.data, op.from.size);
+    kv_buffer_append(&scan->to, op.to.data, op.to.size);
+    op.from.data = scan->from.data;
+    op.to.data = scan->to.data;
+    format_range_begin(&scan->range, &op);
+    return scan;
 }
 
 /* Whether the status alone does not tell the caller what to do. */
@@ -108,22 +80,12 @@ static bool needs_explanation(const struct flight *flight, kv_status status)
         return kvctl_blames_level(kv_client_error(flight->client));
     }
     return status == KV_TOO_LARGE || status == KV_REFUSED ||
-           (status == KV_INVALID && flight->code == KV_OP_CALL);
+           (status == KV_INVALID && (flight->code == KV_OP_CALL || flight->fenced));
 }
 
-static void on_done(void *context, kv_status status, kv_result *result)
+/* Takes the JSON, and frees the flight. */
+static void finish(struct flight *flight, kv_status status, json_t *json)
 {
-    struct flight *flight = context;
-    json_t *json = kvctl_answer_json(flight->code, status, result, KVCTL_ENCODING_UTF8, true);
-    if (flight->code == KV_OP_SCAN) {
-        const uint32_t kept = status == KV_OK ? remove_reserved(flight, result, json) : 0;
-        json = kvctl_pages_join(flight->pages, json);
-        flight->pages = json;
-        if (status == KV_OK && ask_next_page(flight, result, kept)) {
-            return;
-        }
-    }
-    kvctl_txn_join_rows(flight->continued, result, KVCTL_ENCODING_UTF8, json);
     if (needs_explanation(flight, status)) {
         json_object_set_new(
             json, "text",
@@ -133,6 +95,77 @@ static void on_done(void *context, kv_status status, kv_result *result)
                    kvctl_is_write(flight->code) && kv_status_in_doubt(status),
                    answer_of(flight->id, flight->ignored, json));
     flight_free(flight);
+}
+
+static void on_page(void *context, kv_status status, kv_result *page)
+{
+    struct flight *flight = context;
+    struct format_range *range = &flight->scan->range;
+    (void)format_range_take(range, status, page);
+    if (range->phase != FORMAT_DONE) {
+        status = kv_submit(flight->client, &range->cursor.op, on_page, flight);
+        if (status == KV_OK) {
+            return;
+        }
+        status = range->count > 0 ? KV_OK : status; /* its "more" says that rows are left */
+    }
+    if (status != KV_OK) {
+        range->json = kvctl_pages_join(
+            range->json, kvctl_answer_json(KV_OP_SCAN, status, NULL, KVCTL_ENCODING_UTF8, true));
+    }
+    finish(flight, status, range->json);
+}
+
+static void on_done(void *context, kv_status status, kv_result *result)
+{
+    struct flight *flight = context;
+    json_t *json = kvctl_answer_json(flight->code, status, result, KVCTL_ENCODING_UTF8, true);
+    kvctl_txn_join_rows(flight->continued, result, KVCTL_ENCODING_UTF8, json);
+    finish(flight, status, json);
+}
+
+static void on_versions(void *context, kv_status status, kv_result *result)
+{
+    json_t *json = kvctl_answer_json(KV_OP_MGET, status, result, KVCTL_ENCODING_UTF8, true);
+    if (status == KV_OK) {
+        const uint32_t count = kv_result_count(result) / 2;
+        json_t *values = json_object_get(json, "result"), *versions = json_array();
+        for (uint32_t i = 0; i < count; i++) {
+            json_array_remove(values, json_array_size(values) - 1);
+            json_array_append_new(versions, kvctl_bytes_json(KVCTL_ENCODING_HEX,
+                                                             kv_result_version(result, count + i)));
+        }
+        json_object_set_new(json, "versions", versions);
+    }
+    finish(context, status, json);
+}
+
+/* An MGET as a transaction that reads all values, and then all versions. */
+static kv_status submit_versions(struct flight *flight, kv_op op)
+{
+    kv_step *steps = kv_alloc_zero(op.count, 2 * sizeof *steps);
+    for (uint32_t i = 0; i < op.count; i++) {
+        steps[i] = (kv_step){.code = KV_STEP_GET, .key = op.keys[i]};
+        steps[op.count + i] = (kv_step){.code = KV_STEP_STAT, .key = op.keys[i]};
+    }
+    op.code = KV_OP_TXN;
+    op.steps = steps;
+    op.step_count = 2 * op.count;
+    const kv_status status = kv_submit(flight->client, &op, on_versions, flight);
+    kv_free(steps);
+    return status;
+}
+
+static kv_status submit(struct flight *flight, const struct kvctl_operation *operation)
+{
+    if (operation->versions) {
+        return submit_versions(flight, operation->op);
+    }
+    if (flight->code == KV_OP_SCAN) {
+        flight->scan = scan_new(operation);
+        return kv_submit(flight->client, &flight->scan->range.cursor.op, on_page, flight);
+    }
+    return kv_submit(flight->client, &operation->op, on_done, flight);
 }
 
 bool format_flight_start(kv_client *client, struct kvctl_operation *operation, format_landed landed,
@@ -146,15 +179,11 @@ bool format_flight_start(kv_client *client, struct kvctl_operation *operation, f
                               .landed = landed,
                               .context = context,
                               .code = operation->op.code,
+                              .fenced = operation->op.token.clock != 0,
                               .id = json_incref(operation->id),
-                              .ignored = json_incref(operation->ignored),
-                              .rows_left = operation->op.limit,
-                              .stale_ok = operation->op.stale_ok,
-                              .deadline_us = operation->op.deadline_us};
-    flight->skips_reserved = !operation->all && format_skips_reserved(operation->op.from);
+                              .ignored = json_incref(operation->ignored)};
     memcpy(flight->continued, operation->txn.continued, sizeof flight->continued);
-    kv_buffer_append(&flight->to, operation->op.to.data, operation->op.to.size);
-    const kv_status status = kv_submit(client, &operation->op, on_done, flight);
+    const kv_status status = submit(flight, operation);
     if (status == KV_BUSY && kv_client_outstanding(client) > 0) {
         flight_free(flight);
         return false;

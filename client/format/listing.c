@@ -5,27 +5,36 @@
 #include "client/format/change.h"
 #include "client/format/json.h"
 #include "client/format/operation.h"
+#include "client/format/reserved.h"
 
 #include <endian.h>
 #include <string.h>
 
-kv_status kvctl_listing_open(struct kvctl_listing *listing, kv_client *client, kv_bytes prefix,
-                             size_t buffer_bytes_max, kv_watch **ret)
+kv_status kvctl_listing_open(struct kvctl_listing *listing, kv_client *client,
+                             const struct kvctl_watch_request *request)
 {
+    const kv_bytes prefix = request->prefix;
     struct kv_buffer end = {0};
-    *listing = (struct kvctl_listing){.bytes_max = buffer_bytes_max};
-    *ret = NULL;
+    *listing = (struct kvctl_listing){.client = client,
+                                      .skips_reserved = !request->all && prefix.size == 0,
+                                      .bytes_max = request->buffer_bytes};
+    if (request->buffer_bytes == 0) {
+        return kv_watch_open(client, prefix, request->positions, request->position_count,
+                             request->timeout_ms, &listing->watch);
+    }
     kvctl_prefix_end(prefix, &end);
     kv_status status = kv_snapshot_open(client, prefix, kv_bytes_of(end.data, end.size),
                                         KV_SNAPSHOT_FOR_WATCH, &listing->snapshot);
     kv_buffer_close(&end);
     if (status == KV_OK) {
-        status = kv_snapshot_watch(listing->snapshot, prefix, ret);
+        status = kv_snapshot_watch(listing->snapshot, prefix, &listing->watch);
     }
     if (status == KV_OK) {
-        listing->active = true;
-        listing->watch = *ret;
-        listing->position_count = kv_watch_positions(*ret, listing->positions, KV_GROUPS_MAX);
+        listing->phase = KVCTL_LISTING_ROWS;
+        listing->position_count =
+            kv_watch_positions(listing->watch, listing->positions, KV_GROUPS_MAX);
+        kv_cursor_init(&listing->rows, kv_read_snapshot, listing->snapshot,
+                       &(kv_op){.code = KV_OP_SCAN});
     }
     return status;
 }
@@ -44,31 +53,22 @@ static void collect(struct kvctl_listing *listing)
 /* False: there is no further page, or it has failed. */
 static bool turn_page(struct kvctl_listing *listing)
 {
-    if (listing->page != NULL &&
-        (!kv_result_more(listing->page) ||
-         !kvctl_key_after(kv_result_key(listing->page, listing->row - 1), &listing->from))) {
-        return false;
-    }
+    const kv_result *page = NULL;
     collect(listing);
-    kv_result_free(listing->page);
     listing->row = 0;
-    listing->status = kv_snapshot_execute(
-        listing->snapshot,
-        &(kv_op){.code = KV_OP_SCAN, .from = {listing->from.data, listing->from.size}},
-        &listing->page);
-    return listing->status == KV_OK && kv_result_count(listing->page) > 0;
+    return kv_cursor_next(&listing->rows, &page) && kv_result_count(page) > 0;
 }
 
 static void give_row(struct kvctl_listing *listing, kv_change *ret)
 {
-    const uint8_t *version = kv_result_version(listing->page, listing->row).data;
+    const uint8_t *version = kv_result_version(listing->rows.page, listing->row).data;
     uint64_t clock = 0;
     memcpy(&clock, version, sizeof clock);
     *ret = (kv_change){.kind = KV_CHANGE_PUT,
                        .version = be64toh(clock),
                        .version_group = (uint32_t)version[8] << 8 | version[9],
-                       .key = kv_result_key(listing->page, listing->row),
-                       .value = kv_result_value(listing->page, listing->row)};
+                       .key = kv_result_key(listing->rows.page, listing->row),
+                       .value = kv_result_value(listing->rows.page, listing->row)};
     listing->row++;
 }
 
@@ -87,34 +87,57 @@ static void give_change(struct kvctl_listing *listing, kv_change *ret)
         ret->kind == KV_CHANGE_GAP ? ret->first : ret->index + 1;
 }
 
-enum kvctl_listed kvctl_listing_next(struct kvctl_listing *listing, kv_change *ret)
+static enum kvctl_listed next_row(struct kvctl_listing *listing, kv_change *ret)
 {
-    if (listing->snapshot != NULL) {
-        if (listing->row < kv_result_count(listing->page) || turn_page(listing)) {
-            give_row(listing, ret);
-            return KVCTL_LISTED_ROW;
-        }
-        if (listing->status != KV_OK) {
-            return KVCTL_LISTED_FAILED;
-        }
-        kv_snapshot_close(&listing->snapshot);
-        return KVCTL_LISTED_END;
+    if (listing->row < kv_result_count(listing->rows.page) || turn_page(listing)) {
+        give_row(listing, ret);
+        return KVCTL_LISTED_ROW;
     }
+    listing->status = kv_cursor_finish(&listing->rows);
+    if (listing->status != KV_OK) {
+        return KVCTL_LISTED_FAILED;
+    }
+    kv_snapshot_close(&listing->snapshot);
+    listing->phase = KVCTL_LISTING_COLLECTED;
+    return KVCTL_LISTED_END;
+}
+
+static enum kvctl_listed next_change(struct kvctl_listing *listing, int timeout_ms, kv_change *ret)
+{
+    const kv_client *client = listing->client;
     if (listing->taken < listing->changes.size) {
         give_change(listing, ret);
         return KVCTL_LISTED_CHANGE;
     }
-    kvctl_listing_close(listing);
-    return KVCTL_LISTED_DONE;
+    kv_buffer_close(&listing->changes);
+    listing->phase = KVCTL_LISTING_LIVE;
+    if (kv_client_is_turned_away(client) || kv_client_is_orphaned(client) ||
+        kv_client_is_out_of_memory(client)) {
+        listing->status = kv_client_is_out_of_memory(client) ? KV_CLOSED : KV_REFUSED;
+        return KVCTL_LISTED_FAILED;
+    }
+    return kv_watch_next(listing->watch, timeout_ms, ret) ? KVCTL_LISTED_CHANGE : KVCTL_LISTED_NONE;
 }
 
-json_t *kvctl_listing_positions(const struct kvctl_listing *listing, const kv_watch *watch)
+enum kvctl_listed kvctl_listing_next(struct kvctl_listing *listing, int timeout_ms, kv_change *ret)
 {
-    if (listing->snapshot != NULL) {
+    const enum kvctl_listed listed = listing->phase == KVCTL_LISTING_ROWS
+                                         ? next_row(listing, ret)
+                                         : next_change(listing, timeout_ms, ret);
+    const bool has_change = listed == KVCTL_LISTED_ROW || listed == KVCTL_LISTED_CHANGE;
+    return has_change && listing->skips_reserved && kvctl_changes_reserved(ret)
+               ? KVCTL_LISTED_HIDDEN
+               : listed;
+}
+
+json_t *kvctl_listing_positions(const struct kvctl_listing *listing)
+{
+    if (listing->phase == KVCTL_LISTING_ROWS) {
         return NULL;
     }
-    return listing->active ? format_position_list_json(listing->positions, listing->position_count)
-                           : format_positions_json(watch);
+    return listing->phase == KVCTL_LISTING_LIVE
+               ? format_positions_json(listing->watch)
+               : format_position_list_json(listing->positions, listing->position_count);
 }
 
 json_t *kvctl_row_json(enum kvctl_encoding encoding, const kv_change *row)
@@ -129,10 +152,7 @@ json_t *kvctl_row_json(enum kvctl_encoding encoding, const kv_change *row)
 void kvctl_listing_close(struct kvctl_listing *listing)
 {
     kv_snapshot_close(&listing->snapshot);
-    kv_result_free(listing->page);
-    kv_buffer_close(&listing->from);
+    (void)kv_cursor_finish(&listing->rows);
     kv_buffer_close(&listing->changes);
-    listing->page = NULL;
-    listing->taken = 0;
-    listing->active = false;
+    kv_watch_close(&listing->watch);
 }

@@ -16,8 +16,10 @@
 /* JSON values that are parsed of one request. Each takes up to 250 bytes in jansson's tree. */
 #define REQUEST_VALUES_MAX 500000
 
+#define LOCK_WAIT_MS_MAX   3600000
+
 /* Fields that any request may have. */
-#define COMMON_FIELDS "id op stale timeout_ms ttl_ms session"
+#define COMMON_FIELDS "id op stale timeout_ms ttl_ms session lock_token"
 
 /* X(CODE, "name", "its own fields") */
 #define OP_NAME_MAP(X)                                                                             \
@@ -28,7 +30,7 @@
     X(CAS, "cas", "key expect value")                                                              \
     X(INCR, "incr", "key by")                                                                      \
     X(APPEND, "append", "key value")                                                               \
-    X(MGET, "mget", "keys policy on")                                                              \
+    X(MGET, "mget", "keys policy on versions")                                                     \
     X(MPUT, "mput", "pairs policy on")                                                             \
     X(SCAN, "scan", "from to limit all")                                                           \
     X(TXN, "txn", "guards ops else policy on")                                                     \
@@ -319,6 +321,7 @@ static bool fields_parse(struct kvctl_operation *operation)
         return field_parse(operation, "key", &op->key) &&
                integer_parse(operation, "by", INT64_MIN, INT64_MAX, &op->number);
     case KV_OP_MGET:
+        operation->versions = json_is_true(json_object_get(operation->request, "versions"));
         return keys_parse(operation) && policy_parse(operation);
     case KV_OP_MPUT:
         return pairs_parse(operation) && policy_parse(operation);
@@ -379,6 +382,14 @@ static bool ttl_parse(struct kvctl_operation *operation, const json_t *ttl, int6
     return true;
 }
 
+/* "lease" is another name for "session". Other stores' numbers under that name stay ignored. */
+static bool takes_lease(const struct kvctl_operation *operation)
+{
+    const char *text = json_string_value(json_object_get(operation->request, "lease"));
+    return text != NULL && kvctl_token_parse(text, &(kv_token){0}) &&
+           sets_keys(operation->op.code) && json_object_get(operation->request, "session") == NULL;
+}
+
 /* Whether "ttl" counts: "ttl_ms" and "session" go before it. */
 static bool takes_ttl(const struct kvctl_operation *operation)
 {
@@ -389,7 +400,8 @@ static bool takes_ttl(const struct kvctl_operation *operation)
 /* What a request that sets keys may have: "ttl", {"ttl_ms": 1000} or {"session": "1732700000000.0"}. */
 static bool life_parse(struct kvctl_operation *operation)
 {
-    const json_t *session = json_object_get(operation->request, "session");
+    const json_t *session =
+        json_object_get(operation->request, takes_lease(operation) ? "lease" : "session");
     int64_t ttl_ms = 0;
     if (session != NULL &&
         (!json_is_string(session) ||
@@ -418,6 +430,11 @@ static bool common_parse(struct kvctl_operation *operation)
     if (stale != NULL && !json_is_boolean(stale)) {
         return REFUSE(operation, "\"stale\" must be true or false");
     }
+    const json_t *token = json_object_get(operation->request, "lock_token");
+    if (token != NULL && (!json_is_string(token) ||
+                          !kvctl_token_parse(json_string_value(token), &operation->op.token))) {
+        return REFUSE(operation, "\"lock_token\" must be a string such as \"1732700000000.1\"");
+    }
     operation->op.stale_ok = json_is_true(stale);
     return integer_parse(operation, "timeout_ms", 1, KVCTL_TIME_MS_MAX, &operation->timeout_ms) &&
            life_parse(operation);
@@ -445,12 +462,62 @@ static void find_ignored(struct kvctl_operation *operation)
     json_object_foreach(operation->request, field, value)
     {
         if (is_among(field, known[operation->op.code]) ||
-            (strcmp(field, "ttl") == 0 && takes_ttl(operation))) {
+            (strcmp(field, "ttl") == 0 && takes_ttl(operation)) ||
+            (strcmp(field, "lease") == 0 && takes_lease(operation))) {
             continue;
         }
         operation->ignored = operation->ignored == NULL ? json_array() : operation->ignored;
         json_array_append_new(operation->ignored, json_string(field));
     }
+}
+
+static bool lock_parse(struct kvctl_operation *operation)
+{
+    const json_t *shared = json_object_get(operation->request, "shared");
+    const bool has_key = json_object_get(operation->request, "key") != NULL;
+    const json_t *keys = json_object_get(operation->request, "keys");
+    const size_t count = json_array_size(keys);
+    if (has_key ? keys != NULL : count == 0 || count > KV_COMMAND_KEYS_MAX) {
+        return REFUSE(operation, "a lock needs either \"key\", or \"keys\" with 1 to %d keys",
+                      KV_COMMAND_KEYS_MAX);
+    }
+    if (shared != NULL && !json_is_boolean(shared)) {
+        return REFUSE(operation, "\"shared\" must be true or false");
+    }
+    const bool valid =
+        key_or_keys_parse(operation) &&
+        integer_parse(operation, "wait_ms", 0, LOCK_WAIT_MS_MAX, &operation->timeout_ms);
+    operation->op.keys = operation->keys;
+    operation->op.shared = json_is_true(shared);
+    return valid;
+}
+
+/* A request for a lock or a lease. A misspelt ttl must not get the default. */
+static bool grant_parse(struct kvctl_operation *operation, bool locks)
+{
+    const char *known = locks ? "key keys shared wait_ms ttl ttl_ms" : "ttl ttl_ms";
+    const json_t *ttl = json_object_get(operation->request, "ttl");
+    int64_t ttl_ms = KV_LOCK_TTL_MS_DEFAULT;
+    const char *field;
+    const json_t *value;
+    json_object_foreach(operation->request, field, value)
+    {
+        if (!is_among(field, known)) {
+            return REFUSE(operation, "the field \"%.40s\" is unknown; these are known: %s", field,
+                          known);
+        }
+    }
+    const bool valid = ttl == NULL
+                           ? integer_parse(operation, "ttl_ms", 1, KV_LOCK_TTL_MS_MAX, &ttl_ms)
+                           : json_object_get(operation->request, "ttl_ms") == NULL &&
+                                 ttl_parse(operation, ttl, &ttl_ms);
+    if (!valid || ttl_ms == 0 || ttl_ms > KV_LOCK_TTL_MS_MAX) {
+        return REFUSE(
+            operation,
+            "give either \"ttl\", such as 10 or \"500ms\", or \"ttl_ms\"; from 1 ms to one day");
+    }
+    operation->op = (kv_op){.code = locks ? KV_OP_LOCK : KV_OP_SESSION, .ttl_ms = (uint32_t)ttl_ms};
+    return !locks || lock_parse(operation);
 }
 
 static bool load(struct kvctl_operation *operation, const char *line, size_t size)
@@ -532,6 +599,10 @@ bool kvctl_operation_parse_as(struct kvctl_operation *operation, const char *op,
     }
     json_t *id = json_object_get(operation->request, "id");
     operation->id = id == NULL || format_json_is_pruned(id) ? json_null() : json_incref(id);
+    kv_buffer_reserve(&operation->bytes, size / 2 + 1);
+    if (op != NULL && is_among(op, "lock lease")) {
+        return grant_parse(operation, strcmp(op, "lock") == 0);
+    }
     if (op != NULL && json_object_get(operation->request, "op") == NULL) {
         json_object_set_new(operation->request, "op", json_string(op));
     }
@@ -543,7 +614,6 @@ bool kvctl_operation_parse_as(struct kvctl_operation *operation, const char *op,
         return REFUSE(operation, "unknown op \"%.40s\"", json_string_value(name));
     }
     find_ignored(operation);
-    kv_buffer_reserve(&operation->bytes, size / 2 + 1);
     if (!check_pruned(operation) || !common_parse(operation) || !fields_parse(operation)) {
         return false;
     }
@@ -580,12 +650,10 @@ void kvctl_prefix_end(kv_bytes prefix, struct kv_buffer *end)
 
 bool kvctl_key_after(kv_bytes key, struct kv_buffer *next)
 {
+    uint8_t room[KV_KEY_BYTES_MAX];
+    const kv_slice given = kv_slice_of(key.data, key.size);
+    const kv_slice after = key.size > KV_KEY_BYTES_MAX ? given : wire_key_after(given, room);
     kv_buffer_clear(next);
-    if (key.size == KV_KEY_BYTES_MAX) { /* no other key begins with it */
-        kvctl_prefix_end(key, next);
-    } else {
-        kv_buffer_append(next, key.data, key.size);
-        kv_buffer_append(next, "", 1);
-    }
+    kv_buffer_append(next, after.data, after.size);
     return next->size > 0;
 }

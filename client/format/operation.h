@@ -25,7 +25,9 @@
 #define KVCTL_LINE_BYTES_MAX (16 * 1024 * 1024)
 
 /* Brackets open at once: requests need four; an id may be any JSON, but not a bomb. */
-#define KVCTL_NESTING_MAX 16
+#define KVCTL_NESTING_MAX   16
+
+#define KVCTL_TOKEN_WARNING "the field \"token\" is ignored; a fencing token goes in \"lock_token\""
 
 /* One request. Zero-initialised is valid to close. */
 struct kvctl_operation {
@@ -38,13 +40,15 @@ struct kvctl_operation {
     struct kvctl_txn txn;
     int64_t timeout_ms; /* 0: the default; the caller turns it into a deadline */
     bool all;           /* a scan also lists the gateway's reserved keys */
+    bool versions;      /* an mget also gives them */
     char error[160];    /* why it is not a request */
 };
 
 /* Read one line. False if it is not a request; error then says why, and id is what could be
  * found. Close it in any case. */
 bool kvctl_operation_parse(struct kvctl_operation *operation, const char *line, size_t size);
-/* The same where a request without "op" is one of that name. */
+/* The same where a request without "op" is one of that name. Only `op` can ask for a "lock", whose
+ * timeout_ms is its time to wait, or a "lease". */
 bool kvctl_operation_parse_as(struct kvctl_operation *operation, const char *op, const char *line,
                               size_t size);
 void kvctl_operation_close(struct kvctl_operation *operation);

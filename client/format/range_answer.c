@@ -51,68 +51,69 @@ void kvctl_txn_join_rows(const uint32_t continued[KVCTL_TXN_PARTS], const kv_res
 
 /* ---- Reading ---- */
 
-struct reading {
-    format_range_reader reader;
-    void *context;
-    const kv_op *op;
-    struct wire_range range;
-    bool needs_digest; /* of the whole range */
-    struct format_range_answer *answer;
-};
-
-static kv_status count_reserved(const struct reading *reading)
+static struct wire_range range_of(const kv_op *op)
 {
-    const struct wire_range range = wire_range_common(reading->range, format_reserved_range());
-    const kv_op op = {.code = KV_OP_COUNT,
-                      .from = format_bytes(range.from),
-                      .to = format_bytes(range.to),
-                      .stale_ok = reading->op->stale_ok};
-    if (wire_range_is_empty(range)) {
-        return KV_OK;
-    }
-    return reading->reader(reading->context, &op, &reading->answer->reserved);
+    return (struct wire_range){format_slice(op->from), format_slice(op->to)};
 }
 
-/* Add a page of one side to the answer, and take its rows off *rows_left. */
-static kv_status read_side(const struct reading *reading, struct wire_range side,
-                           uint32_t *rows_left)
+static void aim_at(struct format_range *range, kv_op_code code, struct wire_range part)
 {
-    struct format_range_answer *answer = reading->answer;
-    KV_ASSERT(*rows_left > 0); /* a limit of 0 would ask for a full page */
-    KV_ASSERT(answer->page_count < sizeof answer->pages / sizeof answer->pages[0]);
-    kv_op op = *reading->op;
-    op.from = format_bytes(side.from);
-    op.to = format_bytes(side.to);
-    op.limit = *rows_left;
-    if (wire_range_is_empty(side)) { /* An empty page still has the fields of an answer. */
-        op.from = format_bytes(format_reserved_range().from);
-        op.to = op.from;
+    if (wire_range_is_empty(part)) { /* An empty page still has the fields of an answer. */
+        part.from = format_reserved_range().from;
+        part.to = part.from;
     }
-    kv_result **page = &answer->pages[answer->page_count++];
-    const kv_status status = reading->reader(reading->context, &op, page);
-    answer->more = kv_result_more(*page);
-    *rows_left -= kv_result_count(*page);
-    return status;
+    range->cursor.op.code = code;
+    range->cursor.op.from = format_bytes(part.from);
+    range->cursor.op.to = format_bytes(part.to);
 }
 
-static kv_status read_both_sides(const struct reading *reading)
+static void begin_first_side(struct format_range *range)
 {
-    struct format_range_answer *answer = reading->answer;
-    const bool reverse = reading->op->code == KV_OP_SCAN_REVERSE;
-    const struct wire_range below = format_below_reserved(reading->range);
-    const struct wire_range above = format_above_reserved(reading->range);
-    const uint32_t limit = reading->op->limit;
-    uint32_t rows_left = limit == 0 || limit > KV_SCAN_ROWS_MAX ? KV_SCAN_ROWS_MAX : limit;
+    const struct wire_range rest = range_of(&range->cursor.op);
+    const bool reverse = range->asked.code == KV_OP_SCAN_REVERSE;
+    range->phase = FORMAT_FIRST_SIDE;
+    aim_at(range, range->asked.code,
+           reverse ? format_above_reserved(rest) : format_below_reserved(rest));
+}
 
-    kv_status status = read_side(reading, reverse ? above : below, &rows_left);
-    if (status != KV_OK || answer->more || rows_left == 0) {
-        answer->more = true;
-        return status;
+static void begin_second_side(struct format_range *range)
+{
+    const struct wire_range all = range_of(&range->asked);
+    const bool reverse = range->asked.code == KV_OP_SCAN_REVERSE;
+    range->phase = FORMAT_SECOND_SIDE;
+    aim_at(range, range->asked.code,
+           reverse ? format_below_reserved(all) : format_above_reserved(all));
+}
+
+static struct wire_range reserved_part(const struct format_range *range)
+{
+    return wire_range_common(range_of(&range->asked), format_reserved_range());
+}
+
+/* Returns whether the answer has room for a row. */
+static bool set_page_limit(struct format_range *range)
+{
+    if (range->asked.code == KV_OP_COUNT) {
+        return true;
     }
-    if (reading->needs_digest && kv_result_digest(answer->pages[0]).size > 0) {
-        status = count_reserved(reading);
+    const uint64_t limit = range->limit == 0 ? KV_SCAN_ROWS_MAX : range->limit;
+    const uint64_t left = limit > range->count ? limit - range->count : 0;
+    range->cursor.op.limit = left < KV_SCAN_ROWS_MAX ? (uint32_t)left : KV_SCAN_ROWS_MAX;
+    return left > 0 && (range->bytes_max == 0 || range->bytes < range->bytes_max);
+}
+
+void format_range_begin(struct format_range *range, const kv_op *op)
+{
+    range->asked = *op;
+    kv_cursor_init(&range->cursor, NULL, NULL, op);
+    (void)set_page_limit(range);
+    if (wire_range_is_empty(reserved_part(range))) {
+        range->reserved = FORMAT_RESERVED_SHOWN;
     }
-    return status == KV_OK ? read_side(reading, reverse ? below : above, &rows_left) : status;
+    if (range->reserved == FORMAT_RESERVED_UNREAD ||
+        (range->reserved == FORMAT_RESERVED_SKIPPED && op->code == KV_OP_COUNT)) {
+        begin_first_side(range);
+    }
 }
 
 static bool has_reserved(const kv_result *page)
@@ -125,82 +126,84 @@ static bool has_reserved(const kv_result *page)
     return false;
 }
 
-kv_status format_range_read(format_range_reader reader, void *context, const kv_op *op, bool skips,
-                            struct format_range_answer *ret)
-{
-    const struct reading reading = {.reader = reader,
-                                    .context = context,
-                                    .op = op,
-                                    .range = {format_slice(op->from), format_slice(op->to)},
-                                    .needs_digest = true,
-                                    .answer = ret};
-    *ret = (struct format_range_answer){.code = op->code, .page_count = 1};
-    kv_status status = reader(context, op, &ret->pages[0]);
-    if (status != KV_OK) {
-        return status;
-    }
-    if (op->code == KV_OP_COUNT) {
-        ret->count = kv_result_number(ret->pages[0]);
-        if (skips && ret->count > 0) {
-            status = count_reserved(&reading);
-            ret->count -= kv_result_number(ret->reserved);
-        }
-        return status;
-    }
-    ret->more = kv_result_more(ret->pages[0]);
-    if (!skips || !has_reserved(ret->pages[0])) {
-        return KV_OK;
-    }
-    format_range_answer_close(ret);
-    return read_both_sides(&reading);
-}
-
-kv_status format_range_read_sides(format_range_reader reader, void *context, const kv_op *op,
-                                  struct format_range_answer *ret)
-{
-    const struct reading reading = {.reader = reader,
-                                    .context = context,
-                                    .op = op,
-                                    .range = {format_slice(op->from), format_slice(op->to)},
-                                    .answer = ret};
-    *ret = (struct format_range_answer){.code = op->code};
-    const kv_status status = read_both_sides(&reading);
-    if (status == KV_OK && op->code == KV_OP_COUNT) {
-        ret->count = kv_result_number(ret->pages[0]) + kv_result_number(ret->pages[1]);
-    }
-    return status;
-}
-
-void format_range_answer_close(struct format_range_answer *answer)
-{
-    kv_result_free(answer->pages[0]);
-    kv_result_free(answer->pages[1]);
-    kv_result_free(answer->reserved);
-    *answer = (struct format_range_answer){.code = answer->code};
-}
-
-/* A page without rows, which stands for the keys that were left out. */
-static json_t *reserved_page_json(const kv_result *count)
+/* The keys that were left out add only to the digest. */
+static void take_reserved(struct format_range *range, const kv_result *count)
 {
     json_t *digest = kvctl_bytes_json(KVCTL_ENCODING_HEX, kv_result_digest(count));
-    return json_pack("{s[] s[] so}", "result", "versions", "digest", digest);
+    range->json = kvctl_pages_join(
+        json_pack("{s[] s[] so}", "result", "versions", "digest", digest), range->json);
+    begin_second_side(range);
 }
 
-json_t *format_range_answer_json(const struct format_range_answer *answer,
-                                 enum kvctl_encoding encoding)
+static void add_page(struct format_range *range, const kv_result *page)
 {
-    json_t *json = NULL;
-    if (answer->code != KV_OP_COUNT && answer->reserved != NULL) {
-        json = reserved_page_json(answer->reserved);
+    const bool counts = range->asked.code == KV_OP_COUNT;
+    range->count += counts ? (uint64_t)kv_result_number(page) : kv_result_count(page);
+    for (uint32_t row = 0; row < kv_result_count(page); row++) {
+        range->bytes += kv_result_key(page, row).size + kv_result_value(page, row).size;
     }
-    for (uint32_t i = 0; i < answer->page_count; i++) {
-        json_t *page = kvctl_answer_json(answer->code, KV_OK, answer->pages[i], encoding, false);
-        json = kvctl_pages_join(json, page);
+    kv_cursor_pass(&range->cursor, page);
+    range->more = range->cursor.more || range->phase == FORMAT_FIRST_SIDE;
+    if (range->wants_json) {
+        json_t *json = kvctl_answer_json(range->asked.code, KV_OK, page, range->encoding, false);
+        range->json = kvctl_pages_join(range->json, json);
+        json_object_set_new(range->json, counts ? "result" : "more",
+                            counts ? json_integer((json_int_t)range->count)
+                                   : json_boolean(range->more));
     }
-    if (answer->code == KV_OP_COUNT) {
-        json_object_set_new(json, "result", json_integer(answer->count));
-    } else {
-        json_object_set_new(json, "more", json_boolean(answer->more));
+}
+
+bool format_range_take(struct format_range *range, kv_status status, const kv_result *page)
+{
+    KV_ASSERT(range->phase != FORMAT_DONE);
+    range->status = status;
+    if (status != KV_OK) {
+        range->phase = FORMAT_DONE;
+        return false;
     }
-    return json;
+    if (range->phase == FORMAT_BETWEEN) {
+        take_reserved(range, page);
+        return false;
+    }
+    if (range->phase == FORMAT_WHOLE && range->reserved != FORMAT_RESERVED_SHOWN &&
+        has_reserved(page)) {
+        begin_first_side(range);
+        return false;
+    }
+    add_page(range, page);
+    if (!range->more || !set_page_limit(range) || (range->limit == 0 && range->cursor.more)) {
+        range->phase = FORMAT_DONE;
+    } else if (!range->cursor.more && range->reserved == FORMAT_RESERVED_SKIPPED &&
+               json_object_get(range->json, "digest") != NULL) {
+        range->phase = FORMAT_BETWEEN;
+        aim_at(range, KV_OP_COUNT, reserved_part(range));
+    } else if (!range->cursor.more) {
+        begin_second_side(range);
+    }
+    return true;
+}
+
+bool format_range_next(struct format_range *range, kv_reader *read, void *source, kv_result **page)
+{
+    for (;;) {
+        kv_result_free(*page);
+        *page = NULL;
+        if (range->phase == FORMAT_DONE) {
+            return false;
+        }
+        const kv_status status = read(source, &range->cursor.op, page);
+        if (format_range_take(range, status, *page)) {
+            return true;
+        }
+    }
+}
+
+kv_status format_range_read(struct format_range *range, const kv_op *op, kv_reader *read,
+                            void *source)
+{
+    kv_result *page = NULL;
+    format_range_begin(range, op);
+    while (format_range_next(range, read, source, &page)) {
+    }
+    return range->status;
 }

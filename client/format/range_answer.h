@@ -9,6 +9,7 @@
 
 #include "client/format/reserved.h"
 #include "client/format/txn.h"
+#include "client/lib/kv_cursor.h"
 
 /* The number of keys that `count` range deletes have deleted, from `row` on. */
 int64_t format_deleted_count(const kv_result *result, uint32_t row, uint32_t count);
@@ -23,33 +24,47 @@ kv_bytes kvctl_deleted_text(const kv_result *result, uint32_t row,
 void kvctl_txn_join_rows(const uint32_t continued[KVCTL_TXN_PARTS], const kv_result *result,
                          enum kvctl_encoding encoding, json_t *answer);
 
-/* Executes a read on a client, a snapshot or a transaction, with the results of kv_execute. */
-typedef kv_status (*format_range_reader)(void *context, const kv_op *op, kv_result **ret);
+/* Whether a reader leaves the reserved keys out. An interactive transaction must not even read
+ * them, because it conflicts with every change to what it has read. */
+enum format_reserved { FORMAT_RESERVED_SHOWN, FORMAT_RESERVED_SKIPPED, FORMAT_RESERVED_UNREAD };
 
-/* The answer to one scan or count. It owns its results. */
-struct format_range_answer {
-    kv_op_code code;
-    kv_result *pages[2]; /* in the order of the scan */
-    uint32_t page_count;
-    kv_result *reserved; /* the count of the keys that were left out, or NULL */
-    bool more;           /* a scan may have further rows */
-    int64_t count;       /* of a KV_OP_COUNT */
+/* For an answer that is held whole: the size of its rows beyond which it takes no further page. */
+#define FORMAT_RANGE_BYTES_MAX ((size_t)16 * 1024 * 1024)
+
+/* Reads one SCAN, SCAN_REVERSE or COUNT, in as many pages as its limit needs. It must not be
+ * copied. */
+struct format_range {
+    /* The caller sets these. */
+    enum format_reserved reserved;
+    uint64_t limit;   /* rows; 0: as many as one page has */
+    size_t bytes_max; /* 0: no limit */
+    bool wants_json;
+    enum kvctl_encoding encoding;
+
+    /* The answer so far. */
+    kv_status status;
+    uint64_t count; /* of rows, or of the keys that were counted */
+    size_t bytes;
+    bool more;    /* a scan may have further rows */
+    json_t *json; /* as of kvctl_answer_json; the caller frees it */
+
+    enum { FORMAT_WHOLE, FORMAT_FIRST_SIDE, FORMAT_BETWEEN, FORMAT_SECOND_SIDE, FORMAT_DONE } phase;
+    kv_op asked;
+    kv_cursor cursor; /* unless it is done, its `op` is the next read */
 };
 
-/* Execute a SCAN, SCAN_REVERSE or COUNT, and with `skips` leave the reserved keys out. A scan that
- * meets none takes one read. Close the answer whatever the status is. */
-kv_status format_range_read(format_range_reader reader, void *context, const kv_op *op, bool skips,
-                            struct format_range_answer *ret);
+/* Borrows the bounds of `op`, and ignores its limit. */
+void format_range_begin(struct format_range *range, const kv_op *op);
 
-/* The same with `skips`, but no reserved key is read at all. An interactive transaction needs this,
- * because it conflicts with every change to what it has read. */
-kv_status format_range_read_sides(format_range_reader reader, void *context, const kv_op *op,
-                                  struct format_range_answer *ret);
+/* Takes the outcome of the next read. Returns whether the page is part of the answer. */
+bool format_range_take(struct format_range *range, kv_status status, const kv_result *page);
 
-void format_range_answer_close(struct format_range_answer *answer);
+/* Reads up to the next page of the answer. It frees the one in *page, which begins as NULL. False:
+ * the answer is complete, or `status` says why not. */
+bool format_range_next(struct format_range *range, kv_reader *read, void *source, kv_result **page);
 
-/* The same fields as kvctl_answer_json gives. The caller owns the object. */
-json_t *format_range_answer_json(const struct format_range_answer *answer,
-                                 enum kvctl_encoding encoding);
+/* Begins, and reads the whole answer. */
+kv_status format_range_read(struct format_range *range, const kv_op *op, kv_reader *read,
+                            void *source);
 
 #endif

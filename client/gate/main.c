@@ -63,6 +63,7 @@
     X(HOST, "allow-host", "NAME,...", "also accept this HTTP Host, for use behind a proxy")        \
     X(PAGING, "paging", "on|off", "Redis collections above 1 MiB; default: on in a new cluster")   \
     X(ORDER, "pipeline-order", "ORDER", "strict (default), or key: only per key, but faster")      \
+    X(EVENTS, "notify-keyspace-events", "CLASSES", "as in redis.conf, such as KEA")                \
     X(ADDRESSES, "addresses", "FILE", "write the addresses to this file; exit when it is removed")
 
 enum option_name {
@@ -193,6 +194,11 @@ static void make_gate(struct program *program)
             is_chosen(program, OPTION_PAGING, "off", "on") ? GATE_PAGING_ON : GATE_PAGING_OFF;
     }
     gate->orders_by_key = is_chosen(program, OPTION_ORDER, "strict", "key");
+    if (options[OPTION_EVENTS] != NULL &&
+        !server_parse_events(kv_slice_of_text(options[OPTION_EVENTS]), gate->events)) {
+        fail(EXIT_USAGE, "--notify-keyspace-events",
+             "must be letters of KEAg$lshzxetdmn, such as KEA");
+    }
     gate->origin = options[OPTION_ORIGIN];
     const char *host = gate->origin == NULL ? NULL : strstr(gate->origin, "://");
     if (gate->origin != NULL && (host == NULL || strpbrk(host + strlen("://"), "/* ") != NULL)) {

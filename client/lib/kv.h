@@ -637,6 +637,25 @@ uint32_t kv_client_steps_max(const kv_client *client);
 /* Counters since open, as one JSON object; the text is valid until the next call. */
 const char *kv_client_stats_json(kv_client *client);
 
+/* ---- Cursors: a range, page by page ----
+ *
+ * `op` is a SCAN, SCAN_REVERSE or KEYS, and is copied; its `limit` is the size of a page. Opening
+ * reads nothing. After a failure (KV_INVALID, KV_TOO_LARGE, or KV_CLOSED for lack of memory), *ret is
+ * NULL. A cursor must not be read once its client, snapshot or transaction is gone. */
+typedef struct kv_cursor kv_cursor;
+
+kv_status kv_cursor_open(kv_client *client, const kv_op *op, kv_cursor **ret);
+kv_status kv_snapshot_cursor(kv_snapshot *snapshot, const kv_op *op, kv_cursor **ret);
+kv_status kv_tx_cursor(kv_tx *tx, const kv_op *op, kv_cursor **ret);
+
+/* Blocks for the next page, which may be empty. The cursor owns it until the next call. False: the
+ * range has ended if the status is KV_OK; otherwise the read has failed, and may be tried again. */
+bool kv_cursor_next(kv_cursor *cursor, const kv_result **ret);
+kv_status kv_cursor_status(const kv_cursor *cursor);
+
+/* NULL inside is fine; sets it to NULL. */
+void kv_cursor_close(kv_cursor **cursor);
+
 /* ---- Users (docs/security.md): for admins. These block, for the client's timeout at most ---- */
 
 typedef struct kv_user {

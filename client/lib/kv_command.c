@@ -56,6 +56,21 @@ static kv_status kv_add_key(kv_client *client, kv_bytes key)
     return status;
 }
 
+/* For the command's next range. The room for all is reserved at once, so earlier ones stay valid. */
+static void kv_fit_bounds(kv_client *client, kv_bytes *from, kv_bytes *to)
+{
+    if (from->size <= KV_KEY_BYTES_MAX && to->size <= KV_KEY_BYTES_MAX) {
+        return;
+    }
+    kv_buffer_clear(&client->names);
+    kv_buffer_reserve(&client->names, (kv_ranges_max(client) + 1) * WIRE_RANGE_ROOM_BYTES);
+    const struct wire_range range =
+        wire_range_fit((struct wire_range){kv_slice_of_bytes(*from), kv_slice_of_bytes(*to)},
+                       client->names.data + client->command->ranges.count * WIRE_RANGE_ROOM_BYTES);
+    *from = kv_bytes_of(range.from.data, range.from.size);
+    *to = kv_bytes_of(range.to.data, range.to.size);
+}
+
 static kv_status kv_add_value(kv_client *client, kv_bytes value)
 {
     const kv_status status = kv_check_value(client, value);
@@ -236,10 +251,12 @@ static kv_status kv_add_step(kv_client *client, const kv_step *given, bool guard
 
 static kv_status kv_add_range(kv_client *client, const kv_step *given, enum wire_range_use use)
 {
+    kv_bytes from = given->key, to = given->value;
+    kv_fit_bounds(client, &from, &to);
     struct wire_ranges *ranges = &client->command->ranges;
     const uint32_t max = client_limits(client->core).key_bytes_max;
-    kv_status status = kv_check_bytes(client, given->key, "bound", 0, max);
-    status = status == KV_OK ? kv_check_bytes(client, given->value, "bound", 0, max) : status;
+    kv_status status = kv_check_bytes(client, from, "bound", 0, max);
+    status = status == KV_OK ? kv_check_bytes(client, to, "bound", 0, max) : status;
     if (status != KV_OK) {
         return status;
     }
@@ -260,7 +277,7 @@ static kv_status kv_add_range(kv_client *client, const kv_step *given, enum wire
     ranges->span = 0; /* each attempt sets it */
     ranges->of[ranges->count++] = (struct wire_range_step){
         .use = use,
-        .range = {kv_slice_of_bytes(given->key), kv_slice_of_bytes(given->value)},
+        .range = {kv_slice_of_bytes(from), kv_slice_of_bytes(to)},
         .digest = guards ? wire_digest_read(given->expect.data) : (struct wire_digest){0}};
     return KV_OK;
 }
@@ -352,8 +369,10 @@ static kv_status kv_add_txn(kv_client *client, const kv_op *op)
 
 static kv_status kv_add_scan(kv_client *client, const kv_op *op)
 {
-    const kv_status status = kv_add_key(client, op->from);
-    return status != KV_OK ? status : kv_add_key(client, op->to);
+    kv_bytes from = op->from, to = op->to;
+    kv_fit_bounds(client, &from, &to);
+    const kv_status status = kv_add_key(client, from);
+    return status != KV_OK ? status : kv_add_key(client, to);
 }
 
 static int64_t kv_scan_bits(kv_op_code code)

@@ -125,7 +125,7 @@ struct kv_client {
     struct wire_message message_in;
     struct wire_message message_out;
     struct wire_command *command;
-    struct kv_buffer names; /* of that, if it is a CALL */
+    struct kv_buffer names; /* of that, if it is a CALL; else room for its bounds */
 
     bool reordered; /* the keys of `command` are not in the caller's order */
     uint32_t place_of[KV_COMMAND_KEYS_MAX]; /* then, where the caller's key i is */

@@ -371,8 +371,11 @@ kv_status kv_snapshot_open(kv_client *client, kv_bytes from, kv_bytes to, unsign
     }
     kv_snapshot *snapshot = *ret;
     snapshot->flags = flags;
-    snapshot->range.from = keep_bound(snapshot->from, from.data, from.size);
-    snapshot->range.to = keep_bound(snapshot->to, to.data, to.size);
+    uint8_t room[WIRE_RANGE_ROOM_BYTES];
+    const struct wire_range range =
+        wire_range_fit((struct wire_range){{from.data, from.size}, {to.data, to.size}}, room);
+    snapshot->range.from = keep_bound(snapshot->from, range.from.data, range.from.size);
+    snapshot->range.to = keep_bound(snapshot->to, range.to.data, range.to.size);
     snapshot->count = client_partitions(client->core);
     snapshot->opener = kv_random();
     status = find_quiet_moment(snapshot, until_us);

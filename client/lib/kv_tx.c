@@ -591,12 +591,18 @@ static kv_status read_page(kv_tx *tx, struct page *page)
     return status == KV_OK ? run_guarded(tx, (kv_op){0}, &checked) : status;
 }
 
+static struct wire_range range_of_op(const kv_op *op, uint8_t room[WIRE_RANGE_ROOM_BYTES])
+{
+    return wire_range_fit((struct wire_range){slice_of(op->from), slice_of(op->to)}, room);
+}
+
 static kv_status scan(kv_tx *tx, const kv_op *op)
 {
     const bool counts = op->code == KV_OP_COUNT;
+    uint8_t room[WIRE_RANGE_ROOM_BYTES];
     struct page page = {.reverse = op->code == KV_OP_SCAN_REVERSE,
                         .limit = counts ? KV_SCAN_ROWS_MAX : tx->client->command->limit,
-                        .rest = {slice_of(op->from), slice_of(op->to)},
+                        .rest = range_of_op(op, room),
                         .more = true};
     int64_t total = 0;
     if (wire_range_is_empty(page.rest)) {
@@ -636,7 +642,8 @@ static kv_status execute(kv_tx *tx)
         return write_keys(tx, op);
     }
     if (op->code == KV_OP_DELETE_RANGE) {
-        return delete_range(tx, (struct wire_range){slice_of(op->from), slice_of(op->to)});
+        uint8_t room[WIRE_RANGE_ROOM_BYTES];
+        return delete_range(tx, range_of_op(op, room));
     }
     if (kv_reads_range(op->code)) {
         return scan(tx, op);

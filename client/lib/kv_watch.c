@@ -40,7 +40,8 @@ struct watch_group {
     bool silent;       /* a node of this round may know, and has not said */
     uint64_t first;    /* forgotten: least of what they have; and since when that is known */
     uint64_t since_us;
-    bool gap; /* to be told */
+    bool gap;       /* to be told */
+    bool confirmed; /* a node has accepted its position */
 };
 
 struct kv_watch {
@@ -50,6 +51,7 @@ struct kv_watch {
     size_t prefix_size;
     uint32_t turn;   /* the group that is looked at first */
     bool was_expiry; /* the last change that was taken */
+    bool probing;    /* within kv_watch_probe */
     uint32_t group_count;
     struct watch_group groups[KV_GROUPS_MAX];
     struct kv_stream streams[KV_GROUPS_MAX];
@@ -88,12 +90,12 @@ static void ask(kv_watch *watch, struct watch_group *group)
     question->group = (kv_group_id){(uint16_t)group->group};
     question->from = KV_NODE_NONE;
     question->to = group->node;
-    question->as.watch_request =
-        (struct wire_watch_request){.number = ++watch->client->watch_questions,
-                                    .prefix = kv_slice_of(watch->prefix, watch->prefix_size),
-                                    .from = group->stream->position,
-                                    .bytes = WIRE_WATCH_BYTES_MAX,
-                                    .passed = group->stream->passed};
+    question->as.watch_request = (struct wire_watch_request){
+        .number = ++watch->client->watch_questions,
+        .prefix = kv_slice_of(watch->prefix, watch->prefix_size),
+        .from = group->stream->position,
+        .bytes = watch->probing ? WIRE_WATCH_BYTES_PROBE : WIRE_WATCH_BYTES_MAX,
+        .passed = group->stream->passed};
     group->number = watch->client->watch_questions;
     group->until_us = kv_now_us() + WATCH_ANSWER_US;
     (void)kv_ask(watch->client, group->node, question);
@@ -130,6 +132,7 @@ static void ask_another(kv_watch *watch, struct watch_group *group)
 /* There is an answer: whoever gave it is asked again. */
 static void settle(struct watch_group *group)
 {
+    group->confirmed = true;
     group->number = 0;
     group->until_us = 0;
     group->asked_us = 0;
@@ -204,13 +207,19 @@ static void follow_births(kv_watch *watch)
     }
 }
 
+static bool needs_answer(const kv_watch *watch, const struct watch_group *group)
+{
+    return kv_stream_is_empty(group->stream) && !group->gap &&
+           !(watch->probing && group->confirmed);
+}
+
 /* Ask whoever has to be asked. */
 static void step(kv_watch *watch)
 {
     follow_births(watch);
     for (uint32_t i = 0; i < watch->group_count; i++) {
         struct watch_group *group = &watch->groups[i];
-        if (!kv_stream_is_empty(group->stream) || group->gap) {
+        if (!needs_answer(watch, group)) {
             continue; /* the caller has something to take first, here or from a partner */
         }
         if (group->number != 0 && kv_is_slow(watch->client, group->node)) {
@@ -233,7 +242,7 @@ static uint64_t next_step_us(const kv_watch *watch)
     uint64_t next_us = UINT64_MAX;
     for (uint32_t i = 0; i < watch->group_count; i++) {
         const struct watch_group *group = &watch->groups[i];
-        if (kv_stream_is_empty(group->stream) && !group->gap && group->until_us < next_us) {
+        if (needs_answer(watch, group) && group->until_us < next_us) {
             next_us = group->until_us;
         }
     }
@@ -339,6 +348,31 @@ kv_status kv_watch_open(kv_client *client, kv_bytes prefix, const kv_watch_posit
     }
     *ret = watch;
     return KV_OK;
+}
+
+void kv_watch_probe(kv_watch *watch, uint64_t wait_us)
+{
+    const uint64_t until_us = kv_now_us() + wait_us;
+    watch->probing = true;
+    while (next_step_us(watch) != UINT64_MAX && kv_may_wait(watch->client, until_us)) {
+        step(watch);
+        kv_turn(watch->client);
+        const uint64_t wake_us = next_step_us(watch);
+        if (wake_us != UINT64_MAX) {
+            kv_wait(watch->client, wake_us < until_us ? wake_us : until_us);
+        }
+    }
+    watch->probing = false;
+}
+
+bool kv_watch_is_confirmed(const kv_watch *watch)
+{
+    for (uint32_t i = 0; i < watch->group_count; i++) {
+        if (!watch->groups[i].confirmed) {
+            return false;
+        }
+    }
+    return true;
 }
 
 void kv_watch_close(kv_watch **watch_ref)

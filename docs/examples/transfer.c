@@ -51,23 +51,20 @@ static kv_status pay(kv_tx *tx, void *context)
 static kv_status add_up(kv_client *client, long *total)
 {
     kv_snapshot *snapshot = NULL;
-    char after[481]; /* the longest key, and a zero byte */
-    kv_op scan = {.code = KV_OP_SCAN};
+    kv_cursor *cursor = NULL;
+    const kv_result *page = NULL;
     kv_status status =
         kv_snapshot_open(client, kv_bytes_of("acct:", 5), kv_bytes_of("acct;", 5), 0, &snapshot);
-    for (bool more = status == KV_OK; more;) {
-        kv_result *page = NULL;
-        status = kv_snapshot_execute(snapshot, &scan, &page);
-        for (uint32_t row = 0; row < kv_result_count(page); row++) {
-            const kv_bytes key = kv_result_key(page, row);
-            *total += balance_of(kv_result_value(page, row));
-            memcpy(after, key.data, key.size);
-            after[key.size] = '\0';
-            scan.from = kv_bytes_of(after, key.size + 1);
-        }
-        more = kv_result_more(page);
-        kv_result_free(page);
+    if (status == KV_OK) {
+        status = kv_snapshot_cursor(snapshot, &(kv_op){.code = KV_OP_SCAN}, &cursor);
     }
+    while (status == KV_OK && kv_cursor_next(cursor, &page)) {
+        for (uint32_t row = 0; row < kv_result_count(page); row++) {
+            *total += balance_of(kv_result_value(page, row));
+        }
+    }
+    status = status == KV_OK ? kv_cursor_status(cursor) : status;
+    kv_cursor_close(&cursor);
     kv_snapshot_close(&snapshot);
     return status;
 }

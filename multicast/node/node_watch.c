@@ -107,34 +107,45 @@ static struct wire_watch_reply look(struct node *node, struct node_watch *watch,
     return reply;
 }
 
+static bool may_wait(const struct node *node, const struct node_watch *watch,
+                     const struct wire_watch_reply *reply, bool more)
+{
+    return reply->state == WIRE_WATCH_NONE && watch->from != 0 && !more &&
+           reply->barriers.size == 0 && !kv_instant_reached(watch->until, node->now);
+}
+
+/* A request that has found no place gets what there is to say at once, or else LATER. */
+static void answer_unplaced(struct node *node, struct node_watch *watch)
+{
+    bool more;
+    struct wire_watch_reply reply = look(node, watch, &more);
+    if (may_wait(node, watch, &reply, more)) {
+        reply = (struct wire_watch_reply){
+            .number = watch->number, .state = WIRE_WATCH_LATER, .next = watch->from};
+    }
+    answer(node, &watch->route, watch->group, &reply);
+    kv_buffer_close(&watch->prefix);
+}
+
 void node_watch_on_request(struct node *node, const struct net_route *route, kv_group_id group,
                            const struct wire_watch_request *request)
 {
-    struct node_watch *watch = place_for(&node->watches, route, group);
-    if (watch == NULL &&
-        request->from == 0) { /* only the leader can answer it, and needs no place */
-        struct node_watch now = {
-            .route = *route, .group = group, .number = request->number, .passed = request->passed};
-        bool more;
-        const struct wire_watch_reply reply = look(node, &now, &more);
-        answer(node, route, group, &reply);
-        return;
-    }
-    if (watch == NULL) {
-        answer(node, route, group,
-               &(struct wire_watch_reply){
-                   .number = request->number, .state = WIRE_WATCH_LATER, .next = request->from});
-        return;
-    }
+    struct node_watch unplaced = {0};
+    struct node_watch *place = place_for(&node->watches, route, group);
+    struct node_watch *watch = place != NULL ? place : &unplaced;
     watch->route = *route;
     watch->group = group;
     watch->number = request->number;
     watch->from = request->from;
     watch->passed = request->passed;
     watch->bytes = request->bytes < WIRE_WATCH_BYTES_MAX ? request->bytes : WIRE_WATCH_BYTES_MAX;
-    watch->until = kv_instant_add(node->now, NODE_WATCH_HOLD_US);
+    watch->until = kv_instant_add(
+        node->now, request->bytes == WIRE_WATCH_BYTES_PROBE ? 0 : NODE_WATCH_HOLD_US);
     kv_buffer_clear(&watch->prefix);
     kv_buffer_append(&watch->prefix, request->prefix.data, request->prefix.size);
+    if (place == NULL) {
+        answer_unplaced(node, watch);
+    }
 }
 
 void node_watch_turn(struct node *node)
@@ -144,9 +155,7 @@ void node_watch_turn(struct node *node)
         struct node_watch *watch = &watches->parked[i];
         bool more;
         const struct wire_watch_reply reply = look(node, watch, &more);
-        const bool waits = reply.state == WIRE_WATCH_NONE && watch->from != 0 && !more &&
-                           reply.barriers.size == 0 && !kv_instant_reached(watch->until, node->now);
-        if (waits) {
+        if (may_wait(node, watch, &reply, more)) {
             watch->from = reply.next; /* what it was not interested in is not looked at again */
             i++;
             continue;

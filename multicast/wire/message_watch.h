@@ -17,6 +17,9 @@
 /* Bytes of changes in an answer, beyond which no other change is put into it: a few frames' worth, so that others are not held up. */
 #define WIRE_WATCH_BYTES_MAX (256 * 1024)
 
+/* A request for so little is answered at once, also without a change. Nodes of 0.4 hold it. */
+#define WIRE_WATCH_BYTES_PROBE 1
+
 /* Barriers in an answer, beside one for each partition from before it: about 30 KiB. */
 #define WIRE_WATCH_BARRIERS_MAX 1024
 

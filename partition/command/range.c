@@ -59,9 +59,31 @@ kv_slice wire_key_after(kv_slice key, uint8_t room[KV_KEY_BYTES_MAX])
     if (key.size == KV_KEY_BYTES_MAX) {
         return wire_range_of_prefix(key, room).to;
     }
-    memmove(room, key.data, key.size);
+    if (key.size > 0) {
+        memmove(room, key.data, key.size);
+    }
     room[key.size] = 0;
     return kv_slice_of(room, key.size + 1);
+}
+
+static bool follows_longest_key(kv_slice bound)
+{
+    return bound.size == KV_KEY_BYTES_MAX + 1 && bound.data != NULL &&
+           bound.data[KV_KEY_BYTES_MAX] == 0;
+}
+
+struct wire_range wire_range_fit(struct wire_range range, uint8_t room[WIRE_RANGE_ROOM_BYTES])
+{
+    if (follows_longest_key(range.to)) {
+        range.to =
+            wire_key_after(kv_slice_of(range.to.data, KV_KEY_BYTES_MAX), room + KV_KEY_BYTES_MAX);
+    }
+    if (!follows_longest_key(range.from)) {
+        return range;
+    }
+    const kv_slice key = kv_slice_of(range.from.data, KV_KEY_BYTES_MAX);
+    range.from = wire_key_after(key, room);
+    return range.from.size > 0 ? range : (struct wire_range){key, key};
 }
 
 void wire_digest_add_row(struct wire_digest *digest, kv_slice key,

@@ -87,4 +87,9 @@ bool wire_ranges_conflict_key(const struct wire_ranges *ranges, kv_slice key, bo
 void wire_pack_ranges(struct kv_buffer *packer, const struct wire_ranges *ranges);
 void wire_read_ranges(struct wire_reader *reader, struct wire_ranges *ret);
 
+/* The same keys, with a bound that is a longest key and a zero byte replaced by one that a command
+ * can carry. Other bounds stay as they are. The result may borrow from `room`. */
+#define WIRE_RANGE_ROOM_BYTES ((size_t)2 * KV_KEY_BYTES_MAX)
+struct wire_range wire_range_fit(struct wire_range range, uint8_t room[WIRE_RANGE_ROOM_BYTES]);
+
 #endif

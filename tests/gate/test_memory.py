@@ -84,9 +84,11 @@ class Memory(Case):
             return int(start(gate, "GET", "/metrics").read().split(b"\nkvgate_reserved_bytes ")[1].split()[0])
 
         gate = self.another_gate("--timeout=30s", listeners=self.listeners)
-        watches = [start(gate, "GET", "/v1/watch?prefix=watched") for _ in range(80)]
-        for _ in range(4):
-            client(gate.redis).set("watched", b"\x01" * MIB)
+        client(gate.redis).set("watched", b"\x01" * MIB)
+        # Only watches that list or catch up have events of their own; test_watches.py has the others.
+        watches = [http.client.HTTPConnection(*place(gate.http), timeout=PATIENCE_S) for _ in range(80)]
+        for watch in watches:
+            watch.request("GET", "/v1/watch?prefix=watched&list=true")
         until(lambda: reserved() > 200 * MIB)
         self.assertEqual(start(gate, "GET", "/v1/keys/watched").status, 200)
         self.assertLess(reserved(), 240 * MIB)

@@ -1,4 +1,5 @@
 """Databases, the order of pipelines, blocking commands and PUBSUB, across gateways."""
+import subprocess
 import json
 import select
 import socket
@@ -45,6 +46,27 @@ class Queues(Case):
         until(lambda: self.redis.info()["db0"]["keys"] == 1)
         self.assertEqual(self.redis.pipeline().info("all").execute()[0]["db15"]["keys"], 1500)
         self.assertNotIn("db0", self.redis.info("clients"))
+
+    def test_info_counts_small_databases_exactly_and_estimates_large_ones(self):
+        def counts():
+            return {name: row["keys"] for name, row in self.redis.info("keyspace").items()}
+
+        wanted = {}
+        for database, count in ((3, 10_000), (1, 50_000), (0, 25_000)):
+            for first in range(0, count, 5000):
+                client(self.gate.redis, db=database).mset(dict.fromkeys(range(first, first + 5000), 1))
+            wanted[f"db{database}"] = count
+            self.assertEqual(counts()["db3"], 10_000)
+            until(lambda: counts() == wanted)
+
+    def test_a_gateway_starts_with_its_keyspace_events_and_probes_silent_peers(self):
+        gate = self.another_gate("--notify-keyspace-events", "KEA")
+        wire = Wire(gate.redis)
+        wire("subscribe", "__keyspace@0__:route")
+        self.redis.set("route", 1)
+        self.assertEqual(wire.read()[-1], b"$set")
+        sockets = ["ss", "-tno", "src", gate.redis.split("//")[-1]]
+        until(lambda: b"keepalive,4min" in subprocess.check_output(sockets))
 
     def test_an_mget_of_thousands_of_keys_sees_one_moment(self):
         one, keys = client(self.gate.redis, db=1), [f"k{i:04}" for i in range(2000)]

@@ -36,6 +36,17 @@ class Scripts(Case):
                 each.result()
         self.assertEqual(self.redis.mget(f"account:{i}" for i in range(6)), [b"-160"] + [b"32"] * 5)
 
+    def test_struct_packs_and_unpacks_binary_records(self):
+        for form, values, packed in [(">BI8", "2, 2^40 + 1", "020000010000000001"), ("<h i3 >l", "-2, -3, -4", "fefffdfffffffffffffffffffc"),
+                                     ("<!4 b d x H", "-1, 1.5, 7", "ff000000000000000000f83f00000700"), (">f s c2", "0.5, 'a', 'bc'", "3f00000061006263")]:
+            self.assertEqual(self.redis.eval(f"return struct.pack('{form}', {values})", 0).hex(), packed)
+            self.assertEqual(self.redis.eval(f"return table.concat({{struct.unpack('{form}', ARGV[1])}}, ' ')", 0, bytes.fromhex(packed)),
+                             self.redis.eval(f"return table.concat({{{values}, {len(packed) // 2 + 1}}}, ' ')", 0))
+        self.assertEqual(self.redis.eval("return {struct.size('!bd'), struct.unpack('Bc0', ARGV[1], 2)}", 0, b"-\x02abc"), [16, b"ab", 5])
+        for call in ("unpack('I', 'abc')", "unpack('s', 'abc')", "unpack('bc0', '\\255a')", "unpack('b', 'a', 0)", "unpack('b', 'a', 9)",
+                     "unpack('c0', 'a')", "pack('i99', 1)", "pack('c99999999999', '')", "pack('bb', 1)", "pack('?')", "size('s')"):
+            self.assertIn(b"bad argument", self.wire("eval", "local x = struct." + call, 0))
+
     def test_writes_before_an_error_stay_and_a_read_only_script_makes_none(self):
         self.assertRegex(self.wire("eval", "redis.call('set', 'a', 'x') redis.call('incr', 'a')", 0), b"^-ERR value is not an integer.*user_script:1")
         self.assertIn(b"read-only", self.wire("eval_ro", "redis.call('del', 'a')", 0))

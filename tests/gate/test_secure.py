@@ -196,6 +196,14 @@ class Closed(Case):
             pipe.get("d")
         self.assertTrue(pipe.execute() == [True] + [value] * 12)
         self.assertEqual(curl(gate.http + "/v1/keys/d", "-udan:secret", "--cacert", certificate), 200)
+        with subprocess.Popen(["curl", "-sN", "-udan:secret", "--cacert", certificate, gate.http + "/v1/watch?prefix=d"], stdout=subprocess.PIPE) as watch:
+            watch.stdout.readline()
+            for _ in range(6):
+                pipe.set("d", value).execute()
+            changes = (json.loads(line[5:])["value"] for line in watch.stdout if line.startswith(b"data:"))
+            intact = [next(changes) == {"hex": value.hex()} for _ in range(6)]
+            watch.terminate()
+        self.assertEqual(intact, [True] * 6)
         metrics = subprocess.check_output(["curl", "-sf", "--cacert", certificate, gate.http + "/metrics"], text=True)
         for name in ("identity", "tls"):
             self.assertGreater(int(metrics.split(f'{{certificate="{name}"}} ')[1].split()[0]), time.time())

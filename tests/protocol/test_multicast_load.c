@@ -78,10 +78,10 @@ static void a_group_that_the_client_did_not_reach_costs_one_retry_at_most(void *
 static void one_forget_serves_all_messages_of_a_turn_from_level_19(void **state)
 {
     (void)state;
-    for (uint16_t level = WIRE_LEVEL_PARKING; level <= WIRE_LEVEL_SCALE; level++) {
+    for (int level = WIRE_LEVEL_PARKING; level <= WIRE_LEVEL_SCALE; level++) {
         struct cluster *cluster = cluster_new(&(struct cluster_settings){.groups = 2});
-        order_set_level(cluster_order(cluster, 11), level);
-        order_set_level(cluster_order(cluster, 21), level);
+        order_set_level(cluster_order(cluster, 11), (uint16_t)level);
+        order_set_level(cluster_order(cluster, 21), (uint16_t)level);
         for (const char *name = "abc"; *name != '\0'; name++) {
             cluster_submit(cluster, *name, "12");
         }

@@ -51,7 +51,9 @@ static void mimic_step(kv_call *call, const struct wire_command *command, uint32
         const size_t kept = step.kind == WIRE_STEP_APPEND && row.data != NULL ? row.size : 0;
         char *value = memcpy(kv_call_memory(call, kept + step.value.size + 1),
                              kept == 0 ? "" : row.data, kept);
-        memcpy(value + kept, step.value.data, step.value.size);
+        if (step.value.size > 0) {
+            memcpy(value + kept, step.value.data, step.value.size);
+        }
         kv_call_put(call, name, (kv_text){value, kept + step.value.size + is_wrong});
     }
 }

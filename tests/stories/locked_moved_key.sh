@@ -8,10 +8,11 @@ delete_under_lock() {
     expect 0 kvctl put "$1" value
     home="$(kvctl where "$1" -o json | jq '[.. | .partition? | numbers][0]')"
     expect 0 kvctl move "$1" --to $((home % 2 + 1))
-    token="$(kvctl lock "$1" --ttl 5m)"
+    token="$(kvctl lock "$1" other --ttl 5m)"
     KV_LOCK_TOKEN="$token" expect 7 kvctl delete "$1"
     has "the reason" "outside its home partition" "$err"
     KV_LOCK_TOKEN="$token" expect 7 kvctl txn <<<"delete $1"
+    has "one of several keys" REFUSED "$(kvctl pipe <<<"{\"op\":\"delete\",\"keys\":[\"other\",\"$1\"],\"lock_token\":\"$token\"}")"
     KV_LOCK_TOKEN="$token" expect 0 kvctl cas "$1" value other
     expect 0 kvctl unlock "$token"
     KV_LOCK_TOKEN="$token" expect 4 kvctl delete "$1"

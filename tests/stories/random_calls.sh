@@ -27,7 +27,7 @@ run_seeds
 say "after a partition was added, commands name their keys' homes"
 expect 0 kvctl partition add --yes --timeout 120s
 delete_under_lock after
-same "the status" LOCK_LOST "$out"
+same "the status" REFUSED "$out"
 run_seeds
 expect 0 kvctl put last 1 --timeout 30s
 done_

@@ -70,6 +70,9 @@ done
 expect 0 ctl txn < <(lines 'delete-range log ""' 'put log4 4')
 same "a warning with one bound" "" "$err"
 
+say "cursors page through the longest keys"
+expect 0 story_snapshot_reader "$node" pages
+
 say "the metrics count snapshots, and those of a moved replica or a stopped node are too old"
 at="$(ctl snapshot open)"
 await 30 has_metric 'kv_group_snapshots{group="2"} [1-9]'

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* snapshot_reader ENDPOINTS expiry|storm|touch: checks a promise of snapshots on the first two
- * partitions, and exits with 0 if it holds.
+/* snapshot_reader ENDPOINTS expiry|storm|touch|pages: checks a promise of snapshots on the first
+ * two partitions, and exits with 0 if it holds.
  *
  * expiry  Keys expire by date while snapshots are opened, and as soon as one has, its successor is
  *         created in the other partition. Every snapshot must open, and none may show both.
  * storm   The same while other keys of the range expire in every millisecond.
- * touch   Reads of a single key must also reach the other partitions every few seconds. */
+ * touch   Reads of a single key must also reach the other partitions every few seconds.
+ * pages   A cursor on a client, snapshot or transaction gives each of the longest keys once. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -162,6 +163,54 @@ static void check_touch(const char *endpoints)
     kv_client_close(&client);
 }
 
+enum { LONGEST_BYTES = 480, FIRST_END = 246, LAST_END = 255 };
+
+/* The keys differ in their last byte. The first one is outside the range. */
+static void check_cursor(const kv_client *client, kv_cursor **cursor, bool reverse)
+{
+    const kv_result *page = NULL;
+    int count = 0;
+    while (kv_cursor_next(*cursor, &page)) {
+        for (uint32_t row = 0; row < kv_result_count(page); row++, count++) {
+            const uint8_t *key = kv_result_key(page, row).data;
+            require(key[LONGEST_BYTES - 1] == (reverse ? LAST_END - count : FIRST_END + 1 + count),
+                    client, "the order of keys");
+        }
+    }
+    require(kv_cursor_status(*cursor) == KV_OK && count == LAST_END - FIRST_END, client, "the end");
+    kv_cursor_close(cursor);
+}
+
+static void check_pages(const char *endpoints)
+{
+    kv_client *client = connect_to(endpoints);
+    uint8_t key[LONGEST_BYTES + 1] = {'p'};
+    for (int end = LAST_END; end >= FIRST_END; end--) {
+        key[LONGEST_BYTES - 1] = (uint8_t)end;
+        require(kv_put(client, kv_bytes_of(key, LONGEST_BYTES), kv_bytes_of("", 0)) == KV_OK,
+                client, "put");
+    }
+    kv_snapshot *snapshot = open_snapshot(client, 'p');
+    for (int reverse = 0; reverse < 2; reverse++) {
+        const kv_op op = {.code = reverse ? KV_OP_SCAN_REVERSE : KV_OP_SCAN,
+                          .from = {key, sizeof key},
+                          .to = {"q", 1},
+                          .limit = 2};
+        kv_cursor *cursor = NULL;
+        kv_tx *tx = NULL;
+        require(kv_cursor_open(client, &op, &cursor) == KV_OK, client, "on a client");
+        check_cursor(client, &cursor, reverse);
+        require(kv_snapshot_cursor(snapshot, &op, &cursor) == KV_OK, client, "on a snapshot");
+        check_cursor(client, &cursor, reverse);
+        require(kv_tx_begin(client, &tx) == KV_OK && kv_tx_cursor(tx, &op, &cursor) == KV_OK,
+                client, "on a transaction");
+        check_cursor(client, &cursor, reverse);
+        kv_tx_free(&tx);
+    }
+    kv_snapshot_close(&snapshot);
+    kv_client_close(&client);
+}
+
 int main(int argc, char **argv)
 {
     if (argc != 3) {
@@ -169,6 +218,8 @@ int main(int argc, char **argv)
     }
     if (strcmp(argv[2], "touch") == 0) {
         check_touch(argv[1]);
+    } else if (strcmp(argv[2], "pages") == 0) {
+        check_pages(argv[1]);
     } else {
         check_expiry(argv[1], strcmp(argv[2], "storm") == 0);
     }

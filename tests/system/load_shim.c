@@ -18,25 +18,25 @@ static double seconds_times(const char *variable)
                           : ((double)now.tv_sec + (double)now.tv_nsec / 1e9) * strtod(factor, NULL);
 }
 
-int clock_gettime(clockid_t clock, struct timespec *ret)
+int clock_gettime(clockid_t clock_id, struct timespec *tp)
 {
-    if (clock != CLOCK_THREAD_CPUTIME_ID) {
-        return (int)syscall(SYS_clock_gettime, clock, ret);
+    if (clock_id != CLOCK_THREAD_CPUTIME_ID) {
+        return (int)syscall(SYS_clock_gettime, clock_id, tp);
     }
     const double seconds = seconds_times("LOAD_SHIM_BUSY");
-    ret->tv_sec = (time_t)seconds;
-    ret->tv_nsec = (long)((seconds - (double)ret->tv_sec) * 1e9);
+    tp->tv_sec = (time_t)seconds;
+    tp->tv_nsec = (long)((seconds - (double)tp->tv_sec) * 1e9);
     return 0;
 }
 
-FILE *fopen(const char *path, const char *mode)
+FILE *fopen(const char *filename, const char *modes)
 {
     static char line[64];
     FILE *(*real)(const char *, const char *) = NULL;
-    if (strcmp(path, "/proc/uptime") == 0) {
+    if (strcmp(filename, "/proc/uptime") == 0) {
         (void)snprintf(line, sizeof line, "1.00 %.2f\n", seconds_times("LOAD_SHIM_IDLE"));
         return fmemopen(line, strlen(line), "r");
     }
     *(void **)&real = dlsym(RTLD_NEXT, "fopen");
-    return real(path, mode);
+    return real(filename, modes);
 }

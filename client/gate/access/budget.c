@@ -20,8 +20,8 @@
 /* Freed JSON values stay in one arena of malloc, where other threads cannot use them. */
 #define TRIMMED_BYTES_MIN (8 * GATE_MIB)
 
-/* JSON values in one request. The largest transaction has about 12,000. */
-#define VALUES_MAX 65536
+/* JSON values in one request. A cas step with three operands in hex has eight. */
+#define VALUES_MAX (8 * KV_TXN_STEPS_MAX + 4096)
 
 /* A JSON value without its text; an empty object is the largest. */
 #define VALUE_BYTES ((size_t)300)
@@ -158,29 +158,11 @@ size_t gate_json_bytes(const json_t *json)
     return bytes;
 }
 
-/* At least the number of values in a line: each but the first follows a comma or a bracket. */
-static size_t count_values(kv_slice line)
-{
-    size_t count = 1;
-    bool in_string = false;
-    for (size_t i = 0; i < line.size; i++) {
-        const uint8_t c = line.data[i];
-        if (in_string && c == '\\') {
-            i++;
-        }
-        in_string = in_string != (c == '"');
-        if (!in_string && (c == ',' || c == '[' || c == '{')) {
-            count++;
-        }
-    }
-    return count;
-}
-
 enum gate_line gate_line_parse(struct gate_share *share, kv_slice line,
                                struct gate_line_options options, struct kvctl_operation *ret)
 {
     const size_t before = share->bytes;
-    const size_t values = count_values(line);
+    const size_t values = 1 + format_json_scan_all(line).values;
     const size_t size = least(line.size, (size_t)KVCTL_LINE_BYTES_MAX); /* more is not parsed */
     if (values > VALUES_MAX) {
         (void)snprintf(ret->error, sizeof ret->error, "a request can have at most %d JSON values",

@@ -15,7 +15,7 @@
 
 /* For /metrics. */
 struct gate_counters {
-    _Atomic uint64_t redis_connections, redis_commands;
+    _Atomic uint64_t redis_connections, redis_commands, http_watches;
     _Atomic uint64_t http_responses[6]; /* by the first digit of the status */
     _Atomic int64_t identity_ends_s;    /* Unix time; 0: the gateway has no certificate */
 };
@@ -23,16 +23,20 @@ struct gate_counters {
 /* Whether large collections become pages: as the cluster's setting says, or as --paging does. */
 enum gate_paging { GATE_PAGING_OF_CLUSTER, GATE_PAGING_OFF, GATE_PAGING_ON };
 
+/* The size of notify-keyspace-events: Redis has 15 letters. */
+#define GATE_EVENTS_BYTES 16
+
 /* Set before the first listener opens; any thread reads it. */
 struct gate {
     const char *endpoints;
     const char *cluster;                 /* its name; NULL: any */
     const char *cluster_path, *identity; /* where its key is found, as in kv_client_options */
-    const struct gate_tls *tls; /* of the Redis and HTTP listeners; NULL: they speak plainly */
-    uint64_t timeout_ms;        /* of an operation */
-    const char *origin;         /* whose pages may use the HTTP listener; NULL: none */
-    const char *hosts;          /* names for Host beside loopback, with commas; NULL: none */
-    kv_slice messages_key;      /* through which PUBLISH travels */
+    const struct gate_tls *tls;     /* of the Redis and HTTP listeners; NULL: they speak plainly */
+    uint64_t timeout_ms;            /* of an operation */
+    const char *origin;             /* whose pages may use the HTTP listener; NULL: none */
+    const char *hosts;              /* names for Host beside loopback, with commas; NULL: none */
+    kv_slice messages_key;          /* through which PUBLISH travels */
+    char events[GATE_EVENTS_BYTES]; /* the main thread's alone: CONFIG SET changes it */
     enum gate_paging paging;
     bool orders_by_key; /* a pipeline keeps only the order of commands that share a key */
     struct gate_accounts *accounts;

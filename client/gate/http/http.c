@@ -11,12 +11,12 @@
 #include "client/gate/http/http_internal.h"
 #include "multicast/base/limits.h"
 
-/* Each connection has a thread; one that is silent for so long is closed. */
+/* Each connection has a thread; one that is silent for so long is closed. Watches do not count. */
 #define CONNECTIONS_MAX 2048
 #define SILENCE_S       30
 #define STACK_BYTES     (1024 * 1024)
 
-/* Requests and watches at once: each has a client of the store, with its connections and its
+/* Requests at once: each has a client of the store, with its connections and its
  * session. Stalled requests do not count (http_exchange.c). */
 #define WORKING_MAX 512
 
@@ -28,6 +28,7 @@
 enum access {
     ACCESS_USER,  /* needs a login, and gets a client */
     ACCESS_KEY,   /* the same, for a resource that has an ETag */
+    ACCESS_WATCH, /* needs a login, and has limits of its own */
     ACCESS_OPEN,  /* no login */
     ACCESS_PROBE, /* nor a known Host: orchestrators probe by address */
 };
@@ -37,7 +38,7 @@ struct http_route {
     void (*handle)(struct http_request *request);
     enum access access;
     size_t body_bytes_max;
-    const char *parameters[9]; /* up to a NULL */
+    const char *parameters[10]; /* up to a NULL */
 };
 
 static void on_index(struct http_request *request);
@@ -59,16 +60,28 @@ static const struct http_route routes[] = {
      http_on_list,
      ACCESS_USER,
      0,
-     {"prefix", "from", "to", "limit", "snapshot", "reverse", "count", "all"}},
+     {"prefix", "from", "to", "limit", "snapshot", "reverse", "count", "all", "versions"}},
     {"DELETE", "/v1/keys", http_on_delete_range, ACCESS_USER, 0, {"prefix", "from", "to", "all"}},
-    {"GET", "/v1/keys/{key}", http_on_get, ACCESS_KEY, 0, {"snapshot"}},
-    {"PUT", "/v1/keys/{key}", http_on_put, ACCESS_KEY, KV_VALUE_BYTES_MAX, {"ttl"}},
-    {"DELETE", "/v1/keys/{key}", http_on_delete, ACCESS_KEY, 0, {NULL}},
+    {"GET", "/v1/keys/{key}", http_on_get, ACCESS_KEY, 0, {"snapshot", "stale", "lock_token"}},
+    {"PUT",
+     "/v1/keys/{key}",
+     http_on_put,
+     ACCESS_KEY,
+     KV_VALUE_BYTES_MAX,
+     {"ttl", "lease", "lock_token"}},
+    {"DELETE", "/v1/keys/{key}", http_on_delete, ACCESS_KEY, 0, {"lock_token"}},
     {"DELETE", "/v1/snapshots/{name}", http_on_close_snapshot, ACCESS_USER, 0, {NULL}},
     {"POST", "/v1/txn", http_on_txn, ACCESS_USER, KVCTL_LINE_BYTES_MAX, {NULL}},
     {"POST", "/v1/call", http_on_call, ACCESS_USER, KVCTL_LINE_BYTES_MAX, {NULL}},
     {"POST", "/v1/pipe", http_on_pipe, ACCESS_USER, KVCTL_LINE_BYTES_MAX, {NULL}},
-    {"GET", "/v1/watch", http_on_watch, ACCESS_USER, 0, {"prefix", "from", "list", "all"}},
+    {"GET", "/v1/watch", http_on_watch, ACCESS_WATCH, 0, {"prefix", "from", "list", "all"}},
+    {"POST", "/v1/locks", http_on_lock, ACCESS_USER, KVCTL_LINE_BYTES_MAX, {NULL}},
+    {"GET", "/v1/locks", http_on_list_locks, ACCESS_USER, 0, {NULL}},
+    {"PUT", "/v1/locks/{token}", http_on_renew_lock, ACCESS_USER, 0, {NULL}},
+    {"DELETE", "/v1/locks/{token}", http_on_unlock, ACCESS_USER, 0, {NULL}},
+    {"POST", "/v1/leases", http_on_lease, ACCESS_USER, TEXT_BYTES_MAX, {NULL}},
+    {"PUT", "/v1/leases/{id}", http_on_renew_lease, ACCESS_USER, 0, {NULL}},
+    {"DELETE", "/v1/leases/{id}", http_on_end_lease, ACCESS_USER, 0, {NULL}},
     {"GET", "/livez", http_on_livez, ACCESS_PROBE, 0, {NULL}},
     {"GET", "/readyz", http_on_readyz, ACCESS_PROBE, 0, {NULL}},
     {"GET", "/metrics", http_on_metrics, ACCESS_OPEN, 0, {NULL}},
@@ -117,7 +130,7 @@ static bool is_probe(const char *path)
 
 static bool needs_login(const struct http_route *route)
 {
-    return route->access == ACCESS_USER || route->access == ACCESS_KEY;
+    return route->access != ACCESS_OPEN && route->access != ACCESS_PROBE;
 }
 
 static bool find_route(struct http_request *request, const char *method, const char *path)
@@ -289,8 +302,7 @@ static bool take_body(struct http_request *request, const char *data, size_t siz
 
 static void give_client(struct http_request *request)
 {
-    kvctl_listing_close(&request->listing);
-    kv_watch_close(&request->watch);
+    http_watch_close(request);
     if (request->client != NULL && kv_client_outstanding(request->client) > 0) {
         kv_client_close(&request->client);
     }
@@ -308,7 +320,7 @@ static void give_client(struct http_request *request)
 static void handle(struct http_request *request)
 {
     kv_status status = KV_OK;
-    if (needs_login(request->route)) {
+    if (needs_login(request->route) && request->route->access != ACCESS_WATCH) {
         request->working = true;
         status = request->http->working++ >= WORKING_MAX + request->http->stalled
                      ? KV_BUSY
@@ -367,6 +379,7 @@ static enum MHD_Result request_cb(void *context, struct MHD_Connection *connecti
                                          .connection = connection,
                                          .share.gate = http->gate,
                                          .head = strcmp(method, "HEAD") == 0,
+                                         .chunked = strcmp(version, MHD_HTTP_VERSION_1_0) != 0,
                                          .account = http->gate->anonymous};
         admit(request, method, path, version);
     } else if (request->answered) {
@@ -408,6 +421,25 @@ static size_t keep_encoded_cb(void *context, struct MHD_Connection *connection, 
     return strlen(text);
 }
 
+static enum MHD_Result accept_cb(void *context, const struct sockaddr *address, socklen_t size)
+{
+    (void)address, (void)size;
+    const struct http *http = context;
+    return http->connections < CONNECTIONS_MAX + http->watching ? MHD_YES : MHD_NO;
+}
+
+static void connection_cb(void *context, struct MHD_Connection *connection, void **state,
+                          enum MHD_ConnectionNotificationCode code)
+{
+    (void)connection, (void)state;
+    struct http *http = context;
+    if (code == MHD_CONNECTION_NOTIFY_STARTED) {
+        http->connections++;
+    } else {
+        http->connections--;
+    }
+}
+
 struct http *http_new(struct gate *gate, int listener)
 {
     const unsigned flags = MHD_USE_THREAD_PER_CONNECTION | MHD_USE_POLL_INTERNAL_THREAD |
@@ -415,7 +447,8 @@ struct http *http_new(struct gate *gate, int listener)
     struct http *http = kv_alloc_zero(1, sizeof *http);
     struct MHD_OptionItem options[] = {
         {MHD_OPTION_LISTEN_SOCKET, listener, NULL},
-        {MHD_OPTION_CONNECTION_LIMIT, CONNECTIONS_MAX, NULL},
+        {MHD_OPTION_CONNECTION_LIMIT, CONNECTIONS_MAX + HTTP_WATCHES_MAX, NULL},
+        {MHD_OPTION_NOTIFY_CONNECTION, (intptr_t)connection_cb, http},
         {MHD_OPTION_CONNECTION_TIMEOUT, SILENCE_S, NULL},
         {MHD_OPTION_THREAD_STACK_SIZE, STACK_BYTES, NULL},
         {MHD_OPTION_NOTIFY_COMPLETED, (intptr_t)completed_cb, NULL},
@@ -427,9 +460,14 @@ struct http *http_new(struct gate *gate, int listener)
     http->gate = gate;
     http->listener = -1;
     pthread_mutex_init(&http->probing, NULL);
-    http->daemon = MHD_start_daemon(flags, 0, NULL, NULL, request_cb, http, MHD_OPTION_ARRAY,
-                                    options, MHD_OPTION_END);
+    sem_init(&http->private_watches, /* pshared */ 0, HTTP_PRIVATE_WATCHES_MAX);
+    http->hub = hub_new(gate);
+    if (http->hub != NULL) {
+        http->daemon = MHD_start_daemon(flags, 0, accept_cb, http, request_cb, http,
+                                        MHD_OPTION_ARRAY, options, MHD_OPTION_END);
+    }
     if (http->daemon == NULL) {
+        hub_destroy(&http->hub);
         kv_free(http);
         return NULL;
     }
@@ -450,6 +488,7 @@ void http_destroy(struct http **http)
 {
     if (*http != NULL) {
         MHD_stop_daemon((*http)->daemon);
+        hub_destroy(&(*http)->hub);
         if ((*http)->listener >= 0) {
             close((*http)->listener);
         }

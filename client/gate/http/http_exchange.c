@@ -151,8 +151,7 @@ static void linger(int socket)
 /* libmicrohttpd takes a response only before a body or after it, so this one is written by hand. */
 void http_interrupt(struct http_request *request, unsigned code, const char *name, const char *text)
 {
-    const int socket =
-        MHD_get_connection_info(request->connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
+    const int socket = http_socket(request);
     const char *origin = request->gate->origin;
     struct kv_buffer body = {0};
     char all[INTERRUPTION_BYTES_MAX];
@@ -188,12 +187,15 @@ bool http_reserve(struct http_request *request, size_t bytes)
     return true;
 }
 
-static bool has_caller_gone(const struct http_request *request)
+int http_socket(const struct http_request *request)
 {
-    struct pollfd wanted = {
-        .fd = MHD_get_connection_info(request->connection, MHD_CONNECTION_INFO_CONNECTION_FD)
-                  ->connect_fd,
-        .events = POLLRDHUP};
+    return MHD_get_connection_info(request->connection, MHD_CONNECTION_INFO_CONNECTION_FD)
+        ->connect_fd;
+}
+
+bool http_has_caller_gone(const struct http_request *request)
+{
+    struct pollfd wanted = {.fd = http_socket(request), .events = POLLRDHUP};
     return poll(&wanted, 1, 0) > 0;
 }
 
@@ -201,6 +203,9 @@ static bool has_caller_gone(const struct http_request *request)
 static bool note_wait(struct http_request *request)
 {
     struct http *http = request->http;
+    if (request->withdraws && (request->gate->draining || http_has_caller_gone(request))) {
+        return true;
+    }
     if (kv_now_us() - request->waits_since_us < gate_patience_us(request->client)) {
         return false;
     }
@@ -211,7 +216,7 @@ static bool note_wait(struct http_request *request)
         }
     }
     return (http->stalled > KEPT_STALLED_MAX || request->gate->reserved_bytes > KEPT_BYTES_MAX) &&
-           has_caller_gone(request);
+           http_has_caller_gone(request);
 }
 
 void http_run(struct http_request *request)
@@ -297,12 +302,12 @@ static unsigned code_of(kv_status status)
     case KV_NOT_A_NUMBER:
     case KV_OVERFLOW:
     case KV_LOCKED:
-    case KV_LOCK_LOST:
     case KV_SESSION_ENDED:
     case KV_DECLINED:
     case KV_TIMED_OUT:
     case KV_CONFLICT:
         return MHD_HTTP_CONFLICT;
+    case KV_LOCK_LOST:
     case KV_SNAPSHOT_TOO_OLD:
         return MHD_HTTP_GONE;
     case KV_TOO_LARGE:

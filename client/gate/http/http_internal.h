@@ -8,6 +8,7 @@
 
 #include <microhttpd.h>
 #include <pthread.h>
+#include <semaphore.h>
 
 #include "client/format/listing.h"
 #include "client/gate/access/account.h"
@@ -16,13 +17,23 @@
 #include "client/gate/http/http.h"
 #include "client/gate/http/http_writer.h"
 #include "client/format/flight.h"
+#include "client/gate/http/hub.h"
+
+/* Watches at once, and those among them that still have a client of their own (http_watch.c). */
+#define HTTP_WATCHES_MAX         16384
+#define HTTP_PRIVATE_WATCHES_MAX 512
 
 struct http {
     struct gate *gate;
     struct MHD_Daemon *daemon;
     atomic_size_t bodies_bytes;
-    int listener;         /* once http_drain has taken it back from the daemon; else -1 */
-    atomic_uint requests; /* from their head to the end of their response */
+    int listener;            /* once http_drain has taken it back from the daemon; else -1 */
+    atomic_uint requests;    /* from their head to the end of their response */
+    atomic_uint connections; /* that have a thread */
+    atomic_uint watching;    /* of those, the ones that serve a watch */
+    sem_t private_watches;   /* free places */
+    struct hub *hub;
+    atomic_uint lock_waiters;
     atomic_uint working;
     atomic_uint stalled;             /* of those, the ones that have waited long for the store */
     atomic_bool slow[KV_GROUPS_MAX]; /* the partition's last read has had to wait */
@@ -49,6 +60,8 @@ struct http_request {
     bool stalled;            /* and among the stalled ones */
     uint64_t waits_since_us; /* when it first waited for the store; 0: it has not */
     bool head;               /* the method is HEAD */
+    bool chunked;            /* its version of HTTP sends a stream in chunks */
+    bool withdraws;          /* it is abandoned as soon as its caller has gone */
     bool answered;
 
     /* The state of a response that is made while it is sent. */
@@ -57,9 +70,7 @@ struct http_request {
     struct http_writer writer;
     bool broken; /* it ends before it is complete, and the reader must notice */
     size_t output_sent, body_taken;
-    kv_watch *watch;
-    bool skips_reserved;          /* the watch leaves the gateway's own keys out */
-    struct kvctl_listing listing; /* comes before the changes of that watch */
+    struct http_watch *watch; /* NULL: it is none */
 };
 
 /* ---- http.c ---- */
@@ -109,6 +120,11 @@ void http_send_unmet(struct http_request *request);
 void http_interrupt(struct http_request *request, unsigned code, const char *name,
                     const char *text);
 
+int http_socket(const struct http_request *request);
+
+/* Also true if the caller has closed only its sending side. */
+bool http_has_caller_gone(const struct http_request *request);
+
 /* Wait for room in the budget. False: it has its response. */
 bool http_reserve(struct http_request *request, size_t bytes);
 
@@ -127,6 +143,9 @@ void http_send_stream(struct http_request *request, const char *type,
 
 /* ---- http_lines.c ---- */
 
+/* Parse the body as kvctl_operation_parse_as does. False: the request has its response. */
+bool http_parse(struct http_request *request, const char *op, struct kvctl_operation *ret);
+
 /* Run an operation of kvctl pipe until `landed` has sent the response. */
 void http_fly(struct http_request *request, struct kvctl_operation *operation,
               format_landed landed);
@@ -139,7 +158,16 @@ bool http_flag(struct http_request *request, const char *name, bool *ret);
 /* Read the key of the path from a snapshot. */
 kv_status http_get_at(struct http_request *request, const char *name, kv_result **ret);
 
-/* ---- Handlers: http_health.c, http_keys.c, http_lines.c, http_ranges.c ---- */
+/* ---- http_locks.c ---- */
+
+/* Set op->token and op->session from the query. False: the request has its response. */
+bool http_read_tokens(struct http_request *request, kv_op *op);
+
+/* ---- http_watch.c ---- */
+
+void http_watch_close(struct http_request *request);
+
+/* ---- Handlers ---- */
 
 void http_on_livez(struct http_request *request);
 void http_on_readyz(struct http_request *request);
@@ -153,6 +181,13 @@ void http_on_close_snapshot(struct http_request *request);
 void http_on_txn(struct http_request *request);
 void http_on_call(struct http_request *request);
 void http_on_pipe(struct http_request *request);
+void http_on_lock(struct http_request *request);
+void http_on_list_locks(struct http_request *request);
+void http_on_renew_lock(struct http_request *request);
+void http_on_unlock(struct http_request *request);
+void http_on_lease(struct http_request *request);
+void http_on_renew_lease(struct http_request *request);
+void http_on_end_lease(struct http_request *request);
 void http_on_watch(struct http_request *request);
 
 #endif

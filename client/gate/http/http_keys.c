@@ -118,6 +118,10 @@ static bool read_value(struct http_request *request, kv_op op, kv_status *ret_st
     }
     atomic_bool *slow =
         &request->http->slow[kv_client_partition_of(request->client, op.steps[0].key)];
+    if (op.stale_ok || op.token.clock != 0) { /* it may pass what others wait for */
+        *ret_status = http_execute(request, &op, ret);
+        return true;
+    }
     if (!*slow) {
         const uint64_t soon_us = kv_now_us() + QUICK_READ_US +
                                  QUICK_READ_ROUND_TRIPS * kv_client_round_trip_us(request->client);
@@ -156,7 +160,15 @@ void http_on_get(struct http_request *request)
     kv_status status = KV_OK;
     char etag[ETAG_BYTES];
     struct kv_buffer snapshot = {0};
+    if (!http_flag(request, "stale", &op.stale_ok) || !http_read_tokens(request, &op)) {
+        return;
+    }
     const bool past = http_parameter(request, "snapshot", &snapshot);
+    if (past && op.token.clock != 0) {
+        kv_buffer_close(&snapshot);
+        http_send_bad(request, "a snapshot cannot be read under a lock; omit lock_token");
+        return;
+    }
     const bool read = past ? http_reserve(request, (size_t)VALUE_COPIES * KV_VALUE_BYTES_MAX)
                            : read_value(request, op, &status, &result);
     if (read && past) {
@@ -167,7 +179,8 @@ void http_on_get(struct http_request *request)
         return;
     }
     struct conditions conditions = conditions_of(request);
-    if (kv_result_end(result, 1) != 0 && kv_result_end(result, 1) <= gate_unix_us() / 1000) {
+    if (!op.stale_ok && op.token.clock == 0 && kv_result_end(result, 1) != 0 &&
+        kv_result_end(result, 1) <= gate_unix_us() / 1000) {
         kv_result_free(result);
         op.no_wait = true; /* [gate.md, R18] now it is ordered, and has a time of its own */
         status = http_execute(request, &op, &result);
@@ -226,9 +239,13 @@ static kv_status change_by_version(struct http_request *request,
     for (uint32_t tries = 0; tries < TRIES_MAX; tries++) {
         kv_result *seen;
         char etag[ETAG_BYTES];
-        kv_status status = http_execute(
-            request, &(kv_op){.code = KV_OP_TXN, .steps = &stat, .step_count = 1, .no_wait = true},
-            &seen);
+        kv_status status = http_execute(request,
+                                        &(kv_op){.code = KV_OP_TXN,
+                                                 .steps = &stat,
+                                                 .step_count = 1,
+                                                 .no_wait = op.no_wait,
+                                                 .token = op.token},
+                                        &seen);
         const kv_step guard = kv_step_of(KV_GUARD_VERSION, stat.key, kv_result_version(seen, 0));
         const bool exists = guard.value.size > 0;
         etag_of(guard.value, etag);
@@ -258,7 +275,9 @@ static kv_status change_by_version(struct http_request *request,
 static bool change(struct http_request *request, const kv_step *steps, uint32_t count,
                    kv_result **ret)
 {
-    if (!http_reserve(request, VALUE_COPIES * request->body.size)) {
+    kv_op given = {0};
+    if (!http_read_tokens(request, &given) ||
+        !http_reserve(request, VALUE_COPIES * request->body.size)) {
         return false;
     }
     struct conditions conditions = conditions_of(request);
@@ -269,7 +288,9 @@ static bool change(struct http_request *request, const kv_step *steps, uint32_t 
                       .guard_count = conditions.wanted != NULL || conditions.unwanted != NULL,
                       .steps = steps,
                       .step_count = count,
-                      .no_wait = true};
+                      .token = given.token,
+                      .session = given.session,
+                      .no_wait = given.token.clock == 0};
     const kv_status status = find_guard(&conditions, version, &guard)
                                  ? http_execute(request, &op, ret)
                                  : change_by_version(request, &conditions, op, ret);

@@ -1,10 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* http_lines: the routes whose requests and answers are those of kvctl pipe and kvctl watch. */
+/* http_lines: the routes whose requests and answers are those of kvctl pipe. */
 #include <string.h>
 
-#include "client/format/reserved.h"
 #include "client/gate/http/http_internal.h"
-#include "client/format/change.h"
 #include "client/format/input.h"
 
 /* Operations in flight for one pipe. Their answers are held until the reader takes them. */
@@ -12,18 +10,6 @@
 
 /* Copies of a body in UTF-16 while it is converted. */
 #define DECODING_COPIES 2
-
-/* A quiet watch says where it is: proxies keep the connection, and a watcher that has gone is
- * noticed. */
-#define WATCH_QUIET_MS 5000
-
-/* Copies of a changed value: in the client's frame, in the watch, and two in hex. */
-#define EVENT_COPIES 4
-
-/* Changes that are collected while rows are listed; and with one more change and a page. */
-#define LISTING_BUFFER_BYTES ((size_t)2 * 1024 * 1024)
-#define LISTING_PAGE_BYTES   ((size_t)2 * KV_SCAN_BYTES_MAX)
-#define LISTING_BYTES        (LISTING_BUFFER_BYTES + KV_VALUE_BYTES_MAX + LISTING_PAGE_BYTES)
 
 /* The request's client has nothing in flight, so it cannot be busy. */
 void http_fly(struct http_request *request, struct kvctl_operation *operation, format_landed landed)
@@ -52,30 +38,36 @@ static bool decode_body(struct http_request *request)
     return true;
 }
 
-/* `fields` is the error for a request that has unknown fields. */
-static void on_operation(struct http_request *request, kv_op_code code, const char *fields)
+bool http_parse(struct http_request *request, const char *op, struct kvctl_operation *ret)
 {
-    struct kvctl_operation operation = {0};
     if (!decode_body(request)) {
-        return;
+        return false;
     }
     const kv_slice text = format_line_trim(kv_buffer_slice(&request->body));
-    const enum gate_line line = gate_line_parse(
-        &request->share, text,
-        (struct gate_line_options){.op = kvctl_op_name(code), .client = request->client},
-        &operation);
+    const enum gate_line line =
+        gate_line_parse(&request->share, text,
+                        (struct gate_line_options){.op = op, .client = request->client}, ret);
     if (line == GATE_LINE_NO_ROOM) {
         http_send_busy(request, GATE_NO_ROOM);
     } else if (line == GATE_LINE_TOO_LARGE) {
-        http_send(request, MHD_HTTP_CONTENT_TOO_LARGE, http_error("TOO_LARGE", operation.error));
+        http_send(request, MHD_HTTP_CONTENT_TOO_LARGE, http_error("TOO_LARGE", ret->error));
     } else if (line == GATE_LINE_INVALID) {
-        http_send_answer(request, KV_INVALID, /* in_doubt */ false,
-                         format_flight_refusal(&operation));
-    } else if (operation.op.code != code ||
-               operation.ignored != NULL) { /* with "gaurds" it would run unguarded */
-        http_send_bad(request, fields);
-    } else {
-        http_fly(request, &operation, http_send_answer);
+        http_send_answer(request, KV_INVALID, /* in_doubt */ false, format_flight_refusal(ret));
+    }
+    return line == GATE_LINE_READY;
+}
+
+/* `fields` is the error for a request that has unknown fields: with "gaurds" it would run
+ * unguarded. */
+static void on_operation(struct http_request *request, kv_op_code code, const char *fields)
+{
+    struct kvctl_operation operation = {0};
+    if (http_parse(request, kvctl_op_name(code), &operation)) {
+        if (operation.op.code != code || operation.ignored != NULL) {
+            http_send_bad(request, fields);
+        } else {
+            http_fly(request, &operation, http_send_answer);
+        }
     }
     kvctl_operation_close(&operation);
 }
@@ -84,7 +76,8 @@ void http_on_txn(struct http_request *request)
 {
     on_operation(request, KV_OP_TXN,
                  "a transaction has \"guards\", \"ops\" and \"else\", and this one has an unknown "
-                 "field or another \"op\"");
+                 "field or another \"op\"; \"lock_token\" and \"lease\" are strings such as "
+                 "\"1732700000000.1\"");
 }
 
 void http_on_call(struct http_request *request)
@@ -175,125 +168,4 @@ void http_on_pipe(struct http_request *request)
     if (decode_body(request)) {
         http_send_stream(request, "application/x-ndjson", more_answers);
     }
-}
-
-/* ---- /v1/watch ---- */
-
-static void add_text(struct http_request *request, const char *text)
-{
-    kv_buffer_append(&request->output, text, strlen(text));
-}
-
-/* Without data it only moves the id that a browser resumes with. */
-static void add_event(struct http_request *request, json_t *data)
-{
-    json_t *positions = kvctl_listing_positions(&request->listing, request->watch);
-    if (positions != NULL) { /* a watcher that is cut off among the rows lists again */
-        add_text(request, "id: ");
-        add_text(request, json_string_value(positions));
-        add_text(request, "\n");
-    }
-    add_text(request, data == NULL ? "\n" : "data: ");
-    if (data != NULL) {
-        http_writer_add(&request->writer, data);
-    }
-    json_decref(positions);
-}
-
-static bool is_left_out(const struct http_request *request, const kv_change *change)
-{
-    return request->skips_reserved && kvctl_changes_reserved(change);
-}
-
-/* The next event of the listing. False: the stream ends. */
-static bool more_listed(struct http_request *request)
-{
-    kv_change change;
-    const enum kvctl_listed listed = kvctl_listing_next(&request->listing, &change);
-    switch (listed) {
-    case KVCTL_LISTED_ROW:
-    case KVCTL_LISTED_CHANGE:
-        if (is_left_out(request, &change)) {
-            add_event(request, /* data */ NULL);
-            break;
-        }
-        if (!gate_share_add_event(&request->share, EVENT_COPIES * change.value.size)) {
-            return false;
-        }
-        add_event(request, listed == KVCTL_LISTED_ROW
-                               ? kvctl_row_json(KVCTL_ENCODING_UTF8, &change)
-                               : kvctl_change_json(KVCTL_ENCODING_UTF8, &change));
-        break;
-    case KVCTL_LISTED_END:
-        add_event(request, kvctl_event_json("listed"));
-        break;
-    case KVCTL_LISTED_DONE:
-        request->flying_bytes = 0;
-        add_event(request, /* data */ NULL);
-        break;
-    case KVCTL_LISTED_FAILED:
-        request->broken = true;
-        return false;
-    }
-    return !request->gate->stopping && gate_account_is_valid(request->account);
-}
-
-static bool more_events(struct http_request *request)
-{
-    kv_change change;
-    bool changed = false;
-    if (request->listing.active) {
-        return more_listed(request);
-    }
-    for (int ms = 0; ms < WATCH_QUIET_MS && !changed && !request->gate->draining &&
-                     gate_account_check(request->account, request->client);
-         ms += GATE_LOOK_MS) {
-        changed = kv_watch_next(request->watch, GATE_LOOK_MS, &change);
-    }
-    changed = changed && !is_left_out(request, &change);
-    /* Without room the stream ends, and the watcher resumes from its last event. */
-    if (changed && !gate_share_add_event(&request->share, EVENT_COPIES * change.value.size)) {
-        return false;
-    }
-    add_event(request, changed ? kvctl_change_json(KVCTL_ENCODING_UTF8, &change) : NULL);
-    return gate_account_check(request->account, request->client) &&
-           !kv_client_is_out_of_memory(request->client) && !kv_client_is_orphaned(request->client);
-}
-
-void http_on_watch(struct http_request *request)
-{
-    struct kv_buffer prefix = {0}, from = {0};
-    kv_watch_position positions[KV_GROUPS_MAX];
-    uint32_t count = 0;
-    const char *last = http_header(request, "Last-Event-ID");
-    if (last != NULL && last[0] == '\0') {
-        last = NULL;
-    }
-    if (last == NULL && http_parameter(request, "from", &from)) {
-        last = (const char *)from.data;
-    }
-    (void)http_parameter(request, "prefix", &prefix);
-    bool lists = false, all = false;
-    if (last != NULL && !kvctl_positions_parse(last, positions, &count)) {
-        http_send_bad(request, "Last-Event-ID and from must be an event id, such as 1:2048,2:4096");
-    } else if (http_flag(request, "list", &lists) && http_flag(request, "all", &all) &&
-               (!lists || last != NULL || http_reserve(request, LISTING_BYTES))) {
-        const kv_bytes watched = kv_bytes_of(prefix.data, prefix.size);
-        lists = lists && last == NULL; /* a watcher that resumes has had the rows */
-        request->skips_reserved = !all && prefix.size == 0;
-        request->flying_bytes = lists ? LISTING_BYTES : 0;
-        const kv_status status =
-            lists ? kvctl_listing_open(&request->listing, request->client, watched,
-                                       LISTING_BUFFER_BYTES, &request->watch)
-                  : kv_watch_open(request->client, watched, positions, count,
-                                  request->gate->timeout_ms, &request->watch);
-        if (status == KV_OK) {
-            add_event(request, /* data */ NULL);
-            http_send_stream(request, "text/event-stream", more_events);
-        } else {
-            http_send_failure(request, status, /* wrote */ false);
-        }
-    }
-    kv_buffer_close(&prefix);
-    kv_buffer_close(&from);
 }

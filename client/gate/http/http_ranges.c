@@ -20,7 +20,8 @@ bool http_flag(struct http_request *request, const char *name, bool *ret)
     const bool known = *ret || strcasecmp(word, "false") == 0 || strcmp(word, "0") == 0;
     kv_buffer_close(&text);
     if (!known) {
-        http_send_bad(request, "reverse, count, list and all must be true or false");
+        http_send_bad(request,
+                      "reverse, count, list, stale, versions and all must be true or false");
         return false;
     }
     return true;
@@ -79,36 +80,35 @@ static void on_listed(void *request, kv_status status, bool in_doubt, json_t *an
     http_send_answer(request, status, in_doubt, answer);
 }
 
-static kv_status read_snapshot(void *snapshot, const kv_op *op, kv_result **ret)
-{
-    return kv_snapshot_execute(snapshot, op, ret);
-}
-
 static kv_status read_cluster(void *request, const kv_op *op, kv_result **ret)
 {
     return http_execute(request, op, ret);
 }
 
-/* One page or count. `name` is that of a snapshot, "new", or NULL; a count always has a
- * snapshot. */
+/* One page or count. `name` is that of a snapshot, "new", or NULL; a count or a forward
+ * scan always has a snapshot, which gives the versions. */
 static void send_page(struct http_request *request, const kv_op *op, const char *name, bool all)
 {
     const bool skips = !all && format_skips_reserved(op->from);
     kv_snapshot *snapshot = NULL;
-    struct format_range_answer page = {0};
+    struct format_range page = {.reserved = skips ? FORMAT_RESERVED_SKIPPED : FORMAT_RESERVED_SHOWN,
+                                .limit = op->limit,
+                                .bytes_max = FORMAT_RANGE_BYTES_MAX,
+                                .wants_json = true,
+                                .encoding = KVCTL_ENCODING_UTF8};
     kv_status status = KV_OK;
-    const bool opens = name == NULL ? op->code == KV_OP_COUNT : strcmp(name, "new") == 0;
+    const bool opens = name == NULL ? op->code != KV_OP_SCAN_REVERSE : strcmp(name, "new") == 0;
     if (opens || name != NULL) {
         status = opens ? kv_snapshot_open(request->client, op->from, op->to, 0, &snapshot)
                        : kv_snapshot_attach(request->client, name, &snapshot);
         if (status == KV_OK) {
-            status = format_range_read(read_snapshot, snapshot, op, skips, &page);
+            status = format_range_read(&page, op, kv_read_snapshot, snapshot);
         }
     } else {
-        status = format_range_read(read_cluster, request, op, skips, &page);
+        status = format_range_read(&page, op, read_cluster, request);
     }
     if (status == KV_OK) {
-        json_t *answer = format_range_answer_json(&page, KVCTL_ENCODING_UTF8);
+        json_t *answer = json_incref(page.json);
         add_next(answer, op->code == KV_OP_SCAN_REVERSE);
         if (name != NULL) {
             json_object_set_new(answer, "snapshot", json_string(kv_snapshot_name(snapshot)));
@@ -117,7 +117,7 @@ static void send_page(struct http_request *request, const kv_op *op, const char 
     } else {
         http_send_failure(request, status, /* wrote */ false);
     }
-    format_range_answer_close(&page);
+    json_decref(page.json);
     if (opens && (name == NULL || status != KV_OK)) {
         kv_snapshot_close(&snapshot);
     }
@@ -128,7 +128,7 @@ static void list(struct http_request *request, struct kv_buffer texts[TEXTS])
 {
     kv_op op = range_of(request, texts);
     const bool named = http_parameter(request, "snapshot", &texts[SNAPSHOT]);
-    bool reverse = false, count = false, all = false;
+    bool reverse = false, count = false, all = false, versions = false;
     uint64_t limit = 0;
     if (http_parameter(request, "limit", &texts[LIMIT]) &&
         (!kvctl_number_parse((const char *)texts[LIMIT].data, UINT32_MAX, &limit) || limit == 0)) {
@@ -136,11 +136,11 @@ static void list(struct http_request *request, struct kv_buffer texts[TEXTS])
         return;
     }
     if (!http_flag(request, "reverse", &reverse) || !http_flag(request, "count", &count) ||
-        !http_flag(request, "all", &all)) {
+        !http_flag(request, "all", &all) || !http_flag(request, "versions", &versions)) {
         return;
     }
-    const bool plain = !named && !reverse && !count;
-    op.limit = (uint32_t)(plain || limit < KV_SCAN_ROWS_MAX ? limit : 0);
+    const bool plain = !named && !reverse && !count && !versions;
+    op.limit = count ? 0 : (uint32_t)limit;
     if (!http_reserve(request, gate_answer_bytes(&op))) {
         return;
     }

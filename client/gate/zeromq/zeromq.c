@@ -20,7 +20,7 @@
 #include "client/gate/access/lane.h"
 #include "client/format/change.h"
 #include "client/format/flight.h"
-#include "client/format/reserved.h"
+#include "client/format/listing.h"
 
 /* Operations in flight for all peers: what a client takes. A lane may have as many as are free. */
 #define OUTSTANDING_MAX 1024
@@ -64,18 +64,16 @@ struct watcher {
     json_t *id;
     json_t *unsent;
     uint64_t told_us;
-    bool skips_reserved;
     bool cancelled; /* while it was being opened */
     kv_client *client;
-    kv_watch *watch;
+    struct kvctl_listing listing;
 
     /* Opening waits for every partition, so a thread does it. Until it is joined, it has the
      * client, the watch and these, and `unsent` is the answer. */
     bool opening;
     pthread_t opener;
     struct kv_buffer prefix;
-    kv_watch_position positions[KV_GROUPS_MAX];
-    uint32_t position_count;
+    struct kvctl_watch_request asked;
     kv_status status;
 };
 
@@ -190,7 +188,7 @@ static void remove_watcher(struct zeromq_server *server, uint32_t i)
         pthread_join(watcher->opener, NULL);
     }
     kv_buffer_close(&watcher->prefix);
-    kv_watch_close(&watcher->watch);
+    kvctl_listing_close(&watcher->listing);
     gate_account_give(server->gate->anonymous, &watcher->client);
     json_decref(watcher->id);
     json_decref(watcher->unsent);
@@ -222,9 +220,7 @@ static json_t *with_status(json_t *json, kv_status status)
 static void *open_watch(void *context)
 {
     struct watcher *watcher = context;
-    watcher->status = kv_watch_open(watcher->client, gate_bytes(kv_buffer_slice(&watcher->prefix)),
-                                    watcher->positions, watcher->position_count,
-                                    watcher->to.server->gate->timeout_ms, &watcher->watch);
+    watcher->status = kvctl_listing_open(&watcher->listing, watcher->client, &watcher->asked);
     return NULL;
 }
 
@@ -240,7 +236,8 @@ static void await_opener(struct zeromq_server *server, uint32_t i, uint64_t wait
         return;
     }
     if (watcher->status == KV_OK) {
-        json_object_set_new(watcher->unsent, "positions", format_positions_json(watcher->watch));
+        json_object_set_new(watcher->unsent, "positions",
+                            kvctl_listing_positions(&watcher->listing));
     }
     answer(&watcher->to, with_status(watcher->unsent, watcher->status));
     watcher->unsent = NULL;
@@ -264,11 +261,12 @@ static kv_status watch(const struct envelope *from, const struct kvctl_operation
         (struct watcher){.to = *from, .id = json_incref(operation->id), .told_us = kv_now_us()};
     const bool valid =
         read_prefix(json_object_get(operation->request, "prefix"), &watcher->prefix) &&
-        (last == NULL ||
-         (json_is_string(last) && kvctl_positions_parse(json_string_value(last), watcher->positions,
-                                                        &watcher->position_count)));
-    const bool all = json_is_true(json_object_get(operation->request, "all"));
-    watcher->skips_reserved = !all && watcher->prefix.size == 0;
+        (last == NULL || (json_is_string(last) &&
+                          kvctl_positions_parse(json_string_value(last), watcher->asked.positions,
+                                                &watcher->asked.position_count)));
+    watcher->asked.all = json_is_true(json_object_get(operation->request, "all"));
+    watcher->asked.prefix = gate_bytes(kv_buffer_slice(&watcher->prefix));
+    watcher->asked.timeout_ms = server->gate->timeout_ms;
     kv_status status =
         valid ? gate_account_take(server->gate->anonymous, &watcher->client) : KV_INVALID;
     if (status == KV_OK && pthread_create(&watcher->opener, NULL, open_watch, watcher) != 0) {
@@ -322,20 +320,20 @@ static void on_other(const struct envelope *from, const struct kvctl_operation *
 static json_t *next_event(struct watcher *watcher)
 {
     kv_change change;
-    bool changed = false;
-    uint32_t left_out = 0;
-    while (!changed && left_out < TURN_MAX && kv_watch_next(watcher->watch, 0, &change)) {
-        changed = !watcher->skips_reserved || !kvctl_changes_reserved(&change);
-        left_out += !changed;
+    enum kvctl_listed listed = KVCTL_LISTED_HIDDEN;
+    for (uint32_t count = 0; count < TURN_MAX && listed == KVCTL_LISTED_HIDDEN; count++) {
+        listed = kvctl_listing_next(&watcher->listing, /* timeout_ms */ 0, &change);
     }
-    const bool is_due = left_out == TURN_MAX || kv_now_us() - watcher->told_us >= WATCH_QUIET_US;
+    const bool changed = listed == KVCTL_LISTED_CHANGE;
+    const bool is_due =
+        listed == KVCTL_LISTED_HIDDEN || kv_now_us() - watcher->told_us >= WATCH_QUIET_US;
     if (!changed && !is_due) {
         return NULL;
     }
     json_t *event =
         changed ? kvctl_change_json(KVCTL_ENCODING_UTF8, &change) : kvctl_event_json("quiet");
     json_object_set(event, "id", watcher->id);
-    json_object_set_new(event, "positions", format_positions_json(watcher->watch));
+    json_object_set_new(event, "positions", kvctl_listing_positions(&watcher->listing));
     watcher->told_us = kv_now_us();
     return event;
 }
@@ -359,9 +357,7 @@ static bool turn_watcher(struct zeromq_server *server, uint32_t i)
         const int failure =
             watcher->unsent == NULL ? EAGAIN : send_json(&watcher->to, watcher->unsent);
         if (failure != 0) {
-            if ((failure != EAGAIN && failure != ENOBUFS) ||
-                kv_client_is_turned_away(watcher->client) ||
-                kv_client_is_orphaned(watcher->client)) {
+            if ((failure != EAGAIN && failure != ENOBUFS) || watcher->listing.status != KV_OK) {
                 remove_watcher(server, i);
             }
             return false;

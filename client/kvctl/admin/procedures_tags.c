@@ -8,6 +8,7 @@
 #include "client/format/operation.h"
 #include "client/format/shown.h"
 #include "client/lib/kv_directory.h"
+#include "client/lib/kv_cursor.h"
 #include "multicast/wire/level.h"
 #include "partition/command/call.h"
 
@@ -73,20 +74,15 @@ static kv_status look_at_page(struct kvctl_elastic *elastic, const kv_result *pa
 
 static kv_status look_at_all(struct kvctl_elastic *elastic, struct strays *strays)
 {
-    struct kv_buffer from = {0};
+    kv_cursor cursor;
+    const kv_result *page = NULL;
     kv_status status = KV_OK;
-    kv_buffer_append(&from, "{", 1);
-    for (bool more = true; more && status == KV_OK && !kvctl_interrupted();) {
-        const kv_op keys = {.code = KV_OP_KEYS, .from = {from.data, from.size}, .to = {"|", 1}};
-        kv_result *page = NULL;
-        status = kv_execute(elastic->client, &keys, &page);
-        status = status == KV_OK ? look_at_page(elastic, page, strays) : status;
-        more = kv_result_more(page) &&
-               kvctl_key_after(kv_result_key(page, kv_result_count(page) - 1), &from);
-        kv_result_free(page);
+    kv_cursor_init_prefix(&cursor, kv_read_client, elastic->client, KV_OP_KEYS,
+                          kv_bytes_of("{", 1));
+    while (status == KV_OK && !kvctl_interrupted() && kv_cursor_next(&cursor, &page)) {
+        status = look_at_page(elastic, page, strays);
     }
-    kv_buffer_close(&from);
-    return status;
+    return kv_cursor_finish(&cursor) != KV_OK ? cursor.status : status;
 }
 
 static enum kvctl_exit offer(const struct kvctl_elastic *elastic, struct strays *strays)

@@ -42,19 +42,6 @@ const char *kvctl_waiter_text(kv_status status)
     return status == KV_UNAVAILABLE || status == KV_IN_DOUBT ? waiter_text : "";
 }
 
-bool kvctl_lock_fields(kv_bytes value, char text[KVCTL_LOCK_TEXT_BYTES],
-                       char *fields[KVCTL_LOCK_FIELDS])
-{
-    char *rest = NULL;
-    snprintf(text, KVCTL_LOCK_TEXT_BYTES, "%.*s", (int)value.size,
-             value.size == 0 ? "" : (const char *)value.data);
-    fields[0] = strtok_r(text, " ", &rest);
-    for (int i = 1; i < KVCTL_LOCK_FIELDS; i++) {
-        fields[i] = strtok_r(NULL, " ", &rest);
-    }
-    return fields[KVCTL_LOCK_FIELDS - 1] != NULL;
-}
-
 /* ---- Which operations wait for locks ---- */
 
 /* KV_OP_LOCK is no write here: who waits for a lock wants to stand in line. Of several keys that

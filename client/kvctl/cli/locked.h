@@ -9,6 +9,7 @@
 #define KVCTL_LOCKED_H
 
 #include "client/kvctl/cli/options.h"
+#include "client/format/locks.h"
 
 /* How long an answer about locks is waited for. */
 #define KVCTL_QUESTION_MS 1000
@@ -34,12 +35,5 @@ const char *kvctl_locked_text(void);
 /* A clause to append to the error of that operation, if it has ended with this status behind a
  * lock that is not granted yet; else "". */
 const char *kvctl_waiter_text(kv_status status);
-
-/* The fields of a row of KV_OP_LOCKS: state, mode, token, session, age and what is left, the last
- * two in ms. False: it has another form. */
-#define KVCTL_LOCK_FIELDS     6
-#define KVCTL_LOCK_TEXT_BYTES 128
-bool kvctl_lock_fields(kv_bytes value, char text[KVCTL_LOCK_TEXT_BYTES],
-                       char *fields[KVCTL_LOCK_FIELDS]);
 
 #endif

@@ -51,12 +51,6 @@ static void pass_signals_on(pid_t child)
     }
 }
 
-void kvctl_token_text(kv_token token, char text[KVCTL_TOKEN_BYTES_MAX])
-{
-    snprintf(text, KVCTL_TOKEN_BYTES_MAX, "%" PRIu64 ".%u", token.clock,
-             (unsigned)token.group % 1000);
-}
-
 /* In the child: become the command, with signals as if kvctl were not there, except that it ends when kvctl dies. */
 static void become(const char *const *words, const char *variable, const char *text, pid_t parent,
                    const sigset_t *mask)

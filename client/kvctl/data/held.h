@@ -5,11 +5,7 @@
 
 #include "client/kvctl/cli/options.h"
 #include "client/kvctl/cli/report.h"
-
-#define KVCTL_TOKEN_BYTES_MAX 32
-
-/* As in 1732700000000.1 */
-void kvctl_token_text(kv_token token, char text[KVCTL_TOKEN_BYTES_MAX]);
+#include "client/format/locks.h"
 
 /* What was taken: "lock" or "session", and what the environment of a command calls its token. */
 struct kvctl_kind {

@@ -119,17 +119,8 @@ static bool is_there(kv_client **client, kv_token token)
 {
     const kv_op question = {.code = KV_OP_LOCKS};
     kv_result *locks = NULL;
-    bool found = false;
-    if (kvctl_execute(client, &question, &locks) == KV_OK) {
-        for (uint32_t i = 0; i < kv_result_count(locks) && !found; i++) {
-            char text[KVCTL_LOCK_TEXT_BYTES];
-            char *fields[KVCTL_LOCK_FIELDS];
-            kv_token of_row;
-            found = kvctl_lock_fields(kv_result_value(locks, i), text, fields) &&
-                    kvctl_token_parse(fields[2], &of_row) && of_row.clock == token.clock &&
-                    of_row.group == token.group;
-        }
-    }
+    const bool found =
+        kvctl_execute(client, &question, &locks) == KV_OK && format_locks_have(locks, token);
     kv_result_free(locks);
     return found;
 }
@@ -164,10 +155,7 @@ static void print_locks(const struct kvctl_options *options, const kv_result *re
 {
     static const char *const heads[KVCTL_LOCK_FIELDS + 1] = {"KEY",     "STATE", "MODE", "TOKEN",
                                                              "SESSION", "AGE",   "LEFT"};
-    static const char *const names[KVCTL_LOCK_FIELDS] = {"state",   "mode",   "token",
-                                                         "session", "age_ms", "left_ms"};
     struct kvctl_table table = {.columns = KVCTL_LOCK_FIELDS + 1};
-    json_t *list = json_array();
     for (int i = 0; i <= KVCTL_LOCK_FIELDS; i++) {
         kvctl_table_add(&table, "%s", heads[i]);
     }
@@ -177,18 +165,12 @@ static void print_locks(const struct kvctl_options *options, const kv_result *re
         if (!kvctl_lock_fields(kv_result_value(result, r), text, fields)) {
             continue;
         }
-        json_t *row = json_object();
-        json_object_set_new(row, "key",
-                            kvctl_bytes_json(options->encoding, kv_result_key(result, r)));
         kvctl_table_add_bytes(&table, options, kv_result_key(result, r));
         for (int i = 0; i < KVCTL_LOCK_FIELDS; i++) {
-            json_object_set_new(row, names[i],
-                                i < 3 ? json_string(fields[i]) : json_integer(atoll(fields[i])));
             kvctl_table_add(&table, i < 4 ? "%s" : "%sms", fields[i]);
         }
-        json_array_append_new(list, row);
     }
-    kvctl_print_rows(options, &table, list);
+    kvctl_print_rows(options, &table, format_locks_json(result, options->encoding));
 }
 
 enum kvctl_exit kvctl_run_locks(const struct kvctl_command *command,

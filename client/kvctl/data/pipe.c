@@ -83,9 +83,10 @@ static bool passes_over(struct pipeline *pipeline, struct kvctl_operation *opera
         if (json_object_get(pipeline->told, field) == NULL &&
             json_object_size(pipeline->told) < TOLD_FIELDS_MAX) {
             json_object_set_new(pipeline->told, field, json_true());
-            kvctl_note(pipeline->options,
-                       "pipe: %s ignores the field \"%.60s\"; --strict rejects such lines", name,
-                       field);
+            kvctl_note(
+                pipeline->options,
+                "pipe: %s ignores the field \"%.60s\"; --strict rejects such lines%s", name, field,
+                strcmp(field, "token") == 0 ? "; a fencing token goes in \"lock_token\"" : "");
         }
     }
     return true;

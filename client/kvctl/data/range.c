@@ -24,7 +24,7 @@ struct range {
     uint64_t deleted;
 };
 
-typedef enum kvctl_exit (*take_page)(struct range *range, const struct format_range_answer *page);
+typedef enum kvctl_exit (*take_page)(struct range *range, const kv_result *page);
 
 static kv_status read_page(void *context, const kv_op *op, kv_result **ret)
 {
@@ -34,21 +34,15 @@ static kv_status read_page(void *context, const kv_op *op, kv_result **ret)
                                    : kv_snapshot_execute(range->snapshot, op, ret);
 }
 
-/* Remember the last key of a page, and return the number of its rows. */
-static uint32_t note_last_key(struct range *range, const struct format_range_answer *page)
+static struct format_range reader_of(const struct range *range, uint64_t limit)
 {
-    uint32_t rows = 0;
-    kv_buffer_clear(&range->last);
-    for (uint32_t i = 0; i < page->page_count; i++) {
-        const uint32_t count = kv_result_count(page->pages[i]);
-        if (count > 0) {
-            const kv_bytes last = kv_result_key(page->pages[i], count - 1);
-            kv_buffer_clear(&range->last);
-            kv_buffer_append(&range->last, last.data, last.size);
-        }
-        rows += count;
-    }
-    return rows;
+    const struct kvctl_options *options = range->request->options;
+    return (struct format_range){.reserved = range->skips_reserved ? FORMAT_RESERVED_SKIPPED
+                                                                   : FORMAT_RESERVED_SHOWN,
+                                 .limit = limit,
+                                 .wants_json = options->output == KVCTL_OUTPUT_JSON &&
+                                               range->request->op.code != KV_OP_DELETE,
+                                 .encoding = options->encoding};
 }
 
 /* Give the pages of up to `limit` rows to `take`. A failure has been reported. */
@@ -56,35 +50,31 @@ static enum kvctl_exit walk(struct range *range, uint64_t limit, take_page take)
 {
     const kv_op *asked = &range->request->op;
     const bool reverse = kvctl_given(range->request->options, KVCTL_OPTION_REVERSE);
-    kv_op op = {.code = reverse ? KV_OP_SCAN_REVERSE : KV_OP_SCAN,
-                .from = asked->from,
-                .to = asked->to,
-                .stale_ok = asked->stale_ok};
-    struct kv_buffer from = {0};
+    struct format_range reader = reader_of(range, limit);
+    kv_result *page = NULL;
     enum kvctl_exit code = KVCTL_EXIT_OK;
-    range->more = true;
-    while (code == KVCTL_EXIT_OK && range->more && limit > 0 && !ferror(stdout)) {
-        struct format_range_answer page;
-        const uint64_t start_us = kv_now_us();
-        op.limit = limit < KV_SCAN_ROWS_MAX ? (uint32_t)limit : KV_SCAN_ROWS_MAX;
-        const kv_status status =
-            format_range_read(read_page, range, &op, range->skips_reserved, &page);
-        code = status == KV_OK ? take(range, &page)
-                               : kvctl_request_fail(range->request, range->client, status, NULL);
-        kvctl_request_tell(range->request, page.pages[0], start_us);
-        if (code == KVCTL_EXIT_OK) {
-            const uint32_t count = note_last_key(range, &page);
-            const kv_bytes last = kv_bytes_of(range->last.data, range->last.size);
-            range->more = count > 0 && page.more && (reverse || kvctl_key_after(last, &from));
-            *(reverse ? &op.to : &op.from) = reverse
-                                                 ? kv_bytes_of(range->last.data, range->last.size)
-                                                 : kv_bytes_of(from.data, from.size);
-            limit -= count;
+    format_range_begin(&reader, &(kv_op){.code = reverse ? KV_OP_SCAN_REVERSE : KV_OP_SCAN,
+                                         .from = asked->from,
+                                         .to = asked->to,
+                                         .stale_ok = asked->stale_ok});
+    uint64_t start_us = kv_now_us();
+    while (code == KVCTL_EXIT_OK && !ferror(stdout) &&
+           format_range_next(&reader, read_page, range, &page)) {
+        code = take(range, page);
+        kvctl_request_tell(range->request, page, start_us);
+        if (kv_result_count(page) > 0) {
+            const kv_bytes last = kv_result_key(page, kv_result_count(page) - 1);
+            kv_buffer_clear(&range->last);
+            kv_buffer_append(&range->last, last.data, last.size);
         }
-        format_range_answer_close(&page);
+        start_us = kv_now_us();
     }
-    kv_buffer_close(&from);
-    return code;
+    kv_result_free(page);
+    range->more = reader.more;
+    range->json = reader.json;
+    return reader.status == KV_OK
+               ? code
+               : kvctl_request_fail(range->request, range->client, reader.status, NULL);
 }
 
 static enum kvctl_exit run(const struct kvctl_command *command, const struct kvctl_options *options,
@@ -102,26 +92,20 @@ static enum kvctl_exit run(const struct kvctl_command *command, const struct kvc
 
 /* ---- scan ---- */
 
-static json_t *answer_json(const struct range *range, const struct format_range_answer *answer)
+/* Frees the JSON. */
+static void print_json(const struct range *range, json_t *json)
 {
-    json_t *json = format_range_answer_json(answer, range->request->options->encoding);
     json_object_update_missing_new(json, kvctl_request_json(range->request, KV_OK, NULL));
-    return json;
+    kvctl_print_json(stdout, json);
 }
 
-static enum kvctl_exit print_page(struct range *range, const struct format_range_answer *page)
+static enum kvctl_exit print_page(struct range *range, const kv_result *page)
 {
     const enum kvctl_output output = range->request->options->output;
-    if (output == KVCTL_OUTPUT_JSON) {
-        range->json = kvctl_pages_join(range->json, answer_json(range, page));
-        return KVCTL_EXIT_OK;
-    }
-    for (uint32_t i = 0; i < page->page_count; i++) {
-        if (output == KVCTL_OUTPUT_TABLE) {
-            kvctl_table_add_rows(&range->table, range->request, page->pages[i]);
-        } else {
-            kvctl_print_pairs(range->request, page->pages[i]);
-        }
+    if (output == KVCTL_OUTPUT_TABLE) {
+        kvctl_table_add_rows(&range->table, range->request, page);
+    } else if (output != KVCTL_OUTPUT_JSON) {
+        kvctl_print_pairs(range->request, page);
     }
     return KVCTL_EXIT_OK;
 }
@@ -211,7 +195,7 @@ static enum kvctl_exit list(struct range *range)
                             json_string(kv_snapshot_name(range->snapshot)));
     }
     if (range->json != NULL) {
-        kvctl_print_json(stdout, range->json);
+        print_json(range, range->json);
     } else if (range->more && range->last.size > 0 && !kvctl_given(options, KVCTL_OPTION_QUIET) &&
                (code == KVCTL_EXIT_OK || range->snapshot == NULL)) {
         advise(range);
@@ -222,16 +206,15 @@ static enum kvctl_exit list(struct range *range)
 static enum kvctl_exit count_keys(struct range *range)
 {
     struct kvctl_request *request = range->request;
-    struct format_range_answer answer;
+    struct format_range answer = reader_of(range, 0);
     request->op.code = KV_OP_COUNT;
-    const kv_status status =
-        format_range_read(read_page, range, &request->op, range->skips_reserved, &answer);
+    const kv_status status = format_range_read(&answer, &request->op, read_page, range);
     if (status == KV_OK && request->options->output == KVCTL_OUTPUT_JSON) {
-        kvctl_print_json(stdout, answer_json(range, &answer));
+        print_json(range, json_incref(answer.json));
     } else if (status == KV_OK) {
         printf("%lld\n", (long long)answer.count);
     }
-    format_range_answer_close(&answer);
+    json_decref(answer.json);
     return status == KV_OK ? KVCTL_EXIT_OK
                            : kvctl_request_fail(request, range->client, status, NULL);
 }
@@ -289,9 +272,8 @@ enum kvctl_exit kvctl_run_scan(const struct kvctl_command *command,
 
 _Static_assert(KV_SCAN_ROWS_MAX <= KV_COMMAND_KEYS_MAX, "one command deletes a page");
 
-static enum kvctl_exit delete_page(struct range *range, const struct format_range_answer *answer)
+static enum kvctl_exit delete_page(struct range *range, const kv_result *page)
 {
-    const kv_result *page = answer->pages[0]; /* A prefix is read in one part. */
     struct kvctl_request *request = range->request;
     kv_op op = request->op;
     kv_result *result = NULL;

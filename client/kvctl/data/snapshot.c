@@ -111,31 +111,32 @@ static void print_answer(const struct conversation *talk, kv_status status, cons
     }
 }
 
-static kv_status read_tx(void *tx, const kv_op *op, kv_result **ret)
-{
-    return kv_tx_execute(tx, op, ret);
-}
-
 /* A scan or count that leaves the gateway's reserved keys out. */
 static kv_status read_sides(const struct conversation *talk)
 {
     const struct kvctl_options *options = talk->request->options;
-    struct format_range_answer answer;
-    const kv_status status =
-        format_range_read_sides(read_tx, talk->tx, &talk->request->op, &answer);
-    if (status == KV_OK && options->output == KVCTL_OUTPUT_JSON) {
-        kvctl_print_json(stdout, format_range_answer_json(&answer, options->encoding));
-    } else if (status == KV_OK && answer.code == KV_OP_COUNT) {
+    struct format_range answer = {.reserved = FORMAT_RESERVED_UNREAD,
+                                  .wants_json = options->output == KVCTL_OUTPUT_JSON,
+                                  .encoding = options->encoding};
+    const bool counts = talk->request->op.code == KV_OP_COUNT;
+    kv_result *page = NULL;
+    format_range_begin(&answer, &talk->request->op);
+    while (format_range_next(&answer, kv_read_tx, talk->tx, &page)) {
+        if (!answer.wants_json && !counts) {
+            kvctl_print_pairs(talk->request, page);
+        }
+    }
+    const kv_status status = answer.status;
+    if (status == KV_OK && answer.wants_json) {
+        kvctl_print_json(stdout, json_incref(answer.json));
+    } else if (status == KV_OK && counts) {
         printf("%lld\n", (long long)answer.count);
-    } else if (status == KV_OK) {
-        kvctl_print_pairs(talk->request, answer.pages[0]);
-        kvctl_print_pairs(talk->request, answer.pages[1]);
     }
     (void)fflush(stdout);
     if (status == KV_OK && answer.more) {
         kvctl_note(options, "begin: there are more rows after these");
     }
-    format_range_answer_close(&answer);
+    json_decref(answer.json);
     return status;
 }
 

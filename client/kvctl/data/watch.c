@@ -99,42 +99,6 @@ static bool is_refused(kv_client *client)
     return kv_execute(client, &probe, NULL) == KV_REFUSED;
 }
 
-/* A watch without a prefix leaves the gateway's reserved keys out. Its first word is "watch". */
-static bool is_left_out(const struct kvctl_options *options, const kv_change *change)
-{
-    const bool has_prefix = options->argument_count > 1 && options->arguments[1][0] != '\0';
-    return !has_prefix && !kvctl_given(options, KVCTL_OPTION_ALL) && kvctl_changes_reserved(change);
-}
-
-/* Print the rows, and the changes that were collected meanwhile; *seen counts those. */
-static enum kvctl_exit list(const struct kvctl_options *options, kv_client *client,
-                            struct kvctl_listing *listing, uint64_t *seen)
-{
-    kv_change change;
-    while (!kvctl_interrupted() && !ferror(stdout) &&
-           (options->count == 0 || *seen < options->count)) {
-        switch (kvctl_listing_next(listing, &change)) {
-        case KVCTL_LISTED_ROW:
-        case KVCTL_LISTED_CHANGE:
-            if (is_left_out(options, &change)) {
-                break;
-            }
-            print_change(options, &change);
-            *seen += change.group != 0 && change.kind != KV_CHANGE_GAP;
-            break;
-        case KVCTL_LISTED_END:
-            fputs(options->output == KVCTL_OUTPUT_JSON ? "" : "listed\n", stdout);
-            tell_positions(options, kvctl_listing_positions(listing, listing->watch), "listed");
-            break;
-        case KVCTL_LISTED_DONE:
-            return KVCTL_EXIT_OK;
-        case KVCTL_LISTED_FAILED:
-            return kvctl_fail_status(options, client, listing->status, "watch");
-        }
-    }
-    return KVCTL_EXIT_OK;
-}
-
 static bool is_idle(const struct kvctl_options *options, uint64_t since_us)
 {
     return options->timeout_ms > 0 && kv_now_us() - since_us >= options->timeout_ms * 1000;
@@ -148,44 +112,44 @@ static enum kvctl_exit fail_idle(const struct kvctl_options *options, uint64_t s
 }
 
 /* Until there were enough, or none for long, or somebody wants it to end. */
-static enum kvctl_exit follow(const struct kvctl_options *options, kv_client *client,
-                              kv_watch *watch, uint64_t seen)
+static enum kvctl_exit follow(const struct kvctl_options *options, struct kvctl_listing *listing)
 {
-    uint64_t silent = 0, idle_since_us = kv_now_us();
+    uint64_t seen = 0, silent = 0, idle_since_us = kv_now_us();
+    enum kvctl_listed listed = KVCTL_LISTED_END;
     kv_change change;
-    while (!kvctl_interrupted() && !ferror(stdout) &&
-           (options->count == 0 || seen < options->count)) {
-        if (kv_client_is_turned_away(client) || kv_client_is_orphaned(client)) {
-            return kvctl_fail_status(options, client, KV_REFUSED, "watch");
-        }
-        if (kv_client_is_out_of_memory(client)) {
-            return kvctl_fail_status(options, client, KV_CLOSED, "watch");
-        }
-        if (!kv_watch_next(watch, /* timeout_ms */ 0, &change)) {
+    while (!kvctl_interrupted() && !ferror(stdout)) {
+        const uint64_t before = silent;
+        listed =
+            kvctl_listing_next(listing, listed == KVCTL_LISTED_NONE ? WATCH_LOOK_MS : 0, &change);
+        switch (listed) {
+        case KVCTL_LISTED_ROW:
+        case KVCTL_LISTED_CHANGE:
+            print_change(options, &change);
+            seen += listed == KVCTL_LISTED_CHANGE && change.kind != KV_CHANGE_GAP;
+            break;
+        case KVCTL_LISTED_END:
+            fputs(options->output == KVCTL_OUTPUT_JSON ? "" : "listed\n", stdout);
+            tell_positions(options, kvctl_listing_positions(listing), "listed");
+            break;
+        case KVCTL_LISTED_HIDDEN:
+            break;
+        case KVCTL_LISTED_NONE:
             (void)fflush(stdout);
-            const uint64_t before = silent;
-            tell_silence(options, watch, &silent);
-            if (silent > before && is_refused(client)) {
-                return kvctl_fail_status(options, client, KV_REFUSED, "watch");
-            }
-            if (!kv_watch_next(watch, WATCH_LOOK_MS, &change)) {
-                if (is_idle(options, idle_since_us)) {
-                    return fail_idle(options, silent);
-                }
-                continue;
-            }
+            tell_silence(options, listing->watch, &silent);
+            break;
+        case KVCTL_LISTED_FAILED:
+            return kvctl_fail_status(options, listing->client, listing->status, "watch");
         }
-        if (is_left_out(options, &change)) {
-            if (is_idle(options, idle_since_us)) {
-                return fail_idle(options, silent);
-            }
-            continue;
-        }
-        print_change(options, &change);
-        idle_since_us = kv_now_us();
-        seen += change.kind != KV_CHANGE_GAP;
         if (options->count > 0 && seen >= options->count) {
             return KVCTL_EXIT_OK;
+        }
+        if (silent > before && is_refused(listing->client)) {
+            return kvctl_fail_status(options, listing->client, KV_REFUSED, "watch");
+        }
+        if (listed == KVCTL_LISTED_CHANGE || listing->phase != KVCTL_LISTING_LIVE) {
+            idle_since_us = kv_now_us();
+        } else if (is_idle(options, idle_since_us)) {
+            return fail_idle(options, silent);
         }
     }
     return kvctl_interrupted() ? KVCTL_EXIT_INTERRUPTED : KVCTL_EXIT_OK;
@@ -195,12 +159,13 @@ enum kvctl_exit kvctl_run_watch(const struct kvctl_command *command,
                                 const struct kvctl_options *options)
 {
     const struct kvctl_arguments arguments = kvctl_arguments_of(command, options);
-    kv_watch_position positions[KV_GROUPS_MAX];
-    uint32_t count = 0;
+    struct kvctl_watch_request request = {.all = kvctl_given(options, KVCTL_OPTION_ALL),
+                                          .timeout_ms =
+                                              kvctl_timeout_ms(options, KVCTL_TIMEOUT_MS_DEFAULT)};
     struct kv_buffer prefix = {0};
     kv_client *client = NULL;
-    kv_watch *watch = NULL;
-    if (options->from != NULL && !kvctl_positions_parse(options->from, positions, &count)) {
+    if (options->from != NULL &&
+        !kvctl_positions_parse(options->from, request.positions, &request.position_count)) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
                           "watch: --from takes GROUP:INDEX,..., such as 1:2048,2:4096, not '%s'",
                           options->from);
@@ -221,24 +186,19 @@ enum kvctl_exit kvctl_run_watch(const struct kvctl_command *command,
     kvctl_catch_signals();
     enum kvctl_exit code = kvctl_connect_any(options, &client);
     if (code == KVCTL_EXIT_OK) {
-        const kv_bytes watched = kv_bytes_of(prefix.data, prefix.size);
-        struct kvctl_listing listing = {0};
-        uint64_t seen = 0;
-        const kv_status status =
-            lists ? kvctl_listing_open(&listing, client, watched, WATCH_BUFFER_BYTES, &watch)
-                  : kv_watch_open(client, watched, positions, count,
-                                  kvctl_timeout_ms(options, KVCTL_TIMEOUT_MS_DEFAULT), &watch);
+        struct kvctl_listing listing;
+        request.prefix = kv_bytes_of(prefix.data, prefix.size);
+        request.buffer_bytes = lists ? WATCH_BUFFER_BYTES : 0;
+        const kv_status status = kvctl_listing_open(&listing, client, &request);
         if (status == KV_OK) {
-            tell_positions(options, kvctl_listing_positions(&listing, watch), "begins");
-            code = list(options, client, &listing, &seen);
-            code = code == KVCTL_EXIT_OK ? follow(options, client, watch, seen) : code;
-            tell_positions(options, kvctl_listing_positions(&listing, watch), "ends");
+            tell_positions(options, kvctl_listing_positions(&listing), "begins");
+            code = follow(options, &listing);
+            tell_positions(options, kvctl_listing_positions(&listing), "ends");
         } else {
             code = kvctl_fail_status(options, client, status, "watch");
         }
         kvctl_listing_close(&listing);
     }
-    kv_watch_close(&watch);
     kv_client_close(&client);
     kv_buffer_close(&prefix);
     return kvctl_flush(options, code);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* service_load: the keys of a backup go into an empty store by ordinary writes [rule 36]. */
 #include "client/kvctl/service/service_backup.h"
+#include "client/lib/kv_cursor.h"
 
 /* Writes in flight: enough to fill entries, and few enough for a replica's queue. */
 #define WRITES_MAX      256
@@ -68,42 +69,33 @@ static bool is_next(struct bft_image *image, kv_bytes key, kv_bytes value)
     return key.size == 0;
 }
 
-/* Writes the least key above this one, and returns its size; 0: there is none. */
-static size_t successor(kv_bytes key, uint8_t ret[KV_KEY_BYTES_MAX])
+struct source {
+    kv_client **client;
+    uint64_t timeout_ms;
+};
+
+static kv_status read_page(void *context, const kv_op *op, kv_result **ret)
 {
-    size_t size = key.size;
-    memcpy(ret, key.data, size);
-    if (size < KV_KEY_BYTES_MAX) {
-        ret[size] = 0;
-        return size + 1;
-    }
-    while (size > 0 && ++ret[size - 1] == 0) {
-        size--;
-    }
-    return size;
+    const struct source *source = context;
+    kv_op timed = *op;
+    timed.deadline_us = kv_now_us() + 1000 * source->timeout_ms;
+    return kvctl_execute(source->client, &timed, ret);
 }
 
 static const char *compare_all(struct bft_image image, kv_client **client, uint64_t timeout_ms)
 {
-    uint8_t from[KV_KEY_BYTES_MAX];
-    kv_op op = {.code = KV_OP_SCAN, .from = kv_bytes_of(from, 0)};
+    kv_cursor cursor;
+    const kv_result *page = NULL;
     bool same = true;
-    for (bool more = true; more && same;) {
-        kv_result *result = NULL;
-        op.deadline_us = kv_now_us() + 1000 * timeout_ms;
-        const kv_status status = kvctl_execute(client, &op, &result);
-        if (status != KV_OK) {
-            kv_result_free(result);
-            return text_of(*client, status);
+    kv_cursor_init(&cursor, read_page, &(struct source){client, timeout_ms},
+                   &(kv_op){.code = KV_OP_SCAN});
+    while (same && kv_cursor_next(&cursor, &page)) {
+        for (uint32_t i = 0; same && i < kv_result_count(page); i++) {
+            same = is_next(&image, kv_result_key(page, i), kv_result_value(page, i));
         }
-        for (uint32_t i = 0; same && i < kv_result_count(result); i++) {
-            same = is_next(&image, kv_result_key(result, i), kv_result_value(result, i));
-        }
-        const uint32_t count = kv_result_count(result);
-        more = count > 0 && kv_result_more(result);
-        op.from.size = more ? successor(kv_result_key(result, count - 1), from) : 0;
-        more = op.from.size > 0;
-        kv_result_free(result);
+    }
+    if (kv_cursor_finish(&cursor) != KV_OK) {
+        return text_of(*client, cursor.status);
     }
     return same && is_next(&image, (kv_bytes){0}, (kv_bytes){0})
                ? NULL

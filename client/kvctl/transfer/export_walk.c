@@ -13,6 +13,7 @@
 #include "client/kvctl/cli/renewer.h"
 #include "client/kvctl/cli/target.h"
 #include "client/kvctl/transfer/paged.h"
+#include "client/lib/kv_cursor.h"
 
 /* The ttl of a row that lasts as long as a lease. */
 #define TTL_LEASE (-2)
@@ -38,13 +39,6 @@ struct walk {
     kv_result *fetched; /* the last inner page */
 };
 
-/* The pages of the keys with one prefix. Zero-initialise it. */
-struct cursor {
-    struct kv_buffer from, to;
-    kv_result *page;
-    bool ended;
-};
-
 static bool has_prefix(kv_slice key, kv_slice prefix)
 {
     return prefix.size == 0 ||
@@ -59,37 +53,16 @@ static bool goes_on(const struct walk *walk)
 
 /* ---- Reading ---- */
 
-static void cursor_open(struct cursor *cursor, kv_slice prefix)
+/* A KV_OP_SCAN reads the snapshot, and a KV_OP_KEYS the present. */
+static kv_status read_page(void *context, const kv_op *op, kv_result **ret)
 {
-    *cursor = (struct cursor){.ended = prefix.size > KV_KEY_BYTES_MAX};
-    kv_buffer_append(&cursor->from, prefix.data, prefix.size);
-    kvctl_prefix_end(format_bytes(prefix), &cursor->to);
-}
-
-/* A KV_OP_SCAN reads the snapshot, and a KV_OP_KEYS the present. False: there is no page. */
-static bool cursor_next(struct walk *walk, struct cursor *cursor, kv_op_code code)
-{
-    const kv_op op = {.code = code,
-                      .from = format_bytes(kv_buffer_slice(&cursor->from)),
-                      .to = format_bytes(kv_buffer_slice(&cursor->to))};
-    kv_result_free(cursor->page);
-    cursor->page = NULL;
-    if (cursor->ended || !goes_on(walk)) {
-        return false;
+    struct walk *walk = context;
+    if (!goes_on(walk)) {
+        return KV_CLOSED;
     }
-    walk->status = code == KV_OP_SCAN ? kv_snapshot_execute(walk->snapshot, &op, &cursor->page)
-                                      : kv_execute(walk->client, &op, &cursor->page);
-    const uint32_t count = kv_result_count(cursor->page);
-    cursor->ended = count == 0 || !kv_result_more(cursor->page) ||
-                    !kvctl_key_after(kv_result_key(cursor->page, count - 1), &cursor->from);
-    return walk->status == KV_OK;
-}
-
-static void cursor_close(struct cursor *cursor)
-{
-    kv_buffer_close(&cursor->from);
-    kv_buffer_close(&cursor->to);
-    kv_result_free(cursor->page);
+    walk->status = op->code == KV_OP_SCAN ? kv_snapshot_execute(walk->snapshot, op, ret)
+                                          : kv_execute(walk->client, op, ret);
+    return walk->status;
 }
 
 static void emit(struct walk *walk, kv_bytes key, kv_bytes value, struct kvctl_life life)
@@ -122,23 +95,24 @@ static size_t emit_pages(struct walk *walk, kv_slice key, const struct kvctl_pag
     const kv_slice sample =
         redis_page_name(key, paged->generation, kv_slice_of(any_id, sizeof any_id), &room);
     const kv_slice user_key = redis_user_key(key);
-    struct cursor cursor;
+    kv_cursor cursor;
+    const kv_result *page = NULL;
     size_t count = 0;
-    cursor_open(&cursor, kv_slice_of(sample.data, REDIS_RECORD_FRONT));
-    while (cursor_next(walk, &cursor, KV_OP_SCAN)) {
-        for (uint32_t row = 0; row < kv_result_count(cursor.page); row++) {
-            const kv_slice name = format_slice(kv_result_key(cursor.page, row));
+    kv_cursor_init_prefix(&cursor, read_page, walk, KV_OP_SCAN,
+                          format_bytes(kv_slice_of(sample.data, REDIS_RECORD_FRONT)));
+    while (kv_cursor_next(&cursor, &page)) {
+        for (uint32_t row = 0; row < kv_result_count(page); row++) {
+            const kv_slice name = format_slice(kv_result_key(page, row));
             const bool is_own =
                 name.size == sample.size &&
                 memcmp(name.data + REDIS_PAGE_FRONT, user_key.data, user_key.size) == 0;
             if (is_own && (!listed || kvctl_paged_has(paged, name.data + REDIS_RECORD_FRONT))) {
-                emit(walk, format_bytes(name), kv_result_value(cursor.page, row),
-                     (struct kvctl_life){0});
+                emit(walk, format_bytes(name), kv_result_value(page, row), (struct kvctl_life){0});
                 count++;
             }
         }
     }
-    cursor_close(&cursor);
+    (void)kv_cursor_finish(&cursor);
     return count;
 }
 
@@ -199,14 +173,13 @@ static struct kvctl_life life_of(const kv_result *page, uint32_t row)
 }
 
 /* Records and pages are read with their heads, so the walk need not read them here. */
-static void skip_pages(struct cursor *cursor)
+static void skip_pages(kv_cursor *cursor)
 {
-    const kv_slice from = kv_buffer_slice(&cursor->from);
-    if (has_prefix(from, REDIS_OWN_KEY("G")) || has_prefix(from, REDIS_OWN_KEY("P"))) {
-        const kv_slice next =
-            has_prefix(from, REDIS_OWN_KEY("G")) ? REDIS_OWN_KEY("H") : REDIS_OWN_KEY("Q");
-        kv_buffer_clear(&cursor->from);
-        kv_buffer_append(&cursor->from, next.data, next.size);
+    const kv_slice from = format_slice(cursor->op.from);
+    if (has_prefix(from, REDIS_OWN_KEY("G"))) {
+        kv_cursor_skip_to(cursor, format_bytes(REDIS_OWN_KEY("H")));
+    } else if (has_prefix(from, REDIS_OWN_KEY("P"))) {
+        kv_cursor_skip_to(cursor, format_bytes(REDIS_OWN_KEY("Q")));
     }
 }
 
@@ -217,12 +190,13 @@ static bool skips_databases(const struct walk *walk)
 
 static void emit_prefix(struct walk *walk, kv_slice prefix)
 {
-    struct cursor cursor;
-    cursor_open(&cursor, prefix);
-    while (cursor_next(walk, &cursor, KV_OP_SCAN)) {
-        for (uint32_t row = 0; row < kv_result_count(cursor.page) && goes_on(walk); row++) {
-            const kv_bytes key = kv_result_key(cursor.page, row);
-            const kv_bytes value = kv_result_value(cursor.page, row);
+    kv_cursor cursor;
+    const kv_result *page = NULL;
+    kv_cursor_init_prefix(&cursor, read_page, walk, KV_OP_SCAN, format_bytes(prefix));
+    while (kv_cursor_next(&cursor, &page)) {
+        for (uint32_t row = 0; row < kv_result_count(page) && goes_on(walk); row++) {
+            const kv_bytes key = kv_result_key(page, row);
+            const kv_bytes value = kv_result_value(page, row);
             const enum kvctl_row_kind kind =
                 kvctl_row_kind_of(format_slice(key), format_slice(value));
             if (skips_databases(walk) && redis_database_of(format_slice(key)) != 0) {
@@ -232,12 +206,12 @@ static void emit_prefix(struct walk *walk, kv_slice prefix)
                 emit_collection(walk, format_slice(key), format_slice(value));
             }
             if (kind == KVCTL_ROW_HEAD || kind == KVCTL_ROW_PLAIN) {
-                emit(walk, key, value, life_of(cursor.page, row));
+                emit(walk, key, value, life_of(page, row));
             }
         }
         skip_pages(&cursor);
     }
-    cursor_close(&cursor);
+    (void)kv_cursor_finish(&cursor);
 }
 
 /* ---- The snapshot ---- */
@@ -254,11 +228,12 @@ static uint32_t find_database(struct walk *walk)
 {
     for (uint32_t database = 1; database < REDIS_DATABASES; database++) {
         struct redis_name room;
-        struct cursor cursor;
-        cursor_open(&cursor, redis_stored_key(database, walk->prefix, &room));
-        const bool found =
-            cursor_next(walk, &cursor, KV_OP_KEYS) && kv_result_count(cursor.page) > 0;
-        cursor_close(&cursor);
+        kv_cursor cursor;
+        const kv_result *page = NULL;
+        kv_cursor_init_prefix(&cursor, read_page, walk, KV_OP_KEYS,
+                              format_bytes(redis_stored_key(database, walk->prefix, &room)));
+        const bool found = kv_cursor_next(&cursor, &page) && kv_result_count(page) > 0;
+        (void)kv_cursor_finish(&cursor);
         if (found) {
             return database;
         }
@@ -269,19 +244,20 @@ static uint32_t find_database(struct walk *walk)
 /* Whether a paged collection has the prefix. A user with prefixes sees no record. */
 static bool finds_record(struct walk *walk)
 {
-    struct cursor cursor;
+    kv_cursor cursor;
+    const kv_result *page = NULL;
     bool found = false;
-    cursor_open(&cursor, REDIS_OWN_KEY("G"));
-    while (!found && cursor_next(walk, &cursor, KV_OP_KEYS)) {
-        for (uint32_t row = 0; row < kv_result_count(cursor.page) && !found; row++) {
-            const kv_slice name = format_slice(kv_result_key(cursor.page, row));
+    kv_cursor_init_prefix(&cursor, read_page, walk, KV_OP_KEYS, format_bytes(REDIS_OWN_KEY("G")));
+    while (!found && kv_cursor_next(&cursor, &page)) {
+        for (uint32_t row = 0; row < kv_result_count(page) && !found; row++) {
+            const kv_slice name = format_slice(kv_result_key(page, row));
             found = name.size >= REDIS_RECORD_FRONT &&
                     has_prefix(
                         kv_slice_of(name.data + REDIS_RECORD_FRONT, name.size - REDIS_RECORD_FRONT),
                         walk->prefix);
         }
     }
-    cursor_close(&cursor);
+    (void)kv_cursor_finish(&cursor);
     return found;
 }
 

@@ -4,6 +4,7 @@
  *   process.c   confines the process, and runs scripts
  *   values.c    replies of Redis as Lua values, and back
  *   cmsgpack.c  Redis' MessagePack library
+ *   struct.c    its library for binary records
  *   prelude.lua the globals that a script sees
  *
  * Lua errors unwind by longjmp, so these functions hold no memory but Lua's, or static buffers. */
@@ -22,6 +23,7 @@ void script_push_reply(lua_State *lua, kv_slice *resp);
 void script_pop_reply(lua_State *lua, bool resp3, struct redis_reply *reply);
 
 int script_open_cmsgpack(lua_State *lua);
+int script_open_struct(lua_State *lua);
 
 /* Of the string or number at an index; valid while it is on the stack. */
 static inline kv_slice script_slice(lua_State *lua, int index)

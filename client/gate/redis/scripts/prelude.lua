@@ -108,6 +108,7 @@ for name in ([[_VERSION assert collectgarbage error gcinfo ipairs next pairs raw
     globals[name] = _G[name]
 end
 for name, library in pairs({redis = redis, cjson = cjson, bit = bit, cmsgpack = cmsgpack,
+                            struct = struct,
                             coroutine = coroutine, math = math, string = string, table = table}) do
     globals[name] = protect(library)
 end

@@ -246,9 +246,9 @@ static bool open_lua(lua_State *lua)
     };
     static const luaL_Reg redis[] = {
         {"call", call}, {"pcall", pcall}, {"sha1hex", sha1hex}, {"setresp", setresp}, {NULL, NULL}};
-    static const lua_CFunction libraries[] = {luaopen_base,        luaopen_table, luaopen_string,
-                                              luaopen_math,        luaopen_debug, luaopen_bit,
-                                              script_open_cmsgpack};
+    static const lua_CFunction libraries[] = {
+        luaopen_base,  luaopen_table, luaopen_string,       luaopen_math,
+        luaopen_debug, luaopen_bit,   script_open_cmsgpack, script_open_struct};
     for (size_t i = 0; i < sizeof libraries / sizeof *libraries; i++) {
         lua_pushcfunction(lua, libraries[i]);
         lua_call(lua, 0, 0);

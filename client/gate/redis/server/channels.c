@@ -295,7 +295,7 @@ static const char *event_of(int class)
 /* A watch knows what a key has become, not by which command. */
 static void on_key(struct server_tenant *tenant, const kv_change *change)
 {
-    const char *events = tenant->server->events;
+    const char *events = tenant->server->gate->events;
     const int class = class_of(tenant, change);
     const kv_slice key = redis_user_key(gate_slice(change->key));
     const kv_slice event = kv_slice_of_text(event_of(class));

@@ -12,6 +12,10 @@
 #include "client/gate/redis/server/server_internal.h"
 #include "client/gate/redis/commands/pattern.h"
 
+/* As in Redis: a silent peer is probed after this time, and dropped after twice as long. */
+#define KEEPALIVE_S      300
+#define KEEPALIVE_PROBES 3
+
 /* Bytes that are read from one connection in one iteration of the loop. */
 #define READ_BYTES (64 * 1024)
 
@@ -166,6 +170,10 @@ void server_connection_open(struct server *server, int socket)
     server->connection_count++;
     (void)setsockopt(socket, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
     (void)setsockopt(socket, SOL_SOCKET, SO_KEEPALIVE, &(int){1}, sizeof(int));
+    (void)setsockopt(socket, IPPROTO_TCP, TCP_KEEPIDLE, &(int){KEEPALIVE_S}, sizeof(int));
+    (void)setsockopt(socket, IPPROTO_TCP, TCP_KEEPINTVL, &(int){KEEPALIVE_S / KEEPALIVE_PROBES},
+                     sizeof(int));
+    (void)setsockopt(socket, IPPROTO_TCP, TCP_KEEPCNT, &(int){KEEPALIVE_PROBES}, sizeof(int));
     ev_io_init(&connection->io, io_cb, socket, EV_READ);
     ev_timer_init(&connection->stalled, stalled_cb, 0, STALLED_S);
     ev_timer_init(&connection->nameless, nameless_cb, NAMELESS_S, 0);

@@ -77,8 +77,8 @@ static void add_keyspace(const struct redis_call *call, struct kv_buffer *text)
     for (int i = 0; i < REDIS_DATABASES && server_info_has_section(call, "Keyspace"); i++) {
         char line[SECTION_BYTES_MAX];
         snprintf(line, sizeof line, "db%d:keys=%" PRId64 ",expires=0,avg_ttl=0\r\n", i,
-                 tenant->key_counts[i]);
-        if (tenant->key_counts[i] > 0) {
+                 tenant->census.counts[i]);
+        if (tenant->census.counts[i] > 0) {
             kv_buffer_append(text, line, strlen(line));
         }
     }
@@ -162,7 +162,7 @@ static void get_parameters(const struct server *server, struct redis_call *call)
     char number[NUMBER_BYTES_MAX];
     snprintf(number, sizeof number, "%" PRId64, server->maxmemory);
     size_t count = add_parameter(call, &found, "maxmemory", number);
-    count += add_parameter(call, &found, "notify-keyspace-events", server->events);
+    count += add_parameter(call, &found, "notify-keyspace-events", server->gate->events);
     for (size_t i = 0; i < sizeof fixed / sizeof fixed[0]; i++) {
         count += add_parameter(call, &found, fixed[i][0], fixed[i][1]);
     }
@@ -176,6 +176,22 @@ static void get_parameters(const struct server *server, struct redis_call *call)
     redis_elements(&call->reply, &found);
 }
 
+bool server_parse_events(kv_slice text, char ret[GATE_EVENTS_BYTES])
+{
+    if (text.size >= GATE_EVENTS_BYTES ||
+        strspn((const char *)text.data, "KEAg$lshzxetdmn") != text.size) {
+        return false;
+    }
+    memcpy(ret, text.data, text.size + 1);
+    /* A watch does not learn of a miss, or that a key is new. */
+    if (strpbrk(ret, "mn") != NULL) {
+        fputs("kvgate: warning: the classes m and n of notify-keyspace-events have no events "
+              "here; use the class $ or A to hear of new keys\n",
+              stderr);
+    }
+    return true;
+}
+
 static bool set_parameter(struct server *server, const struct redis_call *call)
 {
     const kv_slice value = call->words[3];
@@ -183,16 +199,8 @@ static bool set_parameter(struct server *server, const struct redis_call *call)
         return (redis_word_is(call, 3, "0") || redis_word_is(call, 3, "1")) &&
                redis_integer_parse(value, &server->maxmemory);
     }
-    if (redis_word_is(call, 2, "notify-keyspace-events") && value.size < sizeof server->events &&
-        strspn(redis_word(call, 3), "KEAg$lshzxetdmn") == value.size) {
-        memcpy(server->events, value.data, value.size + 1);
-        /* A watch does not learn of a miss, or that a key is new. */
-        if (strpbrk(server->events, "mn") != NULL) {
-            fputs("kvgate: warning: the classes m and n of notify-keyspace-events have no events "
-                  "here; use the class $ or A to hear of new keys\n",
-                  stderr);
-        }
-        return true;
+    if (redis_word_is(call, 2, "notify-keyspace-events")) {
+        return server_parse_events(value, server->gate->events);
     }
     for (size_t i = 0; i < sizeof fixed / sizeof fixed[0]; i++) {
         if (redis_word_is(call, 2, fixed[i][0])) {

@@ -8,7 +8,6 @@
 
 #include "client/gate/redis/server/server_internal.h"
 #include "client/gate/redis/commands/pattern.h"
-#include "client/format/operation.h"
 
 /* A cursor is a number that JavaScript can hold, under which the store keeps the scan's position.
  * Each cursor costs a write, so pages are not small. [gate.md, R5] */
@@ -23,48 +22,18 @@
 #define RECOUNT_US_MIN     1000000
 #define RECOUNT_FACTOR     20
 
+/* Any INFO stops counting when one page takes this long, and four round trips. */
+#define PAGE_WAIT_US 900000
+
 struct walk {
     struct redis_call *call;
     struct server_job *job;
-    kv_op_code code;
-    uint32_t limit, database;
+    uint32_t database;
     bool of_own; /* keys of the gateway, not of a database */
-    struct kv_buffer from, to;
-    kv_result *page;
-    bool more, failed; /* failed: the call has its error */
+    kv_cursor cursor;
+    const kv_result *page;
+    bool failed; /* the call has its error */
 };
-
-/* Begin a walk over the stored keys with a prefix. */
-static struct walk walk_over(struct redis_call *call, kv_slice prefix)
-{
-    struct walk walk = {.call = call,
-                        .job = call->context,
-                        .code = KV_OP_KEYS,
-                        .of_own = redis_is_own_key(prefix) && redis_database_of(prefix) == 0,
-                        .more = prefix.size <= KV_KEY_BYTES_MAX};
-    kv_buffer_append(&walk.from, prefix.data, prefix.size);
-    kvctl_prefix_end(gate_bytes(prefix), &walk.to);
-    return walk;
-}
-
-/* Begin a walk over the keys of a database with a prefix. */
-static struct walk walk_of(struct redis_call *call, uint32_t database, kv_slice prefix)
-{
-    struct redis_name room;
-    const bool possible = prefix.size <= KV_KEY_BYTES_MAX && !redis_is_own_key(prefix);
-    struct walk walk =
-        walk_over(call, redis_stored_key(database, possible ? prefix : (kv_slice){0}, &room));
-    walk.more = walk.more && possible;
-    walk.database = database;
-    return walk;
-}
-
-static void walk_close(struct walk *walk)
-{
-    kv_buffer_close(&walk->from);
-    kv_buffer_close(&walk->to);
-    kv_result_free(walk->page);
-}
 
 static bool succeeds(struct walk *walk, kv_status status)
 {
@@ -76,8 +45,9 @@ static bool succeeds(struct walk *walk, kv_status status)
     return status == KV_OK;
 }
 
-static kv_status execute(struct server_job *job, const kv_op *op, kv_result **ret)
+static kv_status execute(void *context, const kv_op *op, kv_result **ret)
 {
+    struct server_job *job = context;
     if (job->gate->stopping) {
         return KV_CLOSED;
     }
@@ -85,35 +55,47 @@ static kv_status execute(struct server_job *job, const kv_op *op, kv_result **re
     const kv_status status =
         job->client != NULL ? KV_OK : gate_account_take(job->account, &job->client);
     kv_op timed = *op;
-    timed.deadline_us = job->deadline_us;
+    timed.deadline_us = op->deadline_us != 0 ? op->deadline_us : job->deadline_us;
     if (is_first && timed.deadline_us == 0) {
         timed.deadline_us = kv_now_us() + 1000 * server_job_left_ms(job);
     }
     return status != KV_OK ? status : kv_execute(job->client, &timed, ret);
 }
 
+/* Begin a walk over the stored keys with a prefix. */
+static void walk_over(struct walk *walk, struct redis_call *call, kv_slice prefix)
+{
+    *walk = (struct walk){.call = call,
+                          .job = call->context,
+                          .of_own = redis_is_own_key(prefix) && redis_database_of(prefix) == 0};
+    kv_cursor_init_prefix(&walk->cursor, execute, walk->job, KV_OP_KEYS, gate_bytes(prefix));
+}
+
+/* Begin a walk over the keys of a database with a prefix. */
+static void walk_of(struct walk *walk, struct redis_call *call, uint32_t database, kv_slice prefix)
+{
+    struct redis_name room;
+    const bool possible = prefix.size <= KV_KEY_BYTES_MAX && !redis_is_own_key(prefix);
+    walk_over(walk, call, redis_stored_key(database, possible ? prefix : (kv_slice){0}, &room));
+    walk->cursor.more = walk->cursor.more && possible;
+    walk->database = database;
+}
+
+static void walk_close(struct walk *walk)
+{
+    (void)kv_cursor_finish(&walk->cursor);
+}
+
 static bool next_page(struct walk *walk)
 {
-    const kv_op op = {.code = walk->code,
-                      .from = {walk->from.data, walk->from.size},
-                      .to = {walk->to.data, walk->to.size},
-                      .limit = walk->limit};
-    if (!walk->more || walk->failed) {
+    if (!walk->cursor.more || walk->failed) {
         return false;
     }
-    kv_result_free(walk->page);
-    walk->page = NULL;
-    if (!succeeds(walk, execute(walk->job, &op, &walk->page))) {
-        return false;
+    (void)kv_cursor_next(&walk->cursor, &walk->page);
+    if (!walk->of_own && walk->database == 0) {
+        census_skip_own_keys(&walk->cursor);
     }
-    walk->more =
-        kv_result_more(walk->page) &&
-        kvctl_key_after(kv_result_key(walk->page, kv_result_count(walk->page) - 1), &walk->from);
-    if (!walk->of_own && walk->database == 0 && redis_is_own_key(kv_buffer_slice(&walk->from))) {
-        kv_buffer_clear(&walk->from); /* the gateway's keys lie in the midst of database 0 */
-        kvctl_prefix_end(gate_bytes(REDIS_OWN_KEY("")), &walk->from);
-    }
-    return true;
+    return succeeds(walk, walk->cursor.status);
 }
 
 /* The key of a row as the user knows it. Empty: the row is not of the walk's database. */
@@ -147,7 +129,8 @@ static size_t add_matches(const struct walk *walk, const struct redis_scan *want
 static void run_keys(struct redis_call *call)
 {
     const struct redis_scan wanted = {.pattern = call->words[1]};
-    struct walk walk = walk_of(call, call->database, redis_pattern_prefix(wanted.pattern));
+    struct walk walk;
+    walk_of(&walk, call, call->database, redis_pattern_prefix(wanted.pattern));
     struct redis_reply found = {0};
     size_t count = 0;
     while (!redis_reply_is_too_large(&found) && next_page(&walk)) {
@@ -177,17 +160,16 @@ static kv_bytes cursor_key(uint64_t cursor, char bytes[CURSOR_KEY_BYTES])
 static void load_cursor(struct walk *walk, uint64_t cursor)
 {
     char key[CURSOR_KEY_BYTES];
+    kv_result *saved = NULL;
     const kv_status status = server_execute_as_gate(
-        walk->job->gate, &(kv_op){.code = KV_OP_GET, .key = cursor_key(cursor, key)}, &walk->page);
-    const kv_bytes from = kv_result_value(walk->page, 0);
+        walk->job->gate, &(kv_op){.code = KV_OP_GET, .key = cursor_key(cursor, key)}, &saved);
     if (status == KV_NOT_FOUND) {
         redis_error(&walk->call->reply, "ERR invalid cursor: cursors expire after an hour");
         walk->failed = true;
-    } else if (succeeds(walk, status) &&
-               kv_slice_compare(gate_slice(from), kv_buffer_slice(&walk->from)) > 0) {
-        kv_buffer_clear(&walk->from);
-        kv_buffer_append(&walk->from, from.data, from.size);
+    } else if (succeeds(walk, status)) {
+        kv_cursor_skip_to(&walk->cursor, kv_result_value(saved, 0));
     }
+    kv_result_free(saved);
 }
 
 static uint64_t save_cursor(struct walk *walk)
@@ -197,9 +179,8 @@ static uint64_t save_cursor(struct walk *walk)
     arc4random_buf(&cursor, sizeof cursor);
     cursor = 1 + cursor % (CURSOR_MAX - 1);
     const kv_bytes key = cursor_key(cursor, bytes);
-    const kv_step steps[] = {
-        kv_step_of(KV_STEP_PUT_IF_ABSENT, key, kv_bytes_of(walk->from.data, walk->from.size)),
-        kv_step_number(KV_STEP_LAST, key, CURSOR_LAST_MS)};
+    const kv_step steps[] = {kv_step_of(KV_STEP_PUT_IF_ABSENT, key, walk->cursor.op.from),
+                             kv_step_number(KV_STEP_LAST, key, CURSOR_LAST_MS)};
     (void)succeeds(walk, server_execute_as_gate(
                              walk->job->gate,
                              &(kv_op){.code = KV_OP_TXN, .steps = steps, .step_count = 2}, NULL));
@@ -213,14 +194,15 @@ static void run_scan(struct redis_call *call)
     if (!redis_scan_at(call, 1, &scan)) {
         return;
     }
-    struct walk walk = walk_of(call, call->database, redis_pattern_prefix(scan.pattern));
-    walk.code = scan.type == NULL ? KV_OP_KEYS : KV_OP_SCAN;
-    walk.limit = (uint32_t)MIN(MAX(scan.count, PAGE_KEYS_MIN), KV_SCAN_ROWS_MAX);
+    struct walk walk;
+    walk_of(&walk, call, call->database, redis_pattern_prefix(scan.pattern));
+    walk.cursor.op.code = scan.type == NULL ? KV_OP_KEYS : KV_OP_SCAN;
+    walk.cursor.op.limit = (uint32_t)MIN(MAX(scan.count, PAGE_KEYS_MIN), KV_SCAN_ROWS_MAX);
     if (scan.cursor != 0) {
         load_cursor(&walk, scan.cursor);
     }
     const bool has_page = next_page(&walk);
-    const uint64_t cursor = has_page && walk.more ? save_cursor(&walk) : 0;
+    const uint64_t cursor = has_page && walk.cursor.more ? save_cursor(&walk) : 0;
     if (!walk.failed) {
         redis_array(&call->reply, 2);
         redis_decimal(&call->reply, (int64_t)cursor);
@@ -235,7 +217,8 @@ static void run_scan(struct redis_call *call)
 /* RANDOMKEY draws from the first page that has keys, because the store cannot seek by rank. */
 static void run_randomkey(struct redis_call *call)
 {
-    struct walk walk = walk_of(call, call->database, (kv_slice){0});
+    struct walk walk;
+    walk_of(&walk, call, call->database, (kv_slice){0});
     kv_slice key = {0};
     uint32_t seen = 0;
     while (seen == 0 && next_page(&walk)) {
@@ -257,12 +240,10 @@ static void run_randomkey(struct redis_call *call)
  * it below feature level 12; the walk goes on then. */
 static int64_t count_rest(struct walk *walk)
 {
-    const kv_op op = {.code = KV_OP_COUNT,
-                      .from = {walk->from.data, walk->from.size},
-                      .to = {walk->to.data, walk->to.size}};
+    const kv_op op = {.code = KV_OP_COUNT, .from = walk->cursor.op.from, .to = walk->cursor.op.to};
     kv_result *result = NULL;
-    walk->more = execute(walk->job, &op, &result) != KV_OK;
-    const int64_t count = walk->more ? 0 : kv_result_number(result);
+    walk->cursor.more = execute(walk->job, &op, &result) != KV_OK;
+    const int64_t count = walk->cursor.more ? 0 : kv_result_number(result);
     kv_result_free(result);
     return count;
 }
@@ -276,7 +257,7 @@ static int64_t count_keys(struct walk *walk)
                 count++;
             }
         }
-        if (first && walk->more && (walk->of_own || walk->database != 0)) {
+        if (first && walk->cursor.more && (walk->of_own || walk->database != 0)) {
             count += count_rest(walk);
         }
     }
@@ -286,14 +267,15 @@ static int64_t count_keys(struct walk *walk)
 /* Count the keys of the call's database. False: the call has its error. */
 static bool count_database(struct redis_call *call, int64_t *ret)
 {
-    struct walk walk = walk_over(call, REDIS_OWN_KEY(""));
+    struct walk walk;
+    walk_over(&walk, call, REDIS_OWN_KEY(""));
     const int64_t own = call->database == 0 ? count_keys(&walk) : 0;
     int64_t count = kv_result_number(walk.page) - own;
     /* A user with prefixes is not told the store's number. And the difference is off by the pages
      * that were written or swept meanwhile, so a small database is counted itself. */
     if (count <= KV_SCAN_ROWS_MAX && !walk.failed) {
         walk_close(&walk);
-        walk = walk_of(call, call->database, (kv_slice){0});
+        walk_of(&walk, call, call->database, (kv_slice){0});
         count = count_keys(&walk);
     }
     walk_close(&walk);
@@ -314,19 +296,23 @@ static void run_dbsize(struct redis_call *call)
 struct tally {
     uint64_t began_us;
     bool complete;
-    int64_t counts[REDIS_DATABASES];
+    struct census census;
 };
+
+static kv_status execute_briefly(void *context, const kv_op *op, kv_result **ret)
+{
+    struct server_job *job = context;
+    const uint64_t round_trip_us = job->client == NULL ? 0 : kv_client_round_trip_us(job->client);
+    const uint64_t soon_us = kv_now_us() + PAGE_WAIT_US + 4 * round_trip_us;
+    kv_op timed = *op;
+    timed.deadline_us = MIN(job->deadline_us, soon_us);
+    return execute(job, &timed, ret);
+}
 
 static void count_databases(struct server_job *job)
 {
     struct tally *tally = job->context;
-    struct redis_call call = {.context = job};
-    while (call.database < REDIS_DATABASES &&
-           count_database(&call, &tally->counts[call.database])) {
-        call.database++;
-    }
-    tally->complete = call.database == REDIS_DATABASES;
-    kv_buffer_close(&call.reply.bytes);
+    tally->complete = census_take(&tally->census, execute_briefly, job) == KV_OK;
     gate_account_give(job->account, &job->client);
 }
 
@@ -337,7 +323,7 @@ static void on_counted(struct server_job *job)
     struct tally *tally = job->context;
     const uint64_t now_us = kv_now_us();
     if (tally->complete) {
-        memcpy(tenant->key_counts, tally->counts, sizeof tally->counts);
+        tenant->census = tally->census;
     }
     tenant->recount_us = now_us + MAX(RECOUNT_US_MIN, RECOUNT_FACTOR * (now_us - tally->began_us));
     kv_free(tally);
@@ -360,7 +346,7 @@ void server_keyspace_count(struct gate_task *task)
     const uint64_t wait_us =
         plain ? PLAIN_INFO_WAIT_US : 1000 * connection->server->gate->timeout_ms;
     struct tally *tally = kv_alloc(sizeof *tally);
-    *tally = (struct tally){.began_us = kv_now_us()};
+    *tally = (struct tally){.began_us = kv_now_us(), .census = connection->tenant->census};
     connection->tenant->recount_us = UINT64_MAX; /* no plain INFO counts meanwhile */
     server_jobs_start(connection->server->jobs,
                       (struct server_job){.pool = plain ? SERVER_POOL_BRIEF : SERVER_POOL_WIDE,
@@ -373,36 +359,38 @@ void server_keyspace_count(struct gate_task *task)
 }
 
 /* Closes the walk. *begun: something may have been deleted. False: the call has its error. */
-static bool delete_keys(struct walk walk, bool *begun)
+static bool delete_keys(struct walk *walk, bool *begun)
 {
     kv_step steps[KV_SCAN_ROWS_MAX];
-    while (next_page(&walk)) {
+    while (next_page(walk)) {
         kv_op op = {.code = KV_OP_TXN, .steps = steps};
-        for (uint32_t row = 0; row < kv_result_count(walk.page); row++) {
-            if (key_at(&walk, row).size > 0) {
+        for (uint32_t row = 0; row < kv_result_count(walk->page); row++) {
+            if (key_at(walk, row).size > 0) {
                 steps[op.step_count++] =
-                    (kv_step){.code = KV_STEP_DELETE, .key = kv_result_key(walk.page, row)};
+                    (kv_step){.code = KV_STEP_DELETE, .key = kv_result_key(walk->page, row)};
             }
         }
         if (op.step_count > 0) {
-            const kv_status status = kv_execute(walk.job->client, &op, NULL);
-            if (succeeds(&walk, status) || kv_status_in_doubt(status)) {
+            const kv_status status = kv_execute(walk->job->client, &op, NULL);
+            if (succeeds(walk, status) || kv_status_in_doubt(status)) {
                 *begun = true;
             }
         }
     }
-    if (walk.failed && *begun) {
-        kv_buffer_clear(&walk.call->reply.bytes);
-        redis_error(&walk.call->reply, "INDOUBT only some of the keys may have been deleted: %s",
-                    kv_client_error(walk.job->client));
+    if (walk->failed && *begun) {
+        kv_buffer_clear(&walk->call->reply.bytes);
+        redis_error(&walk->call->reply, "INDOUBT only some of the keys may have been deleted: %s",
+                    kv_client_error(walk->job->client));
     }
-    walk_close(&walk);
-    return !walk.failed;
+    walk_close(walk);
+    return !walk->failed;
 }
 
 bool server_delete_own_keys(struct redis_call *call, kv_slice prefix)
 {
-    return delete_keys(walk_over(call, prefix), &(bool){false});
+    struct walk walk;
+    walk_over(&walk, call, prefix);
+    return delete_keys(&walk, &(bool){false});
 }
 
 enum { ONE_DATABASE, ALL_DATABASES };
@@ -416,8 +404,10 @@ static void run_flush(struct redis_call *call)
         return;
     }
     for (uint32_t database = 0; database < REDIS_DATABASES; database++) {
+        struct walk walk;
+        walk_of(&walk, call, database, (kv_slice){0});
         if ((database == call->database || call->command->variant == ALL_DATABASES) &&
-            !delete_keys(walk_of(call, database, (kv_slice){0}), &begun)) {
+            !delete_keys(&walk, &begun)) {
             return;
         }
     }

@@ -10,6 +10,7 @@
 #include "client/format/operation.h"
 #include "client/gate/redis/commands/pattern.h"
 #include "client/gate/redis/server/server_internal.h"
+#include "client/lib/kv_cursor.h"
 #include "multicast/wire/packer.h"
 
 #define LIST_LAST_MS 10000
@@ -189,31 +190,27 @@ static void finish_pubsub(struct server_job *job)
     kv_buffer_close(&buffer);
 }
 
+static kv_status read_as_gate(void *job, const kv_op *op, kv_result **ret)
+{
+    return server_execute_as_gate(((struct server_job *)job)->gate, op, ret);
+}
+
 static kv_status read_lists(struct server_job *job)
 {
     const struct server *server = ((const struct server_connection *)job->task->owner)->server;
     const kv_slice own = kv_slice_of(server->pubsub->key, sizeof server->pubsub->key);
-    kv_op op = {.code = KV_OP_SCAN,
-                .from = gate_bytes(REDIS_OWN_KEY("U")),
-                .to = gate_bytes(REDIS_OWN_KEY("V"))};
-    struct kv_buffer from = {0};
-    kv_status status = KV_OK;
-    for (bool more = true; more && job->found.size < READ_BYTES_MAX;) {
-        kv_result *page = NULL;
-        status = server_execute_as_gate(job->gate, &op, &page);
+    kv_cursor cursor;
+    const kv_result *page = NULL;
+    kv_cursor_init_prefix(&cursor, read_as_gate, job, KV_OP_SCAN, gate_bytes(REDIS_OWN_KEY("U")));
+    while (job->found.size < READ_BYTES_MAX && kv_cursor_next(&cursor, &page)) {
         for (uint32_t row = 0; row < kv_result_count(page); row++) {
             const kv_bytes list = kv_result_value(page, row);
             if (!kv_slice_equal(gate_slice(kv_result_key(page, row)), own)) {
                 kv_buffer_append(&job->found, list.data, list.size);
             }
         }
-        more = kv_result_more(page) &&
-               kvctl_key_after(kv_result_key(page, kv_result_count(page) - 1), &from);
-        op.from = gate_bytes(kv_buffer_slice(&from));
-        kv_result_free(page);
     }
-    kv_buffer_close(&from);
-    return status;
+    return kv_cursor_finish(&cursor);
 }
 
 static void run_pubsub(struct redis_call *call)

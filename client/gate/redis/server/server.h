@@ -20,4 +20,7 @@ bool server_drain(struct server *server);
 /* When gate->stopping is set. Closes all connections; NULL inside is fine. */
 void server_destroy(struct server **server);
 
+/* Copies a value of notify-keyspace-events, which a NUL follows. False: it is invalid. */
+bool server_parse_events(kv_slice text, char ret[GATE_EVENTS_BYTES]);
+
 #endif

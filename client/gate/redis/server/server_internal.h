@@ -23,6 +23,7 @@
 #include "client/gate/redis/server/paging.h"
 #include "client/gate/redis/server/sweeper.h"
 #include "client/gate/access/tls.h"
+#include "client/gate/redis/server/census.h"
 
 /* The version of Redis whose commands these are; clients choose theirs by it. */
 #define SERVER_REDIS_VERSION "7.0.15"
@@ -48,7 +49,7 @@ struct server_tenant {
     struct gate_tasks held_calls;
 
     /* For INFO's Keyspace section: the keys that its user sees in each database. [gate.md, R43] */
-    int64_t key_counts[REDIS_DATABASES];
+    struct census census;
     uint64_t recount_us; /* until then a plain INFO reuses them */
 
     uint64_t revoked_us; /* when the account was first seen to be invalid; 0: it is valid */
@@ -125,9 +126,6 @@ struct server_connection {
 /* Places for commands by name: a power of two, and half of them stay free. */
 #define SERVER_COMMAND_SLOTS 1024
 
-/* The size of notify-keyspace-events: Redis has 15 letters. */
-#define SERVER_EVENTS_BYTES 16
-
 /* Parameters of CONFIG that tune encodings which the gateway does not have. */
 #define SERVER_TUNINGS 9
 
@@ -158,7 +156,6 @@ struct server {
     ev_tstamp opened_at;
     int64_t maxmemory; /* CONFIG SET */
     int64_t tunings[SERVER_TUNINGS];
-    char events[SERVER_EVENTS_BYTES];
 
     /* channels.c */
     uint32_t publishing_count;          /* tasks with a PUBLISH that have begun and are not done */

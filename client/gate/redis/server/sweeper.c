@@ -21,6 +21,7 @@
 #include "client/gate/redis/batch/fetch.h"
 #include "client/collections/collection.h"
 #include "client/collections/record.h"
+#include "client/lib/kv_cursor.h"
 #include "multicast/base/assert.h"
 
 /* The pause between two passes is so long, plus so many times as long as the last pass took. */
@@ -57,31 +58,10 @@ struct generation {
     struct kv_buffer stored, live;  /* ids of pages */
 };
 
-static kv_status execute(struct server_sweeper *sweeper, const kv_op *op, kv_result **ret)
+static kv_status execute(void *context, const kv_op *op, kv_result **ret)
 {
+    struct server_sweeper *sweeper = context;
     return sweeper->gate->stopping ? KV_CLOSED : kv_execute(sweeper->client, op, ret);
-}
-
-/* Read the next page of the keys with a prefix. False: there is none, or *ret_failed is set. */
-static bool next_page(struct server_sweeper *sweeper, kv_op_code code, kv_slice prefix,
-                      kv_result **page, bool *ret_failed)
-{
-    struct kv_buffer from = {0}, to = {0};
-    bool more = true;
-    if (*page == NULL) {
-        kv_buffer_append(&from, prefix.data, prefix.size);
-    } else {
-        more = kv_result_more(*page) &&
-               kvctl_key_after(kv_result_key(*page, kv_result_count(*page) - 1), &from);
-    }
-    kvctl_prefix_end(gate_bytes(prefix), &to);
-    kv_result_free(*page);
-    *page = NULL;
-    const kv_op op = {.code = code, .from = {from.data, from.size}, .to = {to.data, to.size}};
-    *ret_failed = more && execute(sweeper, &op, page) != KV_OK;
-    kv_buffer_close(&from);
-    kv_buffer_close(&to);
-    return more && !*ret_failed;
 }
 
 static bool read_key(struct server_sweeper *sweeper, kv_bytes key, kv_result **result)
@@ -143,11 +123,12 @@ static bool list_stored(struct generation *generation)
     static const uint8_t no_id[REDIS_PAGE_ID_BYTES];
     const kv_slice key = redis_user_key(generation->key);
     struct redis_name room;
-    kv_result *page = NULL;
-    bool failed;
+    kv_cursor cursor;
+    const kv_result *page = NULL;
     (void)redis_page_name(generation->key, generation->id, kv_slice_of(no_id, sizeof no_id), &room);
-    while (next_page(generation->sweeper, KV_OP_KEYS, kv_slice_of(room.bytes, REDIS_RECORD_FRONT),
-                     &page, &failed)) {
+    kv_cursor_init_prefix(&cursor, execute, generation->sweeper, KV_OP_KEYS,
+                          kv_bytes_of(room.bytes, REDIS_RECORD_FRONT));
+    while (kv_cursor_next(&cursor, &page)) {
         for (uint32_t row = 0; row < kv_result_count(page); row++) {
             const kv_slice name = gate_slice(kv_result_key(page, row));
             if (name.size == REDIS_PAGE_FRONT + key.size &&
@@ -157,7 +138,7 @@ static bool list_stored(struct generation *generation)
             }
         }
     }
-    return !failed;
+    return kv_cursor_finish(&cursor) == KV_OK;
 }
 
 /* Delete the pages whose ids are in generation->stored. */
@@ -345,17 +326,19 @@ static void sweep(struct server_sweeper *sweeper, kv_slice name, kv_slice record
 
 static void sweep_all(struct server_sweeper *sweeper)
 {
-    kv_result *page = NULL;
-    bool failed;
+    kv_cursor cursor;
+    const kv_result *page = NULL;
     if (gate_account_take(sweeper->gate->own, &sweeper->client) != KV_OK) {
         return;
     }
-    while (next_page(sweeper, KV_OP_SCAN, REDIS_OWN_KEY("G"), &page, &failed)) {
+    kv_cursor_init_prefix(&cursor, execute, sweeper, KV_OP_SCAN, gate_bytes(REDIS_OWN_KEY("G")));
+    while (kv_cursor_next(&cursor, &page)) {
         for (uint32_t row = 0; row < kv_result_count(page); row++) {
             sweep(sweeper, gate_slice(kv_result_key(page, row)),
                   gate_slice(kv_result_value(page, row)));
         }
     }
+    (void)kv_cursor_finish(&cursor);
     redis_cache_empty(sweeper->pager.cache);
     gate_account_give(sweeper->gate->own, &sweeper->client);
 }

@@ -1,0 +1,222 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* http_watch: GET /v1/watch. A watch begins on its connection's thread, with a private client.
+ * There it lists its rows and catches up, at its reader's pace. Then it moves to the hub. */
+#include <stdio.h>
+#include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "client/format/change.h"
+#include "client/gate/http/http_internal.h"
+#include "client/lib/kv_watch.h"
+
+/* Copies of a changed value: in the client's frame, in the watch, and two in hex. */
+#define EVENT_COPIES 4
+
+/* Changes that are collected while rows are listed; and with one more change and a page. */
+#define LISTING_BUFFER_BYTES ((size_t)2 * 1024 * 1024)
+#define LISTING_PAGE_BYTES   ((size_t)2 * KV_SCAN_BYTES_MAX)
+#define LISTING_BYTES        (LISTING_BUFFER_BYTES + KV_VALUE_BYTES_MAX + LISTING_PAGE_BYTES)
+
+/* Watches leave so many descriptors to everything else, or half of them if that is less. */
+#define SPARE_DESCRIPTORS 8192
+
+#define TEXT_BYTES_MAX    160
+
+struct http_watch {
+    enum { WATCH_WAITING, WATCH_PRIVATE, WATCH_SHARED } phase;
+    struct kv_buffer prefix;
+    struct kvctl_watch_request asked;
+    struct kvctl_listing listing;
+};
+
+static void leave_private_place(struct http_request *request)
+{
+    kvctl_listing_close(&request->watch->listing);
+    gate_account_give(request->account, &request->client);
+    sem_post(&request->http->private_watches);
+}
+
+void http_watch_close(struct http_request *request)
+{
+    struct http_watch *watch = request->watch;
+    if (watch == NULL) {
+        return;
+    }
+    if (watch->phase == WATCH_PRIVATE) {
+        leave_private_place(request);
+    }
+    if (watch->phase != WATCH_SHARED) {
+        request->gate->counters.http_watches--;
+    }
+    request->http->watching--;
+    kv_buffer_close(&watch->prefix);
+    kv_free(watch);
+    request->watch = NULL;
+}
+
+/* True: libmicrohttpd must send nothing more. It owns a TLS session, so then its thread stays here
+ * for the life of the watch. */
+static bool move_to_hub(struct http_request *request)
+{
+    struct http_watch *watch = request->watch;
+    if (watch->listing.phase != KVCTL_LISTING_LIVE ||
+        !kv_watch_is_confirmed(watch->listing.watch)) {
+        return false;
+    }
+    sem_t ended;
+    struct outlet_link link = {.socket = http_socket(request), .chunked = request->chunked};
+    sem_init(&ended, /* pshared */ 0, 0);
+    if (request->gate->tls != NULL) {
+        link.tls = MHD_get_connection_info(request->connection, MHD_CONNECTION_INFO_GNUTLS_SESSION)
+                       ->tls_session;
+        link.ended = &ended;
+    }
+    watch->asked.position_count =
+        kv_watch_positions(watch->listing.watch, watch->asked.positions, KV_GROUPS_MAX);
+    if (!hub_adopt(request->http->hub, request->account, &watch->asked, link)) {
+        return false;
+    }
+    leave_private_place(request);
+    gate_share_release(&request->share, 0);
+    watch->phase = WATCH_SHARED;
+    while (link.ended != NULL && sem_wait(&ended) != 0) {
+    }
+    return true;
+}
+
+static void add_event(struct http_request *request, json_t *data)
+{
+    outlet_begin_event(&request->output, kvctl_listing_positions(&request->watch->listing),
+                       data != NULL);
+    if (data != NULL) {
+        http_writer_add(&request->writer, data);
+    }
+}
+
+static bool more_events(struct http_request *request)
+{
+    struct kvctl_listing *listing = &request->watch->listing;
+    const uint64_t quiet_us = kv_now_us() + OUTLET_QUIET_US;
+    enum kvctl_listed listed = KVCTL_LISTED_NONE;
+    kv_change change = {0};
+    while (listed == KVCTL_LISTED_NONE && kv_now_us() < quiet_us && !request->gate->draining) {
+        if (move_to_hub(request)) {
+            request->broken = true;
+            return false;
+        }
+        const bool was_live = listing->phase == KVCTL_LISTING_LIVE;
+        listed = kvctl_listing_next(listing, was_live ? GATE_LOOK_MS : 0, &change);
+        if (!gate_account_check(request->account, request->client)) {
+            return false;
+        }
+    }
+    if (listing->phase == KVCTL_LISTING_LIVE) {
+        request->flying_bytes = 0;
+    }
+    switch (listed) {
+    case KVCTL_LISTED_ROW:
+    case KVCTL_LISTED_CHANGE:
+        /* Without room the stream ends, and the watcher resumes from its last event. */
+        if (!gate_share_add_event(&request->share, EVENT_COPIES * change.value.size)) {
+            return false;
+        }
+        add_event(request, listed == KVCTL_LISTED_ROW
+                               ? kvctl_row_json(KVCTL_ENCODING_UTF8, &change)
+                               : kvctl_change_json(KVCTL_ENCODING_UTF8, &change));
+        break;
+    case KVCTL_LISTED_END:
+        add_event(request, kvctl_event_json("listed"));
+        break;
+    case KVCTL_LISTED_HIDDEN:
+    case KVCTL_LISTED_NONE:
+        add_event(request, /* data */ NULL);
+        break;
+    case KVCTL_LISTED_FAILED:
+        request->broken = listing->phase == KVCTL_LISTING_ROWS;
+        return false;
+    }
+    return true;
+}
+
+/* ---- Opening. False: the request has its response. ---- */
+
+static bool read_request(struct http_request *request)
+{
+    struct kvctl_watch_request *asked = &request->watch->asked;
+    struct kv_buffer from = {0};
+    bool lists = false;
+    const char *last = http_header(request, "Last-Event-ID");
+    if (last == NULL || last[0] == '\0') {
+        last = http_parameter(request, "from", &from) ? (const char *)from.data : NULL;
+    }
+    const bool valid =
+        last == NULL || kvctl_positions_parse(last, asked->positions, &asked->position_count);
+    kv_buffer_close(&from);
+    if (!valid) {
+        http_send_bad(request, "Last-Event-ID and from must be an event id, such as 1:2048,2:4096");
+        return false;
+    }
+    if (!http_flag(request, "list", &lists) || !http_flag(request, "all", &asked->all)) {
+        return false;
+    }
+    (void)http_parameter(request, "prefix", &request->watch->prefix);
+    asked->prefix = gate_bytes(kv_buffer_slice(&request->watch->prefix));
+    asked->timeout_ms = request->gate->timeout_ms;
+    if (lists && asked->position_count == 0) { /* a watcher that resumes has had the rows */
+        asked->buffer_bytes = LISTING_BUFFER_BYTES;
+        request->flying_bytes = LISTING_BYTES;
+    }
+    return true;
+}
+
+/* `number` counts the open watches with this one. */
+static bool take_place(struct http_request *request, uint64_t number)
+{
+    const long descriptors = sysconf(_SC_OPEN_MAX);
+    const long allowed = MAX(descriptors / 2, descriptors - SPARE_DESCRIPTORS);
+    const long limit = MIN(HTTP_WATCHES_MAX, allowed);
+    const int64_t end_us = gate_unix_us() + 1000 * (int64_t)request->gate->timeout_ms;
+    char text[TEXT_BYTES_MAX];
+    if (number > (uint64_t)limit) {
+        (void)snprintf(text, sizeof text,
+                       "this gateway has reached its limit of %ld watches; use another gateway%s",
+                       limit, limit < HTTP_WATCHES_MAX ? ", or raise its limit on open files" : "");
+        http_send_busy(request, text);
+        return false;
+    }
+    if (sem_timedwait(&request->http->private_watches,
+                      &(struct timespec){end_us / 1000000, end_us % 1000000 * 1000}) != 0) {
+        http_send_busy(request, "too many watches are opening or catching up; try again");
+        return false;
+    }
+    request->watch->phase = WATCH_PRIVATE;
+    if (request->flying_bytes > 0 &&
+        !gate_share_add_event(&request->share, request->flying_bytes)) {
+        http_send_busy(request, GATE_NO_ROOM);
+        return false;
+    }
+    return true;
+}
+
+void http_on_watch(struct http_request *request)
+{
+    struct http_watch *watch = kv_alloc_zero(1, sizeof *watch);
+    const uint64_t number = ++request->gate->counters.http_watches;
+    request->watch = watch;
+    request->http->watching++;
+    if (!read_request(request) || !take_place(request, number)) {
+        return;
+    }
+    kv_status status = gate_account_take(request->account, &request->client);
+    if (status == KV_OK) {
+        status = kvctl_listing_open(&watch->listing, request->client, &watch->asked);
+    }
+    if (status != KV_OK) {
+        http_send_failure(request, status, /* wrote */ false);
+        return;
+    }
+    add_event(request, /* data */ NULL);
+    kv_watch_probe(watch->listing.watch, gate_patience_us(request->client));
+    http_send_stream(request, "text/event-stream", more_events);
+}

@@ -1,0 +1,51 @@
+"""HTTP requests that are checked against the OpenAPI document, and the events of watches."""
+import base64
+import http.client
+import json
+
+import openapi
+from rig import PATIENCE_S, Case, kvctl, place
+
+
+def events(stream):
+    """Each has its id under "id"."""
+    last = None
+    for line in stream:
+        if line.startswith(b"id:"):
+            last = line.split()[1].decode()
+        elif line.startswith(b"data:") and line.endswith(b"\n"):
+            yield {**json.loads(line[5:]), "id": last}
+
+
+def add_user(name, role, *options):
+    kvctl("user", "add", name, "--role", role, "--password", *options, input="secret\n")
+
+
+class WebCase(Case):
+    listeners = ("redis", "http")
+
+    def send(self, method, path, body=None, gate=None, user=None):
+        connection = http.client.HTTPConnection(*place((gate or self.gate).http), timeout=PATIENCE_S)
+        self.addCleanup(connection.close)
+        login = {"Authorization": b"Basic " + base64.b64encode(f"{user}:secret".encode())} if user else {}
+        connection.request(method, path, None if body is None else json.dumps(body), {"Content-Type": "application/json", **login})
+        return connection
+
+    def expect(self, status, method, path, body=None, **where):
+        connection = self.send(method, path, body, **where)
+        response = openapi.checked(method, path, json.dumps(body), connection.getresponse())
+        text = response.read()
+        connection.close()
+        self.assertEqual(response.status, status, (method, path, text[:300]))
+        return json.loads(text)
+
+    def watch(self, query, **where):
+        response = self.send("GET", "/v1/watch?" + query, **where).getresponse()
+        self.assertEqual(response.status, 200)
+        return response
+
+    def metric(self, name, gate=None):
+        connection = self.send("GET", "/metrics", gate=gate)
+        text = connection.getresponse().read().decode()
+        connection.close()
+        return int(text.split(f"\n{name} ")[1].split()[0])
