@@ -20,7 +20,9 @@ await 60 kvctl status
 
 say "an older client retries a vetoed command, and its watch goes on"
 upgrade 3 4 5 6
-await 60 status_is '.level >= 14'
+# Groups are not isolated while the level rises. A write to all of them shows that this is over.
+await 60 status_is '.level == .nodes[0].level_max'
+expect 0 kvctl mput "${one[0]}" new "${two[0]}" new "${three[0]}" new --timeout 20s
 "$old/kvctl" watch key --timeout 120s >"$work/watched" 2>"$work/watching" &
 watcher=$!
 await 30 grep begins "$work/watching"
@@ -35,7 +37,6 @@ await 30 grep "${two[0]}.*both" "$work/watched"
 kill "$watcher" && wait "$watcher"
 
 say "its withdrawn lock frees a key, and it retries a write of a stuck key"
-await 60 status_is '.level >= 17'
 token="$(kvctl lock "${two[1]}" --ttl 5m)"
 expect 4 "$old/kvctl" lock "${two[1]}" "${one[1]}" --timeout 1s
 expect 0 "$old/kvctl" put "${one[1]}" free --timeout 8s
@@ -50,7 +51,6 @@ expect 0 kvctl unlock "$token" --timeout 60s
 expect 0 wait "$holder" $!
 
 say "a node stays parked when it changes the cluster map"
-await 60 status_is '.level >= 18'
 expect 0 kvctl node shrink 5 --timeout 120s
 expect 0 "$old/kvctl" rebalance off
 same "node 6" parked "$(kvctl node list -o json | strict_jq -r '.nodes[5].state')"
