@@ -31,11 +31,29 @@ static void raft_forget_peer(struct raft *raft, kv_node_id node, wire_tag tag, b
 {
     struct raft_peer *peer = raft_find_peer(raft, node);
     bool returns = was_voter || peer->returns;
+    struct raft_used_disks used = peer->used;
+    /* Calls arrive in any order, so a disk that has acknowledged nothing may be the current one. */
+    if (peer->tag.value != 0 && peer->match.value > 0) {
+        used.tags[used.next] = peer->tag;
+        used.next = (used.next + 1) % RAFT_USED_DISKS_MAX;
+    }
     raft_peer_begin(raft, peer);
+    peer->used = used;
     peer->tag = tag;
     peer->admit_index = raft->configs[raft->config_count - 1].index;
     peer->round_first = ++raft->round;
     peer->returns = returns;
+}
+
+/* Whether this disk has acknowledged entries in this term, so that it is no longer empty. */
+static bool raft_is_disk_used(const struct raft_peer *peer, wire_tag tag)
+{
+    KV_ASSERT(tag.value != 0);
+    bool used = peer->tag.value == tag.value && peer->match.value > 0;
+    for (uint32_t i = 0; i < RAFT_USED_DISKS_MAX; i++) {
+        used = used || peer->used.tags[i].value == tag.value;
+    }
+    return used;
 }
 
 void raft_readmit(struct raft *raft, kv_node_id node, const struct wire_roll_call *call)
@@ -46,7 +64,7 @@ void raft_readmit(struct raft *raft, kv_node_id node, const struct wire_roll_cal
         return; /* it calls again */
     }
     bool same = peer->tag.value == call->tag.value;
-    if (same && peer->match.value > 0) {
+    if (raft_is_disk_used(peer, call->tag)) {
         RAFT_TRACE(raft, TRACE_DECISION, "%u has entries in this life -> a late roll call, ignored",
                    node.value);
         return;

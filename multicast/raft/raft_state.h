@@ -18,6 +18,14 @@
  *   SNAPSHOT -> PIPELINE [raft_on_append_reply]  installed, or the member had more than we knew */
 enum raft_progress { RAFT_PROGRESS_PROBE, RAFT_PROGRESS_PIPELINE, RAFT_PROGRESS_SNAPSHOT };
 
+#define RAFT_USED_DISKS_MAX 8
+
+/* Ring: a replica's earlier disks that have acknowledged entries in this term. */
+struct raft_used_disks {
+    wire_tag tags[RAFT_USED_DISKS_MAX]; /* 0: none */
+    uint32_t next;
+};
+
 /* A member, as a candidate or leader sees it; parallel to the configuration in force. */
 struct raft_peer {
     kv_node_id node;
@@ -35,6 +43,7 @@ struct raft_peer {
     kv_instant sent_at;
     kv_instant heard_at; /* last answer in this term, or when we began to lead or to know it */
     /* Readmission of a member whose disk was emptied (raft_readmit.c). */
+    struct raft_used_disks used;
     wire_tag tag;         /* of the life that was readmitted in this term; 0: none was */
     kv_index admit_index; /* of the configuration that makes it a learner, once committed */
     uint64_t round_first; /* answers of earlier rounds may be of a former life (R13) */

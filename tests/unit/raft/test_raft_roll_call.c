@@ -502,6 +502,35 @@ static void a_late_roll_call_takes_no_voter_away(void **state)
     cluster_close(&cluster);
 }
 
+/* With a healthy voter demoted, the next wiped disk would stop the group for good. */
+static void a_late_call_of_an_earlier_disk_demotes_no_voter(void **state)
+{
+    (void)state;
+    enum { DISKS = 12, REMEMBERED = 9 };
+    const uint32_t leader = open_founded();
+    const uint32_t node = another(leader, 0);
+    const struct raft *raft = cluster_raft(&cluster, leader);
+    const kv_term term = raft_term(raft);
+    wire_tag disks[DISKS];
+    for (int newest = 0; newest < DISKS; newest++) {
+        empty(node);
+        disks[newest] = cluster_tag(&cluster, node);
+        cluster_run(&cluster, A_WHILE_US);
+        assert_true(is_voter(leader, node));
+        assert_false(raft_is_blank(cluster_raft(&cluster, node)));
+        const kv_index last = raft_last(raft);
+        for (int i = newest; i >= 0 && i > newest - REMEMBERED; i--) {
+            struct wire_message *late = cluster_forge(WIRE_MESSAGE_ROLL_CALL, node, leader);
+            late->as.roll_call = (struct wire_roll_call){disks[i], term};
+            cluster_inject(&cluster, late);
+        }
+        cluster_run(&cluster, A_WHILE_US);
+        assert_int_equal(raft_last(raft).value, last.value);
+    }
+    assert_int_equal(raft_term(raft).value, term.value);
+    cluster_close(&cluster);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -523,6 +552,7 @@ int main(void)
         cmocka_unit_test(an_admitted_member_does_not_lead_by_an_older_configuration),
         cmocka_unit_test(what_was_meant_for_another_life_is_ignored),
         cmocka_unit_test(a_late_roll_call_takes_no_voter_away),
+        cmocka_unit_test(a_late_call_of_an_earlier_disk_demotes_no_voter),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
