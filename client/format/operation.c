@@ -2,6 +2,7 @@
 /* operation: JSON requests to kv_op. */
 #include "client/format/operation_internal.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "client/format/json.h"
@@ -13,10 +14,15 @@
 /* More JSON values than any field can use: a cas step with three operands in hex has eight. */
 #define FIELD_VALUES_MAX ((size_t)9 * KV_TXN_STEPS_MAX)
 
-/* JSON values that are parsed of one request. Each takes up to 250 bytes in jansson's tree. */
+/* JSON values of one request that are parsed without a look at the available memory. */
 #define REQUEST_VALUES_MAX 500000
 
-#define LOCK_WAIT_MS_MAX   3600000
+/* The most that a value takes in jansson's tree, with its part of the answer. */
+#define TREE_VALUE_BYTES 400
+
+#define LOCK_WAIT_MS_MAX 3600000
+
+#define NOT_AN_OBJECT    "a request must be a JSON object with \"op\""
 
 /* Fields that any request may have. */
 #define COMMON_FIELDS "id op stale timeout_ms ttl_ms session lock_token"
@@ -535,6 +541,31 @@ static bool load(struct kvctl_operation *operation, const char *line, size_t siz
     return true;
 }
 
+/* The answer repeats the id and names every ignored field, so only memory limits their number. */
+static bool load_if_room(struct kvctl_operation *operation, kv_slice text)
+{
+    const size_t values = format_json_scan_all(text).values;
+    if (values > REQUEST_VALUES_MAX) {
+        void *volatile room = malloc(values * TREE_VALUE_BYTES); /* kv_alloc would abort */
+        if (room == NULL) {
+            return REFUSE(operation,
+                          "there is not enough memory for %zu JSON values; send at most %d", values,
+                          REQUEST_VALUES_MAX);
+        }
+        free(room);
+    }
+    return load(operation, (const char *)text.data, text.size);
+}
+
+static bool is_array(kv_slice text)
+{
+    size_t at = 0;
+    while (at < text.size && text.data[at] <= ' ') {
+        at++;
+    }
+    return at < text.size && text.data[at] == '[';
+}
+
 /* jansson recurses for each bracket and allocates for each value, so both are counted first. Huge
  * fields are left out: the request may ignore them, and a refusal needs its id. */
 static bool load_within_limits(struct kvctl_operation *operation, kv_slice line)
@@ -546,14 +577,18 @@ static bool load_within_limits(struct kvctl_operation *operation, kv_slice line)
     if (scan.values <= REQUEST_VALUES_MAX) {
         return load(operation, (const char *)line.data, line.size);
     }
+    if (is_array(line)) {
+        return REFUSE(operation, NOT_AN_OBJECT);
+    }
     struct kv_buffer pruned = {0};
     format_json_prune(line, FIELD_VALUES_MAX, &pruned);
-    const bool loaded =
-        format_json_scan_all(kv_buffer_slice(&pruned)).values <= REQUEST_VALUES_MAX
-            ? load(operation, (const char *)pruned.data, pruned.size)
-            : REFUSE(operation, "a request can have at most %d JSON values; split it",
-                     REQUEST_VALUES_MAX);
+    const bool loaded = load_if_room(operation, kv_buffer_slice(&pruned));
     kv_buffer_close(&pruned);
+    if (loaded && format_json_is_pruned(json_object_get(operation->request, "id"))) {
+        json_decref(operation->request);
+        operation->request = NULL;
+        return load_if_room(operation, line);
+    }
     return loaded;
 }
 
@@ -595,10 +630,10 @@ bool kvctl_operation_parse_as(struct kvctl_operation *operation, const char *op,
         return false;
     }
     if (!json_is_object(operation->request)) {
-        return REFUSE(operation, "a request must be a JSON object with \"op\"");
+        return REFUSE(operation, NOT_AN_OBJECT);
     }
     json_t *id = json_object_get(operation->request, "id");
-    operation->id = id == NULL || format_json_is_pruned(id) ? json_null() : json_incref(id);
+    operation->id = id == NULL ? json_null() : json_incref(id);
     kv_buffer_reserve(&operation->bytes, size / 2 + 1);
     if (op != NULL && is_among(op, "lock lease")) {
         return grant_parse(operation, strcmp(op, "lock") == 0);

@@ -22,10 +22,13 @@ def run(data, *words, **options):
     return done.returncode, done.stdout.decode(), done.stderr.decode(errors="replace")
 
 
-def limit_memory():
+def is_sanitized():
     with open(program("kvctl"), "rb") as file:
-        sanitized = b"san_init" in file.read()  # A sanitizer reserves terabytes.
-    if not sanitized:
+        return b"san_init" in file.read()
+
+
+def limit_memory():
+    if not is_sanitized():  # A sanitizer reserves terabytes.
         resource.setrlimit(resource.RLIMIT_DATA, (200 * MIB, 200 * MIB))
 
 
@@ -196,6 +199,19 @@ class Inputs(Case):
         out = self.check("\n".join(lines), ["pipe"], {"b": "2"}, "at most 16384 keys", preexec_fn=limit_memory)
         self.assertEqual({answer["id"]: answer.get("error") for answer in map(json.loads, out.splitlines())},
                          {1: "BAD_REQUEST", 2: None, 3: "NOT_FOUND", None: "BAD_REQUEST"})
+
+    def test_only_memory_limits_an_id_and_the_ignored_fields(self):
+        for fields in ({"id": [[]] * 1000000}, dict.fromkeys(range(700000), 0), dict.fromkeys("abcdefgh", [{}] * 70000)):
+            line = json.dumps({"op": "put", "key": "a", "value": "1", **fields})
+            answer = json.loads(self.check(line, ["pipe"], {"a": "1"}, ""))
+            self.assertTrue(answer["id"] == fields.get("id"))
+            if not is_sanitized():
+                self.check(line + '\n{"op":"put","key":"b","value":"2"}', ["pipe"], {"b": "2"}, "not enough memory", preexec_fn=limit_memory)
+
+    def test_begin_takes_comments_and_padding_of_any_length(self):
+        padding = " " * 17 * MIB
+        self.check(f" #{'x' * 17 * MIB}\nput a{padding}'{' ' * MIB}'\ncommit", ["begin"], {"a": " " * MIB}, None)
+        self.check(f"put a '{padding}'\ncommit", ["begin"], {}, "TOO_LARGE", 8)
 
     def test_begin_names_what_it_does_not_use(self):
         self.check("put a 1\nabort\nput b 2\ncommit\n", ["begin"], {}, "remaining lines were not run")

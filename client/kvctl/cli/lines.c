@@ -7,15 +7,26 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "multicast/base/limits.h"
+
+/* So many blanks in a row either separate words or make a value too large: more change nothing. */
+#define BLANKS_MAX ((size_t)KV_VALUE_BYTES_MAX + 1)
+
 /* Of blank lines and comments that are searched for another command; a pipe may never end. */
 #define LOOK_AHEAD_BYTES_MAX ((size_t)1024 * 1024)
 
 bool kvctl_line_read(size_t bytes_max, struct kv_buffer *ret)
 {
     int byte = 0;
+    int first = EOF; /* that is not blank */
+    size_t blanks = 0;
     kv_buffer_clear(ret);
     while (ret->size <= bytes_max && (byte = getchar()) != EOF && byte != '\n') {
-        kv_buffer_append(ret, &(uint8_t){(uint8_t)byte}, 1);
+        blanks = isblank(byte) ? blanks + 1 : 0;
+        first = first == EOF && blanks == 0 ? byte : first;
+        if (blanks <= BLANKS_MAX && (first != '#' || ret->size < bytes_max)) {
+            kv_buffer_append(ret, &(uint8_t){(uint8_t)byte}, 1);
+        }
     }
     kv_buffer_reserve(ret, 1);
     ret->data[ret->size] = '\0';

@@ -6,7 +6,8 @@
 #include "multicast/base/bytes.h"
 
 /* Replace *ret with the next line of stdin, without its LF; a NUL follows it. Reading stops as soon
- * as it has more than `bytes_max`. False: the input has ended. */
+ * as it has more than `bytes_max`; a comment or padding is shortened instead. False: the input has
+ * ended. */
 bool kvctl_line_read(size_t bytes_max, struct kv_buffer *ret);
 
 /* Whether stdin already has more than blank lines and comments. It never waits. A file keeps its
