@@ -109,8 +109,6 @@ static void execute_deliveries(struct node *node, struct node_member *member,
 {
     const struct node_port port = node_port_of(node, member);
     const struct node_application_ops *ops = member->application.ops;
-    member->coming = effects->deliveries;
-    member->coming_count = effects->delivery_count;
     hand_over_votes(member, &port, effects, true);
     for (uint32_t i = 0; i < effects->delivery_count; i++) {
         const struct order_delivery *delivery = &effects->deliveries[i];
@@ -219,6 +217,9 @@ void node_carry_out(struct node *node, struct node_member *member)
     member->effects = spare;
     const struct order_effects *effects = &member->handled;
     if (node->failure == STATUS_OK) {
+        /* Before the application runs at all: a new leader submits at its first tick. */
+        member->coming = effects->deliveries;
+        member->coming_count = effects->delivery_count;
         node->peers.changed = node->peers.changed || effects->raft.commit_advanced;
         if (effects->raft.contradicted) {
             node_doubt_contradicted(node, member);

@@ -64,6 +64,8 @@ static void mimic(kv_call *call)
     struct wire_command command;
     struct wire_answer answer;
     struct kv_buffer bytes = {0};
+    command.room = (struct wire_room){0};
+    answer.room = (struct wire_room){0};
     const enum status status = wire_command_decode(
         kv_slice_of(kv_call_argument(call).data, kv_call_argument(call).size), &command);
     KV_ASSERT(status == STATUS_OK);

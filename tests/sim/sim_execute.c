@@ -88,6 +88,11 @@ static bool is_coming(const struct sim_member *member, kv_message_id id)
             return true;
         }
     }
+    for (uint32_t i = 0; i < member->effects.delivery_count; i++) {
+        if (kv_message_id_equal(member->effects.deliveries[i].entry->id, id)) {
+            return true;
+        }
+    }
     return false;
 }
 

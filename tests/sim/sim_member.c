@@ -272,11 +272,11 @@ static void carry_once(struct sim *sim, struct sim_node *node, struct sim_member
     member->handled = member->effects;
     member->effects = spare;
     const struct order_effects *effects = &member->handled;
+    member->coming = effects->deliveries;
+    member->coming_count = effects->delivery_count;
     if (effects->raft.role_changed) {
         sim_execute(sim, node, member, (struct engine_event){.kind = ENGINE_EVENT_TICK});
     }
-    member->coming = effects->deliveries;
-    member->coming_count = effects->delivery_count;
     carry_votes(sim, node, member, true);
     for (uint32_t i = 0; i < effects->delivery_count; i++) {
         member->coming = &effects->deliveries[i] + 1;

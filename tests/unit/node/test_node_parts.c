@@ -10,6 +10,7 @@
 
 #include "multicast/node/storage/node_records.h"
 #include "multicast/node/node_internal.h"
+#include "multicast/order/order_internal.h"
 
 static struct kv_buffer scratch;
 
@@ -169,6 +170,52 @@ static void what_is_delivered_and_not_yet_executed_is_not_submitted_again(void *
     assert_false(member->touched);
 }
 
+static void submit_again(void *submit, const struct node_port *port)
+{
+    function_called();
+    node_port_submit(port, submit);
+}
+
+static void ignore_delivery(void *state, const struct node_port *port,
+                            const struct order_delivery *delivery)
+{
+    (void)state;
+    (void)port;
+    (void)delivery;
+}
+
+/* The application hears of its role before the deliveries of the same turn. */
+static void a_change_of_role_submits_no_delivered_message_again(void **state)
+{
+    static struct node node;
+    static struct trace trace;
+    static const struct node_application_ops ops = {.tick = submit_again,
+                                                    .deliver = ignore_delivery};
+    const struct wire_config config = {.count = 1, .members = {{{1}, true}}};
+    const struct order_settings settings = {.group_count = 1,
+                                            .groups = &config,
+                                            .raft = {.self = {1},
+                                                     .election_timeout_us = 100000,
+                                                     .heartbeat_us = 10000,
+                                                     .bootstrap = config}};
+    struct order_submit submit = {.id = id_of(7), .by_application = true};
+    struct wire_entry *entry = wire_entry_new(WIRE_ENTRY_CMD, kv_slice_of_text("body"));
+    struct node_member *member = &node.members[0];
+    (void)state;
+    entry->id = submit.id;
+    member->trace = &trace;
+    member->order = order_new(&settings, node.now);
+    member->application.ops = &ops;
+    member->application.state = &submit;
+    member->effects.raft.role_changed = true;
+    order_emit_delivery(&member->effects, &(struct order_delivery){.entry = entry, .position = 1});
+    expect_function_call(submit_again);
+    node_carry_out(&node, member);
+    assert_false(member->touched);
+    order_effects_close(&member->handled);
+    order_destroy(&member->order);
+}
+
 static int close_scratch(void **state)
 {
     (void)state;
@@ -227,6 +274,7 @@ int main(void)
         cmocka_unit_test(a_resend_moves_the_answer_to_the_newest_route),
         cmocka_unit_test(beyond_the_limit_the_oldest_waiter_is_forgotten),
         cmocka_unit_test(what_is_delivered_and_not_yet_executed_is_not_submitted_again),
+        cmocka_unit_test(a_change_of_role_submits_no_delivered_message_again),
         cmocka_unit_test(leaders_are_spread_over_voters_only),
         cmocka_unit_test(leaders_are_spread_over_the_voters_of_the_best_rank),
     };
