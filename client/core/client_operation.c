@@ -275,7 +275,7 @@ void client_give_back(struct client *client, kv_timestamp token)
 void client_withdraw(struct client *client, const struct client_operation *operation)
 {
     if (operation->state == CLIENT_OPERATION_SENT && operation->role == CLIENT_ROLE_USER &&
-        client_may_wait(operation) && client->level.number >= WIRE_LEVEL_EPOCH &&
+        operation->op == WIRE_OP_LOCK && client->level.number >= WIRE_LEVEL_EPOCH &&
         client->abandoned + 1 < CLIENT_ABANDONED_MAX) {
         client_unlock(client, operation->id.session.registered, operation->id.sequence);
     }

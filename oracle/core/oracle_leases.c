@@ -114,6 +114,7 @@ void oracle_leases_clear(struct oracle_leases *leases)
 
 void oracle_leases_close(struct oracle_leases *leases)
 {
+    oracle_withdrawals_close(&leases->withdrawals);
     kv_buffer_close(&leases->tick);
     kv_free(leases->texts);
 }
@@ -124,6 +125,13 @@ bool oracle_lease_is_full(const struct oracle_machine *machine)
            HASH_COUNT(machine->leases.by_token) >= ORACLE_LEASES_MAX;
 }
 
+/* [T10] Of the command that is open. */
+static bool is_withdrawn(const struct oracle_machine *machine)
+{
+    return machine->command.op == WIRE_OP_LOCK &&
+           oracle_withdrawals_have(&machine->leases.withdrawals, machine->context.id);
+}
+
 void oracle_lease_footprint(struct oracle_machine *machine, struct machine_footprint *ret)
 {
     struct oracle_leases *leases = &machine->leases;
@@ -132,6 +140,9 @@ void oracle_lease_footprint(struct oracle_machine *machine, struct machine_footp
                                    : machine->command.token;
     const struct oracle_session_key key = key_of(token);
     memcpy(leases->variable, &key, sizeof(key));
+    if (is_withdrawn(machine)) {
+        ret->withdraws = machine->context.id;
+    }
     if (!wire_op_has(machine->command.op, WIRE_TRAIT_GRANTS)) {
         ret->count = 0; /* [L6] others may wait at the oracle for the keys that it holds */
     }
@@ -296,7 +307,7 @@ void oracle_lease_execute(struct oracle_machine *machine, enum wire_verdict verd
         }
         lease_hold(machine, lease, &machine->command);
         lease_extend(machine, lease, &machine->command);
-        if (lease->withdrawn) {
+        if (lease->withdrawn || is_withdrawn(machine)) {
             lease_end(leases, lease);
         }
         return;
@@ -310,6 +321,8 @@ void oracle_lease_execute(struct oracle_machine *machine, enum wire_verdict verd
 /* [T10] */
 static void withdraw(struct oracle_leases *leases, kv_session_id client, uint64_t sequence)
 {
+    oracle_withdrawals_add(&leases->withdrawals,
+                           (kv_message_id){.session = client, .sequence = sequence});
     for (struct oracle_lease *lease = leases->by_token; lease != NULL; lease = lease->hh.next) {
         if (lease->sequence == sequence && kv_session_compare(lease->session, client) == 0) {
             lease->withdrawn = true;

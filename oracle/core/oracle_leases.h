@@ -7,6 +7,7 @@
 
 #include "multicast/base/hash_table.h"
 #include "multicast/base/little_endian.h"
+#include "oracle/core/oracle_withdrawals.h"
 #include "partition/engine/machine.h"
 
 struct oracle_machine;
@@ -64,6 +65,7 @@ struct oracle_leases {
     struct oracle_lease_list ending[2],
         sent;                           /* of sessions, and of locks; `sent` by ascending number */
     struct oracle_lease_list postponed; /* ends that need one of the groups in `silent` */
+    struct oracle_withdrawals withdrawals;
     kv_group_set silent;
     uint32_t partitions; /* in which sessions could end in part when they were postponed */
     uint32_t held, sent_count[2];

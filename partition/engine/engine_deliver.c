@@ -291,6 +291,7 @@ static void engine_deliver(struct engine *engine, const struct engine_event *eve
                                             .time_us = engine->clock.now_us};
     if (engine_open(engine, wire_entry_body(entry), &context)) {
         const kv_session_id ends = engine->footprint.ends;
+        const kv_message_id withdraws = engine->footprint.withdraws;
         if (event->vetoed) {
             engine_veto_footprint(engine);
         }
@@ -298,13 +299,13 @@ static void engine_deliver(struct engine *engine, const struct engine_event *eve
         if (engine->footprint.closes) {
             engine_release_announce(engine, event->directory, entry->id.session);
         }
-        if (engine->footprint.withdraws.sequence != 0) {
-            engine_caller_left(engine, engine->footprint.withdraws);
-        }
         if (engine->footprint.passes_us > 0) {
             engine_deliver_time(engine, timestamp);
         }
         engine_deliver_opened(engine, event, session, &reply, refusal, known);
+        if (withdraws.sequence != 0) { /* it may name this very command */
+            engine_caller_left(engine, withdraws);
+        }
         /* Refused or not: it is heard of. A client is older than its end; another id would be one of somebody to come. */
         if (!kv_session_is_none(ends) && kv_timestamp_compare(ends.registered, timestamp) < 0) {
             engine_session_end(&engine->sessions, ends, engine->serial);

@@ -4,8 +4,9 @@ import pathlib
 import signal
 import subprocess
 import sys
+import threading
 
-from rig import Gate, client, kvctl, until
+from rig import PATIENCE_S, Gate, client, kvctl, until
 from web import WebCase, add_user
 
 EXAMPLE = pathlib.Path(__file__).parents[2] / "docs/examples/coordination.py"
@@ -77,6 +78,9 @@ class Locks(WebCase):
         process = self.enterContext(subprocess.Popen([sys.executable, EXAMPLE, self.gate.http, *words],
                                                      stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True))
         self.addCleanup(process.kill)
+        deadline = threading.Timer(2 * PATIENCE_S, process.kill)  # ends a readline
+        deadline.start()
+        self.addCleanup(deadline.cancel)
         return process
 
     def test_the_example_refuses_a_paused_leader_and_forgets_a_dead_service(self):
@@ -128,3 +132,27 @@ class Rights(WebCase):
             path = f"/v1/{route}/" + self.expect(201, "POST", "/v1/" + route, {"ttl": 300, **body}, user="ann")[field]
             for status, method, user in ((403, "PUT", "cy"), (403, "DELETE", "cy"), (200, "PUT", "ann"), (200, "DELETE", "root")):
                 self.expect(status, method, path, user=user)
+
+
+class Distant(WebCase):
+    cluster = ("--nodes", 3, "--partitions", 2, "--zones", "a,b,c", "--delay", "100ms")
+
+    def test_a_request_that_gives_up_before_it_is_ordered_keeps_no_lock(self):
+        def lock(status, wait_ms):
+            return self.expect(status, "POST", "/v1/locks", {"keys": ["w", "x"], "ttl": "5m", "wait_ms": wait_ms})
+
+        token = lock(201, 0)["lock_token"]
+        for zone in "ab":
+            kvctl("leader", "prefer", zone, "--timeout=60s")
+            for wait_ms in (1, 100):
+                lock(409, wait_ms)
+                self.expect(200, "DELETE", f"/v1/locks/{token}")
+                token = lock(201, 20_000)["lock_token"]
+
+    def test_a_caller_that_leaves_while_a_free_key_is_locked_keeps_no_lock(self):
+        request = {"key": "free", "ttl": "5m", "wait_ms": 20_000}
+        for _ in range(2):
+            token = self.expect(201, "POST", "/v1/locks", request)["lock_token"]
+            self.expect(200, "DELETE", f"/v1/locks/{token}")
+            self.send("POST", "/v1/locks", request).close()
+            self.expect(200, "GET", "/v1/locks")  # takes a round trip, so the next request comes second

@@ -83,15 +83,9 @@ static kv_status await_lock(struct http_request *request, kv_op op, uint64_t wai
 {
     op.no_wait = false;
     op.deadline_us = kv_now_us() + 1000 * wait_ms;
-    request->withdraws = true;
     const kv_status status =
         request->http->lock_waiters++ < WAITERS_MAX ? ask(request, &op, ret) : KV_BUSY;
     request->http->lock_waiters--;
-    request->withdraws = false;
-    if (status == KV_OK && http_has_caller_gone(request)) {
-        (void)tell(request, KV_OP_UNLOCK, *ret);
-        return KV_UNAVAILABLE;
-    }
     return status < 0 && kv_now_us() >= op.deadline_us ? KV_LOCKED : status;
 }
 
@@ -108,6 +102,11 @@ void http_on_lock(struct http_request *request)
             status == KV_LOCKED && operation.timeout_ms > 0 && request->client != NULL;
         if (waits) {
             status = await_lock(request, operation.op, (uint64_t)operation.timeout_ms, &token);
+        }
+        request->withdraws = false;
+        if (status == KV_OK && operation.timeout_ms > 0 && http_has_caller_gone(request)) {
+            (void)tell(request, KV_OP_UNLOCK, token);
+            status = KV_UNAVAILABLE;
         }
         send_grant(request, &operation.op, status, token);
         if (status < 0 || (waits && status != KV_OK)) {

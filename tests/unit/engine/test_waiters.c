@@ -126,6 +126,32 @@ static void a_withdrawn_lock_frees_its_other_keys(void **state)
     assert_int_equal(verdict_of(*state, command_id(3, 1)), WIRE_VERDICT_OK);
 }
 
+/* A LOCK takes longer to order than its withdrawal, which needs only the oracle. */
+static void a_withdrawal_counts_although_it_comes_before_its_lock(void **state)
+{
+    struct together *together = *state;
+    order_level(together, WIRE_LEVEL_WAITS);
+    (void)order_lock(together, command_id(1, 1), KEY_A, 1);
+    order_withdrawal(together, command_id(4, 1), 2);
+    (void)order_lock_two(together, command_id(2, 1), KEY_A, 1, KEY_B, 2);
+    order_put(together, command_id(6, 1), KEY_B, 2, "free");
+    order_put(together, command_id(7, 1), KEY_A, 1, "locked");
+    run_for(together, 3 * SHORT_US);
+    assert_int_equal(verdict_of(together, command_id(2, 1)), WIRE_VERDICT_DEFERRED);
+    assert_int_equal(verdict_of(together, command_id(6, 1)), WIRE_VERDICT_OK);
+    assert_int_equal(verdict_of(together, command_id(7, 1)), 0);
+}
+
+static void a_lock_that_is_granted_after_its_withdrawal_ends_at_once(void **state)
+{
+    struct together *together = *state;
+    order_withdrawal(together, command_id(2, 1), 1);
+    (void)order_lock(together, command_id(1, 1), KEY_A, 1);
+    order_put(together, command_id(3, 1), KEY_A, 1, "free");
+    run_for(together, 3 * SHORT_US);
+    assert_int_equal(verdict_of(together, command_id(3, 1)), WIRE_VERDICT_OK);
+}
+
 static void below_its_level_a_withdrawn_lock_keeps_its_place(void **state)
 {
     assert_int_equal(withdraw_lock(*state, WIRE_LEVEL_WAITS - 1), 0);
@@ -277,6 +303,8 @@ int main(void)
         TEST(a_snapshot_defers_a_write_that_waits_in_another_partition),
         TEST(a_snapshot_skips_a_write_behind_a_waiting_lock_after_a_marker_too),
         TEST(a_withdrawn_lock_frees_its_other_keys),
+        TEST(a_withdrawal_counts_although_it_comes_before_its_lock),
+        TEST(a_lock_that_is_granted_after_its_withdrawal_ends_at_once),
         TEST(below_its_level_a_withdrawn_lock_keeps_its_place),
         TEST(a_write_stops_waiting_at_the_first_deadline_of_its_resends),
         TEST(a_lock_keeps_its_place_for_as_long_as_its_client_resends),
