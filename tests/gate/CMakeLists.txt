@@ -1,9 +1,10 @@
-foreach(test redis promises same_as_redis faults http locks watches memory zeromq habits secure container scripts rounds queues placed pages paging_default import export apps.Quick)
+foreach(test redis promises same_as_redis faults http locks watches reshaped memory zeromq habits secure container scripts rounds queues placed pages paging_default import export apps.Quick)
   kv_python(system gate_${test} test_${test})
 endforeach()
 kv_python(system inputs test_inputs)
 kv_label(direct system.gate_secure system.gate_container)
 kv_label(slow system.gate_memory)
+kv_long(5 system.gate_reshaped)
 
 # Libraries for Redis, of which some come from npm and Debian 13.
 set(libraries ${PROJECT_BINARY_DIR}/redis-apps)

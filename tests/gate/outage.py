@@ -5,12 +5,12 @@ import json
 import socket
 import subprocess
 import tempfile
-import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 import zmq
 
 from rig import PATIENCE_S, Gate, Wire, client, kvctl, pack, place, program, until
+from web import Web, events
 
 FIELDS = {b"field%d" % i: b"x" * 100 for i in range(300)}
 SCRIPTS = [f"return {i}" for i in range(8)]
@@ -26,7 +26,7 @@ def http_status(gate, method, key):
     return connection.getresponse().status
 
 
-class Outage(unittest.TestCase):
+class Outage(Web):
     """A command that waited for partition 2 would take the gateway's timeout, which is longer than a client's patience."""
 
     @classmethod
@@ -137,6 +137,33 @@ class Outage(unittest.TestCase):
         for caller in callers:
             caller.close()
         until(lambda: in_flight() <= 64)
+
+    def test_http_locks_need_only_their_partitions(self):
+        self.open_gate("--timeout=5s")
+        key = self.one[2]
+        self.expect(503, "POST", "/v1/locks", {"keys": [key, self.dead[2]], "ttl": "5m"})
+        self.open_gate("--timeout=5m")
+        token = self.expect(201, "POST", "/v1/locks", {"key": key, "ttl": "5m", "wait_ms": 30_000})["lock_token"]
+        self.expect(201, "PUT", f"/v1/keys/{key}?lock_token={token}", 1)
+        self.expect(200, "PUT", f"/v1/locks/{token}")
+        self.expect(200, "DELETE", f"/v1/locks/{token}")
+        self.expect(200, "PUT", f"/v1/keys/{key}", 2)
+
+    def test_http_watches_and_leases_go_on(self):
+        key = self.three[-1]
+        kvctl("cluster", "resume", 4, 5, 6)
+        try:
+            lease = self.expect(201, "POST", "/v1/leases", {"ttl": "5m"})["lease"]
+            live = events(self.watch("prefix=" + key))
+            self.expect(201, "PUT", f"/v1/keys/{key}?lease={lease}", 1)
+            last = next(live)["id"]
+        finally:
+            kvctl("cluster", "pause", 4, 5, 6)
+        resumed = events(self.watch(f"prefix={key}&from={last}"))
+        self.expect(200, "PUT", f"/v1/leases/{lease}")
+        self.expect(200, "DELETE", f"/v1/leases/{lease}")
+        for changes in (live, resumed):
+            self.assertEqual(next(changes)["event"], "deleted")
 
     def test_waiting_zeromq_requests_leave_room(self):
         dealer = zmq.Context.instance().socket(zmq.DEALER)

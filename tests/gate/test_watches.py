@@ -68,16 +68,18 @@ class Watches(WebCase):
         self.assertEqual(self.metric("kvgate_http_watches", gate), 1)
 
     def test_a_write_that_waits_for_a_lock_holds_back_no_other_prefix(self):
-        release = self.hold("{t}locked")
-        self.watch("prefix=%7Bt%7D")
-        changes = events(self.watch("prefix=%7Bt%7Dfree"))
-        with subprocess.Popen([program("kvctl"), "txn", "--timeout=60s"], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL) as waiter:
-            waiter.stdin.write(b"put {t}locked 1\n")
-            waiter.stdin.close()
-            for number in range(20):
-                kvctl("put", "{t}free", number)
-                self.assertEqual(values(changes, 1), [str(number)])
-            release()
+        rows = map(str.split, kvctl("where", *(f"t/{i:02}" for i in range(40))).splitlines())
+        locked, held, free, *_ = (row[0] for row in rows if row[1] == "1")
+        self.watch("prefix=t/")
+        self.addCleanup(self.hold(locked))
+        changes = events(self.watch("prefix=" + free))
+        waiter = subprocess.Popen([program("kvctl"), "pipe", "--timeout=10m"], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, text=True)
+        self.addCleanup(waiter.kill)
+        print(json.dumps({"op": "mput", "pairs": {locked: "1", held: "1"}}), file=waiter.stdin, flush=True)
+        until(lambda: subprocess.run([program("kvctl"), "get", held, "--timeout=1s"], capture_output=True).returncode == 5)
+        for number in range(20):
+            kvctl("put", free, number)
+            self.assertEqual(values(changes, 1), [str(number)])
 
     def test_gaps_reach_shared_watches_and_positions_of_another_cluster(self):
         streams = [self.watch("prefix=%7Bg%7D") for _ in range(2)]

@@ -2,27 +2,31 @@
 import base64
 import http.client
 import json
+import time
+import unittest
 
 import openapi
 from rig import PATIENCE_S, Case, kvctl, place
 
 
 def events(stream):
-    """Each has its id under "id"."""
-    last = None
+    """Each has its id under "id". Quiet events keep the socket from timing out, so each wait has a deadline."""
+    last, since = None, time.monotonic()
     for line in stream:
+        assert time.monotonic() < since + PATIENCE_S, "no event came"
         if line.startswith(b"id:"):
             last = line.split()[1].decode()
         elif line.startswith(b"data:") and line.endswith(b"\n"):
             yield {**json.loads(line[5:]), "id": last}
+            since = time.monotonic()
 
 
 def add_user(name, role, *options):
     kvctl("user", "add", name, "--role", role, "--password", *options, input="secret\n")
 
 
-class WebCase(Case):
-    listeners = ("redis", "http")
+class Web(unittest.TestCase):
+    """Requests go to self.gate."""
 
     def send(self, method, path, body=None, gate=None, user=None):
         connection = http.client.HTTPConnection(*place((gate or self.gate).http), timeout=PATIENCE_S)
@@ -33,7 +37,9 @@ class WebCase(Case):
 
     def expect(self, status, method, path, body=None, **where):
         connection = self.send(method, path, body, **where)
-        response = openapi.checked(method, path, json.dumps(body), connection.getresponse())
+        response = connection.getresponse()
+        self.assertNotEqual(response.getheader("Content-Type"), "text/event-stream", "it would never end")
+        response = openapi.checked(method, path, json.dumps(body), response)
         text = response.read()
         connection.close()
         self.assertEqual(response.status, status, (method, path, text[:300]))
@@ -49,3 +55,7 @@ class WebCase(Case):
         text = connection.getresponse().read().decode()
         connection.close()
         return int(text.split(f"\n{name} ")[1].split()[0])
+
+
+class WebCase(Web, Case):
+    listeners = ("redis", "http")

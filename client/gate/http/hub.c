@@ -137,6 +137,11 @@ static void enter_feed(struct hub *hub, struct watcher *watcher, struct feed *fe
 {
     struct watchers *bucket = bucket_of(feed, watcher->prefix);
     struct outlet_event *event = NULL;
+    for (uint32_t i = 0; i < KV_GROUPS_MAX; i++) {
+        KV_ASSERT(feed->floor[i] <= watcher->outlet.start[i]); /* [HW1] */
+    }
+    /* [HW2] */
+    KV_ASSERT(common_size(kv_buffer_slice(&feed->prefix), watcher->prefix) == feed->prefix.size);
     watcher->feed = feed;
     LIST_INSERT_HEAD(bucket, watcher, in_bucket);
     feed->by_size[watcher->prefix.size]++;

@@ -12,6 +12,7 @@
 #include "client/format/change.h"
 #include "client/format/flight.h"
 #include "client/format/reserved.h"
+#include "multicast/base/assert.h"
 
 /* A piece is filled to this size, and stays below what CHUNK_HEAD can say. */
 #define PIECE_BYTES 4096
@@ -71,6 +72,7 @@ struct outlet_event *outlet_event_new(const kv_watch *watch, const kv_change *ch
 
 void outlet_event_release(struct outlet_event *event)
 {
+    KV_ASSERT(event->references > 0);
     *event->total_bytes -= REFERENCE_BYTES;
     event->references--;
     if (event->references == 0) {
@@ -81,6 +83,7 @@ void outlet_event_release(struct outlet_event *event)
 
 void outlet_advance(struct outlet *outlet, const kv_watch_position *positions, uint32_t count)
 {
+    KV_ASSERT(outlet->lag_bytes == 0); /* [HW3] the ids of queued events would skip them */
     outlet->start_count = MAX(outlet->start_count, count);
     for (uint32_t i = 0; i < count; i++) {
         outlet->start[i] = MAX(outlet->start[i], positions[i].index);
@@ -152,6 +155,7 @@ static void fill_piece(struct outlet *outlet)
     }
     if (outlet->link.chunked) {
         char head[sizeof CHUNK_HEAD];
+        KV_ASSERT(piece->size <= UINT16_MAX);
         (void)snprintf(head, sizeof head, "%04x\r\n",
                        (unsigned)(uint16_t)(piece->size - strlen(CHUNK_HEAD)));
         memcpy(piece->data, head, sizeof head - 1);
