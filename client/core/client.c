@@ -6,6 +6,7 @@
  *    operation that is answered in time costs no timer at all.
  * 2. Operations released in a step are recycled at the start of the next one: effects may point to
  *    their bodies. */
+#include "client/core/client_closing.h"
 #include "client/core/client_internal.h"
 
 /* Effects that one step is likely to have; more is fine. */
@@ -228,10 +229,14 @@ static void client_on_close(struct client *client)
             client_fail(client, operation, CLIENT_CLOSED, "the client was closed");
             break;
         case CLIENT_ROLE_ABANDONED:
-        case CLIENT_ROLE_GIVE_BACK:
         case CLIENT_ROLE_OPEN:
         case CLIENT_ROLE_LOADS:
             client_release(client, operation);
+            break;
+        case CLIENT_ROLE_GIVE_BACK: /* it goes on, because the oracle may have another leader */
+            if (operation->state != CLIENT_OPERATION_SENT) {
+                client_release(client, operation);
+            }
             break;
         case CLIENT_ROLE_PART: /* released with its scan */
         case CLIENT_ROLE_END:
@@ -283,6 +288,11 @@ kv_instant client_deadline(const struct client *client)
 uint32_t client_outstanding(const struct client *client)
 {
     return client->outstanding;
+}
+
+bool client_is_withdrawing(const struct client *client)
+{
+    return client->closed && client->abandoned > 0;
 }
 
 bool client_is_idle(const struct client *client)

@@ -16,7 +16,9 @@
 #include <sys/random.h>
 #include <unistd.h>
 
+#include "client/core/client_closing.h"
 #include "client/lib/kv_internal.h"
+#include "client/lib/kv_inspect.h"
 #include "multicast/base/address.h"
 #include "multicast/base/clock.h"
 
@@ -565,6 +567,9 @@ uint32_t kv_client_partition_of(const kv_client *client, kv_bytes key)
 
 /* ---- Closing ---- */
 
+/* Enough for a change of leader. A lock whose withdrawal is lost keeps its keys for its ttl. */
+#define WITHDRAW_WAIT_US 2000000
+
 static void kv_free_client(kv_client *client)
 {
     for (uint32_t slot = 0; slot < CLIENT_SLOTS_MAX; slot++) {
@@ -614,8 +619,11 @@ void kv_client_close(kv_client **client_ref)
             client); /* the connections belong to the parent: they must not be touched here */
         return;
     }
-    const uint64_t until_us = kv_now_us() + KV_CLOSE_WAIT_US;
     (void)kv_try(client, kv_close_work, NULL);
+    const uint64_t wait_us = client_is_withdrawing(client->core)
+                                 ? kv_patience_us(client, WITHDRAW_WAIT_US)
+                                 : KV_CLOSE_WAIT_US;
+    const uint64_t until_us = kv_now_us() + wait_us;
     kv_turn(client);
     while (!client_is_idle(client->core) && kv_may_wait(client, until_us)) {
         kv_wait(client, until_us);

@@ -156,3 +156,18 @@ class Distant(WebCase):
             self.expect(200, "DELETE", f"/v1/locks/{token}")
             self.send("POST", "/v1/locks", request).close()
             self.expect(200, "GET", "/v1/locks")  # takes a round trip, so the next request comes second
+
+    def test_a_withdrawal_follows_the_oracle_to_its_new_leader(self):
+        def is_led_by(node):
+            kvctl("leader", "transfer", 0, "--to", node, "--quiet", check=False)
+            return json.loads(kvctl("status", "-o", "json", check=False))["groups"][0]["leader"] == node
+
+        request = {"key": "moves", "ttl": "5m", "wait_ms": 20_000}
+        token = self.expect(201, "POST", "/v1/locks", request)["lock_token"]
+        for node in (3, 1):
+            waiter = self.send("POST", "/v1/locks", {**request, "wait_ms": 600_000})
+            until(lambda: sum(row["key"] == "moves" for row in self.expect(200, "GET", "/v1/locks")["result"]) == 2)
+            until(lambda: is_led_by(node))
+            waiter.close()
+            self.expect(200, "DELETE", f"/v1/locks/{token}")
+            token = self.expect(201, "POST", "/v1/locks", request)["lock_token"]
