@@ -10,6 +10,7 @@ case "$release" in
     0.2) held=8 ;;
     0.3) held=12 ;;
     0.4) held=15 ;;
+    0.5) held=19 ;;
 esac
 declare -A bins=([old]="$KV_RELEASED/bin" [new]="$KV_BIN")
 started=()
@@ -82,7 +83,7 @@ roll new
 
 say "the level rises"
 expect 0 kvctl upgrade --timeout 60s
-await 20 status_is '.level >= 16'
+await 20 status_is '.level == .nodes[0].level_max'
 use_programs
 touch "$work/stop"
 wait "$banker"
