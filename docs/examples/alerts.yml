@@ -73,6 +73,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has found data that it cannot trust or process"
           description: "Run kvctl status, and read the ALARM in its log."
+      - alert: KvReplicaSuspended
+        expr: kv_group_suspended == 1
+        for: 0s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }}: the checkpoint of group {{ $labels.group }} in {{ $labels.directory }} is {{ $labels.cause }}"
+          description: "Delete nothing: the other replicas may have the same trouble. kvctl status says what to do."
       - alert: KvProblem
         expr: kv_problem{severity!="advice"} == 1
         for: 1m

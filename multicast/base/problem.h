@@ -41,6 +41,8 @@ enum problem_flag {
       "another cluster has the same name and sends to this node")                                  \
     X(REPLICA_LOST, "replica_lost", UNHEALTHY, NODE, ALARM,                                        \
       "the only replica of a group has lost its data")                                             \
+    X(REPLICA_SUSPENDED, "replica_suspended", UNHEALTHY, NODE, ALARM,                              \
+      "a replica cannot use its checkpoint, and its group has no leader")                          \
     X(BOOTSTRAP_WAITS, "bootstrap_waits", UNHEALTHY, NODE, UNREADY,                                \
       "an empty node is waiting for the other nodes in its cluster file")                          \
     X(CALLS_STUCK, "calls_stuck", UNHEALTHY, NODE, ALARM, "a batch of calls cannot run")           \

@@ -178,7 +178,8 @@ enum status node_open(const struct node_settings *settings, struct node **ret,
                 node->member_count, (unsigned long long)counters.recovered,
                 (unsigned long long)(node_clock().us - node->started.us) / 1000);
     for (uint32_t i = 0; i < node->member_count; i++) {
-        if (raft_is_blank(order_raft(node->members[i].order))) {
+        if (raft_is_blank(order_raft(node->members[i].order)) &&
+            !node_is_suspended(&node->members[i].doubt)) {
             node_report(node,
                         "group %u: no local data; asking peers whether to bootstrap or rejoin",
                         (unsigned)node->members[i].group.value);

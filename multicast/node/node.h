@@ -118,7 +118,7 @@ KV_MUST_CHECK enum status node_open(const struct node_settings *settings, struct
                                     struct node_error *error);
 
 /* Serve until stop_fd is readable, hand leaderships over, sync, and return STATUS_OK; or the status of a failed disk, at once.
- * STATUS_CORRUPT (damage), STATUS_END (a doubt): members begin anew when it is opened again. STATUS_FOREIGN: the others are of another cluster. */
+ * STATUS_CORRUPT (damage), STATUS_END (node_doubt.h): it is to be opened again. STATUS_FOREIGN: the others are of another cluster. */
 KV_MUST_CHECK enum status node_run(struct node *node, struct node_error *error);
 
 void node_close(struct node **node);

@@ -162,11 +162,15 @@ struct node_checkpoint_ops {
      * failure is told to a person in error->text. */
     enum status (*open)(struct state *state, const char *directory, struct kv_buffer *ret_mark,
                         struct node_error *error);
+    /* Before each job of the other thread: new files may have the formats of this feature level,
+     * and the disk has room for a copy of so many bytes. */
+    void (*permit)(struct state *state, uint16_t level, uint64_t copy_bytes_max);
     /* The state of now is to be written, with `mark`, while it goes on changing. */
     void (*freeze)(struct state *state, kv_slice mark);
     /* [on another thread, beside all slots but freeze and thaw] Make it durable, and read back what
-     * was written. NO_SPACE, FULL: the checkpoint before is the last one; anything else: the disk
-     * cannot be trusted. */
+     * was written. The checkpoint before is the last one after NO_SPACE, FULL, TOO_LARGE (it needs
+     * a copy, for which there is no room) and UNAVAILABLE (that copy has failed). CORRUPT: wrong
+     * bytes were read. Anything else: only a restart can tell which one is the last. */
     enum status (*write)(struct state *state);
     /* It was written; or it was not, and is part of the next one. STATUS_CORRUPT: it is not what
      * was frozen. */

@@ -111,7 +111,8 @@ struct wire_member_status node_member_status(const struct node_member *member)
         member->application.ops->status(member->application.state);
     return (struct wire_member_status){
         .group = member->group,
-        .role = member->doubt.doubted ? WIRE_ROLE_LEARNER : (enum wire_role)raft_role(raft),
+        .role =
+            node_is_suspended(&member->doubt) ? WIRE_ROLE_LEARNER : (enum wire_role)raft_role(raft),
         .term = raft_term(raft),
         .leader = raft_leader(raft),
         .last = raft_last(raft),
@@ -188,6 +189,24 @@ void node_refuse(struct node *node, const struct net_route *route, enum wire_ref
         .text = kv_slice_of_text(text),
     };
     node_outbox_answer(&node->outbox, route, &message);
+}
+
+const struct node_suspension_row node_suspensions[] = {
+#define X(name, label, text) [NODE_SUSPENDED_##name] = {label, text},
+    NODE_SUSPENSION_MAP(X)
+#undef X
+};
+
+void node_suspend(struct node *node, struct node_member *member, enum node_suspension cause)
+{
+    KV_ASSERT(cause != NODE_TRUSTED);
+    member->doubt.cause = cause;
+    member->doubt.since = node->now;
+    node_complain(
+        node, NODE_WARN,
+        "group %u: suspended; this replica will be rebuilt once the others elect a leader "
+        "without it",
+        (unsigned)member->group.value);
 }
 
 void node_distrust(struct node *node, const struct node_member *member, const char *why)

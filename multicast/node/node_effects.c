@@ -68,6 +68,9 @@ static void append_records(struct node *node, struct node_member *member)
 static void queue_sends(struct node *node, struct node_member *member,
                         const struct raft_send *sends, uint32_t count)
 {
+    if (node_is_suspended(&member->doubt)) {
+        return; /* SU1 */
+    }
     member->messages += count;
     for (uint32_t i = 0; i < count && node->failure == STATUS_OK; i++) {
         const struct wire_message *message = &sends[i].message;

@@ -215,6 +215,9 @@ uint64_t node_random(const struct node *node);
 /* The member's checkpoint is not to be used again; it is kept under another name. IO: it still has its name. */
 enum status node_set_aside(struct node *node, const struct node_member *member);
 
+/* See node_doubt.h. */
+void node_suspend(struct node *node, struct node_member *member, enum node_suspension cause);
+
 /* Nothing that this member says may be believed any more: the node ends. */
 void node_distrust(struct node *node, const struct node_member *member, const char *why);
 

@@ -25,6 +25,9 @@ static struct node_member_facts facts_of(const struct node *node, const struct n
         .state_bytes = member->compact.file_bytes,
         .state_free_bytes = member->compact.free_bytes,
         .compactions = member->compact.count,
+        .suspension = node_doubt_is_stuck(node, &member->doubt)
+                          ? node_suspensions[member->doubt.cause].label
+                          : NULL,
         .compacting = member->compact.wanted,
         .compaction_failed = member->compact.result != STATUS_OK,
     };
@@ -64,6 +67,7 @@ void node_facts(struct node *node, struct node_facts *ret)
     node_catch_up_facts(node, ret->catch_up);
     node_pings_facts(node, ret->links);
     snprintf(ret->endpoint, sizeof ret->endpoint, "%s", net_server_endpoint(node->net));
+    snprintf(ret->directory, sizeof ret->directory, "%s", node->settings.directory);
     for (uint32_t i = 0; i < node->member_count; i++) {
         ret->members[i] = facts_of(node, &node->members[i]);
     }

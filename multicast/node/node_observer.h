@@ -107,11 +107,14 @@ struct node_link_facts {
     uint64_t retransmissions;
 };
 
-/* How a node is at one moment. It has no pointers, so a copy may go to another thread. Counts are
- * since the node was opened. */
+#define NODE_FACTS_DIRECTORY_BYTES 256
+
+/* How a node is at one moment. It points only to fixed texts, so a copy may go to another thread.
+ * Counts are since the node was opened. */
 struct node_facts {
     kv_node_id node;
-    char endpoint[WIRE_ENDPOINT_BYTES_MAX]; /* where a client on its machine reaches it */
+    char endpoint[WIRE_ENDPOINT_BYTES_MAX];     /* where a client on its machine reaches it */
+    char directory[NODE_FACTS_DIRECTORY_BYTES]; /* cut off if it is longer */
     enum node_security security;
     bool stopping;
     bool problems[PROBLEMS];
@@ -127,6 +130,7 @@ struct node_facts {
         uint64_t views, view_bytes, view_idle_drops, view_limit_drops;
         uint64_t voters, buckets, checkpoints, log_bytes_since_checkpoint;
         uint64_t state_bytes, state_free_bytes, compactions;
+        const char *suspension;             /* why it waits for an operator; NULL: it does not */
         bool compacting, compaction_failed; /* an operator waits for one; the last had no room */
     } members[KV_GROUPS_MAX];
     struct node_catch_up_facts catch_up[KV_NODES_MAX + 1]; /* by node id */

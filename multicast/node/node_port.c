@@ -71,6 +71,9 @@ uint64_t node_port_read_round_trip_us(const struct node_port *port, uint64_t tok
 
 static void send_to(const struct node_port *port, struct wire_message *message, kv_node_id to)
 {
+    if (node_is_suspended(&port->member->doubt)) {
+        return; /* SU1 */
+    }
     message->to = to;
     port->member->messages++;
     /* No room in a frame to this node itself: lost, like any other may be. */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* node_problems: the problems that a node finds itself, as notes of its status (base/problem.h). */
 #include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "multicast/node/node_internal.h"
@@ -14,7 +15,7 @@ void node_problems_tick(struct node *node)
         struct node_member *member = &node->members[i];
         const struct raft *raft = order_raft(member->order);
         if (member->led_at.us == 0 || raft_leader(raft).value != 0 ||
-            raft_role(raft) == RAFT_LEARNER || member->doubt.doubted) {
+            raft_role(raft) == RAFT_LEARNER || node_is_suspended(&member->doubt)) {
             member->led_at = node->now;
         }
     }
@@ -44,6 +45,38 @@ static void note_recovering(const struct node *node, struct kv_buffer *ret)
         node_problem(ret, PROBLEM_CATCHING_UP,
                      "it is still recovering its data; do not stop another node yet");
         node_note(ret, "recovering=%" PRIx64, groups.bits);
+    }
+}
+
+/* One note for all groups, because a status shows one of each kind. A replica that is contradicted
+ * has an alarm of its own. */
+static void note_suspended(const struct node *node, struct kv_buffer *ret)
+{
+    char list[NODE_ERROR_BYTES]; /* enough for all groups and causes */
+    int size = 0;
+    for (enum node_suspension cause = NODE_SUSPENDED_MISSING; cause <= NODE_SUSPENDED_UNFIT;
+         cause++) {
+        const int before = size;
+        for (uint32_t i = 0; i < node->member_count; i++) {
+            const struct node_member *member = &node->members[i];
+            if (member->doubt.cause == cause && node_doubt_is_stuck(node, &member->doubt)) {
+                size += snprintf(list + size, sizeof list - (size_t)size, "%s %u",
+                                 size == before ? "the checkpoint of group" : ",",
+                                 (unsigned)member->group.value);
+            }
+        }
+        if (size > before) {
+            size += snprintf(list + size, sizeof list - (size_t)size, " %s; ",
+                             node_suspensions[cause].text);
+        }
+    }
+    KV_ASSERT((size_t)size < sizeof list);
+    if (size > 0) {
+        node_problem(ret, PROBLEM_REPLICA_SUSPENDED,
+                     "it has suspended replicas, and no leader rebuilds them: in %.200s/state, "
+                     "%sdelete nothing; put the files back and restart the node, or use 'kvctl "
+                     "salvage'",
+                     node->settings.directory, list);
     }
 }
 
@@ -112,6 +145,7 @@ void node_problems_notes(const struct node *node, struct kv_buffer *ret)
     if (node->directory.copy.wanted.nodes[node->self.value].state == WIRE_NODE_OUT) {
         node_problem(ret, PROBLEM_NODE_REMOVED, "it has been removed from the cluster; stop it");
     }
+    note_suspended(node, ret);
     for (uint32_t i = 0; i < node->member_count; i++) {
         note_member(node, &node->members[i], ret);
     }

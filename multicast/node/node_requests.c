@@ -207,7 +207,7 @@ void node_on_ordered(struct node *node, struct node_member *member, const struct
 static bool serves_stale_reads(const struct node *node, const struct node_member *member)
 {
     const struct raft *raft = order_raft(member->order);
-    if (raft_is_blank(raft) || member->doubt.doubted) {
+    if (raft_is_blank(raft) || node_is_suspended(&member->doubt)) {
         return false;
     }
     const bool has_state =

@@ -106,6 +106,9 @@ static void compare(struct node *node)
     node->compare_at = kv_instant_add(node->now, NODE_COMPARE_US);
     for (uint32_t i = 0; i < node->member_count; i++) {
         struct node_member *member = &node->members[i];
+        if (node_is_suspended(&member->doubt)) {
+            continue; /* SU1 */
+        }
         if (!member->touched && member->effects.delivery_count == 0) {
             node_sample_state(member, order_delivered(member->order));
         }
@@ -120,7 +123,7 @@ static bool on_peer(struct node *node, const struct wire_message *message)
     if (member == NULL) {
         return false;
     }
-    if (member->doubt.doubted) {
+    if (node_is_suspended(&member->doubt)) {
         node_doubt_on_message(&member->doubt, message, node->now);
         return true;
     }
@@ -474,7 +477,7 @@ static void look_at_health(struct node *node)
                                        ? STATUS_OK
                                        : application->ops->health(application->state);
         if (status != STATUS_OK) {
-            node_distrust(node, member, "its checkpoint is damaged");
+            node_checkpoint_fail(node, member, status);
         }
     }
 }

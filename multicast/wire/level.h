@@ -52,11 +52,13 @@ enum {
     /* An MGET may ask when its keys last changed; one FORGET for several messages; deleting a moved
      * key under its lock is always refused. */
     WIRE_LEVEL_SCALE = 19,
+    /* New checkpoint files have format 2, whose keys are padded. */
+    WIRE_LEVEL_PADDED = 20,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_SCALE
+#define WIRE_VERSION     WIRE_LEVEL_PADDED
 
 /* A level, and the cluster that has it. */
 struct wire_level {

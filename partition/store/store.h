@@ -42,6 +42,11 @@ struct store_sum {
     uint64_t digest;
 };
 
+static inline bool store_sum_equal(struct store_sum a, struct store_sum b)
+{
+    return a.count == b.count && a.digest == b.digest;
+}
+
 /* The slots of a base. They may block on the disk. What they give is checked: key and value have legal sizes, `hash` is
  * kv_map_row_hash of the row, and it is no tombstone. Rows are valid as long as the base. Any other status than those named
  * says that it is damaged or cannot be read. */

@@ -27,13 +27,13 @@ enum status store_lmdb_status(int code)
     case MDB_PAGE_NOTFOUND:
     case MDB_NOTFOUND:
     case MDB_CURSOR_FULL:
-    case MDB_PAGE_FULL:
     case MDB_INCOMPATIBLE:
+        return STATUS_CORRUPT; /* the pages are not as this module writes them */
+    case MDB_PAGE_FULL:
     case MDB_BAD_DBI:
     case MDB_BAD_VALSIZE:
     case MDB_BAD_TXN:
-    case EINVAL:
-        return STATUS_CORRUPT; /* arguments are right, so the pages are not */
+        return STATUS_UNAVAILABLE;
     case ENOENT:
         return STATUS_NOT_FOUND;
     default:
@@ -313,9 +313,10 @@ static int open_same_handles(const struct store_lmdb *lmdb, MDB_env *env)
     if (code != 0) {
         return code;
     }
-    if (store_lmdb_handles_open(lmdb, txn, &handles) != STATUS_OK) {
+    const enum status status = store_lmdb_handles_open(lmdb, txn, &handles);
+    if (status != STATUS_OK) {
         mdb_txn_abort(txn);
-        return MDB_CORRUPTED;
+        return status == STATUS_CORRUPT ? MDB_CORRUPTED : ENOMEM;
     }
     KV_ASSERT(memcmp(&handles, &lmdb->handles, sizeof handles) == 0);
     return mdb_txn_commit(txn);

@@ -20,6 +20,9 @@
  *             Z2 A row that a base gives has the key, value and version that were written.
  *             Z3 A failed or aborted write leaves the generation before as it was.
  *             Z4 No write begins while somebody looks at a generation whose pages it would use again.
+ *             Z5 LMDB can split every page of a table whose keys are padded (store_lmdb_key.c).
+ *             Z6 Only a read reports CORRUPT. That LMDB refuses a write proves nothing about the file.
+ *             Z7 A write that is committed does not fail with a status that invites a second try.
  * Ownership.  Views and writes end before their environment is closed. What a view's base gives is valid until the view is
  *             destroyed.
  * Threads.    Environment: any. A view: one at a time. A write: the thread that began it; there is one at a time, others wait. */
@@ -90,6 +93,7 @@ KV_MUST_CHECK enum status store_lmdb_view_new(struct store_lmdb *lmdb,
 void store_lmdb_view_destroy(struct store_lmdb_view **view);
 
 uint64_t store_lmdb_view_generation(const struct store_lmdb_view *view);
+bool store_lmdb_view_is_padded(const struct store_lmdb_view *view);
 
 /* All rows will be read, so read the file in large extents instead of a page at a time. */
 void store_lmdb_view_read_ahead(struct store_lmdb_view *view);
@@ -125,6 +129,10 @@ KV_MUST_CHECK enum status store_lmdb_view_walk(struct store_lmdb_view *view,
 KV_MUST_CHECK enum status store_lmdb_write_new(struct store_lmdb *lmdb,
                                                struct store_lmdb_write **ret);
 
+/* Before anything is put: if the environment is empty, it gets format 2, whose keys are
+ * padded (Z5). Any other keeps its format. Releases before 0.6 read only format 1. */
+void store_lmdb_write_pad(struct store_lmdb_write *write);
+
 /* Put a frozen layer onto its table; a whole one replaces what the table has. */
 void store_lmdb_write_layer(struct store_lmdb_write *write, uint32_t table,
                             const struct store_layer *layer);
@@ -137,6 +145,11 @@ void store_lmdb_write_row(struct store_lmdb_write *write, uint32_t table,
 /* The same with all rows and blobs of a view of another environment. CORRUPT: that one is damaged. */
 void store_lmdb_write_copy(struct store_lmdb_write *write, struct store_lmdb_view *view);
 
+/* The same with the rows of one table, as they are after a layer that was frozen over the view.
+ * Appending splits no page in the middle, so LMDB takes this in either format. */
+void store_lmdb_write_merge(struct store_lmdb_write *write, struct store_lmdb_view *view,
+                            uint32_t table, const struct store_layer *layer);
+
 /* Put a blob in place of the one of this name. */
 void store_lmdb_write_blob(struct store_lmdb_write *write, const char *name, kv_slice bytes);
 
@@ -146,10 +159,11 @@ void store_lmdb_write_piece(struct store_lmdb_write *write, const char *name, ui
 
 /* Make it durable, and end the write.
  *
- * OK        *ret_generation is the last one now
- * FULL      the map is; NO_SPACE, the disk is: the generation before is the last one
- * CORRUPT   the generation before is damaged: a table does not have what the layer was frozen over
- * IO        it is not known which generation a restart will find */
+ * OK           *ret_generation is the last one now
+ * FULL         the map is; NO_SPACE, the disk is: the generation before is the last one
+ * UNAVAILABLE  LMDB has refused it, or a layer does not fit its table: likewise (Z6)
+ * CORRUPT      what it was to copy is damaged
+ * IO           it is not known which generation a restart will find (Z7) */
 KV_MUST_CHECK enum status store_lmdb_write_commit(struct store_lmdb_write **write,
                                                   uint64_t *ret_generation);
 void store_lmdb_write_abort(struct store_lmdb_write **write);

@@ -89,29 +89,53 @@ static void count_missing(void *context, const size_t *pages, size_t count)
     }
 }
 
+/* How the child exits. */
+enum { LOOK_WHOLE, LOOK_TRUNCATED, LOOK_FAILED };
+
 /* In a child, which reads what may not be there. */
-static bool needs_no_more(const struct store_lmdb *lmdb, size_t has, size_t wants)
+static int look_at_free_pages(const struct store_lmdb *lmdb, size_t has, size_t wants)
 {
     struct store_lmdb_options options = lmdb->options;
     struct missing missing = {.from = has};
     MDB_env *env;
     MDB_txn *txn;
     options.read_only = true;
-    return store_lmdb_env_open(&options, lmdb->directory, &env) == STATUS_OK &&
-           mdb_txn_begin(env, NULL, MDB_RDONLY, &txn) == 0 &&
-           store_lmdb_free_pages(txn, UINT64_MAX, count_missing, &missing) == 0 &&
-           missing.pages == wants - has;
+    if (store_lmdb_env_open(&options, lmdb->directory, &env) != STATUS_OK ||
+        mdb_txn_begin(env, NULL, MDB_RDONLY, &txn) != 0) {
+        return LOOK_FAILED;
+    }
+    const int code = store_lmdb_free_pages(txn, UINT64_MAX, count_missing, &missing);
+    if (code != 0 && store_lmdb_status(code) != STATUS_CORRUPT) {
+        return LOOK_FAILED;
+    }
+    return code == 0 && missing.pages == wants - has ? LOOK_WHOLE : LOOK_TRUNCATED;
+}
+
+/* What ends a process that reads a missing or wrong page. */
+static const int deadly[] = {SIGBUS, SIGSEGV, SIGABRT};
+
+/* [Z6] A child that lacked memory or files, or was killed from outside, has found nothing. */
+static enum status finding_of(int ended)
+{
+    for (size_t i = 0; i < sizeof deadly / sizeof deadly[0]; i++) {
+        if (WIFSIGNALED(ended) && WTERMSIG(ended) == deadly[i]) {
+            return STATUS_CORRUPT;
+        }
+    }
+    if (WIFEXITED(ended) && WEXITSTATUS(ended) == LOOK_TRUNCATED) {
+        return STATUS_CORRUPT;
+    }
+    return ended == LOOK_WHOLE ? STATUS_OK : STATUS_IO;
 }
 
 static _Noreturn void look(const struct store_lmdb *lmdb, size_t has, size_t wants)
 {
-    static const int deadly[] = {SIGBUS, SIGSEGV, SIGABRT};
     const struct rlimit none = {0, 0};
     (void)setrlimit(RLIMIT_CORE, &none);
     for (size_t i = 0; i < sizeof deadly / sizeof deadly[0]; i++) {
         (void)signal(deadly[i], SIG_DFL);
     }
-    _exit(needs_no_more(lmdb, has, wants) ? 0 : 1);
+    _exit(look_at_free_pages(lmdb, has, wants));
 }
 
 enum status store_lmdb_file_check(const struct store_lmdb *lmdb)
@@ -137,7 +161,7 @@ enum status store_lmdb_file_check(const struct store_lmdb *lmdb)
     }
     while (child > 0 && waitpid(child, &ended, 0) < 0 && errno == EINTR) {
     }
-    return child < 0 ? STATUS_IO : ended == 0 ? STATUS_OK : STATUS_CORRUPT;
+    return child < 0 ? STATUS_IO : finding_of(ended);
 }
 
 /* ---- Is there room? ---- */

@@ -17,7 +17,8 @@
 #include "partition/store/store_lmdb_internal.h"
 
 #define HEAD_MAGIC      "KVSTHEAD"
-#define HEAD_VERSION    1u
+#define HEAD_PLAIN      1u
+#define HEAD_PADDED     2u
 #define HEAD_NAME_BYTES (STORE_LMDB_NAME_BYTES_MAX + 1)
 
 struct head_fixed {
@@ -62,7 +63,7 @@ enum status store_lmdb_head_put(const struct store_lmdb *lmdb, MDB_txn *txn, MDB
 {
     const struct store_lmdb_options *options = &lmdb->options;
     struct head_bytes bytes = {
-        .fixed = {.version = htole32(HEAD_VERSION),
+        .fixed = {.version = htole32(head->padded ? HEAD_PADDED : HEAD_PLAIN),
                   .tables = htole32(options->table_count + 1),
                   .cluster = htole64(options->cluster.value),
                   .group = htole16(options->group.value),
@@ -109,7 +110,7 @@ static enum status head_decode(const struct store_lmdb *lmdb, kv_slice record,
         le64toh(sum) != XXH3_64bits(record.data, size)) {
         return STATUS_CORRUPT;
     }
-    if (le32toh(fixed.version) != HEAD_VERSION) {
+    if (le32toh(fixed.version) != HEAD_PLAIN && le32toh(fixed.version) != HEAD_PADDED) {
         return STATUS_VERSION;
     }
     const enum status status = head_check_owner(lmdb, &fixed);
@@ -148,6 +149,7 @@ enum status store_lmdb_head_get(const struct store_lmdb *lmdb, MDB_txn *txn, MDB
     if (le64toh(bytes.fixed.transaction) != (uint64_t)mdb_txn_id(txn)) {
         return STATUS_CORRUPT;
     }
+    ret->padded = le32toh(bytes.fixed.version) == HEAD_PADDED;
     ret->generation = le64toh(bytes.fixed.generation);
     for (uint32_t t = 0; t <= lmdb->options.table_count; t++) {
         ret->sums[t] =

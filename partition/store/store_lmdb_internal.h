@@ -4,7 +4,7 @@
  * 1. store_lmdb.c opens and closes environments, store_lmdb_head.c is the head.
  * 2. store_lmdb_view.c reads rows and blobs, store_lmdb_walk.c all of them, store_lmdb_write.c writes.
  * 3. store_lmdb_file.c knows the file: whether it is whole, has room, and what of it nobody needs.
- * 4. store_lmdb_record.c is the form of a record. docs/storage.md has the layout. */
+ * 4. store_lmdb_record.c and store_lmdb_key.c are the form of a record. docs/storage.md has the layout. */
 #ifndef KV_STORE_STORE_LMDB_INTERNAL_H
 #define KV_STORE_STORE_LMDB_INTERNAL_H
 
@@ -20,7 +20,11 @@
 
 /* Keys of LMDB end at 511 bytes; its keys are ordered like kv_slice_compare. */
 #define STORE_LMDB_KEY_BYTES_MAX 511
-_Static_assert(KV_KEY_BYTES_MAX <= STORE_LMDB_KEY_BYTES_MAX, "a key is the key of its record");
+
+/* Zero bytes after every key in format 2. Three would be too few for Z5. */
+#define STORE_LMDB_PADDING_BYTES 4
+_Static_assert(KV_KEY_BYTES_MAX + STORE_LMDB_PADDING_BYTES < STORE_LMDB_KEY_BYTES_MAX,
+               "a key is the key of its record");
 
 _Static_assert(STORE_LMDB_PIECE_BYTES <= KV_VALUE_BYTES_MAX, "a piece is a value");
 
@@ -64,6 +68,7 @@ struct store_lmdb {
 /* Whose an environment is, and what it has. */
 struct store_lmdb_head {
     uint64_t generation;
+    bool padded;                                /* format 2 */
     struct store_sum sums[STORE_LMDB_SUMS_MAX]; /* by table */
 };
 
@@ -91,7 +96,8 @@ struct store_lmdb_write {
         *env; /* of its own: what LMDB has kept for it goes when it ends, and so does a failure */
     struct store_lmdb_handles handles;
     MDB_txn *txn;
-    enum status failure;        /* the first one */
+    enum status failure; /* the first one */
+    uint32_t page_bytes;
     uint64_t portion_bytes;     /* of rows since the last commit */
     uint64_t used_bytes_before; /* by the tables of the last generation */
     struct store_lmdb_head head;
@@ -163,6 +169,20 @@ enum status store_lmdb_head_get(const struct store_lmdb *lmdb, MDB_txn *txn, MDB
                                 struct store_lmdb_head *ret);
 enum status store_lmdb_head_put(const struct store_lmdb *lmdb, MDB_txn *txn, MDB_dbi table,
                                 const struct store_lmdb_head *head);
+
+/* ---- store_lmdb_key.c ---- */
+
+struct store_lmdb_key {
+    uint8_t bytes[STORE_LMDB_KEY_BYTES_MAX];
+};
+
+/* A key that is not empty, as the file has it. The result borrows from `key` or `room`. */
+MDB_val store_lmdb_key(const struct store_lmdb_head *head, kv_slice key,
+                       struct store_lmdb_key *room);
+
+/* mdb_cursor_get, but it takes and gives keys without their padding. */
+int store_lmdb_cursor_get(const struct store_lmdb_view *view, MDB_cursor *cursor, MDB_val *key,
+                          MDB_val *value, MDB_cursor_op op);
 
 /* ---- store_lmdb_record.c ---- */
 

@@ -17,11 +17,12 @@ static bool is_neighbour(MDB_val key, MDB_val value, kv_slice wanted, bool below
 
 /* Look for the first key that is not below `from` (not empty): MDB_SUCCESS or MDB_NOTFOUND, or what is wrong. The cursor stands on it
  * only if it is `from` itself. */
-static int seek(MDB_cursor *cursor, kv_slice from, MDB_val *key, MDB_val *value)
+static int seek(const struct store_lmdb_view *view, MDB_cursor *cursor, kv_slice from, MDB_val *key,
+                MDB_val *value)
 {
     MDB_val before, before_value;
     *key = store_lmdb_val(from);
-    const int found = mdb_cursor_get(cursor, key, value, MDB_SET_RANGE);
+    const int found = store_lmdb_cursor_get(view, cursor, key, value, MDB_SET_RANGE);
     if ((found != 0 && found != MDB_NOTFOUND) ||
         (found == 0 && kv_slice_equal(store_lmdb_slice(*key), from))) {
         return found;
@@ -29,8 +30,8 @@ static int seek(MDB_cursor *cursor, kv_slice from, MDB_val *key, MDB_val *value)
     if (found == 0 && !is_neighbour(*key, *value, from, /* below */ false)) {
         return MDB_CORRUPTED;
     }
-    const int code =
-        mdb_cursor_get(cursor, &before, &before_value, found == 0 ? MDB_PREV : MDB_LAST);
+    const int code = store_lmdb_cursor_get(view, cursor, &before, &before_value,
+                                           found == 0 ? MDB_PREV : MDB_LAST);
     if (code == MDB_NOTFOUND) {
         return found; /* it would be the first one */
     }
@@ -44,7 +45,7 @@ static enum status view_get(void *state, kv_slice key, struct kv_map_row *ret)
 {
     const struct store_lmdb_table *table = state;
     MDB_val found, value;
-    const int code = seek(table->probe, key, &found, &value);
+    const int code = seek(table->view, table->probe, key, &found, &value);
     if (code == MDB_NOTFOUND) {
         return STATUS_NOT_FOUND;
     }
@@ -62,21 +63,21 @@ static int step(struct store_lmdb_table *table, kv_slice from, bool behind, MDB_
                 MDB_val *value)
 {
     if (from.size == 0) {
-        return mdb_cursor_get(table->scan, key, value, MDB_FIRST);
+        return store_lmdb_cursor_get(table->view, table->scan, key, value, MDB_FIRST);
     }
     if (behind && table->at.size > 0 && kv_slice_equal(table->at, from)) {
-        return mdb_cursor_get(table->scan, key, value, MDB_NEXT);
+        return store_lmdb_cursor_get(table->view, table->scan, key, value, MDB_NEXT);
     }
-    int code = seek(table->scan, from, key, value);
+    int code = seek(table->view, table->scan, from, key, value);
     if (code != 0) {
         return code;
     }
     const bool same = kv_slice_equal(store_lmdb_slice(*key), from);
     if (!same) { /* the look at the key before has moved the cursor */
         *key = store_lmdb_val(from);
-        code = mdb_cursor_get(table->scan, key, value, MDB_SET_RANGE);
+        code = store_lmdb_cursor_get(table->view, table->scan, key, value, MDB_SET_RANGE);
     } else if (behind) {
-        code = mdb_cursor_get(table->scan, key, value, MDB_NEXT);
+        code = store_lmdb_cursor_get(table->view, table->scan, key, value, MDB_NEXT);
     }
     return code;
 }
@@ -103,14 +104,16 @@ static enum status view_before(void *state, kv_slice to, struct kv_map_row *ret)
 {
     const struct store_lmdb_table *table = state;
     MDB_val key = store_lmdb_val(to), value;
-    int code =
-        to.size == 0 ? MDB_NOTFOUND : mdb_cursor_get(table->probe, &key, &value, MDB_SET_RANGE);
+    int code = to.size == 0
+                   ? MDB_NOTFOUND
+                   : store_lmdb_cursor_get(table->view, table->probe, &key, &value, MDB_SET_RANGE);
     if (code == 0 && !kv_slice_equal(store_lmdb_slice(key), to) &&
         !is_neighbour(key, value, to, /* below */ false)) {
         return STATUS_CORRUPT;
     }
     if (code == 0 || code == MDB_NOTFOUND) {
-        code = mdb_cursor_get(table->probe, &key, &value, code == 0 ? MDB_PREV : MDB_LAST);
+        code = store_lmdb_cursor_get(table->view, table->probe, &key, &value,
+                                     code == 0 ? MDB_PREV : MDB_LAST);
     }
     if (code != 0) {
         return code == MDB_NOTFOUND ? STATUS_END : store_lmdb_status(code);
@@ -209,6 +212,11 @@ void store_lmdb_view_destroy(struct store_lmdb_view **view)
 uint64_t store_lmdb_view_generation(const struct store_lmdb_view *view)
 {
     return view->head.generation;
+}
+
+bool store_lmdb_view_is_padded(const struct store_lmdb_view *view)
+{
+    return view->head.padded;
 }
 
 /* ---- Blobs ---- */

@@ -47,8 +47,8 @@ static enum status walk_table(struct store_lmdb_view *view, uint32_t t, struct s
     int code;
     *ret = (struct store_sum){0};
     *ret_bytes = 0;
-    for (code = mdb_cursor_get(cursor, &key, &value, MDB_FIRST); code == 0;
-         code = mdb_cursor_get(cursor, &key, &value, MDB_NEXT)) {
+    for (code = store_lmdb_cursor_get(view, cursor, &key, &value, MDB_FIRST); code == 0;
+         code = store_lmdb_cursor_get(view, cursor, &key, &value, MDB_NEXT)) {
         store_lmdb_prefetch(view, value);
         const enum status status =
             store_lmdb_record_decode(store_lmdb_slice(key), store_lmdb_slice(value), &row);
@@ -72,8 +72,7 @@ enum status store_lmdb_view_walk(struct store_lmdb_view *view, struct store_lmdb
         struct store_sum sum;
         uint64_t bytes;
         enum status status = walk_table(view, t, &sum, &bytes);
-        if (status == STATUS_OK &&
-            (sum.count != view->head.sums[t].count || sum.digest != view->head.sums[t].digest)) {
+        if (status == STATUS_OK && !store_sum_equal(sum, view->head.sums[t])) {
             status = STATUS_CORRUPT;
         }
         if (status != STATUS_OK) {

@@ -15,10 +15,24 @@ static void write_fail(struct store_lmdb_write *write, enum status status)
     }
 }
 
+/* [Z6] LMDB calls a file corrupt whenever it is surprised, also by its own faults. */
+static enum status refusal(enum status status)
+{
+    return status == STATUS_CORRUPT ? STATUS_UNAVAILABLE : status;
+}
+
 /* Of what LMDB returns to a write. */
 static enum status write_status(const struct store_lmdb_write *write, int code)
 {
-    return store_lmdb_file_status(write->lmdb, write->env, code);
+    return refusal(store_lmdb_file_status(write->lmdb, write->env, code));
+}
+
+static void write_head(struct store_lmdb_write *write)
+{
+    if (write->failure == STATUS_OK) {
+        write->failure = refusal(
+            store_lmdb_head_put(write->lmdb, write->txn, write->handles.head, &write->head));
+    }
 }
 
 /* LMDB writes over pages that were free two generations ago, so whoever looks at the last generation or at the one before is safe. */
@@ -62,6 +76,9 @@ static enum status write_begin(struct store_lmdb_write *write)
         write->txn = NULL;
         return status;
     }
+    MDB_stat stat = {0};
+    (void)mdb_env_stat(write->env, &stat); /* it fails only for NULL */
+    write->page_bytes = stat.ms_psize;
     if (store_lmdb_is_in_the_way(lmdb, (uint64_t)mdb_txn_id(write->txn))) {
         return STATUS_FULL;
     }
@@ -93,13 +110,38 @@ enum status store_lmdb_write_new(struct store_lmdb *lmdb, struct store_lmdb_writ
     return STATUS_OK;
 }
 
+void store_lmdb_write_pad(struct store_lmdb_write *write)
+{
+    write->head.padded = write->head.padded || write->used_bytes_before == 0;
+}
+
+/* Half of a leaf has 16 records of 30 bytes or more, so there is always room for this much. */
+#define LEAF_SAFE_BYTES 256
+
+/* [Z5] Pages above 4 KiB have the fault of store_lmdb_key.c in their leaves, too. LMDB splits by
+ * size if the new entry exceeds a 16th of a page. So put such an entry first, whose place the
+ * record then takes. */
+static int make_room(struct store_lmdb_write *write, MDB_dbi dbi, MDB_val key, size_t record_bytes)
+{
+    MDB_val filler = {.mv_size = write->page_bytes / 16};
+    if (filler.mv_size <= LEAF_SAFE_BYTES || key.mv_size + record_bytes <= LEAF_SAFE_BYTES) {
+        return MDB_SUCCESS;
+    }
+    return mdb_put(write->txn, dbi, &key, &filler, MDB_RESERVE);
+}
+
 static int write_record(struct store_lmdb_write *write, uint32_t table, kv_slice key, uint64_t hash,
                         kv_timestamp version, kv_slice value, unsigned flags)
 {
-    MDB_val at = store_lmdb_val(key);
+    const MDB_dbi dbi = write->handles.tables[table];
+    struct store_lmdb_key room;
+    KV_ASSERT(key.size <= KV_KEY_BYTES_MAX); /* Z5 */
+    MDB_val at = store_lmdb_key(&write->head, key, &room);
     MDB_val record = {.mv_size = STORE_LMDB_RECORD_OVERHEAD + value.size};
-    const int code =
-        mdb_put(write->txn, write->handles.tables[table], &at, &record, flags | MDB_RESERVE);
+    int code = flags == MDB_APPEND ? MDB_SUCCESS : make_room(write, dbi, at, record.mv_size);
+    if (code == MDB_SUCCESS) {
+        code = mdb_put(write->txn, dbi, &at, &record, flags | MDB_RESERVE);
+    }
     if (code == MDB_SUCCESS) {
         store_lmdb_record_encode(hash, version, value, record.mv_data);
     }
@@ -110,7 +152,8 @@ static enum status write_row(struct store_lmdb_write *write, uint32_t table,
                              const struct store_layer *layer, const struct kv_map_row *row)
 {
     if (row->tombstone) {
-        MDB_val key = store_lmdb_val(row->key);
+        struct store_lmdb_key room;
+        MDB_val key = store_lmdb_key(&write->head, row->key, &room);
         return write_status(write, mdb_del(write->txn, write->handles.tables[table], &key,
                                            NULL)); /* Y3: it is there */
     }
@@ -138,7 +181,7 @@ void store_lmdb_write_layer(struct store_lmdb_write *write, uint32_t table,
         write_fail(write, write_status(write, mdb_stat(write->txn, dbi, &stat)));
     }
     if (write->failure == STATUS_OK && stat.ms_entries != layer->sum.count) {
-        write_fail(write, STATUS_CORRUPT);
+        write_fail(write, STATUS_UNAVAILABLE);
     }
     write->head.sums[table] = layer->sum;
     write_fail(write, store_lmdb_failpoint(FAILPOINT_STATE_AFTER_LAYER));
@@ -150,8 +193,7 @@ void store_lmdb_write_layer(struct store_lmdb_write *write, uint32_t table,
 static void end_portion(struct store_lmdb_write *write)
 {
     write->portion_bytes = 0;
-    write_fail(write,
-               store_lmdb_head_put(write->lmdb, write->txn, write->handles.head, &write->head));
+    write_head(write);
     if (write->failure != STATUS_OK) {
         return;
     }
@@ -186,27 +228,82 @@ void store_lmdb_write_row(struct store_lmdb_write *write, uint32_t table,
     append_row(write, table, row);
 }
 
+/* The changes that are merged into a copy; zero: there are none. */
+struct changes {
+    struct kv_map_cursor cursor;
+    struct kv_map_row next;
+    bool has_next;
+};
+
+/* Append the changes up to a key, or all if it is NULL. Returns whether one was of that key. */
+static bool append_changes(struct store_lmdb_write *write, uint32_t table, struct changes *changes,
+                           const kv_slice *up_to)
+{
+    int order = -1;
+    while (changes->has_next && order < 0) {
+        order = up_to == NULL ? -1 : kv_slice_compare(changes->next.key, *up_to);
+        if (order > 0) {
+            return false;
+        }
+        if (!changes->next.tombstone) {
+            append_row(write, table, &changes->next);
+        }
+        changes->has_next = kv_map_next(&changes->cursor, &changes->next);
+    }
+    return order == 0;
+}
+
+/* It verifies the view's table as a walk does; appending checks the order. */
+static void copy_table(struct store_lmdb_write *write, struct store_lmdb_view *view, uint32_t table,
+                       struct changes *changes)
+{
+    MDB_cursor *cursor = view->tables[table].probe;
+    MDB_val key, value;
+    struct store_sum sum = {0};
+    store_lmdb_view_read_ahead(view);
+    int code = store_lmdb_cursor_get(view, cursor, &key, &value, MDB_FIRST);
+    for (; code == 0 && write->failure == STATUS_OK;
+         code = store_lmdb_cursor_get(view, cursor, &key, &value, MDB_NEXT)) {
+        struct kv_map_row row;
+        store_lmdb_prefetch(view, value);
+        write_fail(write,
+                   store_lmdb_record_decode(store_lmdb_slice(key), store_lmdb_slice(value), &row));
+        if (write->failure != STATUS_OK) {
+            return;
+        }
+        sum.count++;
+        sum.digest += row.hash;
+        if (!append_changes(write, table, changes, &row.key)) {
+            append_row(write, table, &row);
+        }
+    }
+    write_fail(write, code == MDB_NOTFOUND ? STATUS_OK : store_lmdb_status(code));
+    if (!store_sum_equal(sum, view->head.sums[table])) {
+        write_fail(write, STATUS_CORRUPT);
+    }
+}
+
 void store_lmdb_write_copy(struct store_lmdb_write *write, struct store_lmdb_view *view)
 {
-    store_lmdb_view_read_ahead(view);
-    for (uint32_t t = 0; t <= write->lmdb->options.table_count && write->failure == STATUS_OK;
-         t++) {
-        const struct store_sum *sum = &write->head.sums[t];
-        MDB_cursor *cursor = view->tables[t].probe;
-        MDB_val key, value;
-        struct kv_map_row row;
-        int code = mdb_cursor_get(cursor, &key, &value, MDB_FIRST);
-        for (; code == 0 && write->failure == STATUS_OK;
-             code = mdb_cursor_get(cursor, &key, &value, MDB_NEXT)) {
-            store_lmdb_prefetch(view, value);
-            write_fail(write, store_lmdb_record_decode(store_lmdb_slice(key),
-                                                       store_lmdb_slice(value), &row));
-            append_row(write, t, &row);
-        }
-        write_fail(write, code == MDB_NOTFOUND ? STATUS_OK : store_lmdb_status(code));
-        if (sum->count != view->head.sums[t].count || sum->digest != view->head.sums[t].digest) {
-            write_fail(write, STATUS_CORRUPT);
-        }
+    for (uint32_t t = 0; t <= write->lmdb->options.table_count; t++) {
+        copy_table(write, view, t, &(struct changes){0});
+    }
+}
+
+void store_lmdb_write_merge(struct store_lmdb_write *write, struct store_lmdb_view *view,
+                            uint32_t table, const struct store_layer *layer)
+{
+    struct changes changes;
+    KV_ASSERT(table < write->lmdb->options.table_count);
+    kv_map_seek(layer->rows, kv_slice_of(NULL, 0), &changes.cursor);
+    changes.has_next = kv_map_next(&changes.cursor, &changes.next);
+    if (!layer->whole) {
+        copy_table(write, view, table, &changes);
+    }
+    (void)append_changes(write, table, &changes, /* up_to */ NULL);
+    if (!store_sum_equal(write->head.sums[table], layer->sum)) {
+        write_fail(write,
+                   STATUS_UNAVAILABLE); /* the file has verified, so the fault is in memory */
     }
 }
 
@@ -222,7 +319,8 @@ static void write_cut(struct store_lmdb_write *write, const char *name)
         struct kv_map_row piece;
         MDB_val value;
         store_lmdb_blob_key(name, number, &key);
-        MDB_val at = {.mv_size = key.size, .mv_data = key.bytes};
+        struct store_lmdb_key room;
+        MDB_val at = store_lmdb_key(&write->head, kv_slice_of(key.bytes, key.size), &room);
         const int code = mdb_get(write->txn, write->handles.tables[blobs], &at, &value);
         if (code == MDB_NOTFOUND) {
             return;
@@ -302,19 +400,21 @@ static enum status write_end(struct store_lmdb_write **write)
     if (used_bytes > this->lmdb->options.map_bytes && used_bytes > this->used_bytes_before) {
         write_fail(this, STATUS_FULL);
     }
-    if (this->failure == STATUS_OK) {
-        write_fail(this,
-                   store_lmdb_head_put(this->lmdb, this->txn, this->handles.head, &this->head));
-    }
+    write_head(this);
     if (this->failure != STATUS_OK) {
         const enum status failure = this->failure;
         store_lmdb_write_abort(write);
         return failure;
     }
+    const size_t transaction = mdb_txn_id(this->txn);
+    MDB_envinfo info;
     pthread_mutex_lock(&this->lmdb->reading);
     const int code = mdb_txn_commit(this->txn); /* frees it, whatever */
     pthread_mutex_unlock(&this->lmdb->reading);
-    const enum status status = write_status(this, code);
+    /* [Z7] The write of the meta page may fail after it has reached the cache. */
+    const bool in_doubt =
+        code != 0 && (mdb_env_info(this->env, &info) != 0 || info.me_last_txnid == transaction);
+    const enum status status = in_doubt ? STATUS_IO : write_status(this, code);
     write_fail(this, status);
     write_close(write);
     return status;
@@ -324,12 +424,15 @@ enum status store_lmdb_write_commit(struct store_lmdb_write **write, uint64_t *r
 {
     const uint64_t generation = ++(*write)->head.generation;
     write_fail(*write, store_lmdb_failpoint(FAILPOINT_STATE_BEFORE_COMMIT));
-    enum status status = write_end(write);
-    status = status != STATUS_OK ? status : store_lmdb_failpoint(FAILPOINT_STATE_AFTER_COMMIT);
-    if (status == STATUS_OK) {
-        *ret_generation = generation;
+    const enum status status = write_end(write);
+    if (status != STATUS_OK) {
+        return status;
     }
-    return status;
+    if (store_lmdb_failpoint(FAILPOINT_STATE_AFTER_COMMIT) != STATUS_OK) {
+        return STATUS_IO; /* Z7 */
+    }
+    *ret_generation = generation;
+    return STATUS_OK;
 }
 
 enum status store_lmdb_write_repeat(struct store_lmdb_write **write)

@@ -68,9 +68,10 @@ class Alerts(Case):
         checkpoint.write_bytes(b"rot" * 10000)
         self.restart(2, KV_FAILPOINTS="wal.before_sync=delay:300@1+")
         self.fires("KvSlowSync", "KvSlowCommands", by=write)
-        self.restart(2)
+        kill(2)
         self.restart(3)
-        self.fires("KvDataDamaged")
+        self.fires("KvDataDamaged", "KvReplicaSuspended")
+        self.restart(2)
         self.restart(1, "--reserve-mib 1048576 --log-mib-max 1 --unsafe-no-sync")  # the second for a disk with more than a TiB free
         self.fires("KvDiskLow", "KvRequestsRejected", "KvProblem", by=lambda: (lead("--to", 1), write(1000000)))
         self.assertEqual(self.untried, set())

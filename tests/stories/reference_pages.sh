@@ -33,6 +33,7 @@ metrics() {
         $2 == "TYPE" { type = $4 }
         # A single node has no peers, and so no samples that would show this label.
         $2 == "TYPE" && name ~ /^kv_(peer|catch_up)_/ { labels = "peer" }
+        $2 == "TYPE" && name == "kv_group_suspended" { labels = "group, cause, directory" }
         !/^#/ && labels == "" {
             for (rest = $0; match(rest, /[a-z_]+="/); rest = substr(rest, RSTART + RLENGTH)) {
                 label = substr(rest, RSTART, RLENGTH - 2)

@@ -33,6 +33,15 @@ if(NOT KV_SANITIZE) # which reserve terabytes
   kv_long(0 system.kept_memory_long)
 endif()
 
+kv_script(system shared_faults.rows shared_faults.sh ARGS rows)
+kv_script(system shared_faults.files shared_faults.sh ARGS files)
+kv_script(system shared_faults.checkpoints shared_faults.sh ARGS failpoints
+  ENV KV_POINTS=^state.after_commit "KV_ACTIONS=nospace error")
+kv_script(system shared_faults.failpoints shared_faults.sh ARGS failpoints TIMEOUT 3600
+  ENV KV_POINTS=. "KV_ACTIONS=kill nospace error")
+kv_label(slow system.shared_faults.files)
+kv_long(7 system.shared_faults.failpoints)
+
 # Each point at several passings, failing in each way.
 kv_script(system failpoints_long failpoints.sh TIMEOUT 3600 ENV
   "KV_FAILPOINT_ROUNDS=kill@1 kill@2 kill@5:lead kill@40:lead kill@100 error@1 error@7:lead \

@@ -5,6 +5,8 @@
  *
  * A state is written only when it is certified. So a replica's one checkpoint is correct, and can
  * always be sent to others. */
+#include <unistd.h>
+
 #include "multicast/bft/replica/replica_internal.h"
 
 #define STATE_DIRECTORY "state"
@@ -46,11 +48,17 @@ void replica_append(struct replica *replica, kv_slice records)
     }
 }
 
-/* [rule 13] The log and the counter are kept. */
+/* [rule 13] The log and the counter are kept. All replicas may have the same trouble, so
+ * `state.wrong` is replaced only by a state that is known to have been certified since. */
 static void set_state_aside(struct replica *replica)
 {
     const struct file_path state = replica_path(replica, STATE_DIRECTORY);
-    const struct file_path aside = replica_path(replica, STATE_DIRECTORY ".wrong");
+    struct file_path aside = replica_path(replica, STATE_DIRECTORY ".wrong");
+    if (replica->on_disk != REPLICA_DISK_CERTIFIED && access(aside.text, F_OK) == 0) {
+        aside = replica_path(replica, replica->on_disk == REPLICA_DISK_EMPTY
+                                          ? STATE_DIRECTORY ".empty"
+                                          : STATE_DIRECTORY ".unreadable");
+    }
     file_remove_tree(aside.text);
     if (replica_check(replica, file_rename(NULL, state.text, aside.text, replica->error))) {
         replica_journal_problem(replica->application.journal, PROBLEM_DATA_SUSPECT,
@@ -84,6 +92,9 @@ static bool open_state(struct replica *replica)
     struct coder coder = {.rest = kv_buffer_slice(&bytes)};
     if (bytes.size > 0) {
         bft_code_certificate(&coder, &replica->saved);
+    }
+    if (status == STATUS_OK) {
+        replica->on_disk = bytes.size > 0 ? REPLICA_DISK_CERTIFIED : REPLICA_DISK_EMPTY;
     }
     kv_buffer_close(&bytes);
     const bool is_unreadable = status == STATUS_OK && !coder_is_done(&coder);
@@ -258,6 +269,7 @@ static void install_snapshot(struct replica *replica, const char *sender)
                              replica->application.ops->adopt(replica->application.state))) {
         return;
     }
+    replica->on_disk = REPLICA_DISK_CERTIFIED;
     replica->saved = replica->taken.certificate;
     replica->executed = replica->saved.at.index;
     replica->executed_list = replica->saved.list;
@@ -295,6 +307,7 @@ static void on_job_done(struct replica *replica)
     case REPLICA_JOB_WRITE:
         if (replica_check_state(replica, replica->job_status) &&
             thaw(replica, /* written */ true)) {
+            replica->on_disk = REPLICA_DISK_CERTIFIED;
             replica_start_job(replica, REPLICA_JOB_SWEEP);
         }
         break;

@@ -156,6 +156,7 @@ struct replica {
     enum status job_status;
     uint64_t frozen; /* the index of the frozen state; 0: none is */
     struct bft_state frozen_state;
+    enum { REPLICA_DISK_UNREAD, REPLICA_DISK_EMPTY, REPLICA_DISK_CERTIFIED } on_disk;
     struct bft_certificate saved;    /* on the disk, or being written */
     struct bft_certificate retiring; /* whose entries are compacted at retire_at */
     kv_instant retire_at;

@@ -94,10 +94,11 @@ enum status node_directory_read(const char *path, struct wire_directory *ret,
     const uint64_t checksum = XXH3_64bits(bytes.data, bytes.size - wire_reader_rest(&reader));
     if (status == STATUS_OK && (wire_read_u64(&reader) != checksum ||
                                 wire_directory_decode(directory, ret) != STATUS_OK)) {
-        status = file_fail(&failure, STATUS_CORRUPT,
-                           "%.300s: damaged; nothing was changed; start the node with an empty "
-                           "data directory, and it will copy its data from the other nodes",
-                           file.text);
+        status = file_fail(
+            &failure, STATUS_CORRUPT,
+            "%.300s: damaged; nothing was changed; if the other nodes are serving, start this one "
+            "with an empty data directory, and it will copy its data from them",
+            file.text);
     }
     (void)snprintf(error->text, sizeof error->text, "%s", failure.text);
     kv_buffer_close(&bytes);

@@ -26,10 +26,11 @@ static void raise_alarm(struct node *node, const char *what)
     }
 }
 
-static bool is_stuck(const struct node *node, const struct node_doubt *doubt)
+bool node_doubt_is_stuck(const struct node *node, const struct node_doubt *doubt)
 {
-    return doubt->doubted && node->now.us - doubt->since.us >
-                                 (OUTLAST_TIMEOUTS + 1) * node->settings.election_timeout_us;
+    const uint64_t patience_us = (OUTLAST_TIMEOUTS + 1) * node->settings.election_timeout_us;
+    const kv_instant last = doubt->led_at.us > doubt->since.us ? doubt->led_at : doubt->since;
+    return node_is_suspended(doubt) && node->now.us - last.us > patience_us;
 }
 
 void node_doubts_alarm(const struct node *node, struct kv_buffer *ret)
@@ -40,7 +41,8 @@ void node_doubts_alarm(const struct node *node, struct kv_buffer *ret)
         "the PEERS file of each";
     struct file_path path;
     for (uint32_t i = 0; i < node->member_count; i++) {
-        if (is_stuck(node, &node->members[i].doubt)) {
+        const struct node_doubt *doubt = &node->members[i].doubt;
+        if (doubt->cause == NODE_SUSPENDED_CONTRADICTED && node_doubt_is_stuck(node, doubt)) {
             kv_buffer_append(ret, stuck, strlen(stuck));
             return;
         }
@@ -52,19 +54,22 @@ void node_doubts_alarm(const struct node *node, struct kv_buffer *ret)
     }
 }
 
+static bool lacks_checkpoint(const struct node_doubt *doubt)
+{
+    return node_is_suspended(doubt) && doubt->cause != NODE_SUSPENDED_CONTRADICTED;
+}
+
 static void doubt(struct node *node, struct node_member *member)
 {
-    if (raft_is_blank(order_raft(member->order))) {
+    const bool is_blank = raft_is_blank(order_raft(member->order));
+    if (is_blank && !lacks_checkpoint(&member->doubt)) {
         return; /* it promises nothing as it is */
     }
-    member->doubt.doubted = true;
-    member->doubt.since = node->now;
+    /* Also of a replica that lacks its checkpoint, since that may be put back. */
     node->peers.witness.doubted.bits |= kv_group_set_of(member->group).bits;
-    node_complain(
-        node, NODE_WARN,
-        "group %u: suspended; this replica will be rebuilt once the others elect a leader "
-        "without it",
-        (unsigned)member->group.value);
+    if (!is_blank) {
+        node_suspend(node, member, NODE_SUSPENDED_CONTRADICTED);
+    }
 }
 
 void node_doubts_resume(struct node *node)
@@ -106,7 +111,7 @@ void node_doubt_directory(struct node *node, kv_node_id witness, bool used)
 void node_doubt_contradicted(struct node *node, struct node_member *member)
 {
     char text[NODE_ERROR_BYTES];
-    if (member->doubt.doubted || node->settings.level_max == 0) {
+    if (node_is_suspended(&member->doubt) || node->settings.level_max == 0) {
         return;
     }
     snprintf(text, sizeof text,
@@ -148,23 +153,28 @@ static enum status keep_entries(struct node *node, const struct node_member *mem
     return file_writer_commit(&writer, &node->failure_text);
 }
 
+static bool is_outlasted(const struct node *node, const struct node_doubt *doubt, uint64_t timeouts)
+{
+    return node_is_suspended(doubt) &&
+           doubt->led_at.us > doubt->since.us + timeouts * node->settings.election_timeout_us;
+}
+
 static enum status begin_anew(struct node *node, struct node_member *member)
 {
     struct node_error error = {"a checkpoint cannot be quarantined"};
-    enum status status = keep_entries(node, member);
+    KV_ASSERT(is_outlasted(node, &member->doubt, OUTLAST_TIMEOUTS - 1)); /* SU2 */
+    enum status status = lacks_checkpoint(&member->doubt) ? STATUS_OK : keep_entries(node, member);
     if (status != STATUS_OK) {
         return status;
     }
-    status = node_set_aside(node, member);
+    node_complain(node, NODE_WARN, "group %u: rebuilding this replica from its peers",
+                  (unsigned)member->group.value);
+    if (member->doubt.cause != NODE_SUSPENDED_MISSING) {
+        status = node_set_aside(node, member);
+    }
     status = status == STATUS_OK ? node_void_records(node, member, &error) : status;
     return status == STATUS_OK ? STATUS_OK
                                : file_fail(&node->failure_text, status, "%s", error.text);
-}
-
-static bool is_outlasted(const struct node *node, const struct node_doubt *doubt, uint64_t timeouts)
-{
-    return doubt->doubted &&
-           doubt->led_at.us > doubt->since.us + timeouts * node->settings.election_timeout_us;
 }
 
 void node_doubts_tick(struct node *node)

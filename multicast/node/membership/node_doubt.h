@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_doubt: a member whose log cannot be the group's: it has forgotten promises, or it has what
- * the leader has lost (docs/storage.md).
+/* node_doubt: suspended replicas (docs/storage.md). A replica is suspended if it cannot go on from
+ * its files, has forgotten promises, or has what the leader has lost.
  *
- *   TRUSTED -> DOUBTED  [node_doubt_directory, node_doubt_contradicted]
- *       it hears nobody, so it promises nothing; also after a restart
- *   DOUBTED -> blank    [node_doubts_tick]
- *       the group has a leader without it: its data are kept aside, and it begins anew
+ *   TRUSTED -> suspended  [node_recover, node_doubt_directory, node_doubt_contradicted]
+ *   suspended -> blank    [node_doubts_tick]  its checkpoint is quarantined, and its log is voided
  *
- * A group that has no majority without its doubted members waits for a person: they may hold all
- * that is left.
+ * The other replicas may have the same trouble, and then the suspended ones hold all that is left.
+ * Such a group waits for an operator.
  *
- * Threads. The node's own. */
+ * Invariants. SU1 A suspended replica takes no message from its peers, and sends them none.
+ *             SU2 It gives up its files only under a leader that has outlasted its silence.
+ *             SU3 No segment of the log is deleted while a replica lacks its checkpoint.
+ * Threads.    The node's own. */
 #ifndef KV_NODE_NODE_DOUBT_H
 #define KV_NODE_NODE_DOUBT_H
 
@@ -19,12 +20,40 @@
 struct node;
 struct node_member;
 
+/* X(NAME, "label of a metric", "what is wrong with the checkpoint") */
+#define NODE_SUSPENSION_MAP(X)                                                                     \
+    X(CONTRADICTED, "contradicted", "contradicts what other nodes recorded")                       \
+    X(MISSING, "missing", "is missing or quarantined")                                             \
+    X(DAMAGED, "damaged", "is damaged")                                                            \
+    X(UNFIT, "unfit", "does not match the log")
+
+/* CONTRADICTED is remembered in the file PEERS. A start finds the other causes again, or not. */
+enum node_suspension {
+    NODE_TRUSTED,
+#define X(name, label, text) NODE_SUSPENDED_##name,
+    NODE_SUSPENSION_MAP(X)
+#undef X
+};
+
+/* Fixed texts, by a cause other than NODE_TRUSTED. */
+extern const struct node_suspension_row {
+    const char *label, *text;
+} node_suspensions[];
+
 struct node_doubt {
-    bool doubted;
+    enum node_suspension cause;
     bool took_part; /* it has known a leader since the node's start */
     kv_instant since;
     kv_instant led_at; /* when a leader last spoke to it */
 };
+
+static inline bool node_is_suspended(const struct node_doubt *doubt)
+{
+    return doubt->cause != NODE_TRUSTED;
+}
+
+/* It has waited longer than the others need to elect a leader. */
+bool node_doubt_is_stuck(const struct node *node, const struct node_doubt *doubt);
 
 /* `witness` has seen this node further than its directory is. `used`: the node has taken part with
  * it in an earlier start. */

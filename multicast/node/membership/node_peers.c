@@ -96,7 +96,9 @@ static bool is_empty(const struct node *node)
 {
     bool empty = node->level.written.epoch.value == 0;
     for (uint32_t i = 0; i < node->member_count; i++) {
-        empty = empty && raft_is_blank(order_raft(node->members[i].order));
+        const struct node_member *member = &node->members[i];
+        empty =
+            empty && raft_is_blank(order_raft(member->order)) && !node_is_suspended(&member->doubt);
     }
     return empty || log_counters(node->log).recovered == 0;
 }

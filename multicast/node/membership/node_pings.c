@@ -77,7 +77,7 @@ static void describe_self(const struct node *node, struct wire_ping *own)
         const struct node_member *member = &node->members[i];
         const struct raft *raft = order_raft(member->order);
         if (raft_role(raft) != RAFT_LEARNER && !raft_is_blank(raft) && !raft_is_recovering(raft) &&
-            !member->doubt.doubted) {
+            !node_is_suspended(&member->doubt)) {
             own->serves.bits |= kv_group_set_of(member->group).bits;
         }
     }

@@ -112,14 +112,39 @@ bool node_checkpoint_refuses_writes(const struct node *node, const struct node_m
     return member->cut.failed != STATUS_OK && holds_much(node, member, ENTRIES_MAX_EIGHTHS);
 }
 
+/* A failure after which the checkpoint before is still the last one, so the replica goes on. */
+static const struct setback {
+    enum status status;
+    const char *what, *why;
+} setbacks[] = {
+    {STATUS_NO_SPACE, "no room for a checkpoint",
+     "on the disk or within its quota; free disk space, or delete keys"},
+    {STATUS_FULL, "no room for a checkpoint",
+     "within --state-gib-max or the address space (ulimit -v); delete keys, or restart with a "
+     "higher limit"},
+    {STATUS_TOO_LARGE, "no room for a checkpoint",
+     "that needs a copy of its file; free as much disk space as the file has, above the reserve"},
+    {STATUS_UNAVAILABLE, "no new checkpoint",
+     "as its file and a copy both refuse the write; nothing is lost; check the disk, and restart "
+     "the node"},
+};
+
+static const struct setback *setback_of(enum status status)
+{
+    for (size_t i = 0; i < sizeof setbacks / sizeof setbacks[0]; i++) {
+        if (setbacks[i].status == status) {
+            return &setbacks[i];
+        }
+    }
+    return NULL;
+}
+
 void node_checkpoint_explain(const struct node_member *member, char ret[NODE_CHECKPOINT_WHY_BYTES])
 {
-    (void)snprintf(ret, NODE_CHECKPOINT_WHY_BYTES, "no room for a checkpoint of group %u %s",
-                   (unsigned)member->group.value,
-                   member->cut.failed == STATUS_FULL
-                       ? "within --state-gib-max or the address space (ulimit -v); delete keys, or "
-                         "restart with a higher limit"
-                       : "on the disk or within its quota; free disk space, or delete keys");
+    const struct setback *setback = setback_of(member->cut.failed);
+    KV_ASSERT(setback != NULL);
+    (void)snprintf(ret, NODE_CHECKPOINT_WHY_BYTES, "%s of group %u %s", setback->what,
+                   (unsigned)member->group.value, setback->why);
 }
 
 /* ---- Beginning ---- */
@@ -209,8 +234,9 @@ void node_checkpoint_fail(struct node *node, const struct node_member *member, e
     if (node->failure == STATUS_OK) {
         node->failure = status;
         snprintf(node->failure_text.text, sizeof node->failure_text.text,
-                 "the checkpoint of group %u in %s: %s", (unsigned)member->group.value,
-                 node->settings.directory, status_text(status));
+                 "the checkpoint of group %u in %s: %s; check the disk and the limits on memory, "
+                 "and restart the node with the same directory",
+                 (unsigned)member->group.value, node->settings.directory, status_text(status));
     }
 }
 
@@ -223,7 +249,7 @@ void node_checkpoint_on_scrubbed(struct node *node, struct node_member *member, 
 
 void node_checkpoint_on_shrunk(struct node *node, struct node_member *member, enum status result)
 {
-    if (result != STATUS_OK && result != STATUS_NO_SPACE && result != STATUS_FULL) {
+    if (result != STATUS_OK && setback_of(result) == NULL) {
         node_checkpoint_fail(node, member, result);
     }
 }
@@ -246,9 +272,8 @@ void node_checkpoint_moved(struct node *node, struct node_member *member,
 void node_checkpoint_on_written(struct node *node, struct node_member *member, enum status result)
 {
     struct node_cut *cut = &member->cut;
-    const bool no_room = result == STATUS_NO_SPACE || result == STATUS_FULL;
     const bool written = result == STATUS_OK;
-    if (!written && !no_room) {
+    if (!written && setback_of(result) == NULL) {
         node_checkpoint_fail(node, member, result);
         return;
     }
@@ -273,7 +298,8 @@ void node_checkpoint_on_written(struct node *node, struct node_member *member, e
         node_writer_start(node, member, NODE_JOB_SWEEP);
         return;
     }
-    cut->not_before = kv_instant_add(node->now, CHECKPOINT_RETRY_US);
+    const uint64_t took_us = node->now.us - cut->at.us; /* long, if a copy has failed */
+    cut->not_before = kv_instant_add(node->now, CHECKPOINT_RETRY_US + took_us);
     cut->wanted = true;
     cut->shrinks = result == STATUS_NO_SPACE; /* what the failed one has written is of no use */
     char why[NODE_CHECKPOINT_WHY_BYTES];

@@ -58,13 +58,6 @@ static bool is_worthwhile(const struct node *node, const struct node_member *mem
     return quiet || compact->free_bytes > compact->file_bytes - compact->file_bytes / 8;
 }
 
-/* A small copy may use a part of the reserve: it is what ends a shortage. */
-static bool has_room(const struct node *node, uint64_t bytes)
-{
-    return bytes <= node->space.free_bytes / 4 ||
-           bytes + node->settings.reserve_bytes <= node->space.free_bytes;
-}
-
 /* What was deleted before the operator asked has to be in the checkpoint. */
 static bool awaits_checkpoint(const struct node_member *member)
 {
@@ -79,7 +72,8 @@ void node_compact_begin_due(struct node *node, struct node_member *member)
         return;
     }
     compact->began = node->now;
-    if (has_room(node, compact->file_bytes - compact->free_bytes)) {
+    if (compact->file_bytes - compact->free_bytes <=
+        node_space_for_copy(&node->space, node->settings.reserve_bytes)) {
         node_writer_start(node, member, NODE_JOB_PACK);
     } else {
         node_compact_on_done(node, member, STATUS_NO_SPACE);

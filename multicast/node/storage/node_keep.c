@@ -58,7 +58,7 @@ static void send_report(struct node *node, struct node_member *member)
     const kv_index commit = raft_commit(raft);
     const kv_index index = raft_durable(raft).value < commit.value ? raft_durable(raft) : commit;
     const bool is_news = index.value != keep->told.value;
-    if (index.value == 0 || member->doubt.doubted ||
+    if (index.value == 0 || node_is_suspended(&member->doubt) ||
         (!is_news && !kv_instant_reached(keep->tell_at, node->now))) {
         return;
     }
@@ -145,7 +145,8 @@ static uint64_t first_for_checkpoints(const struct node *node)
     return first;
 }
 
-/* The record that made a replica blank must stay. */
+/* The record that made a replica blank must stay, and so must all those of one that lacks its
+ * checkpoint (SU3). */
 static bool may_prune(const struct node *node)
 {
     for (uint32_t i = 0; i < node->member_count; i++) {

@@ -3,7 +3,7 @@
  *
  * 1. The log is read once; what it says of each member is put together (node_staging.h).
  * 2. Each member goes on from its last checkpoint and the entries behind it.
- * 3. One whose checkpoint is damaged, or does not fit the log, is not guessed at: what it has is set aside, and it begins anew. */
+ * 3. One whose checkpoint is missing, damaged, or does not fit the log, is suspended (node_doubt.h), and its files stay as they are. */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -110,6 +110,13 @@ static enum status stage_discard(struct node_member *member, struct node_staging
 static enum status stage_record(struct node *node, struct node_staging *staging,
                                 const struct log_record *record, struct node_error *error)
 {
+    /* Without the file DIRECTORY, only the log tells which replicas this node has. One that was
+     * added again instead would remove its checkpoint. */
+    if (node->directory.unsaved && node_member_of(node, record->group) == NULL &&
+        record->group.value < node->config->group_count) {
+        node->directory.hosted.bits |= kv_group_set_of(record->group).bits;
+        add_member(node, record->group);
+    }
     struct node_member *member = node_member_of(node, record->group);
     if (member == NULL && node->directory.copy.wanted.version > 0) {
         return STATUS_OK; /* of a member that has gone */
@@ -140,8 +147,8 @@ static enum status stage_record(struct node *node, struct node_staging *staging,
     if (status != STATUS_OK) {
         snprintf(error->text, sizeof error->text,
                  "a log record of group %u does not follow the previous one (%s); this replica "
-                 "cannot be trusted; start the node with an empty data directory to rebuild it "
-                 "from its peers",
+                 "cannot be trusted; if the other nodes are serving, start this one with an empty "
+                 "data directory to rebuild it from them",
                  (unsigned)record->group.value, status_text(status));
     }
     return status;
@@ -171,14 +178,10 @@ static enum status stage_log(struct node *node, struct node_staging *staging,
 /* ".incoming" with its final NUL, or what an application appends. */
 #define NODE_PATH_ENDING_MAX 16
 
-/* The application's part: what is in DIR/state/GROUP, and the mark of its last checkpoint. */
-static enum status open_state(struct node *node, struct node_member *member, struct kv_buffer *mark,
+static enum status name_paths(const struct node *node, struct node_member *member,
                               struct node_error *error)
 {
     char path[NODE_PATH_BYTES];
-    if (member->application.checkpoint_ops == NULL) {
-        return STATUS_OK;
-    }
     const int size = snprintf(path, sizeof path, "%s/state/%u", node->settings.directory,
                               (unsigned)member->group.value);
     if (size < 0 || (size_t)size + NODE_PATH_ENDING_MAX >= sizeof path) {
@@ -192,10 +195,20 @@ static enum status open_state(struct node *node, struct node_member *member, str
     memcpy(member->incoming_path + size, ".incoming", sizeof ".incoming");
     memcpy(member->backup_path, path, (size_t)size);
     memcpy(member->backup_path + size, ".backup", sizeof ".backup");
+    return STATUS_OK;
+}
+
+/* The application's part: what is in DIR/state/GROUP, and the mark of its last checkpoint. */
+static enum status open_state(struct node_member *member, struct kv_buffer *mark,
+                              struct node_error *error)
+{
+    if (member->application.checkpoint_ops == NULL) {
+        return STATUS_OK;
+    }
     node_transfer_forget(member);
     node_backup_forget(member);
-    return member->application.checkpoint_ops->open(member->application.checkpoints, path, mark,
-                                                    error);
+    return member->application.checkpoint_ops->open(member->application.checkpoints,
+                                                    member->state_path, mark, error);
 }
 
 /* Before anything else is written. */
@@ -228,44 +241,59 @@ static enum status say_installed(struct node *node, const struct node_member *me
     return append_now(node, &record, error);
 }
 
-/* From its last checkpoint, and the entries of the log behind it. */
+/* Its cores have been restored from the checkpoint at `point`, or from none if that is NULL. */
+static enum status resume(struct node *node, struct node_member *member,
+                          const struct node_staging *staging,
+                          const struct raft_snapshot_point *point, struct node_error *error)
+{
+    const bool known = point != NULL;
+    member->cut.last = known ? point->index : (kv_index){0};
+    member->held_bytes = node_staging_bytes(staging, member->cut.last);
+    member->cut.log_bytes = member->held_bytes;
+    member->executed = member->cut.last;
+    member->position = order_delivered(member->order);
+    node->entry_bytes += member->held_bytes;
+    if (known && node_staging_is_overtaken(staging, point)) {
+        node_kept_reset(&member->keep.entries, point->index, point->term);
+        return say_installed(node, member, point, error);
+    }
+    if (staging->count == 0) {
+        node_kept_reset(&member->keep.entries, member->cut.last,
+                        known ? point->term : (kv_term){0});
+    } else if (known) {
+        node_kept_anchor(&member->keep.entries, point->index, point->term);
+        member->keep.recovered = point->index;
+    }
+    return STATUS_OK;
+}
+
+/* From its last checkpoint, and the entries of the log after it. CORRUPT: *ret_cause says why not. */
 static enum status restore_member(struct node *node, struct node_member *member,
-                                  const struct node_staging *staging, struct node_error *error)
+                                  const struct node_staging *staging,
+                                  enum node_suspension *ret_cause, struct node_error *error)
 {
     struct kv_buffer mark = {0};
     struct raft_snapshot_point point;
     kv_slice order = {NULL, 0};
-    enum status status = open_state(node, member, &mark, error);
+    enum status status = open_state(member, &mark, error);
+    *ret_cause = NODE_SUSPENDED_DAMAGED;
+    if (status != STATUS_OK) {
+        kv_buffer_close(&mark);
+        return status;
+    }
+    const bool known = mark.size > 0;
+    const bool readable = !known || node_mark_decode(kv_buffer_slice(&mark), &point, &order);
+    status = readable ? node_staging_restore(staging, known ? &point : NULL, order, member->order)
+                      : STATUS_VERSION; /* its checksum holds, so it is not damaged */
+    *ret_cause = known ? NODE_SUSPENDED_UNFIT : NODE_SUSPENDED_MISSING;
     if (status == STATUS_OK) {
-        const bool known = mark.size > 0;
-        const bool sound = !known || node_mark_decode(kv_buffer_slice(&mark), &point, &order);
-        status = sound ? node_staging_restore(staging, known ? &point : NULL, order, member->order)
-                       : STATUS_CORRUPT;
-        if (status != STATUS_OK) {
-            snprintf(error->text, sizeof error->text,
-                     "the checkpoint of group %u does not match the log (%s); this replica "
-                     "cannot be trusted; start the node with an empty data directory to "
-                     "rebuild it from its peers",
-                     (unsigned)member->group.value, status_text(status));
-            kv_buffer_close(&mark);
-            return status;
-        }
-        member->cut.last = known ? point.index : (kv_index){0};
-        member->held_bytes = node_staging_bytes(staging, member->cut.last);
-        member->cut.log_bytes = member->held_bytes;
-        member->executed = member->cut.last;
-        member->position = order_delivered(member->order);
-        node->entry_bytes += member->held_bytes;
-        if (known && node_staging_is_overtaken(staging, &point)) {
-            node_kept_reset(&member->keep.entries, point.index, point.term);
-            status = say_installed(node, member, &point, error);
-        } else if (staging->count == 0) {
-            node_kept_reset(&member->keep.entries, member->cut.last,
-                            known ? point.term : (kv_term){0});
-        } else if (known) {
-            node_kept_anchor(&member->keep.entries, point.index, point.term);
-            member->keep.recovered = point.index;
-        }
+        status = resume(node, member, staging, known ? &point : NULL, error);
+    } else {
+        snprintf(error->text, sizeof error->text,
+                 "the checkpoint of group %u in %.300s does not match the log (%s); nothing was "
+                 "changed; put the right files back, or use 'kvctl salvage' or a backup",
+                 (unsigned)member->group.value, member->state_path,
+                 status == STATUS_CORRUPT && !known ? "it is missing" : status_text(status));
     }
     kv_buffer_close(&mark);
     return status;
@@ -286,38 +314,44 @@ enum status node_void_records(struct node *node, struct node_member *member,
     return append_now(node, &record, error);
 }
 
-/* Nothing that this member has on disk can be trusted, and so nobody knows what it has promised. It begins anew as a member with an
- * empty disk (docs/decisions/0009-roll-call.md): its peers have what it needs, and it does not vote before it has. */
-static enum status discard(struct node *node, struct node_member *member, struct node_error *error)
+/* The member cannot go on from its files. Its peers may have the same trouble, so the files stay as
+ * they are. Meanwhile it is blank, and has no checkpoints. */
+static void suspend(struct node *node, struct node_member *member, enum node_suspension cause)
 {
-    node_complain(node, NODE_ERROR, "group %u: ALARM: %s", (unsigned)member->group.value,
-                  error->text);
-    enum status status = node_void_records(node, member, error);
-    if (status != STATUS_OK) {
-        return status;
-    }
+    member->lost = true;
     order_destroy(&member->order);
     member->application.ops->destroy(member->application.state);
     node_retention_close(&member->retention);
     node_kept_close(&member->keep.entries);
-    status = node_set_aside(node, member);
     make_member(node, member);
-    struct kv_buffer mark = {0};
-    if (status == STATUS_OK) {
-        status = open_state(node, member, &mark, error);
-    }
-    kv_buffer_close(&mark);
-    node_complain(node, NODE_WARN, "group %u: rebuilding this replica from its peers",
-                  (unsigned)member->group.value);
-    return status;
+    member->application.checkpoint_ops = NULL;
+    KV_ASSERT(raft_is_blank(order_raft(member->order))); /* SU3, by may_prune */
+    node_complain(node, NODE_ERROR, "group %u: ALARM: the checkpoint in %s %s",
+                  (unsigned)member->group.value, member->state_path, node_suspensions[cause].text);
+    node_suspend(node, member, cause);
 }
 
-/* A group of one has nobody to begin anew from. */
-static bool can_discard(const struct node *node, const struct node_member *member,
-                        enum status status)
+static enum status recover_member(struct node *node, struct node_member *member,
+                                  const struct node_staging *staging, struct node_error *error)
 {
-    return status == STATUS_CORRUPT && member->application.checkpoint_ops != NULL &&
-           node->config->groups[member->group.value].count > 1;
+    enum node_suspension cause = NODE_TRUSTED;
+    enum status status = name_paths(node, member, error);
+    if (status != STATUS_OK) {
+        return status;
+    }
+    const bool existed = access(member->state_path, F_OK) == 0 || errno != ENOENT;
+    status = restore_member(node, member, staging, &cause, error);
+    if (status != STATUS_CORRUPT || member->application.checkpoint_ops == NULL) {
+        return status;
+    }
+    if (cause == NODE_SUSPENDED_MISSING && !existed) {
+        file_remove_tree(member->state_path); /* it would be in the way of the real one */
+    }
+    if (node->config->groups[member->group.value].count <= 1) {
+        return status; /* there is nobody to rebuild it from */
+    }
+    suspend(node, member, cause);
+    return STATUS_OK;
 }
 
 static enum status make_state_directory(const struct node *node, struct node_error *error)
@@ -358,7 +392,8 @@ enum status node_member_begin(struct node *node, kv_group_id group, struct node_
     enum status status = born ? node_void_records(node, member, error) : STATUS_OK;
     make_member(node, member);
     member->cut.at = member->cut.scrub_at = node->now;
-    status = status == STATUS_OK ? open_state(node, member, &mark, error) : status;
+    status = status == STATUS_OK ? name_paths(node, member, error) : status;
+    status = status == STATUS_OK ? open_state(member, &mark, error) : status;
     kv_buffer_close(&mark);
     return status;
 }
@@ -366,7 +401,7 @@ enum status node_member_begin(struct node *node, kv_group_id group, struct node_
 enum status node_recover(struct node *node, struct node_error *error)
 {
     add_members(node);
-    struct node_staging *staging = kv_alloc_zero(node->member_count + 1, sizeof *staging);
+    struct node_staging *staging = kv_alloc_zero(KV_GROUPS_MAX, sizeof *staging);
     enum status status = make_state_directory(node, error);
     if (status == STATUS_OK) {
         status = stage_log(node, staging, error);
@@ -376,10 +411,7 @@ enum status node_recover(struct node *node, struct node_error *error)
         struct node_member *member = &node->members[i];
         make_member(node, member);
         if (status == STATUS_OK) {
-            status = restore_member(node, member, &staging[i], error);
-            if (can_discard(node, member, status)) {
-                status = discard(node, member, error);
-            }
+            status = recover_member(node, member, &staging[i], error);
         }
         node_staging_close(&staging[i]);
     }

@@ -23,6 +23,15 @@ bool node_space_takes_frees(const struct node_space *space, uint64_t reserve_byt
     return space->free_bytes >= reserve_bytes / SPACE_FREES_PART;
 }
 
+/* A small copy may use a part of the reserve: it is what ends a shortage. */
+uint64_t node_space_for_copy(const struct node_space *space, uint64_t reserve_bytes)
+{
+    const uint64_t above =
+        space->free_bytes > reserve_bytes ? space->free_bytes - reserve_bytes : 0;
+    const uint64_t quarter = space->free_bytes / 4;
+    return above > quarter ? above : quarter;
+}
+
 bool node_space_set(struct node_space *space, uint64_t free_bytes, uint64_t reserve_bytes)
 {
     const bool was_low = space->is_low;

@@ -32,6 +32,9 @@ bool node_space_set(struct node_space *space, uint64_t free_bytes, uint64_t rese
 /* Whether a low disk still takes what makes room: a part of the reserve is for that. */
 bool node_space_takes_frees(const struct node_space *space, uint64_t reserve_bytes);
 
+/* Bytes that a copy of a checkpoint may take. */
+uint64_t node_space_for_copy(const struct node_space *space, uint64_t reserve_bytes);
+
 /* Bytes from which a low disk is low no more. */
 uint64_t node_space_enough(uint64_t reserve_bytes);
 

@@ -113,7 +113,11 @@ static enum status restore_point(const struct raft_snapshot_point *point, kv_sli
 {
     const struct raft_persist record = {.kind = RAFT_PERSIST_SNAPSHOT, .point = *point};
     const enum status status = order_restore(order, &record);
-    return status == STATUS_OK ? order_load(order, state) : status;
+    if (status != STATUS_OK) {
+        return status;
+    }
+    /* Its checksum holds, so a state that cannot be parsed is not damaged. */
+    return order_load(order, state) == STATUS_OK ? STATUS_OK : STATUS_VERSION;
 }
 
 /* The log holds the entry at the point as the point has it, or nothing that could contradict. */

@@ -36,8 +36,8 @@ KV_MUST_CHECK enum status node_staging_add_from(struct node_staging *staging,
                                                 uint64_t last_segment);
 
 /* Restore an order that has seen nothing, not even if there is nothing (the member is blank then): from the checkpoint at `point` with the state that order_save gave there, or, if
- * point is NULL, from the beginning; then the entries behind it. CORRUPT: there are entries missing in between, or the
- * state is damaged. */
+ * point is NULL, from the beginning; then the entries behind it. CORRUPT: there are entries missing in between.
+ * VERSION: the state cannot be parsed. */
 KV_MUST_CHECK enum status node_staging_restore(const struct node_staging *staging,
                                                const struct raft_snapshot_point *point,
                                                kv_slice state, struct order *order);

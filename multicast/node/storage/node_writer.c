@@ -229,6 +229,11 @@ void node_writer_start(struct node *node, struct node_member *member, enum node_
     if ((job == NODE_JOB_WRITE || job == NODE_JOB_PREPARE) && !node_sync_now(node)) { /* SY2 */
         return;
     }
+    if (member != NULL) {
+        member->application.checkpoint_ops->permit(
+            member->application.checkpoints, node->level.in_force.number,
+            node_space_for_copy(&node->space, node->settings.reserve_bytes));
+    }
     pthread_mutex_lock(&writer->mutex);
     KV_ASSERT(writer->state == WRITER_FREE);
     writer->job = job;

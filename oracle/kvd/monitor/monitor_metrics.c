@@ -270,16 +270,37 @@ static void write_links(const struct node_facts *facts, FILE *out)
 #undef X
 }
 
+/* What is left of a text is quoted in JSON as in a label. */
+static void write_label(const char *text, FILE *out)
+{
+    json_t *tamed = survey_text(text, strlen(text));
+    json_dumpf(tamed, out, JSON_ENCODE_ANY);
+    json_decref(tamed);
+}
+
+static void write_suspensions(const struct node_facts *facts, FILE *out)
+{
+    write_head(out, "kv_group_suspended", "gauge",
+               "1 if this replica is suspended and no leader rebuilds it.");
+    for (uint32_t i = 0; i < facts->member_count; i++) {
+        const struct node_member_facts *member = &facts->members[i];
+        if (member->suspension != NULL) {
+            fprintf(out, "kv_group_suspended{group=\"%u\",cause=\"%s\",directory=",
+                    (unsigned)member->status.group.value, member->suspension);
+            write_label(facts->directory, out);
+            fputs("} 1\n", out);
+        }
+    }
+}
+
 static void write_facts(const struct monitor *monitor, const struct node_facts *facts, FILE *out)
 {
-    /* What is left of a text is quoted in JSON as in a label. */
-    json_t *cluster = survey_text(monitor->settings.cluster, strlen(monitor->settings.cluster));
     write_head(out, "kv_node_info", "gauge", "The node's identity, as labels.");
     fprintf(out, "kv_node_info{node=\"%u\",version=\"%s\",cluster=", (unsigned)facts->node.value,
             monitor->settings.version);
-    json_dumpf(cluster, out, JSON_ENCODE_ANY);
-    json_decref(cluster);
+    write_label(monitor->settings.cluster, out);
     fputs("} 1\n", out);
+    write_suspensions(facts, out);
     write_problems(facts, out);
     write_catch_up(facts, out);
     write_links(facts, out);

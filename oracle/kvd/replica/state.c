@@ -27,6 +27,8 @@ struct state {
     char directory[STATE_PATH_BYTES];
     struct store_lmdb *lmdb;
     struct store_lmdb_view *view; /* that the stores stand on; NULL: none yet */
+    bool pads;                    /* new files get format 2 */
+    uint64_t copy_bytes_max;
 
     /* While a checkpoint is under way. */
     struct store_layer layers[MACHINE_STORES_MAX];
@@ -36,7 +38,7 @@ struct state {
     /* What the last thaw left, for the sweep. */
     struct kv_map *old_layers[MACHINE_STORES_MAX];
     struct store_lmdb_view *old_view;
-    struct store_lmdb *old_lmdb; /* if a packed copy has replaced it */
+    struct store_lmdb *old_lmdb; /* if a copy has replaced it */
 };
 
 struct state *state_new(const struct state_settings *settings, struct engine *engine,
@@ -46,8 +48,15 @@ struct state *state_new(const struct state_settings *settings, struct engine *en
     state->settings = *settings;
     state->engine = engine;
     state->machine = machine;
+    state->copy_bytes_max = UINT64_MAX;
     state->count = machine.ops->stores(machine.state, state->stores);
     return state;
+}
+
+void state_permit(struct state *state, uint16_t level, uint64_t copy_bytes_max)
+{
+    state->pads = state->pads || level >= WIRE_LEVEL_PADDED;
+    state->copy_bytes_max = copy_bytes_max;
 }
 
 void state_close(struct state **state_ref)
@@ -93,21 +102,26 @@ static void remove_environment(const char *path)
     (void)rmdir(path);
 }
 
-/* What an interrupted swap has left: the new one, or the old one. */
-static void settle_directories(const struct state *state)
+/* What an interrupted swap has left: the new one, or the old one. Nothing is removed before one of
+ * them durably has the name. */
+static enum status settle_directories(const struct state *state)
 {
     char next[STATE_PATH_BYTES], old[STATE_PATH_BYTES];
+    enum status status = STATUS_OK;
     path_of(state, ".next", next);
     path_of(state, ".old", old);
     if (!exists(state->directory) && exists(old)) {
-        (void)file_rename(NULL, exists(next) ? next : old, state->directory, NULL);
+        status = file_rename(NULL, exists(next) ? next : old, state->directory, NULL);
     }
     /* A killed process may have left its renames in the cache alone. */
-    if (exists(old) && file_sync_name(NULL, state->directory, NULL) != STATUS_OK) {
-        return;
+    if (status == STATUS_OK && exists(old)) {
+        status = file_sync_name(NULL, state->directory, NULL);
     }
-    remove_environment(next);
-    remove_environment(old);
+    if (status == STATUS_OK) {
+        remove_environment(next);
+        remove_environment(old);
+    }
+    return status;
 }
 
 /* ---- Opening ---- */
@@ -176,10 +190,15 @@ enum status state_open(struct state *state, const char *directory, struct kv_buf
                        struct node_error *error)
 {
     (void)snprintf(state->directory, sizeof state->directory - 16, "%s", directory);
-    settle_directories(state);
-    enum status status = open_environment(state, directory, &state->lmdb);
+    enum status status = settle_directories(state);
+    if (status == STATUS_OK) {
+        status = open_environment(state, directory, &state->lmdb);
+    }
     if (status == STATUS_OK) {
         status = store_lmdb_view_new(state->lmdb, &state->view);
+    }
+    if (status == STATUS_OK && store_lmdb_view_is_padded(state->view)) {
+        state->pads = true; /* so the cluster has reached that level */
     }
     if (status == STATUS_OK && store_lmdb_view_generation(state->view) > 0) {
         status = load(state, ret_mark);
@@ -271,26 +290,52 @@ static bool is_written(const struct state *state)
     return same;
 }
 
-enum status state_write(struct state *state)
+static enum status begin_write(const struct state *state, struct store_lmdb *lmdb,
+                               struct store_lmdb_write **ret)
+{
+    const enum status status = store_lmdb_write_new(lmdb, ret);
+    if (status == STATUS_OK && state->pads) {
+        store_lmdb_write_pad(*ret);
+    }
+    return status;
+}
+
+static void write_blobs(const struct state *state, struct store_lmdb_write *write)
+{
+    store_lmdb_write_blob(write, BLOB_ENGINE, kv_buffer_slice(&state->head));
+    store_lmdb_write_blob(write, BLOB_MARK, kv_buffer_slice(&state->mark));
+}
+
+static enum status write_in_place(const struct state *state, uint64_t *ret_generation)
 {
     struct store_lmdb_write *write = NULL;
-    uint64_t generation = 0;
-    enum status status = store_lmdb_write_new(state->lmdb, &write);
+    const enum status status = begin_write(state, state->lmdb, &write);
     if (status != STATUS_OK) {
         return status;
     }
     for (uint32_t i = 0; i < state->count; i++) {
         store_lmdb_write_layer(write, i, &state->layers[i]);
     }
-    store_lmdb_write_blob(write, BLOB_ENGINE, kv_buffer_slice(&state->head));
-    store_lmdb_write_blob(write, BLOB_MARK, kv_buffer_slice(&state->mark));
-    status = store_lmdb_write_commit(&write, &generation);
+    write_blobs(state, write);
+    return store_lmdb_write_commit(&write, ret_generation);
+}
+
+static enum status write_to_copy(struct state *state);
+
+enum status state_write(struct state *state)
+{
+    uint64_t generation = 1; /* of a new file */
+    enum status status = write_in_place(state, &generation);
+    if (status == STATUS_UNAVAILABLE) {
+        status = write_to_copy(state);
+    }
     if (status != STATUS_OK) {
         return status;
     }
     status = store_lmdb_view_new(state->lmdb, &state->written);
     if (status != STATUS_OK) {
-        return status;
+        /* [Z7] The layers are committed, and would not fit the file a second time. */
+        return status == STATUS_CORRUPT ? status : STATUS_IO;
     }
     const bool good = store_lmdb_view_generation(state->written) == generation && is_written(state);
     return good ? STATUS_OK : STATUS_CORRUPT;
@@ -406,23 +451,36 @@ enum status state_dump(struct state *state, const char *path, uint64_t *ret_byte
     return status;
 }
 
-static enum status copy(const struct state *state, struct store_lmdb_write *write)
+/* The last checkpoint, into which the frozen layers are merged unless they are NULL. */
+static enum status copy(const struct state *state, const struct store_layer *layers,
+                        struct store_lmdb_write *write)
 {
     struct store_lmdb_view *view = NULL;
-    enum status status = store_lmdb_view_new(state->lmdb, &view);
-    if (status == STATUS_OK &&
-        store_lmdb_view_generation(view) != store_lmdb_view_generation(state->view)) {
-        status = STATUS_FULL; /* a checkpoint that ran out of room at its very end comes first */
+    const enum status status = store_lmdb_view_new(state->lmdb, &view);
+    if (status != STATUS_OK) {
+        return status;
     }
-    if (status == STATUS_OK) {
+    if (layers == NULL) {
         store_lmdb_write_copy(write, view);
+    } else {
+        for (uint32_t i = 0; i < state->count; i++) {
+            store_lmdb_write_merge(write, view, i, &layers[i]);
+        }
+        write_blobs(state, write);
     }
     store_lmdb_view_destroy(&view);
-    return status;
+    return STATUS_OK;
 }
 
-/* Make DIRECTORY.next of an image, or without one as a copy of the last checkpoint. */
-static enum status make_next(struct state *state, const struct state_image_source *source)
+/* That a new file is damaged says nothing about what it was made of. */
+static enum status of_new_file(enum status status)
+{
+    return status == STATUS_CORRUPT ? STATUS_UNAVAILABLE : status;
+}
+
+/* Make DIRECTORY.next of an image, or without one as a copy. CORRUPT: the original is damaged. */
+static enum status make_next(const struct state *state, const struct state_image_source *source,
+                             const struct store_layer *layers)
 {
     const struct state_image_form form = form_of(state);
     char next[STATE_PATH_BYTES];
@@ -431,18 +489,19 @@ static enum status make_next(struct state *state, const struct state_image_sourc
     uint64_t generation;
     path_of(state, ".next", next);
     remove_environment(next);
-    enum status status = open_environment(state, next, &lmdb);
+    enum status status = of_new_file(open_environment(state, next, &lmdb));
     if (status == STATUS_OK) {
-        status = store_lmdb_write_new(lmdb, &write);
+        status = of_new_file(begin_write(state, lmdb, &write));
     }
     if (status == STATUS_OK) {
-        status = source != NULL ? state_image_load(&form, source, write) : copy(state, write);
+        status =
+            source != NULL ? state_image_load(&form, source, write) : copy(state, layers, write);
     }
     if (status == STATUS_OK) {
         status = store_lmdb_write_commit(&write, &generation);
     }
     if (status == STATUS_OK && source == NULL) {
-        status = read_back(lmdb);
+        status = of_new_file(read_back(lmdb));
     }
     if (status == STATUS_OK) {
         status = file_sync_directory(NULL, next, NULL);
@@ -457,7 +516,7 @@ static enum status make_next(struct state *state, const struct state_image_sourc
 
 enum status state_prepare(struct state *state, const struct state_image_source *source)
 {
-    return make_next(state, source);
+    return make_next(state, source, /* layers */ NULL);
 }
 
 /* The prepared environment takes the place of the own one, durably. */
@@ -511,7 +570,7 @@ enum status state_adopt(struct state *state, struct kv_buffer *ret_mark)
     return status;
 }
 
-/* ---- Compaction ---- */
+/* ---- Copies ---- */
 
 /* Even a rename can find the disk full. Returns whether all is as it was before the copy. */
 static bool undo_swap(const struct state *state)
@@ -529,13 +588,12 @@ static bool undo_swap(const struct state *state)
     return true;
 }
 
-enum status state_pack(struct state *state)
+/* Replace the file by a copy, into which `layers` are merged unless they are NULL. After NO_SPACE,
+ * FULL and UNAVAILABLE nothing has changed. */
+static enum status replace_by_copy(struct state *state, const struct store_layer *layers)
 {
-    struct store_lmdb *packed = NULL;
-    if (state->view == NULL) {
-        return STATUS_OK; /* nothing has been written yet */
-    }
-    enum status status = make_next(state, NULL);
+    struct store_lmdb *lmdb = NULL;
+    enum status status = make_next(state, /* source */ NULL, layers);
     if (status != STATUS_OK) {
         return status == STATUS_IO ? STATUS_UNAVAILABLE : status; /* the checkpoint is untouched */
     }
@@ -543,13 +601,37 @@ enum status state_pack(struct state *state)
     if (status == STATUS_NO_SPACE && undo_swap(state)) {
         return status;
     }
-    status = status != STATUS_OK ? status : open_environment(state, state->directory, &packed);
-    if (status == STATUS_OK) {
-        state->old_lmdb = state->lmdb; /* the stores still read its unlinked file */
-        state->lmdb = packed;
-        status = store_lmdb_view_new(packed, &state->written);
+    if (status != STATUS_OK || open_environment(state, state->directory, &lmdb) != STATUS_OK) {
+        return STATUS_IO; /* a restart settles the directories */
     }
-    return status == STATUS_OK ? STATUS_OK : STATUS_IO; /* a restart settles the directories */
+    KV_ASSERT(state->old_lmdb == NULL); /* the sweep took it */
+    state->old_lmdb = state->lmdb;      /* the stores still read its unlinked file */
+    state->lmdb = lmdb;
+    return STATUS_OK;
+}
+
+/* LMDB has refused the layers. The copy reads all rows, so it also tells whether damage was why. */
+static enum status write_to_copy(struct state *state)
+{
+    uint64_t file_bytes, free_bytes;
+    state_sizes(state, &file_bytes, &free_bytes);
+    uint64_t bytes = file_bytes - free_bytes;
+    for (uint32_t i = 0; i < state->count; i++) {
+        bytes += kv_map_bytes(state->layers[i].rows);
+    }
+    return bytes > state->copy_bytes_max ? STATUS_TOO_LARGE : replace_by_copy(state, state->layers);
+}
+
+enum status state_pack(struct state *state)
+{
+    if (state->view == NULL) {
+        return STATUS_OK; /* nothing has been written yet */
+    }
+    const enum status status = replace_by_copy(state, /* layers */ NULL);
+    if (status != STATUS_OK) {
+        return status;
+    }
+    return store_lmdb_view_new(state->lmdb, &state->written) == STATUS_OK ? STATUS_OK : STATUS_IO;
 }
 
 void state_use_packed(struct state *state)
@@ -574,11 +656,12 @@ static enum status prepare_rest_of_file(struct state *state, const char *path, u
 {
     const struct state_image_source source = {
         .path = path, .offset = offset, .bytes = STATE_IMAGE_TO_THE_END, .digest = digest};
-    return make_next(state, &source);
+    return state_prepare(state, &source);
 }
 
 const struct node_checkpoint_ops state_ops = {
     .open = state_open,
+    .permit = state_permit,
     .freeze = state_freeze,
     .write = state_write,
     .thaw = state_thaw,

@@ -220,6 +220,12 @@ void check_nodes_on_send(const struct host *host, kv_slice frame)
     while (reader.to.value != 0 && wire_frame_next(&reader, &message) == STATUS_OK) {
         const struct wire_vote_reply *vote = &message.as.vote_reply;
         const struct wire_append_reply *reply = &message.as.append_reply;
+        const struct node_member *member = node_member_of(host->open, message.group);
+        if (message.kind == WIRE_MESSAGE_ROLL_CALL && member != NULL &&
+            node_is_suspended(&member->doubt)) {
+            os_fail("suspended", "node %u asks to rejoin a group in which it is suspended (SU1)",
+                    (unsigned)host->node);
+        }
         if (message.kind == WIRE_MESSAGE_VOTE_REPLY && vote->granted && !vote->pre) {
             check_promise(host, message.group, vote->term, (kv_index){0});
         } else if (message.kind == WIRE_MESSAGE_APPEND_REPLY && reply->success) {

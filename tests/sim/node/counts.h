@@ -22,6 +22,9 @@ enum count_scope {
     X(OUTAGES, CLUSTER, "outages of a whole group")                                                \
     X(ISOLATION_PROBES, CLUSTER, "commands sent while another partition was stopped")              \
     X(MINORITY_READS, CLUSTER, "stale reads that a minority has answered")                         \
+    X(REFUSED_WRITES, BOTH, "checkpoints that LMDB has refused")                                   \
+    X(SHORT_OF_MEMORY, CLUSTER, "checkpoints that had no memory to read back")                     \
+    X(SUSPENDED_TURNS, CLUSTER, "iterations of a node with a suspended replica")                   \
     X(SERIAL, CLUSTER, "operations in histories that were found strictly serializable")            \
     X(LEASED, BOTH, "keys bound to lease sessions")                                                \
     X(LEASE_EXPIRED, CLUSTER, "reads of a key whose lease had expired")                            \

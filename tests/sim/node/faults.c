@@ -194,6 +194,22 @@ static void set_clock(struct host *host)
     host->machine->wall_base_us += os_one_in(2) ? by_us : -by_us;
 }
 
+static void refuse_writes(struct host *unused)
+{
+    (void)unused;
+    world.lmdb_refuses++;
+    endure(false);
+    world.lmdb_refuses--;
+}
+
+static void lack_memory(struct host *unused)
+{
+    (void)unused;
+    world.memory_is_short++;
+    endure(false);
+    world.memory_is_short--;
+}
+
 static void stop_group(struct host *unused)
 {
     (void)unused;
@@ -230,6 +246,8 @@ static const struct fault {
     {"full disk", fill_disk},
     {"failed sync", fail_sync},
     {"clock jump", set_clock},
+    {"refusal by LMDB everywhere", refuse_writes},
+    {"shortage of memory everywhere", lack_memory},
     {"outage of a group", stop_group},
     {"distant group", move_group_away},
     {"broken link", break_link},

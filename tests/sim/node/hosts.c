@@ -66,6 +66,13 @@ OS_WRAP(node_close, void, (struct node * *node), (node))
 OS_WRAP(node_turn, bool, (struct node * node), (node))
 {
     os_sleep(os_between(1, TURN_US_MAX));
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        if (node_is_suspended(&node->members[i].doubt)) {
+            os_count(COUNT_SUSPENDED_TURNS);
+        } else {
+            hosts_own()->resumed.bits |= kv_group_set_of(node->members[i].group).bits;
+        }
+    }
     const bool busy = __real_node_turn(node);
     if (node->failure == STATUS_OK) {
         check_nodes_turned(hosts_own());
@@ -222,7 +229,8 @@ static void on_line(struct os_process *process, const char *line)
          strstr(line, status_text(STATUS_CORRUPT)) != NULL && !may_be_torn)) {
         os_fail("transfer", "%s: %s", process->name, line);
     }
-    if (strstr(line, "ALARM") != NULL && !world.mistaken && !host->suspect) {
+    if (strstr(line, "ALARM") != NULL && !world.mistaken && !host->suspect &&
+        !(world.lacks_checkpoints && strstr(line, "ALARM: the checkpoint in") != NULL)) {
         os_fail("alarm", "%s: %s", process->name, line);
     }
 }
@@ -240,7 +248,7 @@ static bool has_reason_to_exit(const struct host *host, const struct os_process 
     case EXIT_BAD_CONFIG:  /* or a node that has not heard of it yet */
         return host->join.of[0] != '\0';
     case EXIT_BAD_DATA:
-        return world.mistaken || host->suspect;
+        return world.mistaken || host->suspect || world.lacks_checkpoints;
     default:
         return false;
     }

@@ -407,6 +407,7 @@ static const struct task {
     {"restarts all nodes", restart_all, 1},
     {"administers", administer, 2},
     {"manages a user", manage_user, 3},
+    {"loses all checkpoints for a while", operator_lose_checkpoints, 4},
     {"replaces a disk", operator_replace_disk, 4},
     {"replaces a node", operator_replace_node, 2},
     {"replaces all nodes", operator_replace_all, 1},

@@ -65,6 +65,10 @@ bool operator_stop_partition(void);
 
 bool operator_cut_off_minority(void);
 
+/* ---- shared.c ---- */
+
+bool operator_lose_checkpoints(void);
+
 /* ---- operator_zones.c ---- */
 
 bool operator_prefer_leaders(void);

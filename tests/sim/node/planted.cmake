@@ -65,6 +65,14 @@ mutate(multicast/node/membership/node_origin.c
   "if (!joins && own->backup != theirs->backup) {"
   "if (!joins && own->backup != theirs->backup && !PLANTED(MIXED_RESTORES)) {")
 
+# Failures that all replicas share (docs/storage.md).
+mutate(multicast/node/membership/node_doubt.c
+  "doubt->led_at.us > doubt->since.us + timeouts"
+  "(PLANTED(VOID_WITHOUT_LEADER) ? node->now.us : doubt->led_at.us) > doubt->since.us + timeouts")
+mutate(oracle/kvd/replica/state.c
+  "return status == STATUS_CORRUPT ? status : STATUS_IO;"
+  "return status == STATUS_CORRUPT || PLANTED(LAYER_WRITTEN_AGAIN) ? status : STATUS_IO;")
+
 mutate(client/lib/kv_discovery.c
   "if (client->sealed != NULL) { client->discovery.due = KV_INSTANT_NEVER;"
   "if (client->sealed != NULL || PLANTED(CLIENT_STAYS)) { client->discovery.due = KV_INSTANT_NEVER;")

@@ -31,6 +31,8 @@
     X(LAG_IGNORED, "lag_ignored", 1000)                                                            \
     X(BOOTSTRAP_AGAIN, "bootstrap_again", 1000)                                                    \
     X(MIXED_RESTORES, "mixed_restores", 1000)                                                      \
+    X(VOID_WITHOUT_LEADER, "void_without_leader", 1000)                                            \
+    X(LAYER_WRITTEN_AGAIN, "layer_written_again", 1000)                                            \
     X(CLIENT_STAYS, "client_stays", 1000)                                                          \
     X(ALARM_IGNORED, "alarm_ignored", 1000)                                                        \
     X(STAMP_OF_LAST_KEY, "stamp_of_last_key", 300)                                                 \

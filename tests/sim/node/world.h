@@ -37,6 +37,7 @@ struct host {
     struct os_process *kvd; /* NULL: it does not run */
     struct node *open;      /* inside of that; NULL while it starts or reopens */
     uint64_t start_at;      /* not before */
+    kv_group_set resumed;   /* replicas that have run without being suspended */
     uint32_t starts;        /* of kvd */
     uint64_t disk_errors;   /* before this start */
     bool lost_power;        /* ever, so that a snapshot which it was receiving may be torn */
@@ -80,13 +81,16 @@ extern struct world {
     /* The operator has done what the manual forbids. Data may be lost and alarms are in order, but
      * the cluster must not call itself healthy over a loss. */
     bool mistaken;
-    bool transactions;    /* the profile of transactions.h */
-    bool backups;         /* that of backups.h, which includes it */
-    bool bft;             /* the profile of bft.h */
-    bool gateways;        /* the profile of ../gate/run.h */
-    bool catch_up;        /* the profile in which every task lets a node come back */
-    enum world_need need; /* end at once in a world that lacks this */
-    bool tells_decisions; /* of the protocol cores, in the trace */
+    /* Failures of all replicas (shared.c). Faults of one kind may overlap, so they are counted. */
+    uint32_t lmdb_refuses, memory_is_short;
+    bool lacks_checkpoints; /* alarms are in order */
+    bool transactions;      /* the profile of transactions.h */
+    bool backups;           /* that of backups.h, which includes it */
+    bool bft;               /* the profile of bft.h */
+    bool gateways;          /* the profile of ../gate/run.h */
+    bool catch_up;          /* the profile in which every task lets a node come back */
+    enum world_need need;   /* end at once in a world that lacks this */
+    bool tells_decisions;   /* of the protocol cores, in the trace */
 } world;
 
 #define EACH_HOST(host)                                                                            \

@@ -57,6 +57,11 @@ static void sizes(const struct state *state, uint64_t *ret_bytes, uint64_t *ret_
     *ret_free_bytes = 0;
 }
 
+static void permit(struct state *state, uint16_t level, uint64_t copy_bytes_max)
+{
+    (void)state, (void)level, (void)copy_bytes_max;
+}
+
 static void freeze(struct state *state, kv_slice mark)
 {
     (void)mark;
@@ -83,6 +88,7 @@ static void sweep(struct state *state)
 static struct node_application application_new(kv_group_id group, void *context)
 {
     static const struct node_checkpoint_ops checkpoint_ops = {.open = open_empty,
+                                                              .permit = permit,
                                                               .freeze = freeze,
                                                               .write = write_slowly,
                                                               .thaw = thaw,
