@@ -47,9 +47,7 @@ static void undo_from(struct order *order, kv_index index)
 static void on_message_entry(struct order *order, struct wire_entry *entry, bool restoring,
                              uint64_t sequence)
 {
-    /* Of ids without a session nobody knows what was delivered: that must not depend on what is still waiting. */
-    const bool repeatable = entry->kind == WIRE_ENTRY_CMD && kv_session_is_none(entry->id.session);
-    if (!repeatable && order_messages_find(&order->messages, entry->id) != NULL) {
+    if (order_messages_is_duplicate(&order->messages, entry)) {
         /* O2 is broken by whoever appended it: never deliver it twice. tests/sim/check_order.c looks at logs. */
         ORDER_TRACE(order, TRACE_DECISION, "sequence %llu is in the log twice -> ignore the second",
                     (unsigned long long)entry->id.sequence);

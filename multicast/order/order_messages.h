@@ -134,4 +134,14 @@ order_candidates_first(const struct order_candidates *candidates)
 
 struct order_message *order_candidates_next(struct order_message *message); /* by key; NULL: none */
 
+/* Whether an entry must not be added, because its message is there already. A CMD without a session
+ * is added as often as it is in the log: nobody knows whether such an id was delivered, so the
+ * outcome must not depend on whether an earlier copy is still waiting. */
+static inline bool order_messages_is_duplicate(const struct order_messages *messages,
+                                               const struct wire_entry *entry)
+{
+    const bool repeatable = entry->kind == WIRE_ENTRY_CMD && kv_session_is_none(entry->id.session);
+    return !repeatable && order_messages_find(messages, entry->id) != NULL;
+}
+
 #endif

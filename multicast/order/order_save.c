@@ -153,7 +153,7 @@ static bool load_record(struct order *order, kv_slice *bytes)
     const struct order_message *latest = order->candidates.latest;
     bool good = (entry->kind == WIRE_ENTRY_CMD || wire_entry_is_proposal(entry->kind)) &&
                 kv_group_set_has(entry->destinations, order->group) &&
-                order_messages_find(&order->messages, entry->id) == NULL &&
+                !order_messages_is_duplicate(&order->messages, entry) &&
                 entry->index.value <= raft_snapshot_index(order->raft).value &&
                 (latest == NULL || latest->entry->index.value < entry->index.value);
     if (good) {

@@ -357,6 +357,68 @@ static void a_follower_goes_on_asking_for_done_at_least_every_few_seconds(void *
     assert_int_equal(order_records(f->order), 0);
 }
 
+static void hear_fix_of_oracle(struct fixture *f)
+{
+    struct wire_message fix = say(WIRE_MESSAGE_FIX, 1);
+    fix.as.fix.speaker.group = KV_GROUP_ORACLE;
+    fix.as.fix.lts = (kv_timestamp){{1}, KV_GROUP_ORACLE};
+    hear(f, fix);
+}
+
+/* The leader delivers a registration, and logs its resend before the RESOLVE that waits for
+ * company. The fixture goes on with a replica that has committed the log up to that resend. */
+static void commit_a_registration_twice_after_a_proposal(struct fixture *f)
+{
+    const struct order_event registration = {
+        .kind = ORDER_EVENT_SUBMIT,
+        .submit = {.id = {.sequence = 77}, .destinations = kv_group_set_of((kv_group_id){1})}};
+    f->order->settings.company_us = 1000;
+    lead(f);
+    submit(f, 1, 0, (kv_group_set){1u << 0 | 1u << 1});
+    assert_int_equal(step(f, registration), STATUS_OK);
+    sync_all(f);
+    hear_fix_of_oracle(f);
+    assert_int_equal(order_delivered(f->order), 2);
+    assert_int_equal(step(f, registration), STATUS_OK);
+
+    struct order *leader = f->order;
+    const struct raft *raft = order_raft(leader);
+    const struct raft_persist hard = {.kind = RAFT_PERSIST_HARD_STATE, .term = raft_term(raft)};
+    order_effects_clear(&f->effects);
+    f->order = new_order(1, f->now);
+    assert_int_equal(order_restore(f->order, &hard), STATUS_OK);
+    for (kv_index i = {1}; i.value <= raft_last(raft).value; i.value++) {
+        const struct raft_persist record = {.kind = RAFT_PERSIST_ENTRY,
+                                            .entry = raft_entry(raft, i)};
+        assert_int_equal(order_restore(f->order, &record), STATUS_OK);
+    }
+    order_destroy(&leader);
+    lead(f);
+    assert_int_equal(order_delivered(f->order), 0);
+}
+
+static void a_registration_that_waits_twice_is_saved_and_loaded(void **state)
+{
+    struct fixture *f = *state;
+    struct kv_buffer saved = {0};
+    commit_a_registration_twice_after_a_proposal(f);
+    const struct raft_snapshot_point point =
+        raft_snapshot_point_at(order_raft(f->order), raft_commit(order_raft(f->order)));
+    order_save(f->order, &saved);
+    order_destroy(&f->order);
+    f->order = new_order(1, f->now);
+    const struct raft_persist hard = {.kind = RAFT_PERSIST_HARD_STATE, .term = point.term};
+    const struct raft_persist snapshot = {.kind = RAFT_PERSIST_SNAPSHOT, .point = point};
+    assert_int_equal(order_restore(f->order, &hard), STATUS_OK);
+    assert_int_equal(order_restore(f->order, &snapshot), STATUS_OK);
+    assert_int_equal(order_load(f->order, kv_buffer_slice(&saved)), STATUS_OK);
+    kv_buffer_close(&saved);
+
+    lead(f);
+    hear_fix_of_oracle(f);
+    assert_int_equal(order_delivered(f->order), 3); /* as at the first leader */
+}
+
 /* ---- The oracle first (decision 0006) ---- */
 
 static const kv_group_set ORACLE_AND_ONE = {1u << 0 | 1u << 1};
@@ -596,6 +658,7 @@ int main(void)
         ORDER_TEST(more_messages_below_the_floor_than_questions_are_all_proposed),
         ORDER_TEST(absurd_clocks_of_other_groups_change_nothing),
         ORDER_TEST(a_follower_goes_on_asking_for_done_at_least_every_few_seconds),
+        ORDER_TEST(a_registration_that_waits_twice_is_saved_and_loaded),
         cmocka_unit_test_setup_teardown(what_the_oracle_has_not_committed_is_proposed_by_nobody,
                                         set_up_oracle_first, tear_down),
         cmocka_unit_test_setup_teardown(a_new_leader_needs_no_oracle_for_what_is_in_its_log,
