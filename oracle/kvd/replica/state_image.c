@@ -12,10 +12,6 @@
 
 #define IMAGE_MAGIC UINT64_C(0x314547414d49564b) /* "KVIMAGE1" */
 
-/* Bytes of a blob that are believed before the digest is known: what an engine keeps beside rows is far below. They go through memory in
- * pieces. */
-#define IMAGE_BLOB_BYTES_MAX (UINT64_C(4) * 1024 * 1024 * 1024)
-
 /* ---- Writing ---- */
 
 struct image_writer {
@@ -190,6 +186,8 @@ static void get_bytes(struct image_reader *reader, uint64_t size, struct kv_buff
     }
 }
 
+/* A blob may have any size: locks, waiting commands and recorded answers can add up to many GiB.
+ * It passes through memory in pieces, so a wrong size only runs into the end of the file. */
 static void get_blob(struct image_reader *reader, const char *name, struct kv_buffer *scratch,
                      struct store_lmdb_write *write)
 {
@@ -197,7 +195,6 @@ static void get_blob(struct image_reader *reader, const char *name, struct kv_bu
     const uint64_t total = get_number(reader, 8);
     uint64_t left = total;
     uint32_t number = 0;
-    reader->failed = reader->failed || total > IMAGE_BLOB_BYTES_MAX;
     do { /* an empty blob has one piece, too */
         const uint64_t size = left < STORE_LMDB_PIECE_BYTES ? left : STORE_LMDB_PIECE_BYTES;
         get_bytes(reader, size, scratch);

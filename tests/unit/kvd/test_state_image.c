@@ -221,12 +221,45 @@ static void an_image_that_is_not_whole_is_refused(void **state)
     store_lmdb_close(&lmdb);
 }
 
+static void count_bytes(void *context, uint64_t bytes)
+{
+    *(uint64_t *)context += bytes;
+}
+
+/* A real blob of that size would take minutes, so the image only announces one. The loader must
+ * read on until the file ends, instead of refusing the size. */
+static void a_blob_above_4_gib_is_not_refused(void **state)
+{
+    enum { SIZE_AT = 16 + 1 + sizeof "mark" - 1, READ_AT_ONCE = 4096 };
+    struct fixture *fixture = *state;
+    struct store_lmdb *lmdb = open_lmdb(fixture, "from");
+    struct store_lmdb_write *write = NULL;
+    struct store_sum sums[2];
+    uint64_t bytes, digest, taken = 0;
+    fill(lmdb, 4);
+    dump(fixture, lmdb, &bytes, &digest, sums);
+    store_lmdb_close(&lmdb);
+    change(fixture, SIZE_AT + 4, 2); /* 8 GiB more */
+
+    const struct state_image_source source = {.path = fixture->image,
+                                              .bytes = STATE_IMAGE_TO_THE_END,
+                                              .on_read = count_bytes,
+                                              .context = &taken};
+    lmdb = open_lmdb(fixture, "to");
+    assert_int_equal(store_lmdb_write_new(lmdb, &write), STATUS_OK);
+    assert_int_equal(state_image_load(&form, &source, write), STATUS_CORRUPT);
+    assert_in_range(taken, bytes - READ_AT_ONCE, bytes);
+    store_lmdb_write_abort(&write);
+    store_lmdb_close(&lmdb);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(what_is_dumped_comes_back_whole, setup, teardown),
         cmocka_unit_test_setup_teardown(a_dump_without_room_leaves_nothing, setup, teardown),
         cmocka_unit_test_setup_teardown(an_image_that_is_not_whole_is_refused, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_blob_above_4_gib_is_not_refused, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
