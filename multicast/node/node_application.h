@@ -28,7 +28,7 @@ enum node_admission {
     NODE_SESSION_UNKNOWN, /* the session has ended */
     NODE_SESSION_FULL,    /* too many above the session's floor */
     NODE_BUSY,            /* too many messages wait for others */
-    NODE_STUCK,           /* it would wait for a failed group: ret->body says why */
+    NODE_STUCK,           /* BUSY for long, as when a group has failed: ret->body says why */
     NODE_PAUSED,          /* order it when the pause is over (node_held.h) */
     NODE_MALFORMED        /* the body is not a valid command, or may not go to these destinations */
 };

@@ -55,6 +55,7 @@ static struct oracle_lease *lease_new(struct oracle_leases *leases, kv_timestamp
     lease->locks = op == WIRE_OP_LOCK;
     lease->since = leases->now;
     kv_buffer_append(&lease->asked, asked.data, asked.size);
+    leases->bytes += asked.size;
     HASH_ADD(hh, leases->by_token, key, sizeof(lease->key), lease);
     return lease;
 }
@@ -89,6 +90,7 @@ static void lease_free(struct oracle_leases *leases, struct oracle_lease *lease)
     }
     lease_stay(leases, lease);
     HASH_DELETE(hh, leases->by_token, lease);
+    leases->bytes -= lease->asked.size;
     kv_buffer_close(&lease->asked);
     kv_buffer_close(&lease->body);
     kv_free(lease);
@@ -100,6 +102,7 @@ void oracle_leases_init(struct oracle_leases *leases)
     TAILQ_INIT(&leases->ending[true]);
     TAILQ_INIT(&leases->sent);
     TAILQ_INIT(&leases->postponed);
+    leases->bytes_max = ORACLE_LEASE_BYTES_MAX;
 }
 
 void oracle_leases_clear(struct oracle_leases *leases)
@@ -107,7 +110,7 @@ void oracle_leases_clear(struct oracle_leases *leases)
     while (leases->by_token != NULL) {
         lease_free(leases, leases->by_token);
     }
-    KV_ASSERT(leases->held == 0 && leases->digest == 0);
+    KV_ASSERT(leases->held == 0 && leases->digest == 0 && leases->bytes == 0);
     leases->now = 0;
     leases->seen = (kv_timestamp){0};
 }
@@ -119,10 +122,25 @@ void oracle_leases_close(struct oracle_leases *leases)
     kv_free(leases->texts);
 }
 
+static bool lacks_bytes(const struct oracle_machine *machine)
+{
+    return machine->leases.bytes + machine->body.size > machine->leases.bytes_max;
+}
+
 bool oracle_lease_is_full(const struct oracle_machine *machine)
 {
     return wire_op_has(machine->command.op, WIRE_TRAIT_GRANTS) &&
-           HASH_COUNT(machine->leases.by_token) >= ORACLE_LEASES_MAX;
+           (HASH_COUNT(machine->leases.by_token) >= ORACLE_LEASES_MAX || lacks_bytes(machine));
+}
+
+kv_slice oracle_machine_why_full(const struct machine *machine)
+{
+    const struct oracle_machine *oracle = machine->state;
+    if (!wire_op_has(oracle->command.op, WIRE_TRAIT_GRANTS) || !lacks_bytes(oracle)) {
+        return (kv_slice){0};
+    }
+    return kv_slice_of_text("the keys of all locks have reached the limit of 4 GiB; release some "
+                            "locks, or lock fewer keys");
 }
 
 /* [T10] Of the command that is open. */

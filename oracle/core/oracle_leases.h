@@ -24,6 +24,11 @@ struct oracle_session_key {
 /* Locks and sessions that there are, those that wait included: each TICK looks at each of them. Beyond it LOCK and SESSION_BEGIN are BUSY. */
 #define ORACLE_LEASES_MAX 65536
 
+/* Bytes of the commands of all those leases, which every replica has in memory and in each
+ * checkpoint. Version 0.5 cannot load a snapshot or backup with more. Like the count, it is checked
+ * before ordering, so commands that are under way may exceed it; the loader takes any size. */
+#define ORACLE_LEASE_BYTES_MAX (UINT64_C(4) * 1024 * 1024 * 1024)
+
 /* REVOKEs under way at once, and SESSION_ENDs: if many leases end in one TICK, the others wait for these. Each for its own kind: a
  * SESSION_END may wait for a command that waits for a lock. */
 #define ORACLE_ENDS_MAX 256
@@ -69,10 +74,12 @@ struct oracle_leases {
     kv_group_set silent;
     uint32_t partitions; /* in which sessions could end in part when they were postponed */
     uint32_t held, sent_count[2];
-    uint64_t now;                           /* ordered time, us: all TICKs together */
-    kv_timestamp seen;                      /* the largest timestamp that was opened here */
-    uint64_t digest;                        /* sum of hashes over those that are held */
-    struct kv_buffer tick;                  /* the body of the last one that was handed on */
+    uint64_t bytes;        /* of `asked`, over all leases */
+    uint64_t bytes_max;    /* ORACLE_LEASE_BYTES_MAX, unless a test has lowered it */
+    uint64_t now;          /* ordered time, us: all TICKs together */
+    kv_timestamp seen;     /* the largest timestamp that was opened here */
+    uint64_t digest;       /* sum of hashes over those that are held */
+    struct kv_buffer tick; /* the body of the last one that was handed on */
     uint8_t variable[KV_KEY_BYTES_MAX + 1]; /* of the token that is open: longer than any key */
     char (*texts)[ORACLE_LEASE_TEXT_BYTES]; /* of the rows of an answer; NULL: none was asked for */
 };

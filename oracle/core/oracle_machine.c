@@ -53,6 +53,17 @@ static void take_all_keys(const struct wire_command *command, bool write,
     }
 }
 
+/* The oracle encodes two kinds of commands again, and they grow: an EXEC gets owners and homes, and
+ * a LOCK becomes a REVOKE with a token and a count of renewals. Only a command that is not ordered
+ * yet may be refused for this, because logs of earlier versions must keep their meaning. */
+static bool can_be_sent_on(const struct wire_command *command, size_t size)
+{
+    if (command->exec) {
+        return wire_command_has_room(command, size);
+    }
+    return command->op != WIRE_OP_LOCK || size + 2 * sizeof(uint64_t) <= KV_BODY_BYTES_MAX;
+}
+
 static bool oracle_machine_open(void *state, const struct machine_context *context, kv_slice body,
                                 struct machine_footprint *ret)
 {
@@ -74,7 +85,8 @@ static bool oracle_machine_open(void *state, const struct machine_context *conte
     }
     if (!wire_command_fits(command, context->destinations, kv_message_id_is_execution(context->id),
                            machine->partitions) ||
-        (command->exec && !oracle_exec_fits(command, body))) {
+        (command->exec && !oracle_exec_fits(command, body)) ||
+        (context->admitting && !can_be_sent_on(command, body.size))) {
         return false;
     }
     if (wire_command_is_own(command) != kv_message_id_is_own(context->id) &&
@@ -121,8 +133,7 @@ static bool oracle_machine_full(const void *state)
 {
     const struct oracle_machine *machine = state;
     const struct wire_command *command = &machine->command;
-    if (command->exec && (command->target.value > machine->directory.partitions ||
-                          !wire_command_has_room(command, machine->body.size))) {
+    if (command->exec && command->target.value > machine->directory.partitions) {
         return true; /* it could not be sent on */
     }
     return oracle_exec_is_full(state) || oracle_lease_is_full(state);

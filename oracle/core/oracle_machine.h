@@ -31,6 +31,10 @@ kv_session_id oracle_machine_holder(const struct machine *machine, kv_timestamp 
 /* The encoded LOCK or SESSION_BEGIN of that lease, borrowed until the next step; empty: there is none. */
 kv_slice oracle_machine_granted(const struct machine *machine, kv_timestamp token);
 
+/* Why the command that engine_admit has just called BUSY is not taken, as a fixed text for its
+ * user. Empty: there is nothing that a user could do but wait. */
+kv_slice oracle_machine_why_full(const struct machine *machine);
+
 /* Open sessions. */
 uint32_t oracle_machine_sessions(const struct machine *machine);
 

@@ -102,7 +102,7 @@ enum machine_outcome engine_apply(struct engine *engine, const void *job)
 bool engine_fits(struct engine *engine, kv_slice body, kv_message_id id, kv_group_set destinations)
 {
     const struct machine_context context = {
-        .group = engine->group, .destinations = destinations, .id = id};
+        .group = engine->group, .destinations = destinations, .id = id, .admitting = true};
     return engine_open(engine, body, &context);
 }
 

@@ -47,6 +47,7 @@ struct machine_context {
     kv_timestamp finished; /* of a read: every message up to this one has been executed here */
     bool read;  /* it is not a message: it runs here, on the state as it is, and changes nothing */
     bool again; /* `open` has accepted this command before, and need not check it */
+    bool admitting; /* it is not ordered yet, so `open` may refuse more than at a delivery */
     bool
         plain; /* this replica's vote on it was an OK without a payload; false if that is not known */
 };

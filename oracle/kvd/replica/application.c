@@ -148,6 +148,16 @@ static bool application_vetoes(void *state, const struct wire_entry *entry)
            meets_stuck_key(application, wire_entry_body(entry), &key);
 }
 
+static enum node_admission explain_busy(const struct application *application,
+                                        struct node_answer *ret)
+{
+    if (application->oracle.ops == NULL) {
+        return NODE_BUSY;
+    }
+    ret->body = oracle_machine_why_full(&application->oracle);
+    return ret->body.size > 0 ? NODE_STUCK : NODE_BUSY;
+}
+
 static enum node_admission application_admit(void *state, const struct wire_request *request,
                                              struct node_answer *ret)
 {
@@ -192,7 +202,7 @@ static enum node_admission application_admit(void *state, const struct wire_requ
     case ENGINE_SESSION_FULL:
         return NODE_SESSION_FULL;
     case ENGINE_BUSY:
-        return NODE_BUSY;
+        return explain_busy(application, ret);
     }
     KV_UNREACHABLE();
 }

@@ -8,6 +8,10 @@
 #include "oracle/core/oracle_machine.h"
 #include "partition/command/rights.h"
 
+/* What a read of a view grows by when its user's number is written into it. */
+#define USER_BYTES sizeof(uint16_t)
+_Static_assert(WIRE_USERS_MAX <= UINT16_MAX, "a user's number has two bytes");
+
 /* The client whose own a command ends or renews; none: it does no such thing. All of them go to the
  * oracle first. */
 static kv_session_id concerned(const struct machine *oracle, const struct wire_command *command)
@@ -64,6 +68,10 @@ void permit_judge(struct node_permit *permit, const struct machine *oracle,
     const bool restricted = permit->user->prefix_count > 0;
     if (command->op == WIRE_OP_SESSIONS && restricted) {
         command->number = permit->number;
+    }
+    if (wire_command_has_view(command) && permit->body.size + USER_BYTES > KV_BODY_BYTES_MAX) {
+        permit->forbidden = "the command is too large to also carry its user; read fewer keys";
+        return;
     }
     command->view.user = permit->number;
     struct wire_database_prefixes prefixes;

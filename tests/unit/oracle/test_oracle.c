@@ -10,8 +10,7 @@
 #include "multicast/base/little_endian.h"
 #include "multicast/base/prng.h"
 #include "partition/command/footprint.h"
-#include "oracle/core/oracle_leases.h"
-#include "oracle/core/oracle_machine.h"
+#include "oracle/core/oracle_internal.h"
 #include "tests/support/fixture.h"
 #include "tests/support/memory_checkpoint.h"
 
@@ -385,6 +384,56 @@ static void leases_are_bounded_and_end_a_list_at_a_time(void **state)
     machine.ops->destroy(machine.state);
 }
 
+/* Whether the machine has no room for the fixture's command. */
+static bool is_full(struct fixture *fixture, struct machine *machine,
+                    const struct machine_context *context)
+{
+    static struct machine_footprint footprint;
+    assert_true(machine->ops->open(machine->state, context, fixture_body(fixture), &footprint));
+    return machine->ops->full(machine->state);
+}
+
+static void lock_one_key(struct fixture *fixture, struct machine_context *context)
+{
+    fixture_plain(fixture, WIRE_OP_LOCK);
+    fixture->command.ttl_ms = 1000;
+    fixture->command.keys[fixture->command.key_count++] = kv_slice_of_text("k");
+    fixture->command.owners[fixture->command.owner_count++] = 1;
+    context->destinations = wire_command_destinations(&fixture->command, PARTITIONS);
+    context->timestamp.clock.value++;
+    context->id = fixture_id(7, context->timestamp.clock.value, 1);
+}
+
+/* Locks that were ordered before the bound was reached exceed it. */
+static void leases_beyond_their_bytes_are_loaded_and_count_until_they_end(void **state)
+{
+    struct fixture *fixture = *state;
+    struct machine machine = oracle_machine_new(PARTITIONS, SESSIONS_MAX);
+    struct machine_context context = {0};
+    struct kv_buffer saved = {0};
+    lock_one_key(fixture, &context);
+    ((struct oracle_machine *)machine.state)->leases.bytes_max = 2 * fixture_body(fixture).size;
+    for (uint32_t held = 0; held < 3; held++) {
+        assert_int_equal(is_full(fixture, &machine, &context), held == 2);
+        run_alone(fixture, &machine, &context);
+        lock_one_key(fixture, &context);
+    }
+    machine.ops->save(machine.state, /* rows */ true, &saved);
+    assert_int_equal(machine.ops->load(machine.state, kv_buffer_slice(&saved), NULL), STATUS_OK);
+    kv_buffer_close(&saved);
+    for (uint64_t token = 1; token <= 2; token++) {
+        assert_true(is_full(fixture, &machine, &context));
+        fixture->command.op = WIRE_OP_REVOKE;
+        fixture->command.ttl_ms = 0;
+        fixture->command.token.clock.value = token;
+        context.id = (kv_message_id){{fixture->command.token}, 1, KV_ATTEMPT_OWN};
+        run_alone(fixture, &machine, &context);
+        lock_one_key(fixture, &context);
+    }
+    assert_false(is_full(fixture, &machine, &context));
+    machine.ops->destroy(machine.state);
+}
+
 /* What reads everything has no queue, so it is never ordered. */
 static void counts_and_history_are_not_ordered(void **state)
 {
@@ -627,6 +676,7 @@ int main(void)
         TEST(opening_a_command_writes_only_its_own_variables),
         TEST(an_exec_without_room_for_owners_is_none),
         TEST(leases_are_bounded_and_end_a_list_at_a_time),
+        TEST(leases_beyond_their_bytes_are_loaded_and_count_until_they_end),
         TEST(ends_for_a_silent_group_leave_room_for_others),
         TEST(execs_beyond_the_bound_are_not_admitted_and_what_is_ordered_begins),
         TEST(counts_and_history_are_not_ordered),

@@ -1,0 +1,199 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What a node refuses before it orders or serves a command, because it could not encode or keep it
+ * later. A refusal at that point changes nothing that replicas must agree on. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+#include <endian.h>
+
+#include "oracle/core/oracle_internal.h"
+#include "oracle/kvd/replica/application.h"
+#include "partition/command/footprint.h"
+
+/* With keys of about 260 bytes, so many make the largest command. */
+#define KEYS 16000
+
+static struct node_application oracle;
+static struct wire_command command;
+static struct kv_buffer body;
+
+static int setup(void **state)
+{
+    static struct node_config config;
+    struct application_context context = {.config = &config, .self = {1}, .state_bytes = 1 << 20};
+    (void)state;
+    node_config_single(&config, "tcp://127.0.0.1:*", 1);
+    oracle = application_new(KV_GROUP_ORACLE, &context);
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    (void)state;
+    oracle.ops->destroy(oracle.state);
+    kv_buffer_close(&body);
+    return 0;
+}
+
+/* The application shows its machine only through the cluster map, which is a part of it. */
+static struct oracle_machine *machine_of_oracle(void)
+{
+    char *map = (char *)oracle.oracle_ops->directory(oracle.state);
+    return (void *)(map - offsetof(struct oracle_machine, directory));
+}
+
+static void encode(void)
+{
+    kv_buffer_clear(&body);
+    wire_command_encode(&command, &body);
+}
+
+/* Give the command `count` ascending keys, so that its body has exactly this size. */
+static void encode_with_size(uint32_t count, size_t size)
+{
+    enum { SHORTEST = 256 }; /* from here on, one more byte of key is one more byte of body */
+    static uint32_t keys[KEYS][KV_KEY_BYTES_MAX / sizeof(uint32_t)];
+    command.key_count = count;
+    command.owner_count = command.op == WIRE_OP_LOCK && !command.exec ? count : 0;
+    for (uint32_t i = 0; i < count; i++) {
+        keys[i][0] = htobe32(i);
+        command.keys[i] = kv_slice_of(keys[i], SHORTEST);
+        command.owners[i] = 1;
+    }
+    encode();
+    assert_in_range(size - body.size, 0, count * (KV_KEY_BYTES_MAX - SHORTEST));
+    for (size_t more = 0; more < size - body.size; more++) {
+        command.keys[more % count].size++;
+    }
+    encode();
+    assert_int_equal(body.size, size);
+}
+
+static void begin_lock(void)
+{
+    wire_command_begin(&command, WIRE_OP_LOCK);
+    command.ttl_ms = 1;
+}
+
+static struct wire_request request_of(uint64_t sequence)
+{
+    return (struct wire_request){.id = {.session = {{.clock = {1}}}, .sequence = sequence},
+                                 .destinations = wire_command_destinations(&command, 1),
+                                 .body = kv_buffer_slice(&body)};
+}
+
+static enum node_admission admit(uint64_t sequence, struct node_answer *ret)
+{
+    const struct wire_request request = request_of(sequence);
+    return oracle.ops->admit(oracle.state, &request, ret);
+}
+
+static void deliver(kv_message_id id, kv_group_set destinations, kv_slice bytes)
+{
+    static uint64_t clock = 1;
+    struct wire_entry *entry = wire_entry_new(WIRE_ENTRY_PROPOSE, bytes);
+    entry->id = id;
+    entry->destinations = destinations;
+    oracle.ops->deliver(oracle.state, &(struct node_port){.leads = false},
+                        &(struct order_delivery){.entry = entry, .timestamp.clock = {++clock}});
+    wire_entry_drop(&entry);
+}
+
+static void raise_level(void)
+{
+    wire_level_encode((struct wire_level){WIRE_VERSION, {1}}, &body);
+    deliver(wire_level_id((kv_clock){1}), kv_group_set_up_to(1), kv_buffer_slice(&body));
+}
+
+static void an_exec_is_admitted_only_with_room_for_owners_and_homes(void **state)
+{
+    const size_t most = KV_BODY_BYTES_MAX - 2 * KEYS - WIRE_BODY_FIXED_BYTES_MAX;
+    struct node_answer answer;
+    (void)state;
+    raise_level();
+    wire_command_begin(&command, WIRE_OP_DELETE);
+    command.exec = true;
+    encode_with_size(KEYS, most);
+    assert_int_equal(admit(1, &answer), NODE_ADMIT);
+    encode_with_size(KEYS, most + 1);
+    assert_int_equal(admit(1, &answer), NODE_MALFORMED);
+}
+
+static void the_end_of_every_admitted_lock_can_be_encoded(void **state)
+{
+    struct node_answer answer;
+    size_t size = KV_BODY_BYTES_MAX;
+    (void)state;
+    raise_level();
+    begin_lock();
+    for (encode_with_size(KEYS, size); admit(1, &answer) == NODE_MALFORMED;) {
+        encode_with_size(KEYS, --size);
+        assert_in_range(KV_BODY_BYTES_MAX - size, 1, WIRE_BODY_FIXED_BYTES_MAX);
+    }
+    assert_int_equal(admit(1, &answer), NODE_ADMIT);
+    command.op = WIRE_OP_REVOKE;
+    command.ttl_ms = 0;
+    command.token = (kv_timestamp){{UINT64_MAX}, {KV_GROUPS_MAX - 1}};
+    command.number = INT64_MAX;
+    encode();
+    assert_in_range(body.size, size, KV_BODY_BYTES_MAX);
+}
+
+static void a_lock_beyond_the_bytes_of_all_leases_is_refused_with_the_reason(void **state)
+{
+    enum { LOCK_KEYS = 4, LOCK_BYTES = 1500, LOCKS = 3 };
+    struct node_answer answer;
+    (void)state;
+    machine_of_oracle()->leases.bytes_max = (uint64_t)LOCKS * LOCK_BYTES;
+    begin_lock();
+    encode_with_size(LOCK_KEYS, LOCK_BYTES);
+    for (uint64_t sequence = 1; sequence <= LOCKS; sequence++) {
+        assert_int_equal(admit(sequence, &answer), NODE_ADMIT);
+        const struct wire_request request = request_of(sequence);
+        deliver(request.id, request.destinations, request.body);
+    }
+    assert_int_equal(admit(LOCKS + 1, &answer), NODE_STUCK);
+    assert_non_null(memmem(answer.body.data, answer.body.size, "release", strlen("release")));
+
+    /* A resend still finds its lock, and a holder can make room. */
+    assert_int_equal(admit(LOCKS, &answer), NODE_RUNNING);
+    wire_command_begin(&command, WIRE_OP_UNLOCK);
+    command.token.clock.value = 2;
+    encode();
+    struct wire_request unlock = request_of(LOCKS + 1);
+    unlock.destinations = kv_group_set_of(KV_GROUP_ORACLE);
+    assert_int_equal(oracle.ops->admit(oracle.state, &unlock, &answer), NODE_ADMIT);
+}
+
+/* The node writes the user's number into a read of a snapshot, which makes it longer. */
+static void a_read_of_a_snapshot_without_room_for_its_user_is_forbidden(void **state)
+{
+    static const struct wire_user reader = {.role = WIRE_USER_READER};
+    (void)state;
+    for (size_t room = 0; room <= 2; room++) {
+        wire_command_begin(&command, WIRE_OP_MGET);
+        command.view = (struct wire_view){.id = 1};
+        encode_with_size(KEYS, KV_BODY_BYTES_MAX - room);
+        struct node_permit permit = {
+            .user = &reader, .number = WIRE_USERS_MAX, .body = kv_buffer_slice(&body)};
+        oracle.ops->permit(oracle.state, &permit);
+        assert_int_equal(permit.forbidden == NULL, room == 2);
+        assert_in_range(permit.body.size, body.size, KV_BODY_BYTES_MAX);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+        TEST(an_exec_is_admitted_only_with_room_for_owners_and_homes),
+        TEST(a_lock_beyond_the_bytes_of_all_leases_is_refused_with_the_reason),
+        TEST(the_end_of_every_admitted_lock_can_be_encoded),
+        TEST(a_read_of_a_snapshot_without_room_for_its_user_is_forbidden),
+#undef TEST
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
