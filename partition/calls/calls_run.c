@@ -40,7 +40,8 @@ static void make_room(struct calls_task *task)
     const size_t most = attempt->batch->plan.mode == TURNS_VERIFY ? CALLS_VERIFIED_BYTES_MAX
                                                                   : CALLS_OUTCOME_BYTES_MAX;
     const bool ok = task->verdict == WIRE_VERDICT_OK;
-    const size_t passed_on = task->asked->woken_by.size; /* by pass_signal_on */
+    /* By pass_signal_on. Other calls must count as they do in earlier versions. */
+    const size_t passed_on = task->asked->revoked ? task->asked->woken_by.size : 0;
     size_t bytes = task->answer.size + (ok ? task->signals.size : passed_on);
     size_t keys = 0;
     for (const struct calls_touch *touch = task->touches; ok && touch != NULL;

@@ -69,7 +69,8 @@ class Alerts(Case):
         self.restart(2, KV_FAILPOINTS="wal.before_sync=delay:300@1+")
         self.fires("KvSlowSync", "KvSlowCommands", by=write)
         kill(2)
-        self.restart(3)
+        options = SMALL_LOG + f"--monitor {self.targets[2]}"
+        kvctl("cluster", "restart", 3, env={**os.environ, "KVD_OPTIONS": options}, code=9, timeout="2s")
         self.fires("KvDataDamaged", "KvReplicaSuspended")
         self.restart(2)
         self.restart(1, "--reserve-mib 1048576 --log-mib-max 1 --unsafe-no-sync")  # the second for a disk with more than a TiB free

@@ -156,9 +156,10 @@ static enum status on_prepare(void *state, const char *path, kv_slice certificat
     const struct replica_application trial = bft_store_new(/* journal */ NULL);
     snprintf(next, sizeof next, "%s.next", store->directory.text);
     status = on_open(trial.state, next, &found);
-    /* A failure of the own disk says nothing about the replica that sent the snapshot. */
-    const bool disk_failed = status == STATUS_IO || status == STATUS_NO_SPACE;
-    if (!disk_failed) {
+    /* A failure of the own disk or memory says nothing about the sender of the snapshot. */
+    const bool own_failure = status == STATUS_IO || status == STATUS_NO_SPACE ||
+                             status == STATUS_FULL || status == STATUS_UNAVAILABLE;
+    if (!own_failure) {
         const bool right = status == STATUS_OK &&
                            kv_slice_equal(certificate, kv_buffer_slice(&found)) &&
                            has_state(trial.state, wanted);
