@@ -15,7 +15,7 @@ kv_program(kvd-liar kvd_liar.c LIBS kv_bft_store -Wl,--wrap=link_send,--wrap=eng
 
 # SCRIPT or SCRIPT.ARGUMENT. Services have TLS.
 set(quick addresses clients distant features.process liars.machine liars.process life.crash life.process operator)
-set(long certificates.crash certificates.process crashes features.machine life.machine images interrupted.crash interrupted.process kills units lists procedures)
+set(long certificates.crash certificates.process crashes features.machine life.machine images interrupted.crash interrupted.process kills units lists procedures shared)
 foreach(test ${quick} ${long})
   string(REPLACE . ";" words ${test})
   list(POP_FRONT words script)
