@@ -78,6 +78,18 @@ static void engine_forget_all(struct engine *engine, struct engine_run_list *lis
     }
 }
 
+/* A TICK takes effect at its delivery, so a snapshot may hold some from after the cut. No new TICK
+ * would count until the new cluster's clocks had passed them. [locks.md, K4] */
+static void engine_limit_clock(struct engine_clock *clock, kv_timestamp anew)
+{
+    if (kv_timestamp_compare(clock->last, anew) > 0) {
+        clock->last = anew;
+    }
+    if (kv_timestamp_compare(clock->before_last, anew) > 0) {
+        clock->before_last = anew;
+    }
+}
+
 static void engine_forget_clients(struct engine *engine, kv_timestamp anew)
 {
     KV_ASSERT(TAILQ_EMPTY(&engine->reads) && TAILQ_EMPTY(&engine->scans));
@@ -88,6 +100,7 @@ static void engine_forget_clients(struct engine *engine, kv_timestamp anew)
     engine_sessions_clear(&engine->sessions);
     engine->sessions.floor.registered = anew;
     engine->machine.ops->renew(engine->machine.state);
+    engine_limit_clock(&engine->clock, anew);
     engine->cursor = anew;
     engine->serial = anew;
     engine->level.epoch = (kv_epoch){0};

@@ -7,6 +7,7 @@
 #include <cmocka.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "multicast/base/assert.h"
 #include "oracle/core/oracle_machine.h"
@@ -267,6 +268,45 @@ static void the_oracle_begins_anew_without_what_it_was_asked_to_run(void **state
     kv_buffer_close(&saved);
 }
 
+static void order_tick(struct together *together, uint64_t sequence, unsigned group)
+{
+    command_begin(together, WIRE_OP_TICK)->number = 1000;
+    together->command.token = (kv_timestamp){{together->clock}, {0}};
+    (void)together_order(together, (kv_message_id){.sequence = sequence, .attempt = KV_ATTEMPT_OWN},
+                         kv_group_set_of(group_of(group)));
+}
+
+/* A TICK takes effect at its delivery, so also after the marker. */
+static void a_restored_state_has_no_timestamp_after_its_new_beginning(void **state)
+{
+    const uint64_t later = UINT64_C(0x7a7b7c7d7e0000); /* bytes that nothing else has */
+    const uint8_t later_bytes[] = {0x7e, 0x7d, 0x7c, 0x7b, 0x7a};
+    struct together *together = together_new(); /* its reference knows no TICK of a test */
+    (void)state;
+    order_mark(together, command_id(1, 1));
+    const kv_timestamp cut = {{together->clock}, {0}};
+    together->clock = later;
+    order_create(together, command_id(2, 1), together_key(1, 0), 2, "placed");
+    order_put(together, command_id(3, 1), together_key(1, 1), 1, "after");
+    for (unsigned i = 0; i < 3 * TOGETHER_GROUPS; i++) {
+        order_tick(together, i + 1, i % TOGETHER_GROUPS);
+    }
+    for (unsigned g = 0; g < TOGETHER_GROUPS; g++) {
+        struct kv_buffer saved = {0};
+        apply_all(together, together_leader(together, g));
+        engine_save(leader_of(together, g), &saved);
+        assert_non_null(memmem(saved.data, saved.size, later_bytes, sizeof later_bytes));
+        struct engine *engine = engine_of(g, kv_buffer_slice(&saved));
+        assert_int_equal(engine_begin_anew(engine, cut, cut), STATUS_OK);
+        kv_buffer_clear(&saved);
+        engine_save(engine, &saved);
+        assert_null(memmem(saved.data, saved.size, later_bytes, sizeof later_bytes));
+        engine_destroy(&engine);
+        kv_buffer_close(&saved);
+    }
+    together_close(&together);
+}
+
 /* ---- At random ---- */
 
 #define RUNS   150
@@ -467,6 +507,7 @@ int main(void)
         TEST(a_state_in_which_something_before_the_cut_waits_is_none),
         TEST(who_begins_anew_knows_no_session_of_before),
         TEST(the_oracle_begins_anew_without_what_it_was_asked_to_run),
+        cmocka_unit_test(a_restored_state_has_no_timestamp_after_its_new_beginning),
         cmocka_unit_test(the_cut_of_all_groups_is_the_reference_at_the_mark),
     };
 #undef TEST
