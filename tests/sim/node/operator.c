@@ -18,6 +18,10 @@
 /* Longer than links take to fail and groups to elect: status may be wrong until then. */
 #define NOTICE_US (8 * OS_SECOND)
 
+/* How often `status` crosses the distance to a node: TCP, TLS, ZMTP's greeting and the question
+ * take five round trips. */
+#define STATUS_CROSSINGS 10
+
 /* ---- kvctl ---- */
 
 static int run_kvctl(int count, char **words)
@@ -75,9 +79,16 @@ void operator_insist(const char *command)
     operator_insist_or(command, KVCTL_EXIT_OK);
 }
 
+struct world_text operator_status_command(void)
+{
+    const uint64_t distance_us = world.zones_us + (network.distant != 0 ? network.distance_us : 0);
+    const uint64_t timeout_us = OS_SECOND + STATUS_CROSSINGS * distance_us;
+    return world_format("status --timeout %ums", (unsigned)(timeout_us / OS_MS));
+}
+
 bool operator_sees_health(void)
 {
-    return os_join(operator_kvctl("status --timeout 1s")) == 0;
+    return os_join(operator_kvctl("%s", operator_status_command().of)) == 0;
 }
 
 void operator_await_health(void)
@@ -88,7 +99,7 @@ void operator_await_health(void)
             return;
         }
     }
-    repeat_until_done("status --timeout 1s", KVCTL_EXIT_OK);
+    repeat_until_done(operator_status_command().of, KVCTL_EXIT_OK);
 }
 
 void operator_settle(void)
@@ -101,7 +112,7 @@ void operator_settle(void)
             os_fail("liveness", "all is repaired, but a node does not start");
         }
     } while (!hosts_are_up());
-    repeat_until_done("status --timeout 1s", KVCTL_EXIT_OK);
+    repeat_until_done(operator_status_command().of, KVCTL_EXIT_OK);
 }
 
 /* ---- The cluster file ---- */

@@ -10,6 +10,9 @@
 /* How long a repaired cluster may take to become healthy, or to do what it was told. */
 #define HEAL_US (90 * OS_SECOND)
 
+/* `status` with a timeout of a second, plus what the distance to the farthest node takes. */
+struct world_text operator_status_command(void);
+
 /* Whether `kvctl status` exits with 0. */
 bool operator_sees_health(void);
 

@@ -108,7 +108,7 @@ static void stop_all(void)
 static void mix_up(struct host *odd, const struct backup *right, uint64_t clock_us)
 {
     os_sleep(COMPARE_US);
-    if (os_join(operator_kvctl("status --timeout 1s")) == 0 && odd->kvd != NULL) {
+    if (operator_sees_health() && odd->kvd != NULL) {
         os_fail("health", "status says healthy, but node %u was restored differently",
                 (unsigned)odd->node);
     }

@@ -142,7 +142,7 @@ static void interrupt_snapshot(struct host *host)
 /* Five voters are healthy while one is unreachable, and then status says nothing about its log. */
 static bool status_vouches_for(const struct host *host)
 {
-    struct os_process *status = operator_kvctl("status --timeout 1s");
+    struct os_process *status = operator_kvctl("%s", operator_status_command().of);
     return os_join(status) == 0 &&
            (operator_redundancy(host) < 5 ||
             strstr((const char *)status->output.data, " unreachable ") == NULL);
