@@ -2,6 +2,8 @@
 /* kv_stream: see the header. */
 #include "client/lib/kv_stream.h"
 
+#include "multicast/base/assert.h"
+
 /* Where a stream stands with respect to its next barrier. */
 enum stage {
     STAGE_FREE,   /* there is none, or a change before it */
@@ -58,8 +60,29 @@ static void maybe_finish(struct kv_stream *stream)
     }
 }
 
+/* The first answer after a gap begins with the barriers that lie before it. One without partners
+ * stands for those that the replica has forgotten, unless it is the cursor after the changes. */
+static void close_gap(struct kv_stream *stream)
+{
+    kv_slice changes = stream->changes;
+    struct wire_change change;
+    struct wire_barrier barrier;
+    const bool has_change = wire_changes_take(&changes, &change);
+    for (kv_slice rest = stream->barriers; wire_barriers_take(&rest, &barrier);) {
+        const bool is_cursor = barrier.partners.bits == 0 && has_change &&
+                               kv_timestamp_compare(barrier.timestamp, change.version) >= 0;
+        if (is_cursor || wire_barrier_end(&barrier) > stream->position) {
+            break;
+        }
+        stream->hidden = barrier.timestamp;
+    }
+    stream->gap.to = stream->position;
+    stream->gap_state = KV_GAP_WAITS;
+}
+
 void kv_stream_fill(struct kv_stream *stream, const struct wire_watch_reply *reply)
 {
+    stream->quiet = reply->changes.size == 0 && reply->next <= stream->position;
     kv_buffer_clear(&stream->answer);
     kv_buffer_append(&stream->answer, reply->changes.data, reply->changes.size);
     kv_buffer_append(&stream->answer, reply->barriers.data, reply->barriers.size);
@@ -72,7 +95,41 @@ void kv_stream_fill(struct kv_stream *stream, const struct wire_watch_reply *rep
     if (stream->position == 0 && reply->changes.size == 0) {
         stream->position = reply->next;
     }
+    if (stream->gap_state == KV_GAP_OPEN) {
+        close_gap(stream);
+    }
     maybe_finish(stream);
+}
+
+void kv_streams_skip(struct kv_stream *streams, uint32_t count, uint32_t i, uint64_t first)
+{
+    struct kv_stream *stream = &streams[i];
+    KV_ASSERT(kv_stream_is_empty(stream));
+    if (stream->gap_state == KV_GAP_NONE) {
+        stream->gap.from = stream->position;
+        for (uint32_t other = 0; other < count; other++) {
+            streams[other].quiet = false;
+        }
+    }
+    stream->gap_state = KV_GAP_OPEN;
+    stream->quiet = false;
+    stream->position = first;
+}
+
+/* [W4] Whether a partner has given a gap that hides this barrier, and a change has followed. */
+static bool is_late_at(const struct kv_stream *streams, uint32_t count,
+                       const struct wire_barrier *barrier)
+{
+    bool is_hidden = false;
+    bool has_given = false;
+    for (uint32_t i = 0; i < count; i++) {
+        const bool is_partner =
+            kv_group_set_has(barrier->partners, (kv_group_id){(uint16_t)(i + 1)});
+        is_hidden = is_hidden || (is_partner && streams[i].gap_state == KV_GAP_NONE &&
+                                  kv_timestamp_compare(barrier->timestamp, streams[i].hidden) <= 0);
+        has_given = has_given || streams[i].has_given;
+    }
+    return is_hidden && has_given;
 }
 
 /* [W2] */
@@ -83,6 +140,12 @@ static bool maybe_pass(struct kv_stream *streams, uint32_t count, struct kv_stre
         !partners_have_reached(streams, count, &barrier, STAGE_AFTER,
                                wire_barrier_end(&barrier) <= stream->position)) {
         return false;
+    }
+    if (stream->gap_state == KV_GAP_NONE && stream->position < wire_barrier_end(&barrier) &&
+        is_late_at(streams, count, &barrier)) {
+        stream->gap = (struct kv_gap){stream->position, wire_barrier_end(&barrier)};
+        stream->gap_state = KV_GAP_WAITS;
+        stream->position = stream->gap.to;
     }
     (void)wire_barriers_take(&stream->barriers, &barrier);
     stream->passed = barrier.timestamp;
@@ -109,12 +172,64 @@ bool kv_streams_take(struct kv_stream *streams, uint32_t count, uint32_t i, stru
         stage == STAGE_FREE ||
         (stage == STAGE_WITHIN &&
          partners_have_reached(streams, count, &barrier, STAGE_WITHIN, /* past */ false));
-    if (!may_go || !wire_changes_take(&stream->changes, ret)) {
+    if (!may_go || stream->gap_state != KV_GAP_NONE || !wire_changes_take(&stream->changes, ret)) {
         return false;
     }
     stream->position = ret->index + 1;
+    stream->has_given = true;
     maybe_finish(stream);
     return true;
+}
+
+/* [W3] An idle partition never reaches another one's timestamp, so having nothing new counts. */
+static bool has_given_all_before(const struct kv_stream *stream, kv_timestamp hidden)
+{
+    return has_reached(stream, hidden, STAGE_AFTER) ||
+           (stream->quiet && kv_stream_is_empty(stream));
+}
+
+bool kv_streams_take_gap(struct kv_stream *streams, uint32_t count, uint32_t i, struct kv_gap *ret)
+{
+    struct kv_stream *stream = &streams[i];
+    if (stream->gap_state != KV_GAP_WAITS) {
+        return false;
+    }
+    bool is_last = kv_timestamp_compare(stream->passed, stream->hidden) >= 0;
+    for (uint32_t other = 0; other < count && is_last; other++) {
+        is_last = streams[other].silent || has_given_all_before(&streams[other], stream->hidden);
+    }
+    if (!is_last && !stream->overdue) {
+        return false;
+    }
+    for (uint32_t other = 0; other < count; other++) {
+        streams[other].has_given = false;
+    }
+    stream->gap_state = KV_GAP_NONE;
+    *ret = stream->gap;
+    return true;
+}
+
+bool kv_streams_await(const struct kv_stream *streams, uint32_t count, uint32_t i)
+{
+    bool awaits = streams[i].gap_state == KV_GAP_OPEN;
+    for (uint32_t other = 0; other < count && !awaits; other++) {
+        awaits = streams[other].gap_state == KV_GAP_WAITS &&
+                 !has_given_all_before(&streams[i], streams[other].hidden);
+    }
+    return awaits;
+}
+
+bool kv_streams_are_settled(const struct kv_stream *streams, uint32_t count)
+{
+    kv_timestamp hidden = {0};
+    bool settled = true;
+    for (uint32_t i = 0; i < count; i++) {
+        hidden = kv_timestamp_compare(streams[i].hidden, hidden) > 0 ? streams[i].hidden : hidden;
+    }
+    for (uint32_t i = 0; i < count && settled; i++) {
+        settled = streams[i].gap_state == KV_GAP_NONE && has_given_all_before(&streams[i], hidden);
+    }
+    return settled;
 }
 
 void kv_stream_close(struct kv_stream *stream)

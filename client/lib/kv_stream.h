@@ -9,11 +9,29 @@
  * W2. A stream goes beyond it once the others have given its changes.
  *
  * All streams have their barriers in timestamp order, so they never wait in a circle. A stream
- * waits for no partition with which it has exchanged no keys. */
+ * waits for no partition with which it has exchanged no keys.
+ *
+ * After a gap the watcher reads its keys again. An older change of a key that has moved into the
+ * gap would then overwrite what it has read, and the newer change never comes. So:
+ *
+ * W3. A gap is given once the other streams have given all changes before the barriers that it
+ *     hides. A replica may have forgotten with whom it shared those, so all streams count.
+ * W4. That wait is limited. A stream that reaches such a barrier only later gives another gap. */
 #ifndef CLIENT_LIB_KV_STREAM_H
 #define CLIENT_LIB_KV_STREAM_H
 
 #include "multicast/wire/message_watch.h"
+
+enum kv_gap_state {
+    KV_GAP_NONE,
+    KV_GAP_OPEN,  /* the next answer will tell which barriers it hides */
+    KV_GAP_WAITS, /* for the other streams */
+};
+
+/* Changes that are lost, from index `from` to before `to`. */
+struct kv_gap {
+    uint64_t from, to;
+};
 
 /* Zero-initialise. Stream i of an array is that of partition i + 1. */
 struct kv_stream {
@@ -25,7 +43,20 @@ struct kv_stream {
     struct kv_buffer answer;
     kv_slice changes, barriers; /* what is left of the answer */
     uint64_t next;              /* the position after it */
+
+    enum kv_gap_state gap_state;
+    struct kv_gap gap;   /* it comes before all changes of the answer */
+    kv_timestamp hidden; /* its gaps hide barriers up to this timestamp */
+    bool overdue;        /* set by the caller: its gap has waited long enough */
+    bool quiet;          /* since the last gap began, it has had an answer with nothing new */
+    bool has_given;      /* a change, since the last gap of any stream was given */
 };
+
+/* Where a new watch would go on without missing a change or a gap. */
+static inline uint64_t kv_stream_resume_at(const struct kv_stream *stream)
+{
+    return stream->gap_state == KV_GAP_NONE ? stream->position : stream->gap.from;
+}
 
 /* Whether the last answer is used up, so that the next one is to be asked for. */
 static inline bool kv_stream_is_empty(const struct kv_stream *stream)
@@ -36,12 +67,25 @@ static inline bool kv_stream_is_empty(const struct kv_stream *stream)
 /* Give an empty stream an answer CHANGES or NONE that the codec has checked; it is copied. */
 void kv_stream_fill(struct kv_stream *stream, const struct wire_watch_reply *reply);
 
+/* The partition of the empty streams[i] has nothing before index `first`; 0: before its present
+ * position. A gap that has not been given yet grows. */
+void kv_streams_skip(struct kv_stream *streams, uint32_t count, uint32_t i, uint64_t first);
+
 /* Take all streams beyond the barriers that they may pass. */
 void kv_streams_advance(struct kv_stream *streams, uint32_t count);
 
 /* The next change of streams[i], valid until that is filled again. False: it has none, or waits. */
 bool kv_streams_take(struct kv_stream *streams, uint32_t count, uint32_t i,
                      struct wire_change *ret);
+
+/* The gap of streams[i]. False: it has none, or that waits. Advance the streams first. */
+bool kv_streams_take_gap(struct kv_stream *streams, uint32_t count, uint32_t i, struct kv_gap *ret);
+
+/* Whether a gap waits for the next answer to streams[i]. */
+bool kv_streams_await(const struct kv_stream *streams, uint32_t count, uint32_t i);
+
+/* Whether no gap waits, and none is expected by W4. Only then do the positions tell everything. */
+bool kv_streams_are_settled(const struct kv_stream *streams, uint32_t count);
 
 void kv_stream_close(struct kv_stream *stream);
 

@@ -7,7 +7,8 @@
  *    all members, so nothing is seen twice and nothing is missed.
  * 3. A member that has forgotten says so, and the others are asked. A gap is told when nobody is left to ask, or those who are left
  *    have not answered for WATCH_GAP_US.
- * 4. The answers are merged so that each key's changes stay in order (kv_stream.h). */
+ * 4. The answers are merged so that each key's changes stay in order, and a gap comes after the
+ *    older changes of other partitions (kv_stream.h). */
 #include "client/lib/kv_watch.h"
 
 #include <string.h>
@@ -25,6 +26,14 @@
 /* How long a member that does not answer is waited for when the others have forgotten. */
 #define WATCH_GAP_US (5 * 1000 * 1000)
 
+/* How long a gap waits for the older changes of other partitions. Also how long it may grow before
+ * the watch skips to the present: a busy partition forgets its oldest change with each write. */
+#define WATCH_GAP_WAIT_US (UINT64_C(5) * 1000 * 1000)
+
+/* A gap waits for answers that come at once, and those have one change at most. After so many
+ * changes there is probably a backlog, so the next question asks for a whole answer. */
+#define WATCH_SINGLE_CHANGES_MAX 16
+
 /* Nodes that are asked for their map before a partition is said not to exist. */
 #define WATCH_MAPS_MAX 3
 
@@ -40,8 +49,10 @@ struct watch_group {
     bool silent;       /* a node of this round may know, and has not said */
     uint64_t first;    /* forgotten: least of what they have; and since when that is known */
     uint64_t since_us;
-    bool gap;       /* to be told */
-    bool confirmed; /* a node has accepted its position */
+    uint64_t gap_until_us; /* until when its stream's gap may grow or wait; 0: not at all */
+    bool awaited;          /* a gap was waiting for its answer when the question was asked */
+    uint32_t singles;      /* changes that such questions have got one by one */
+    bool confirmed;        /* a node has accepted its position */
 };
 
 struct kv_watch {
@@ -86,6 +97,9 @@ static void ask(kv_watch *watch, struct watch_group *group)
         group->until_us = kv_now_us() + WATCH_PAUSE_US;
         return;
     }
+    group->awaited = kv_streams_await(watch->streams, watch->group_count, group->group - 1);
+    const bool at_once =
+        watch->probing || (group->awaited && group->singles < WATCH_SINGLE_CHANGES_MAX);
     question->kind = WIRE_MESSAGE_WATCH_REQUEST;
     question->group = (kv_group_id){(uint16_t)group->group};
     question->from = KV_NODE_NONE;
@@ -94,7 +108,7 @@ static void ask(kv_watch *watch, struct watch_group *group)
         .number = ++watch->client->watch_questions,
         .prefix = kv_slice_of(watch->prefix, watch->prefix_size),
         .from = group->stream->position,
-        .bytes = watch->probing ? WIRE_WATCH_BYTES_PROBE : WIRE_WATCH_BYTES_MAX,
+        .bytes = at_once ? WIRE_WATCH_BYTES_PROBE : WIRE_WATCH_BYTES_MAX,
         .passed = group->stream->passed};
     group->number = watch->client->watch_questions;
     group->until_us = kv_now_us() + WATCH_ANSWER_US;
@@ -110,6 +124,16 @@ bool kv_is_round_over(kv_node_id from, kv_node_id to, kv_node_id began)
                                  : from.value < began.value || began.value <= to.value;
 }
 
+static void skip_forgotten(kv_watch *watch, struct watch_group *group, uint64_t now_us)
+{
+    if (group->stream->gap_state != KV_GAP_OPEN) {
+        group->gap_until_us = now_us + WATCH_GAP_WAIT_US;
+    }
+    kv_streams_skip(watch->streams, watch->group_count, group->group - 1,
+                    now_us < group->gap_until_us ? group->first : 0);
+    group->forgotten = false;
+}
+
 /* This node has nothing to say: on to the next one, at once, or behind a pause when it was the last. */
 static void ask_another(kv_watch *watch, struct watch_group *group)
 {
@@ -123,7 +147,7 @@ static void ask_another(kv_watch *watch, struct watch_group *group)
         return;
     }
     if (group->forgotten && (!group->silent || now_us - group->since_us >= WATCH_GAP_US)) {
-        group->gap = true;
+        skip_forgotten(watch, group, now_us);
     }
     group->round = KV_NODE_NONE;
     group->until_us = now_us + WATCH_PAUSE_US;
@@ -132,6 +156,9 @@ static void ask_another(kv_watch *watch, struct watch_group *group)
 /* There is an answer: whoever gave it is asked again. */
 static void settle(struct watch_group *group)
 {
+    if (group->stream->gap_state == KV_GAP_OPEN) {
+        group->gap_until_us = kv_now_us() + WATCH_GAP_WAIT_US;
+    }
     group->confirmed = true;
     group->number = 0;
     group->until_us = 0;
@@ -161,6 +188,8 @@ static void hear_changes(kv_watch *watch, struct watch_group *group,
         ask_another(watch, group);
         return;
     }
+    const bool is_single = group->awaited && group->singles < WATCH_SINGLE_CHANGES_MAX;
+    group->singles = is_single ? group->singles + 1 : 0;
     settle(group);
     kv_stream_fill(group->stream, reply);
 }
@@ -181,6 +210,7 @@ static void hear(struct kv_listener *listener, uint32_t slot, const struct wire_
         hear_changes(watch, group, reply);
         return;
     case WIRE_WATCH_NONE:
+        group->singles = 0;
         settle(group);
         kv_stream_fill(group->stream, &(struct wire_watch_reply){.next = reply->next,
                                                                  .barriers = reply->barriers});
@@ -209,8 +239,8 @@ static void follow_births(kv_watch *watch)
 
 static bool needs_answer(const kv_watch *watch, const struct watch_group *group)
 {
-    return kv_stream_is_empty(group->stream) && !group->gap &&
-           !(watch->probing && group->confirmed);
+    const bool is_probed = group->confirmed || group->stream->gap_state != KV_GAP_NONE;
+    return kv_stream_is_empty(group->stream) && !(watch->probing && is_probed);
 }
 
 /* Ask whoever has to be asked. */
@@ -222,6 +252,10 @@ static void step(kv_watch *watch)
         if (!needs_answer(watch, group)) {
             continue; /* the caller has something to take first, here or from a partner */
         }
+        if (group->number != 0 && !group->awaited &&
+            kv_streams_await(watch->streams, watch->group_count, i)) {
+            ask(watch, group); /* the node may hold the earlier question for a second */
+        }
         if (group->number != 0 && kv_is_slow(watch->client, group->node)) {
             group->asked_us = kv_now_us();
             group->until_us = group->asked_us + WATCH_ANSWER_US;
@@ -230,7 +264,7 @@ static void step(kv_watch *watch)
             group->silent = true;
             ask_another(watch, group);
         }
-        if (!group->gap && group->number == 0 && group->until_us <= kv_now_us()) {
+        if (needs_answer(watch, group) && group->number == 0 && group->until_us <= kv_now_us()) {
             ask(watch, group);
         }
     }
@@ -244,6 +278,10 @@ static uint64_t next_step_us(const kv_watch *watch)
         const struct watch_group *group = &watch->groups[i];
         if (needs_answer(watch, group) && group->until_us < next_us) {
             next_us = group->until_us;
+        }
+        if (!watch->probing && group->stream->gap_state == KV_GAP_WAITS &&
+            group->gap_until_us < next_us) {
+            next_us = group->gap_until_us;
         }
     }
     return next_us;
@@ -372,7 +410,7 @@ bool kv_watch_is_confirmed(const kv_watch *watch)
             return false;
         }
     }
-    return true;
+    return kv_streams_are_settled(watch->streams, watch->group_count);
 }
 
 void kv_watch_close(kv_watch **watch_ref)
@@ -391,15 +429,11 @@ void kv_watch_close(kv_watch **watch_ref)
 
 /* ---- Taking ---- */
 
-static void tell_gap(struct watch_group *group, kv_change *ret)
+static void tell_gap(struct watch_group *group, struct kv_gap gap, kv_change *ret)
 {
-    *ret = (kv_change){.kind = KV_CHANGE_GAP,
-                       .group = group->group,
-                       .index = group->stream->position,
-                       .first = group->first};
-    group->stream->position = group->first;
-    group->gap = false;
-    group->forgotten = false;
+    *ret = (kv_change){
+        .kind = KV_CHANGE_GAP, .group = group->group, .index = gap.from, .first = gap.to};
+    group->gap_until_us = 0;
 }
 
 static void tell_change(const struct watch_group *group, struct wire_change change, kv_change *ret)
@@ -423,14 +457,17 @@ uint64_t kv_watch_silence_ms(const kv_watch *watch, uint32_t partition)
 static bool take(kv_watch *watch, kv_change *ret)
 {
     struct wire_change change;
+    struct kv_gap gap;
     for (uint32_t i = 0; i < watch->group_count; i++) {
+        const uint64_t gap_until_us = watch->groups[i].gap_until_us;
         watch->streams[i].silent = kv_watch_silence_ms(watch, i + 1) >= WATCH_GAP_US / 1000;
+        watch->streams[i].overdue = gap_until_us == 0 || gap_until_us <= kv_now_us();
     }
     kv_streams_advance(watch->streams, watch->group_count);
     for (uint32_t i = 0; i < watch->group_count; i++) {
         struct watch_group *group = &watch->groups[(watch->turn + i) % watch->group_count];
-        if (group->gap) {
-            tell_gap(group, ret);
+        if (kv_streams_take_gap(watch->streams, watch->group_count, group->group - 1, &gap)) {
+            tell_gap(group, gap, ret);
         } else if (kv_streams_take(watch->streams, watch->group_count, group->group - 1, &change)) {
             tell_change(group, change, ret);
             watch->was_expiry = change.kind == WIRE_CHANGE_EXPIRED;
@@ -478,7 +515,8 @@ bool kv_watch_was_expiry(const kv_watch *watch)
 uint32_t kv_watch_positions(const kv_watch *watch, kv_watch_position *ret, uint32_t capacity)
 {
     for (uint32_t i = 0; i < watch->group_count && i < capacity; i++) {
-        ret[i] = (kv_watch_position){watch->groups[i].group, watch->streams[i].position};
+        ret[i] =
+            (kv_watch_position){watch->groups[i].group, kv_stream_resume_at(&watch->streams[i])};
     }
     return watch->group_count;
 }

@@ -9,7 +9,8 @@
  * session of the key ran out. Always false before feature level 9. */
 bool kv_watch_was_expiry(const kv_watch *watch);
 
-/* Whether every partition has accepted its position, which might have been another cluster's. */
+/* Whether every partition has accepted its position, which might have been another cluster's, and
+ * no gap is outstanding. Another watch may then take over from its positions. */
 bool kv_watch_is_confirmed(const kv_watch *watch);
 
 /* Asks the partitions that have not, for an answer at once. That also brings the positions up to

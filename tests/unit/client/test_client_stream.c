@@ -22,7 +22,8 @@ struct partition {
     struct kv_changes changes;
     struct kv_barriers barriers;
     struct kv_barriers_place now;
-    uint64_t executed; /* what a watcher may see: a command may hold back the stream */
+    uint64_t executed;  /* what a watcher may see: a command may hold back the stream */
+    uint64_t forgotten; /* positions whose changes it no longer has */
 };
 
 struct world {
@@ -32,6 +33,8 @@ struct world {
     struct kv_stream streams[PARTITIONS];
     uint32_t owners[KEYS];
     uint32_t written[KEYS], seen[KEYS]; /* each change of a key has the next number as its value */
+    uint32_t hidden[KEYS];              /* the newest change that a reported gap has hidden */
+    uint32_t gaps, outdated;            /* reported gaps; changes older than a hidden one */
 };
 
 static uint32_t below(struct world *world, uint32_t bound)
@@ -118,8 +121,10 @@ static bool ask(struct world *world, uint32_t p, size_t bytes_max)
 {
     const struct partition *partition = &world->partitions[p];
     struct kv_stream *stream = &world->streams[p];
-    const struct machine_watch watch = {
-        .from = stream->position, .first = 1, .last = partition->executed, .bytes_max = bytes_max};
+    const struct machine_watch watch = {.from = stream->position,
+                                        .first = partition->forgotten + 1,
+                                        .last = partition->executed,
+                                        .bytes_max = bytes_max};
     struct kv_buffer changes = {0};
     struct kv_buffer barriers = {0};
     struct machine_changes found = {.next = wire_watch_index(partition->executed + 1)};
@@ -135,7 +140,9 @@ static bool ask(struct world *world, uint32_t p, size_t bytes_max)
             .from = watch.from, .passed = stream->passed, .found = &found, .changes = &changes},
         &barriers);
     assert_true(barriers.size <= WIRE_WATCH_BYTES_MAX);
-    if (!found.gap) {
+    if (found.gap) {
+        kv_streams_skip(world->streams, PARTITIONS, p, found.first);
+    } else {
         kv_stream_fill(stream, &(struct wire_watch_reply){.next = found.next,
                                                           .changes = kv_buffer_slice(&changes),
                                                           .barriers = kv_buffer_slice(&barriers)});
@@ -163,7 +170,7 @@ static bool take(struct world *world, uint32_t p)
 static void resume(struct world *world)
 {
     for (uint32_t p = 0; p < PARTITIONS; p++) {
-        const uint64_t position = world->streams[p].position;
+        const uint64_t position = kv_stream_resume_at(&world->streams[p]);
         kv_stream_close(&world->streams[p]);
         world->streams[p] = (struct kv_stream){.position = position};
     }
@@ -304,6 +311,167 @@ static void many_barriers_take_several_answers_and_too_many_are_a_gap(void **sta
     close_world(&world);
 }
 
+/* ---- Gaps ---- */
+
+/* Its ring overflows, or it restarts from a checkpoint and so forgets its barriers too. */
+static void forget(struct world *world, uint32_t p, bool restarts)
+{
+    struct partition *partition = &world->partitions[p];
+    if (restarts) {
+        partition->executed = partition->now.position;
+        kv_barriers_close(&partition->barriers);
+        partition->barriers = (struct kv_barriers){.delivered = 0};
+    }
+    partition->forgotten = partition->executed;
+}
+
+static void note_hidden(struct world *world, uint32_t p, struct kv_gap gap)
+{
+    const struct machine_watch watch = {.from = gap.from,
+                                        .first = 1,
+                                        .last = gap.to / WIRE_WATCH_PLACES - 1,
+                                        .bytes_max = SIZE_MAX};
+    struct kv_buffer changes = {0};
+    struct machine_changes found;
+    struct wire_change change;
+    kv_changes_read(&world->partitions[p].changes, &watch, &changes, &found);
+    for (kv_slice rest = kv_buffer_slice(&changes); wire_changes_take(&rest, &change);) {
+        uint32_t *hidden = &world->hidden[change.key.data[0]];
+        uint32_t number = 0;
+        memcpy(&number, change.value.data, sizeof number);
+        *hidden = number > *hidden ? number : *hidden;
+    }
+    kv_buffer_close(&changes);
+}
+
+/* One step of the manual's loop, which keeps a copy of the keys in `seen`. */
+static bool follow(struct world *world, uint32_t p)
+{
+    struct wire_change taken;
+    struct kv_gap gap;
+    kv_streams_advance(world->streams, PARTITIONS);
+    if (kv_streams_take_gap(world->streams, PARTITIONS, p, &gap)) {
+        assert_true(gap.from < gap.to);
+        note_hidden(world, p, gap);
+        memcpy(world->seen, world->written, sizeof world->seen);
+        world->gaps++;
+        return true;
+    }
+    if (!kv_streams_take(world->streams, PARTITIONS, p, &taken)) {
+        return false;
+    }
+    const uint8_t key = taken.key.data[0];
+    memcpy(&world->seen[key], taken.value.data, sizeof world->seen[key]);
+    world->outdated += world->seen[key] < world->hidden[key];
+    return true;
+}
+
+/* These partitions, as bits of their indexes, answer for a while. */
+static void follow_some(struct world *world, uint32_t set)
+{
+    for (uint32_t i = 0; i < 200 * PARTITIONS; i++) {
+        if ((set >> i % PARTITIONS & 1) != 0) {
+            (void)ask(world, i % PARTITIONS, WIRE_WATCH_BYTES_MAX);
+        }
+        while (follow(world, i % PARTITIONS)) {
+        }
+    }
+}
+
+static void follow_to_the_end(struct world *world)
+{
+    execute_all(world);
+    follow_some(world, (1U << PARTITIONS) - 1);
+    assert_true(kv_streams_are_settled(world->streams, PARTITIONS));
+    assert_memory_equal(world->seen, world->written, sizeof world->seen);
+}
+
+/* A key is written, moves by way of a third partition, and is written again. */
+static void write_move_write_forget(struct world *world, bool restarts)
+{
+    watch_from_the_beginning(world);
+    put(world, 0);
+    move(world, 0, 2);
+    move(world, 0, 1);
+    put(world, 0);
+    execute_all(world);
+    forget(world, 1, restarts);
+}
+
+static void a_gap_waits_for_older_changes_also_if_the_watch_is_resumed(void **state)
+{
+    (void)state;
+    for (int restarts = 0; restarts < 2; restarts++) {
+        struct world world = {.clock = 0};
+        write_move_write_forget(&world, restarts);
+        follow_some(&world, ~1U);
+        assert_int_equal(world.gaps, 0);
+        resume(&world);
+        follow_to_the_end(&world);
+        assert_int_equal(world.gaps, 1);
+        assert_int_equal(world.outdated, 0);
+        close_world(&world);
+    }
+}
+
+static void a_gap_that_could_not_wait_is_repeated_after_the_older_changes(void **state)
+{
+    struct world world = {.clock = 0};
+    (void)state;
+    write_move_write_forget(&world, /* restarts */ true);
+    world.streams[1].overdue = true;
+    follow_some(&world, ~1U);
+    assert_int_equal(world.gaps, 1);
+    assert_false(kv_streams_are_settled(world.streams, PARTITIONS));
+    follow_to_the_end(&world);
+    assert_int_equal(world.gaps, 2);
+    close_world(&world);
+}
+
+/* With `troubled`, streams are held back and gaps become overdue. */
+static void step_with_gaps(struct world *world, bool troubled)
+{
+    const uint32_t p = below(world, PARTITIONS);
+    const uint32_t what = below(world, 100);
+    if (what < 12) {
+        put(world, (uint8_t)below(world, KEYS));
+    } else if (what < 18) {
+        shuffle(world);
+    } else if (what < 20) {
+        forget(world, p, below(world, 2) == 0);
+    } else if (what < 28) {
+        world->partitions[p].executed = world->partitions[p].now.position;
+        world->streams[p].overdue = troubled && below(world, 2) == 0;
+    } else if (what < 55) {
+        (void)ask(world, p, below(world, 2) == 0 ? 1 : WIRE_WATCH_BYTES_MAX);
+    } else {
+        (void)follow(world, p);
+    }
+    if (!troubled) {
+        execute_all(world);
+    }
+}
+
+static void a_copy_that_is_read_again_at_each_gap_ends_up_right(void **state)
+{
+    uint32_t gaps = 0;
+    (void)state;
+    for (uint64_t seed = 1; seed <= 2000; seed++) {
+        struct world world = {.clock = 0};
+        const bool troubled = seed % 2 == 0;
+        kv_prng_init(&world.prng, seed);
+        watch_from_the_beginning(&world);
+        for (uint32_t left = below(&world, 300); left > 0; left--) {
+            step_with_gaps(&world, troubled);
+        }
+        follow_to_the_end(&world);
+        assert_true(troubled || world.outdated == 0);
+        gaps += world.gaps;
+        close_world(&world);
+    }
+    assert_true(gaps > 1000);
+}
+
 /* The size of the barriers that arrive in a frame of this level; -1: the frame is refused. */
 static long barriers_received(uint16_t level, const struct wire_barrier *barrier)
 {
@@ -344,6 +512,9 @@ int main(void)
         cmocka_unit_test(a_silent_partition_holds_back_only_what_may_depend_on_it),
         cmocka_unit_test(a_replica_that_has_restarted_says_that_earlier_barriers_are_passed),
         cmocka_unit_test(many_barriers_take_several_answers_and_too_many_are_a_gap),
+        cmocka_unit_test(a_gap_waits_for_older_changes_also_if_the_watch_is_resumed),
+        cmocka_unit_test(a_gap_that_could_not_wait_is_repeated_after_the_older_changes),
+        cmocka_unit_test(a_copy_that_is_read_again_at_each_gap_ends_up_right),
         cmocka_unit_test(barriers_are_sent_from_level_9_on_and_name_partitions_only),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -81,6 +81,29 @@ static void what_has_come_is_taken_before_a_node_is_called_silent(void **state)
     fake_server_stop(&server);
 }
 
+/* Under load, a partition has forgotten more each time that the watch asks for its oldest change. */
+static void a_gap_that_keeps_growing_ends_at_the_present(void **state)
+{
+    struct fake_server *server = fake_server_start("tcp://127.0.0.1:*");
+    const kv_watch_position from = {1, 5000};
+    char script[128] = "";
+    kv_client *client = NULL;
+    kv_watch *watch = NULL;
+    kv_change change;
+    (void)state;
+    memset(script, 'g', sizeof script - 1);
+    fake_server_watch(server, script);
+    assert_int_equal(kv_client_open(fake_server_address(server), NULL, &client), KV_OK);
+    assert_int_equal(kv_watch_open(client, kv_bytes_of("k", 1), &from, 1, 20000, &watch), KV_OK);
+    assert_true(kv_watch_next(watch, 60000, &change));
+    assert_int_equal(change.kind, KV_CHANGE_GAP);
+    assert_int_equal(change.index, from.index);
+    assert_int_equal(change.first, wire_watch_index(1)); /* the fake server's present */
+    kv_watch_close(&watch);
+    kv_client_close(&client);
+    fake_server_stop(&server);
+}
+
 /* A watch or a backup may still hold the id of a node that the last map has dropped. */
 static void a_node_that_is_not_on_the_map_is_not_asked(void **state)
 {
@@ -100,6 +123,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_round_asks_every_node_once_and_ends_also_when_its_first_one_has_left),
         cmocka_unit_test(what_has_come_is_taken_before_a_node_is_called_silent),
+        cmocka_unit_test(a_gap_that_keeps_growing_ends_at_the_present),
         cmocka_unit_test(a_node_that_is_not_on_the_map_is_not_asked),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
