@@ -12,6 +12,7 @@
 #include "multicast/base/assert.h"
 #include "multicast/base/bytes.h"
 #include "multicast/base/prng.h"
+#include "multicast/file/file.h"
 
 /* Longest stay in the library before the clock is looked at. */
 #define TURN_MS 10
@@ -479,10 +480,14 @@ static bool write_history(const struct bank *bank, char error[BENCH_RUN_ERROR_BY
         return true;
     }
     FILE *out = fopen(bank->settings->history, "w");
-    if (out != NULL) {
+    bool written = out != NULL;
+    if (written) {
         bank_ledger_write(bank->ledger, out);
+        written = fflush(out) == 0 &&
+                  file_persist(fileno(out), bank->settings->history, NULL) == STATUS_OK;
+        written = fclose(out) == 0 && written;
     }
-    if (out == NULL || fclose(out) != 0) {
+    if (!written) {
         snprintf(error, BENCH_RUN_ERROR_BYTES, "%s cannot be written", bank->settings->history);
         return false;
     }

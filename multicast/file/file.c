@@ -8,8 +8,10 @@
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 /* Interruptions of one call before it counts as failed: signals do not come in such numbers. */
 #define FILE_INTERRUPTIONS_MAX 100
@@ -283,6 +285,44 @@ enum status file_sync_name(struct file_io *io, const char *path, struct file_err
     struct file_path parent;
     const enum status status = file_path_parent(&parent, path, error);
     return status != STATUS_OK ? status : file_sync_directory(io, parent.text, error);
+}
+
+enum status file_persist_name(const char *path, struct file_error *error)
+{
+    struct file_path parent;
+    const enum status status = file_path_parent(&parent, path, error);
+    if (status != STATUS_OK) {
+        return status;
+    }
+    int result = failpoint(FAILPOINT_FILE_SYNC_NAMES);
+    result = result != 0 ? result : file_io_system()->fsync_directory(NULL, parent.text);
+    if (result == -EACCES || result == -EINVAL) {
+        sync();
+        return STATUS_OK;
+    }
+    return result < 0 ? file_fail_call(error, result, parent.text, "cannot sync the directory")
+                      : STATUS_OK;
+}
+
+enum status file_persist(int handle, const char *path, struct file_error *error)
+{
+    struct stat about;
+    struct file_path real;
+    if (fstat(handle, &about) == 0 && !S_ISREG(about.st_mode)) {
+        return STATUS_OK;
+    }
+    const enum status status = file_sync(NULL, handle, path, error);
+    const char *name = realpath(path, real.text) != NULL ? real.text : path;
+    return status != STATUS_OK ? status : file_persist_name(name, error);
+}
+
+enum status file_create_directory(const char *path, unsigned mode, struct file_error *error)
+{
+    if (mkdir(path, mode) == 0) {
+        return file_persist_name(path, error);
+    }
+    return errno == EEXIST ? STATUS_OK
+                           : file_fail_call(error, -errno, path, "cannot create the directory");
 }
 
 enum status file_replace(struct file_io *io, const char *path, kv_slice bytes,

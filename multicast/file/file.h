@@ -11,6 +11,8 @@
  *           from fsync Failures?, ATC 2020].
  *        F2 a file that is replaced has its old content or the new one, whole, whatever the power
  *           does.
+ *        F3 what a command has created is durable when it reports success: the bytes, and the name
+ *           of each file and directory.
  * Ownership. Paths and data are borrowed. `error` may be NULL everywhere; it is written when a call
  *            fails.
  * Threads.   Any; a handle: one at a time. */
@@ -120,6 +122,18 @@ void file_write_in_place(const char *directory);
 /* Make the names in a directory durable; or the name of an entry. */
 enum status file_sync_directory(struct file_io *io, const char *path, struct file_error *error);
 enum status file_sync_name(struct file_io *io, const char *path, struct file_error *error);
+
+/* ---- What a command leaves for its user (F3); of the operating system ---- */
+
+/* As file_sync_name. A user may choose a directory that cannot be listed or synced; then all file
+ * systems are synced instead. */
+enum status file_persist_name(const char *path, struct file_error *error);
+
+/* The written bytes and the name of an open file. Nothing is done for a pipe or a device. */
+enum status file_persist(int handle, const char *path, struct file_error *error);
+
+/* A directory with this mode and a durable name. One that is there is fine. */
+enum status file_create_directory(const char *path, unsigned mode, struct file_error *error);
 
 /* ---- Small files as a whole ---- */
 

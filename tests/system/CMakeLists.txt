@@ -4,7 +4,7 @@ kv_program(oracle_away oracle_away.c LIBS kv_client)
 # Clients of locks.sh, and what makes the wall clock jump.
 kv_program(lock_contenders lock_contenders.c LIBS kv_client)
 if(NOT KV_SANITIZE) # whose runtime has to be the first that is loaded
-  foreach(shim clock_shim load_shim)
+  foreach(shim clock_shim load_shim sync_shim)
     add_library(${shim} SHARED ${shim}.c)
     target_compile_definitions(${shim} PRIVATE _GNU_SOURCE)
     target_link_libraries(${shim} PRIVATE dl)

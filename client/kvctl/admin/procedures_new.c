@@ -2,7 +2,9 @@
 /* procedures_new: a first file of procedures, and the header beside it, so that nothing has to be
  * installed. */
 #include <errno.h>
+#include <fcntl.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "client/kvctl/admin/admin_commands.h"
 #include "client/kvctl/local/cluster.h"
@@ -31,15 +33,20 @@ static const char header[] = {
     "\n"                                                                                           \
     "KV_PROCEDURES({\"%s\", add});\n"
 
-/* 0, or an errno. Nothing is overwritten. */
-static int write_new(const char *path, const char *text)
+/* EXISTS: nothing is overwritten. */
+static enum status write_new(const char *path, const char *text, struct file_error *error)
 {
-    FILE *file = fopen(path, "wx");
-    if (file == NULL) {
-        return errno;
+    int handle = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, DEFFILEMODE);
+    if (handle < 0) {
+        return file_fail(error, errno == EEXIST ? STATUS_EXISTS : STATUS_IO, "%s: %m", path);
     }
-    const bool written = fputs(text, file) >= 0;
-    return fclose(file) == 0 && written ? 0 : errno;
+    enum status status = file_write_all(NULL, handle, path, text, strlen(text), 0, error);
+    status = status == STATUS_OK ? file_persist(handle, path, error) : status;
+    file_close(NULL, &handle);
+    if (status != STATUS_OK) {
+        (void)file_unlink(NULL, path, NULL); /* the next try would keep it */
+    }
+    return status;
 }
 
 enum kvctl_exit kvctl_run_procedures_new(const struct kvctl_command *command,
@@ -57,15 +64,15 @@ enum kvctl_exit kvctl_run_procedures_new(const struct kvctl_command *command,
     }
     snprintf(source, sizeof source, "%s.c", name);
     snprintf(text, sizeof text, EXAMPLE, name);
-    const char *path = "kv_procedure.h";
-    int failure = write_new(path, header);
-    if (failure == 0 || failure == EEXIST) {
-        path = source;
-        failure = write_new(path, text);
+    struct file_error error;
+    enum status status = write_new("kv_procedure.h", header, &error);
+    if (status == STATUS_OK || status == STATUS_EXISTS) {
+        status = write_new(source, text, &error);
     }
-    if (failure != 0) {
-        return kvctl_fail(options, failure == EEXIST ? KVCTL_EXIT_CONDITION : KVCTL_EXIT_FAILURE,
-                          "procedures new: %s: %s", path, strerror(failure));
+    if (status != STATUS_OK) {
+        return kvctl_fail(options,
+                          status == STATUS_EXISTS ? KVCTL_EXIT_CONDITION : KVCTL_EXIT_FAILURE,
+                          "procedures new: %s", error.text);
     }
     if (options->output == KVCTL_OUTPUT_JSON) {
         kvctl_print_json(stdout, json_pack("{ss}", "file", source));

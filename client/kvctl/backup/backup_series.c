@@ -329,7 +329,7 @@ enum kvctl_exit kvctl_backup_series(const struct kvctl_options *options,
                                     const struct backup_key *key, const char *directory)
 {
     struct file_error error;
-    if (file_make_directory(NULL, directory, &error) != STATUS_OK) {
+    if (file_create_directory(directory, 0750, &error) != STATUS_OK) {
         return kvctl_fail(options, KVCTL_EXIT_FAILURE, "backup: %s", error.text);
     }
     struct series series = {options, key, directory,

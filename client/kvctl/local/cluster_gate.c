@@ -96,7 +96,7 @@ void kvctl_gate_ensure(struct kvctl_cluster *cluster)
     char error[ERROR_BYTES];
     /* Gateways look for this file. No older program has to read a new cluster's collections. */
     if (cluster->created) {
-        (void)file_make_directory(NULL, kvctl_node_path(&cluster->local, KVCTL_GATE, ""), NULL);
+        (void)file_create_directory(kvctl_node_path(&cluster->local, KVCTL_GATE, ""), 0750, NULL);
         (void)file_replace(NULL, kvctl_node_path(&cluster->local, KVCTL_GATE, "paging"),
                            (kv_slice){0}, NULL);
     }
@@ -126,7 +126,7 @@ static enum kvctl_exit add_user(const struct kvctl_cluster *cluster, kv_client *
     struct file_error error;
     arc4random_buf(random, sizeof random);
     kvctl_encode(KVCTL_ENCODING_HEX, kv_bytes_of(random, sizeof random), &password);
-    (void)file_make_directory(NULL, kvctl_node_path(&cluster->local, KVCTL_GATE, ""), NULL);
+    (void)file_create_directory(kvctl_node_path(&cluster->local, KVCTL_GATE, ""), 0750, NULL);
     const mode_t mask = umask(S_IRWXG | S_IRWXO);
     const bool written =
         file_replace(NULL, kvctl_node_path(&cluster->local, KVCTL_GATE, "password"),

@@ -131,11 +131,8 @@ static enum kvctl_exit write_file(const struct layout *layout, const char *folde
         file_path_join(&path, parent.text, name, &error) != STATUS_OK) {
         return kvctl_fail(layout->options, KVCTL_EXIT_USAGE, "%s", error.text);
     }
-    if (mkdir(parent.text, 0755) != 0 && errno != EEXIST) {
-        return kvctl_fail(layout->options, KVCTL_EXIT_FAILURE, "cannot create %s: %s", parent.text,
-                          strerror(errno));
-    }
-    return file_publish(path.text, kv_slice_of_text(text), &error) == STATUS_OK
+    return file_create_directory(parent.text, 0755, &error) == STATUS_OK &&
+                   file_publish(path.text, kv_slice_of_text(text), &error) == STATUS_OK
                ? KVCTL_EXIT_OK
                : kvctl_fail(layout->options, KVCTL_EXIT_FAILURE, "%s", error.text);
 }

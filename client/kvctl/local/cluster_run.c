@@ -68,8 +68,8 @@ static enum kvctl_exit claim_directory(struct run *run)
     if (!is_ours) {
         return fail(run, directory, "this command did not create its cluster; give another --dir");
     }
-    if (file_make_directory(NULL, gate.text, &error) != STATUS_OK ||
-        file_make_directory(NULL, path_of(run, "node-1").text, &error) != STATUS_OK) {
+    if (file_create_directory(gate.text, 0750, &error) != STATUS_OK ||
+        file_create_directory(path_of(run, "node-1").text, 0750, &error) != STATUS_OK) {
         return fail(run, error.text, "give a --dir or volume that this user can write");
     }
     run->lock = open(gate.text, O_RDONLY | O_DIRECTORY | O_CLOEXEC);

@@ -84,9 +84,11 @@ static void link_key(const struct kvctl_cluster *cluster, uint64_t id)
     if (id != 0 && keys_path_of_id(id, link.text, sizeof link.text) &&
         file_path_parent(&ours, link.text, NULL) == STATUS_OK &&
         file_path_parent(&config, ours.text, NULL) == STATUS_OK) {
-        (void)mkdir(config.text, S_IRWXU);
-        (void)mkdir(ours.text, S_IRWXU);
-        (void)!symlink(key.text, link.text);
+        (void)file_create_directory(config.text, S_IRWXU, NULL);
+        (void)file_create_directory(ours.text, S_IRWXU, NULL);
+        if (symlink(key.text, link.text) == 0) {
+            (void)file_persist_name(link.text, NULL);
+        }
     }
 }
 

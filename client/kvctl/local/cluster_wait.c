@@ -73,9 +73,10 @@ enum kvctl_exit kvctl_cluster_open(struct kvctl_cluster *cluster, bool required)
     char path[PATH_MAX];
     struct node_config_error error;
     directory_of(options, directory, sizeof(directory));
-    if (!required && mkdir(directory, 0755) != 0 && errno != EEXIST) {
-        return kvctl_fail(options, KVCTL_EXIT_FAILURE, "%s: cannot create the directory %s: %s",
-                          cluster->command->name, directory, strerror(errno));
+    struct file_error failure;
+    if (!required && file_create_directory(directory, 0755, &failure) != STATUS_OK) {
+        return kvctl_fail(options, KVCTL_EXIT_FAILURE, "%s: %s", cluster->command->name,
+                          failure.text);
     }
     char *absolute = realpath(directory, NULL);
     const bool fits = absolute != NULL && strlen(absolute) < sizeof(cluster->local.directory);

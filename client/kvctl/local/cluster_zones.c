@@ -159,10 +159,12 @@ static enum status write_links(const struct kvctl_cluster *cluster, const char *
         (void)snprintf(peer, sizeof peer, "%u", (unsigned)file->nodes[i].node.value);
         add_line(&text, peer, 500 * round_trip_ms(delays, node->zone, file->nodes[i].zone));
     }
-    (void)mkdir(kvctl_node_path(&cluster->local, node->node.value, ""), 0755);
-    const enum status status =
-        file_publish(kvctl_node_path(&cluster->local, node->node.value, KVCTL_LINKS_NAME),
-                     kv_buffer_slice(&text), error);
+    enum status status =
+        file_create_directory(kvctl_node_path(&cluster->local, node->node.value, ""), 0755, error);
+    if (status == STATUS_OK) {
+        status = file_publish(kvctl_node_path(&cluster->local, node->node.value, KVCTL_LINKS_NAME),
+                              kv_buffer_slice(&text), error);
+    }
     kv_buffer_close(&text);
     return status;
 }

@@ -89,7 +89,10 @@ enum kvctl_exit kvctl_keygen_missing(const struct kvctl_options *options, const 
      * them. */
     if (file_path_parent(&keys, authority.text, NULL) == STATUS_OK &&
         (access(keys.text, F_OK) != 0 || rmdir(keys.text) == 0)) {
-        (void)mkdir(keys.text, S_IRWXU); /* a failure shows in the next line */
+        struct file_error failure;
+        if (file_create_directory(keys.text, S_IRWXU, &failure) != STATUS_OK) {
+            return kvctl_fail(options, KVCTL_EXIT_FAILURE, "keygen: %s", failure.text);
+        }
         const enum status status = keys_make_authority(authority.text, config->name, &error);
         code = status == STATUS_EXISTS ? code : tell(&maker, status, authority.text, &error);
     }

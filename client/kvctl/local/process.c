@@ -289,15 +289,24 @@ int kvctl_process_run_self(const char *const *words)
     return WIFEXITED(status) ? WEXITSTATUS(status) : KVCTL_EXIT_INTERRUPTED;
 }
 
+static bool make_home(const struct kvctl_local *local, uint32_t node, char *error,
+                      size_t error_size)
+{
+    struct file_error failure;
+    if (file_create_directory(kvctl_node_path(local, node, ""), 0755, &failure) != STATUS_OK) {
+        snprintf(error, error_size, "%s", failure.text);
+        return false;
+    }
+    return true;
+}
+
 pid_t kvctl_process_start_with(const struct kvctl_local *local, uint32_t node, char *const *words,
                                off_t *ret_log, char *error, size_t error_size)
 {
     char log[PATH_MAX];
     struct stat status;
     snprintf(log, sizeof(log), "%s", kvctl_node_path(local, node, "log"));
-    const char *home = kvctl_node_path(local, node, "");
-    if (mkdir(home, 0755) != 0 && errno != EEXIST) {
-        snprintf(error, error_size, "cannot create %s: %s", home, strerror(errno));
+    if (!make_home(local, node, error, error_size)) {
         return 0;
     }
     *ret_log = stat(log, &status) == 0 ? status.st_size : 0;
@@ -349,11 +358,9 @@ bool kvctl_process_restore(const struct kvctl_local *local, uint32_t node,
     char *key_option = restore.key_path[0] == '\0' ? NULL : "--backup-key";
     char *words[] = {kvd,  verb,      "--config", config, "--node",   number,           "--dir",
                      data, "--clock", behind,     backup, key_option, restore.key_path, NULL};
-    const char *home = kvctl_node_path(local, node, "");
     pid_t pid;
     int ended = -1, told[2];
-    if (mkdir(home, 0755) != 0 && errno != EEXIST) {
-        snprintf(error, error_size, "cannot create %s: %s", home, strerror(errno));
+    if (!make_home(local, node, error, error_size)) {
         return false;
     }
     /* Its last words go through a pipe: the log may be on the disk that is full. */

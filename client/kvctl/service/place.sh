@@ -46,10 +46,17 @@ check_name() {
         fail "on that host $1 resolves to $(echo "$found" | head -n 1), which other hosts cannot reach; correct its /etc/hosts, or write an IP address"
 }
 
-open_directory() { (umask 022 && mkdir -p "$@"); }
+# make_directory PATH: as mkdir -p, and each new name is durable.
+make_directory() {
+    [ ! -d "$1" ] || return 0
+    make_directory "$(dirname "$1")"
+    mkdir -p "$1"
+    sync "$(dirname "$1")" 2>/dev/null || sync
+}
+open_directory() { (umask 022 && make_directory "$1"); }
 
 # put FILE <BASE64
-put() { rm -f "$1.new"; base64 -d >"$1.new"; sync "$1.new"; mv -T "$1.new" "$1"; }
+put() { rm -f "$1.new"; base64 -d >"$1.new"; sync "$1.new"; mv -T "$1.new" "$1"; sync "$(dirname "$1")"; }
 
 # Founding retires whatever is here, so it must never meet a service that has had clients, whatever the operator's directory says.
 may_found() {
@@ -73,13 +80,14 @@ has() { [ "$(sha256sum <"$1")" = "$2  -" ] || fail "$1 was damaged in transit"; 
 
 try_programs() {
     chmod -R a+rx .
+    find . -exec sync {} +
     said=$(./kvd --version 2>&1) || fail "kvd does not run there: $said; that host needs the same system and libraries as this one"
 }
 
 # The following work in the directory of a member; PROGRAM is kvd or kvcounter.
 
 # member ID
-member() { enter; open_directory "member-$1"; cd "member-$1"; mkdir -p data; }
+member() { enter; open_directory "member-$1"; cd "member-$1"; make_directory data; }
 
 # running_member ID: the same for one that has to be there.
 running_member() {
@@ -99,7 +107,7 @@ try_module() {
 
 # make_counter DIGEST: prints its key.
 make_counter() {
-    mkdir -p counter
+    make_directory counter
     "../bin/$1/kvcounter" init counter/state "$key"
 }
 
@@ -109,7 +117,7 @@ command_of() {
     shift 2
     { printf 'exec ../bin/%s/%s' "$digest" "$program"; printf " '%s'" "$@"; echo; } | base64 | put "$program.sh"
     chmod 644 "$program.sh"
-    sync . ..
+    sync "$program.sh"
 }
 
 unit_of() { echo "kv-$service.$place.${PWD##*-}-$1.service"; }
@@ -150,6 +158,8 @@ UNIT
     chmod 644 "/etc/systemd/system/$(unit_of "$1")"
     systemctl daemon-reload
     systemctl enable --quiet --now "$(unit_of "$1")"
+    sync "$1.unit" . "/etc/systemd/system/$(unit_of "$1")"
+    find /etc/systemd/system -maxdepth 1 -type d -exec sync {} +
 }
 
 # Without a unit a program holds a lock as long as it lives, so no stranger with its old pid is ever signalled.
@@ -218,7 +228,7 @@ tidy() {
     shift
     kept="$*"
     each retire_if_past
-    touch founded
+    [ -f founded ] || put founded </dev/null
     find . -maxdepth 1 -name 'old-*' -mmin +1440 -exec rm -rf {} +
     # shellcheck disable=SC2044 # the names are hashes
     for programs in $(find bin -mindepth 1 -maxdepth 1 -mmin +1440); do grep -qs "$programs/" member-*/kvd.sh || rm -rf "$programs"; done

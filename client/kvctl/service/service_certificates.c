@@ -61,7 +61,11 @@ bool service_make_authority(struct service *service)
     if (!service->secure) {
         return true;
     }
-    (void)mkdir(service_path(service, KEYS_DIRECTORY).text, S_IRWXU); /* a failure shows below */
+    struct file_error failure;
+    if (file_create_directory(service_path(service, KEYS_DIRECTORY).text, S_IRWXU, &failure) !=
+        STATUS_OK) {
+        return service_fail(service, KVCTL_EXIT_FAILURE, "%s", failure.text);
+    }
     const enum status status =
         keys_make_authority(authority_of(service).text, service->name, &error);
     if (status != STATUS_OK && status != STATUS_EXISTS) {
@@ -132,7 +136,8 @@ static bool reissue(struct service *service, const struct service_place *place, 
         return service_fail(service, service->code, "%s; its certificate was not reissued",
                             service->error);
     }
-    if (file_rename(NULL, next.text, copy_of(service, node).text, &error) != STATUS_OK) {
+    if (file_rename(NULL, next.text, copy_of(service, node).text, &error) != STATUS_OK ||
+        file_persist_name(copy_of(service, node).text, &error) != STATUS_OK) {
         return service_fail(service, KVCTL_EXIT_FAILURE, "%s", error.text);
     }
     return true;

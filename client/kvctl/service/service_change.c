@@ -362,8 +362,9 @@ static bool deploy(struct service *service, const struct service_backup *backup)
             "the loss of one zone (%s) would stop %s; add places in other zones, or use --anyway",
             zone, service->name);
     }
-    if (mkdir(service->home.text, S_IRWXU) != 0 && errno != EEXIST) {
-        return service_fail(service, KVCTL_EXIT_FAILURE, "%s: %m", service->home.text);
+    struct file_error error;
+    if (file_create_directory(service->home.text, S_IRWXU, &error) != STATUS_OK) {
+        return service_fail(service, KVCTL_EXIT_FAILURE, "%s", error.text);
     }
     if (!service_lock(service)) {
         return false;

@@ -46,8 +46,9 @@ static bool keep_module(struct service *service, const char *name, bft_digest *r
     *ret = bft_sodium()->hash(BFT_HASH_OF_MODULE, (kv_slice){0}, kv_buffer_slice(&bytes));
     const struct file_path to = module_path(service, *ret);
     if (status == STATUS_OK && stat(to.text, &(struct stat){0}) != 0) {
-        (void)mkdir(service_path(service, "procedures").text, S_IRWXU); /* a failure shows below */
-        status = file_replace(NULL, to.text, kv_buffer_slice(&bytes), &error);
+        status = file_create_directory(service_path(service, "procedures").text, S_IRWXU, &error);
+        status = status == STATUS_OK ? file_replace(NULL, to.text, kv_buffer_slice(&bytes), &error)
+                                     : status;
     }
     kv_buffer_close(&bytes);
     if (status != STATUS_OK) {

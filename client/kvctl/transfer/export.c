@@ -7,6 +7,7 @@
 #include "client/kvctl/transfer/export_walk.h"
 #include "client/kvctl/transfer/rows.h"
 #include "client/kvctl/transfer/transfer.h"
+#include "multicast/file/file.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -238,6 +239,13 @@ static enum kvctl_exit run(struct export *export, kv_bytes prefix, const char *p
     if (!close_file(export, code == KVCTL_EXIT_OK) && code == KVCTL_EXIT_OK) {
         code = kvctl_fail(options, KVCTL_EXIT_FAILURE, "export: cannot write %s: %s",
                           is_stdout ? "stdout" : path, strerror(errno));
+    }
+    struct file_error error;
+    if (code == KVCTL_EXIT_OK && export->partial[0] != '\0' &&
+        file_persist_name(export->path, &error) != STATUS_OK) {
+        code = kvctl_fail(options, KVCTL_EXIT_FAILURE,
+                          "export: %s; a power failure may lose %s, so export again", error.text,
+                          path);
     }
     kv_client_close(&client);
     if (code == KVCTL_EXIT_OK && damaged > 0) {

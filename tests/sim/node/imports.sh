@@ -14,9 +14,9 @@ harmless='^(_GLOBAL_OFFSET_TABLE_|__(asan|ubsan|sanitizer|gcov|ctype|errno|isoc|
 |pthread_(mutex|cond)(attr)?_(init|destroy|set.*|consistent)|pthread_(once|self)|sig(add|empty|fill)set|dlerror
 |pipe|waitpid|setrlimit|uname|gettid|__libc_current_sigrtmin)$'
 
-# Only on paths that a run does not take: btrfs, crash handlers, the writeback timer, and LMDB's
-# lock file and copying.
-unreached='^(ioctl|openat|raise|sync_file_range|timer_(delete|settime)
+# Only on paths that a run does not take: btrfs, crash handlers, the writeback timer, LMDB's
+# lock file and copying, and file systems that cannot sync a directory.
+unreached='^(ioctl|openat|raise|sync|sync_file_range|timer_(delete|settime)
 |msync|__fxstat|sigwait|pthread_(key_.*|[gs]etspecific))$'
 
 wrapped="$(sed -nE 's/^OS_(WRAP|IGNORE)\(([A-Za-z_0-9]+).*/\2/p' "$here"/*.c)"
