@@ -57,9 +57,10 @@ static void add_run(struct link *link, struct run run)
     kv_buffer_append(&link->runs, &run, sizeof run);
 }
 
-static enum status read_runs(struct link *link, uint64_t at, uint64_t file_bytes,
-                             struct file_error *error)
+/* With `front` only the first one, if the file has its bytes. */
+static enum status read_runs(struct link *link, uint64_t at, bool front, struct file_error *error)
 {
+    const uint64_t file_bytes = link->source.bytes;
     for (;;) {
         uint64_t words[2] = {0};
         const enum status status =
@@ -77,13 +78,19 @@ static enum status read_runs(struct link *link, uint64_t at, uint64_t file_bytes
         if (run.bytes == 0 || run.bytes > BYTES_MAX - link->bytes || run.from > BYTES_MAX) {
             return damaged(link, "it contains an invalid block range", error);
         }
+        if (front && !own) {
+            return damaged(link, "it has no head of its own", error);
+        }
         add_run(link, run);
+        if (front) {
+            return STATUS_OK;
+        }
         at += own ? run.bytes : 0;
     }
 }
 
 /* `ret_parent` stays empty for a whole file. */
-static enum status read_link(struct link *link, char ret_parent[NAME_MAX + 1],
+static enum status read_link(struct link *link, bool front, char ret_parent[NAME_MAX + 1],
                              struct file_error *error)
 {
     uint64_t head[3] = {0};
@@ -101,7 +108,7 @@ static enum status read_link(struct link *link, char ret_parent[NAME_MAX + 1],
         strcspn(ret_parent, "/") != name_bytes) {
         return damaged(link, "it names no parent backup", error);
     }
-    return read_runs(link, sizeof head + name_bytes, file_bytes, error);
+    return read_runs(link, sizeof head + name_bytes, front, error);
 }
 
 static const struct run *run_at(const struct link *link, uint64_t offset)
@@ -177,7 +184,7 @@ static enum status open_links(struct backup_chain *chain, const char *path,
         struct file_error why = {""};
         struct link *link = &chain->links[chain->count++];
         status = backup_source_open(&link->source, next.text, key, &why);
-        status = status == STATUS_OK ? read_link(link, parent, &why) : status;
+        status = status == STATUS_OK ? read_link(link, /* front */ false, parent, &why) : status;
         if (status != STATUS_OK) {
             return chain->count == 1 ? file_fail(error, status, "%s", why.text)
                                      : file_fail(error, STATUS_CORRUPT,
@@ -206,6 +213,48 @@ enum status backup_chain_open(const char *path, const struct backup_key *key,
     }
     *ret = chain;
     return status;
+}
+
+/* `ret_parent` stays empty for a whole file. */
+static enum status open_front(const char *path, const struct backup_key *key,
+                              char ret_parent[NAME_MAX + 1], struct backup_chain **ret,
+                              struct file_error *error)
+{
+    struct backup_chain *chain = kv_alloc_zero(1, sizeof *chain);
+    struct link *link = &chain->links[chain->count++];
+    enum status status = backup_source_open(&link->source, path, key, error);
+    status = status == STATUS_OK ? read_link(link, /* front */ true, ret_parent, error) : status;
+    if (status != STATUS_OK) {
+        backup_chain_close(&chain);
+    }
+    *ret = chain;
+    return status;
+}
+
+enum status backup_chain_open_front(const char *path, const struct backup_key *key,
+                                    struct backup_chain **ret, struct file_error *error)
+{
+    char parent[NAME_MAX + 1] = "";
+    return open_front(path, key, parent, ret, error);
+}
+
+enum status backup_find_parent(const char *path, const struct backup_key *key,
+                               struct file_path *ret, struct file_error *error)
+{
+    char parent[NAME_MAX + 1] = "";
+    struct backup_chain *chain = NULL;
+    struct file_path real;
+    struct file_path directory;
+    enum status status = open_front(path, key, parent, &chain, error);
+    backup_chain_close(&chain);
+    if (parent[0] == '\0') { /* otherwise the name counts, whatever comes after it */
+        return status == STATUS_OK ? STATUS_NOT_FOUND : status;
+    }
+    if (realpath(path, real.text) == NULL) {
+        return file_fail_call(error, -errno, path, "cannot be opened");
+    }
+    status = file_path_parent(&directory, real.text, error);
+    return status == STATUS_OK ? file_path_join(ret, directory.text, parent, error) : status;
 }
 
 void backup_chain_close(struct backup_chain **chain)

@@ -36,12 +36,22 @@ struct backup_chain;
 /* False also if it cannot be read. */
 bool backup_is_increment(const char *path, const struct backup_key *key);
 
+/* The path of the file that an increment names as its parent. NOT_FOUND: it is no increment. */
+KV_MUST_CHECK enum status backup_find_parent(const char *path, const struct backup_key *key,
+                                             struct file_path *ret, struct file_error *error);
+
 /* Whether its snapshots cannot be read in place, because it is incremental or encrypted. */
 bool backup_needs_expanding(const char *path);
 
 /* Of an increment or a whole file. *ret is NULL unless OK. */
 KV_MUST_CHECK enum status backup_chain_open(const char *path, const struct backup_key *key,
                                             struct backup_chain **ret, struct file_error *error);
+
+/* The same for the first run of an increment alone, which has the head of the backup. It needs no
+ * parent, and takes a time that does not depend on the chain. */
+KV_MUST_CHECK enum status backup_chain_open_front(const char *path, const struct backup_key *key,
+                                                  struct backup_chain **ret,
+                                                  struct file_error *error);
 void backup_chain_close(struct backup_chain **chain);
 
 uint64_t backup_chain_bytes(const struct backup_chain *chain);

@@ -21,6 +21,7 @@ struct reader {
     const struct backup_key *key;
     struct file_reader *file;
     struct backup_chain *chain; /* of an increment or an encrypted file, in the place of that */
+    bool front;                 /* only the front of an increment is read */
     XXH3_state_t *hash;
     uint8_t *piece;       /* READ_BYTES */
     uint64_t done, total; /* bytes of the file */
@@ -143,9 +144,13 @@ static bool reader_open(struct reader *reader)
     struct stat about;
     struct file_error failure = {{0}};
     const char *path = reader->path;
-    reader->status = backup_needs_expanding(path)
-                         ? backup_chain_open(path, reader->key, &reader->chain, &failure)
-                         : file_reader_new(path, 0, UINT64_MAX, &reader->file, &failure);
+    if (!backup_needs_expanding(path)) {
+        reader->status = file_reader_new(path, 0, UINT64_MAX, &reader->file, &failure);
+    } else if (reader->front) {
+        reader->status = backup_chain_open_front(path, reader->key, &reader->chain, &failure);
+    } else {
+        reader->status = backup_chain_open(path, reader->key, &reader->chain, &failure);
+    }
     if (reader->status != STATUS_OK) {
         snprintf(reader->error->text, sizeof reader->error->text, "%s", failure.text);
         return false;
@@ -221,14 +226,23 @@ static kv_epoch get_id(struct reader *reader)
     return (kv_epoch){0};
 }
 
-enum status backup_file_peek(const char *path, const struct backup_key *key,
-                             struct backup_head *ret, kv_epoch *ret_id, struct backup_error *error)
+static enum status peek(struct reader reader, struct backup_head *ret, kv_epoch *ret_id)
 {
-    struct reader reader = {.path = path, .key = key, .error = error};
     if (!reader_open(&reader)) {
         return reader.status;
     }
     get_head(&reader, ret);
     *ret_id = get_id(&reader);
     return reader_close(&reader);
+}
+
+/* Every head differs from its parent's, so an increment begins with it. The format does not demand
+ * that, so the whole chain gets a second try. */
+enum status backup_file_peek(const char *path, const struct backup_key *key,
+                             struct backup_head *ret, kv_epoch *ret_id, struct backup_error *error)
+{
+    struct reader reader = {.path = path, .key = key, .error = error, .front = true};
+    const enum status status = peek(reader, ret, ret_id);
+    reader.front = false;
+    return status == STATUS_CORRUPT ? peek(reader, ret, ret_id) : status;
 }

@@ -25,6 +25,11 @@ enum kvctl_exit kvctl_backup_once(const struct kvctl_options *options, const str
 enum kvctl_exit kvctl_backup_series(const struct kvctl_options *options,
                                     const struct backup_key *key, const char *directory);
 
+/* --keep, once the file named `added` has been read back. */
+enum kvctl_exit kvctl_backup_prune(const struct kvctl_options *options,
+                                   const struct backup_key *key, const char *directory,
+                                   const char *added);
+
 /* The newest backup in a directory that is not later than --at, for a restore. Says which, and
  * which others might be meant. */
 enum kvctl_exit kvctl_backup_newest(const struct kvctl_options *options,

@@ -1,0 +1,187 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* restore_choice: which backup of a directory a restore takes. It never passes over a file that may
+ * be newer without saying so. */
+#include <inttypes.h>
+#include <string.h>
+#include <time.h>
+
+#include "client/kvctl/backup/backup_catalog.h"
+#include "client/kvctl/cli/report.h"
+#include "multicast/base/assert.h"
+
+#define SECOND_US 1000000
+
+struct choice {
+    const struct kvctl_options *options;
+    struct backup_catalog catalog;
+    uint64_t at_us;                    /* UINT64_MAX: without --at */
+    const struct backup_entry *series; /* the newest file of the series that has a head, or NULL */
+};
+
+/* A backup is taken after the time in its name. 0: it has none. */
+static uint64_t named_time_us(const struct backup_entry *entry)
+{
+    struct tm named = {0};
+    if (!entry->in_series ||
+        strptime(strchr(entry->name, '-'), "-" BACKUP_SERIES_TIME, &named) == NULL) {
+        return 0;
+    }
+    const time_t seconds = timegm(&named);
+    return seconds < 0 ? 0 : (uint64_t)seconds * SECOND_US;
+}
+
+static uint64_t time_us_of(const struct backup_entry *entry)
+{
+    return entry->status == STATUS_OK ? entry->head.created_us : named_time_us(entry);
+}
+
+static enum kvctl_exit remove_later(struct choice *choice)
+{
+    struct backup_catalog *catalog = &choice->catalog;
+    const struct backup_entry *oldest = NULL;
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < catalog->count; i++) {
+        const struct backup_entry *entry = &catalog->entries[i];
+        if (entry->has_suffix && (oldest == NULL || time_us_of(entry) < time_us_of(oldest))) {
+            oldest = entry;
+        }
+    }
+    if (oldest == NULL) {
+        return kvctl_fail(choice->options, KVCTL_EXIT_FAILURE,
+                          "restore: %s holds no backup named *.kvb; name the file",
+                          catalog->directory);
+    }
+    if (time_us_of(oldest) > choice->at_us) {
+        return kvctl_fail(choice->options, KVCTL_EXIT_FAILURE,
+                          "restore: all backups are later than %s; the oldest is %s",
+                          backup_time_text(choice->at_us).text,
+                          backup_catalog_path(catalog, oldest).text);
+    }
+    for (uint32_t i = 0; i < catalog->count; i++) {
+        if (time_us_of(&catalog->entries[i]) <= choice->at_us) {
+            catalog->entries[count++] = catalog->entries[i];
+        }
+    }
+    catalog->count = count;
+    backup_catalog_sort(catalog, NULL);
+    return KVCTL_EXIT_OK;
+}
+
+/* A series says which cluster the directory is for. */
+static bool is_candidate(const struct choice *choice, const struct backup_entry *entry)
+{
+    return entry->status == STATUS_OK && entry->has_suffix &&
+           (choice->series == NULL ||
+            strcmp(entry->head.cluster, choice->series->head.cluster) == 0);
+}
+
+/* The file that may be the newest whatever its head says, because that may be damaged: the last one
+ * of a series. Without a series, any file that has no head. NULL: there is none. */
+static const struct backup_entry *find_doubtful(const struct backup_catalog *catalog)
+{
+    const struct backup_entry *last = backup_catalog_last_before(catalog, NULL);
+    const struct backup_entry *end = &catalog->entries[catalog->count - 1];
+    return last != NULL || end->status == STATUS_OK ? last : end;
+}
+
+static enum kvctl_exit check(const struct choice *choice, const struct backup_entry *entry)
+{
+    const struct backup_catalog *catalog = &choice->catalog;
+    struct backup_error error;
+    struct backup_error other;
+    const enum status status = backup_catalog_check(catalog, entry, &error);
+    if (status == STATUS_OK) {
+        return KVCTL_EXIT_OK;
+    }
+    if (status == STATUS_INVALID) { /* with the right key it may be intact */
+        return kvctl_fail(choice->options, KVCTL_EXIT_FAILURE, "restore: %s", error.text);
+    }
+    for (uint32_t i = 0; i < catalog->count; i++) {
+        const struct backup_entry *intact = &catalog->entries[i];
+        if (intact != entry && is_candidate(choice, intact) &&
+            backup_catalog_check(catalog, intact, &other) == STATUS_OK) {
+            return kvctl_fail(
+                choice->options, KVCTL_EXIT_FAILURE,
+                "restore: %s; to restore the newest intact backup instead, name it: %s", error.text,
+                backup_catalog_path(catalog, intact).text);
+        }
+    }
+    return kvctl_fail(choice->options, KVCTL_EXIT_FAILURE,
+                      "restore: %s; no older backup is intact either", error.text);
+}
+
+/* The chosen one may be that of a store that came back empty, so the newest of each id is named. */
+static void tell_others(const struct choice *choice, const struct backup_entry *chosen)
+{
+    const struct backup_catalog *catalog = &choice->catalog;
+    for (uint32_t i = 0; i < catalog->count; i++) {
+        const struct backup_entry *entry = &catalog->entries[i];
+        const struct file_path path = backup_catalog_path(catalog, entry);
+        const bool is_newest_of_id = i == 0 || !backup_entry_is_of_same_cluster(entry, entry - 1);
+        if (entry->status != STATUS_OK) {
+            if (!entry->in_series || named_time_us(entry) + SECOND_US > chosen->head.created_us) {
+                kvctl_warn(choice->options, "a file that may be newer cannot be read: %s",
+                           entry->error.text);
+            }
+        } else if (is_newest_of_id && !backup_entry_is_of_same_cluster(entry, chosen)) {
+            kvctl_note(choice->options,
+                       "note: %s belongs to another cluster id (%016" PRIx64 "); if the cluster "
+                       "was lost since then, restore that file instead",
+                       path.text, entry->id.value);
+        } else if (is_newest_of_id && kv_timestamp_compare(entry->head.cut, chosen->head.cut) > 0) {
+            kvctl_warn(choice->options,
+                       "%s is a newer backup, but is not named *.kvb; to restore it, name it",
+                       path.text);
+        }
+    }
+}
+
+static enum kvctl_exit choose(struct choice *choice, struct file_path *ret)
+{
+    const struct backup_catalog *catalog = &choice->catalog;
+    const struct backup_entry *doubtful = find_doubtful(catalog);
+    const struct backup_entry *chosen = doubtful;
+    for (uint32_t i = catalog->count; i-- > 0;) {
+        const struct backup_entry *entry = &catalog->entries[i];
+        choice->series = entry->in_series && entry->status == STATUS_OK ? entry : choice->series;
+    }
+    for (uint32_t i = catalog->count; i-- > 0;) {
+        chosen = is_candidate(choice, &catalog->entries[i]) ? &catalog->entries[i] : chosen;
+    }
+    KV_ASSERT(chosen != NULL); /* a file with the suffix is left, with or without a head */
+    enum kvctl_exit code =
+        doubtful == NULL || doubtful == chosen ? KVCTL_EXIT_OK : check(choice, doubtful);
+    code = code == KVCTL_EXIT_OK ? check(choice, chosen) : code;
+    if (code != KVCTL_EXIT_OK) {
+        return code;
+    }
+    *ret = backup_catalog_path(catalog, chosen);
+    if (choice->at_us == UINT64_MAX) {
+        kvctl_note(choice->options, "restore: the newest backup is %s", ret->text);
+    } else {
+        kvctl_note(choice->options, "restore: the newest backup up to %s is %s, taken at %s",
+                   backup_time_text(choice->at_us).text, ret->text,
+                   backup_time_text(chosen->head.created_us).text);
+    }
+    tell_others(choice, chosen);
+    return KVCTL_EXIT_OK;
+}
+
+enum kvctl_exit kvctl_backup_newest(const struct kvctl_options *options,
+                                    const struct backup_key *key, const char *directory,
+                                    struct file_path *ret)
+{
+    struct choice choice = {.options = options, .at_us = UINT64_MAX};
+    if (options->at != NULL && !kvctl_restore_time_parse(options->at, &choice.at_us)) {
+        return kvctl_fail(
+            options, KVCTL_EXIT_USAGE,
+            "restore: --at '%s' is not a valid date and time; write 2026-12-25T22:50:00Z, "
+            "'2026-12-25 23:50 +01:00', '2026-12-25 23:50' for local time, or @SECONDS since 1970",
+            options->at);
+    }
+    enum kvctl_exit code = backup_catalog_open(&choice.catalog, options, key, directory);
+    code = code == KVCTL_EXIT_OK ? remove_later(&choice) : code;
+    code = code == KVCTL_EXIT_OK ? choose(&choice, ret) : code;
+    backup_catalog_close(&choice.catalog);
+    return code;
+}
