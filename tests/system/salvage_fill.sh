@@ -18,9 +18,12 @@ mapfile -t keys < <(seq -f key%g 200)
 expect 0 kvctl txn --timeout 30s < <(printf 'put %s 1\n' "${keys[@]}")
 expect 0 kvctl backup "$work/full" "${key[@]}"
 expect 0 kvctl mput stays old leaves old comes old kept old
+expect 0 kvctl create brief old --on 2 --ttl 3s # partition 2 counts more time than the others
+await 60 exits 3 kvctl get brief
 expect 0 kvctl put expires old --ttl 1h
 expect 0 kvctl move stays leaves --to 1
 expect 0 kvctl move comes kept expires --to 2
+left_ms="$(kvctl ttl expires -o json | jq .ttl_ms)"
 expect 0 kvctl backup "$work/increment" --since "$work/full" "${key[@]}"
 
 say "after the backup, buckets and keys move, and keys are deleted in the new partition"
@@ -44,6 +47,7 @@ for group in 0 1 3; do
     same "rows that differ" "" "$(kvctl scan | diff - "$work/expected-$group")"
     same "moved keys" "old new" "$(kvctl mget comes leaves | cut -f2 | xargs)"
     expect 0 test "$(kvctl ttl expires -o json | jq .ttl_ms)" -gt 0
+    [ $group != 1 ] || expect 0 test "$(kvctl ttl expires -o json | jq .ttl_ms)" -le $((left_ms + 2000))
     expect 0 kvctl mput stays 1 leaves 2 comes 3 "${deleted[0]}" 4
     await 30 status_is .id
     expect 0 kvctl backup "$work/foreign"

@@ -12,7 +12,8 @@
 #include "client/collections/record.h"
 #include "client/kvctl/cli/renewer.h"
 #include "client/kvctl/cli/target.h"
-#include "client/kvctl/transfer/paged.h"
+#include "client/collections/paged.h"
+#include "client/kvctl/transfer/key_text.h"
 #include "client/lib/kv_cursor.h"
 
 /* The ttl of a row that lasts as long as a lease. */
@@ -87,7 +88,7 @@ static bool fetch_page(void *context, kv_slice name, kv_slice *ret)
 }
 
 /* Returns how many were written. Without a list, all pages of the generation are kept. */
-static size_t emit_pages(struct walk *walk, kv_slice key, const struct kvctl_paged *paged,
+static size_t emit_pages(struct walk *walk, kv_slice key, const struct redis_paged *paged,
                          bool listed)
 {
     static const uint8_t any_id[REDIS_PAGE_ID_BYTES];
@@ -106,7 +107,7 @@ static size_t emit_pages(struct walk *walk, kv_slice key, const struct kvctl_pag
             const bool is_own =
                 name.size == sample.size &&
                 memcmp(name.data + REDIS_PAGE_FRONT, user_key.data, user_key.size) == 0;
-            if (is_own && (!listed || kvctl_paged_has(paged, name.data + REDIS_RECORD_FRONT))) {
+            if (is_own && (!listed || redis_paged_has(paged, name.data + REDIS_RECORD_FRONT))) {
                 emit(walk, format_bytes(name), kv_result_value(page, row), (struct kvctl_life){0});
                 count++;
             }
@@ -137,18 +138,18 @@ static void fail_unreachable(struct walk *walk, kv_slice key)
 /* Write the record and the pages that belong to a head. */
 static void emit_collection(struct walk *walk, kv_slice key, kv_slice head)
 {
-    struct kvctl_paged paged;
+    struct redis_paged paged;
     struct redis_name name;
     struct gate_record record;
     if (walk->reach != REACH_GATEWAY) {
         fail_unreachable(walk, key);
         return;
     }
-    const bool listed = kvctl_paged_list(key, head, fetch_page, walk, &paged);
+    const bool listed = redis_paged_list(key, head, fetch_page, walk, &paged);
     emit(walk, format_bytes(redis_record_name(key, paged.generation, &name)),
          gate_record_of(GATE_RECORD_LIVE, paged.epoch, &record), (struct kvctl_life){0});
     const size_t count = emit_pages(walk, key, &paged, listed);
-    if (goes_on(walk) && (!listed || count != kvctl_paged_count(&paged))) {
+    if (goes_on(walk) && (!listed || count != redis_paged_count(&paged))) {
         walk->damaged++;
         kvctl_warn(walk->options,
                    "export: key %s is a Redis collection that lacks pages in the cluster, so it "
@@ -197,15 +198,15 @@ static void emit_prefix(struct walk *walk, kv_slice prefix)
         for (uint32_t row = 0; row < kv_result_count(page) && goes_on(walk); row++) {
             const kv_bytes key = kv_result_key(page, row);
             const kv_bytes value = kv_result_value(page, row);
-            const enum kvctl_row_kind kind =
-                kvctl_row_kind_of(format_slice(key), format_slice(value));
+            const enum redis_row_kind kind =
+                redis_row_kind_of(format_slice(key), format_slice(value));
             if (skips_databases(walk) && redis_database_of(format_slice(key)) != 0) {
                 continue;
             }
-            if (kind == KVCTL_ROW_HEAD) {
+            if (kind == REDIS_ROW_HEAD) {
                 emit_collection(walk, format_slice(key), format_slice(value));
             }
-            if (kind == KVCTL_ROW_HEAD || kind == KVCTL_ROW_PLAIN) {
+            if (kind == REDIS_ROW_HEAD || kind == REDIS_ROW_PLAIN) {
                 emit(walk, key, value, life_of(page, row));
             }
         }

@@ -19,7 +19,8 @@
 #include "client/collections/record.h"
 #include "client/kvctl/cli/report.h"
 #include "client/kvctl/cli/target.h"
-#include "client/kvctl/transfer/paged.h"
+#include "client/collections/paged.h"
+#include "client/kvctl/transfer/key_text.h"
 
 /* Of the pages of one TXN. One more page and the head must still fit into a command. */
 #define TXN_PAGES_MAX 256
@@ -152,19 +153,19 @@ bool paged_import_take(struct paged_import *import, const struct rows_row *row)
         }
         forget_head(import, earlier);
     }
-    switch (kvctl_row_kind_of(kv_buffer_slice(&row->key), kv_buffer_slice(&row->value))) {
-    case KVCTL_ROW_PLAIN:
+    switch (redis_row_kind_of(kv_buffer_slice(&row->key), kv_buffer_slice(&row->value))) {
+    case REDIS_ROW_PLAIN:
         return false;
-    case KVCTL_ROW_HEAD:
+    case REDIS_ROW_HEAD:
         take_head(import, row);
         break;
-    case KVCTL_ROW_RECORD:
+    case REDIS_ROW_RECORD:
         take_page(import, row, record_id);
         break;
-    case KVCTL_ROW_PAGE:
+    case REDIS_ROW_PAGE:
         take_page(import, row, row->key.data + REDIS_RECORD_FRONT);
         break;
-    case KVCTL_ROW_TRANSIENT:
+    case REDIS_ROW_TRANSIENT:
         import->unused++;
         break;
     }
@@ -179,7 +180,7 @@ struct collection {
     kv_slice key;
     struct kv_buffer head_bytes;
     struct kv_buffer page_bytes; /* of the last inner page, or of the pages of a TXN */
-    struct kvctl_paged paged;    /* as the file has it */
+    struct redis_paged paged;    /* as the file has it */
 };
 
 static int compare_ids(const void *left, const void *right)
@@ -260,9 +261,9 @@ static bool read_page(void *context, kv_slice name, kv_slice *ret)
 
 static bool is_whole(struct collection *collection)
 {
-    bool whole = kvctl_paged_list(collection->key, kv_buffer_slice(&collection->head_bytes),
+    bool whole = redis_paged_list(collection->key, kv_buffer_slice(&collection->head_bytes),
                                   read_page, collection, &collection->paged);
-    for (size_t i = 0; whole && i < kvctl_paged_count(&collection->paged); i++) {
+    for (size_t i = 0; whole && i < redis_paged_count(&collection->paged); i++) {
         whole = page_at(collection, i) != NULL;
     }
     return whole;
@@ -284,7 +285,7 @@ static uint64_t use_pages(const struct collection *collection)
 {
     struct paged_import *import = collection->import;
     uint64_t rows = use(import, find_page(collection, collection->paged.generation, record_id));
-    for (size_t i = 0; i < kvctl_paged_count(&collection->paged); i++) {
+    for (size_t i = 0; i < redis_paged_count(&collection->paged); i++) {
         rows += use(import, page_at(collection, i));
     }
     return rows;
@@ -329,7 +330,7 @@ static void rename_pages(void *context)
     if (items == NULL || redis_weight(items) > REDIS_TOGETHER_BYTES_MAX) {
         return;
     }
-    for (size_t i = 0; i < kvctl_paged_count(&collection->paged); i++) {
+    for (size_t i = 0; i < redis_paged_count(&collection->paged); i++) {
         const struct page *page = page_at(collection, i);
         struct redis_name room;
         const kv_slice name = redis_page_name(collection->key, writing->generation,
@@ -344,7 +345,7 @@ static void rename_pages(void *context)
     }
     const kv_slice head = redis_collection_seal(items, /* nonce */ writing->generation);
     /* Only a head that no gateway has written can change its shape here. */
-    if (!items->born && items->home.written.count == kvctl_paged_count(&collection->paged)) {
+    if (!items->born && items->home.written.count == redis_paged_count(&collection->paged)) {
         writing->head = head;
         writing->epoch = items->home.epoch;
         writing->renamed = items->home.written.first;
@@ -369,7 +370,7 @@ static void add_pages(struct writing *writing)
     /* The steps point into the buffer, so it must not move while it fills. */
     kv_buffer_reserve(bytes, TXN_BYTES_MAX + KV_VALUE_BYTES_MAX + 1);
     writing->step_count = 0;
-    while (writing->written < kvctl_paged_count(&collection->paged) &&
+    while (writing->written < redis_paged_count(&collection->paged) &&
            writing->step_count < TXN_PAGES_MAX && bytes->size < TXN_BYTES_MAX) {
         const struct page *page = page_at(collection, writing->written++);
         const struct redis_row *row = writing->renamed;
@@ -455,7 +456,7 @@ static kv_status write_generation(struct writing *writing)
         if (collection->import->error != 0 || kvctl_interrupted()) {
             return KV_CLOSED;
         }
-        if (writing->written == kvctl_paged_count(&collection->paged)) {
+        if (writing->written == redis_paged_count(&collection->paged)) {
             add_head(writing);
             return commit(writing, GATE_RECORD_LIVE, writing->epoch);
         }

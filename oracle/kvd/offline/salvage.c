@@ -57,6 +57,14 @@ static bool tell_group(const struct salvage *salvage, kv_group_id group)
     return true;
 }
 
+void salvage_print_key(kv_slice key)
+{
+    for (size_t at = 0; at < key.size; at++) {
+        const int byte = key.data[at];
+        printf(isgraph(byte) && byte != '\\' ? "%c" : "\\x%02x", byte);
+    }
+}
+
 struct dropping {
     uint32_t group;
     struct wire_command command;
@@ -73,10 +81,7 @@ static void tell_dropped(void *context, kv_slice body)
            wire_op_name(command->op));
     for (uint32_t i = 0; i < command->key_count; i++) {
         putchar(' ');
-        for (size_t at = 0; at < command->keys[i].size; at++) {
-            const int byte = command->keys[i].data[at];
-            printf(isgraph(byte) && byte != '\\' ? "%c" : "\\x%02x", byte);
-        }
+        salvage_print_key(command->keys[i]);
     }
     putchar('\n');
 }
@@ -240,8 +245,11 @@ static int make_backup(struct salvage *salvage, const char *file, const char *sc
     if (salvage_fill_keys(salvage, scratch) != STATUS_OK) {
         return EXIT_FAILURE;
     }
-    salvage_mend_keys(salvage);
     losing.bits |= tell_unowned(salvage).bits;
+    if (losing.bits != 0 && salvage_mend_collections(salvage, scratch) != STATUS_OK) {
+        return EXIT_FAILURE;
+    }
+    salvage_mend_keys(salvage);
     printf("keys found in two partitions (the newer version is kept): %" PRIu64 "; placed keys "
            "found nowhere: %" PRIu64 "\n",
            salvage->doubled, salvage->vanished);

@@ -137,8 +137,9 @@ static uint32_t heir_of(const struct salvage *salvage, kv_slice key)
 }
 
 /* Move the rows of a snapshot to their heirs, or drop them. Those of the heir `staying` stay. */
-static void distribute(struct salvage *salvage, struct kv_machine *snapshot, uint32_t staying)
+static void distribute(struct salvage *salvage, struct salvage_member *member, uint32_t staying)
 {
+    struct kv_machine *snapshot = member->machine.state;
     struct store *leaving = store_new(); /* a store must not change under its cursor */
     struct store_cursor cursor;
     struct kv_map_row row;
@@ -151,7 +152,7 @@ static void distribute(struct salvage *salvage, struct kv_machine *snapshot, uin
     for (store_seek(leaving, (kv_slice){0}, &cursor); store_next(&cursor, &row);) {
         const uint8_t heir = row.value.data[0];
         if (heir != 0) {
-            salvage_move_row(snapshot, salvage_partition(salvage, heir), row.key);
+            salvage_move_row(member, &salvage->members[heir], row.key);
         } else {
             (void)store_remove(snapshot->rows, row.key);
             kv_bind(snapshot, row.key, salvage->cut, &KV_BOND_NONE);
@@ -160,23 +161,36 @@ static void distribute(struct salvage *salvage, struct kv_machine *snapshot, uin
     store_destroy(&leaving);
 }
 
+enum status salvage_fill_visit(struct salvage *salvage, uint32_t group, const char *scratch,
+                               void (*visit)(void *context, struct salvage_member *snapshot),
+                               void *context)
+{
+    struct salvage_member earlier = {0};
+    char path[SALVAGE_PATH_BYTES];
+    snprintf(path, sizeof path, "%s/earlier", scratch);
+    const enum status status = load(salvage, group, path, &earlier);
+    if (status == STATUS_OK) {
+        visit(context, &earlier);
+    }
+    salvage_member_close(&earlier);
+    file_remove_tree(path);
+    return status;
+}
+
+static void distribute_all(void *salvage, struct salvage_member *snapshot)
+{
+    distribute(salvage, snapshot, 0);
+}
+
 enum status salvage_fill_keys(struct salvage *salvage, const char *scratch)
 {
-    char path[SALVAGE_PATH_BYTES];
     enum status status = STATUS_OK;
-    snprintf(path, sizeof path, "%s/earlier", scratch);
     for (uint32_t g = 1; g <= salvage->fill.head.partitions && status == STATUS_OK; g++) {
-        if (!salvage_has_survivor(salvage, g)) {
-            distribute(salvage, salvage_partition(salvage, g), g);
-            continue;
+        if (salvage_has_survivor(salvage, g)) {
+            status = salvage_fill_visit(salvage, g, scratch, distribute_all, salvage);
+        } else {
+            distribute(salvage, &salvage->members[g], g);
         }
-        struct salvage_member earlier = {0};
-        status = load(salvage, g, path, &earlier);
-        if (status == STATUS_OK) {
-            distribute(salvage, earlier.machine.state, 0);
-        }
-        salvage_member_close(&earlier);
-        file_remove_tree(path);
     }
     return status;
 }

@@ -4,7 +4,8 @@
  * 1. salvage_gather.c takes of each group the member that Raft would elect.
  * 2. salvage_settle.c lets each lead a group of one, and tell the others what it still knows.
  * 3. salvage_mend.c gives each key one owner, and makes stubs and the oracle's map agree with
- *    that. Between its two steps, salvage_fill.c takes what no survivor has from a backup. */
+ *    that. Between its two steps, salvage_fill.c takes what no survivor has from a backup, and
+ *    salvage_collections.c makes the values whole that consist of several rows. */
 #ifndef ORACLE_KVD_SALVAGE_INTERNAL_H
 #define ORACLE_KVD_SALVAGE_INTERNAL_H
 
@@ -84,8 +85,19 @@ KV_MUST_CHECK enum status salvage_settle(struct salvage *salvage);
 void salvage_mend_homes(struct salvage *salvage);
 void salvage_mend_keys(struct salvage *salvage);
 
+/* The partition with the key's newest version, its home if that is as good. 0: none has it. The
+ * homes must have been mended. */
+uint8_t salvage_owner_of(const struct salvage *salvage, kv_slice key);
+
 /* Move a row with its expiry. */
-void salvage_move_row(struct kv_machine *from, struct kv_machine *to, kv_slice key);
+void salvage_move_row(struct salvage_member *source, struct salvage_member *target, kv_slice key);
+
+/* After salvage_fill_keys. Names on stdout each Redis collection that it replaces or cannot mend,
+ * and leaves the reason of a failure in salvage->error. */
+KV_MUST_CHECK enum status salvage_mend_collections(struct salvage *salvage, const char *scratch);
+
+/* To stdout, with escapes. */
+void salvage_print_key(kv_slice key);
 
 /* These do nothing without --fill-from, and leave the reason of a failure in salvage->error.
  * After gathering, check the backup. After settling, load the groups that have no survivor. Once
@@ -93,5 +105,10 @@ void salvage_move_row(struct kv_machine *from, struct kv_machine *to, kv_slice k
 KV_MUST_CHECK enum status salvage_fill_open(struct salvage *salvage, const char *scratch);
 KV_MUST_CHECK enum status salvage_fill_groups(struct salvage *salvage, const char *scratch);
 KV_MUST_CHECK enum status salvage_fill_keys(struct salvage *salvage, const char *scratch);
+
+/* Load a copy of a group's snapshot in the backup, which `visit` may change and must not keep. */
+KV_MUST_CHECK enum status
+salvage_fill_visit(struct salvage *salvage, uint32_t group, const char *scratch,
+                   void (*visit)(void *context, struct salvage_member *snapshot), void *context);
 
 #endif

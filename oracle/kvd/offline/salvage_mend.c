@@ -6,6 +6,7 @@
 
 #include "oracle/kvd/offline/salvage_internal.h"
 #include "oracle/core/oracle_internal.h"
+#include "partition/engine/engine_internal.h"
 #include "partition/kv/kv_internal.h"
 
 /* What a lost group says is out of date. */
@@ -84,9 +85,9 @@ static void collect(struct store *store, const struct kv_machine *machine, struc
     }
 }
 
-/* Of the newest version, at home if that is as good. 0: nobody has it. */
-static uint8_t choose_owner(const struct salvage *salvage, kv_slice key, kv_group_id home)
+uint8_t salvage_owner_of(const struct salvage *salvage, kv_slice key)
 {
+    const kv_group_id home = oracle_home_of(salvage->members[0].machine.state, key);
     kv_timestamp newest = {0};
     uint8_t owner = 0;
     for (uint32_t g = 1; g <= salvage->partitions; g++) {
@@ -100,8 +101,18 @@ static uint8_t choose_owner(const struct salvage *salvage, kv_slice key, kv_grou
     return owner;
 }
 
-void salvage_move_row(struct kv_machine *from, struct kv_machine *to, kv_slice key)
+/* A TTL counts in each partition's own time, which a machine learns only from a command. */
+static struct kv_machine *machine_with_time(struct salvage_member *member)
 {
+    struct kv_machine *machine = member->machine.state;
+    machine->context.time_us = member->engine->clock.now_us;
+    return machine;
+}
+
+void salvage_move_row(struct salvage_member *source, struct salvage_member *target, kv_slice key)
+{
+    struct kv_machine *from = machine_with_time(source);
+    struct kv_machine *to = machine_with_time(target);
     const struct kv_bond bond = kv_bond_of(&from->bonds, key);
     const struct placement_bond sent = kv_bond_sent(from, &bond);
     const struct kv_bond received = kv_bond_received(to, &sent);
@@ -117,7 +128,7 @@ void salvage_move_row(struct kv_machine *from, struct kv_machine *to, kv_slice k
 static void mend_key(struct salvage *salvage, struct oracle_machine *oracle, kv_slice key)
 {
     const kv_group_id home = oracle_home_of(oracle, key);
-    const uint8_t owner = choose_owner(salvage, key, home);
+    const uint8_t owner = salvage_owner_of(salvage, key);
     struct kv_map_row row;
     for (uint32_t g = 1; g <= salvage->partitions; g++) {
         struct kv_machine *machine = salvage_partition(salvage, g);
@@ -133,8 +144,7 @@ static void mend_key(struct salvage *salvage, struct oracle_machine *oracle, kv_
         return;
     }
     if (oracle->directory.homes.tags && wire_has_tag(key)) { /* calls look for it nowhere else */
-        salvage_move_row(salvage_partition(salvage, owner), salvage_partition(salvage, home.value),
-                         key);
+        salvage_move_row(&salvage->members[owner], &salvage->members[home.value], key);
         (void)store_remove(oracle->places.placed, key);
         return;
     }

@@ -3,7 +3,7 @@
 #include "tests/sim/gate/garbage.h"
 
 #include "client/gate/access/gate.h"
-#include "client/kvctl/transfer/paged.h"
+#include "client/collections/paged.h"
 #include "tests/sim/gate/model.h"
 #include "tests/sim/node/world.h"
 
@@ -48,11 +48,11 @@ static struct totals count_reachable(kv_client *client)
         kv_result *value = must_read(client, &(kv_op){.code = KV_OP_GET, .key = gate_bytes(name)});
         const kv_slice head = gate_slice(kv_result_value(value, 0));
         struct reader reader = {.client = client};
-        struct kvctl_paged paged = {0};
-        if (kvctl_row_kind_of(name, head) == KVCTL_ROW_HEAD) {
-            (void)kvctl_paged_list(name, head, read_page, &reader, &paged);
+        struct redis_paged paged = {0};
+        if (redis_row_kind_of(name, head) == REDIS_ROW_HEAD) {
+            (void)redis_paged_list(name, head, read_page, &reader, &paged);
             totals.records++;
-            totals.pages += (int64_t)kvctl_paged_count(&paged);
+            totals.pages += (int64_t)redis_paged_count(&paged);
         }
         kv_buffer_close(&paged.ids);
         kv_result_free(reader.page);

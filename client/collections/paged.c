@@ -1,17 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* paged: the gateway's own decoder reads the head. Each pass over the trees names the inner pages
  * of the next level, until it needs no more. */
-#include "client/kvctl/transfer/paged.h"
+#include "client/collections/paged.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/format/shown.h"
 #include "client/collections/collection.h"
-
-/* Of a key in a message, once it is escaped. */
-#define SHOWN_BYTES_MAX 160
 
 static bool has_front(kv_slice key, kv_slice front, size_t size_min)
 {
@@ -31,27 +26,27 @@ static bool is_valid_head(kv_slice key, kv_slice value)
     return valid;
 }
 
-enum kvctl_row_kind kvctl_row_kind_of(kv_slice key, kv_slice value)
+enum redis_row_kind redis_row_kind_of(kv_slice key, kv_slice value)
 {
     if (!redis_is_own_key(key) || redis_database_of(key) != 0) {
-        return is_valid_head(key, value) ? KVCTL_ROW_HEAD : KVCTL_ROW_PLAIN;
+        return is_valid_head(key, value) ? REDIS_ROW_HEAD : REDIS_ROW_PLAIN;
     }
     if (has_front(key, REDIS_OWN_KEY("G"), REDIS_RECORD_FRONT)) {
-        return KVCTL_ROW_RECORD;
+        return REDIS_ROW_RECORD;
     }
     if (has_front(key, REDIS_OWN_KEY("P"), REDIS_PAGE_FRONT)) {
-        return KVCTL_ROW_PAGE;
+        return REDIS_ROW_PAGE;
     }
     const bool transient =
         kv_slice_equal(key, REDIS_OWN_KEY("messages")) || kv_slice_equal(key, REDIS_PAGING_KEY) ||
         has_front(key, REDIS_OWN_KEY("U"), 0) || has_front(key, REDIS_OWN_KEY("cursor\0"), 0);
-    return transient ? KVCTL_ROW_TRANSIENT : KVCTL_ROW_PLAIN;
+    return transient ? REDIS_ROW_TRANSIENT : REDIS_ROW_PLAIN;
 }
 
 struct listing {
     struct redis_pager pager;
     kv_slice key, head;
-    struct kvctl_paged *paged;
+    struct redis_paged *paged;
 };
 
 static void list_trees(void *context)
@@ -71,7 +66,7 @@ static void list_trees(void *context)
 }
 
 /* The pages stay pinned, so the next pass gets one level further. */
-static bool fetch_wanted(struct redis_pager *pager, kvctl_page_source source, void *context)
+static bool fetch_wanted(struct redis_pager *pager, redis_page_source source, void *context)
 {
     const struct redis_wanted *wanted = (const void *)pager->wanted.data;
     for (size_t i = 0; i < pager->wanted.size / sizeof *wanted; i++) {
@@ -90,9 +85,9 @@ static int compare_ids(const void *left, const void *right)
 }
 
 /* False: the trees reach one page twice, which no gateway writes. */
-static bool sort_ids(struct kvctl_paged *paged)
+static bool sort_ids(struct redis_paged *paged)
 {
-    const size_t count = kvctl_paged_count(paged);
+    const size_t count = redis_paged_count(paged);
     if (count > 0) {
         qsort(paged->ids.data, count, REDIS_PAGE_ID_BYTES, compare_ids);
     }
@@ -105,15 +100,15 @@ static bool sort_ids(struct kvctl_paged *paged)
     return true;
 }
 
-bool kvctl_paged_list(kv_slice key, kv_slice head, kvctl_page_source source, void *context,
-                      struct kvctl_paged *ret)
+bool redis_paged_list(kv_slice key, kv_slice head, redis_page_source source, void *context,
+                      struct redis_paged *ret)
 {
     struct listing listing = {.pager.cache = redis_cache_new(REDIS_PAGER_BYTES_MAX),
                               .key = key,
                               .head = head,
                               .paged = ret};
     struct redis_pager *pager = &listing.pager;
-    *ret = (struct kvctl_paged){0};
+    *ret = (struct redis_paged){0};
     bool whole = redis_pager_try(pager, list_trees, &listing);
     while (whole && pager->wanted.size > 0) { /* The height of a tree limits the passes. */
         whole = fetch_wanted(pager, source, context);
@@ -129,32 +124,9 @@ bool kvctl_paged_list(kv_slice key, kv_slice head, kvctl_page_source source, voi
     return whole;
 }
 
-bool kvctl_paged_has(const struct kvctl_paged *paged, const uint8_t *id)
+bool redis_paged_has(const struct redis_paged *paged, const uint8_t *id)
 {
-    const size_t count = kvctl_paged_count(paged);
+    const size_t count = redis_paged_count(paged);
     return count > 0 &&
            bsearch(id, paged->ids.data, count, REDIS_PAGE_ID_BYTES, compare_ids) != NULL;
-}
-
-struct kvctl_key_text kvctl_key_text_of(kv_slice stored)
-{
-    const kv_slice key = redis_user_key(stored);
-    struct kvctl_key_text result;
-    struct kv_buffer shown = {0};
-    char database[32] = "";
-    for (size_t size = key.size;; size--) {
-        kv_buffer_clear(&shown);
-        kvctl_show(KVCTL_SHOWN_EXACT, kv_bytes_of(key.data, size), &shown);
-        if (shown.size <= SHOWN_BYTES_MAX) {
-            kv_buffer_append(&shown, "...", size < key.size ? strlen("...") : 0);
-            break;
-        }
-    }
-    kv_buffer_append(&shown, "", 1);
-    if (redis_database_of(stored) != 0) {
-        (void)snprintf(database, sizeof database, " of database %u", redis_database_of(stored));
-    }
-    (void)snprintf(result.text, sizeof result.text, "'%s'%s", (const char *)shown.data, database);
-    kv_buffer_close(&shown);
-    return result;
 }
