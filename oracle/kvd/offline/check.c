@@ -3,12 +3,10 @@
 #include "oracle/kvd/offline/check.h"
 
 #include <errno.h>
-#include <limits.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
-#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -115,8 +113,8 @@ static bool look_in_child(const struct store_lmdb_options *options, struct check
     return said || child < 0;
 }
 
-static enum status check_state(const char *path, kv_cluster_id cluster, kv_group_id group,
-                               kv_node_id node, FILE *output)
+static struct store_lmdb_options options_of(const char *path, kv_cluster_id cluster,
+                                            kv_group_id group, kv_node_id node)
 {
     struct store_lmdb_options options = {.directory = path,
                                          .map_bytes = CHECK_MAP_BYTES,
@@ -124,8 +122,38 @@ static enum status check_state(const char *path, kv_cluster_id cluster, kv_group
                                          .cluster = cluster,
                                          .group = group,
                                          .node = node};
-    struct check_found found;
     name_tables(group, &options);
+    return options;
+}
+
+enum status check_scrub(const char *path, kv_cluster_id cluster, kv_group_id group, kv_node_id node)
+{
+    const struct store_lmdb_options options = options_of(path, cluster, group, node);
+    struct check_found found;
+    (void)fflush(stdout); /* else a child would print it, too */
+    if (!look_in_child(&options, &found)) {
+        return STATUS_CORRUPT;
+    }
+    return found.status == STATUS_OK && found.generation == 0 ? STATUS_NOT_FOUND : found.status;
+}
+
+bool check_find_state(const char *directory, kv_group_id group, uint32_t number,
+                      struct file_path *ret)
+{
+    char name[sizeof "state/65535.damaged-4294967295"];
+    if (number == 0) {
+        (void)snprintf(name, sizeof name, "state/%u", (unsigned)group.value);
+    } else {
+        (void)snprintf(name, sizeof name, "state/%u.damaged-%u", (unsigned)group.value, number);
+    }
+    return file_path_join(ret, directory, name, NULL) == STATUS_OK && access(ret->text, F_OK) == 0;
+}
+
+static enum status check_state(const char *path, kv_cluster_id cluster, kv_group_id group,
+                               kv_node_id node, FILE *output)
+{
+    const struct store_lmdb_options options = options_of(path, cluster, group, node);
+    struct check_found found;
     fprintf(output, "%s: ", path);
     (void)fflush(output); /* else a child would print it, too */
     if (!look_in_child(&options, &found)) {
@@ -154,17 +182,14 @@ enum status check_states(const char *directory, kv_cluster_id cluster, kv_node_i
 {
     enum status first = STATUS_OK;
     for (uint16_t g = 0; g < KV_GROUPS_MAX; g++) {
-        char path[PATH_MAX];
-        struct stat found;
-        const int size = snprintf(path, sizeof path, "%s/state/%u", directory, (unsigned)g);
-        if (size < 0 || (size_t)size >= sizeof path) {
-            return STATUS_INVALID;
+        const kv_group_id group = {g};
+        for (uint32_t number = 0; number <= CHECK_QUARANTINED_MAX; number++) {
+            struct file_path path;
+            if (check_find_state(directory, group, number, &path)) {
+                const enum status status = check_state(path.text, cluster, group, node, output);
+                first = first == STATUS_OK && number == 0 ? status : first;
+            }
         }
-        if (stat(path, &found) != 0) {
-            continue;
-        }
-        const enum status status = check_state(path, cluster, (kv_group_id){g}, node, output);
-        first = first == STATUS_OK ? status : first;
     }
     return first;
 }

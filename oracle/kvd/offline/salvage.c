@@ -13,6 +13,7 @@
 
 #include "partition/backup/backup_file.h"
 #include "multicast/node/storage/node_checkpoint.h"
+#include "oracle/kvd/offline/check.h"
 #include "oracle/kvd/offline/salvage_internal.h"
 #include "partition/command/command.h"
 
@@ -27,7 +28,6 @@ enum {
 static bool tell_group(const struct salvage *salvage, kv_group_id group)
 {
     const struct salvage_member *member = &salvage->members[group.value];
-    uint32_t voters = 0, left = 0;
     printf("group %u: ", (unsigned)group.value);
     if (member->node.value == 0 && salvage->fill.path != NULL) {
         printf("no replica is left. It is filled from the backup of %s. ITS LATER WRITES ARE LOST, "
@@ -39,22 +39,22 @@ static bool tell_group(const struct salvage *salvage, kv_group_id group)
         puts("no replica is left. ALL OF ITS DATA IS LOST.");
         return true;
     }
-    const struct raft *raft = order_raft(member->order);
-    const struct wire_config *config = raft_config(raft);
-    for (uint32_t i = 0; i < config->count; i++) {
-        const struct wire_config_member *one = &config->members[i];
-        voters += one->voter;
-        left += one->voter && one->node.value <= KV_NODES_MAX &&
-                kv_group_set_has(salvage->sound[one->node.value], group);
-    }
-    if (2 * left > voters) {
+    const struct salvage_quorum quorum = salvage_quorum_of(salvage, group);
+    if (salvage_is_majority(quorum)) {
         puts("majority present, nothing lost");
-        return false;
+    } else {
+        printf("%u of %u replicas left (node %u, term %" PRIu64 ", index %" PRIu64 "). WRITES THAT "
+               "ONLY THE OTHERS HAD ARE LOST.\n",
+               quorum.left, quorum.voters, (unsigned)member->node.value, member->term.value,
+               raft_last(order_raft(member->order)).value);
     }
-    printf("%u of %u replicas left (node %u, term %" PRIu64 ", index %" PRIu64 "). WRITES THAT "
-           "ONLY THE OTHERS HAD ARE LOST.\n",
-           left, voters, (unsigned)member->node.value, member->term.value, raft_last(raft).value);
-    return true;
+    struct file_path path;
+    if (member->is_recovered &&
+        check_find_state(member->directory, group, member->quarantined, &path)) {
+        printf("group %u: recovered from %s, which its node had given up, but which verifies\n",
+               (unsigned)group.value, path.text);
+    }
+    return !salvage_is_majority(quorum);
 }
 
 void salvage_print_key(kv_slice key)
@@ -273,13 +273,10 @@ static int salvage_into(struct salvage *salvage, const char *file)
         fprintf(stderr, "salvage: %s: %s\n", file, strerror(exists ? EEXIST : errno));
         return EXIT_FAILURE;
     }
-    enum status status = STATUS_OK;
     for (uint32_t g = 0; g < KV_GROUPS_MAX; g++) {
         salvage->alone[g] = (struct wire_config){1, {{SALVAGE_NODE, true}}};
     }
-    for (uint32_t i = 0; i < salvage->directory_count && status == STATUS_OK; i++) {
-        status = salvage_gather(salvage, salvage->directories[i]);
-    }
+    enum status status = salvage_gather(salvage);
     status = status == STATUS_OK ? salvage_fill_open(salvage, scratch) : status;
     const int result = status == STATUS_OK ? make_backup(salvage, file, scratch) : EXIT_FAILURE;
     if (result == EXIT_SUCCESS) {

@@ -37,6 +37,22 @@ static bool is_of_cluster(const struct salvage *salvage, kv_epoch id)
     return wire_cluster_id(kv_slice_of_text(head->cluster)).value == identity->cluster.value;
 }
 
+/* A quarantined checkpoint may be left from an incident of long ago. */
+static void drop_outdated(struct salvage *salvage)
+{
+    for (uint32_t g = 0; g <= salvage->fill.head.partitions; g++) {
+        struct salvage_member *member = &salvage->members[g];
+        const struct salvage_quorum quorum = salvage_quorum_of(salvage, (kv_group_id){(uint16_t)g});
+        if (member->is_recovered && !salvage_is_majority(quorum) &&
+            raft_tail_reach(order_raft(member->order)).value < salvage->fill.head.cut.clock.value) {
+            printf("group %u: what node %u had given up is older than the backup\n", g,
+                   (unsigned)member->node.value);
+            salvage_member_close(member);
+            *member = (struct salvage_member){0};
+        }
+    }
+}
+
 enum status salvage_fill_open(struct salvage *salvage, const char *scratch)
 {
     const char *path = salvage->fill.path;
@@ -68,6 +84,7 @@ enum status salvage_fill_open(struct salvage *salvage, const char *scratch)
     if (salvage->key != NULL && !backup_is_encrypted(path)) {
         printf("%s is not encrypted, so the key does not prove where it comes from\n", path);
     }
+    drop_outdated(salvage);
     salvage->partitions = MAX(salvage->partitions, head->partitions);
     salvage->group_count = MAX(salvage->group_count, salvage->partitions + 1);
     salvage->cut.clock.value = head->cut.clock.value + 1; /* settling only raises it */

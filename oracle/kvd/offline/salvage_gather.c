@@ -1,6 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* salvage_gather: the best member of each group, from data directories. */
+/* salvage_gather: the best member of each group, from data directories.
+ *
+ * Replicas of version 0.5 that failed together have each quarantined an intact checkpoint, and
+ * voided their log by a DISCARD record. The voided entries are still there, because a node with a
+ * blank replica deletes no segment.
+ *
+ * SG1. If a majority of a group is in use, nothing else counts: what a replica gave up may have
+ *      been wrong. Otherwise each checkpoint that verifies competes, with each log that fits it.
+ * SG2. A node counts towards a majority only with the last log in which it had data, and a
+ *      checkpoint that this log continues. Together they hold all that it has acknowledged. */
 #include <stdio.h>
+#include <string.h>
 #include <sys/param.h>
 #include <unistd.h>
 
@@ -9,6 +19,7 @@
 #include "multicast/node/storage/node_records.h"
 #include "multicast/node/storage/node_staging.h"
 #include "oracle/kvd/replica/application.h"
+#include "oracle/kvd/offline/check.h"
 #include "oracle/kvd/offline/learn.h"
 #include "oracle/kvd/offline/salvage_internal.h"
 #include "oracle/core/oracle_machine.h"
@@ -22,7 +33,10 @@ struct source {
     struct wire_directory directory;
     struct node_config no_file;
     kv_group_set hosted;
+    kv_group_set discarded;  /* the log has a DISCARD of these */
+    kv_group_set recovering; /* in the second pass: the groups that it is for; otherwise none */
     struct node_staging staging[KV_GROUPS_MAX];
+    struct node_staging voided[KV_GROUPS_MAX]; /* of those groups: the last voided log with data */
 };
 
 static void open_engine(const struct salvage *salvage, kv_group_id group, kv_node_id node,
@@ -125,6 +139,23 @@ static enum status identify(struct salvage *salvage, struct source *source)
     return STATUS_OK;
 }
 
+static bool has_data(const struct node_staging *staging)
+{
+    return staging->count > 0 || staging->covered.value > 0;
+}
+
+static void stage_discard(struct source *source, kv_group_id group)
+{
+    struct node_staging *staging = &source->staging[group.value];
+    source->discarded.bits |= kv_group_set_of(group).bits;
+    if (kv_group_set_has(source->recovering, group) && has_data(staging)) {
+        node_staging_close(&source->voided[group.value]);
+        source->voided[group.value] = *staging;
+        *staging = (struct node_staging){0};
+    }
+    node_staging_close(staging);
+}
+
 static enum status stage(struct source *source, const struct log *log,
                          const struct log_record *record)
 {
@@ -134,7 +165,7 @@ static enum status stage(struct source *source, const struct log *log,
     }
     struct node_staging *staging = &source->staging[record->group.value];
     if (record->kind == LOG_RECORD_DISCARD) {
-        node_staging_close(staging);
+        stage_discard(source, record->group);
         return STATUS_OK;
     }
     enum status status = node_record_decode(record, &persist);
@@ -155,7 +186,7 @@ static enum status read_log(struct salvage *salvage, struct source *source)
     struct file_error error = {"a log record does not follow the previous one"};
     struct log *log = NULL;
     enum status status = log_open(&settings, &log, &error);
-    if (status == STATUS_OK && log_warning(log)[0] != '\0') {
+    if (status == STATUS_OK && source->recovering.bits == 0 && log_warning(log)[0] != '\0') {
         printf("node %u: %s\n", (unsigned)settings.node.value, log_warning(log));
     }
     while (status == STATUS_OK) {
@@ -172,85 +203,278 @@ static enum status read_log(struct salvage *salvage, struct source *source)
                                    : status;
 }
 
-static enum status load(struct salvage *salvage, const struct source *source, kv_group_id group,
-                        struct salvage_member *ret)
+/* ---- One replica ---- */
+
+/* What a checkpoint says of its place in the log. `saved` borrows from `bytes`. */
+struct mark {
+    struct kv_buffer bytes;
+    struct raft_snapshot_point point;
+    kv_slice saved;
+};
+
+/* The caller closes both results in any case. */
+static enum status open_checkpoint(struct salvage *salvage, const struct source *source,
+                                   kv_group_id group, const char *path, struct salvage_member *ret,
+                                   struct mark *ret_mark)
 {
-    const struct wire_wanted *wanted = &source->directory.wanted;
-    struct raft_snapshot_point point = {0};
-    struct kv_buffer mark = {0};
-    kv_slice saved = {0};
-    char path[SALVAGE_PATH_BYTES];
-    snprintf(path, sizeof path, "%s/state/%u", source->path, (unsigned)group.value);
     ret->node = source->identity.node;
-    ret->order = new_order(salvage, group,
-                           wanted->version > 0 ? &wanted->founders[group.value]
-                                               : &source->identity.groups[group.value]);
+    ret->directory = source->path;
     open_engine(salvage, group, ret->node, ret);
-    enum status status = state_open(ret->state, path, &mark, &salvage->error);
-    ret->has_checkpoint = mark.size > 0;
+    const enum status status = state_open(ret->state, path, &ret_mark->bytes, &salvage->error);
+    ret->has_checkpoint = ret_mark->bytes.size > 0;
     if (status == STATUS_OK && ret->has_checkpoint &&
-        !node_mark_decode(kv_buffer_slice(&mark), &point, &saved)) {
-        status = STATUS_CORRUPT;
+        !node_mark_decode(kv_buffer_slice(&ret_mark->bytes), &ret_mark->point, &ret_mark->saved)) {
+        return STATUS_CORRUPT;
     }
-    if (status == STATUS_OK) {
-        status = node_staging_restore(&source->staging[group.value],
-                                      ret->has_checkpoint ? &point : NULL, saved, ret->order);
-    }
-    if (status == STATUS_OK) {
-        const struct raft *raft = order_raft(ret->order);
-        const struct wire_entry *last = raft_entry(raft, raft_last(raft));
-        ret->term = last == NULL ? point.term : last->term;
-    }
-    kv_buffer_close(&mark);
     return status;
 }
 
-static bool is_better(const struct salvage_member *a, const struct salvage_member *b)
+/* Sets the member's order and term. CORRUPT: the log does not continue the checkpoint. */
+static enum status add_log(struct salvage *salvage, const struct source *source, kv_group_id group,
+                           const struct mark *mark, const struct node_staging *log,
+                           struct salvage_member *member)
 {
-    if (b->order == NULL || a->term.value != b->term.value) {
-        return a->term.value >= b->term.value;
+    const struct wire_wanted *wanted = &source->directory.wanted;
+    member->order = new_order(salvage, group,
+                              wanted->version > 0 ? &wanted->founders[group.value]
+                                                  : &source->identity.groups[group.value]);
+    const enum status status = node_staging_restore(log, mark->bytes.size > 0 ? &mark->point : NULL,
+                                                    mark->saved, member->order);
+    if (status == STATUS_OK) {
+        const struct raft *raft = order_raft(member->order);
+        const struct wire_entry *last = raft_entry(raft, raft_last(raft));
+        member->term = last == NULL ? mark->point.term : last->term;
     }
-    return raft_last(order_raft(a->order)).value > raft_last(order_raft(b->order)).value;
+    return status;
 }
 
-static void consider(struct salvage *salvage, const struct source *source, kv_group_id group)
+static uint64_t last_of(const struct salvage_member *member)
 {
-    struct salvage_member member = {0}, *best = &salvage->members[group.value];
-    const enum status status = load(salvage, source, group, &member);
+    return member->order == NULL ? 0 : raft_last(order_raft(member->order)).value;
+}
+
+/* As in an election. One that has nothing is no survivor, and one in use wins a tie. */
+static bool is_better(const struct salvage_member *a, const struct salvage_member *b)
+{
+    if (last_of(a) == 0 || last_of(b) == 0) {
+        return last_of(a) > 0;
+    }
+    if (a->term.value != b->term.value) {
+        return a->term.value > b->term.value;
+    }
+    return last_of(a) != last_of(b) ? last_of(a) > last_of(b) : b->is_recovered && !a->is_recovered;
+}
+
+/* One that came back with an empty disk vouches for nothing before it has caught up. */
+static void maybe_vouch(struct salvage *salvage, kv_group_id group,
+                        const struct salvage_member *member, const struct node_staging *log)
+{
+    if (last_of(member) >= MAX(1, log->roll.admitted.value)) {
+        salvage->sound[member->node.value].bits |= kv_group_set_of(group).bits;
+    }
+}
+
+/* Takes the member over. */
+static void keep_better(struct salvage *salvage, kv_group_id group, struct salvage_member *member)
+{
+    struct salvage_member *best = &salvage->members[group.value];
+    if (is_better(member, best)) {
+        salvage_member_close(best);
+        *best = *member;
+    } else {
+        salvage_member_close(member);
+    }
+}
+
+static void consider_in_use(struct salvage *salvage, const struct source *source, kv_group_id group)
+{
+    const struct node_staging *log = &source->staging[group.value];
+    struct salvage_member member = {0};
+    struct mark mark = {.bytes = {0}};
+    struct file_path path = {""};
+    (void)check_find_state(source->path, group, 0, &path); /* the log may have everything */
+    enum status status = open_checkpoint(salvage, source, group, path.text, &member, &mark);
+    status = status == STATUS_OK ? add_log(salvage, source, group, &mark, log, &member) : status;
+    kv_buffer_close(&mark.bytes);
     if (status != STATUS_OK) {
-        printf("group %u: skipping the replica on node %u: %s\n", (unsigned)group.value,
-               (unsigned)member.node.value, status_text(status));
+        if (source->recovering.bits == 0) {
+            printf("group %u: skipping the replica on node %u: %s\n", (unsigned)group.value,
+                   (unsigned)member.node.value, status_text(status));
+        }
         salvage_member_close(&member);
         return;
     }
-    /* One that came back with an empty disk vouches for nothing before it has caught up. */
-    const struct raft *raft = order_raft(member.order);
-    if (raft_last(raft).value >= MAX(1, raft_roll(raft)->admitted.value)) {
-        salvage->sound[member.node.value].bits |= UINT64_C(1) << group.value;
-    }
     salvage->group_count = MAX(salvage->group_count, group.value + 1U);
-    if (is_better(&member, best)) {
-        salvage_member_close(best);
-        *best = member;
-    } else {
-        salvage_member_close(&member);
+    maybe_vouch(salvage, group, &member, log);
+    keep_better(salvage, group, &member);
+}
+
+/* ---- What replicas have given up ---- */
+
+/* A copy that borrows the entries. It may have no hard state, or one from before the checkpoint. */
+static struct node_staging with_term(struct node_staging log, kv_term checkpoint_term)
+{
+    const uint64_t last_term = log.count == 0 ? 0 : log.entries[log.count - 1]->term.value;
+    log.term.value = MAX(log.term.value, MAX(last_term, checkpoint_term.value));
+    log.vote = KV_NODE_NONE;
+    log.roll = (struct raft_roll){0};
+    return log;
+}
+
+/* A node that finds the entries of its log contradicted, or its directory to be an old copy, puts
+ * this file beside the checkpoint (node_doubt.c). It may have acknowledged more than it has. */
+static bool was_doubted(const char *checkpoint)
+{
+    struct file_path path;
+    return file_path_join(&path, checkpoint, "entries", NULL) == STATUS_OK &&
+           access(path.text, F_OK) == 0;
+}
+
+/* Gives the member the best of the logs that continue its checkpoint, or none of them. */
+static void add_best_log(struct salvage *salvage, const struct source *source, kv_group_id group,
+                         const struct mark *mark, bool may_vouch, struct salvage_member *member)
+{
+    const struct node_staging none = {0};
+    const struct node_staging *current = &source->staging[group.value];
+    const struct node_staging *voided = &source->voided[group.value];
+    const struct node_staging *last = has_data(current) ? current : voided;
+    const struct node_staging *const logs[] = {current, voided, &none};
+    for (size_t i = 0; i < sizeof logs / sizeof logs[0]; i++) {
+        const struct node_staging log = with_term(*logs[i], mark->point.term);
+        struct salvage_member tried = {.node = member->node, .is_recovered = true};
+        const bool fits = add_log(salvage, source, group, mark, &log, &tried) == STATUS_OK;
+        if (fits && may_vouch && logs[i] == last && has_data(last)) { /* [SG2] */
+            maybe_vouch(salvage, group, &tried, last);
+        }
+        if (fits && is_better(&tried, member)) {
+            struct order *worse = member->order;
+            member->order = tried.order;
+            member->term = tried.term;
+            tried.order = worse;
+        }
+        salvage_member_close(&tried);
     }
 }
 
-enum status salvage_gather(struct salvage *salvage, const char *directory)
+static void consider_given_up(struct salvage *salvage, const struct source *source,
+                              kv_group_id group, uint32_t number)
+{
+    struct salvage_member member = {.quarantined = number, .is_recovered = true};
+    struct mark mark = {.bytes = {0}};
+    struct file_path path;
+    if (!check_find_state(source->path, group, number, &path)) {
+        return;
+    }
+    enum status status =
+        check_scrub(path.text, source->identity.cluster, group, source->identity.node);
+    if (status == STATUS_OK) {
+        status = open_checkpoint(salvage, source, group, path.text, &member, &mark);
+    }
+    if (status == STATUS_OK) {
+        add_best_log(salvage, source, group, &mark, !was_doubted(path.text), &member);
+    } else if (status != STATUS_NOT_FOUND) {
+        printf("group %u: skipping %s: %s\n", (unsigned)group.value, path.text,
+               status_text(status));
+    }
+    kv_buffer_close(&mark.bytes);
+    keep_better(salvage, group, &member);
+}
+
+/* [SG1] LMDB allows a process to open a checkpoint only once at a time, so the one in place is
+ * tried either as in use, or with the voided log. */
+static void consider_all(struct salvage *salvage, const struct source *source, kv_group_id group)
+{
+    const bool is_in_use = has_data(&source->staging[group.value]);
+    if (is_in_use) {
+        consider_in_use(salvage, source, group);
+    }
+    for (uint32_t number = is_in_use ? 1 : 0; number <= CHECK_QUARANTINED_MAX; number++) {
+        consider_given_up(salvage, source, group, number);
+    }
+}
+
+static bool has_given_up(const struct source *source, kv_group_id group)
+{
+    struct file_path path;
+    bool has = kv_group_set_has(source->discarded, group);
+    for (uint32_t number = 1; number <= CHECK_QUARANTINED_MAX && !has; number++) {
+        has = check_find_state(source->path, group, number, &path);
+    }
+    return has;
+}
+
+/* ---- All directories ---- */
+
+static enum status gather_from(struct salvage *salvage, const char *directory,
+                               kv_group_set recovering)
 {
     struct source *source = kv_alloc_zero(1, sizeof *source);
     source->path = directory;
+    source->recovering = recovering;
     enum status status = identify(salvage, source);
     status = status == STATUS_OK ? read_log(salvage, source) : status;
-    for (uint16_t g = 0; g < KV_GROUPS_MAX; g++) {
-        if (status == STATUS_OK && source->staging[g].any) {
-            consider(salvage, source, (kv_group_id){g});
+    for (kv_group_id group = {0}; group.value < KV_GROUPS_MAX; group.value++) {
+        const bool is_here = status == STATUS_OK && kv_group_set_has(source->hosted, group);
+        if (is_here && recovering.bits == 0) {
+            if (source->staging[group.value].any) {
+                consider_in_use(salvage, source, group);
+            }
+            if (has_given_up(source, group)) {
+                salvage->given_up.bits |= kv_group_set_of(group).bits;
+            }
+        } else if (is_here && kv_group_set_has(recovering, group)) {
+            consider_all(salvage, source, group);
         }
-        node_staging_close(&source->staging[g]);
+        node_staging_close(&source->staging[group.value]);
+        node_staging_close(&source->voided[group.value]);
     }
     kv_free(source);
     return status;
+}
+
+static enum status gather_from_all(struct salvage *salvage, kv_group_set recovering)
+{
+    enum status status = STATUS_OK;
+    memset(salvage->given, 0, sizeof salvage->given);
+    for (uint32_t i = 0; i < salvage->directory_count && status == STATUS_OK; i++) {
+        status = gather_from(salvage, salvage->directories[i], recovering);
+    }
+    return status;
+}
+
+struct salvage_quorum salvage_quorum_of(const struct salvage *salvage, kv_group_id group)
+{
+    struct salvage_quorum quorum = {0};
+    if (!salvage_has_survivor(salvage, group.value)) {
+        return quorum;
+    }
+    const struct wire_config *config = raft_config(order_raft(salvage->members[group.value].order));
+    for (uint32_t i = 0; i < config->count; i++) {
+        const struct wire_config_member *one = &config->members[i];
+        quorum.voters += one->voter;
+        quorum.left += one->voter && one->node.value <= KV_NODES_MAX &&
+                       kv_group_set_has(salvage->sound[one->node.value], group);
+    }
+    return quorum;
+}
+
+enum status salvage_gather(struct salvage *salvage)
+{
+    kv_group_set recovering = {0};
+    const enum status status = gather_from_all(salvage, recovering);
+    for (kv_group_id group = {0}; group.value < salvage->group_count; group.value++) {
+        if (kv_group_set_has(salvage->given_up, group) &&
+            !salvage_is_majority(salvage_quorum_of(salvage, group))) { /* [SG1] */
+            recovering.bits |= kv_group_set_of(group).bits;
+            salvage_member_close(&salvage->members[group.value]);
+            salvage->members[group.value] = (struct salvage_member){0};
+        }
+    }
+    for (uint32_t node = 0; node <= KV_NODES_MAX; node++) {
+        salvage->sound[node].bits &= ~recovering.bits;
+    }
+    return status == STATUS_OK && recovering.bits != 0 ? gather_from_all(salvage, recovering)
+                                                       : status;
 }
 
 enum status salvage_member_load(struct salvage *salvage, kv_group_id group, const char *path,

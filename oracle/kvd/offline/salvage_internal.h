@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* salvage_internal: the steps of a salvage. One thread.
  *
- * 1. salvage_gather.c takes of each group the member that Raft would elect.
+ * 1. salvage_gather.c takes of each group the member that Raft would elect. Without a majority,
+ *    what replicas have quarantined or voided competes too.
  * 2. salvage_settle.c lets each lead a group of one, and tell the others what it still knows.
  * 3. salvage_mend.c gives each key one owner, and makes stubs and the oracle's map agree with
  *    that. Between its two steps, salvage_fill.c takes what no survivor has from a backup, and
@@ -23,6 +24,9 @@ struct salvage_member {
     kv_node_id node; /* whose it was; none: nobody of its group is left */
     kv_term term;    /* of its last entry */
     bool has_checkpoint;
+    const char *directory; /* its data directory; borrowed */
+    uint32_t quarantined;  /* the N of its checkpoint's name, GROUP.damaged-N; 0: it is in place */
+    bool is_recovered;     /* its node had given up the checkpoint or the log */
     struct order *order;
     struct machine machine; /* the engine's */
     struct engine *engine;
@@ -37,6 +41,7 @@ struct salvage {
     uint32_t group_count; /* those that may not be born, too */
     bool given[KV_NODES_MAX + 1];
     kv_group_set sound[KV_NODES_MAX + 1]; /* the members of each node that could be read */
+    kv_group_set given_up; /* groups of which a replica has quarantined or voided something */
     struct wire_config alone[KV_GROUPS_MAX];
     struct salvage_member members[KV_GROUPS_MAX];
     kv_timestamp cut;            /* behind everything */
@@ -63,8 +68,19 @@ static inline struct kv_machine *salvage_partition(const struct salvage *salvage
     return salvage->members[group].machine.state;
 }
 
+/* How many voters a group has by its member's log, and how many of them vouch for their votes. */
+struct salvage_quorum {
+    uint32_t voters, left;
+};
+struct salvage_quorum salvage_quorum_of(const struct salvage *salvage, kv_group_id group);
+
+static inline bool salvage_is_majority(struct salvage_quorum quorum)
+{
+    return 2 * quorum.left > quorum.voters;
+}
+
 /* These two leave the reason of a failure in salvage->error. */
-KV_MUST_CHECK enum status salvage_gather(struct salvage *salvage, const char *directory);
+KV_MUST_CHECK enum status salvage_gather(struct salvage *salvage);
 
 /* From here on the member's checkpoint is a copy in `scratch`; a group without a member gets an
  * empty one. */
