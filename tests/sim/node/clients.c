@@ -2,6 +2,7 @@
 /* clients: programs that use the real library. Each is given the addresses of the day on which it
  * starts, and has to follow the cluster from there. */
 #include <string.h>
+#include <sys/param.h>
 
 #include "tests/sim/node/bft.h"
 #include "tests/sim/node/expiry.h"
@@ -107,7 +108,8 @@ static int run_program(void *context)
 {
     struct client_program *program = context;
     const struct world_text addresses = hosts_addresses();
-    kv_client *client = open_client(addresses.of, os_spread(500, 8000));
+    const uint64_t timeout_ms = os_spread(500, 8000); /* in the end, a request must succeed */
+    kv_client *client = open_client(addresses.of, MAX(timeout_ms, world_travel_us() / OS_MS));
     record_process(os.self);
     workload_step(client);
     while (!finishing) {

@@ -18,10 +18,6 @@
 /* Longer than links take to fail and groups to elect: status may be wrong until then. */
 #define NOTICE_US (8 * OS_SECOND)
 
-/* How often `status` crosses the distance to a node: TCP, TLS, ZMTP's greeting and the question
- * take five round trips. */
-#define STATUS_CROSSINGS 10
-
 /* ---- kvctl ---- */
 
 static int run_kvctl(int count, char **words)
@@ -81,8 +77,7 @@ void operator_insist(const char *command)
 
 struct world_text operator_status_command(void)
 {
-    const uint64_t distance_us = world.zones_us + (network.distant != 0 ? network.distance_us : 0);
-    const uint64_t timeout_us = OS_SECOND + STATUS_CROSSINGS * distance_us;
+    const uint64_t timeout_us = OS_SECOND + world_travel_us();
     return world_format("status --timeout %ums", (unsigned)(timeout_us / OS_MS));
 }
 

@@ -23,6 +23,12 @@
 struct world world;
 uint64_t sizes_catch_up_bytes, sizes_bft_bytes;
 
+uint64_t world_travel_us(void)
+{
+    const uint64_t crossings = 10;
+    return crossings * (world.zones_us + (network.distant != 0 ? network.distance_us : 0));
+}
+
 struct world_text world_format(const char *format, ...)
 {
     struct world_text text;

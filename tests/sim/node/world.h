@@ -102,6 +102,10 @@ static inline uint64_t host_bit(const struct host *host)
     return UINT64_C(1) << host->machine->number;
 }
 
+/* What the greatest distance adds to five round trips: those of a new connection with TLS and its
+ * first question, or of a write to all partitions. */
+uint64_t world_travel_us(void);
+
 struct world_text world_format(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 /* End a run that cannot reach its final reads, and check its history so far. */
