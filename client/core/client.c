@@ -154,10 +154,12 @@ static void client_on_operation_time(struct client *client, struct client_operat
 
 static void client_on_time(struct client *client)
 {
-    if (!kv_instant_reached(client->next_wake, client->now)) {
+    if (!kv_instant_reached(client_deadline(client), client->now)) {
         return;
     }
     client->next_wake = KV_INSTANT_NEVER;
+    client->next_pass =
+        kv_instant_add(client->now, client->pool_end / CLIENT_PASS_OPERATIONS * CLIENT_PASS_US);
     /* By place, not by list: what one operation does may end others. One that begins meanwhile is
      * scheduled anyway. */
     for (uint32_t i = 0; i < client->pool_end; i++) {
@@ -282,7 +284,7 @@ enum status client_step(struct client *client, const struct client_event *event,
 
 kv_instant client_deadline(const struct client *client)
 {
-    return client->next_wake;
+    return client->next_pass.us > client->next_wake.us ? client->next_pass : client->next_wake;
 }
 
 uint32_t client_outstanding(const struct client *client)

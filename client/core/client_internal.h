@@ -70,10 +70,19 @@ struct client_response {
     const struct wire_reply *reply;
 };
 
+/* Attempts whose response times differ. The first two are ordered, at so many groups. */
+enum client_exchange {
+    CLIENT_EXCHANGE_ONE,
+    CLIENT_EXCHANGE_SEVERAL,
+    CLIENT_EXCHANGE_READ,
+    CLIENT_EXCHANGES
+};
+
 struct client {
     kv_instant now;
     const bool *slow;     /* of the TIME event that is being handled */
     kv_instant next_wake; /* not after the earliest time at which anything is due */
+    kv_instant next_pass; /* over the operations: not before this */
     struct kv_prng prng;
     struct trace *trace;
     struct client_counters counters;
@@ -119,8 +128,7 @@ struct client {
     uint32_t parts;
     uint32_t ending;
     uint64_t read_count;
-    /* From the launch of an ordered attempt to its answer: [0] to one group, [1] to several. */
-    struct kv_round_trip response_times[2];
+    struct kv_round_trip response_times[CLIENT_EXCHANGES]; /* from a launch to its answer */
     struct client_operation *pool[CLIENT_POOL_MAX];
     uint32_t pool_end; /* places in use or used before */
     struct client_operation_list free_operations;
@@ -244,6 +252,7 @@ void client_pause_for(struct client *client, struct client_operation *operation,
 void client_prepare_legs(struct client *client, const struct client_operation *operation);
 /* An ordered attempt has been answered: note how long it took. */
 void client_note_response(struct client *client, const struct client_operation *operation);
+uint64_t client_response_us(const struct client *client, const struct client_operation *operation);
 /* What is due on the legs. */
 void client_on_legs_time(struct client *client, struct client_operation *operation);
 struct client_leg *client_leg_of(struct client_operation *operation, kv_group_id group);

@@ -47,6 +47,11 @@
 /* How long a slow link excuses a sending: the largest frame at 1 Mbit/s. What moves there may be of other operations. */
 #define CLIENT_SLOW_US_MAX (64 * 1000 * 1000)
 
+/* A timer that is due costs a pass over all operations. For each so many of them, the next pass
+ * waits so long at least; with a full window, a timer is 4 ms late at most. */
+#define CLIENT_PASS_OPERATIONS 256
+#define CLIENT_PASS_US         UINT64_C(1000)
+
 /* Pause before asking again who leads, and before the next attempt after PINNED: first, and at most. */
 #define CLIENT_PAUSE_US     (10 * 1000)
 #define CLIENT_PAUSE_US_MAX (200 * 1000)
@@ -54,6 +59,11 @@
 /* Pause after BUSY: first, and at most. */
 #define CLIENT_BUSY_US     (5 * 1000)
 #define CLIENT_BUSY_US_MAX (500 * 1000)
+
+/* How long a group counts as overloaded after a request has expired in its queue. Meanwhile one
+ * request in each probe's time is sent whatever the group has answered. */
+#define CLIENT_OVERLOAD_US (1000 * 1000)
+#define CLIENT_PROBE_US    (50 * 1000)
 
 /* What has only been refused is not sent again in the last part of its time, of so long at most: the next refusal might come behind the
  * deadline, and a sure "not executed" would become a doubt. */
@@ -97,6 +107,10 @@ static inline bool client_limits_are_large(struct client_limits limits)
 {
     return limits.command_keys_max > KV_BATCH_KEYS_MAX;
 }
+
+/* [admission.md] */
+#define CLIENT_WHY_OVERLOADED                                                                      \
+    "the group that owns the key is overloaded, and did not begin the operation; try again later"
 
 /* [locks.md, L6] */
 #define CLIENT_WHY_MOVED                                                                           \

@@ -32,6 +32,8 @@ struct client_group {
     kv_instant named_at;
     uint64_t answers_us[2]; /* how long its last two answers took */
     kv_timestamp finished;  /* [placement.md, R10] the highest that a replica has reported */
+    kv_instant overloaded_until, probe_at; /* client_overload.c */
+    uint32_t credit;
 };
 
 #endif

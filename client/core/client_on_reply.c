@@ -10,6 +10,7 @@
 #include <stdio.h>
 
 #include "client/core/client_internal.h"
+#include "client/core/client_overload.h"
 
 /* What became of the leg's latest sending, rather than of an older one. */
 static bool client_is_latest(const struct client_leg *leg, kv_node_id from)
@@ -91,6 +92,7 @@ static void client_on_busy(struct client *client, struct client_operation *opera
         return;
     }
     if (!client_maybe_end_abandoned(client, operation) && latest) {
+        client_overload_on_busy(client, operation, leg);
         leg->avoid = KV_NODE_NONE;
         client_pause_busy(client, operation, leg);
     }
@@ -332,15 +334,16 @@ static void client_on_answered(struct client *client, struct client_operation *o
         client_on_unsound(client, operation);
         return;
     }
+    client_note_response(client, operation);
+    if (leg != NULL) {
+        client_overload_on_answer(&client->groups[leg->group.value]);
+    }
     if (operation->gather != NULL) {
         client_gather_on_answer(client, operation, leg, response);
         return;
     }
     operation->answered_by = response->group;
     operation->answered_from = response->from;
-    if (client_is_ordered(operation)) {
-        client_note_response(client, operation);
-    }
     if (client_verdicts_on_answer(client, operation, response->reply)) {
         return;
     }

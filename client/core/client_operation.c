@@ -354,10 +354,15 @@ static const char *client_why_sent(const struct client_operation *operation)
 {
     bool sent = false;
     bool busy = false;
+    bool overloaded = false;
     for (uint32_t i = 0; i < operation->leg_count; i++) {
         const struct client_leg *leg = client_leg_see(operation, i);
         sent = sent || leg->state == CLIENT_LEG_SENT;
         busy = busy || leg->busy > 0;
+        overloaded = overloaded || leg->overloaded;
+    }
+    if (overloaded && !client_is_in_doubt(operation)) {
+        return CLIENT_WHY_OVERLOADED;
     }
     if (operation->leg_count > 1) {
         return sent ? "no answer from the groups that own the keys"

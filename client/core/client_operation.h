@@ -81,6 +81,7 @@ struct client_leg {
     uint32_t pauses;
     uint32_t busy;
     bool no_space;       /* the last refusal said so */
+    bool overloaded;     /* it has been refused for load, there or here */
     uint16_t slow_looks; /* in a row that have found its link slow, since this sending */
     uint32_t
         unknown; /* sendings that were not ordered because its group does not know the session */

@@ -10,6 +10,7 @@
  * 4. A message to several groups may be answered late because of any of them, and most of them never
  *    answer it: its silence says nothing about the node that was asked. */
 #include "client/core/client_internal.h"
+#include "client/core/client_overload.h"
 
 /* `first` doubled `times` times, at most `max`. */
 uint64_t client_backoff(uint64_t first_us, uint64_t max_us, uint32_t times)
@@ -230,6 +231,10 @@ static void client_shorten_wait(struct client *client, struct client_operation *
 
 void client_send(struct client *client, struct client_operation *operation, struct client_leg *leg)
 {
+    if (client_overload_holds(client, operation, leg)) {
+        client_pause_busy(client, operation, leg);
+        return;
+    }
     const kv_node_id node = client_choose(client, operation, leg);
     if (kv_node_equal(node, KV_NODE_NONE)) {
         client_pause(client, operation, leg);
@@ -306,11 +311,26 @@ void client_pause(struct client *client, struct client_operation *operation, str
     }
 }
 
+static enum client_exchange client_exchange_of(const struct client_operation *operation)
+{
+    if (!client_is_ordered(operation)) {
+        return CLIENT_EXCHANGE_READ;
+    }
+    return operation->leg_count > 1 ? CLIENT_EXCHANGE_SEVERAL : CLIENT_EXCHANGE_ONE;
+}
+
+uint64_t client_response_us(const struct client *client, const struct client_operation *operation)
+{
+    return client->response_times[client_exchange_of(operation)].us;
+}
+
+/* A node that refuses for lack of room has it again when its queue has moved on. */
 void client_pause_busy(struct client *client, struct client_operation *operation,
                        struct client_leg *leg)
 {
-    client_pause_for(client, operation, leg,
-                     client_backoff(CLIENT_BUSY_US, CLIENT_BUSY_US_MAX, leg->busy++));
+    const uint64_t response_us = client_response_us(client, operation);
+    const uint64_t pause_us = client_backoff(CLIENT_BUSY_US, CLIENT_BUSY_US_MAX, leg->busy++);
+    client_pause_for(client, operation, leg, pause_us > response_us ? pause_us : response_us);
 }
 
 static void client_on_timeout(struct client *client, struct client_operation *operation,
@@ -360,26 +380,28 @@ static bool client_maybe_wait_on(struct client *client, struct client_leg *leg)
 void client_note_response(struct client *client, const struct client_operation *operation)
 {
     if (operation->op != WIRE_OP_LOCK && operation->op != WIRE_OP_CALL) { /* they wait by design */
-        kv_round_trip_note(&client->response_times[operation->leg_count > 1],
+        kv_round_trip_note(&client->response_times[client_exchange_of(operation)],
                            client->now.us - operation->launched.us, CLIENT_TIMEOUT_US);
     }
 }
 
-/* [multicast rule 43] Resending to a cluster that is merely busy adds to its load. So an ordered
- * attempt gets four response times, unless its group has another leader by now, or it concerns one
- * group and that node has gone silent. */
+/* [multicast rule 43] Resending to a cluster that is merely busy adds to its load. So an
+ * attempt gets four response times, unless its group has another leader by now, or only that node
+ * can answer and has gone silent. */
 static bool client_maybe_wait_for_load(struct client *client,
                                        const struct client_operation *operation,
                                        struct client_leg *leg)
 {
-    const bool several = operation->leg_count > 1;
+    const enum client_exchange exchange = client_exchange_of(operation);
+    const bool several = exchange == CLIENT_EXCHANGE_SEVERAL;
     const kv_instant heard = client->nodes[leg->target.value].heard;
     const kv_instant due =
-        kv_instant_add(leg->sent_at, kv_round_trip_retry_us(client->response_times[several], 0));
+        kv_instant_add(leg->sent_at, kv_round_trip_retry_us(client->response_times[exchange], 0));
     const kv_instant look = kv_instant_add(several ? client->now : heard, CLIENT_TIMEOUT_US);
     const kv_instant wake = kv_instant_min(due, look);
-    const bool deposed = !kv_node_equal(client->groups[leg->group.value].leader, leg->target);
-    if (!client_is_ordered(operation) || deposed || kv_instant_reached(wake, client->now)) {
+    const bool deposed = operation->mode != WIRE_REQUEST_STALE &&
+                         !kv_node_equal(client->groups[leg->group.value].leader, leg->target);
+    if (deposed || kv_instant_reached(wake, client->now)) {
         return false;
     }
     leg->wake = wake;

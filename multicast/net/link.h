@@ -47,7 +47,8 @@ int link_set_listen(struct link_set *set, const union names_address *address);
 /* The link of the next frame that has arrived; NULL: none at this time. */
 struct link *link_set_receive(struct link_set *set, kv_slice *ret_frame);
 
-/* As net_server_watch, net_server_wait and net_client_fd. */
+/* As net_server_look_again, net_server_watch, net_server_wait and net_client_fd. */
+void link_set_look_again(struct link_set *set);
 void link_set_watch(struct link_set *set, int wake_fd);
 bool link_set_wait(struct link_set *set, uint64_t timeout_us);
 int link_set_fd(const struct link_set *set);
@@ -93,8 +94,9 @@ void link_allow_relay(struct link *link, kv_node_id node);
 /* Send a frame; only what the kernel does not take at once is copied. False: dropped. */
 bool link_send(struct link *link, enum net_lane lane, kv_slice frame);
 
-/* As net_server_waiting, struct net_flow and net_server_why. */
+/* As net_server_waiting, net_server_is_backed_up, struct net_flow and net_server_why. */
 size_t link_waiting(const struct link *link);
+bool link_is_backed_up(const struct link *link);
 bool link_is_behind(struct link *link);
 bool link_is_arriving(const struct link *link);
 const char *link_why(const struct link *link);

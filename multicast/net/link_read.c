@@ -2,7 +2,8 @@
 /* link_read: from sockets to frames.
  *
  * 1. The epoll tells of changes only, so a link stays ready until a read was short. Ready links
- *    take turns, one read each.
+ *    take turns, one read each. Those of peers go first: a late heartbeat costs an election, and
+ *    the protocols bound what a peer sends.
  * 2. All read into one buffer, and frames are handed out of it. The rest of an unfinished frame is
  *    read straight into that frame's memory.
  * 3. A client gets that memory for the whole frame or waits for it, so those who have it can always
@@ -43,7 +44,9 @@ void link_note_input(struct link *link, enum link_input input)
     }
     link->input = input;
     list = list_of(link);
-    if (list != NULL) {
+    if (input == LINK_INPUT_READY && link->trusted) {
+        TAILQ_INSERT_HEAD(list, link, by_input);
+    } else if (list != NULL) {
         TAILQ_INSERT_TAIL(list, link, by_input);
     }
 }
@@ -97,6 +100,11 @@ void link_cut_stalled(struct link_set *set)
     }
 }
 
+bool link_is_backed_up(const struct link *link)
+{
+    return link->output.bytes > link->set->settings.answer_bytes_max;
+}
+
 /* The bounds on clients. A frame that is no larger than one read is as cheap to finish as to
  * park. */
 static bool may_read(struct link *link)
@@ -105,7 +113,7 @@ static bool may_read(struct link *link)
     if (link->target != NULL || link->trusted) {
         return true;
     }
-    if (link->output.bytes > set->settings.answer_bytes_max) {
+    if (link_is_backed_up(link)) {
         link_note_input(link, LINK_INPUT_HELD);
         return false;
     }
@@ -246,6 +254,11 @@ struct link *link_set_receive(struct link_set *set, kv_slice *ret_frame)
     }
     set->looked = false;
     return NULL;
+}
+
+void link_set_look_again(struct link_set *set)
+{
+    set->looked = false;
 }
 
 bool link_is_arriving(const struct link *link)

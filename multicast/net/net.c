@@ -237,6 +237,9 @@ void net_server_send_route(struct net_server *server, const struct net_route *ro
 {
     KV_ASSERT(route->size <= NET_ROUTE_BYTES_MAX);
     KV_ASSERT(frame.size <= (size_t)KV_FRAME_BYTES_MAX);
+    if (route->size == 0) {
+        return;
+    }
     if (server->faults == NULL || !hinders(&server->faults[KV_NODE_NONE.value].fault)) {
         count_sent(server, server->transport->answer(server->self, route, lane, frame), frame.size);
         return;
@@ -466,6 +469,24 @@ uint64_t net_server_round_trip_us(const struct net_server *server, const struct 
     const struct link *link = link_of(server, route);
     return (link == NULL ? 0 : link_quality(link).round_trip_us) +
            (server->faults == NULL ? 0 : server->faults[KV_NODE_NONE.value].fault.delay_us);
+}
+
+bool net_server_has_lost(const struct net_server *server, const struct net_route *route)
+{
+    return has_links(server) && link_of(server, route) == NULL;
+}
+
+bool net_server_is_backed_up(const struct net_server *server, const struct net_route *route)
+{
+    const struct link *link = link_of(server, route);
+    return link != NULL && link_is_backed_up(link);
+}
+
+void net_server_look_again(struct net_server *server)
+{
+    if (has_links(server)) {
+        link_set_look_again(direct_set(server->self));
+    }
 }
 
 uint64_t net_client_round_trip_us(const struct net_client *client, uint32_t slot)

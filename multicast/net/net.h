@@ -42,7 +42,8 @@ bool net_transport_named(const char *name, enum net_transport *ret);
 /* Prompt frames overtake bulk frames that have not begun to leave. Order holds within a lane. */
 enum net_lane { NET_PROMPT, NET_BULK };
 
-/* Where a frame came from, to answer it. The transport chooses it, not the sender. */
+/* Where a frame came from, to answer it. The transport chooses it, not the sender. An empty
+ * one leads nowhere. */
 #define NET_ROUTE_BYTES_MAX 32
 struct net_route {
     uint8_t size;
@@ -134,12 +135,21 @@ struct net_flow net_server_flow(struct net_server *server, kv_node_id peer);
 struct net_quality net_server_quality(const struct net_server *server, kv_node_id peer);
 uint64_t net_server_round_trip_us(const struct net_server *server, const struct net_route *route);
 
+/* Whether the connection of a route has ended; and whether so many answers wait there that it is
+ * not read any more. Both cost next to nothing, and are false under libzmq. */
+bool net_server_has_lost(const struct net_server *server, const struct net_route *route);
+bool net_server_is_backed_up(const struct net_server *server, const struct net_route *route);
+
 /* Why a peer is not connected; "" if it is, or if that is not known. */
 const char *net_server_why(const struct net_server *server, kv_node_id peer);
 
 /* The next frame that has arrived. STATUS_END: none at this time. */
 KV_MUST_CHECK enum status net_server_receive(struct net_server *server, struct net_route *ret_route,
                                              kv_slice *ret_frame);
+
+/* The caller stops receiving for a while, although more may wait. The next call looks for what has
+ * arrived since. Peers come first. */
+void net_server_look_again(struct net_server *server);
 
 /* The descriptor that ends a wait from now on; -1: none. Name another one before closing it, unless
  * the server waits no more. */

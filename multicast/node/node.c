@@ -157,6 +157,7 @@ enum status node_open(const struct node_settings *settings, struct node **ret,
     if (node->settings.free_bytes == NULL) {
         node->settings.free_bytes = file_free_bytes;
     }
+    node_admission_open(node);
     node_crew_open(node);
     enum status status = node_directory_open(node, error);
     status = status == STATUS_OK ? open_log(node, error) : status;
@@ -333,6 +334,7 @@ void node_close(struct node **node)
     node_backup_files_close(&closed->backup_files);
     node_directory_close(&closed->directory);
     node_outbox_close(&closed->outbox);
+    node_admission_close(&closed->admission);
     node_waiters_close(&closed->waiters);
     node_watches_close(&closed->watches);
     wire_frame_reader_close(&closed->reader);

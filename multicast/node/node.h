@@ -62,6 +62,7 @@ struct node_settings {
     uint64_t reserve_bytes;    /* node_space.h; 0: NODE_RESERVE_BYTES */
     int (*free_bytes)(const char *directory,
                       uint64_t *ret); /* NULL: file_free_bytes; tests say what they want */
+    uint64_t window_work;             /* 0: NODE_WINDOW_WORK */
     uint64_t backup_lease_us;         /* 0: NODE_BACKUP_LEASE_US */
     /* Appends the hashes of a backup's blocks; NULL: a request for them fails. */
     void (*hash_blocks)(uint64_t seed, kv_slice blocks, struct kv_buffer *ret);

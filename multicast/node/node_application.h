@@ -29,7 +29,7 @@ enum node_admission {
     NODE_SESSION_FULL,    /* too many above the session's floor */
     NODE_BUSY,            /* too many messages wait for others */
     NODE_STUCK,           /* BUSY for long, as when a group has failed: ret->body says why */
-    NODE_PAUSED,          /* order it when the pause is over (node_held.h) */
+    NODE_PAUSED,          /* order it when the pause is over */
     NODE_MALFORMED        /* the body is not a valid command, or may not go to these destinations */
 };
 
@@ -88,6 +88,9 @@ struct node_application_ops {
     /* Whether a request that was admitted makes room, or is needed by those who do: it is taken on
      * an almost full disk, too. NULL: none is. */
     bool (*frees)(void *state, const struct wire_request *request);
+    /* What the last request that was admitted or read costs beyond its bytes and those of its
+     * answer, in the units of node_admission.h. NULL: nothing. */
+    uint64_t (*work)(void *state);
     /* As in order_settings. May be NULL. */
     bool (*vetoes)(void *state, const struct wire_entry *entry);
     /* Whether `admit` may say PAUSED now. NULL: it never does. */

@@ -16,7 +16,8 @@
 #include "multicast/node/storage/node_compact.h"
 #include "multicast/node/membership/node_compare.h"
 #include "multicast/node/node_crew.h"
-#include "multicast/node/node_held.h"
+#include "multicast/node/node_requests.h"
+#include "multicast/node/admission/node_admission.h"
 #include "multicast/node/auth/node_door.h"
 #include "multicast/node/membership/node_directory.h"
 #include "multicast/node/membership/node_doubt.h"
@@ -52,23 +53,6 @@
 /* About what an entry takes on a link or in the log beside its body. */
 #define NODE_ENTRY_HEAD_BYTES 48
 
-/* A read on its way: its slot is raft's token. */
-struct node_read {
-    bool used;
-    struct net_route route;
-    kv_message_id id;
-    struct kv_buffer body;
-    struct node_timing timing;
-    bool runs;          /* the application has it */
-    bool recalled;      /* its user has changed: it is answered BUSY */
-    kv_instant give_up; /* when it is answered BUSY */
-    kv_instant arrived;
-    struct wire_reply reply; /* with an outcome: it waits for a second confirmation, in `body` */
-    kv_index
-        index; /* confirmed: everything up to here must be delivered first; 0: not confirmed yet */
-    uint32_t next_free;
-};
-
 /* One group's member on this node. */
 struct node_member {
     kv_group_id group;
@@ -85,7 +69,8 @@ struct node_member {
     bool touched;        /* had an event since the last flush */
     bool has_caught_up;  /* with a leader, at some time since the node started */
     kv_group_set failed; /* [waiting.md, SK1] */
-    struct node_held held;
+    struct node_window window;
+    uint64_t rounds_begun, round_confirmed; /* of reads; node_reads.c */
     struct node_read *reads;
     uint32_t read_capacity;
     uint32_t read_free;     /* first free slot + 1; 0: none */
@@ -140,6 +125,7 @@ struct node {
     struct node_peers peers;
     struct node_pings pings;
     struct node_origin origin;
+    struct node_backlog admission;
     struct node_waiters waiters;
     struct node_meter meter;
     struct node_watches watches;
@@ -197,6 +183,15 @@ struct wire_member_status node_member_status(const struct node_member *member);
 
 /* [mesh.md, M7] Whether this replica leaves it to its leader to tell what a command has done. */
 bool node_defers_to_leader(const struct node *node, const struct node_member *member);
+
+/* Without its fixed part, the work of a request that the member's application has just admitted or
+ * read. */
+static inline uint64_t node_work_of(const struct node_member *member, size_t request_bytes)
+{
+    const struct node_application *application = &member->application;
+    return request_bytes +
+           (application->ops->work == NULL ? 0 : application->ops->work(application->state));
+}
 
 /* Feed a member one raft event (kind and arguments set; now is filled in). */
 enum status node_step_raft(struct node *node, struct node_member *member, struct raft_event event);
@@ -264,22 +259,6 @@ struct node_port node_port_of(struct node *node, struct node_member *member);
 
 /* node_port.c: let its application have a look at the time and the member's role. */
 void node_tick_application(struct node *node, struct node_member *member);
-
-/* node_requests.c: one message from a client. */
-void node_on_client(struct node *node, const struct net_route *route,
-                    const struct wire_message *message);
-
-void node_on_ordered(struct node *node, struct node_member *member, const struct net_route *route,
-                     const struct wire_request *request);
-
-/* node_reads.c: start a linearizable read; answer what raft has decided. */
-void node_read_begin(struct node *node, struct node_member *member, const struct net_route *route,
-                     const struct wire_request *request);
-void node_read_decided(struct node *node, struct node_member *member,
-                       const struct raft_read *decided);
-void node_reads_unpark(struct node *node, struct node_member *member);  /* after deliveries */
-void node_reads_give_up(struct node *node, struct node_member *member); /* now and then */
-void node_reads_close(struct node_member *member);
 
 /* node_problems.c: append all problems that the node has now to the notes of a status, with the
  * notes of its applications. */

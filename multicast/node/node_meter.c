@@ -4,10 +4,11 @@
 
 #include "multicast/node/node_internal.h"
 
-void node_meter_take(struct node *node, struct node_timing *timing, kv_slice body)
+void node_meter_take(struct node *node, struct node_timing *timing, kv_slice body,
+                     kv_instant arrived)
 {
     if (node->settings.observer != NULL && timing->taken.us == 0) {
-        timing->taken = node->now;
+        timing->taken = arrived;
         timing->sync_us = node->meter.sync_us;
         node->settings.observer->label(body, &timing->label);
     }

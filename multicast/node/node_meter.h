@@ -22,7 +22,8 @@ struct node_timing {
 };
 
 /* A request is taken. One that is sent again keeps its first time. */
-void node_meter_take(struct node *node, struct node_timing *timing, kv_slice body);
+void node_meter_take(struct node *node, struct node_timing *timing, kv_slice body,
+                     kv_instant arrived);
 
 /* A step of an application begins; the one that is given this request, or this entry. */
 void node_meter_step(struct node *node);

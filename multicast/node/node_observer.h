@@ -20,8 +20,8 @@ struct node;
 
 enum node_severity { NODE_ERROR, NODE_WARN, NODE_INFO, NODE_DEBUG };
 
-/* X(NAME, "name") What the time from the turn that took a request to its answer consists of.
- *   ordering   until it is delivered, or as a read confirmed; but for
+/* X(NAME, "name") What the time from the turn that received a request to its answer consists of.
+ *   ordering   until it is delivered, or as a read has its turn; but for
  *   sync       what this node spent in syncs of its log meanwhile
  *   waiting    then, until its turn: for locks, earlier commands, votes of other groups, the thread
  *              pool

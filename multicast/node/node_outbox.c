@@ -238,15 +238,21 @@ static void send_to_route(struct node_outbox *outbox, struct node_outbox_route *
     }
 }
 
+static bool is_for(const struct node_outbox_route *known, const struct net_route *route)
+{
+    return known->route.size == route->size && known->route.version == route->version &&
+           memcmp(known->route.bytes, route->bytes, route->size) == 0;
+}
+
+/* Answers to one client come in runs, and clients take turns: so the search begins at the last. */
 static struct node_outbox_route *route_for(struct node_outbox *outbox,
                                            const struct net_route *route)
 {
-    /* Newest first: answers to one client come in runs. */
-    for (uint32_t i = outbox->route_count; i > 0; i--) {
-        struct node_outbox_route *known = &outbox->routes[i - 1];
-        if (known->route.size == route->size && known->route.version == route->version &&
-            memcmp(known->route.bytes, route->bytes, route->size) == 0) {
-            return known;
+    for (uint32_t i = 0; i < outbox->route_count; i++) {
+        const uint32_t place = (outbox->route_last + i) % outbox->route_count;
+        if (is_for(&outbox->routes[place], route)) {
+            outbox->route_last = place;
+            return &outbox->routes[place];
         }
     }
     if (outbox->route_count == NODE_OUTBOX_ROUTES_MAX) {
@@ -255,6 +261,7 @@ static struct node_outbox_route *route_for(struct node_outbox *outbox,
         }
         outbox->route_count = 0;
     }
+    outbox->route_last = outbox->route_count;
     struct node_outbox_route *added = &outbox->routes[outbox->route_count++];
     added->route = *route;
     return added;

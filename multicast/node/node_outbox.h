@@ -45,7 +45,7 @@ struct node_outbox {
         struct net_route route;
         struct wire_frame_writer frame;
     } routes[NODE_OUTBOX_ROUTES_MAX];
-    uint32_t route_count;
+    uint32_t route_count, route_last;
     struct node_outbox_route alone; /* a bulk frame, to a peer or a client */
     struct node_outbox_lane {
         kv_group_set groups; /* whose APPENDs may wait in it */

@@ -9,7 +9,10 @@
  *
  * [placement.md, R4] Votes of other groups arrive outside of the log. A leader that was deposed
  * after it confirmed a read can still execute a command on them, while it lacks an earlier write
- * that its successor has acknowledged. An answer that may show this waits for one more round. */
+ * that its successor has acknowledged. An answer that may show this waits for one more round.
+ *
+ * [admission.md] A confirmation serves every read that had arrived when it was asked for. So reads
+ * that wait in the queue need none of their own, once a later one has had its. */
 #include "multicast/node/node_internal.h"
 
 #define READS_FIRST 64
@@ -67,28 +70,62 @@ static bool confirm(struct node *node, struct node_member *member, struct node_r
     return status == STATUS_OK;
 }
 
-void node_read_begin(struct node *node, struct node_member *member, const struct net_route *route,
-                     const struct wire_request *request)
+/* NULL: there is no slot, and the read is refused. */
+static struct node_read *take_read(struct node *node, struct node_member *member,
+                                   const struct net_route *route,
+                                   const struct wire_request *request)
 {
     uint64_t token = 0;
     struct node_read *read = slot_take(member, &token);
     if (read == NULL) {
         node_answer_outcome(node, route, member->group, request->id, WIRE_OUTCOME_BUSY);
-        return;
+        return NULL;
     }
     read->route = *route;
     read->id = request->id;
-    if (!confirm(node, member, read)) {
-        return;
-    }
+    return read;
+}
+
+static void keep_request(struct node *node, struct node_read *read,
+                         const struct wire_request *request, kv_instant arrived)
+{
     const uint64_t budget_us = UINT64_C(1000) * request->budget_ms;
-    read->give_up = kv_instant_add(
-        node->now, budget_us > 0 && budget_us < NODE_READ_WAIT_US ? budget_us : NODE_READ_WAIT_US);
-    read->arrived = node->now;
+    const kv_instant latest = kv_instant_add(node->now, NODE_READ_WAIT_US);
+    read->give_up =
+        budget_us > 0 ? kv_instant_min(kv_instant_add(arrived, budget_us), latest) : latest;
+    read->arrived = arrived;
+    read->budget_ms = request->budget_ms;
     read->timing = (struct node_timing){0};
-    node_meter_take(node, &read->timing, request->body);
+    node_meter_take(node, &read->timing, request->body, arrived);
     kv_buffer_clear(&read->body);
     kv_buffer_append(&read->body, request->body.data, request->body.size);
+}
+
+static void begin_round(struct node *node, struct node_member *member,
+                        const struct net_route *route, const struct wire_request *request,
+                        kv_instant arrived)
+{
+    struct node_read *read = take_read(node, member, route, request);
+    if (read != NULL && confirm(node, member, read)) {
+        read->round = ++member->rounds_begun;
+        keep_request(node, read, request, arrived);
+    }
+}
+
+static bool leads(const struct node_member *member)
+{
+    return raft_role(order_raft(member->order)) == RAFT_LEADER;
+}
+
+void node_read_begin(struct node *node, struct node_member *member, const struct net_route *route,
+                     const struct wire_request *request)
+{
+    if (node_admission_holds_reads(&node->admission) && leads(member)) {
+        node_admission_add(node, member, route, request, node->now)->arrival.round =
+            member->rounds_begun + 1;
+    } else {
+        begin_round(node, member, route, request, node->now);
+    }
 }
 
 static struct node_read *running_read(struct node_member *member, uint64_t token)
@@ -116,6 +153,7 @@ static void send_answer(struct node *node, struct node_member *member, struct no
     }
     reply.as.reply = read->reply;
     reply.as.reply.body = body;
+    node->admission.read_work += body.size;
     node_outbox_answer(&node->outbox, &read->route, &reply);
     member->reads_served++;
     node_meter_answer(node, member->group, read->id, &read->timing);
@@ -165,10 +203,40 @@ static void run_read(struct node *node, struct node_member *member, struct node_
 {
     const struct node_port port = node_port_of(node, member);
     node_meter_deliver(node, &read->timing);
+    const size_t bytes = read->body.size;
     read->runs = true;
     member->reads_running++;
     member->application.ops->read(member->application.state, &port,
                                   (uint64_t)(read - member->reads), kv_buffer_slice(&read->body));
+    node->admission.read_work += NODE_READ_WORK + node_work_of(member, bytes);
+}
+
+/* It gives up its slot, so that one client's backlog does not take those of the others. */
+static void queue_read(struct node *node, struct node_member *member, struct node_read *read)
+{
+    const struct wire_request request = {.id = read->id,
+                                         .mode = WIRE_REQUEST_READ,
+                                         .budget_ms = read->budget_ms,
+                                         .body = kv_buffer_slice(&read->body)};
+    if (read->recalled) {
+        node_answer_outcome(node, &read->route, member->group, read->id, WIRE_OUTCOME_BUSY);
+    } else {
+        node_admission_add(node, member, &read->route, &request, read->arrived)->arrival.round =
+            read->round;
+    }
+    slot_give(member, read);
+}
+
+static void on_confirmed(struct node *node, struct node_member *member, struct node_read *read)
+{
+    if (read->round > member->round_confirmed) {
+        member->round_confirmed = read->round;
+    }
+    if (node_admission_holds_reads(&node->admission)) {
+        queue_read(node, member, read);
+    } else {
+        run_read(node, member, read);
+    }
 }
 
 void node_read_decided(struct node *node, struct node_member *member,
@@ -181,18 +249,27 @@ void node_read_decided(struct node *node, struct node_member *member,
         slot_give(member, read);
     } else if (read->reply.outcome != 0) {
         send_answer(node, member, read, kv_buffer_slice(&read->body));
-    } else if (order_has_delivered(member->order, decided->index)) {
-        run_read(node, member, read);
-    } else {
+    } else if (!order_has_delivered(member->order, decided->index)) {
         read->index = decided->index;
         member->reads_parked++;
+    } else {
+        on_confirmed(node, member, read);
     }
 }
 
-/* A read that waits is given up when the member stops leading: its client finds the new leader. */
-static bool leads(const struct node_member *member)
+void node_read_resume(struct node *node, struct node_member *member,
+                      const struct node_arrival *arrival)
 {
-    return raft_role(order_raft(member->order)) == RAFT_LEADER;
+    if (arrival->round > member->round_confirmed || !leads(member)) {
+        node->admission.read_work += NODE_READ_WORK + arrival->request.body.size;
+        begin_round(node, member, &arrival->route, &arrival->request, arrival->arrived);
+        return;
+    }
+    struct node_read *read = take_read(node, member, &arrival->route, &arrival->request);
+    if (read != NULL) {
+        keep_request(node, read, &arrival->request, arrival->arrived);
+        run_read(node, member, read);
+    }
 }
 
 void node_reads_unpark(struct node *node, struct node_member *member)
@@ -209,6 +286,7 @@ void node_reads_unpark(struct node *node, struct node_member *member)
     }
 }
 
+/* A read that waits is given up when the member stops leading: its client finds the new leader. */
 void node_reads_give_up(struct node *node, struct node_member *member)
 {
     for (uint32_t i = 0; i < member->read_capacity && member->reads_running > 0; i++) {

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* node_requests: what clients ask for.
  *
- * An ordered request is looked up in the application (it may have been executed before), handed to the order, and its route
- * remembered; the answer follows its delivery. Every refusal says an outcome that is no verdict (wire/message.h). */
+ * A request may first have to wait (node_admission.h). An ordered request is looked up in the
+ * application (it may have been executed before), handed to the order, and its route remembered;
+ * the answer follows its delivery. Every refusal says an outcome that is no verdict
+ * (wire/message.h). */
 #include <stdio.h>
 
 #include "multicast/node/node_internal.h"
@@ -52,17 +54,81 @@ static bool maybe_refuse_for_checkpoints(struct node *node, const struct node_me
     return false;
 }
 
-static void await_answer(struct node *node, const struct node_member *member,
-                         const struct net_route *route, const struct wire_request *request)
+/* A copy of a write, on its way through the functions below. */
+struct offer {
+    const struct net_route *route;
+    const struct wire_request *request;
+    kv_instant arrived;
+};
+
+#define UNANSWERED ((struct node_fate){NODE_FATE_TAKEN, NODE_REQUEST_WORK})
+
+static struct node_fate await_answer(struct node *node, const struct node_member *member,
+                                     const struct offer *offer)
 {
-    node_meter_take(node, node_waiters_add(&node->waiters, member->group, request->id, route),
-                    request->body);
+    const struct wire_request *request = offer->request;
+    node_meter_take(node,
+                    node_waiters_add(&node->waiters, member->group, request->id, offer->route),
+                    request->body, offer->arrived);
+    return (struct node_fate){NODE_FATE_TAKEN, NODE_REQUEST_WORK + request->body.size};
 }
 
-/* Hand a request to the order; false: it was delivered before. */
-static bool order_request(struct node *node, struct node_member *member,
-                          const struct net_route *route, const struct wire_request *request)
+static struct node_fate refuse(struct node *node, const struct node_member *member,
+                               const struct offer *offer, enum wire_outcome outcome)
 {
+    node_answer_outcome(node, offer->route, member->group, offer->request->id, outcome);
+    return (struct node_fate){NODE_FATE_REFUSED, NODE_REQUEST_WORK + offer->request->body.size};
+}
+
+static struct node_fate answer_recorded(struct node *node, const struct node_member *member,
+                                        const struct offer *offer, const struct node_answer *answer)
+{
+    node_audit_end(node, member, answer->id, answer->body);
+    answer_reply(node, offer->route, member->group,
+                 &(struct wire_reply){.id = answer->id,
+                                      .outcome = WIRE_OUTCOME_ANSWERED,
+                                      .leader = raft_leader(order_raft(member->order)),
+                                      .timestamp = answer->timestamp,
+                                      .index = answer->index,
+                                      .body = answer->body});
+    return (struct node_fate){NODE_FATE_TAKEN, NODE_REQUEST_WORK + answer->body.size};
+}
+
+/* The order has delivered it, perhaps a moment ago: the application executes that first, and then knows the answer or has
+ * dropped it because the client said that it needs it no more. */
+static struct node_fate answer_delivered(struct node *node, struct node_member *member,
+                                         const struct offer *offer)
+{
+    struct node_answer answer;
+    node_carry_out(node, member);
+    if (node->failure != STATUS_OK) {
+        return UNANSWERED;
+    }
+    enum node_admission admission =
+        member->application.ops->admit(member->application.state, offer->request, &answer);
+    if (admission == NODE_RECORDED) {
+        return answer_recorded(node, member, offer, &answer);
+    }
+    if (admission == NODE_RUNNING) {
+        return await_answer(node, member, offer);
+    }
+    if (admission == NODE_ELSEWHERE) {
+        return UNANSWERED;
+    }
+    /* The application would take it: then it is the order that no longer knows the ids of this
+     * session. */
+    return refuse(node, member, offer,
+                  admission == NODE_ADMIT || admission == NODE_PAUSED || admission == NODE_STUCK
+                      ? WIRE_OUTCOME_SESSION_UNKNOWN
+                      : WIRE_OUTCOME_REFUSED);
+}
+
+static struct node_fate order_request(struct node *node, struct node_member *member,
+                                      const struct offer *offer)
+{
+    const struct net_route *route = offer->route;
+    const struct wire_request *request = offer->request;
+    const uint64_t work = NODE_REQUEST_WORK + node_work_of(member, request->body.size);
     struct order_event event = {
         .kind = ORDER_EVENT_SUBMIT,
         .raft = {.now = node->now},
@@ -75,11 +141,10 @@ static bool order_request(struct node *node, struct node_member *member,
     };
     if ((node->space.is_low && !makes_room(node, member, request)) ||
         !node_space_takes_request(node, request->body.size)) {
-        node_answer_outcome(node, route, member->group, request->id, WIRE_OUTCOME_NO_SPACE);
-        return true;
+        return refuse(node, member, offer, WIRE_OUTCOME_NO_SPACE);
     }
     if (maybe_refuse_for_checkpoints(node, member, route, request)) {
-        return true;
+        return (struct node_fate){NODE_FATE_REFUSED, work};
     }
     const bool unborn =
         node->settings.level_max != 0 &&
@@ -87,8 +152,7 @@ static bool order_request(struct node *node, struct node_member *member,
             kv_group_set_up_to(node->config->partitions).bits; /* or not heard of yet */
     if (unborn || node->entry_bytes > node->settings.log_bytes_max ||
         node_checkpoint_is_behind(node, member)) {
-        node_answer_outcome(node, route, member->group, request->id, WIRE_OUTCOME_BUSY);
-        return true;
+        return refuse(node, member, offer, WIRE_OUTCOME_BUSY);
     }
     if (kv_session_is_none(request->id.session) && order_delivered(member->order) == 0) {
         node_level_maybe_raise(node); /* a new cluster has its level before its first client */
@@ -99,106 +163,75 @@ static bool order_request(struct node *node, struct node_member *member,
             event.submit.body.size < request->body.size ? (uint32_t)request->body.size : 0;
     }
     member->touched = true;
-    enum status status = order_step(member->order, &event, &member->effects);
-    if (status == STATUS_OK || status == STATUS_EXISTS) {
-        await_answer(node, member, route, request);
-    } else if (status == STATUS_NOT_LEADER) {
-        node_answer_outcome(node, route, member->group, request->id, WIRE_OUTCOME_NOT_LEADER);
-    } else if (status == STATUS_FULL) {
-        node_answer_outcome(node, route, member->group, request->id, WIRE_OUTCOME_BUSY);
-    } else if (status == STATUS_NOT_FOUND) {
-        return false;
-    } else {
-        node_answer_outcome(node, route, member->group, request->id, WIRE_OUTCOME_MALFORMED);
+    const enum status status = order_step(member->order, &event, &member->effects);
+    if (status == STATUS_OK) {
+        (void)await_answer(node, member, offer);
+        return (struct node_fate){NODE_FATE_TAKEN,
+                                  node_admission_take(node, member, request, work)};
     }
-    return true;
+    if (status == STATUS_EXISTS) {
+        return await_answer(node, member, offer);
+    }
+    if (status == STATUS_NOT_FOUND) {
+        return answer_delivered(node, member, offer);
+    }
+    return refuse(node, member, offer,
+                  status == STATUS_NOT_LEADER ? WIRE_OUTCOME_NOT_LEADER
+                  : status == STATUS_FULL     ? WIRE_OUTCOME_BUSY
+                                              : WIRE_OUTCOME_MALFORMED);
 }
 
-static void answer_recorded(struct node *node, const struct node_member *member,
-                            const struct net_route *route, const struct node_answer *answer)
+struct node_fate node_on_ordered(struct node *node, struct node_member *member,
+                                 const struct net_route *route, const struct wire_request *request,
+                                 kv_instant arrived)
 {
-    node_audit_end(node, member, answer->id, answer->body);
-    answer_reply(node, route, member->group,
-                 &(struct wire_reply){.id = answer->id,
-                                      .outcome = WIRE_OUTCOME_ANSWERED,
-                                      .leader = raft_leader(order_raft(member->order)),
-                                      .timestamp = answer->timestamp,
-                                      .index = answer->index,
-                                      .body = answer->body});
-}
-
-/* The order has delivered it, perhaps a moment ago: the application executes that first, and then knows the answer or has
- * dropped it because the client said that it needs it no more. */
-static void answer_delivered(struct node *node, struct node_member *member,
-                             const struct net_route *route, const struct wire_request *request)
-{
-    struct node_answer answer;
-    node_carry_out(node, member);
-    if (node->failure != STATUS_OK) {
-        return;
-    }
-    enum node_admission admission =
-        member->application.ops->admit(member->application.state, request, &answer);
-    if (admission == NODE_RECORDED) {
-        answer_recorded(node, member, route, &answer);
-    } else if (admission == NODE_RUNNING) {
-        await_answer(node, member, route, request);
-    } else if (admission != NODE_ELSEWHERE) {
-        /* The application would take it: then it is the order that no longer knows the ids of this session. */
-        node_answer_outcome(node, route, member->group, request->id,
-                            admission == NODE_ADMIT || admission == NODE_PAUSED ||
-                                    admission == NODE_STUCK
-                                ? WIRE_OUTCOME_SESSION_UNKNOWN
-                                : WIRE_OUTCOME_REFUSED);
-    }
-}
-
-void node_on_ordered(struct node *node, struct node_member *member, const struct net_route *route,
-                     const struct wire_request *request)
-{
+    const struct offer offer = {route, request, arrived};
     struct node_answer answer;
     enum node_admission admission =
         member->application.ops->admit(member->application.state, request, &answer);
     bool leads = raft_role(order_raft(member->order)) == RAFT_LEADER;
     const bool replays = admission == NODE_RECORDED && !node_defers_to_leader(node, member);
     if (!replays && admission != NODE_MALFORMED && !leads) {
-        node_answer_outcome(node, route, member->group, request->id, WIRE_OUTCOME_NOT_LEADER);
-        return;
+        return refuse(node, member, &offer, WIRE_OUTCOME_NOT_LEADER);
     }
     switch (admission) {
     case NODE_PAUSED:
+        if (!node_admission_is_named(node, member, request)) {
+            return (struct node_fate){NODE_FATE_PAUSED, 0};
+        }
+        return order_request(node, member, &offer);
     case NODE_ADMIT:
-        if (admission == NODE_PAUSED && node_held_add(node, member, route, request)) {
-            return;
-        }
-        if (!order_request(node, member, route, request)) {
-            answer_delivered(node, member, route, request);
-        }
-        return;
+        return order_request(node, member, &offer);
     case NODE_RECORDED:
-        answer_recorded(node, member, route, &answer);
-        return;
+        return answer_recorded(node, member, &offer, &answer);
     case NODE_RUNNING:
-        await_answer(node, member, route, request);
-        return;
+        return await_answer(node, member, &offer);
     case NODE_ELSEWHERE:
-        return; /* the client waits for that answer, not for this one */
+        return UNANSWERED; /* the client waits for that answer, not for this one */
     case NODE_REFUSED:
-        node_answer_outcome(node, route, member->group, request->id, WIRE_OUTCOME_REFUSED);
-        return;
+        return refuse(node, member, &offer, WIRE_OUTCOME_REFUSED);
     case NODE_SESSION_UNKNOWN:
-        node_answer_outcome(node, route, member->group, request->id, WIRE_OUTCOME_SESSION_UNKNOWN);
-        return;
+        return refuse(node, member, &offer, WIRE_OUTCOME_SESSION_UNKNOWN);
     case NODE_SESSION_FULL:
     case NODE_BUSY:
-        node_answer_outcome(node, route, member->group, request->id, WIRE_OUTCOME_BUSY);
-        return;
+        return refuse(node, member, &offer, WIRE_OUTCOME_BUSY);
     case NODE_STUCK:
         node_answer_stuck(node, route, member->group, request->id, answer.body);
-        return;
+        return (struct node_fate){NODE_FATE_REFUSED, NODE_REQUEST_WORK + request->body.size};
     case NODE_MALFORMED:
-        node_answer_outcome(node, route, member->group, request->id, WIRE_OUTCOME_MALFORMED);
-        return;
+        return refuse(node, member, &offer, WIRE_OUTCOME_MALFORMED);
+    }
+    KV_UNREACHABLE();
+}
+
+static void on_write(struct node *node, struct node_member *member, const struct net_route *route,
+                     const struct wire_request *request)
+{
+    if (node_admission_holds_write(node, member, request)) {
+        (void)node_admission_add(node, member, route, request, node->now);
+    } else if (node_on_ordered(node, member, route, request, node->now).kind == NODE_FATE_PAUSED) {
+        node_queue_step_aside(node->admission.queue,
+                              node_admission_add(node, member, route, request, node->now));
     }
 }
 
@@ -217,8 +250,9 @@ static bool serves_stale_reads(const struct node *node, const struct node_member
            (has_state && member->led_at.us != 0 && node->now.us - member->led_at.us >= search_us);
 }
 
-static void on_stale_read(struct node *node, struct node_member *member,
-                          const struct net_route *route, const struct wire_request *request)
+void node_on_stale_read(struct node *node, struct node_member *member,
+                        const struct net_route *route, const struct wire_request *request,
+                        kv_instant arrived)
 {
     struct node_read_answer answer = {0};
     if (!serves_stale_reads(node, member)) {
@@ -226,13 +260,15 @@ static void on_stale_read(struct node *node, struct node_member *member,
         return; /* clients of every release then ask another replica */
     }
     struct node_timing timing = {0};
-    node_meter_take(node, &timing, request->body);
+    node_meter_take(node, &timing, request->body, arrived);
     node_meter_step(node);
     if (!member->application.ops->stale_read(member->application.state, request->body, &answer)) {
         node_answer_outcome(node, route, member->group, request->id, WIRE_OUTCOME_MALFORMED);
         return;
     }
     member->reads_served++;
+    node->admission.read_work +=
+        NODE_READ_WORK + node_work_of(member, request->body.size) + answer.body.size;
     node_meter_answer(node, member->group, request->id, &timing);
     answer_reply(node, route, member->group,
                  &(struct wire_reply){.id = request->id,
@@ -255,13 +291,17 @@ static void on_request(struct node *node, const struct net_route *route, kv_grou
                                                  request->body, route});
     switch (request->mode) {
     case WIRE_REQUEST_ORDERED:
-        node_on_ordered(node, member, route, request);
+        on_write(node, member, route, request);
         return;
     case WIRE_REQUEST_READ:
         node_read_begin(node, member, route, request);
         return;
     case WIRE_REQUEST_STALE:
-        on_stale_read(node, member, route, request);
+        if (node_admission_holds_reads(&node->admission)) {
+            (void)node_admission_add(node, member, route, request, node->now);
+        } else {
+            node_on_stale_read(node, member, route, request, node->now);
+        }
         return;
     }
 }
@@ -344,42 +384,4 @@ void node_on_client(struct node *node, const struct net_route *route,
         node->frames_dropped++; /* not for a client to say */
         return;
     }
-}
-
-/* ---- Requests that were held (node_held.h) ---- */
-
-static bool pauses(const struct node_member *member)
-{
-    const struct node_application *application = &member->application;
-    return application->ops->pauses != NULL && application->ops->pauses(application->state);
-}
-
-void node_held_on_proposal(struct node *node, struct node_member *member, kv_message_id id)
-{
-    struct node_held *held = &member->held;
-    if (!pauses(member)) {
-        return;
-    }
-    held->proposed[held->proposed_count++ % NODE_HELD_PROPOSED] = id;
-    for (struct node_held_request *copy = held->first; copy != NULL; copy = copy->next) {
-        if (!copy->ordered && kv_message_id_equal(copy->request.id, id)) {
-            copy->ordered = true;
-            node_on_ordered(node, member, &copy->route, &copy->request);
-        }
-    }
-}
-
-void node_held_turn(struct node *node, struct node_member *member)
-{
-    if (pauses(member)) {
-        return;
-    }
-    struct node_held all = {.first = member->held.first};
-    member->held = (struct node_held){0};
-    for (struct node_held_request *copy = all.first; copy != NULL; copy = copy->next) {
-        if (!copy->ordered) {
-            node_on_ordered(node, member, &copy->route, &copy->request);
-        }
-    }
-    node_held_close(&all);
 }

@@ -14,6 +14,14 @@
 /* Frames taken in one turn: bounds the time between two syncs and two looks at the clock. */
 #define TURN_FRAMES_MAX 256
 
+/* The same while requests wait. More of them are then only queued, which is cheap; and in a socket
+ * they would grow older unseen. */
+#define TURN_FRAMES_QUEUED_MAX 4096
+
+/* The same for the bytes of clients' frames, each message counting as so many more. */
+#define TURN_CLIENT_BYTES_MAX (UINT64_C(16) * 1024 * 1024)
+#define CLIENT_MESSAGE_BYTES  2048
+
 /* What another group's application says to this one. */
 static bool on_application_message(struct node *node, struct node_member *member,
                                    const struct wire_message *message)
@@ -147,9 +155,9 @@ static bool on_peer(struct node *node, const struct wire_message *message)
         }
         tell_settled(node, member, message);
         if (message->kind == WIRE_MESSAGE_SOFT) {
-            node_held_on_proposal(node, member, message->as.soft.id);
+            node_admission_on_proposal(node, member, message->as.soft.id);
         } else if (message->kind == WIRE_MESSAGE_FIX) { /* a busy leader sends no SOFT */
-            node_held_on_proposal(node, member, message->as.fix.id);
+            node_admission_on_proposal(node, member, message->as.fix.id);
         }
         /* A message never fails a step: what is stale or wrong in it is ignored inside. */
         (void)node_step_raft(node, member,
@@ -308,7 +316,8 @@ static bool accepts_frame(struct node *node, const struct net_route *route,
     return accepts;
 }
 
-static void on_frame(struct node *node, struct net_route *route, kv_slice bytes)
+/* Returns what it counts against TURN_CLIENT_BYTES_MAX. */
+static uint64_t on_frame(struct node *node, struct net_route *route, kv_slice bytes)
 {
     struct wire_frame_reader *reader = &node->reader;
     enum status status = wire_frame_open(reader, bytes);
@@ -319,14 +328,16 @@ static void on_frame(struct node *node, struct net_route *route, kv_slice bytes)
     if (status != STATUS_OK || !node_guard_frame(node, route, reader->from) ||
         !accepts_frame(node, route, reader)) {
         node->frames_dropped++;
-        return;
+        return bytes.size;
     }
+    uint64_t client_bytes = reader->from.value == 0 ? bytes.size : 0;
     bool heard = reader->from.value != 0 && is_known(node, reader->from) &&
                  node_peers_on_frame(node, reader);
     bool reads = false;
     struct wire_message message;
     while ((status = wire_frame_next(reader, &message)) == STATUS_OK) {
         if (reader->from.value == 0) {
+            client_bytes += CLIENT_MESSAGE_BYTES;
             if (node_guard_message(node, route, &message)) {
                 reads = reads || (message.kind == WIRE_MESSAGE_REQUEST &&
                                   message.as.request.mode == WIRE_REQUEST_READ);
@@ -349,18 +360,23 @@ static void on_frame(struct node *node, struct net_route *route, kv_slice bytes)
             node_refuse(node, route, WIRE_REFUSAL_MALFORMED, "a message could not be decoded");
         }
     }
+    return client_bytes;
 }
 
 static void receive(struct node *node)
 {
     struct net_route route;
     kv_slice frame;
-    for (uint32_t i = 0; i < TURN_FRAMES_MAX; i++) {
+    uint64_t client_bytes = 0;
+    const uint32_t frames_max =
+        node->admission.counts->bytes > 0 ? TURN_FRAMES_QUEUED_MAX : TURN_FRAMES_MAX;
+    for (uint32_t i = 0; i < frames_max && client_bytes < TURN_CLIENT_BYTES_MAX; i++) {
         if (net_server_receive(node->net, &route, &frame) != STATUS_OK) {
             return;
         }
-        on_frame(node, &route, frame);
+        client_bytes += on_frame(node, &route, frame);
     }
+    net_server_look_again(node->net); /* so that the next turn begins with the peers */
 }
 
 static kv_instant application_deadline(const struct node_member *member)
@@ -380,9 +396,6 @@ static void tick(struct node *node)
         }
         if (kv_instant_reached(application_deadline(member), node->now)) {
             node_tick_application(node, member);
-        }
-        if (member->held.first != NULL) {
-            node_held_turn(node, member);
         }
     }
 }
@@ -460,6 +473,7 @@ static bool has_work_left(const struct node *node)
     const struct node_outbox *outbox = &node->outbox;
     bool any = outbox->route_count > 0 || outbox->at_once[node->self.value].count > 0 ||
                kv_instant_reached(node_sync_deadline(node), node->now) ||
+               kv_instant_reached(node_admission_deadline(node), node->now) ||
                (outbox->after_sync[node->self.value].count > 0 && !node_is_dirty(node));
     for (uint32_t i = 0; i < node->member_count; i++) {
         any = any || node->members[i].touched || node->members[i].catch_up.continues;
@@ -506,7 +520,13 @@ bool node_turn(struct node *node)
     node_catch_up_turn(node);
     tick(node);
     node_peers_turn(node);
+    node_admission_begin_writes(node);
     settle(node, false);
+    if (node->admission.counts->waiting[NODE_LANE_READS] > 0) {
+        node_outbox_send(&node->outbox, false); /* nothing waits for the backlog of reads */
+        node_admission_run_reads(node);
+        settle(node, false);
+    }
     node_crew_flush(node);
     node_outbox_send(&node->outbox, false);
     const bool synced = node_sync(node);
@@ -519,6 +539,7 @@ bool node_turn(struct node *node)
         node_crew_flush(node);
     }
     node_watch_turn(node);
+    node_admission_end_turn(node);
     node_outbox_send(&node->outbox, !node_is_dirty(node));
     compare(node);
     node_keep_prune(node);
@@ -532,6 +553,7 @@ kv_instant node_deadline(const struct node *node)
     kv_instant deadline = kv_instant_min(node->stop_by, node_watch_deadline(&node->watches));
     deadline = kv_instant_min(deadline, node_peers_deadline(node));
     deadline = kv_instant_min(deadline, node_sync_deadline(node));
+    deadline = kv_instant_min(deadline, node_admission_deadline(node));
     deadline = kv_instant_min(deadline, node_outbox_deadline(&node->outbox));
     for (uint32_t i = 0; i < node->member_count; i++) {
         deadline = kv_instant_min(deadline, order_deadline(node->members[i].order));

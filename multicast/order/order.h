@@ -268,6 +268,9 @@ order_undelivered(const struct order *order); /* committed messages that wait fo
 uint32_t
 order_records(const struct order *order); /* messages that are remembered with timestamps */
 
+/* Whether this message is in the log, was delivered, or has been given up by its client. */
+bool order_has_seen(struct order *order, kv_message_id id);
+
 /* Whether a destination of the delivered message with this final timestamp has yet to say DONE
  * (rule 34). It takes time in proportion to the records. */
 bool order_awaits_done(const struct order *order, kv_timestamp final);

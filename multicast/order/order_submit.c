@@ -95,6 +95,12 @@ static enum status propose_unless_silent(struct order *order, const struct order
     return order_propose(order, submit, (kv_clock){0}, (kv_clock){0});
 }
 
+bool order_has_seen(struct order *order, kv_message_id id)
+{
+    return order_messages_find(&order->messages, id) != NULL ||
+           order_sessions_look(order_sessions_of(order, id), id) != ORDER_ID_NEW;
+}
+
 enum status order_on_submit(struct order *order, const struct order_submit *submit)
 {
     const enum order_id_state state =

@@ -177,6 +177,13 @@ void engine_expect(struct engine *engine);
 /* Whether a command may be sent to these destinations at all. */
 bool engine_fits(struct engine *engine, kv_slice body, kv_message_id id, kv_group_set destinations);
 
+/* Of that command, or of the last read. */
+struct engine_size {
+    uint32_t variables, ranges; /* a scan is one range */
+    uint64_t walked_bytes;      /* as store_walked_bytes, if it has been run */
+};
+struct engine_size engine_size(const struct engine *engine);
+
 /* Run a read-only command on the state as it is. `bytes` is an encoded command: if it cannot be
  * decoded or is not read-only the answer is UNSUPPORTED. The answer is valid until the next step or read.
  */

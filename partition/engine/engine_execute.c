@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "partition/engine/engine_internal.h"
+#include "partition/store/store_walk.h"
 
 void engine_answer_encode(struct engine *engine)
 {
@@ -99,10 +100,20 @@ enum machine_outcome engine_apply(struct engine *engine, const void *job)
     return outcome;
 }
 
+struct engine_size engine_size(const struct engine *engine)
+{
+    const struct wire_ranges *ranges = engine->footprint.elastic.ranges;
+    return (struct engine_size){.variables = engine->footprint.count,
+                                .ranges =
+                                    ranges != NULL ? ranges->count : engine->footprint.everything,
+                                .walked_bytes = engine->walked_bytes};
+}
+
 bool engine_fits(struct engine *engine, kv_slice body, kv_message_id id, kv_group_set destinations)
 {
     const struct machine_context context = {
         .group = engine->group, .destinations = destinations, .id = id, .admitting = true};
+    engine->walked_bytes = 0;
     return engine_open(engine, body, &context);
 }
 
@@ -114,16 +125,29 @@ bool engine_open_read(struct engine *engine, kv_slice body)
                                             .timestamp = engine->cursor,
                                             .time_us = engine->clock.now_us,
                                             .read = true};
+    engine->walked_bytes = 0;
     return engine_open(engine, body, &context);
+}
+
+static uint64_t walked_bytes(const struct engine *engine)
+{
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < engine->store_count; i++) {
+        bytes += store_walked_bytes(engine->stores[i].store);
+    }
+    return bytes;
 }
 
 /* Run the opened read, if it is one, and encode its answer. */
 static kv_slice engine_read_opened(struct engine *engine, bool opened)
 {
+    const bool walks = engine_size(engine).ranges > 0;
+    const uint64_t before = walks ? walked_bytes(engine) : 0;
     wire_answer_begin(&engine->answer, WIRE_VERDICT_OK);
     if (!opened || !engine->machine.ops->read(engine->machine.state, &engine->answer)) {
         wire_answer_begin(&engine->answer, WIRE_VERDICT_UNSUPPORTED);
     }
+    engine->walked_bytes = walks ? walked_bytes(engine) - before : 0;
     engine_answer_encode(engine);
     return kv_buffer_slice(&engine->answer_bytes);
 }

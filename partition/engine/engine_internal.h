@@ -132,6 +132,7 @@ struct engine {
     struct machine machine;
     struct machine_store stores[MACHINE_STORES_MAX];
     uint32_t store_count;
+    uint64_t walked_bytes; /* by the last read */
     struct engine_sessions sessions;
     kv_timestamp cursor; /* everything up to it is delivered; replicas may differ in it */
     kv_timestamp before; /* the cursor before the last delivery */

@@ -11,6 +11,7 @@ struct store {
     struct store_base base;
     struct store_sum below;      /* rows of lower layers that the live one does not hide */
     struct store_sum frozen_sum; /* of the content at the freeze */
+    uint64_t walked_bytes;
     enum status damage;
     store_observer *see; /* NULL: nobody looks */
     void *see_context;

@@ -122,9 +122,15 @@ static bool step_backward(struct store_walk *walk, struct kv_map_row *ret)
 bool store_walk_next(struct store_walk *walk, struct kv_map_row *ret)
 {
     while (walk->backward ? step_backward(walk, ret) : step_forward(walk, ret)) {
+        walk->store->walked_bytes += STORE_WALK_ROW_BYTES + ret->key.size + ret->value.size;
         if (!ret->tombstone) {
             return true;
         }
     }
     return false;
+}
+
+uint64_t store_walked_bytes(const struct store *store)
+{
+    return store->walked_bytes;
 }

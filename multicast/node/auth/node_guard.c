@@ -160,6 +160,7 @@ void node_guard_recall(struct node *node, const struct wire_users *before)
             has_changed(wire_users_at(before, number), wire_users_at(&node->door.users, number));
     }
     node_waiters_drop(&node->waiters, recall_waiter, &recall);
+    node_queue_recall(node->admission.queue, recall.changed, WIRE_USER_NUMBERS);
     for (uint32_t m = 0; m < node->member_count; m++) {
         struct node_member *member = &node->members[m];
         for (uint32_t i = 0; i < member->read_capacity; i++) {

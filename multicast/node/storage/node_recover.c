@@ -73,6 +73,7 @@ static void add_member(struct node *node, kv_group_id group)
     member->trace = kv_alloc_zero(1, sizeof *member->trace);
     member->trace->level = node->settings.trace;
     member->tag.value = log_id(node->log);
+    node_admission_open_window(node, &member->window);
 }
 
 /* Where a record stands, for pruning. */
@@ -430,7 +431,6 @@ void node_member_close(struct node_member *member)
     order_destroy(&member->order);
     member->application.ops->destroy(member->application.state);
     node_reads_close(member);
-    node_held_close(&member->held);
     trace_close(member->trace);
     kv_free(member->trace);
 }

@@ -240,6 +240,17 @@ static bool application_frees(void *state, const struct wire_request *request)
            wire_command_frees(&application->command);
 }
 
+/* A range that has not been walked yet counts as some hundred rows. */
+#define VARIABLE_WORK 256
+#define RANGE_WORK    (UINT64_C(64) * 1024)
+
+static uint64_t application_work(void *state)
+{
+    const struct engine_size size = engine_size(((const struct application *)state)->engine);
+    return size.variables * (uint64_t)VARIABLE_WORK +
+           (size.walked_bytes > 0 ? size.walked_bytes : size.ranges * RANGE_WORK);
+}
+
 static kv_slice application_trim(void *state, const struct wire_request *request)
 {
     struct application *application = state;
@@ -668,6 +679,7 @@ static void application_destroy(void *state)
 static const struct node_application_ops application_ops = {
     .admit = application_admit,
     .frees = application_frees,
+    .work = application_work,
     .vetoes = application_vetoes,
     .pauses = application_pauses,
     .trim = application_trim,

@@ -6,6 +6,7 @@
 
 #include "tests/sim/node/bft.h"
 #include "tests/sim/node/expiry.h"
+#include "tests/sim/node/overload.h"
 #include "tests/sim/node/record.h"
 #include "tests/sim/node/workload.h"
 
@@ -250,6 +251,7 @@ void clients_verify(const struct clients_span *restored)
     const struct clients_span all = {.first_era = workload.first_era, .last_era = workload.era};
     kv_client *client = clients_open(FINISH_US / OS_MS);
     workload_read_all(client, restored != NULL ? restored : &all, restored == NULL);
+    overload_check(client);
     if (restored == NULL && !world.mistaken) {
         expiry_await_all(client);
     }

@@ -36,6 +36,11 @@ enum count_scope {
     X(LARGE_MOVES, CLUSTER, "moves of more than 1024 keys")                                        \
     X(LARGE_READS, CLUSTER, "reads of more than 1024 keys")                                        \
     X(VIEW_EVICTED, CLUSTER, "reads of a missing view at a replica that has evicted views")        \
+    X(FLOOD_REFUSED, CLUSTER, "commands of floods that were not executed")                         \
+    X(BESIDE_FLOOD, CLUSTER, "commands of floods that were begun while another write waited")      \
+    X(READS_QUEUED, CLUSTER, "reads that have waited for their turn")                              \
+    X(NAMED_BEGUN, CLUSTER, "commands that passed because another group had begun them")           \
+    X(KEPT_BEGUN, CLUSTER, "such commands that this group had already refused")                    \
     X(CALLS, BOTH, "procedure calls that were answered")                                           \
     X(KEPT_READS, CATCH_UP, "batches that were read from the kept log")                            \
     X(SNAPSHOT_RESUMED, CATCH_UP, "snapshots that were resumed from a file")                       \

@@ -244,6 +244,8 @@ static bool has_reason_to_exit(const struct host *host, const struct os_process 
         return process->told_to_stop;
     case KV_EXIT_DISK:
         return host->machine->disk->errors > host->disk_errors;
+    case EXIT_FAILURE: /* it could not open a new replica */
+        return host->lacked_memory;
     case EXIT_UNAVAILABLE: /* it has reached nobody, */
     case EXIT_BAD_CONFIG:  /* or a node that has not heard of it yet */
         return host->join.of[0] != '\0';
@@ -320,6 +322,7 @@ static void start(struct host *host)
         world.procedures ? " --procedures " PROCEDURES_DIRECTORY : "", draw_isolation().of);
     host->machine->off = false;
     host->disk_errors = host->machine->disk->errors;
+    host->lacked_memory = false;
     host->kvd =
         os_exec(host->machine, world_format("node %u", (unsigned)host->node).of, kvd_main, line.of);
     level = world_format("KV_LEVEL_MAX=%u", world.level_held);

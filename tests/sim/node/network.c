@@ -36,7 +36,8 @@ STAILQ_HEAD(frames, frame);
 struct link {
     struct link_set *set;
     uint64_t id;
-    bool is_made, is_open;
+    bool is_made, is_open, is_trusted;
+    uint64_t served;   /* the set's count of frames when it last gave one */
     uint32_t slot;     /* of a link that we made */
     uint32_t from, to; /* machines, in the direction in which the connection was made */
     struct link *peer; /* NULL while it is open: the other end has closed */
@@ -57,6 +58,7 @@ struct link_set {
     bool listens;
     int wake_fd;
     struct frame *received;
+    uint64_t served;
     uint32_t count;
     struct link *links[LINKS_MAX];
 };
@@ -245,7 +247,8 @@ static void advance(struct link *link)
 struct link_settings link_settings_default(void)
 {
     return (struct link_settings){.made_bytes_max = NET_PEER_BYTES_MAX,
-                                  .accepted_bytes_max = NET_PEER_BYTES_MAX};
+                                  .accepted_bytes_max = NET_PEER_BYTES_MAX,
+                                  .answer_bytes_max = KV_BODY_BYTES_MAX};
 }
 
 struct link_set *link_set_new(const struct link_settings *settings)
@@ -301,6 +304,26 @@ uint64_t network_due(struct link_set *set)
     return due;
 }
 
+/* As in link_read.c: peers go first, and clients take turns. */
+static struct link *next_to_read(struct link_set *set, struct link *first)
+{
+    for (uint32_t i = 0; i < set->count && set->listens; i++) {
+        struct link *link = set->links[i];
+        const bool is_before =
+            !first->is_trusted && (link->is_trusted || link->served < first->served);
+        if (is_before && due_of(link) <= os.now && next_frame(link) != NULL) {
+            first = link;
+        }
+    }
+    first->served = ++set->served;
+    return first;
+}
+
+void link_set_look_again(struct link_set *set)
+{
+    (void)set;
+}
+
 struct link *link_set_receive(struct link_set *set, kv_slice *ret_frame)
 {
     uint64_t due = 0;
@@ -308,6 +331,7 @@ struct link *link_set_receive(struct link_set *set, kv_slice *ret_frame)
     if (due > os.now) {
         return NULL;
     }
+    link = next_to_read(set, link);
     struct frames *lane = first_lane(link);
     kv_free(set->received);
     set->received = STAILQ_FIRST(lane);
@@ -403,7 +427,7 @@ int link_socket(const struct link *link)
 
 void link_trust(struct link *link, bool trusted)
 {
-    (void)link, (void)trusted;
+    link->is_trusted = trusted;
 }
 
 /* There are no names here. */
@@ -461,6 +485,11 @@ size_t link_waiting(const struct link *link)
 {
     const size_t bytes = link->peer == NULL ? 0 : link->peer->inbox_bytes;
     return bytes > KERNEL_BYTES ? bytes - KERNEL_BYTES : 0;
+}
+
+bool link_is_backed_up(const struct link *link)
+{
+    return link_waiting(link) > link->set->settings.answer_bytes_max;
 }
 
 bool link_is_arriving(const struct link *link)

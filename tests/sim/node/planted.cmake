@@ -326,3 +326,20 @@ mutate(partition/kv/kv_places.c
   "const uint64_t rows = store_count(machine->rows); @OLD@
    if (PLANTED(WATCH_MISSES_CREATION) && store_count(machine->rows) > rows) { return; }
    if (PLANTED(WATCH_CUTS_VALUE) && value.size > 16) { value.size = 16; }")
+
+# ---- Overload (docs/protocol/admission.md) ----
+
+mutate(multicast/node/admission/node_admission_turn.c
+  "const struct node_fate fate = offer_write(node, member, queued); if (fate.kind == NODE_FATE_PAUSED) {"
+  "if (PLANTED(REFUSED_IS_ORDERED) && node->now.us > queued->arrival.arrived.us + (queued->arrival.expires.us - queued->arrival.arrived.us) / 2) {
+     answer_copies(node, queued, WIRE_OUTCOME_BUSY); }
+   @OLD@")
+mutate(multicast/node/admission/node_admission.c
+  "if (request->budget_ms == 0 ||"
+  "@OLD@ PLANTED(EXPIRED_IS_BEGUN) ||")
+mutate(multicast/node/admission/node_queue.c
+  "queued->share->credit -= (int64_t)work;"
+  "queued->share->credit -= PLANTED(BACKLOG_GOES_FIRST) ? 0 : (int64_t)work;")
+mutate(multicast/node/admission/node_queue.c
+  "if (share->place == SHARE_NEW &&"
+  "@OLD@ !PLANTED(BACKLOG_GOES_FIRST) &&")

@@ -33,6 +33,9 @@
     X(MIXED_RESTORES, "mixed_restores", 1000)                                                      \
     X(VOID_WITHOUT_LEADER, "void_without_leader", 1000)                                            \
     X(LAYER_WRITTEN_AGAIN, "layer_written_again", 1000)                                            \
+    X(REFUSED_IS_ORDERED, "refused_is_ordered", 100)                                               \
+    X(EXPIRED_IS_BEGUN, "expired_is_begun", 100)                                                   \
+    X(BACKLOG_GOES_FIRST, "backlog_goes_first", 300)                                               \
     X(CLIENT_STAYS, "client_stays", 1000)                                                          \
     X(ALARM_IGNORED, "alarm_ignored", 1000)                                                        \
     X(STAMP_OF_LAST_KEY, "stamp_of_last_key", 300)                                                 \

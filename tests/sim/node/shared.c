@@ -31,11 +31,12 @@ OS_WRAP(mdb_put, int, (MDB_txn * txn, MDB_dbi dbi, MDB_val *key, MDB_val *data, 
 OS_WRAP(store_lmdb_view_new, enum status, (struct store_lmdb * lmdb, struct store_lmdb_view **ret),
         (lmdb, ret))
 {
-    const struct host *host = hosts_own();
+    struct host *host = hosts_own();
     if (world.memory_is_short > 0 && host != NULL && host->open != NULL &&
         node_writer_is_checkpointing(host->open)) {
         os_count(COUNT_SHORT_OF_MEMORY);
         host->machine->disk->errors++; /* a reason to exit */
+        host->lacked_memory = true;
         return STATUS_FULL;
     }
     return __real_store_lmdb_view_new(lmdb, ret);

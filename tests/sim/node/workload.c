@@ -13,6 +13,7 @@
 #include "tests/sim/node/expiry.h"
 #include "tests/sim/node/procedures.h"
 #include "tests/sim/node/large.h"
+#include "tests/sim/node/overload.h"
 #include "tests/sim/node/record.h"
 #include "tests/sim/node/transactions.h"
 
@@ -353,6 +354,7 @@ static const struct {
     {NULL, expiry_run_date, false},
     {NULL, expiry_run_client_end, false},
     {NULL, large_run, false},
+    {NULL, overload_run, false},
 };
 
 #define KINDS (sizeof kinds / sizeof kinds[0])

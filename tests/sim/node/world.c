@@ -12,6 +12,7 @@
 #include "tests/sim/gate/run.h"
 #include "tests/sim/node/bft.h"
 #include "tests/sim/node/network.h"
+#include "tests/sim/node/overload.h"
 #include "tests/sim/node/record.h"
 #include "tests/sim/node/sizes.h"
 
@@ -254,5 +255,6 @@ void world_run(void)
     sizes_catch_up_bytes = small ? 2 * world.chunk_bytes : SIZES_CATCH_UP_BYTES_REAL;
     sizes_bft_bytes = small ? world.chunk_bytes : SIZES_BFT_BYTES_REAL;
     draw_machines();
+    overload_draw();
     os_run(&world.machines[0], begin, NULL);
 }

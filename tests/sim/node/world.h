@@ -40,6 +40,7 @@ struct host {
     kv_group_set resumed;   /* replicas that have run without being suspended */
     uint32_t starts;        /* of kvd */
     uint64_t disk_errors;   /* before this start */
+    bool lacked_memory;     /* since this start */
     bool lost_power;        /* ever, so that a snapshot which it was receiving may be torn */
     enum { HOST_SOUND, HOST_DAMAGED, HOST_REBUILDING } checkpoint; /* of a BFT replica */
     struct host_durable { /* the highest that its disk has ever held */

@@ -12,7 +12,7 @@ if(KV_SANITIZE OR KV_COVERAGE OR NOT CMAKE_C_COMPILER_ID STREQUAL GNU OR NOT CMA
 endif()
 
 # What an event loop runs for a command. These objects take the place of those in the libraries.
-set(patterns multicast/base/* multicast/log/* multicast/node/* multicast/node/storage/* multicast/node/auth/node_door
+set(patterns multicast/base/* multicast/log/* multicast/node/* multicast/node/admission/* multicast/node/storage/* multicast/node/auth/node_door
   multicast/node/membership/node_members multicast/order/* multicast/raft/* multicast/wire/* oracle/kvd/monitor/monitor
   oracle/kvd/replica/application partition/command/* partition/engine/* partition/engine/waits/* partition/kv/*
   partition/placement/* partition/store/kv_map* partition/store/store)
@@ -26,4 +26,8 @@ target_link_libraries(kvsim-scale PRIVATE kv_sim_counted)
 
 if(KV_TESTS)
   kv_compute(sim scale bash ${CMAKE_CURRENT_SOURCE_DIR}/targets.sh $<TARGET_FILE:kvsim-scale>)
+  kv_compute(sim overload bash ${CMAKE_CURRENT_SOURCE_DIR}/overload.sh $<TARGET_FILE:kvsim-scale> 2000)
+  kv_compute(sim overload_lasting bash ${CMAKE_CURRENT_SOURCE_DIR}/overload.sh $<TARGET_FILE:kvsim-scale> 20000)
+  kv_label(slow sim.overload)
+  kv_long(3 sim.overload_lasting)
 endif()

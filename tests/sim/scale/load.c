@@ -1,16 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* load: clients in a closed loop, each with one command in flight. */
+/* load: clients in a closed loop, each with one command in flight; or commands at a fixed rate. */
 #include <string.h>
 
 #include "client/lib/kv.h"
 #include "multicast/base/limits.h"
 #include "tests/sim/scale/scale.h"
 
-#define ENDPOINTS   "10.0.0.1:7400,10.0.0.2:7400,10.0.0.3:7400"
-#define KEY_BYTES   16
-#define VALUE_BYTES 100
-#define BATCH_KEYS  200 /* of an MPUT that stores the records */
-#define ALL         0   /* in place of a partition */
+#define ENDPOINTS    "10.0.0.1:7400,10.0.0.2:7400,10.0.0.3:7400"
+#define KEY_BYTES    16
+#define VALUE_BYTES  100
+#define BATCH_KEYS   200 /* of an MPUT that stores the records */
+#define ALL          0   /* in place of a partition */
+
+#define OFFER_US     (10 * OS_MS) /* between two bursts of an open loop */
+#define LIGHT_TTL_MS 3000
 
 struct user {
     kv_client *client;
@@ -19,9 +22,11 @@ struct user {
     bool spans;     /* its current command does */
     uint32_t parts; /* of that command, without an answer */
     uint64_t began;
+    int64_t retries; /* that are left */
 };
 
 struct load_totals load_totals;
+int64_t load_rate;
 
 static struct {
     kv_bytes *keys;
@@ -45,15 +50,22 @@ static void on_done(void *context, kv_status status, kv_result *result)
     struct user *user = context;
     (void)result;
     load_totals.failed += status != KV_OK;
+    load_totals.doubted += status == KV_IN_DOUBT;
     user->parts--;
     if (user->parts > 0) {
         return;
     }
-    const uint32_t us = (uint32_t)(os.now - user->began);
-    kv_buffer_append(&load_totals.latencies_us, &us, sizeof us);
-    load_totals.done[user->spans]++;
-    load_totals.waited_us[user->spans] += us;
-    submit(user);
+    if (status == KV_OK) {
+        const uint32_t us = (uint32_t)(os.now - user->began);
+        kv_buffer_append(&load_totals.latencies_us, &us, sizeof us);
+        load_totals.done[user->spans]++;
+        load_totals.waited_us[user->spans] += us;
+    }
+    if (scale.rate == 0 || (status != KV_OK && user->retries-- > 0)) {
+        submit(user);
+    } else {
+        kv_free(user);
+    }
 }
 
 /* Sends a command for those of the keys that are in `partition`. */
@@ -75,8 +87,15 @@ static void send_part(struct user *user, const kv_bytes *keys, uint32_t count, u
         op = user->reads ? (kv_op){.code = KV_OP_GET, .key = own[0]}
                          : (kv_op){.code = KV_OP_PUT, .key = own[0], .value = values[0]};
     }
+    op.deadline_us = kv_now_us() + (uint64_t)scale.deadline * OS_MS;
     user->parts++;
-    expect_ok(kv_submit(user->client, &op, on_done, user), "submit a command");
+    const kv_status status = kv_submit(user->client, &op, on_done, user);
+    if (status == KV_BUSY && scale.rate > 0) { /* the library is full */
+        load_totals.failed++;
+        kv_free(user);
+        return;
+    }
+    expect_ok(status, "submit a command");
 }
 
 /* A key of the partition that is not among the `count` keys drawn so far. */
@@ -131,6 +150,69 @@ static kv_client *open_client(void)
     return client;
 }
 
+static kv_op lock_for_put(kv_client *client, const char *key)
+{
+    kv_op put = {.code = KV_OP_PUT, .key = kv_bytes_of(key, strlen(key)), .value = values[0]};
+    expect_ok(kv_lock(client, &put.key, 1, &(kv_lock_options){.ttl_ms = LIGHT_TTL_MS}, &put.token),
+              "lock");
+    return put;
+}
+
+static void on_fenced_put(void *unused, kv_status status, kv_result *result)
+{
+    (void)unused, (void)result;
+    load_totals.light_failed += status == KV_LOCK_LOST;
+}
+
+/* The first connection also holds a lock, whose renewals are behind its own backlog. */
+static void offer_load(kv_client *client, int64_t number)
+{
+    const bool holds = scale.light && number == 0;
+    const kv_op fenced = holds ? lock_for_put(client, "flooded") : (kv_op){0};
+    double owed = (double)number / (double)scale.connections;
+    while (!os.result->finished) {
+        const uint64_t before = os.now;
+        os_sleep(OFFER_US);
+        (void)kv_client_run(client, 0);
+        if (holds && os_one_in(10)) {
+            (void)kv_submit(client, &fenced, on_fenced_put, NULL);
+        }
+        owed += (double)(os.now - before) * (double)load_rate / (double)scale.connections / 1e6;
+        for (; owed >= 1; owed--) {
+            struct user *user = kv_alloc(sizeof *user);
+            *user = (struct user){.client = client,
+                                  .home = 1 + (uint32_t)(number % scale.partitions),
+                                  .reads = scale.get,
+                                  .retries = scale.retries};
+            submit(user);
+        }
+        (void)kv_client_run(client, 0);
+    }
+}
+
+static void run_light_command(kv_client *client, const kv_op *op)
+{
+    const uint64_t began = os.now;
+    load_totals.light_failed += kv_execute(client, op, NULL) != KV_OK;
+    load_totals.light_done++;
+    if (os.now - began > load_totals.light_us) {
+        load_totals.light_us = os.now - began;
+    }
+}
+
+static int run_light(void *unused)
+{
+    kv_client *client = open_client();
+    const kv_op put = lock_for_put(client, "held");
+    (void)unused;
+    while (!os.result->finished) {
+        run_light_command(client, &put);
+        run_light_command(client, &(kv_op){.code = KV_OP_GET, .key = records[ALL].keys[0]});
+        os_sleep(OFFER_US);
+    }
+    return 0;
+}
+
 static int run_connection(void *context)
 {
     struct user *users = context;
@@ -138,6 +220,10 @@ static int run_connection(void *context)
     const int64_t number = connected++;
     while (connected < scale.connections) {
         (void)kv_client_run(client, 1);
+    }
+    if (scale.rate > 0) {
+        offer_load(client, number);
+        return 0;
     }
     const int64_t end = (number + 1) * scale.clients / scale.connections;
     for (int64_t i = number * scale.clients / scale.connections; i < end; i++) {
@@ -186,6 +272,11 @@ void load_start(struct os_machine *machine)
         values[i] = kv_bytes_of(value, sizeof value);
     }
     store_records();
+    load_rate = scale.rate;
+    if (scale.light) {
+        (void)os_spawn(machine, "light", run_light, NULL);
+        os_sleep(200 * OS_MS);
+    }
     struct user *users = kv_alloc_zero((size_t)scale.clients, sizeof *users);
     for (int64_t i = 0; i < scale.connections; i++) {
         (void)os_spawn(machine, "client", run_connection, users);

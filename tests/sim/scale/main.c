@@ -46,10 +46,10 @@ static double mean_us(bool spanning)
     return done == 0 ? 0 : (double)load_totals.waited_us[spanning] / (double)done;
 }
 
-static void report(void)
+static void report(int64_t ms)
 {
     const uint64_t done = load_totals.done[false] + load_totals.done[true];
-    const double seconds = (double)scale.ms / 1000;
+    const double seconds = (double)ms / 1000;
     double each[METER_SUMS] = {0}; /* for one command, on all nodes */
     double busiest_us = 0;
     if (done == 0) {
@@ -73,6 +73,13 @@ static void report(void)
     uint32_t *latencies = (uint32_t *)(void *)load_totals.latencies_us.data;
     qsort(latencies, done, sizeof *latencies, by_size);
     fprintf(out, " p50_us %u p99_us %u", latencies[done / 2], latencies[done * 99 / 100]);
+    fprintf(out, " doubted %" PRIu64 " executed %.2f elections %" PRIu64 " turn_us %" PRIu64,
+            load_totals.doubted, (double)meter_totals.executed / (double)done,
+            meter_totals.elections, meter_totals.longest_turn_us);
+    if (scale.light) {
+        fprintf(out, " light_done %" PRIu64 " light_failed %" PRIu64 " light_us %" PRIu64,
+                load_totals.light_done, load_totals.light_failed, load_totals.light_us);
+    }
     for (uint32_t kind = 0; kind <= UINT8_MAX && scale.verbose; kind++) {
         const double count = (double)meter_totals.messages[kind] / (double)done;
         if (count >= 0.005) {
@@ -101,6 +108,15 @@ static kv_slice cluster_file(void)
     return kv_slice_of(text, size);
 }
 
+static void measure(int64_t ms)
+{
+    kv_buffer_close(&load_totals.latencies_us);
+    load_totals = (struct load_totals){.failed = scale.rate == 0 ? load_totals.failed : 0};
+    meter_begin();
+    os_sleep((uint64_t)ms * OS_MS);
+    report(ms);
+}
+
 static int operate(void *unused)
 {
     const kv_slice file = cluster_file();
@@ -118,16 +134,19 @@ static int operate(void *unused)
         (void)os_exec(&machines[i], "node", kvd_main, line);
         os_sleep(100);
     }
-    os_sleep((scale.apart || scale.partitions == 1 ? 3 : 30) * OS_SECOND); /* leaders spread out */
+    const bool is_brief = (scale.apart || scale.partitions == 1) && scale.rate == 0;
+    os_sleep((is_brief ? 3 : 30) * OS_SECOND); /* leaders spread out */
     load_start(&machines[OS_MACHINES - 1]);
     if (scale.quota) {
         meter_apply_quota();
     }
     os_sleep((uint64_t)scale.warm * OS_MS);
-    load_totals = (struct load_totals){.failed = load_totals.failed};
-    meter_begin();
-    os_sleep((uint64_t)scale.ms * OS_MS);
-    report();
+    measure(scale.ms);
+    if (scale.calm > 0) {
+        load_rate = scale.calm;
+        os_sleep((uint64_t)scale.calming * OS_MS);
+        measure(1000);
+    }
     os_finish();
 }
 
@@ -182,6 +201,10 @@ int main(int count, char **words)
         if (!take_option(words[i])) {
             return 2;
         }
+    }
+    if (scale.rate > 0 && scale.split) {
+        fprintf(stderr, "kvsim-scale: split=1 needs a closed loop; leave out rate\n");
+        return 2;
     }
     nodes = REPLICAS * (uint32_t)(scale.apart ? scale.partitions + 1 : scale.sets);
     if (nodes > NODES_MAX) {

@@ -110,14 +110,37 @@ static void pay(struct os_meter *meter, double kernel_us)
     }
 }
 
+static void note_progress(const struct node *node)
+{
+    static uint64_t terms[KV_GROUPS_MAX], executed[KV_GROUPS_MAX];
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        const struct node_member *member = &node->members[i];
+        const uint16_t g = member->group.value;
+        const uint64_t term = raft_term(order_raft(member->order)).value;
+        if (term > terms[g]) {
+            meter_totals.elections += term - terms[g];
+            terms[g] = term;
+        }
+        if (g != KV_GROUP_ORACLE.value && member->executed.value > executed[g]) {
+            meter_totals.executed += member->executed.value - executed[g];
+            executed[g] = member->executed.value;
+        }
+    }
+}
+
 OS_WRAP(node_turn, bool, (struct node * node), (node))
 {
     struct os_meter *meter = &meters[os.self->machine->number];
     meter->sums = own_sums();
     meter->sums[METER_TURNS]++;
+    const uint64_t began = os.now;
     os_meter_resume(meter);
     const bool busy = __real_node_turn(node);
     pay(os_meter_pause(), TURN_US);
+    if (os.now - began > meter_totals.longest_turn_us) {
+        meter_totals.longest_turn_us = os.now - began;
+    }
+    note_progress(node);
     return busy;
 }
 

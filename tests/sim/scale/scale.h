@@ -34,6 +34,13 @@
     X(isolation, 1, 0, 1, "0: start the nodes with --isolation off")                               \
     X(warm, 40, 0, SCALE_MANY, "milliseconds of load before the measurement")                      \
     X(ms, 100, 1, SCALE_MANY, "milliseconds that are measured")                                    \
+    X(rate, 0, 0, SCALE_MANY, "commands per second in an open loop, in place of `clients`")        \
+    X(deadline, 20000, 1, SCALE_MANY, "milliseconds for a command")                                \
+    X(retries, 0, 0, 10, "with rate: further tries of a command that has failed")                  \
+    X(calm, 0, 0, SCALE_MANY,                                                                      \
+      "with rate: the rate after `ms`; a second line reports its last second")                     \
+    X(calming, 4000, 0, SCALE_MANY, "milliseconds at that rate before that second")                \
+    X(light, 0, 0, 1, "1: add a client that reads, and writes under a lock of 3 s")                \
     X(seed, 1, 0, INT64_MAX, "of all random choices")                                              \
     X(verbose, 0, 0, 2, "1: also count the messages of each kind; 2: and print the trace")
 
@@ -57,6 +64,8 @@ enum meter_sum {
 };
 
 extern struct meter_totals {
+    uint64_t elections, longest_turn_us;
+    uint64_t executed; /* entries of the partitions' logs */
     double sums[OS_MACHINES][METER_SUMS];
     uint64_t messages[UINT8_MAX + 1]; /* by kind */
 } meter_totals;
@@ -73,10 +82,13 @@ void meter_begin(void);
 /* ---- load.c: the clients ---- */
 
 extern struct load_totals {
-    uint64_t failed;
-    uint64_t done[2], waited_us[2]; /* of local and of spanning commands */
-    struct kv_buffer latencies_us;  /* of uint32_t */
+    uint64_t failed, doubted;                    /* tries; of those, the ones in doubt */
+    uint64_t light_us, light_done, light_failed; /* the longest; how many; and lost locks */
+    uint64_t done[2], waited_us[2];              /* of local and of spanning commands */
+    struct kv_buffer latencies_us;               /* of uint32_t */
 } load_totals;
+
+extern int64_t load_rate; /* of the open loop, now */
 
 /* Stores the records and returns when all clients run, which they do until the simulation ends. */
 void load_start(struct os_machine *machine);

@@ -1,0 +1,130 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_queue: requests that wait at a node, and whose turn it is (docs/protocol/admission.md).
+ * Pure.
+ *
+ * A request waits in a *lane*: that of its group's writes, or that of all reads. Within a lane
+ * users take turns, and then each user's connections, by deficit round robin. The cost of a request
+ * is charged when it is known, which is after its turn. A connection's requests keep the order
+ * of their ids.
+ *
+ *   add -> WAITING -> next -> finish
+ *             ^ |                   remove ends a request in any state
+ *      resume | v step_aside
+ *            ASIDE               keep leads from either to KEPT
+ *
+ * Invariants. AQ1 A request is stored once for each connection; further copies are counted.
+ *             AQ2 Every request is in exactly one list of waiting or aside requests, and `bytes`
+ *                 and the lanes' counts are the sums over them.
+ *             AQ3 Between two turns of a connection, no other connection of its user, and no other
+ *                 user, is served more than a quantum and one request in each round.
+ *             Asserted in node_queue_check; AQ3 is tested.
+ * Ownership.  Requests are copied in. A node_queued is valid until finish or remove. */
+#ifndef KV_NODE_NODE_QUEUE_H
+#define KV_NODE_NODE_QUEUE_H
+
+#include <sys/queue.h>
+
+#include "multicast/base/hash_table.h"
+#include "multicast/net/net.h"
+#include "multicast/wire/message.h"
+
+/* Lanes below this are those of the groups' writes. */
+#define NODE_LANE_READS KV_GROUPS_MAX
+#define NODE_LANE_KEPT  (NODE_LANE_READS + 1) /* has only requests that are aside */
+#define NODE_LANES      (NODE_LANE_KEPT + 1)
+
+/* Work that a user or a connection is granted in each round: some fifty small requests, whose
+ * answers then share a frame. */
+#define NODE_QUANTUM_WORK 65536
+
+/* One that had no backlog gets a few small requests served first. So many may do that before an
+ * older one has had its turn. */
+#define NODE_FIRST_WORK      4096
+#define NODE_QUEUE_JUMPS_MAX 16
+
+/* Expiry is exact to one tick. Later times than the wheel covers wait for its next turn. */
+#define NODE_QUEUE_TICK_US 10000
+#define NODE_QUEUE_TICKS   256
+
+/* Copies that are counted for one request. Each gets its own refusal, so more take memory again. */
+#define NODE_QUEUE_COPIES_MAX 64
+
+/* What a node knows of a request besides its body. */
+struct node_arrival {
+    struct net_route route;
+    kv_group_id group;
+    struct wire_request request;
+    kv_instant arrived;
+    kv_instant expires; /* when it is refused; may be NEVER */
+    uint64_t round;     /* of a read: the first confirmation that serves it (node_reads.c) */
+};
+
+struct node_share;
+
+struct node_queued {
+    struct node_arrival arrival; /* the request's body is `body` */
+    uint32_t copies;             /* that have had no answer; 0: it is kept */
+
+    struct node_share *share;
+    TAILQ_ENTRY(node_queued) in_share;
+    LIST_ENTRY(node_queued) in_tick;
+    struct node_queued_key {
+        struct kv_message_key message;
+        uint64_t group;
+        uint64_t connection; /* a hash; 0 for a write with a session, whose id is unique */
+    } key;
+    UT_hash_handle hh;
+    uint8_t body[];
+};
+
+struct node_queue;
+
+struct node_queue *node_queue_new(void);
+void node_queue_destroy(struct node_queue **queue);
+
+/* Store a request at the end of its connection's, or count it as a copy (AQ1). */
+struct node_queued *node_queue_add(struct node_queue *queue, const struct node_arrival *arrival);
+
+/* Any stored copy of a write, or NULL. */
+struct node_queued *node_queue_find_write(const struct node_queue *queue, kv_group_id group,
+                                          kv_message_id id);
+
+/* The request whose turn it is, which stays until it is finished; NULL: the lane has none that is
+ * not aside or resting. */
+struct node_queued *node_queue_next(struct node_queue *queue, uint32_t lane);
+
+/* End what `next` has given, and charge its work to its connection and user. */
+void node_queue_finish(struct node_queue *queue, struct node_queued *queued, uint64_t work);
+void node_queue_remove(struct node_queue *queue, struct node_queued *queued);
+
+/* The request holds back no other, until all such requests of its lane are resumed. */
+void node_queue_step_aside(struct node_queue *queue, struct node_queued *queued);
+void node_queue_resume(struct node_queue *queue, uint32_t lane);
+
+/* Keep a request whose copies have all been refused, until it expires again or comes again. */
+void node_queue_keep(struct node_queue *queue, struct node_queued *queued, kv_instant expires);
+
+/* The connection of what `next` has given is passed over, until `wake` is called. */
+void node_queue_rest(struct node_queue *queue, const struct node_queued *queued);
+void node_queue_wake(struct node_queue *queue);
+
+/* A request whose time is up, or NULL. Remove it before the next call. */
+struct node_queued *node_queue_expired(struct node_queue *queue, kv_instant now);
+
+/* Let all requests of these users expire now. `users` is indexed by number. */
+void node_queue_recall(struct node_queue *queue, const bool *users, uint32_t user_count);
+
+/* The newest request of the connection that has the most bytes. The queue is not empty. */
+struct node_queued *node_queue_heaviest(struct node_queue *queue);
+
+/* Read on the hot path, so they are not behind a function. */
+struct node_queue_counts {
+    uint64_t bytes; /* of memory */
+    uint32_t waiting[NODE_LANES], aside[NODE_LANES];
+};
+const struct node_queue_counts *node_queue_counts(const struct node_queue *queue);
+
+/* Assert AQ1 and AQ2; slow. */
+void node_queue_check(const struct node_queue *queue);
+
+#endif

@@ -1,0 +1,236 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The admission queue shares work fairly and refuses in time, and the window follows the
+ * commits. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "multicast/base/prng.h"
+#include "multicast/node/admission/node_queue.h"
+#include "multicast/node/admission/node_window.h"
+
+#define LANE 1
+#define MS   UINT64_C(1000)
+
+static struct node_arrival arrival_of(uint16_t user, uint8_t connection, uint64_t sequence)
+{
+    const kv_session_id session = {{{(uint64_t)user << 8 | connection | 1 << 20}, {0}}};
+    return (struct node_arrival){
+        .route = {.size = 1, .bytes = {connection}, .user = user},
+        .group = {LANE},
+        .request = {.id = {.session = session, .sequence = sequence}, .mode = WIRE_REQUEST_ORDERED},
+        .expires = KV_INSTANT_NEVER};
+}
+
+static struct node_queued *add(struct node_queue *queue, uint16_t user, uint8_t connection,
+                               uint64_t sequence)
+{
+    const struct node_arrival arrival = arrival_of(user, connection, sequence);
+    return node_queue_add(queue, &arrival);
+}
+
+static struct node_arrival serve(struct node_queue *queue, uint64_t work)
+{
+    struct node_queued *queued = node_queue_next(queue, LANE);
+    assert_non_null(queued);
+    const struct node_arrival arrival = queued->arrival;
+    node_queue_finish(queue, queued, work);
+    return arrival;
+}
+
+static int open_queue(void **state)
+{
+    *state = node_queue_new();
+    return 0;
+}
+
+static int close_queue(void **state)
+{
+    node_queue_check(*state);
+    node_queue_destroy((struct node_queue **)state);
+    return 0;
+}
+
+/* [AQ3] User 1 has one connection with small requests; user 2 has eight, one with large ones. */
+static void neither_connections_nor_sizes_buy_a_larger_share(void **state)
+{
+    const uint64_t large = UINT64_C(5) * NODE_QUANTUM_WORK;
+    uint64_t of_user[3] = {0};
+    uint64_t of_connection[9] = {0};
+    for (uint64_t sequence = 1; sequence <= 1000; sequence++) {
+        for (uint8_t connection = 0; connection < 9; connection++) {
+            add(*state, connection == 0 ? 1 : 2, connection, sequence);
+        }
+    }
+    while (of_user[1] < UINT64_C(900) * 8192) {
+        const struct node_arrival next = node_queue_next(*state, LANE)->arrival;
+        const uint64_t work = next.route.bytes[0] == 8 ? large : 8192;
+        serve(*state, work);
+        of_user[next.route.user] += work;
+        of_connection[next.route.bytes[0]] += work;
+        assert_true(of_user[1] <= of_user[2] + NODE_QUANTUM_WORK + large);
+        assert_true(of_user[2] <= of_user[1] + NODE_QUANTUM_WORK + large);
+        assert_true(of_connection[8] <= of_connection[1] + NODE_QUANTUM_WORK + large);
+    }
+}
+
+static void a_light_connection_goes_first_but_many_starve_nobody(void **state)
+{
+    for (uint64_t sequence = 1; sequence <= 1000; sequence++) {
+        add(*state, 1, 0, sequence);
+        add(*state, 1, 1, sequence);
+    }
+    for (uint32_t i = 0; i < 100; i++) {
+        serve(*state, 1024);
+    }
+    add(*state, 1, 2, 1);
+    assert_int_equal(serve(*state, 1024).route.bytes[0], 2);
+    uint32_t heavy = 0;
+    for (uint64_t sequence = 2; sequence < 1000; sequence++) {
+        add(*state, 1, (uint8_t)(2 + sequence % 200), sequence);
+        heavy += serve(*state, 1024).route.bytes[0] < 2;
+    }
+    assert_true(heavy > 200);
+}
+
+static void requests_are_served_by_their_ids_however_they_arrive(void **state)
+{
+    uint64_t sequences[500];
+    struct kv_prng prng;
+    kv_prng_init(&prng, 1);
+    for (uint64_t i = 0; i < 500; i++) {
+        const uint64_t other = kv_prng_below(&prng, i + 1);
+        sequences[i] = other == i ? 0 : sequences[other];
+        sequences[other] = i + 1;
+    }
+    for (uint32_t i = 0; i < 500; i++) {
+        add(*state, 1, 0, sequences[i]);
+    }
+    for (uint64_t sequence = 1; sequence <= 500; sequence++) {
+        assert_int_equal(serve(*state, 1).request.id.sequence, sequence);
+    }
+}
+
+/* [AQ1] */
+static void a_copy_is_counted_and_one_of_a_kept_request_waits_again(void **state)
+{
+    struct node_queued *queued = add(*state, 1, 0, 1);
+    const uint64_t bytes = node_queue_counts(*state)->bytes;
+    assert_ptr_equal(add(*state, 1, 0, 1), queued);
+    assert_int_equal(queued->copies, 2);
+    node_queue_keep(*state, queued, KV_INSTANT_NEVER);
+    assert_null(node_queue_next(*state, LANE));
+    assert_ptr_equal(node_queue_find_write(*state, (kv_group_id){LANE}, queued->arrival.request.id),
+                     queued);
+    assert_int_equal(add(*state, 1, 0, 1)->copies, 1);
+    assert_int_equal(node_queue_counts(*state)->bytes, bytes);
+    assert_non_null(node_queue_next(*state, LANE));
+}
+
+static void what_is_aside_or_rests_holds_back_nobody(void **state)
+{
+    node_queue_step_aside(*state, add(*state, 1, 0, 1));
+    add(*state, 1, 0, 2);
+    assert_int_equal(serve(*state, 1).request.id.sequence, 2);
+    node_queue_resume(*state, LANE);
+    node_queue_rest(*state, node_queue_next(*state, LANE));
+    add(*state, 1, 1, 3);
+    assert_int_equal(serve(*state, 1).request.id.sequence, 3);
+    assert_null(node_queue_next(*state, LANE));
+    node_queue_wake(*state);
+    assert_int_equal(serve(*state, 1).request.id.sequence, 1);
+}
+
+/* Also beyond one turn of the wheel. */
+static void each_request_expires_within_a_tick_of_its_time(void **state)
+{
+    for (uint64_t i = 1; i <= 1000; i++) {
+        struct node_arrival arrival = arrival_of(1, (uint8_t)i, i);
+        arrival.expires.us = i * i * 7;
+        node_queue_add(*state, &arrival);
+    }
+    for (kv_instant now = {0}; node_queue_counts(*state)->bytes > 0; now.us += MS) {
+        for (struct node_queued *queued; (queued = node_queue_expired(*state, now)) != NULL;) {
+            assert_in_range(now.us - queued->arrival.expires.us, 0, NODE_QUEUE_TICK_US + MS);
+            node_queue_remove(*state, queued);
+        }
+    }
+}
+
+static void a_changed_user_loses_only_its_own_requests(void **state)
+{
+    add(*state, 1, 0, 1);
+    struct node_queued *changed = add(*state, 2, 1, 1);
+    node_queue_recall(*state, (const bool[]){false, false, true}, 3);
+    assert_ptr_equal(node_queue_expired(*state, (kv_instant){1}), changed);
+    node_queue_remove(*state, changed);
+    assert_null(node_queue_expired(*state, (kv_instant){1}));
+}
+
+static void the_heaviest_connection_loses_its_newest_requests(void **state)
+{
+    for (uint64_t sequence = 1; sequence <= 100; sequence++) {
+        add(*state, 1, sequence % 10 == 0, sequence);
+    }
+    for (uint64_t last = UINT64_MAX; node_queue_counts(*state)->waiting[LANE] > 22;) {
+        struct node_queued *queued = node_queue_heaviest(*state);
+        assert_int_equal(queued->arrival.route.bytes[0], 0);
+        assert_true(queued->arrival.request.id.sequence < last);
+        last = queued->arrival.request.id.sequence;
+        node_queue_remove(*state, queued);
+    }
+}
+
+/* ---- The window ---- */
+
+#define LEAST (UINT64_C(256) * 1024)
+#define MOST  (1024 * LEAST)
+
+/* A group that commits `per_us` work, and then needs `distance_us`, during which the leader's loop
+ * sleeps unless it is busy. Returns the time of a commit after many, with a window that is full. */
+static uint64_t settled_us(uint64_t per_us, uint64_t distance_us, bool sleeps)
+{
+    struct node_window window;
+    struct node_window_time time = {0};
+    uint64_t took_us = 0;
+    node_window_init(&window, LEAST, MOST);
+    for (uint64_t index = 1; index <= 1000; index++) {
+        const uint64_t work = index <= 20 ? 1024 : window.size;
+        node_window_take(&window, work);
+        node_window_mark(&window, (kv_index){index}, time);
+        took_us = distance_us + work / per_us;
+        time.now.us += took_us;
+        time.slept_us += sleeps ? distance_us : 0;
+        node_window_commit(&window, (kv_index){index}, time);
+        assert_int_equal(window.open, 0);
+    }
+    return took_us;
+}
+
+static void the_window_follows_distance_but_not_load(void **state)
+{
+    (void)state;
+    assert_in_range(settled_us(100, 0, true), 10 * MS, 30 * MS);
+    assert_in_range(settled_us(100, 60 * MS, true), 120 * MS, 260 * MS);
+    assert_in_range(settled_us(100, 60 * MS, false), 60 * MS, 65 * MS);
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, open_queue, close_queue)
+    const struct CMUnitTest tests[] = {
+        TEST(neither_connections_nor_sizes_buy_a_larger_share),
+        TEST(a_light_connection_goes_first_but_many_starve_nobody),
+        TEST(requests_are_served_by_their_ids_however_they_arrive),
+        TEST(a_copy_is_counted_and_one_of_a_kept_request_waits_again),
+        TEST(what_is_aside_or_rests_holds_back_nobody),
+        TEST(each_request_expires_within_a_tick_of_its_time),
+        TEST(a_changed_user_loses_only_its_own_requests),
+        TEST(the_heaviest_connection_loses_its_newest_requests),
+        TEST(the_window_follows_distance_but_not_load),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
