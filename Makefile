@@ -163,6 +163,11 @@ scaling-curves: ## plot simulated throughput and latency on 1 to 16 partitions, 
 	@cmake --build $(BUILD) -j $(JOBS) --target kvsim-scale
 	@bench/scripts/scaling_curves.sh $(BUILD)/bin $(BUILD)/scaling.svg
 
+.PHONY: bench-overload
+bench-overload: everything ## plot goodput against offered load, beside etcd, into build/overload.svg (root)
+	@cmake/install-dependencies.sh --scaling-curves
+	@bench/scripts/overload.sh $(BUILD)/bin $(BUILD)/overload.svg
+
 redis-suite: everything ## Redis' own tests against kvgate (needs tcl, and fetches Debian's source of Redis)
 	@KV_BIN=$(abspath $(BUILD))/bin tests/gate/redis_suite.sh
 

@@ -8,7 +8,7 @@
 # usage: bench/scripts/compare.sh [BIN [ROUNDS [SECONDS]]]
 #   RECORDS=10000  WARM=10 (seconds of puts before, for compilers at run time)  KEEP=DIR (the JSON of every run is left there)  PAGE=FILE.html (plots)  SYSTEMS="kv etcd zookeeper redis"
 #   CASES="put-1-1 get-64-64 put-16-1-10000" (workload-clients-connections, and bytes of a value if not 100; "dead": this store
-#   without one node). Every system gets the same number of connections, on which its clients' commands are pipelined.
+#   without one node; "overload": for overload.sh). Every system gets the same number of connections, on which its clients' commands are pipelined.
 #
 # Installs Debian packages that are missing (the servers, a JRE, their client libraries; root), and builds kvbench
 # again if it lacks a driver.
@@ -216,7 +216,27 @@ measure_dead() {
     done
 }
 
+# Each system's capacity, and then an open loop at multiples of that. The pause lets a backlog drain.
+measure_overload() {
+    local options=(-w put --value-bytes 10000 --timeout 1s) times rate
+    for round in $(seq "$rounds"); do
+        for system in $systems; do
+            measure capacity "$system" "$round" "${options[@]}" --clients 128 --connections 32
+            rate="$(jq .run.throughput "$work/run")"
+            for times in 0.5 0.8 1.2 2 3 5; do
+                measure "$times" "$system" "$round" "${options[@]}" --clients 32768 --threads 32 \
+                    --connections 32 --rate "$(jq -n "$rate * $times | floor")"
+                sleep 3
+            done
+        done
+    done
+}
+
 for case in $cases; do
+    if [ "$case" = overload ]; then
+        measure_overload
+        continue
+    fi
     if [ "$case" = dead ]; then
         ! uses kv || measure_dead
         continue

@@ -60,8 +60,8 @@
 #define CLIENT_BUSY_US     (5 * 1000)
 #define CLIENT_BUSY_US_MAX (500 * 1000)
 
-/* How long a group counts as overloaded after a request has expired in its queue. Meanwhile one
- * request in each probe's time is sent whatever the group has answered. */
+/* How long a group counts as overloaded after a request has expired in its queue, or was held here.
+ * Meanwhile one request in each probe's time is sent whatever the group has answered. */
 #define CLIENT_OVERLOAD_US (1000 * 1000)
 #define CLIENT_PROBE_US    (50 * 1000)
 

@@ -57,7 +57,9 @@ bool client_overload_holds(struct client *client, const struct client_operation 
     }
     /* The credit is for those that have time to wait for their turn. */
     const kv_instant answered = kv_instant_add(client->now, client_response_us(client, operation));
-    if (group->credit >= SENDING_CREDIT && answered.us < operation->deadline.us) {
+    if (group->credit < SENDING_CREDIT) {
+        group->overloaded_until = kv_instant_add(client->now, CLIENT_OVERLOAD_US);
+    } else if (answered.us < operation->deadline.us) {
         group->credit -= SENDING_CREDIT;
         return false;
     }

@@ -48,8 +48,10 @@ kv_status survey_ask(struct survey *survey, kv_client *client, uint32_t node, js
  *   problems   sentences: what makes `kvctl status` fail, and nodes that do not answer
  *   advice     sentences that leave its exit code at 0
  *   tables     nodes, links, groups, commands, locks, slow: arrays of objects whose fields are
- *              the columns; _ms and _bytes name units */
-kv_status survey_view(struct survey *last, kv_client *client, uint64_t timeout_ms, json_t **ret);
+ *              the columns; _ms and _bytes name units. With `load` also heavy_keys and heavy_users,
+ *              which only admins may see. */
+kv_status survey_view(struct survey *last, kv_client *client, uint64_t timeout_ms, bool load,
+                      json_t **ret);
 
 /* The last `most` slow commands in the answers to "report", oldest first. */
 json_t *survey_slow(const struct survey *survey, size_t most);

@@ -10,9 +10,10 @@
 #include "client/survey/survey.h"
 
 /* Rows that fit a screen; `kvctl locks` and `kvctl slow` have all. */
-#define LOCK_ROWS_MAX 20
-#define SLOW_ROWS_MAX 5
-#define LINK_ROWS_MAX 20
+#define LOCK_ROWS_MAX  20
+#define SLOW_ROWS_MAX  5
+#define LINK_ROWS_MAX  20
+#define HEAVY_ROWS_MAX 5
 
 /* What the oracle says of a lock: "held write TOKEN CLIENT AGE LEFT". */
 #define LOCK_TEXT_BYTES 160
@@ -258,16 +259,44 @@ static json_t *view_of(const struct survey *now, const struct survey *before, kv
                      view.problems, "advice", advice, "tables", tables);
 }
 
-kv_status survey_view(struct survey *last, kv_client *client, uint64_t timeout_ms, json_t **ret)
+/* The heaviest rows of all nodes. Replicas that serve stale reads have rows of their own. */
+static void add_heavy(const struct survey *survey, json_t *tables, const char *name)
+{
+    json_t *rows = json_array();
+    for (uint32_t node = 1; node <= KV_NODES_MAX; node++) {
+        const json_t *given = json_object_get(survey->answers[node], name);
+        for (size_t i = 0; i < json_array_size(given); i++) {
+            json_t *row = json_copy(json_array_get(given, i));
+            size_t at = 0;
+            while (at < json_array_size(rows) &&
+                   survey_number(json_array_get(rows, at), "work_per_second") >=
+                       survey_number(row, "work_per_second")) {
+                at++;
+            }
+            json_object_set_new(row, "node", json_integer(node));
+            json_array_insert_new(rows, at, row);
+            json_array_remove(rows, HEAVY_ROWS_MAX);
+        }
+    }
+    json_object_set_new(tables, name, rows);
+}
+
+kv_status survey_view(struct survey *last, kv_client *client, uint64_t timeout_ms, bool load,
+                      json_t **ret)
 {
     struct survey now;
     kv_status status = survey_open(&now, client, timeout_ms);
     if (status == KV_OK) {
-        status = survey_ask(&now, client, 0,
-                            json_pack("{ss si}", "ask", "report", "slow", SLOW_ROWS_MAX));
+        status = survey_ask(
+            &now, client, 0,
+            json_pack("{ss si sb}", "ask", "report", "slow", SLOW_ROWS_MAX, "load", load));
     }
     if (status == KV_OK) {
         *ret = view_of(&now, last, client);
+    }
+    if (status == KV_OK && load) {
+        add_heavy(&now, json_object_get(*ret, "tables"), "heavy_keys");
+        add_heavy(&now, json_object_get(*ret, "tables"), "heavy_users");
     }
     survey_close(last);
     *last = now;

@@ -66,6 +66,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} rejects requests: {{ $labels.reason }}"
           description: "Free space on its disk, or reduce the load."
+      - alert: KvRequestsWait
+        expr: kv_queue_delay_seconds > 0.1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is overloaded: requests wait up to {{ $value | humanizeDuration }} for their turn"
+          description: "kvctl top shows the heaviest keys and users."
       - alert: KvDataDamaged
         expr: kv_alarm == 1 or kv_errors_total > (kv_errors_total offset 1h or 0 * kv_errors_total)
         for: 0s

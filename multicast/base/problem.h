@@ -94,6 +94,7 @@ enum problem_flag {
       "a round trip is too long for the election timeout")                                         \
     X(CLOCK, "clock", ADVICE, DOCTOR, PLAIN, "clocks differ")                                      \
     X(FILE_LIMIT, "file_limit", ADVICE, DOCTOR, PLAIN, "the limit on open files is low")           \
+    X(OVERLOADED, "overloaded", ADVICE, DOCTOR, PLAIN, "requests keep waiting for their turn")     \
     X(LOOP_SATURATED, "loop_saturated", ADVICE, DOCTOR, GUESS,                                     \
       "an event loop is saturated while its machine has idle cores")                               \
     X(VERSIONS, "versions", ADVICE, DOCTOR, PLAIN, "an upgrade is not finished")                   \

@@ -14,6 +14,18 @@ void node_meter_take(struct node *node, struct node_timing *timing, kv_slice bod
     }
 }
 
+void node_meter_work(struct node *node, const struct node_begun *request)
+{
+    struct node_meter *meter = &node->meter;
+    meter->work += request->work;
+    if (meter->work > meter->sample_after && node->settings.observer != NULL) {
+        struct node_begun sample = *request;
+        sample.work = meter->work;
+        meter->work = 0;
+        meter->sample_after = node->settings.observer->sampled(node->settings.observer, &sample);
+    }
+}
+
 void node_meter_step(struct node *node)
 {
     if (node->settings.observer != NULL) {

@@ -9,8 +9,9 @@
 #include "multicast/node/node_observer.h"
 
 struct node_meter {
-    uint64_t sync_us;      /* of all syncs so far */
-    kv_instant step_began; /* of the application that runs now */
+    uint64_t work, sample_after; /* since the last sample */
+    uint64_t sync_us;            /* of all syncs so far */
+    kv_instant step_began;       /* of the application that runs now */
 };
 
 /* Of one request; all zero before it is taken. */
@@ -24,6 +25,9 @@ struct node_timing {
 /* A request is taken. One that is sent again keeps its first time. */
 void node_meter_take(struct node *node, struct node_timing *timing, kv_slice body,
                      kv_instant arrived);
+
+/* A request has been begun, and has cost that work. */
+void node_meter_work(struct node *node, const struct node_begun *request);
 
 /* A step of an application begins; the one that is given this request, or this entry. */
 void node_meter_step(struct node *node);

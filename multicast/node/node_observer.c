@@ -60,6 +60,7 @@ void node_facts(struct node *node, struct node_facts *ret)
         .key_ends_s = node->door.keys == NULL ? 0 : (uint64_t)keys_who(node->door.keys)->ends_s,
         .peers_unreachable = node_links_down(node),
         .workers = node_crew_status(node).workers,
+        .queue = node_admission_facts(node),
         .member_count = node->member_count,
         .election_timeout_us = node->settings.election_timeout_us,
     };
@@ -81,6 +82,12 @@ const struct node_settings *node_settings_in_force(const struct node *node)
 const struct node_config *node_file_in_force(const struct node *node)
 {
     return &node->links.file;
+}
+
+kv_slice node_user_name(const struct node *node, uint16_t user)
+{
+    const struct wire_user *known = wire_users_at(&node->door.users, user);
+    return user != 0 && known != NULL ? known->name : kv_slice_of_text("(anybody)");
 }
 
 void node_set_debug(struct node *node, bool on)

@@ -69,6 +69,14 @@ struct node_passage {
     const struct net_route *route; /* RECEIVED; else NULL */
 };
 
+/* A request that has been begun, and all work since the last sample (node_admission.h). */
+struct node_begun {
+    kv_group_id group;
+    uint16_t user;
+    kv_slice body;
+    uint64_t work;
+};
+
 /* The first member of the observer's own struct. All slots are required. */
 struct node_observer {
     void (*log)(struct node_observer *self, enum node_severity severity, const char *lines);
@@ -78,6 +86,8 @@ struct node_observer {
     void (*label)(kv_slice body, struct node_label *ret);
     void (*answered)(struct node_observer *self, kv_group_id group, const struct node_label *label,
                      const uint64_t phases_us[NODE_PHASES]);
+    /* Returns how much work is to pass before the next sample. */
+    uint64_t (*sampled)(struct node_observer *self, const struct node_begun *sample);
     void (*turned_away)(struct node_observer *self, enum wire_outcome outcome);
     void (*synced)(struct node_observer *self, uint64_t took_us);
     /* Only while `traces`. */
@@ -124,6 +134,11 @@ struct node_facts {
     uint64_t received_bytes, sent_bytes, frames_dropped, refusals;
     uint64_t key_ends_s; /* Unix time; 0: it has no key */
     uint64_t peers_unreachable, workers;
+    struct node_queue_facts {
+        uint64_t bytes, refusals;
+        uint64_t delay_us;  /* the longest wait that ended in the last second */
+        uint64_t lasted_us; /* for so long, each second had a long wait */
+    } queue;
     uint32_t member_count;
     struct node_member_facts {
         struct wire_member_status status;
@@ -144,6 +159,9 @@ void node_facts(struct node *node, struct node_facts *ret);
  * next turn. */
 const struct node_settings *node_settings_in_force(const struct node *node);
 const struct node_config *node_file_in_force(const struct node *node);
+
+/* Of a sample's user. Valid until the next turn. */
+kv_slice node_user_name(const struct node *node, uint16_t user);
 
 /* Whether the cores tell their decisions, as NODE_DEBUG. */
 void node_set_debug(struct node *node, bool on);

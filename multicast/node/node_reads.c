@@ -71,9 +71,9 @@ static bool confirm(struct node *node, struct node_member *member, struct node_r
 }
 
 /* NULL: there is no slot, and the read is refused. */
-static struct node_read *take_read(struct node *node, struct node_member *member,
-                                   const struct net_route *route,
-                                   const struct wire_request *request)
+static inline struct node_read *take_read(struct node *node, struct node_member *member,
+                                          const struct net_route *route,
+                                          const struct wire_request *request)
 {
     uint64_t token = 0;
     struct node_read *read = slot_take(member, &token);
@@ -86,8 +86,8 @@ static struct node_read *take_read(struct node *node, struct node_member *member
     return read;
 }
 
-static void keep_request(struct node *node, struct node_read *read,
-                         const struct wire_request *request, kv_instant arrived)
+static inline void keep_request(struct node *node, struct node_read *read,
+                                const struct wire_request *request, kv_instant arrived)
 {
     const uint64_t budget_us = UINT64_C(1000) * request->budget_ms;
     const kv_instant latest = kv_instant_add(node->now, NODE_READ_WAIT_US);
@@ -101,9 +101,9 @@ static void keep_request(struct node *node, struct node_read *read,
     kv_buffer_append(&read->body, request->body.data, request->body.size);
 }
 
-static void begin_round(struct node *node, struct node_member *member,
-                        const struct net_route *route, const struct wire_request *request,
-                        kv_instant arrived)
+static inline void begin_round(struct node *node, struct node_member *member,
+                               const struct net_route *route, const struct wire_request *request,
+                               kv_instant arrived)
 {
     struct node_read *read = take_read(node, member, route, request);
     if (read != NULL && confirm(node, member, read)) {
@@ -153,7 +153,6 @@ static void send_answer(struct node *node, struct node_member *member, struct no
     }
     reply.as.reply = read->reply;
     reply.as.reply.body = body;
-    node->admission.read_work += body.size;
     node_outbox_answer(&node->outbox, &read->route, &reply);
     member->reads_served++;
     node_meter_answer(node, member->group, read->id, &read->timing);
@@ -172,6 +171,11 @@ void node_port_answer_read(const struct node_port *port, const struct node_read_
         .index = order_delivered_index(member->order),
     };
     member->reads_running--;
+    const uint64_t work =
+        NODE_READ_WORK + node_work_of(member, read->body.size) + answer->body.size;
+    port->node->admission.read_work += work;
+    node_meter_work(port->node, &(struct node_begun){member->group, read->route.user,
+                                                     kv_buffer_slice(&read->body), work});
     if (answer->leads_at.us <= read->arrived.us) {
         send_answer(port->node, member, read, answer->body);
         return;
@@ -199,16 +203,19 @@ void node_port_refuse_stuck_read(const struct node_port *port, uint64_t token, k
 }
 
 /* Everything that it must see is delivered. */
-static void run_read(struct node *node, struct node_member *member, struct node_read *read)
+static inline void run_read(struct node *node, struct node_member *member, struct node_read *read)
 {
     const struct node_port port = node_port_of(node, member);
     node_meter_deliver(node, &read->timing);
     const size_t bytes = read->body.size;
+    const uint64_t work_before = node->admission.read_work;
     read->runs = true;
     member->reads_running++;
     member->application.ops->read(member->application.state, &port,
                                   (uint64_t)(read - member->reads), kv_buffer_slice(&read->body));
-    node->admission.read_work += NODE_READ_WORK + node_work_of(member, bytes);
+    if (node->admission.read_work == work_before) { /* it has no answer yet */
+        node->admission.read_work += NODE_READ_WORK + node_work_of(member, bytes);
+    }
 }
 
 /* It gives up its slot, so that one client's backlog does not take those of the others. */

@@ -166,8 +166,10 @@ static struct node_fate order_request(struct node *node, struct node_member *mem
     const enum status status = order_step(member->order, &event, &member->effects);
     if (status == STATUS_OK) {
         (void)await_answer(node, member, offer);
-        return (struct node_fate){NODE_FATE_TAKEN,
-                                  node_admission_take(node, member, request, work)};
+        const uint64_t taken = node_admission_take(node, member, request, work);
+        node_meter_work(node,
+                        &(struct node_begun){member->group, route->user, request->body, taken});
+        return (struct node_fate){NODE_FATE_TAKEN, taken};
     }
     if (status == STATUS_EXISTS) {
         return await_answer(node, member, offer);
@@ -267,8 +269,10 @@ void node_on_stale_read(struct node *node, struct node_member *member,
         return;
     }
     member->reads_served++;
-    node->admission.read_work +=
+    const uint64_t work =
         NODE_READ_WORK + node_work_of(member, request->body.size) + answer.body.size;
+    node->admission.read_work += work;
+    node_meter_work(node, &(struct node_begun){member->group, route->user, request->body, work});
     node_meter_answer(node, member->group, request->id, &timing);
     answer_reply(node, route, member->group,
                  &(struct wire_reply){.id = request->id,

@@ -52,6 +52,7 @@ bool engine_open(struct engine *engine, kv_slice body, const struct machine_cont
         told.finished = engine_finished(engine);
     }
     engine->footprint.elastic = (struct machine_elastic){0};
+    engine->walked_bytes = 0;
     engine->footprint.calls = NULL;
     engine->footprint.closes = false;
     engine->footprint.withdraws.sequence = 0;
@@ -113,7 +114,6 @@ bool engine_fits(struct engine *engine, kv_slice body, kv_message_id id, kv_grou
 {
     const struct machine_context context = {
         .group = engine->group, .destinations = destinations, .id = id, .admitting = true};
-    engine->walked_bytes = 0;
     return engine_open(engine, body, &context);
 }
 
@@ -125,7 +125,6 @@ bool engine_open_read(struct engine *engine, kv_slice body)
                                             .timestamp = engine->cursor,
                                             .time_us = engine->clock.now_us,
                                             .read = true};
-    engine->walked_bytes = 0;
     return engine_open(engine, body, &context);
 }
 

@@ -68,6 +68,8 @@ class Alerts(Case):
         checkpoint.write_bytes(b"rot" * 10000)
         self.restart(2, KV_FAILPOINTS="wal.before_sync=delay:300@1+")
         self.fires("KvSlowSync", "KvSlowCommands", by=write)
+        flood = "".join(json.dumps({"op": "put", "key": f"k{i}", "value": "v" * 500000}) + "\n" for i in range(8))
+        self.fires("KvRequestsWait", by=lambda: kvctl("pipe", input=flood, code=None, timeout="5s"))
         kill(2)
         options = SMALL_LOG + f"--monitor {self.targets[2]}"
         kvctl("cluster", "restart", 3, env={**os.environ, "KVD_OPTIONS": options}, code=9, timeout="2s")

@@ -29,7 +29,10 @@
 /* Less than one, so that a machine with two cores gets the hint too. */
 #define IDLE_CORES_LEAST 0.5
 
-#define MIB              (1024.0 * 1024)
+/* Longer than a burst, an election or a snapshot's pause. */
+#define QUEUE_LASTED_US_MAX 5e6
+
+#define MIB                 (1024.0 * 1024)
 
 struct doctor {
     const struct survey *survey;
@@ -131,6 +134,26 @@ static void check_cores(struct doctor *doctor, const struct patient *patient)
              "idle cores",
              patient->node.node, 100 * used, idle);
     }
+}
+
+static void check_queue(struct doctor *doctor, const struct patient *patient)
+{
+    const double lasted_us = survey_number(patient->report, "queue_lasted_us");
+    const json_t *heaviest = json_array_get(json_object_get(patient->report, "heavy_users"), 0);
+    if (lasted_us < QUEUE_LASTED_US_MAX) {
+        return;
+    }
+    json_t *user = heaviest == NULL ? json_string("it has begun none lately")
+                                    : json_sprintf("user %s has %.0f %% of the work of group %.0f",
+                                                   survey_word(heaviest, "user"),
+                                                   survey_number(heaviest, "percent_of_group"),
+                                                   survey_number(heaviest, "group"));
+    find(doctor, PROBLEM_OVERLOADED,
+         "see 'kvctl top'; reduce that load, or add partitions (docs/operations/overload.md)",
+         "node %u: for %.0f s, requests have waited for their turn, now up to %.0f ms; %s",
+         patient->node.node, lasted_us / 1e6,
+         survey_number(patient->report, "queue_delay_us") / 1e3, json_string_value(user));
+    json_decref(user);
 }
 
 static void check_space(struct doctor *doctor, const struct patient *patient)
@@ -327,7 +350,8 @@ static void check_nodes(struct doctor *doctor)
                   {"versions", check_version},
                   {"configuration", check_settings},
                   {"distance", check_distance},
-                  {"cores", check_cores}};
+                  {"cores", check_cores},
+                  {"queue", check_queue}};
     const uint32_t nodes = kv_cluster_status_nodes(doctor->survey->status);
     for (size_t c = 0; c < sizeof checks / sizeof checks[0]; c++) {
         const size_t before = json_array_size(doctor->findings);
@@ -368,7 +392,8 @@ static void print_findings(const json_t *findings)
 
 enum kvctl_exit kvctl_doctor(struct kvctl_inspect *inspect)
 {
-    const enum kvctl_exit code = kvctl_inspect_ask(inspect, 0, json_pack("{ss}", "ask", "report"));
+    const enum kvctl_exit code =
+        kvctl_inspect_ask(inspect, 0, json_pack("{ss sb}", "ask", "report", "load", true));
     if (code != KVCTL_EXIT_OK) {
         return code;
     }

@@ -7,9 +7,10 @@
 /* name, arguments, least and most of them, options, detail, function, summary, text */
 static const struct kvctl_command commands[] = {
     {"top", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(INTERVAL), KVCTL_WITH(COUNT)),
-     KVCTL_INSPECT_TOP, kvctl_run_inspect, "show live rates, latencies, leaders, lag and locks",
-     "Shows the same data as the status page. Refreshes until interrupted in a terminal; "
-     "otherwise prints once.\n"
+     KVCTL_INSPECT_TOP, kvctl_run_inspect,
+     "show live rates, latencies, locks and the heaviest keys",
+     "Shows the data of the status page, and the keys and users with the most work. "
+     "Refreshes until interrupted in a terminal; otherwise prints once.\n"
      "\n"
      "  kvctl top\n"},
     {"slow", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(LIMIT)), KVCTL_INSPECT_SLOW,

@@ -82,8 +82,8 @@ static enum kvctl_exit top(struct kvctl_inspect *inspect)
     const uint64_t rounds = options->count != 0 ? options->count : screen ? UINT64_MAX : 1;
     for (uint64_t round = 0; !kvctl_interrupted(); round++) {
         json_t *view = NULL;
-        const kv_status status =
-            survey_view(&inspect->survey, inspect->client, options->timeout_ms, &view);
+        const kv_status status = survey_view(&inspect->survey, inspect->client, options->timeout_ms,
+                                             /* load */ true, &view);
         if (screen && status == KV_OK) {
             fputs("\033[H\033[2J", stdout); /* home and erase */
         }

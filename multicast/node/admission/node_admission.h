@@ -18,10 +18,11 @@
 
 #include "multicast/node/admission/node_queue.h"
 #include "multicast/node/admission/node_window.h"
+#include "multicast/node/node_observer.h"
 
 /* Besides a request's bytes and what its application adds: */
 #define NODE_REQUEST_WORK 1024 /* of a write */
-#define NODE_PARTNER_WORK 8192 /* for each other group of a write */
+#define NODE_PARTNER_WORK 3072 /* for each other group of a write */
 #define NODE_READ_WORK    256
 
 /* The least window. A turn does so many times that of reads, a few milliseconds' worth. */
@@ -94,6 +95,8 @@ void node_admission_on_proposal(struct node *node, struct node_member *member, k
 void node_admission_begin_writes(struct node *node);
 void node_admission_run_reads(struct node *node);
 void node_admission_end_turn(struct node *node);
+
+struct node_queue_facts node_admission_facts(const struct node *node);
 
 /* When the next turn is due for it; may be now. */
 kv_instant node_admission_deadline(const struct node *node);

@@ -281,6 +281,16 @@ void node_admission_end_turn(struct node *node)
     admission->read_work = 0;
 }
 
+struct node_queue_facts node_admission_facts(const struct node *node)
+{
+    const struct node_backlog *admission = &node->admission;
+    return (struct node_queue_facts){
+        .bytes = admission->counts->bytes,
+        .refusals = admission->refusals,
+        .delay_us = admission->longest_wait_us[1],
+        .lasted_us = admission->slow_since.us == 0 ? 0 : node->now.us - admission->slow_since.us};
+}
+
 kv_instant node_admission_deadline(const struct node *node)
 {
     const struct node_backlog *admission = &node->admission;

@@ -283,6 +283,7 @@ enum status monitor_new(const struct monitor_settings *settings, struct monitor 
                                                .turn = on_turn,
                                                .label = label,
                                                .answered = on_answered,
+                                               .sampled = monitor_sample,
                                                .turned_away = on_turned_away,
                                                .synced = on_synced,
                                                .passed = monitor_passed,

@@ -10,6 +10,7 @@
  * answers:
  *
  *   {"ask":"report", "slow":ROWS}                  histograms, slow commands, settings, clock
+ *   {"ask":"report", "load":true}                  also the queue, the heaviest keys and users
  *   {"ask":"log", "level":WORD, "slow_ms":N}       change what is given, and tell both
  *   {"ask":"trace", "key":HEX}                     begin to follow commands on this key for this
  *                                                  connection; without it, tell what was seen

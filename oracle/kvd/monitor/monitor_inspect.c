@@ -11,6 +11,14 @@
 #include "multicast/file/resources.h"
 #include "oracle/kvd/monitor/monitor_internal.h"
 
+json_t *monitor_key_json(const uint8_t *key, size_t kept, size_t size)
+{
+    json_t *text = survey_text(key, size > kept ? kept : size);
+    json_t *json = json_pack("s+", json_string_value(text), size > kept ? "..." : "");
+    json_decref(text);
+    return json;
+}
+
 static json_t *slow_rows(const struct monitor *monitor, kv_node_id node, json_int_t wanted)
 {
     const uint64_t end = monitor->slow_count;
@@ -18,15 +26,13 @@ static json_t *slow_rows(const struct monitor *monitor, kv_node_id node, json_in
     json_t *rows = json_array();
     for (uint64_t i = end > most ? end - most : 0; i < end; i++) {
         const struct monitor_slow *slow = &monitor->slow[i % MONITOR_SLOW_MAX];
-        const bool cut = slow->label.key_size > NODE_LABEL_KEY_BYTES;
-        json_t *key =
-            survey_text(slow->label.key, cut ? NODE_LABEL_KEY_BYTES : slow->label.key_size);
         json_t *row =
             json_pack("{sI si}", "time_us", (json_int_t)slow->time_us, "node", node.value);
         json_object_update_new(row, monitor_slow_json(slow));
-        json_object_set_new(row, "key", json_pack("s+", json_string_value(key), cut ? "..." : ""));
+        json_object_set_new(
+            row, "key",
+            monitor_key_json(slow->label.key, NODE_LABEL_KEY_BYTES, slow->label.key_size));
         json_array_append_new(rows, row);
-        json_decref(key);
     }
     return rows;
 }
@@ -111,6 +117,16 @@ static json_t *report(const struct monitor *monitor, const struct node *node,
         machine_of(node_settings_in_force(node), &monitor->load));
 }
 
+static void add_load(const struct monitor *monitor, const struct node *node, json_t *answer)
+{
+    const struct node_queue_facts *queue = &monitor->snapshot.facts.queue;
+    json_object_update_new(answer, json_pack("{so so sI sI}", "heavy_keys",
+                                             monitor_heavy_rows(monitor, node, true), "heavy_users",
+                                             monitor_heavy_rows(monitor, node, false),
+                                             "queue_delay_us", (json_int_t)queue->delay_us,
+                                             "queue_lasted_us", (json_int_t)queue->lasted_us));
+}
+
 /* Returns whether the question had anything to change. */
 static bool change_log(struct monitor *monitor, struct node *node, const json_t *question)
 {
@@ -158,6 +174,9 @@ const char *monitor_inspect(struct node_observer *self, struct node *node,
     const char *deed = NULL;
     if (strcmp(ask, "report") == 0) {
         answer = report(monitor, node, question);
+        if (json_is_true(json_object_get(question, "load"))) {
+            add_load(monitor, node, answer);
+        }
     } else if (strcmp(ask, "log") == 0) {
         deed = change_log(monitor, node, question) ? "log" : NULL;
         answer = json_pack("{ss sI}", "level", monitor_log_level(), "slow_ms",

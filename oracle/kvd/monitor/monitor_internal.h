@@ -29,6 +29,23 @@ struct monitor_slow {
     struct node_label label;
 };
 
+/* The heaviest keys and users are those of this time, and of at most so many samples. */
+#define MONITOR_HEAVY_US    UINT64_C(5000000)
+#define MONITOR_SAMPLES_MAX 1024
+
+struct monitor_heavy {
+    uint64_t count; /* the end of the ring */
+    uint64_t distance, period_work;
+    kv_instant period_at;
+    struct monitor_sample {
+        kv_instant at;
+        uint64_t work, key_hash;
+        kv_group_id group;
+        uint16_t user, key_size; /* of the whole key; 0: the request has none */
+        uint8_t key[2 * NODE_LABEL_KEY_BYTES];
+    } samples[MONITOR_SAMPLES_MAX];
+};
+
 struct monitor_snapshot {
     kv_instant at; /* 0: the node is starting, and there are no facts */
     struct node_facts facts;
@@ -64,8 +81,9 @@ struct monitor {
         double loop_cores, idle_cores; /* averages of the period that ended then */
     } load;
     struct monitor_slow slow[MONITOR_SLOW_MAX]; /* a ring; slow_count is its end */
+    struct monitor_heavy heavy;
     struct monitor_trace *traces[MONITOR_TRACES_MAX];
-    struct wire_command command; /* scratch of traces */
+    struct wire_command command; /* scratch of traces and samples */
     bool released;               /* by `kvctl upgrade` */
 
     /* Threads of HTTP only, under the lock. */
@@ -104,7 +122,12 @@ void monitor_write_metrics(const struct monitor *monitor, const struct monitor_s
 bool monitor_write_view(struct monitor *monitor, const struct node_facts *facts, FILE *out);
 void monitor_page_close(struct monitor_page *page);
 
-/* monitor_inspect.c */
+/* monitor_heavy.c */
+uint64_t monitor_sample(struct node_observer *self, const struct node_begun *given);
+json_t *monitor_heavy_rows(const struct monitor *monitor, const struct node *node, bool of_keys);
+
+/* monitor_inspect.c. Of a key with `size` bytes, at most `kept` are at hand. */
+json_t *monitor_key_json(const uint8_t *key, size_t kept, size_t size);
 const char *monitor_inspect(struct node_observer *self, struct node *node,
                             const struct net_route *route, kv_slice text, struct kv_buffer *ret);
 

@@ -35,6 +35,11 @@
       "Earliest expiry in the node's certificate chain; 0 without TLS.")                           \
     X("kv_peers_unreachable", facts->peers_unreachable,                                            \
       "Nodes that this node is not connected to.")                                                 \
+    X("kv_queue_delay_seconds", (double)facts->queue.delay_us / 1e6,                               \
+      "Longest wait of a request for its turn, in the last second.")                               \
+    X("kv_queue_bytes", facts->queue.bytes, "Memory of the requests that wait for their turn.")    \
+    X("kv_queue_refused_total", facts->queue.refusals,                                             \
+      "Requests that have waited, and were refused.")                                              \
     X("kv_pool_threads", facts->workers, "Threads in the thread pool.")
 
 #define GROUP_METRICS(X)                                                                           \

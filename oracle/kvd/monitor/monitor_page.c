@@ -35,7 +35,8 @@ static void refresh(struct monitor *monitor, const struct node_facts *facts)
     kv_status status =
         page->client == NULL ? kv_client_open(facts->endpoint, &options, &page->client) : KV_OK;
     if (status == KV_OK) {
-        status = survey_view(&page->survey, page->client, /* the default */ 0, &page->view);
+        status = survey_view(&page->survey, page->client, /* the default */ 0, /* load */ false,
+                             &page->view);
     }
     if (status != KV_OK && status != KV_UNAVAILABLE) { /* slow handshakes go on the next time */
         monitor_page_close(page);
