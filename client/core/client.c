@@ -240,12 +240,8 @@ static void client_on_close(struct client *client)
                 client_release(client, operation);
             }
             break;
-        case CLIENT_ROLE_END:
-            if (operation->op != WIRE_OP_SESSION_CLOSE) {
-                client_release(client, operation);
-            }
-            break;
         case CLIENT_ROLE_PART: /* released with its scan */
+        case CLIENT_ROLE_END:
             break;
         }
     }

@@ -47,14 +47,12 @@ struct client_session {
     kv_instant opened;
     uint64_t next_sequence;
     uint64_t floor;
-    uint32_t live; /* entries of ring that are not NULL */
-    bool retired;  /* takes no more operations */
-    bool frozen;   /* an operation was left without a definitive answer: the floor stays (C1) */
-    bool outgrown; /* partitions have been born that do not know it [elastic.md, B8] */
-    bool ending;   /* its END is in flight */
-    kv_group_set used, untold; /* its partitions; those that are yet to get its last floor */
-    struct kv_buffer key;      /* of the read that brings it */
-    uint32_t window;           /* a power of two */
+    uint32_t live;   /* entries of ring that are not NULL */
+    bool retired;    /* takes no more operations */
+    bool frozen;     /* an operation was left without a definitive answer: the floor stays (C1) */
+    bool outgrown;   /* partitions have been born that do not know it [elastic.md, B8] */
+    bool ending;     /* its END is in flight */
+    uint32_t window; /* a power of two */
     struct client_operation **ring;
 };
 TAILQ_HEAD(client_session_list, client_session);

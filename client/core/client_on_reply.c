@@ -294,8 +294,10 @@ static void client_on_verdict(struct client *client, struct client_operation *op
         client_on_late_verdict(client, operation, reply);
         return;
     case CLIENT_ROLE_GIVE_BACK:
-    case CLIENT_ROLE_END:
         break;
+    case CLIENT_ROLE_END:
+        client_release(client, operation);
+        return;
     case CLIENT_ROLE_SCAN: /* is never sent */
         KV_UNREACHABLE();
     }

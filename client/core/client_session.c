@@ -8,8 +8,6 @@
  *    late duplicate could meet (C1).
  * 3. What waits behind the locks of others holds the floor for as long as they like. When the window is full behind it, the
  *    session is left to it, and all others go on in a new one.
- *    Its partitions have not seen its last floor, and would keep a window of records for it. Under
- *    overload that happens every second, so each gets an ordered read with that floor.
  * 4. A session whose last operation is gone is ended at the oracle, as far as that is heard. Sessions
  *    are bounded by the operations that keep them alive. */
 #include "client/core/client_internal.h"
@@ -44,7 +42,6 @@ void client_session_free(struct client *client, struct client_session *session)
     if (client->session == session) {
         client->session = NULL;
     }
-    kv_buffer_close(&session->key);
     kv_free(session->ring);
     kv_free(session);
 }
@@ -63,48 +60,17 @@ static void client_give_id(const struct client *client, struct client_session *s
     KV_ASSERT(*client_place(session, operation->id.sequence) == NULL);
     *client_place(session, operation->id.sequence) = operation;
     session->live++;
-    if (!kv_group_set_has(operation->destinations, KV_GROUP_ORACLE)) {
-        session->used.bits |= operation->destinations.bits;
-    }
 }
 
-/* An ordered attempt of client->command. */
-static void client_encode_for(struct client *client, struct client_operation *operation,
-                              kv_group_id group)
-{
-    wire_command_encode(client->command, &operation->command);
-    operation->op = client->command->op;
-    operation->mode = WIRE_REQUEST_ORDERED;
-    client_route_alone(operation, group);
-}
-
+/* An ordered attempt of an operation without keys, to the oracle. */
 static void client_encode_bare(struct client *client, struct client_operation *operation,
                                enum wire_op op)
 {
     wire_command_begin(client->command, op);
-    client_encode_for(client, operation, KV_GROUP_ORACLE);
-}
-
-/* The read needs a key that the user may read, and that is unlikely to exist. */
-static void client_plan_telling(struct client *client, struct client_session *session,
-                                const struct client_operation *example)
-{
-    const struct wire_command *command = client_decode(client, kv_buffer_slice(&example->command));
-    if (wire_op_is_on_keys(command->op) && command->key_count > 0) {
-        kv_buffer_append(&session->key, command->keys[0].data, command->keys[0].size);
-        kv_buffer_append(&session->key, "\xff",
-                         command->keys[0].size < client->limits.key_bytes_max);
-        session->untold = session->used;
-    }
-}
-
-static void client_encode_telling(struct client *client, struct client_operation *operation,
-                                  struct client_session *session)
-{
-    wire_command_begin(client->command, WIRE_OP_GET);
-    client->command->keys[client->command->key_count++] = kv_buffer_slice(&session->key);
-    client->command->no_wait = true;
-    client_encode_for(client, operation, kv_group_set_take(&session->untold));
+    wire_command_encode(client->command, &operation->command);
+    operation->op = op;
+    operation->mode = WIRE_REQUEST_ORDERED;
+    client_route_alone(operation, KV_GROUP_ORACLE);
 }
 
 static void client_ensure_opening(struct client *client)
@@ -119,8 +85,7 @@ static void client_ensure_opening(struct client *client)
     client_launch(client, operation);
 }
 
-/* Tell the next partition the floor, or else the oracle that a session is over, when all its
- * operations are gone. */
+/* Tell the oracle that a session is over, when all its operations are gone. */
 static void client_session_end(struct client *client, struct client_session *session)
 {
     KV_ASSERT(session->retired && session->live == 0 && !session->ending);
@@ -129,17 +94,12 @@ static void client_session_end(struct client *client, struct client_session *ses
         return;
     }
     client->ending++;
+    CLIENT_TRACE(client, TRACE_DECISION, "session %llu has no operations left -> end it",
+                 (unsigned long long)session->id.registered.clock.value);
     struct client_operation *operation = client_acquire(client, CLIENT_ROLE_END);
-    session->ending = session->untold.bits == 0 || session->frozen || client->closed;
-    if (session->ending) {
-        CLIENT_TRACE(client, TRACE_DECISION, "session %llu has no operations left -> end it",
-                     (unsigned long long)session->id.registered.clock.value);
-        client_encode_bare(client, operation, WIRE_OP_SESSION_CLOSE);
-    } else {
-        client_encode_telling(client, operation, session);
-    }
-    operation->deadline =
-        kv_instant_add(client->now, session->ending ? CLIENT_CLOSE_US : CLIENT_ABANDONED_US);
+    client_encode_bare(client, operation, WIRE_OP_SESSION_CLOSE);
+    operation->deadline = kv_instant_add(client->now, CLIENT_CLOSE_US);
+    session->ending = true;
     client_give_id(client, session, operation);
     client_wake_at(client, operation->deadline);
     client_launch(client, operation);
@@ -169,8 +129,8 @@ static void client_detach(struct client *client, struct client_operation *operat
            *client_place(session, session->floor + 1) == NULL) {
         session->floor++;
     }
-    client->ending -= operation->role == CLIENT_ROLE_END;
     if (session->ending) {
+        client->ending--;
         client_session_free(client, session);
     } else if (session->retired && session->live == 0) {
         client_session_end(client, session);
@@ -241,7 +201,6 @@ static struct client_session *client_session_with_room(struct client *client)
         CLIENT_TRACE(client, TRACE_DECISION, "the window is full behind a %s -> another session",
                      wire_op_name(oldest->op));
         client->counters.sessions_left++;
-        client_plan_telling(client, session, oldest);
         client_retire(client, session);
         session = NULL;
     }

@@ -12,6 +12,8 @@
 #define KEPT_BYTES (KV_GROUP_RECORD_BYTES_MAX / 2)
 _Static_assert(KEPT_BYTES >= KV_SESSION_RECORD_BYTES_MAX, "the last session keeps its answers");
 
+#define RECORDS_LEFT_MAX 16
+
 enum release_kind {
     RELEASE_CLOSE = 1,   /* the session that the timestamp names has ended */
     RELEASE_TRIM = 2,    /* messages up to the timestamp lose their large answers */
@@ -116,9 +118,13 @@ static bool is_withdrawal(kv_slice body)
     return body.size > 0 && body.data[0] == RELEASE_WITHDRAW;
 }
 
-/* A client that only wrote is not worth an entry in the log. */
-static bool has_values(struct engine *engine, const struct engine_session *session)
+/* A client that only wrote is not worth an entry in the log, unless it has left many records: an
+ * overloaded one leaves a session with a whole window of them every second. */
+static bool is_worth_closing(struct engine *engine, const struct engine_session *session)
 {
+    if (session->records.count > RECORDS_LEFT_MAX) {
+        return true;
+    }
     for (uint32_t i = 0; i < session->records.capacity; i++) {
         const struct engine_record *record = &session->records.slots[i];
         if (record->sequence != 0 &&
@@ -139,7 +145,7 @@ static bool would_free(struct engine *engine, kv_slice body)
         return engine_lock_has_waiters(engine);
     }
     const struct engine_session *session = engine_session_find(&engine->sessions, id);
-    return kind == RELEASE_CLOSE && session != NULL && has_values(engine, session);
+    return kind == RELEASE_CLOSE && session != NULL && is_worth_closing(engine, session);
 }
 
 void engine_release_hear(struct engine *engine, kv_slice body)

@@ -78,13 +78,10 @@ static void locks_are_renewed_while_it_waits_for_another_one(void **state)
 
     grant(bench, &lock);
     bench_assert_completed(bench, 1, CLIENT_ANSWERED);
-    const struct bench_send last_floor = bench_expect_send(bench);
-    assert_int_equal(last_floor.floor, CLIENT_OUTSTANDING_MAX + 1);
-    bench_answer(bench, &last_floor, WIRE_VERDICT_NOT_FOUND);
     const struct bench_send end = bench_expect_send(bench);
     assert_int_equal(end.op, WIRE_OP_SESSION_CLOSE);
     assert_int_equal(kv_session_compare(end.id.session, lock.id.session), 0);
-    assert_int_equal(end.floor, CLIENT_OUTSTANDING_MAX + 2);
+    assert_int_equal(end.floor, CLIENT_OUTSTANDING_MAX + 1);
 }
 
 static void a_write_that_waits_for_long_does_not_stop_others(void **state)

@@ -91,34 +91,11 @@ static void a_read_is_not_sent_again_to_a_node_that_answers_slowly(void **state)
     assert_int_equal(resent, 0);
 }
 
-static void partitions_get_the_last_floor_of_a_session_that_was_left(void **state)
-{
-    struct bench *bench = *state;
-    assert_int_equal(bench_submit(bench, 1, WIRE_OP_PUT, bench_key_on(1, 2, 0), 9 * SECOND),
-                     STATUS_OK);
-    const struct bench_send oldest = bench_expect_send(bench);
-    while (offer(bench, 1, 1) == 1) {
-        const struct bench_send send = bench_expect_send(bench);
-        bench_answer(bench, &send, WIRE_VERDICT_OK);
-    }
-    bench_advance(bench, CLIENT_PINNED_US);
-    bench_skip(bench);
-    bench_answer(bench, &oldest, WIRE_VERDICT_OK);
-    for (uint16_t partition = 1; partition <= 2; partition++) { /* the first write went to 2 */
-        const struct bench_send told = bench_next_request(bench, 0);
-        assert_int_equal(told.group.value, partition);
-        assert_int_equal(told.floor, partition + KV_SESSION_OUTSTANDING_MAX);
-        bench_answer(bench, &told, partition == 1 ? WIRE_VERDICT_NOT_FOUND : WIRE_VERDICT_STALE);
-    }
-    assert_int_equal(bench_next_request(bench, 0).op, WIRE_OP_SESSION_CLOSE);
-}
-
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, open_bench, close_bench)
     const struct CMUnitTest tests[] = {
         TEST(an_overloaded_group_gets_little_more_than_it_answers),
-        TEST(partitions_get_the_last_floor_of_a_session_that_was_left),
         TEST(a_prompt_refusal_slows_only_its_own_operation),
         TEST(a_read_is_not_sent_again_to_a_node_that_answers_slowly),
     };
