@@ -26,10 +26,11 @@ podAnnotations: {}
 options: [] # further options of kvd, such as [--log-format, json]
 levelMax: "" # holds the feature level during an upgrade
 procedures: {} # a volume with procedure files, such as {configMap: {name: procedures}}
-podMonitor: false # a PodMonitor for the Prometheus operator
+podMonitor: false # PodMonitors for the Prometheus operator, of the nodes and the gateways
 
-# The pause between two pods of an update. Keep it above the time for which DNS caches an address,
-# so that clients find one pod again before the next one stops.
+# How long a new pod stays unready, which is the pause between two pods of an update or a drain. Keep
+# it above the time for which DNS caches an address, so that clients find one pod again before the
+# next one stops.
 minReadySeconds: 35
 stopWaitSeconds: 600 # the longest that a node delays its stop while a majority needs it
 

@@ -22,12 +22,15 @@ mount --bind nsswitch.conf /etc/nsswitch.conf
 token="$(openssl rand -hex 16)"
 echo "$token,admin,1,system:masters" >tokens
 openssl genrsa -out accounts.key 2048
+# Older versions do not give a pod the zone of its host.
+gates="$(kube-apiserver --help | grep -o -m 1 PodTopologyLabelsAdmission || true)"
+export PODS_HAVE_ZONES="$gates"
 etcd --data-dir /run/etcd >etcd.log 2>&1 &
 kube-apiserver --etcd-servers http://127.0.0.1:2379 --cert-dir certificates --token-auth-file tokens \
     --bind-address 10.88.0.1 --advertise-address 10.88.0.1 --service-cluster-ip-range 10.89.0.0/24 \
     --service-account-issuer test --service-account-{,signing-}key-file=accounts.key \
     --disable-admission-plugins TaintNodesByCondition,ServiceAccount \
-    --feature-gates PodTopologyLabelsAdmission=true >apiserver.log 2>&1 &
+    ${gates:+--feature-gates "$gates=true"} >apiserver.log 2>&1 &
 {
     kubectl config set-cluster test --server https://10.88.0.1:6443 --certificate-authority certificates/apiserver.crt
     kubectl config set-credentials test --token "$token"

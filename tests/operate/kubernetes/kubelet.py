@@ -102,7 +102,8 @@ class Probe:
     def __init__(self, spec, address, at_first):
         self.spec, self.address = spec, address
         self.passing = at_first or not spec
-        self.failures = self.due = 0
+        self.failures = 0
+        self.due = time.monotonic() + (spec or {}).get("initialDelaySeconds", 0)
 
     def answers(self):
         get = self.spec["httpGet"]

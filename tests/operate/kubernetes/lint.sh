@@ -1,26 +1,31 @@
 #!/usr/bin/env bash
-# The chart passes `helm lint --strict` with each of its features, and refuses values that cannot work.
+# The chart passes `helm lint --strict` with each of its features, and refuses values that cannot
+# work. Any other value has its effect, or a warning.
 set -euo pipefail
 cd "$(dirname "$0")/../../.."
 . tests/operate/kubernetes/tools.sh
-use_tools helm kubernetes-helm=4
+use_tools "helm${HELM:+-$HELM}" "kubernetes-helm=${HELM:-4}"
 export KUBECONFIG=/dev/null
-chart=(cmake/packaging/helm --kube-version 1.31.0)
+chart=(cmake/packaging/helm --kube-version "$(oldest_kubernetes).0")
+fail() { echo "$*" >&2; exit 1; }
+render() { helm template kv "${chart[@]}" "$@"; }
 
 for values in replicas=3 replicas=1,security=none,onePerHost=false image=kv:0.4.0,levelMax=15 \
     replicas=12,certManagerIssuer.name=ca,podMonitor=true,procedures.configMap.name=p \
-    gateway.replicas=2 gateway.replicas=1,gateway.plaintext=true \
-    backup.schedule=@daily,backup.keySecret=key,restore=old/a.kvb \
+    gateway.replicas=2,podMonitor=true gateway.replicas=1,gateway.plaintext=true \
+    backup.schedule=@daily,backup.keySecret=key,restore=old/a.kvb 'options={--log-format,json}' \
     backup.schedule=@daily,backup.uploader.image=up,backup.downloader.image=down; do
     helm lint --strict --quiet "${chart[@]}" --set "$values"
-    helm template kv "${chart[@]}" --set "$values" >/dev/null # lint ignores `fail`
+    manifest="$(render --set "$values")" # lint ignores `fail`
+    [[ "$manifest" != *WARNING* ]] || fail "$values gets a warning"
+    [ "$(grep -c '^kind:' <<<"$manifest")" = "$(grep -c '^    app.kubernetes.io/managed-by:' <<<"$manifest")" ] ||
+        fail "with $values, an object lacks the standard labels"
 done
 
 refused() {
     local said
     if said="$(helm template "$1" "${chart[@]}" --set "$2" 2>&1)" || [[ "$said" != *"$3"* ]]; then
-        echo "release $1 with $2 was not refused with '$3'" >&2
-        exit 1
+        fail "release $1 with $2 was not refused with '$3'"
     fi
 }
 refused kv replicas=2 "at least 3"
@@ -30,6 +35,52 @@ refused kv restore=a.kvb "volume claim"
 refused kv image=kv:0.4.0,replicas=5 "newer image"
 refused my.kv replicas=3 "host names"
 
+# read_as SLOPPY EXACT: both give the same objects, and the first gets a warning that names its last value.
+read_as() {
+    local manifest name="${1##*,}"
+    manifest="$(render --set-string "$1")"
+    [[ "$manifest" == *"# WARNING: ${name%%[[=.]*}"* ]] || fail "$1 gets no warning"
+    diff -B <(grep -v '^# WARNING' <<<"$manifest") <(render --set "$2") || fail "$1 is not read as $2"
+}
+read_as stopWaitSeconds=5m stopWaitSeconds=300
+read_as stopWaitSeconds=1h30m stopWaitSeconds=5400
+read_as stopWaitSeconds=7d stopWaitSeconds=86400
+read_as stopWaitSeconds=-1 stopWaitSeconds=0
+read_as stopWaitSeconds=long stopWaitSeconds=600
+read_as minReadySeconds=0.5m minReadySeconds=30
+read_as podMonitor=false podMonitor=false
+read_as podMonitor.enabled=false podMonitor=false
+read_as podMonitor=yes podMonitor=true
+read_as onePerHost=False onePerHost=false
+read_as gateway.replicas=1,gateway.plaintext=false gateway.replicas=1
+read_as gateway.replicas=two gateway.replicas=0
+read_as partitions=64 partitions=3
+read_as levelMax=latest levelMax=
+read_as backup.schedule=@daily,backup.keep=all backup.schedule=@daily
+read_as 'options=--log-format json' 'options={--log-format,json}'
+read_as 'options[0]=--log-format json' 'options={--log-format,json}'
+read_as certManagerIssuer=ca certManagerIssuer.name=ca
+read_as replicaCount=5 replicas=3
+read_as gateway.enabled=true replicas=3
+read_as backup.uploader.image=up replicas=3
+read_as security=none,keysSecret=mine security=none
+[[ "$(render --set memory=512m)" == *"# WARNING: memory"* ]] || fail "512m of memory gets no warning"
+[[ "$(render --set minReadySeconds=40)" == *"initialDelaySeconds: 40"* ]] || fail "an update does not pause"
+[ "$(render --set gateway.replicas=2,podMonitor=true | grep -cE '^kind: Pod(Monitor|DisruptionBudget)')" = 4 ] ||
+    fail "the gateways lack a PodMonitor or a disruption budget"
+
+# Every address fits, and one that fitted before is unchanged, because the cluster file cannot change.
+release="$(printf 'r%.0s' {1..32})"
+for length in 30 31 48 63; do
+    namespace="$(printf "n%.0s" $(seq $length))"
+    manifest="$(helm template "$release" "${chart[@]}" --namespace "$namespace" --set replicas=12)"
+    while read -r address; do
+        [ "${#address}" -le 121 ] || fail "$address is too long for kvd"
+    done < <(grep -oE "$release-(1|%d)\.[^\",]*:7400" <<<"$manifest")
+    [[ "$length" != 30 || "$manifest" == *"tcp://$release-1.$release.$namespace.svc.cluster.local:7400"* ]] ||
+        fail "an address that fits was shortened"
+done
+
 grep -qxF "appVersion: \"$("$KV_BIN/kvd" --version | cut -d ' ' -f 2)\"" cmake/packaging/helm/Chart.yaml ||
-    { echo "appVersion in Chart.yaml is not the version of kvd" >&2; exit 1; }
+    fail "appVersion in Chart.yaml is not the version of kvd"
 echo "chart: ok"

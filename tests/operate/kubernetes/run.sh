@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # run.sh BUILD [SCENARIO...]: builds the image, and tests the chart against a real control plane.
+# That is the oldest Kubernetes that the chart accepts, or the version in KUBERNETES.
 # Logs stay in BUILD/kubernetes/run. Exit status 77 without root or micromamba.
 set -euo pipefail
 cd "$(dirname "$0")/../../.."
@@ -9,9 +10,13 @@ mkdir -p "$1/kubernetes"
 build="$(realpath "$1")"
 work="$build/kubernetes"
 use_tools helm kubernetes-helm=4
-use_tools kubernetes kubernetes-server=1.34 kubernetes-client=1.34 etcd
+version="${KUBERNETES:-$(oldest_kubernetes)}"
+use_tools "kubernetes-$version" "kubernetes-server=$version" "kubernetes-client=$version" etcd
+use_tools compose docker-compose
 cmake/install-dependencies.sh --kubernetes
-bash tests/compat/build_released.sh 0.4 "$work/0.4"
+for release in 0.4 0.5; do
+    bash tests/compat/build_released.sh $release "$work/$release"
+done
 
 # The images are kept apart from the machine's own, and need no registry.
 export CONTAINERS_STORAGE_CONF="$work/storage.conf"
@@ -27,9 +32,11 @@ buildah commit -q --rm "$base" localhost/base >/dev/null
 make --no-print-directory image BUILDER=buildah BASE=localhost/base BUILDER_OPTIONS="-q --isolation chroot --pull-never"
 
 mkdir "$work/roots" "$work/run"
-for image in kv kv:0.4.0; do
+for image in kv kv:0.4.0 kv:0.5.0; do
     ln -s "$(buildah mount "$(buildah from --pull-never kv)")" "$work/roots/$image"
 done
-cp "$work"/0.4/bin/{kvd,kvctl,kvgate} "$work/roots/kv:0.4.0/usr/bin/" # that version had no image
+for release in 0.4 0.5; do
+    cp "$work/$release"/bin/{kvd,kvctl,kvgate} "$work/roots/kv:$release.0/usr/bin/"
+done
 
 PATH="$build/bin:$PATH" exec tests/operate/kubernetes/control_plane.sh "$work/run" "${@:2}"

@@ -5,6 +5,7 @@ A selection must begin with a scenario that installs.
 """
 import concurrent.futures
 import contextlib
+import datetime
 import itertools
 import json
 import os
@@ -20,6 +21,7 @@ CHART = Path(__file__).resolve().parents[3] / "cmake/packaging/helm"
 DOMAIN = "default.svc.cluster.local"
 NODES = "-l app.kubernetes.io/name=kvd"
 NEW_KEY = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
+PODS_HAVE_ZONES = bool(os.environ["PODS_HAVE_ZONES"])
 SCENARIOS = {}
 
 
@@ -51,8 +53,8 @@ def healthy():
     eventually(f"kubectl wait pod {NODES} --for condition=Ready --timeout 5s; kvctl status")
 
 
-def deploy(**values):
-    sh(f"helm upgrade --install $RELEASE {CHART} --reset-then-reuse-values -f - --wait --wait-for-jobs --timeout 4m", json.dumps(values))
+def deploy(chart=CHART, **values):
+    sh(f"helm upgrade --install $RELEASE {chart} --reset-then-reuse-values -f - --wait --wait-for-jobs --timeout 4m", json.dumps(values))
     healthy()
 
 
@@ -132,7 +134,8 @@ def first_start():
     keygen()
     install(memory="512Mi", partitions=6)
     sh("kvctl put first 1")
-    eventually("kvctl node list -o json | jq -e '[.nodes[].zone] | sort == [\"a\", \"b\", \"c\"]'")
+    if PODS_HAVE_ZONES:
+        eventually("kvctl node list -o json | jq -e '[.nodes[].zone] | sort == [\"a\", \"b\", \"c\"]'")
     sh("grep 'cores.*512 MiB' kv-1.log")
     assert "cannot change" in sh(f"helm upgrade kv {CHART} --reuse-values --set replicas=1", status=1)
 
@@ -198,7 +201,9 @@ def certify_gateway():
 @scenario
 def gateway():
     certify_gateway()
-    deploy(gateway={"replicas": 1})
+    deploy(gateway={"replicas": 2})
+    same(sh("kubectl get pods -l app.kubernetes.io/name=kvgate -o json | jq '[.items[].spec.nodeName] | unique | length'"), "2")
+    eventually("kubectl get pdb kv-gateway -o json | jq -e '.status | .expectedPods == 2 and .disruptionsAllowed == 1'")
     sh("kvctl user add app --role writer --password", "secret-word\n")
     same(eventually(f"curl -fsS --cacert tls.crt -u app:secret-word https://kv-gateway.{DOMAIN}:7380/v1/keys/first"), "1")
     redis = f"REDISCLI_AUTH=secret-word redis-cli --tls --cacert tls.crt -h kv-gateway.{DOMAIN} --user app"
@@ -231,7 +236,7 @@ def grow():
     with no_failed_write():
         deploy(replicas=5)
     same(nodes("state"), ["in"] * 5)
-    assert all(nodes("members")) and all(nodes("zone"))
+    assert all(nodes("members")) and all(nodes("zone")) == PODS_HAVE_ZONES
 
 
 @scenario
@@ -286,6 +291,24 @@ def upgrade_from_0_4():
         same(eventually(level), "15")
         sh("kvctl upgrade --timeout 1m")
     assert int(eventually(level)) > 15
+
+
+@scenario
+def upgrade_from_0_5():
+    """The chart of that version is upgraded in place, and that update already pauses between two pods."""
+    pause = 20
+    begin("last")
+    keygen()
+    install(chart="../0.5/released/cmake/packaging/helm", image="kv:0.5.0",
+            gateway={"replicas": 1, "plaintext": True}, backup={"schedule": "@daily"})
+    sh("kvctl put first 1")
+    with no_failed_write():
+        deploy(image="kv", minReadySeconds=pause, stopWaitSeconds="10m", podMonitor="false")
+    created = sh(f"kubectl get pods {NODES} -o json | jq -r '.items[].metadata.creationTimestamp'").split()
+    times = sorted(datetime.datetime.fromisoformat(text).timestamp() for text in created)
+    pauses = [later - earlier for earlier, later in itertools.pairwise(times)]
+    print("  seconds between two pods:", pauses)
+    assert len(pauses) == 2 and min(pauses) >= pause
 
 
 def define(group, kind):

@@ -15,3 +15,5 @@ use_tools() {
     fi
     PATH="$prefix/bin:$PATH"
 }
+
+oldest_kubernetes() { sed -n 's/^kubeVersion: ">=\([0-9]*\.[0-9]*\).*/\1/p' cmake/packaging/helm/Chart.yaml; }

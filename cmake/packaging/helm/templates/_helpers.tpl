@@ -1,27 +1,53 @@
+{{/*
+What follows a pod's name in its host name. Takes (list $ HIGHEST_ID). HOST:PORT has at most 121
+bytes, so a longer name leaves its end to the DNS search path.
+*/}}
 {{- define "kv.domain" -}}
-{{ .Release.Name }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- $release := (first .).Release }}
+{{- $room := sub 121 (len (printf "%s-%d.:7400" $release.Name (last .))) }}
+{{- $domain := $release.Name }}
+{{- range list $release.Namespace (print $release.Namespace ".svc." (first .).Values.clusterDomain) }}
+{{- if le (len (print $release.Name "." .)) $room }}
+{{- $domain = print $release.Name "." . }}
+{{- end }}
+{{- end }}
+{{- $domain }}
 {{- end }}
 
-{{/* A node's address, with %d for its id. Pod N is node N. */}}
+{{/* A node's address, with %d for its id. Takes (list $ HIGHEST_ID). Pod N is node N. */}}
 {{- define "kv.address" -}}
-{{ .Release.Name }}-%d.{{ include "kv.domain" . }}:7400
+{{ (first .).Release.Name }}-%d.{{ include "kv.domain" . }}:7400
 {{- end }}
 
 {{/* The addresses of the nodes that bootstrap the cluster. The others join through them. */}}
 {{- define "kv.founders" -}}
 {{- range $i := until (int (min 3 .Values.replicas)) }}
-{{- if $i }},{{ end }}{{ printf (include "kv.address" $) (add1 $i) }}
+{{- if $i }},{{ end }}{{ printf (include "kv.address" (list $ 3)) (add1 $i) }}
 {{- end }}
 {{- end }}
 
 {{/* Not empty if the image's tag says 0.4. That version cannot resize, restore or delay a stop. */}}
 {{- define "kv.old" -}}
-{{ regexFind ":0\\.4(\\.[0-9]+)?$" .Values.image }}
+{{ regexFind ":0\\.4(\\.[0-9]+)?$" (toString .Values.image) }}
 {{- end }}
 
-{{/* Takes (list $ PROGRAM). */}}
+{{/* The labels of pods. Takes (list $ PROGRAM). They are also the selectors, which cannot change. */}}
 {{- define "kv.labels" -}}
 {app.kubernetes.io/name: {{ last . }}, app.kubernetes.io/instance: {{ (first .).Release.Name | quote }}}
+{{- end }}
+
+{{/* The name and labels of any other object. Takes (list $ NAME PROGRAM COMPONENT). */}}
+{{- define "kv.metadata" -}}
+{{- $top := first . -}}
+name: {{ index . 1 | quote }}
+labels:
+  app.kubernetes.io/name: {{ index . 2 }}
+  app.kubernetes.io/instance: {{ quote $top.Release.Name }}
+  app.kubernetes.io/component: {{ last . }}
+  app.kubernetes.io/part-of: {{ $top.Chart.Name }}
+  app.kubernetes.io/version: {{ quote $top.Chart.AppVersion }}
+  app.kubernetes.io/managed-by: {{ $top.Release.Service }}
+  helm.sh/chart: {{ printf "%s-%s" $top.Chart.Name $top.Chart.Version | replace "+" "_" | quote }}
 {{- end }}
 
 {{- define "kv.pod" -}}

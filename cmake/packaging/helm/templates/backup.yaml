@@ -1,16 +1,19 @@
+{{- include "kv.readValues" . }}
 {{- $backup := .Values.backup }}
 {{- $claim := ternary (print .Release.Name "-backups") "" (empty $backup.uploader) }}
 {{- if $backup.schedule }}
 apiVersion: batch/v1
 kind: CronJob
-metadata: {name: {{ .Release.Name }}-backup}
+metadata: {{- include "kv.metadata" (list . (print .Release.Name "-backup") "kvctl" "backup") | nindent 2 }}
 spec:
   schedule: {{ quote $backup.schedule }}
   concurrencyPolicy: Forbid
   jobTemplate:
+    metadata: {labels: {{ include "kv.labels" (list . "kvctl") }}}
     spec:
       backoffLimit: 3
       template:
+        metadata: {labels: {{ include "kv.labels" (list . "kvctl") }}}
         spec:
           {{- include "kv.pod" . | nindent 10 }}
           restartPolicy: Never
@@ -42,8 +45,7 @@ spec:
 ---
 apiVersion: v1
 kind: PersistentVolumeClaim
-metadata:
-  name: {{ $claim }}
+metadata: {{- include "kv.metadata" (list . $claim "kvctl" "backup") | nindent 2 }}
   annotations: {helm.sh/resource-policy: keep}
 spec:
   accessModes: [{{ $backup.accessMode }}]

@@ -1,3 +1,4 @@
+{{- include "kv.readValues" . }}
 {{- if and .Values.certManagerIssuer (eq .Values.security "keys") }}
 {{- range $id := until (int (add1 .Values.replicas)) }}
 {{- $kind := ternary "user" "node" (eq $id 0) }}
@@ -5,7 +6,7 @@
 ---
 apiVersion: cert-manager.io/v1
 kind: Certificate
-metadata: {name: {{ $.Release.Name }}-{{ $kind }}-{{ $name }}}
+metadata: {{- include "kv.metadata" (list $ (printf "%s-%s-%s" $.Release.Name $kind $name) "kvd" "certificate") | nindent 2 }}
 spec:
   secretName: {{ $.Release.Name }}-{{ $kind }}-{{ $name }}
   issuerRef: {{ toJson $.Values.certManagerIssuer }}

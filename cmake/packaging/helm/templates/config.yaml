@@ -1,3 +1,4 @@
+{{- include "kv.readValues" . }}
 {{- $replicas := int .Values.replicas }}
 {{- if or (lt $replicas 1) (eq $replicas 2) }}
 {{- fail "replicas must be at least 3, or 1 for a trial: two nodes survive no failure" }}
@@ -30,9 +31,12 @@ nodes:
 {{- if not (deepEqual (fromYaml $installed) (fromYaml $file)) }}
 {{- fail "partitions, security and clusterDomain cannot change, nor can replicas to or from 1; restore a backup into a new release instead" }}
 {{- end }}
+{{- range .Values._warnings }}
+# WARNING: {{ . }}
+{{- end }}
 apiVersion: v1
 kind: ConfigMap
-metadata: {name: {{ quote .Release.Name }}}
+metadata: {{- include "kv.metadata" (list . .Release.Name "kvd" "node") | nindent 2 }}
 immutable: true
 data:
   cluster.yaml: | {{- nindent 4 $file }}

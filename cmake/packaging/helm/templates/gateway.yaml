@@ -1,17 +1,26 @@
+{{- include "kv.readValues" . }}
 {{- $gateway := .Values.gateway }}
 {{- $labels := include "kv.labels" (list . "kvgate") }}
 {{- $name := print .Release.Name "-gateway" }}
 {{- if int $gateway.replicas }}
 apiVersion: v1
 kind: Service
-metadata: {name: {{ $name }}}
+metadata: {{- include "kv.metadata" (list . $name "kvgate" "gateway") | nindent 2 }}
 spec:
   selector: {{ $labels }}
   ports: [{name: redis, port: 6379}, {name: http, port: 7380}]
 ---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {{- include "kv.metadata" (list . $name "kvgate" "gateway") | nindent 2 }}
+spec:
+  maxUnavailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow # no gateway is ready while the cluster is down
+  selector: {matchLabels: {{ $labels }}}
+---
 apiVersion: apps/v1
 kind: Deployment
-metadata: {name: {{ $name }}}
+metadata: {{- include "kv.metadata" (list . $name "kvgate" "gateway") | nindent 2 }}
 spec:
   replicas: {{ int $gateway.replicas }}
   selector: {matchLabels: {{ $labels }}}
@@ -21,6 +30,14 @@ spec:
       annotations: {{ toJson .Values.podAnnotations }}
     spec:
       {{- include "kv.pod" . | nindent 6 }}
+      topologySpreadConstraints:
+        {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
+        - topologyKey: {{ . }}
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector: {matchLabels: {{ $labels }}}
+          matchLabelKeys: [pod-template-hash] # pods that an update is about to delete do not count
+        {{- end }}
       containers:
         - name: kvgate
           {{- include "kv.client" . | nindent 10 }}
@@ -53,4 +70,19 @@ spec:
         {{- if not $gateway.plaintext }}
         - {name: tls, secret: {secretName: {{ $gateway.tlsSecret | default $name | quote }}, defaultMode: 0440}}
         {{- end }}
+{{- if .Values.podMonitor }}
+---
+# The gateways are a job of their own, because the alert rules take each target of the nodes' job for a node.
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata: {{- include "kv.metadata" (list . $name "kvgate" "gateway") | nindent 2 }}
+spec:
+  selector: {matchLabels: {{ $labels }}}
+  podMetricsEndpoints:
+    - port: http
+      {{- if not $gateway.plaintext }}
+      scheme: https
+      tlsConfig: {insecureSkipVerify: true} # the certificate does not name a pod; no secret is sent
+      {{- end }}
+{{- end }}
 {{- end }}

@@ -1,9 +1,10 @@
+{{- include "kv.readValues" . }}
 {{- $labels := include "kv.labels" (list . "kvd") }}
 {{- $restores := or .Values.restore .Values.backup.downloader }}
 {{- $backup := splitn "/" 2 (.Values.restore | default "/backup.kvb") }}
 apiVersion: v1
 kind: Service
-metadata: {name: {{ quote .Release.Name }}}
+metadata: {{- include "kv.metadata" (list . .Release.Name "kvd" "node") | nindent 2 }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true # a node becomes ready only after its peers have reached it
@@ -12,20 +13,19 @@ spec:
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
-metadata: {name: {{ quote .Release.Name }}}
+metadata: {{- include "kv.metadata" (list . .Release.Name "kvd" "node") | nindent 2 }}
 spec:
   maxUnavailable: 1
   selector: {matchLabels: {{ $labels }}}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {name: {{ quote .Release.Name }}}
+metadata: {{- include "kv.metadata" (list . .Release.Name "kvd" "node") | nindent 2 }}
 spec:
   serviceName: {{ quote .Release.Name }}
   replicas: {{ int .Values.replicas }}
   ordinals: {start: 1}
   podManagementPolicy: Parallel # no node becomes ready alone
-  minReadySeconds: {{ int .Values.minReadySeconds }}
   selector: {matchLabels: {{ $labels }}}
   template:
     metadata:
@@ -89,7 +89,13 @@ spec:
             {{- end }}
           ports: [{name: kv, containerPort: 7400}, {name: monitor, containerPort: 7480}]
           readinessProbe:
-            {httpGet: {path: /readyz, port: 7480}, periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 2}
+            httpGet: {path: /readyz, port: 7480}
+            # This is the pause between two pods of an update. With the policy Parallel, Kubernetes
+            # 1.31 does not wait for the StatefulSet's own minReadySeconds.
+            initialDelaySeconds: {{ ternary .Values.minReadySeconds 0 (gt .Values.replicas 1) }}
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 2
           livenessProbe:
             {httpGet: {path: /livez, port: 7480}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
           resources:
@@ -129,7 +135,7 @@ spec:
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
-metadata: {name: {{ quote .Release.Name }}}
+metadata: {{- include "kv.metadata" (list . .Release.Name "kvd" "node") | nindent 2 }}
 spec:
   selector: {matchLabels: {{ $labels }}}
   jobLabel: app.kubernetes.io/instance

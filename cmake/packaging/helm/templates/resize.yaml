@@ -1,6 +1,7 @@
 {{/* Takes (list $ WORD...), the words after `kvctl node`. */}}
 {{- define "kv.nodeJob" -}}
 template:
+  metadata: {labels: {{ include "kv.labels" (list (first .) "kvctl") }}}
   spec:
     {{- include "kv.pod" (first .) | nindent 4 }}
     restartPolicy: Never
@@ -13,13 +14,13 @@ template:
     volumes: {{- include "kv.keys" (list (first .) "user-admin") | nindent 6 }}
 {{- end }}
 
+{{- include "kv.readValues" . }}
 {{- $replicas := int .Values.replicas }}
 {{- if and (ge $replicas 3) (not (include "kv.old" .)) }}
 # Nodes give up their replicas before their pods are deleted.
 apiVersion: batch/v1
 kind: Job
-metadata:
-  name: {{ .Release.Name }}-shrink
+metadata: {{- include "kv.metadata" (list . (print .Release.Name "-shrink") "kvctl" "resize") | nindent 2 }}
   annotations:
     helm.sh/hook: pre-upgrade,pre-rollback
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
@@ -32,8 +33,8 @@ spec:
 # This cannot be a hook: `helm --wait` runs hooks after the pods are ready, and new pods wait for it.
 apiVersion: batch/v1
 kind: Job
-metadata: {name: {{ .Release.Name }}-resize-{{ .Release.Revision }}}
+metadata: {{- include "kv.metadata" (list . (print .Release.Name "-resize-" .Release.Revision) "kvctl" "resize") | nindent 2 }}
 spec:
   backoffLimit: 20 # it fails until the first three nodes serve
-  {{- include "kv.nodeJob" (list . "resize" $replicas (include "kv.address" .)) | nindent 2 }}
+  {{- include "kv.nodeJob" (list . "resize" $replicas (include "kv.address" (list . $replicas))) | nindent 2 }}
 {{- end }}
