@@ -1,9 +1,11 @@
 """Input is taken as it was meant, or a message names the cause. KV_SEEDS=FIRST:END draws other files."""
+import collections
 import csv
 import gzip
 import io
 import json
 import os
+import pathlib
 import random
 import resource
 import subprocess
@@ -147,6 +149,26 @@ class Inputs(Case):
             ("key,value\na,é", {"a": "Ã©"}, "looks like UTF-8", "--charset=latin1"),
             ('{"key":"a","flags":0,"value":"MQ=="}', {"a": "1"}, "--format json stores them as they are"),
             ('{"key":"a","flags":0,"value":"MQ=="}', {"a": "MQ=="}, "stay in base64", "--format=json"),
+            ('{"db":5,"key":"a","type":"string","value":"1"}', {"a": "1"}, "'db' is ignored, but is 5 on line 1, so the row goes to database 0"),
+            ('{"key":"a","type":"hash","value":{"b":"1"}}', {"a": '{"b":"1"}'}, "not as a collection; to keep it, copy from a running Redis"),
+            ('{"a":{"type":"list","value":[1]}}', {"a": '{"type":"list","value":[1]}'}, "redis://"),
+            ("Database;Key;Value\n0;a;1\n3;b;2", {"a": "1", "b": "2"}, "'Database' is ignored, but is 3 on line 3"),
+            ("key,value,db\na,1,0\ndb,key,value\n2,b,0", {"a": "1", "b": "0"}, "is 2 on line 4"),
+            ("key,field,value\na,b,1", {"a": "1"}, "adds to no collection"),
+            ("key,value,Data Type\na,1,Sorted Set", {"a": "1"}, "not as a collection"),
+            ("key,value,lease\na,1,7587", {"a": "1"}, "does not end with its owner"),
+            ('{"key":"a","flags":0,"value":"MQ==","namespace":"shop"}', {"a": "1"}, "equal keys replace each other", "--format=consul"),
+            ('[{"key":"a","value":"MQ==","base64":true}]', {"a": "MQ=="}, "stored undecoded"),
+            ('{"key":"a","value":"31","encoding":"hex"}', {"a": "31"}, "stored undecoded"),
+            ('{"op":"delete","key":"a","value":""}', {"a": ""}, "not deleted"),
+            ('{"key":"a","value":"1","_deleted":true}', {"a": "1"}, "not deleted"),
+            ('{"key":"a","value":"1","expireTime":5}', {"a": "1"}, "a key expires only by"),
+            ("A=${B}/c", {"A": "${B}/c"}, "refer to a variable"),
+            ('A="x"', {"A": "x"}, "--format properties would read line 1 differently"),
+            ("a.b=C:\\x", {"a.b": "C:x"}, "--format env would read line 1 differently"),
+            (b"a=\xe9", {"a": "é"}, "ISO-8859-1", "--format=properties"),
+            ("A=1,2", {"A=1": "2"}, "--format env", *NUMBERS),
+            ("A=1", {"A": "1"}, "do not apply", *NUMBERS),
         ]:
             with self.subTest(data):
                 self.check(data, ["import", "-", *options], rows, cause)
@@ -157,6 +179,11 @@ class Inputs(Case):
             ('[["a","1"]]', {"a": "1"}, *NUMBERS),
             ("key,value\na,Hanoi", {"a": "Hanoi"}, "--charset=windows-1258"),
             ("key,value\na,表".encode("shift_jis"), {"a": "表"}, "--charset=shift_jis"),
+            ('{"db":0,"key":"a","type":"string","value":"1","deleted":false,"namespace":"default","encoding":"raw"}', {"a": "1"}),
+            ("key,value,type,db\na,1,admin,", {"a": "1"}),
+            ("key,db\na,5", {"a": "5"}, "--value-column=2"),
+            ("# note\nexport A=1,2\nB = two words\n", {"A": "1,2", "B": "two words"}),
+            ("a.b=1\nc.d: 2\ne.f=3", {"a.b": "1", "c.d": "2", "e.f": "3"}),
             ("key,2024\na,1", {"a": "1"}, "--value-column=2024"),
             ('{"\\ufeffkey":"a","value":"1"}', {"a": "1"}),
             ('key,value,ttl_ms,expires_at_ms,lease,kv_escape\n"key","value",,,,', {"key": "value"}),
@@ -169,6 +196,18 @@ class Inputs(Case):
             ("Ключ;value\na;1".encode("cp1251"), 2, "--charset", "--key-column=Ключ"),
             ('{"Ключ":"a","value":1}'.encode("cp1251"), 1, "--charset", "--key-column=Ключ"),
             ('// rows\n{"key":"a","value":"1"}', 2, "JSON below other text"),
+            ("key=value\na=1", 2, "--format env"),
+            ("A=1", 2, "--format env", "--format=csv"),
+            ("top=1\n[server]\nport=80", 2, "INI or TOML"),
+            ("[server]\nport=80", 2, "INI or TOML", "--format=properties"),
+            ("# note\nserver:\n  port: 80", 2, "YAML"),
+            ('<?xml version="1.0"?>\n<a/>', 2, "XML"),
+            ('A="x\nB=1', 2, "quote is not closed"),
+            ("A='x'y", 1, "text follows a closing quote"),
+            ("A", 1, "not NAME=VALUE", "--format=env"),
+            (b"A=\xe9", 1, "--charset"),
+            ("a=C:\\users", 1, "four hex digits", "--format=properties"),
+            ("a=\\ud83d", 1, "other half", "--format=properties"),
             ("key:value\na:1", 2, "separator ':'"),
             ("key;value\na;1", 2, "separator ';'", "--format=comma"),
             ("key,value\nkey;value\na;1", 1, "the separator changes"),
@@ -180,6 +219,27 @@ class Inputs(Case):
         ]:
             with self.subTest(data[:40]):
                 self.check(data, ["import", "-", *options], {}, cause, code)
+
+    def test_a_file_of_settings_is_read_by_the_rules_of_its_name(self):
+        env = ('# note\n\nexport A=1\n  B = two words  # note\nC=a#b=c\nD=\nE=\'$x \\n "\'\nF="\\"\\n\\$x\\d" # note\n'
+               'G="one\nH=two"\nCOLUMNS=id,key,value\nkey=value\nI=é',
+               {"A": "1", "B": "two words", "C": "a#b=c", "D": "", "E": '$x \\n "', "F": '"\n$x\\d', "G": "one\nH=two",
+                "COLUMNS": "id,key,value", "key": "value", "I": "é"})
+        properties = ('! note \\\na:1\nb two words \nc = "x" # y\nd\ne\\ f\\=\\:=\\t\\\\\ng=one, \\\n   #two\nh=\\u00e9\\ud83d\\ude00é\ni==\\',
+                      {"a": "1", "b": "two words ", "c": '"x" # y', "d": "", "e f=:": "\t\\", "g": "one, #two", "h": "é😀é", "i": "="})
+        table = ("key,value\na,b=1", {"a": "b=1"})
+        for name, (text, rows) in ((".env", env), (".env.local", env), ("prod.env.gz", env), ("app.properties", properties), ("t.env", table)):
+            for data in (text.encode(), (text + "\n").replace("\n", "\r\n").encode("utf-16")):
+                with self.subTest(name=name, data=data):
+                    path = pathlib.Path(self.work, name)
+                    path.write_bytes(gzip.compress(data) if name.endswith(".gz") else data)
+                    self.check("", ["import", path], rows, None)
+
+    def test_a_setting_may_cross_the_end_of_a_read(self):
+        for form, lines in (("env", 'K%d="one\r\ntwo"\r\n'), ("properties", "K%d=one\\n\\\r\n  two\r\n")):
+            self.check("".join(lines % n for n in range(40000)) + "last='\\u", ["import", "-", "--format", form], None, "line 80001:", 1)
+            self.assertEqual(collections.Counter(json.loads(row)["value"] for row in kvctl("export").splitlines()), {"one\ntwo": 40000})
+            kvctl("delete", "--prefix=K", "--timeout=30s")
 
     def test_an_oversized_row_is_refused_and_the_rest_is_imported(self):
         tree = '{"x":[' + "[1,2]," * 1200000 + "0]}"

@@ -210,9 +210,10 @@ static const struct kvctl_command commands[] = {
                KVCTL_WITH(KEY_COLUMN), KVCTL_WITH(VALUE_COLUMN), KVCTL_WITH(CHARSET),
                KVCTL_WITH(LEASE_TTL), KVCTL_WITH(GATEWAY), KVCTL_WITH(SOURCE_PASSWORD_FILE),
                KVCTL_WITH(GATEWAY_PASSWORD_FILE)),
-     0, kvctl_run_import, "store the rows of a file: JSON, CSV, TSV, or from etcd or Consul",
+     0, kvctl_run_import, "store the rows of a file: JSON, CSV, .env, etcd, Consul and more",
      "Detects the format, and unpacks gzip. If a file could mean two things, --format decides: "
-     "json, object, etcd, consul, csv, comma, semicolon, tsv, plain-tsv or quoted-tsv. A table "
+     "json, object, etcd, consul, csv, comma, semicolon, tsv, plain-tsv, quoted-tsv, env or "
+     "properties. A table "
      "needs a header with the columns key and value; for other names "
      "use --key-column and --value-column, which take numbers if there is no header. Values stay "
      "text, and the last row of a key wins. The import is not atomic, and can be repeated after an "
@@ -224,6 +225,7 @@ static const struct kvctl_command commands[] = {
      "file or the environment, write redis://USER@HOST.\n"
      "\n"
      "  kvctl import all.jsonl\n"
+     "  kvctl import app.properties\n"
      "  kvctl import people.csv --key-column id --value-column name --dry-run\n"
      "  etcdctl get --prefix '' -w json | kvctl import - --lease-ttl 10m\n"
      "  kvctl import redis://old.example.org --gateway redis://127.0.0.1:6379\n"},

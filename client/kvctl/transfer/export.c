@@ -279,9 +279,9 @@ static void warn_of_ending(const struct export *export, const char *ending)
 {
     static const char *const compressed[] = {".gz",  ".gzip", ".tgz", ".xz", ".bz2",
                                              ".zst", ".lz4",  ".zip", ".7z", NULL};
-    static const char *const other[] = {".tsv", ".tab",  ".xls",     ".xlsx", ".ods",
-                                        ".xml", ".yaml", ".yml",     ".toml", ".html",
-                                        ".sql", ".rdb",  ".parquet", NULL};
+    static const char *const other[] = {".tsv",     ".tab", ".xls",        ".xlsx", ".ods", ".xml",
+                                        ".yaml",    ".yml", ".toml",       ".html", ".sql", ".rdb",
+                                        ".parquet", ".env", ".properties", NULL};
     const char *written = export->csv ? "CSV" : "JSON lines";
     if (is_among(ending, compressed)) {
         kvctl_warn(export->options,

@@ -123,22 +123,6 @@ const char *rows_charset_advice(const struct rows *rows, kv_slice text)
                                                      : NULL;
 }
 
-void rows_check_ignored(struct rows *rows, kv_slice name)
-{
-    static const char *const names[] = {
-        "ttl",       "pttl",        "ttl_s",      "ttl_seconds", "expire",        "expiry",
-        "expires",   "expires_at",  "expiration", "ttlms",       "ttl-ms",        "ttl ms",
-        "expiresat", "expiresatms", "expire_at",  "expires_in",  "expiration_ttl"};
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
-        if (rows_is_named(name, names[i])) {
-            rows_warn_once(rows, ROWS_DOUBT_IGNORED_EXPIRY,
-                           "'%s' is ignored; a key expires only by " ROWS_TTL " or " ROWS_EXPIRES
-                           ", in milliseconds",
-                           names[i]);
-        }
-    }
-}
-
 enum rows_column rows_column_of(const struct rows *rows, kv_slice name)
 {
     enum rows_column column = ROWS_COLUMN_KEY;
@@ -215,13 +199,46 @@ bool rows_has_format(const struct rows *rows, const char *name)
     return rows->format != NULL && strcasecmp(rows->format, name) == 0;
 }
 
+/* A name alone decides only if the text is no table, because an export may have any name. A text
+ * alone decides only if it has no header, because a title may look like a setting. */
+static enum rows_found detect(struct rows *rows)
+{
+    const kv_slice text = rows_rest(rows);
+    if (rows_is_json(text)) {
+        return rows_begin_json(rows);
+    }
+    const enum rows_settings named = rows_settings_of_name(rows->path);
+    const enum rows_settings seen = rows_settings_of_text(text);
+    const bool has_columns = rows->key_column != NULL || rows->value_column != NULL;
+    if (named != ROWS_SETTINGS_NONE && seen != ROWS_SETTINGS_NONE && !has_columns) {
+        return rows_begin_settings(rows, named, /* is_guess */ false);
+    }
+    const enum rows_found found = rows_begin_csv(rows, ",;\t");
+    if (found != ROWS_BAD_FILE) {
+        if (seen != ROWS_SETTINGS_NONE) {
+            rows_warn(rows, "it begins with NAME=VALUE lines, but is read as a table; if it is "
+                            "none, give --format env or --format properties");
+        }
+        return found;
+    }
+    if (named != ROWS_SETTINGS_NONE) {
+        return rows_begin_settings(rows, named, /* is_guess */ false);
+    }
+    /* "key=value" may be a header, and the refusal names both ways to read it. */
+    if (seen != ROWS_SETTINGS_NONE && rows->csv.header_line == 0) {
+        return rows_begin_settings(rows, seen, /* is_guess */ true);
+    }
+    return found;
+}
+
 static enum rows_found begin(struct rows *rows)
 {
     static const struct {
-        const char *name, *separators; /* NULL: JSON */
+        const char *name, *separators; /* NULL: it is no table */
     } formats[] = {{"json", NULL},      {"jsonl", NULL},      {"object", NULL}, {"etcd", NULL},
                    {"consul", NULL},    {"csv", ",;\t"},      {"comma", ","},   {"semicolon", ";"},
-                   {"plain-tsv", "\t"}, {"quoted-tsv", "\t"}, {"tsv", "\t"}};
+                   {"plain-tsv", "\t"}, {"quoted-tsv", "\t"}, {"tsv", "\t"},    {"env", NULL},
+                   {"properties", NULL}};
     const char *const names[] = {rows->key_column != NULL ? rows->key_column : "key",
                                  rows->value_column != NULL ? rows->value_column : "value",
                                  ROWS_TTL,
@@ -233,7 +250,7 @@ static enum rows_found begin(struct rows *rows)
         if (++format == sizeof formats / sizeof formats[0]) {
             return rows_say(rows, ROWS_BAD_FILE,
                             "--format must be json, object, etcd, consul, csv, comma, semicolon, "
-                            "tsv, plain-tsv or quoted-tsv");
+                            "tsv, plain-tsv, quoted-tsv, env or properties");
         }
     }
     memcpy(rows->names, names, sizeof names);
@@ -241,9 +258,16 @@ static enum rows_found begin(struct rows *rows)
     if (rows_open_source(rows) == ROWS_BAD_FILE) {
         return ROWS_BAD_FILE;
     }
-    const char *separators = rows->format != NULL            ? formats[format].separators
-                             : rows_is_json(rows_rest(rows)) ? NULL
-                                                             : ",;\t";
+    if (rows->format == NULL) {
+        return detect(rows);
+    }
+    if (rows_has_format(rows, "env")) {
+        return rows_begin_settings(rows, ROWS_SETTINGS_ENV, /* is_guess */ false);
+    }
+    if (rows_has_format(rows, "properties")) {
+        return rows_begin_settings(rows, ROWS_SETTINGS_PROPERTIES, /* is_guess */ false);
+    }
+    const char *separators = formats[format].separators;
     return separators == NULL ? rows_begin_json(rows) : rows_begin_csv(rows, separators);
 }
 
@@ -319,7 +343,8 @@ enum rows_found rows_next(struct rows *rows)
 void rows_close(struct rows *rows)
 {
     struct kv_buffer *const buffers[] = {&rows->row.key,    &rows->row.value, &rows->text,
-                                         &rows->csv.header, &rows->csv.bytes, &rows->csv.ends};
+                                         &rows->csv.header, &rows->csv.bytes, &rows->csv.ends,
+                                         &rows->csv.ignored};
     for (size_t i = 0; i < sizeof buffers / sizeof buffers[0]; i++) {
         kv_buffer_close(buffers[i]);
     }

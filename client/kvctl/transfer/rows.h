@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* rows: reads the rows of a file for 'kvctl import', in constant memory: JSON lines, a JSON array,
- * a JSON object, the JSON of etcd and Consul, CSV and TSV, each also in a gzip file.
- * docs/import.md describes the formats.
+ * a JSON object, the JSON of etcd and Consul, CSV, TSV, .env and .properties, each also in a gzip
+ * file. docs/import.md describes the formats.
  *
  * A fault of one row leaves the others readable. A fault of the file ends the reading. */
 #ifndef CLIENT_KVCTL_TRANSFER_ROWS_H
@@ -83,6 +83,12 @@ enum rows_shape {
 /* Who has written the rows. etcd encodes keys and values in base64, and Consul only values. */
 enum rows_writer { ROWS_WRITER_ANY, ROWS_WRITER_ETCD, ROWS_WRITER_CONSUL };
 
+/* Files of NAME=VALUE lines. */
+enum rows_settings { ROWS_SETTINGS_NONE, ROWS_SETTINGS_ENV, ROWS_SETTINGS_PROPERTIES };
+
+/* Of fields that the import ignores although they may change a row's meaning (rows_ignored.c). */
+#define ROWS_IGNORED_KINDS 9
+
 /* Ways in which a file may not be read as it was meant. Each gets one warning. */
 enum rows_doubt {
     ROWS_DOUBT_IGNORED_EXPIRY,
@@ -99,6 +105,9 @@ enum rows_doubt {
     ROWS_DOUBT_NEW_HEADER,
     ROWS_DOUBT_TITLE,
     ROWS_DOUBT_CHARSET,
+    ROWS_DOUBT_TYPED_VALUE,
+    ROWS_DOUBT_VARIABLE,
+    ROWS_DOUBT_SETTINGS,
     ROWS_DOUBTS
 };
 
@@ -112,6 +121,7 @@ struct rows_skip {
 /* Zero-initialise, and set the fields up to `context`. The texts are borrowed. */
 struct rows {
     int descriptor;
+    const char *path;                      /* its name may show the format; NULL: it has none */
     const char *format;                    /* NULL: detect it */
     const char *key_column, *value_column; /* NULL: "key" and "value" */
     const char *charset;                   /* NULL: UTF-8, or what a byte order mark says */
@@ -135,6 +145,7 @@ struct rows {
     bool (*skips)(const struct rows *rows, struct rows_skip *skip, uint8_t byte);
     const char *names[ROWS_COLUMNS];
     bool told[ROWS_DOUBTS];
+    uint32_t told_ignored; /* a bit for each of ROWS_IGNORED_KINDS */
 
     struct {
         char separator;
@@ -148,6 +159,7 @@ struct rows {
         uint32_t place[ROWS_COLUMNS]; /* from 1; 0: there is no such column */
         struct kv_buffer header;      /* its text */
         struct kv_buffer bytes, ends; /* of the last record's cells; ends are size_t */
+        struct kv_buffer ignored;     /* struct csv_ignored, of the header's columns */
     } csv;
     struct {
         enum rows_shape shape;
@@ -158,6 +170,10 @@ struct rows {
         bool lists_other;  /* that answer has a count of keys, or a list of something else */
         bool lacks_values; /* no row of etcd has had a value so far */
     } json;
+    struct {
+        enum rows_settings format;
+        bool is_guess; /* neither --format nor the file's name has said which */
+    } settings;
 };
 
 enum rows_found rows_next(struct rows *rows);
@@ -217,8 +233,12 @@ bool rows_is_named(kv_slice name, const char *text);
 /* The column that this name stands for, in any case; ROWS_COLUMNS: none. */
 enum rows_column rows_column_of(const struct rows *rows, kv_slice name);
 
-/* Warn once if a column or field that is ignored seems to give an expiry time. */
-void rows_check_ignored(struct rows *rows, kv_slice name);
+/* Warn once if a column or field that is ignored seems to give an expiry time. Returns a bit for
+ * each other kind of meaning that its values may have. */
+uint32_t rows_check_ignored(struct rows *rows, kv_slice name);
+
+/* The same, and warn once for each kind if this value of the present row has such a meaning. */
+void rows_check_ignored_value(struct rows *rows, kv_slice name, kv_slice value);
 
 /* Take the text of ttl, expiry date or lease into the row. Returns ROWS_ROW or ROWS_BAD_ROW. */
 enum rows_found rows_take_life(struct rows *rows, enum rows_column column, kv_slice text);
@@ -232,6 +252,14 @@ bool rows_is_utf8(kv_slice text);
 /* Prepare for that format, from the head of the text. Return ROWS_SKIPPED or ROWS_BAD_FILE. */
 enum rows_found rows_begin_csv(struct rows *rows, const char *separators);
 enum rows_found rows_begin_json(struct rows *rows);
+enum rows_found rows_begin_settings(struct rows *rows, enum rows_settings format, bool is_guess);
+
+/* The format that a file's name promises, and the one that the start of a text has. */
+enum rows_settings rows_settings_of_name(const char *path);
+enum rows_settings rows_settings_of_text(kv_slice text);
+
+/* NULL, or what to say of a known kind of configuration file that the import does not read. */
+const char *rows_foreign_settings(kv_slice text);
 
 /* Whether the start of the text looks like JSON. */
 bool rows_is_json(kv_slice text);

@@ -344,6 +344,15 @@ static void check_guesses(struct rows *rows, const struct csv_record *record)
     }
 }
 
+static void check_ignored(struct rows *rows)
+{
+    const struct csv_ignored *columns = (const void *)rows->csv.ignored.data;
+    for (size_t i = 0; i < rows->csv.ignored.size / sizeof *columns; i++) {
+        rows_check_ignored_value(rows, kv_slice_of_text(columns[i].name),
+                                 csv_cell_of(rows, columns[i].place));
+    }
+}
+
 static bool has_other_separator(const struct rows *rows, kv_slice text)
 {
     for (const char *separator = CSV_SEPARATORS; *separator != '\0'; separator++) {
@@ -380,6 +389,7 @@ enum rows_found csv_take_record(struct rows *rows, const struct csv_record *reco
                         "take them as they are");
     }
     check_guesses(rows, record);
+    check_ignored(rows);
     /* In a table that 'kvctl export' has not written, a lease is something else. */
     const enum rows_column last =
         place[ROWS_COLUMN_ESCAPE] != 0 ? ROWS_COLUMN_LEASE : ROWS_COLUMN_EXPIRES;

@@ -29,6 +29,12 @@ struct csv_record {
     uint32_t spaced; /* the first unquoted cell that begins with a space, from 1; 0: none */
 };
 
+/* A column that the import ignores, and whose values may change a row's meaning. */
+struct csv_ignored {
+    uint32_t place; /* from 1 */
+    char name[CSV_SHOWN_BYTES_MAX];
+};
+
 /* The start of the first line of the text, for a message. */
 struct csv_shown_line {
     char text[4 * CSV_SHOWN_BYTES_MAX + 1];

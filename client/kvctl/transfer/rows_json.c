@@ -181,7 +181,7 @@ static bool decode_base64(struct kv_buffer *bytes)
 }
 
 /* An option may also spell the name with the file's escapes. */
-static enum rows_column column_of_field(struct rows *rows, kv_slice written)
+static enum rows_column column_of_field(struct rows *rows, kv_slice written, kv_slice value)
 {
     char room[NAME_BYTES_MAX];
     enum rows_column column = rows_column_of(rows, written);
@@ -191,7 +191,7 @@ static enum rows_column column_of_field(struct rows *rows, kv_slice written)
         column = rows_column_of(
             rows, rows_after(name, kvctl_input_mark((const char *)name.data, name.size)));
         if (column == ROWS_COLUMNS) {
-            rows_check_ignored(rows, name);
+            rows_check_ignored_value(rows, name, value);
         }
     }
     return column;
@@ -211,11 +211,13 @@ static const char *split(struct rows *rows, kv_slice text, kv_slice ret[ROWS_COL
         if (size == 0 || starts(text, ",]}")) {
             return NOT_JSON;
         }
-        const enum rows_column column = pair ? (enum rows_column)i : column_of_field(rows, name);
+        const kv_slice value = kv_slice_of(text.data, size);
+        const enum rows_column column =
+            pair ? (enum rows_column)i : column_of_field(rows, name, value);
         if (pair ? i > ROWS_COLUMN_VALUE : column < ROWS_COLUMNS && ret[column].size > 0) {
             return pair ? "an array must have only a key and a value" : "it has a field twice";
         }
-        ret[column] = kv_slice_of(text.data, size);
+        ret[column] = value;
         text = skip(rows_after(text, size), ' ');
         if (!starts(text, pair ? ",]" : ",}")) {
             return NOT_JSON;
@@ -470,6 +472,22 @@ static enum rows_found next_value(struct rows *rows)
     return take_row(rows, kv_slice_of(text.data, size));
 }
 
+/* Dumps of Redis may give each key an object with its type, its value and its expiry. */
+static void check_typed_value(struct rows *rows, kv_slice value)
+{
+    static const char types[] = "\"string\"hash\"list\"set\"zset\"stream\"";
+    if (!starts(value, "{") || field_of(value, "value").size == 0) {
+        return;
+    }
+    const kv_slice type = field_of(value, "type");
+    if (starts(type, "\"") && memmem(types, strlen(types), type.data, type.size) != NULL) {
+        rows_warn_once(rows, ROWS_DOUBT_TYPED_VALUE,
+                       "item %" PRIu64 " has a \"type\" and a \"value\", and is stored whole as "
+                       "JSON text; copy from a running Redis with 'kvctl import redis://HOST'",
+                       rows->row.item);
+    }
+}
+
 /* The fields of one object. */
 static enum rows_found next_field(struct rows *rows)
 {
@@ -500,6 +518,7 @@ static enum rows_found next_field(struct rows *rows)
     if (is_literal(value, "null")) {
         return rows_say(rows, ROWS_BAD_ROW, "its value is null; write \"\" for an empty one");
     }
+    check_typed_value(rows, value);
     const enum rows_found found =
         take_part(rows, ROWS_COLUMN_KEY, kv_slice_of(name.data - 1, name.size + 2));
     return found == ROWS_ROW ? take_part(rows, ROWS_COLUMN_VALUE, value) : found;

@@ -353,8 +353,8 @@ enum rows_found rows_open_source(struct rows *rows)
     const size_t checked = rows->text.size < TEXT_CHECK_BYTES ? rows->text.size : TEXT_CHECK_BYTES;
     if (memchr(rows->text.data, '\0', checked) != NULL) {
         return rows_say(rows, ROWS_BAD_FILE,
-                        "this is not text, as it has a NUL byte; the import reads JSON, CSV and "
-                        "TSV, also in gzip files");
+                        "this is not text, as it has a NUL byte; the import reads JSON, CSV, "
+                        "TSV, .env and .properties, also in gzip files");
     }
     rows->at = kvctl_input_mark((const char *)rows->text.data, rows->text.size);
     return ROWS_SKIPPED;

@@ -78,11 +78,33 @@ static uint64_t hash_names(const struct rows *rows, const struct csv_record *rec
     return sum;
 }
 
+/* Remember the unused columns of the header that was just split whose values may matter. In a table
+ * that 'kvctl export' has not written, the lease is one of them. */
+static void note_ignored(struct rows *rows, const struct csv_record *record)
+{
+    const uint32_t *place = rows->csv.place;
+    kv_buffer_clear(&rows->csv.ignored);
+    for (uint32_t i = 1; i <= record->count; i++) {
+        const kv_slice name = rows_trimmed(csv_cell_of(rows, i));
+        const bool is_foreign_lease =
+            i == place[ROWS_COLUMN_LEASE] && place[ROWS_COLUMN_ESCAPE] == 0;
+        const bool is_unused = rows_column_of(rows, name) == ROWS_COLUMNS &&
+                               i != place[ROWS_COLUMN_KEY] && i != place[ROWS_COLUMN_VALUE];
+        if ((is_unused || is_foreign_lease) && rows_check_ignored(rows, name) != 0) {
+            struct csv_ignored column = {.place = i};
+            (void)snprintf(column.name, sizeof column.name, "%.*s", (int)name.size,
+                           (const char *)name.data);
+            kv_buffer_append(&rows->csv.ignored, &column, sizeof column);
+        }
+    }
+}
+
 /* Read the following rows by the header that was just split from this text. */
 static void use_header(struct rows *rows, const struct csv_record *record, kv_slice written)
 {
     const struct header header = read_header(rows, record);
     memcpy(rows->csv.place, header.place, sizeof header.place);
+    note_ignored(rows, record);
     rows->csv.width = record->cells;
     rows->csv.names_hash = hash_names(rows, record);
     rows->csv.skips_spaces = record->padded > 0 && rows->csv.separator != '\t';
@@ -390,12 +412,6 @@ static void take_header(struct rows *rows, kv_slice text, const struct csv_recor
 {
     const size_t mark = kvctl_input_mark((const char *)text.data, text.size);
     const kv_slice above = kv_slice_of(rows_rest(rows).data, rows_rest(rows).size - text.size);
-    for (uint32_t i = 1; i <= record->count; i++) {
-        const kv_slice name = rows_trimmed(csv_cell_of(rows, i));
-        if (rows_column_of(rows, name) == ROWS_COLUMNS) {
-            rows_check_ignored(rows, name);
-        }
-    }
     use_header(rows, record, kv_slice_of(text.data + mark, record->text_size - mark));
     if (!is_title(rows, above, take_sample(rows, above.size + record->size))) {
         rows->next = next_above_header;
@@ -453,7 +469,7 @@ static enum rows_found without_header(struct rows *rows)
             strchr(CSV_SEPARATORS, rows->csv.separator) != NULL
                 ? "give --format csv, which detects it"
                 : "convert the file to commas, semicolons, tabs or '|', which a first line sep= "
-                  "can also name");
+                  "can also name; if that line is no header, give --format env or properties");
     }
     if (rows_is_json(text)) {
         return rows_say(rows, ROWS_BAD_FILE,
@@ -464,6 +480,17 @@ static enum rows_found without_header(struct rows *rows)
                         "this looks like JSON below other text (it begins with '%s'); remove "
                         "everything that is not JSON",
                         csv_show_line(text).text);
+    }
+    if (rows_foreign_settings(text) != NULL) {
+        return rows_say(rows, ROWS_BAD_FILE,
+                        "%s; if it is a table, name its columns with --key-column and "
+                        "--value-column",
+                        rows_foreign_settings(text));
+    }
+    if (rows_settings_of_text(text) != ROWS_SETTINGS_NONE) {
+        return rows_say(rows, ROWS_BAD_FILE,
+                        "this has NAME=VALUE lines, and is no table; give --format env or "
+                        "--format properties");
     }
     while (!rows->ended && text.size > 0 && text.data[text.size - 1] >= 0x80) {
         text.size--; /* The head may end within a character. */
