@@ -62,6 +62,7 @@ static struct scan *scan_new(const struct kvctl_operation *operation)
     *scan =
         (struct scan){.range = {.reserved = skips ? FORMAT_RESERVED_SKIPPED : FORMAT_RESERVED_SHOWN,
                                 .limit = op.limit,
+                                .keys_only = operation->keys_only,
                                 .bytes_max = FORMAT_RANGE_BYTES_MAX,
                                 .wants_json = true,
                                 .encoding = KVCTL_ENCODING_UTF8}};

@@ -38,7 +38,7 @@
     X(APPEND, "append", "key value")                                                               \
     X(MGET, "mget", "keys policy on versions")                                                     \
     X(MPUT, "mput", "pairs policy on")                                                             \
-    X(SCAN, "scan", "from to limit all")                                                           \
+    X(SCAN, "scan", "from to limit all keys_only")                                                 \
     X(TXN, "txn", "guards ops else policy on")                                                     \
     X(CREATE, "create", "key value on")                                                            \
     X(MOVE, "move", "key keys to")                                                                 \
@@ -228,6 +228,7 @@ static bool scan_parse(struct kvctl_operation *operation)
         return false;
     }
     operation->all = json_is_true(json_object_get(operation->request, "all"));
+    operation->keys_only = json_is_true(json_object_get(operation->request, "keys_only"));
     return limit_parse(operation);
 }
 

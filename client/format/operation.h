@@ -40,6 +40,7 @@ struct kvctl_operation {
     struct kvctl_txn txn;
     int64_t timeout_ms; /* 0: the default; the caller turns it into a deadline */
     bool all;           /* a scan also lists the gateway's reserved keys */
+    bool keys_only;     /* a scan leaves the values out */
     bool versions;      /* an mget also gives them */
     char error[160];    /* why it is not a request */
 };

@@ -56,13 +56,18 @@ static struct wire_range range_of(const kv_op *op)
     return (struct wire_range){format_slice(op->from), format_slice(op->to)};
 }
 
+static kv_op_code code_to_read(const struct format_range *range, kv_op_code code)
+{
+    return range->keys_only && code == KV_OP_SCAN ? KV_OP_KEYS : code;
+}
+
 static void aim_at(struct format_range *range, kv_op_code code, struct wire_range part)
 {
     if (wire_range_is_empty(part)) { /* An empty page still has the fields of an answer. */
         part.from = format_reserved_range().from;
         part.to = part.from;
     }
-    range->cursor.op.code = code;
+    range->cursor.op.code = code_to_read(range, code);
     range->cursor.op.from = format_bytes(part.from);
     range->cursor.op.to = format_bytes(part.to);
 }
@@ -106,6 +111,7 @@ void format_range_begin(struct format_range *range, const kv_op *op)
 {
     range->asked = *op;
     kv_cursor_init(&range->cursor, NULL, NULL, op);
+    range->cursor.op.code = code_to_read(range, op->code);
     (void)set_page_limit(range);
     if (wire_range_is_empty(reserved_part(range))) {
         range->reserved = FORMAT_RESERVED_SHOWN;
@@ -146,6 +152,10 @@ static void add_page(struct format_range *range, const kv_result *page)
     range->more = range->cursor.more || range->phase == FORMAT_FIRST_SIDE;
     if (range->wants_json) {
         json_t *json = kvctl_answer_json(range->asked.code, KV_OK, page, range->encoding, false);
+        json_t *rows = json_object_get(json, "result");
+        for (size_t row = 0; range->keys_only && row < json_array_size(rows); row++) {
+            json_array_remove(json_array_get(rows, row), 1);
+        }
         range->json = kvctl_pages_join(range->json, json);
         json_object_set_new(range->json, counts ? "result" : "more",
                             counts ? json_integer((json_int_t)range->count)

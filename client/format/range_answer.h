@@ -38,6 +38,7 @@ struct format_range {
     enum format_reserved reserved;
     uint64_t limit;   /* rows; 0: as many as one page has */
     size_t bytes_max; /* 0: no limit */
+    bool keys_only;   /* a row of the JSON is [key]; a reverse page still has its values */
     bool wants_json;
     enum kvctl_encoding encoding;
 

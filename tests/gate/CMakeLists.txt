@@ -2,6 +2,7 @@ foreach(test redis promises same_as_redis faults http locks watches reshaped mem
   kv_python(system gate_${test} test_${test})
 endforeach()
 kv_python(system inputs test_inputs)
+kv_python(system usage test_usage)
 kv_label(direct system.gate_secure system.gate_container)
 kv_label(slow system.gate_memory)
 kv_long(5 system.gate_reshaped)

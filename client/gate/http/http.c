@@ -38,7 +38,7 @@ struct http_route {
     void (*handle)(struct http_request *request);
     enum access access;
     size_t body_bytes_max;
-    const char *parameters[10]; /* up to a NULL */
+    const char *parameters[11]; /* up to a NULL */
 };
 
 static void on_index(struct http_request *request);
@@ -60,7 +60,8 @@ static const struct http_route routes[] = {
      http_on_list,
      ACCESS_USER,
      0,
-     {"prefix", "from", "to", "limit", "snapshot", "reverse", "count", "all", "versions"}},
+     {"prefix", "from", "to", "limit", "snapshot", "reverse", "count", "all", "versions",
+      "keys_only"}},
     {"DELETE", "/v1/keys", http_on_delete_range, ACCESS_USER, 0, {"prefix", "from", "to", "all"}},
     {"GET", "/v1/keys/{key}", http_on_get, ACCESS_KEY, 0, {"snapshot", "stale", "lock_token"}},
     {"PUT",

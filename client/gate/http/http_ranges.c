@@ -20,8 +20,9 @@ bool http_flag(struct http_request *request, const char *name, bool *ret)
     const bool known = *ret || strcasecmp(word, "false") == 0 || strcmp(word, "0") == 0;
     kv_buffer_close(&text);
     if (!known) {
-        http_send_bad(request,
-                      "reverse, count, list, stale, versions and all must be true or false");
+        http_send_bad(
+            request,
+            "reverse, count, list, stale, versions, keys_only and all must be true or false");
         return false;
     }
     return true;
@@ -87,12 +88,15 @@ static kv_status read_cluster(void *request, const kv_op *op, kv_result **ret)
 
 /* One page or count. `name` is that of a snapshot, "new", or NULL; a count or a forward
  * scan always has a snapshot, which gives the versions. */
-static void send_page(struct http_request *request, const kv_op *op, const char *name, bool all)
+static void send_page(struct http_request *request, const struct kvctl_operation *asked,
+                      const char *name)
 {
-    const bool skips = !all && format_skips_reserved(op->from);
+    const kv_op *op = &asked->op;
+    const bool skips = !asked->all && format_skips_reserved(op->from);
     kv_snapshot *snapshot = NULL;
     struct format_range page = {.reserved = skips ? FORMAT_RESERVED_SKIPPED : FORMAT_RESERVED_SHOWN,
                                 .limit = op->limit,
+                                .keys_only = asked->keys_only,
                                 .bytes_max = FORMAT_RANGE_BYTES_MAX,
                                 .wants_json = true,
                                 .encoding = KVCTL_ENCODING_UTF8};
@@ -128,7 +132,7 @@ static void list(struct http_request *request, struct kv_buffer texts[TEXTS])
 {
     kv_op op = range_of(request, texts);
     const bool named = http_parameter(request, "snapshot", &texts[SNAPSHOT]);
-    bool reverse = false, count = false, all = false, versions = false;
+    bool reverse = false, count = false, all = false, versions = false, keys_only = false;
     uint64_t limit = 0;
     if (http_parameter(request, "limit", &texts[LIMIT]) &&
         (!kvctl_number_parse((const char *)texts[LIMIT].data, UINT32_MAX, &limit) || limit == 0)) {
@@ -136,7 +140,8 @@ static void list(struct http_request *request, struct kv_buffer texts[TEXTS])
         return;
     }
     if (!http_flag(request, "reverse", &reverse) || !http_flag(request, "count", &count) ||
-        !http_flag(request, "all", &all) || !http_flag(request, "versions", &versions)) {
+        !http_flag(request, "all", &all) || !http_flag(request, "versions", &versions) ||
+        !http_flag(request, "keys_only", &keys_only)) {
         return;
     }
     const bool plain = !named && !reverse && !count && !versions;
@@ -149,10 +154,11 @@ static void list(struct http_request *request, struct kv_buffer texts[TEXTS])
     } else if (reverse) {
         op.code = KV_OP_SCAN_REVERSE;
     }
+    struct kvctl_operation asked = {.op = op, .all = all, .keys_only = keys_only};
     if (plain) {
-        http_fly(request, &(struct kvctl_operation){.op = op, .all = all}, on_listed);
+        http_fly(request, &asked, on_listed);
     } else {
-        send_page(request, &op, named ? (const char *)texts[SNAPSHOT].data : NULL, all);
+        send_page(request, &asked, named ? (const char *)texts[SNAPSHOT].data : NULL);
     }
 }
 

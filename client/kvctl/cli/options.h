@@ -53,6 +53,9 @@
       "read from this snapshot (see 'kvctl snapshot open'), or restore to this time")              \
     X(REVERSE, "reverse", 0, NULL, SWITCH, "list the last key first")                              \
     X(COUNT_ONLY, "count-only", 0, NULL, SWITCH, "print only the number of keys")                  \
+    X(KEYS_ONLY, "keys-only", 0, NULL, SWITCH, "leave out the values")                             \
+    X(SEPARATORS, "separators", 0, "CHARACTERS", TEXT(separators),                                 \
+      "each of these ends a level of names; default: ':/'")                                        \
     X(ALL, "all", 0, NULL, SWITCH, "also show the keys that the gateway has reserved")             \
     X(LIST, "list", 0, NULL, SWITCH, "print the existing keys first, then every later change")     \
     X(ATOMIC, "atomic", 0, NULL, SWITCH, "delete all keys of the prefix at one moment, or none")   \
@@ -200,7 +203,7 @@ struct kvctl_options {
     const char *endpoints, *cluster, *prefix, *from, *directory, *name, *kvd; /* NULL: not given */
     uint32_t limit, count, on, to, nodes, partitions, replicas;               /* 0: not given */
     const char *after;                                                        /* NULL: not given */
-    const char *keys, *looks;
+    const char *keys, *looks, *separators;
     const char *at, *format, *key_column, *value_column, *gateway;
     const char *charset, *source_password_file, *gateway_password_file;
     const char *backup_key, *fill_from;

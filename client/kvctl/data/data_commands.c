@@ -138,12 +138,12 @@ static const struct kvctl_command commands[] = {
     {"scan", "[FROM [TO]]", 0, 2,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(STALE), KVCTL_WITH(LIMIT),
                KVCTL_WITH(PREFIX), KVCTL_WITH(AFTER), KVCTL_WITH(SNAPSHOT), KVCTL_WITH(AT),
-               KVCTL_WITH(REVERSE), KVCTL_WITH(COUNT_ONLY), KVCTL_WITH(ALL)),
+               KVCTL_WITH(REVERSE), KVCTL_WITH(COUNT_ONLY), KVCTL_WITH(KEYS_ONLY), KVCTL_WITH(ALL)),
      KV_OP_SCAN, kvctl_run_scan, "list keys and values in key order",
      "Scans all partitions from FROM (inclusive) to TO (exclusive). Each partition's part of a "
      "page (up to 1000 rows) is linearizable, but the scan as a whole is not a snapshot. "
-     "Prints one line per key: key, tab, value. If there are more rows than --limit, stderr "
-     "shows how to continue.\n"
+     "Prints one line per key: key, tab, value; with --keys-only, just the key. If there are "
+     "more rows than --limit, stderr shows how to continue.\n"
      "With --snapshot or --at, all rows are of one moment, and there is no default limit. "
      "--count-only always counts a snapshot. With -o json these also print the digest and the "
      "versions, for the guards of 'kvctl txn'.\n"
@@ -154,7 +154,22 @@ static const struct kvctl_command commands[] = {
      "  kvctl scan user:1 user:2 --limit 10\n"
      "  kvctl scan --prefix user: -o table\n"
      "  kvctl scan --snapshot --prefix acct:\n"
+     "  kvctl scan --prefix user: --keys-only\n"
      "  kvctl scan --prefix log: --reverse --limit 10\n"},
+    {"du", "[PREFIX]", 0, 1,
+     KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(STALE), KVCTL_WITH(LIMIT),
+               KVCTL_WITH(PREFIX), KVCTL_WITH(SEPARATORS)),
+     0, kvctl_run_usage, "show which prefixes take the space",
+     "Prints one line for each next level of names, largest first: bytes, tab, keys, tab, name. A "
+     "name ends at the first separator after PREFIX, or is a whole key. Bytes are those of keys "
+     "and "
+     "values, and of the pages of Redis collections. A name in Redis databases 1 to 15 is followed "
+     "by its database. The total goes to stderr. It reads every value, as a scan does, and is not "
+     "of one moment.\n"
+     "\n"
+     "  kvctl du\n"
+     "  kvctl du user: --limit 10 -o table\n"
+     "  kvctl du --separators .\n"},
     {"snapshot open", "[FROM [TO]]", 0, 2,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(PREFIX)), KV_OP_SCAN,
      kvctl_run_snapshot_open, "keep a range of keys as it is now, for several reads",

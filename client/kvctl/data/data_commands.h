@@ -16,6 +16,7 @@ kvctl_run kvctl_run_data;
 kvctl_run kvctl_run_delete;
 kvctl_run kvctl_run_txn;
 kvctl_run kvctl_run_scan;
+kvctl_run kvctl_run_usage;
 kvctl_run kvctl_run_snapshot_open;
 kvctl_run kvctl_run_snapshot_close;
 kvctl_run kvctl_run_begin;

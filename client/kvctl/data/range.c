@@ -40,6 +40,7 @@ static struct format_range reader_of(const struct range *range, uint64_t limit)
     return (struct format_range){.reserved = range->skips_reserved ? FORMAT_RESERVED_SKIPPED
                                                                    : FORMAT_RESERVED_SHOWN,
                                  .limit = limit,
+                                 .keys_only = kvctl_given(options, KVCTL_OPTION_KEYS_ONLY),
                                  .wants_json = options->output == KVCTL_OUTPUT_JSON &&
                                                range->request->op.code != KV_OP_DELETE,
                                  .encoding = options->encoding};
@@ -99,12 +100,34 @@ static void print_json(const struct range *range, json_t *json)
     kvctl_print_json(stdout, json);
 }
 
+static void print_keys(struct range *range, const kv_result *page)
+{
+    const struct kvctl_options *options = range->request->options;
+    if (options->output == KVCTL_OUTPUT_TABLE && range->table.cell_count == 0) {
+        range->table.columns = 1;
+        kvctl_table_add(&range->table, "KEY");
+    }
+    for (uint32_t i = 0; i < kv_result_count(page); i++) {
+        if (options->output == KVCTL_OUTPUT_TABLE) {
+            kvctl_table_add_bytes(&range->table, options, kv_result_key(page, i));
+        } else {
+            kvctl_print_bytes(options, kv_result_key(page, i));
+            fputc('\n', stdout);
+        }
+    }
+}
+
 static enum kvctl_exit print_page(struct range *range, const kv_result *page)
 {
     const enum kvctl_output output = range->request->options->output;
-    if (output == KVCTL_OUTPUT_TABLE) {
+    if (output == KVCTL_OUTPUT_JSON) {
+        return KVCTL_EXIT_OK;
+    }
+    if (kvctl_given(range->request->options, KVCTL_OPTION_KEYS_ONLY)) {
+        print_keys(range, page);
+    } else if (output == KVCTL_OUTPUT_TABLE) {
         kvctl_table_add_rows(&range->table, range->request, page);
-    } else if (output != KVCTL_OUTPUT_JSON) {
+    } else {
         kvctl_print_pairs(range->request, page);
     }
     return KVCTL_EXIT_OK;
@@ -158,6 +181,7 @@ static void advise(const struct range *range)
             options->output == KVCTL_OUTPUT_TABLE ? " -o table" : "",
             range->request->op.stale_ok ? " --stale" : "");
     fputs(kvctl_given(options, KVCTL_OPTION_REVERSE) ? " --reverse" : "", stderr);
+    fputs(kvctl_given(options, KVCTL_OPTION_KEYS_ONLY) ? " --keys-only" : "", stderr);
     fputs(kvctl_given(options, KVCTL_OPTION_ALL) ? " --all" : "", stderr);
     advise_text("--at", range->snapshot == NULL ? NULL : kv_snapshot_name(range->snapshot));
     advise_text("--cluster", options->cluster);

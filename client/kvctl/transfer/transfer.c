@@ -8,6 +8,8 @@
 
 #define TELL_US 200000
 
+#define BAR     "####################"
+
 void kvctl_transfer_begin(struct kvctl_transfer *transfer, const struct kvctl_options *options,
                           const char *what, uint64_t total_bytes)
 {
@@ -16,6 +18,12 @@ void kvctl_transfer_begin(struct kvctl_transfer *transfer, const struct kvctl_op
 }
 
 void kvctl_transfer_tell(struct kvctl_transfer *transfer, uint64_t rows, uint64_t bytes)
+{
+    kvctl_transfer_tell_of(transfer, rows, /* total_rows */ 0, bytes);
+}
+
+void kvctl_transfer_tell_of(struct kvctl_transfer *transfer, uint64_t rows, uint64_t total_rows,
+                            uint64_t bytes)
 {
     if (transfer->what == NULL || kv_now_us() - transfer->told_us < TELL_US) {
         return;
@@ -26,6 +34,11 @@ void kvctl_transfer_tell(struct kvctl_transfer *transfer, uint64_t rows, uint64_
             (double)bytes / (1024 * 1024));
     if (transfer->total_bytes > 0) {
         fprintf(stderr, " (%" PRIu64 " %%)", 100 * bytes / transfer->total_bytes);
+    }
+    if (total_rows > 0) {
+        const int width = (int)sizeof BAR - 1;
+        const int percent = rows < total_rows ? (int)(100 * rows / total_rows) : 100;
+        fprintf(stderr, " [%-*.*s] %d %%", width, width * percent / 100, BAR, percent);
     }
 }
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* transfer: how many rows an import or export has done, as one line that changes on a terminal.
- * Anywhere else, and with -q, nothing is shown. */
+/* transfer: how many rows an import, export or du has done, as one line that changes on a
+ * terminal. Anywhere else, and with -q, nothing is shown. */
 #ifndef CLIENT_KVCTL_TRANSFER_TRANSFER_H
 #define CLIENT_KVCTL_TRANSFER_TRANSFER_H
 
@@ -17,6 +17,10 @@ struct kvctl_transfer {
 void kvctl_transfer_begin(struct kvctl_transfer *transfer, const struct kvctl_options *options,
                           const char *what, uint64_t total_bytes);
 void kvctl_transfer_tell(struct kvctl_transfer *transfer, uint64_t rows, uint64_t bytes);
+
+/* The same with a bar, if the number of rows is known instead; total_rows 0: it is not. */
+void kvctl_transfer_tell_of(struct kvctl_transfer *transfer, uint64_t rows, uint64_t total_rows,
+                            uint64_t bytes);
 
 /* Remove the line, before other text is printed. */
 void kvctl_transfer_clear(struct kvctl_transfer *transfer);

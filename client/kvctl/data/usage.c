@@ -1,0 +1,371 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* usage: 'kvctl du' sums up keys and bytes for each next level of names.
+ *
+ * A scan gives the keys of one name in a row, so only the present name and the largest ones so far
+ * are kept. It takes no snapshot, which would have to hold every write until the end. */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/collections/paged.h"
+#include "client/format/reserved.h"
+#include "client/kvctl/cli/target.h"
+#include "client/kvctl/data/data_commands.h"
+#include "client/kvctl/data/request.h"
+#include "client/kvctl/transfer/rows.h"
+#include "client/kvctl/transfer/transfer.h"
+#include "client/lib/kv_cursor.h"
+
+#define SEPARATORS_DEFAULT ":/"
+#define NAMES_DEFAULT      1000
+
+struct sum {
+    uint64_t keys, bytes;
+};
+
+struct name {
+    struct sum sum;
+    uint32_t database; /* of Redis */
+    uint32_t size;
+    uint8_t text[KV_KEY_BYTES_MAX];
+};
+
+struct usage {
+    const struct kvctl_options *options;
+    kv_client *client;
+    kv_slice prefix;
+    kv_status status; /* not OK: a read has failed */
+    struct name present;
+    struct kv_buffer largest; /* struct name; at most twice the limit */
+    size_t limit;
+    struct sum total;
+    uint64_t names;
+    uint64_t keys_expected; /* 0: not known */
+    struct kvctl_transfer progress;
+};
+
+typedef void take_row(struct usage *usage, kv_slice key, kv_slice value);
+
+/* ---- The largest names ---- */
+
+static kv_slice text_of(const struct name *name)
+{
+    return kv_slice_of(name->text, name->size);
+}
+
+static int largest_first(const void *left, const void *right)
+{
+    const struct name *a = left, *b = right;
+    if (a->sum.bytes != b->sum.bytes) {
+        return a->sum.bytes > b->sum.bytes ? -1 : 1;
+    }
+    if (a->database != b->database) {
+        return a->database < b->database ? -1 : 1;
+    }
+    return kv_slice_compare(text_of(a), text_of(b));
+}
+
+static size_t kept_count(const struct usage *usage)
+{
+    return usage->largest.size / sizeof(struct name);
+}
+
+static void keep_largest(struct usage *usage)
+{
+    if (kept_count(usage) > 1) {
+        qsort(usage->largest.data, kept_count(usage), sizeof(struct name), largest_first);
+    }
+    if (kept_count(usage) > usage->limit) {
+        usage->largest.size = usage->limit * sizeof(struct name);
+    }
+}
+
+static void finish_name(struct usage *usage)
+{
+    if (usage->present.sum.keys == 0) {
+        return;
+    }
+    usage->names++;
+    kv_buffer_append(&usage->largest, &usage->present, sizeof usage->present);
+    usage->present.sum = (struct sum){0};
+    if (kept_count(usage) == 2 * usage->limit) {
+        keep_largest(usage);
+    }
+}
+
+/* The key up to the first separator after the prefix. One that begins a key ends no name, so that
+ * the keys of a tree such as /app/db do not all have the name "/". */
+static kv_slice name_of(const struct usage *usage, kv_slice key)
+{
+    const char *given = usage->options->separators;
+    const char *separators = given != NULL ? given : SEPARATORS_DEFAULT;
+    for (size_t i = usage->prefix.size > 0 ? usage->prefix.size : 1; i < key.size; i++) {
+        if (key.data[i] != '\0' && strchr(separators, key.data[i]) != NULL) {
+            return kv_slice_of(key.data, i + 1);
+        }
+    }
+    return key;
+}
+
+/* ---- Reading ---- */
+
+static kv_status read_page(void *context, const kv_op *op, kv_result **ret)
+{
+    struct usage *usage = context;
+    kv_op own = *op;
+    own.stale_ok = kvctl_given(usage->options, KVCTL_OPTION_STALE);
+    if (usage->status == KV_OK) {
+        usage->status = kvctl_execute(&usage->client, &own, ret);
+    }
+    return usage->status;
+}
+
+static void read_range(struct usage *usage, struct wire_range range, take_row *take)
+{
+    const kv_op op = {
+        .code = KV_OP_SCAN, .from = format_bytes(range.from), .to = format_bytes(range.to)};
+    const kv_result *page = NULL;
+    kv_cursor cursor;
+    if (wire_range_is_empty(range)) {
+        return;
+    }
+    kv_cursor_init(&cursor, read_page, usage, &op);
+    while (kv_cursor_next(&cursor, &page)) {
+        for (uint32_t row = 0; row < kv_result_count(page); row++) {
+            take(usage, format_slice(kv_result_key(page, row)),
+                 format_slice(kv_result_value(page, row)));
+        }
+        kvctl_transfer_tell_of(&usage->progress, usage->total.keys, usage->keys_expected,
+                               usage->total.bytes);
+    }
+    (void)kv_cursor_finish(&cursor);
+}
+
+static void add_bytes(struct usage *usage, kv_slice key, kv_slice value)
+{
+    usage->present.sum.bytes += key.size + value.size;
+    usage->total.bytes += key.size + value.size;
+}
+
+static bool fetch_nothing(void *context, kv_slice name, kv_slice *ret)
+{
+    (void)context;
+    (void)name;
+    (void)ret;
+    return false;
+}
+
+/* The pages of a large Redis collection sort by its generation, which the head alone tells. */
+static void add_pages(struct usage *usage, kv_slice key, kv_slice head)
+{
+    static const uint8_t any_id[REDIS_PAGE_ID_BYTES];
+    struct redis_paged paged;
+    struct redis_name room;
+    uint8_t end[KV_KEY_BYTES_MAX];
+    (void)redis_paged_list(key, head, fetch_nothing, NULL, &paged);
+    kv_buffer_close(&paged.ids);
+    const kv_slice page =
+        redis_page_name(key, paged.generation, kv_slice_of(any_id, sizeof any_id), &room);
+    read_range(usage, wire_range_of_prefix(kv_slice_of(page.data, REDIS_RECORD_FRONT), end),
+               add_bytes);
+}
+
+static void add_key(struct usage *usage, kv_slice stored, kv_slice value)
+{
+    struct name *present = &usage->present;
+    const bool is_raw = redis_is_own_key(usage->prefix);
+    const uint32_t database = is_raw ? 0 : redis_database_of(stored);
+    const kv_slice key = is_raw ? stored : redis_user_key(stored);
+    const kv_slice name = name_of(usage, key);
+    if (database != present->database || !kv_slice_equal(name, text_of(present))) {
+        finish_name(usage);
+        present->database = database;
+        present->size = (uint32_t)name.size;
+        memcpy(present->text, name.data, name.size);
+    }
+    present->sum.keys++;
+    usage->total.keys++;
+    add_bytes(usage, key, value);
+    if (!is_raw && redis_row_kind_of(stored, value) == REDIS_ROW_HEAD) {
+        add_pages(usage, stored, value);
+    }
+}
+
+static void sum_range(struct usage *usage, struct wire_range range)
+{
+    read_range(usage, range, add_key);
+}
+
+/* Only the progress bar needs this, so a failure does not count. */
+static void count_range(struct usage *usage, struct wire_range range)
+{
+    const kv_op op = {
+        .code = KV_OP_COUNT, .from = format_bytes(range.from), .to = format_bytes(range.to)};
+    kv_result *result = NULL;
+    if (usage->status == KV_OK && !wire_range_is_empty(range)) {
+        usage->status = kvctl_execute(&usage->client, &op, &result);
+        usage->keys_expected += usage->status == KV_OK ? (uint64_t)kv_result_number(result) : 0;
+    }
+    kv_result_free(result);
+}
+
+/* The keys with the prefix in each database. A prefix of the gateway's own keys means just those. */
+static void for_each_range(struct usage *usage,
+                           void (*visit)(struct usage *usage, struct wire_range range))
+{
+    uint8_t end[KV_KEY_BYTES_MAX];
+    const struct wire_range all = wire_range_of_prefix(usage->prefix, end);
+    if (redis_is_own_key(usage->prefix)) {
+        visit(usage, all);
+        return;
+    }
+    visit(usage, format_below_reserved(all));
+    visit(usage, format_above_reserved(all));
+    for (uint32_t database = 1; database < REDIS_DATABASES; database++) {
+        struct redis_name room;
+        const kv_slice prefix = redis_stored_key(database, usage->prefix, &room);
+        if (prefix.size <= KV_KEY_BYTES_MAX) {
+            visit(usage, wire_range_of_prefix(prefix, end));
+        }
+    }
+}
+
+/* ---- Printing ---- */
+
+static const struct name *kept_at(const struct usage *usage, size_t place)
+{
+    return (const struct name *)(const void *)usage->largest.data + place;
+}
+
+static void print_json(const struct usage *usage)
+{
+    json_t *rows = json_array();
+    for (size_t i = 0; i < kept_count(usage); i++) {
+        const struct name *name = kept_at(usage, i);
+        json_t *text = kvctl_bytes_json(usage->options->encoding, format_bytes(text_of(name)));
+        json_array_append_new(
+            rows, json_pack("{so sI sI si}", "name", text, "keys", (json_int_t)name->sum.keys,
+                            "bytes", (json_int_t)name->sum.bytes, "database", (int)name->database));
+    }
+    kvctl_print_json(stdout, json_pack("{ss ss so sb sI sI}", "op", "du", "status", "ok", "result",
+                                       rows, "more", usage->names > kept_count(usage), "keys",
+                                       (json_int_t)usage->total.keys, "bytes",
+                                       (json_int_t)usage->total.bytes));
+}
+
+static void print_table(const struct usage *usage)
+{
+    static const char *const heads[] = {"BYTES", "SHARE", "KEYS", "DATABASE", "NAME"};
+    struct kvctl_table table = {.columns = sizeof heads / sizeof heads[0]};
+    for (size_t i = 0; i < table.columns; i++) {
+        kvctl_table_add(&table, "%s", heads[i]);
+    }
+    for (size_t i = 0; i < kept_count(usage); i++) {
+        const struct name *name = kept_at(usage, i);
+        kvctl_table_add(&table, "%" PRIu64, name->sum.bytes);
+        kvctl_table_add(&table, "%.1f%%",
+                        100 * (double)name->sum.bytes / (double)usage->total.bytes);
+        kvctl_table_add(&table, "%" PRIu64, name->sum.keys);
+        kvctl_table_add(&table, "%u", name->database);
+        kvctl_table_add_bytes(&table, usage->options, format_bytes(text_of(name)));
+    }
+    kvctl_table_print(&table, stdout);
+}
+
+static void print_lines(const struct usage *usage)
+{
+    for (size_t i = 0; i < kept_count(usage); i++) {
+        const struct name *name = kept_at(usage, i);
+        printf("%" PRIu64 "\t%" PRIu64 "\t", name->sum.bytes, name->sum.keys);
+        kvctl_print_bytes(usage->options, format_bytes(text_of(name)));
+        if (name->database != 0) {
+            printf("\tdatabase %u", name->database);
+        }
+        putchar('\n');
+    }
+}
+
+static void print_usage(const struct usage *usage)
+{
+    const struct kvctl_options *options = usage->options;
+    if (options->output == KVCTL_OUTPUT_JSON) {
+        print_json(usage);
+        return;
+    }
+    if (options->output == KVCTL_OUTPUT_TABLE) {
+        print_table(usage);
+    } else {
+        print_lines(usage);
+    }
+    (void)fflush(stdout);
+    if (usage->names > kept_count(usage)) {
+        kvctl_note(options,
+                   "du: these are the largest %zu of %" PRIu64 " names; --limit shows more",
+                   kept_count(usage), usage->names);
+    }
+    kvctl_note(options, "du: %" PRIu64 " bytes in %" PRIu64 " key%s", usage->total.bytes,
+               usage->total.keys, usage->total.keys == 1 ? "" : "s");
+}
+
+/* ---- The command ---- */
+
+static enum kvctl_exit measure(struct usage *usage)
+{
+    kvctl_transfer_begin(&usage->progress, usage->options, "du", /* total_bytes */ 0);
+    if (usage->progress.what != NULL) {
+        for_each_range(usage, count_range);
+        usage->status = KV_OK;
+    }
+    for_each_range(usage, sum_range);
+    finish_name(usage);
+    keep_largest(usage);
+    kvctl_transfer_clear(&usage->progress);
+    if (kvctl_interrupted()) {
+        return kvctl_fail(usage->options, KVCTL_EXIT_INTERRUPTED, "du: interrupted");
+    }
+    if (usage->status != KV_OK) {
+        return kvctl_fail_status(usage->options, usage->client, usage->status, "du");
+    }
+    print_usage(usage);
+    return KVCTL_EXIT_OK;
+}
+
+static enum kvctl_exit read_prefix(const struct kvctl_options *options,
+                                   struct kvctl_arguments arguments, struct kv_buffer *ret)
+{
+    const char *word = arguments.count > 0 ? arguments.words[0] : options->prefix;
+    const char *why = "";
+    if (arguments.count > 0 && options->prefix != NULL) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE, "du: give PREFIX or --prefix, not both");
+    }
+    if (word != NULL &&
+        !kvctl_decode(options->encoding, kv_bytes_of(word, strlen(word)), ret, &why)) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE, "du: the prefix is not valid %s: %s",
+                          kvctl_encoding_name(options->encoding), why);
+    }
+    if (ret->size > KV_KEY_BYTES_MAX) {
+        return kvctl_fail(options, KVCTL_EXIT_LIMIT, "du: a prefix can have at most %d bytes",
+                          KV_KEY_BYTES_MAX);
+    }
+    if (options->separators != NULL && !rows_is_ascii(kv_slice_of_text(options->separators))) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE, "du: --separators takes ASCII characters");
+    }
+    return KVCTL_EXIT_OK;
+}
+
+enum kvctl_exit kvctl_run_usage(const struct kvctl_command *command,
+                                const struct kvctl_options *options)
+{
+    struct usage usage = {.options = options,
+                          .limit = options->limit != 0 ? options->limit : NAMES_DEFAULT};
+    struct kv_buffer prefix = {0};
+    kvctl_catch_signals();
+    enum kvctl_exit code = read_prefix(options, kvctl_arguments_of(command, options), &prefix);
+    usage.prefix = kv_buffer_slice(&prefix);
+    code = code == KVCTL_EXIT_OK ? kvctl_connect_any(options, &usage.client) : code;
+    code = code == KVCTL_EXIT_OK ? measure(&usage) : code;
+    kv_client_close(&usage.client);
+    kv_buffer_close(&usage.largest);
+    kv_buffer_close(&prefix);
+    return kvctl_flush(options, code);
+}
