@@ -417,3 +417,13 @@ void kv_backup_drop(kv_client *client, uint64_t cut)
         client->imagers[g] = KV_NODE_NONE;
     }
 }
+
+kv_status kv_backup_record(kv_client *client, uint64_t created_us)
+{
+    if (client_level(client->core).number < WIRE_LEVEL_BACKED_UP) {
+        return KV_OK;
+    }
+    wire_command_begin(client->command, WIRE_OP_BACKED_UP);
+    client->command->number = (int64_t)created_us;
+    return kv_execute_command(client, (struct kv_sending){0}, NULL);
+}

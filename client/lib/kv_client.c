@@ -212,13 +212,13 @@ kv_node_id kv_node_of_slot(uint32_t slot)
         (uint16_t)(slot < CLIENT_ENDPOINTS_MAX ? 0 : slot - CLIENT_ENDPOINTS_MAX + 1)};
 }
 
-static void kv_begin_frame(kv_client *client, uint32_t slot, kv_node_id to)
+static void kv_begin_frame(kv_client *client, uint32_t slot, kv_node_id to, struct wire_level level)
 {
     if (client->writers[slot] == NULL) {
         client->writers[slot] = kv_alloc_zero(1, sizeof *client->writers[slot]);
     }
     wire_frame_begin(client->writers[slot], client->cluster, KV_NODE_NONE, to);
-    wire_frame_set_level(client->writers[slot], client_level(client->core));
+    wire_frame_set_level(client->writers[slot], level);
     kv_keys_begin_frame(client, client->writers[slot]);
     client->reads[slot] = client->writers[slot]->count; /* a login needs no sync either */
 }
@@ -245,6 +245,17 @@ static bool kv_frame_is_ripe(const kv_client *client, uint32_t slot)
            (writer->count >= KV_FRAME_READS_WANTED && writer->count == client->reads[slot]);
 }
 
+/* An empty node ignores frames with a cluster id, but it must still be able to say what it lacks. */
+static struct wire_level kv_level_for(const kv_client *client, kv_node_id to,
+                                      const struct wire_message *message)
+{
+    const bool is_about_node = message->kind == WIRE_MESSAGE_STATUS_REQUEST ||
+                               message->kind == WIRE_MESSAGE_INSPECT_REQUEST;
+    return is_about_node && kv_node_equal(to, client->discovery.blank_node)
+               ? (struct wire_level){.number = WIRE_LEVEL_FIRST}
+               : client_level(client->core);
+}
+
 void kv_send(kv_client *client, uint32_t slot, const struct wire_message *message)
 {
     if (client->sealed != NULL) {
@@ -254,15 +265,17 @@ void kv_send(kv_client *client, uint32_t slot, const struct wire_message *messag
     /* A greeting is for whichever node listens at that address now. */
     const kv_node_id to =
         message->kind == WIRE_MESSAGE_HELLO ? KV_NODE_NONE : kv_node_of_slot(slot);
+    const struct wire_level level = kv_level_for(client, to, message);
     if (!client->dirty[slot]) {
-        kv_begin_frame(client, slot, to);
+        kv_begin_frame(client, slot, to, level);
         client->dirty[slot] = true;
         client->dirty_slots[client->dirty_count++] = slot;
     }
     if (kv_frame_is_ripe(client, slot) || !kv_node_equal(client->writers[slot]->to, to) ||
+        client->writers[slot]->version != level.number ||
         wire_frame_add(client->writers[slot], message) != STATUS_OK) {
         kv_finish_frame(client, slot);
-        kv_begin_frame(client, slot, to);
+        kv_begin_frame(client, slot, to, level);
         const enum status status = wire_frame_add(client->writers[slot], message);
         KV_ASSERT(status == STATUS_OK); /* one message always fits */
     }
@@ -401,6 +414,9 @@ static void kv_on_message(kv_client *client, uint32_t slot)
         return;
     }
     const bool welcomes = message->kind == WIRE_MESSAGE_WELCOME;
+    if (welcomes && kv_discovery_drops_welcome(client)) {
+        return;
+    }
     kv_feed(client,
             &(struct client_event){.kind = CLIENT_EVENT_MESSAGE,
                                    .now = kv_now(),

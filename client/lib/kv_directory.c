@@ -16,11 +16,16 @@ kv_status kv_directory_get(kv_client *client, struct wire_directory *ret)
         kv_set_error(client, "no node of the cluster answered");
         return kv_no_answer(client);
     }
-    if (wire_directory_decode(client_directory(client->core), ret) != STATUS_OK) {
-        kv_set_error(client,
-                     "this requires feature level %d, but the cluster is at %u; upgrade all nodes",
-                     WIRE_LEVEL_ELASTIC, (unsigned)client_level(client->core).number);
-        return KV_REFUSED;
+    const kv_status status = kv_await_level(client, WIRE_LEVEL_ELASTIC, "this requires", until_us);
+    if (status != KV_OK) {
+        return status;
+    }
+    /* The last map may be of a node that has not reached the level yet. */
+    while (wire_directory_decode(client_directory(client->core), ret) != STATUS_OK) {
+        if (!kv_discovery_await(client, until_us)) {
+            kv_set_error(client, "no node that answers has the cluster map");
+            return kv_no_answer(client);
+        }
     }
     return KV_OK;
 }

@@ -8,7 +8,8 @@
 #include "client/lib/kv.h"
 #include "multicast/wire/directory.h"
 
-/* The copy of some node, asked for now. KV_REFUSED: the cluster's feature level has none. */
+/* The copy of some node, asked for now. KV_REFUSED: the cluster's feature level has none.
+ * It waits for a node that knows that level. */
 kv_status kv_directory_get(kv_client *client, struct wire_directory *ret);
 
 /* Want what `next` wants. KV_MISMATCH: its version is not the one behind the oracle's. */

@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "client/lib/kv_inspect.h"
 #include "client/lib/kv_internal.h"
 
 /* Age at which the map is asked for again: less than it takes to replace two nodes. */
@@ -18,6 +19,9 @@
 
 /* Longest wait for a fresh map when an older one is at hand: time for one search. */
 #define MAP_REFRESH_US (MAP_SEARCH_US + MAP_AGE_US)
+
+/* How long the other nodes have to better a blank map, if they are near. */
+#define BLANK_WAIT_US ((uint64_t)200 * 1000)
 
 /* Of a line of the cluster file that is read in one piece: all nodes may stand in one. */
 #define LINE_BYTES_MAX 8192
@@ -88,9 +92,60 @@ static void ask(kv_client *client)
     client->discovery.due = kv_instant_add(kv_now(), MAP_SEARCH_US);
 }
 
+static bool is_blank(const kv_client *client)
+{
+    const struct wire_welcome *welcome = &client->message_in.as.welcome;
+    bool blank = client->reader.epoch.value == 0;
+    for (uint32_t i = 0; i < welcome->group_count && blank; i++) {
+        blank = welcome->groups[i].leader.value == 0;
+    }
+    return blank;
+}
+
+static void greet_peers_of_blank(kv_client *client)
+{
+    const struct wire_welcome *welcome = &client->message_in.as.welcome;
+    struct kv_discovery *discovery = &client->discovery;
+    for (uint32_t i = 0; i < welcome->node_count && i < CLIENT_ENDPOINTS_SPARE; i++) {
+        const kv_slice endpoint = welcome->nodes[i].endpoint;
+        if (endpoint.size > 0 && endpoint.size <= WIRE_ENDPOINT_BYTES_MAX) {
+            (void)client_add_endpoint(client->core, endpoint);
+        }
+    }
+    client_search(client->core);
+    discovery->blank_cluster = client->reader.cluster;
+    discovery->blank_node = client->message_in.from;
+    discovery->blank_at = kv_instant_add(kv_now(), kv_patience_us(client, BLANK_WAIT_US));
+    discovery->due = discovery->blank_at;
+    discovery->asking = true;
+}
+
+bool kv_discovery_drops_welcome(kv_client *client)
+{
+    struct kv_discovery *discovery = &client->discovery;
+    if (kv_node_equal(client->message_in.from, discovery->blank_node) && !is_blank(client)) {
+        discovery->blank_node = KV_NODE_NONE;
+    }
+    if (client_partitions(client->core) > 0) {
+        return is_blank(client) && client_level(client->core).epoch.value != 0;
+    }
+    if (discovery->blank_at.us == 0) {
+        const bool has_peers = client->message_in.as.welcome.node_count > 1;
+        if (has_peers && is_blank(client)) {
+            greet_peers_of_blank(client);
+        }
+        return discovery->blank_at.us != 0;
+    }
+    /* An address in an outdated cluster file may belong to another cluster by now. */
+    return client->reader.cluster.value != discovery->blank_cluster.value ||
+           (is_blank(client) && !kv_instant_reached(discovery->blank_at, kv_now()));
+}
+
 void kv_discovery_on_welcome(kv_client *client)
 {
     if (client->sealed == NULL && client->discovery.welcomes != client_welcomes(client->core)) {
+        client->discovery.is_blank =
+            is_blank(client) && client_level(client->core).epoch.value == 0;
         client->discovery.welcomes = client_welcomes(client->core);
         client->discovery.asking = false;
         client->discovery.due = kv_instant_add(kv_now(), MAP_AGE_US);

@@ -9,6 +9,9 @@
  *    lists now, and those that were offered to it.
  * 3. A greeting names no node, so a new node at an old address answers it. It does name the cluster
  *    and its id, so another cluster does not.
+ * 4. A node that knows neither its cluster's id nor a leader has only its cluster file to go by, so
+ *    its map is *blank*. The client then greets the nodes that it names, and takes a blank map only
+ *    if no other comes soon. A blank map never replaces another.
  *
  * Threads: that of the client. Inputs are borrowed until the call returns. */
 #ifndef CLIENT_LIB_KV_DISCOVERY_H

@@ -23,6 +23,9 @@ uint64_t kv_patience_us(const kv_client *client, uint64_t near_us);
 kv_status kv_cluster_status_patiently(kv_client *client, uint32_t node, uint64_t near_ms,
                                       kv_cluster_status **ret);
 
+/* Whether the level of a status is that of the cluster: a node knows its id, or a leader. */
+bool kv_cluster_status_knows_level(const kv_cluster_status *status);
+
 /* Whether a node has ever answered this client, and none refuses its user now. */
 bool kv_is_welcome(const kv_client *client);
 

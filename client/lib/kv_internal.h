@@ -85,9 +85,13 @@ struct kv_listener {
 /* When the cluster map is asked for: kv_discovery.h. */
 struct kv_discovery {
     kv_instant due;
-    kv_instant old_at; /* of the map, unless another one comes */
-    bool asking;       /* no answer so far: when it is due, search */
-    uint64_t welcomes; /* of the core, when the last one came */
+    kv_instant old_at;           /* of the map, unless another one comes */
+    bool asking;                 /* no answer so far: when it is due, search */
+    uint64_t welcomes;           /* of the core, when the last one came */
+    bool is_blank;               /* the map is that of a node that does not know its cluster */
+    kv_cluster_id blank_cluster; /* of the first such node */
+    kv_node_id blank_node;       /* that node, until it sends another map */
+    kv_instant blank_at;         /* from when its map is taken; 0: no such node has answered */
 };
 
 /* Chunks of a backup that are asked for ahead of the caller: 8 MiB, or 60 MB/s at 140 ms. */
@@ -200,6 +204,8 @@ void kv_locks_close(kv_client *client);
 /* kv_discovery.c */
 /* Inside of kv_try: a WELCOME has been fed to the core; discovery.due has come. */
 void kv_discovery_on_welcome(kv_client *client);
+/* Inside of kv_try: whether the WELCOME in client->message_in is to be dropped (rule 4). */
+bool kv_discovery_drops_welcome(kv_client *client);
 void kv_discovery_on_due(kv_client *client);
 /* Whether the map is old because the client has not been run. */
 bool kv_discovery_is_outdated(const kv_client *client);
@@ -244,6 +250,11 @@ uint64_t kv_deadline_of(const kv_client *client, const kv_op *op);
 /* Run the client's work for so long. */
 void kv_run_for(kv_client *client, uint64_t us);
 uint64_t kv_random(void);
+
+/* kv_level.c: after kv_find_cluster, run until the client's map has this feature level. KV_REFUSED:
+ * the cluster's is lower; `subject` begins the error, as "users require". KV_UNAVAILABLE: no node
+ * knew in time. */
+kv_status kv_await_level(kv_client *client, uint16_t level, const char *subject, uint64_t until_us);
 
 /* kv_cluster.c */
 /* Run until the map is known; false: not in time, and why not. */

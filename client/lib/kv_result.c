@@ -160,7 +160,7 @@ static void kv_maybe_blame_level(kv_client *client, const struct kv_call *call,
 {
     const unsigned level = client_level(client->core).number;
     const bool held_back = completion->result == CLIENT_UNAVAILABLE && !call->of_view &&
-                           client->discovery.welcomes > 0;
+                           client->discovery.welcomes > 0 && !client->discovery.is_blank;
     if (level < call->level && (held_back || strcmp(completion->why, CLIENT_WHY_MALFORMED) == 0)) {
         kv_set_error(client,
                      "this requires feature level %u, but the cluster is at %u; upgrade all nodes, "

@@ -40,26 +40,11 @@ static kv_status begin(kv_client *client)
     if (client == NULL || client->in_callback) {
         return KV_INVALID;
     }
-    kv_cluster_status *status = NULL;
-    if (!kv_find_cluster(client, kv_now_us() + client->timeout_ms * 1000)) {
+    const uint64_t until_us = kv_now_us() + client->timeout_ms * 1000;
+    if (!kv_find_cluster(client, until_us)) {
         return client_refusal(client->core)[0] != '\0' ? KV_REFUSED : kv_no_answer(client);
     }
-    uint32_t level = client_level(client->core).number;
-    for (uint32_t i = 0; i < OBEY_LOOKS && level < WIRE_LEVEL_USERS;
-         i++) { /* it may have risen since, or be about to */
-        (void)kv_client_run(client, i == 0 ? 0 : OBEY_LOOK_MS);
-        level = kv_cluster_status_patiently(client, 0, OBEY_LOOK_MS, &status) == KV_OK
-                    ? kv_cluster_status_level(status)
-                    : level;
-        kv_cluster_status_free(status);
-    }
-    if (level < WIRE_LEVEL_USERS) {
-        kv_set_error(client,
-                     "users require feature level %d, but the cluster is at %u; upgrade all nodes",
-                     WIRE_LEVEL_USERS, level);
-        return KV_REFUSED;
-    }
-    return KV_OK;
+    return kv_await_level(client, WIRE_LEVEL_USERS, "users require", until_us);
 }
 
 static void await_obeyed(kv_client *client, int64_t version)

@@ -11,6 +11,7 @@
 #include "client/survey/links.h"
 #include "client/survey/recovery.h"
 #include "client/survey/survey.h"
+#include "multicast/base/clock.h"
 #include "multicast/net/names.h"
 
 /* A node that has been up for so long has been found by all who can find it. */
@@ -19,6 +20,15 @@
 /* Time enough to renew a certificate, also over holidays. */
 #define WARN_DAYS 30
 #define DAY_S     INT64_C(86400)
+
+/* With fewer voters, a majority needs them all. */
+#define VOTERS_MIN 3
+
+/* Groups that a finding names one by one. */
+#define NAMED_GROUPS_MAX 8
+
+/* A daily backup may fail once. KvBackupOld in docs/examples/alerts.yml has the same age. */
+#define BACKUP_AGE_S_MAX (2 * DAY_S)
 
 /* More than a node's longest note or alarm. */
 #define TEXT_BYTES     2048
@@ -261,6 +271,59 @@ static void judge_group(const kv_cluster_status *status, const struct node_confi
     }
 }
 
+__attribute__((format(printf, 2, 3))) static void append(struct health_text *to, const char *format,
+                                                         ...)
+{
+    const size_t size = strlen(to->text);
+    va_list arguments;
+    va_start(arguments, format);
+    (void)vsnprintf(to->text + size, sizeof to->text - size, format, arguments);
+    va_end(arguments);
+}
+
+bool health_few_replicas(const uint32_t *voters, uint32_t group_count, uint32_t nodes,
+                         struct health_text *ret)
+{
+    struct health_text advice = {""};
+    uint32_t count = 0;
+    for (uint32_t group = 0; group < group_count; group++) {
+        if (voters[group] >= VOTERS_MIN) {
+            continue;
+        }
+        if (count < NAMED_GROUPS_MAX) {
+            append(&advice, "%s%s (%u replica%s)", count > 0 ? ", " : "", name_of(group).text,
+                   voters[group], voters[group] == 1 ? "" : "s");
+        }
+        count++;
+    }
+    if (count == 0) {
+        return false;
+    }
+    if (count > NAMED_GROUPS_MAX) {
+        append(&advice, " and %u more groups", count - NAMED_GROUPS_MAX);
+    }
+    append(&advice, " cannot survive the failure of a node; ");
+    if (nodes < VOTERS_MIN) {
+        append(&advice, "add %s, then ", nodes == VOTERS_MIN - 1 ? "a third node" : "two nodes");
+    }
+    append(&advice, "run 'kvctl node even --replicas %d'", VOTERS_MIN);
+    *ret = advice;
+    return true;
+}
+
+void health_judge_replicas(const kv_cluster_status *status, struct health *health)
+{
+    uint32_t voters[KV_GROUPS_MAX];
+    struct health_text advice;
+    for (uint32_t group = 0; group < health->group_count; group++) {
+        voters[group] = health->groups[group].members;
+    }
+    if (health_few_replicas(voters, health->group_count, kv_cluster_status_nodes(status),
+                            &advice)) {
+        find(health, PROBLEM_FEW_REPLICAS, "%s", advice.text);
+    }
+}
+
 /* Digests are comparable where two replicas have executed the same prefix. Nodes of version 0.1
  * report figures of different moments; their replicas compare themselves all the same. */
 static void judge_digests(const kv_cluster_status *status, struct health *health)
@@ -436,6 +499,65 @@ static void judge_links_to(const kv_cluster_status *status, uint32_t place, stru
     }
 }
 
+/* ---- Backups ---- */
+
+uint64_t health_backup_us(const kv_cluster_status *status)
+{
+    long long latest_us = 0;
+    for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
+        const long long us = number_noted(status, i, "backup_us");
+        latest_us = us > latest_us ? us : latest_us;
+    }
+    return (uint64_t)latest_us;
+}
+
+json_t *health_backup_json(const kv_cluster_status *status)
+{
+    const uint64_t backup_us = health_backup_us(status);
+    return backup_us == 0 ? json_null() : json_integer((json_int_t)backup_us);
+}
+
+static int64_t age_s_of(uint64_t backup_us)
+{
+    const int64_t age_s = time(NULL) - (int64_t)(backup_us / KV_US_PER_S);
+    return age_s > 0 ? age_s : 0;
+}
+
+bool health_backup_is_old(uint64_t backup_us)
+{
+    return age_s_of(backup_us) > BACKUP_AGE_S_MAX;
+}
+
+struct health_text health_backup_text(uint64_t backup_us)
+{
+    static const struct {
+        const char *name;
+        int64_t seconds;
+    } units[] = {{"days", DAY_S}, {"hours", 3600}, {"minutes", 60}, {"s", 1}};
+    const int64_t age_s = age_s_of(backup_us);
+    const time_t seconds = (time_t)(backup_us / KV_US_PER_S);
+    struct health_text line = {""};
+    struct tm parts = {0};
+    size_t unit = 0;
+    while (units[unit].seconds > 1 && age_s < 2 * units[unit].seconds) {
+        unit++;
+    }
+    (void)gmtime_r(&seconds, &parts);
+    (void)strftime(line.text, sizeof line.text, "last backup %Y-%m-%dT%H:%M:%SZ", &parts);
+    append(&line, ", %lld %s ago", (long long)(age_s / units[unit].seconds), units[unit].name);
+    return line;
+}
+
+static void judge_backup(const kv_cluster_status *status, struct health *health)
+{
+    const uint64_t backup_us = health_backup_us(status);
+    if (backup_us != 0 && health_backup_is_old(backup_us)) {
+        find(health, PROBLEM_BACKUP_OLD,
+             "%s; if backups are scheduled, they have failed or stopped, so read that job's log",
+             health_backup_text(backup_us).text);
+    }
+}
+
 /* ---- The whole ---- */
 
 void health_of(const kv_cluster_status *status, const struct node_config *config,
@@ -462,6 +584,10 @@ void health_of(const kv_cluster_status *status, const struct node_config *config
     for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
         judge_links_to(status, i, health);
     }
+    if (kv_cluster_status_nodes(status) > 1) {
+        health_judge_replicas(status, health);
+    }
+    judge_backup(status, health);
 }
 
 void health_close(struct health *health)

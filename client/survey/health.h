@@ -43,6 +43,26 @@ void health_close(struct health *health);
 /* Add a finding if a certificate expires soon after now; `ends_s` is Unix time, 0 for none. */
 void health_judge_certificate(struct health *health, const char *whose, int64_t ends_s);
 
+struct health_text {
+    char text[512];
+};
+
+/* Whether one of these groups has too few voters to survive the loss of any one node; then *ret
+ * names them, and says what to do in a cluster of so many nodes. */
+bool health_few_replicas(const uint32_t *voters, uint32_t group_count, uint32_t nodes,
+                         struct health_text *ret);
+
+/* Add that as a finding. health_of leaves it out for a single node, where it goes without saying. */
+void health_judge_replicas(const kv_cluster_status *status, struct health *health);
+
+/* The Unix time of the last backup that finished. 0, or JSON null: none is known. */
+uint64_t health_backup_us(const kv_cluster_status *status);
+json_t *health_backup_json(const kv_cluster_status *status);
+
+/* Of a time that is not 0, by this machine's clock. */
+bool health_backup_is_old(uint64_t backup_us);
+struct health_text health_backup_text(uint64_t backup_us);
+
 /* The row of a finding. */
 enum problem health_kind(const json_t *finding);
 

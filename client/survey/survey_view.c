@@ -249,14 +249,14 @@ static json_t *view_of(const struct survey *now, const struct survey *before, kv
                                "slow", survey_slow(now, SLOW_ROWS_MAX));
     json_t *verdict = verdict_of(&view, &health);
     health_close(&health);
-    return json_pack("{so si sI so so so sI sb so so so so}", "cluster",
-                     text_of(kv_cluster_status_name(now->status)), "level",
-                     kv_cluster_status_level(now->status), "time_ms",
-                     (json_int_t)(now->asked_us / 1000), "rate",
-                     before->status == NULL ? json_null() : json_real(view.rate), "p50_ms",
-                     quantile(&view.all, 0.5), "p99_ms", quantile(&view.all, 0.99), "lag",
-                     (json_int_t)view.lag, "open", view.open, "verdict", verdict, "problems",
-                     view.problems, "advice", advice, "tables", tables);
+    return json_pack(
+        "{so si sI so so so sI sb so so so so so}", "cluster",
+        text_of(kv_cluster_status_name(now->status)), "level", kv_cluster_status_level(now->status),
+        "time_ms", (json_int_t)(now->asked_us / 1000), "rate",
+        before->status == NULL ? json_null() : json_real(view.rate), "p50_ms",
+        quantile(&view.all, 0.5), "p99_ms", quantile(&view.all, 0.99), "lag", (json_int_t)view.lag,
+        "open", view.open, "verdict", verdict, "problems", view.problems, "advice", advice,
+        "tables", tables, "last_backup_us", health_backup_json(now->status));
 }
 
 /* The heaviest rows of all nodes. Replicas that serve stale reads have rows of their own. */

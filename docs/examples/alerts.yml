@@ -108,3 +108,17 @@ groups:
         annotations:
           summary: "The certificate of {{ $labels.instance }} expires within 30 days"
           description: "Run kvctl keygen node ID, and replace the node's identity file."
+      - alert: KvBackupOld
+        expr: time() - max by (job) (kv_last_backup_timestamp_seconds) > 2 * 86400
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last backup of {{ $labels.job }} finished over two days ago"
+          description: "Read the log of the backup job. Set this rule's age to a few of its intervals."
+      - alert: KvFewReplicas
+        expr: max by (job, group) (kv_group_voters) < 3 and on (job) count by (job) (up) > 1
+        for: 1h
+        labels: {severity: info}
+        annotations:
+          summary: "Group {{ $labels.group }} cannot survive the failure of a node"
+          description: "With three nodes or more, run kvctl node even --replicas 3."

@@ -19,7 +19,7 @@ enum problem_flag {
     PROBLEM_PLAIN = 0,
     PROBLEM_ALARM = 1,   /* sets the metric kv_alarm */
     PROBLEM_UNREADY = 2, /* the node cannot serve: /readyz fails */
-    PROBLEM_GUESS = 8,   /* `doctor` prints it as a note, which does not change its exit code */
+    PROBLEM_NOTE = 8,    /* `doctor` prints it as a note, which does not change its exit code */
     PROBLEM_PRIVATE = 4 /* its text may name keys; without the right to all, one gets the summary */
 };
 
@@ -73,7 +73,7 @@ enum problem_flag {
       "a group has several replicas on one machine")                                               \
     X(SHARED_ZONE, "shared_zone", ADVICE, NODE, PLAIN,                                             \
       "the loss of one zone would take a group's majority")                                        \
-    X(SHARED_HOST, "shared_host", ADVICE, NODE, GUESS,                                             \
+    X(SHARED_HOST, "shared_host", ADVICE, NODE, NOTE,                                              \
       "unlabelled nodes with one host name have a group's majority")                               \
     X(ZONES_PARTIAL, "zones_partial", ADVICE, NODE, PLAIN, "only some nodes have a zone")          \
     X(PREFERENCE_UNMET, "preference_unmet", ADVICE, NODE, PLAIN,                                   \
@@ -86,6 +86,9 @@ enum problem_flag {
     X(OUTVOTED, "outvoted", ADVICE, STATUS, PLAIN, "a replica was outvoted on calls")              \
     X(CERTIFICATE, "certificate", ADVICE, STATUS, PLAIN,                                           \
       "a certificate expires soon, or a new one was not accepted")                                 \
+    X(FEW_REPLICAS, "few_replicas", ADVICE, STATUS, NOTE,                                          \
+      "a group has too few replicas to survive a failure")                                         \
+    X(BACKUP_OLD, "backup_old", ADVICE, STATUS, NOTE, "the last backup is over two days old")      \
     X(SLOW_SYNC, "slow_sync", ADVICE, DOCTOR, PLAIN, "syncs are slow")                             \
     X(IN_MEMORY, "in_memory", ADVICE, DOCTOR, PLAIN, "the data directory is on tmpfs")             \
     X(DISK_LOW, "disk_low", ADVICE, DOCTOR, PLAIN,                                                 \
@@ -95,7 +98,7 @@ enum problem_flag {
     X(CLOCK, "clock", ADVICE, DOCTOR, PLAIN, "clocks differ")                                      \
     X(FILE_LIMIT, "file_limit", ADVICE, DOCTOR, PLAIN, "the limit on open files is low")           \
     X(OVERLOADED, "overloaded", ADVICE, DOCTOR, PLAIN, "requests keep waiting for their turn")     \
-    X(LOOP_SATURATED, "loop_saturated", ADVICE, DOCTOR, GUESS,                                     \
+    X(LOOP_SATURATED, "loop_saturated", ADVICE, DOCTOR, NOTE,                                      \
       "an event loop is saturated while its machine has idle cores")                               \
     X(VERSIONS, "versions", ADVICE, DOCTOR, PLAIN, "an upgrade is not finished")                   \
     X(SETTINGS, "settings", ADVICE, DOCTOR, PLAIN, "settings differ, or debug logging is on")

@@ -42,6 +42,7 @@ struct node_application_status {
     struct wire_level level; /* behind the last LEVEL that it was given; zero: it knows of none */
     /* Its parts of clients' snapshots; the drops are counted since the node was opened. */
     uint64_t views, view_bytes, view_idle_drops, view_limit_drops;
+    uint64_t backup_us; /* Unix time of the last backup that finished; 0: it knows of none */
 };
 
 /* A mark cuts what is delivered before it from what is delivered behind, in all groups at one

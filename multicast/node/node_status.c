@@ -52,6 +52,8 @@ void node_on_hello(struct node *node, const struct net_route *route, const struc
     if (copy->wanted.version > 0 && level < WIRE_LEVEL_ELASTIC) {
         return; /* it has just joined */
     }
+    /* A client must not refuse a command that the cluster is about to allow. */
+    const uint16_t limits = node_origin_knows_level(node) ? level : node->settings.level_max;
     struct net_route back = *route;
     back.version = hello->version_max < level ? hello->version_max : level;
     struct kv_buffer room = {0};
@@ -68,7 +70,7 @@ void node_on_hello(struct node *node, const struct net_route *route, const struc
         .groups = groups,
         .key_bytes_max = KV_KEY_BYTES_MAX,
         .value_bytes_max = KV_VALUE_BYTES_MAX,
-        .command_keys_max = level >= WIRE_LEVEL_LARGE ? KV_COMMAND_KEYS_MAX : KV_BATCH_KEYS_MAX,
+        .command_keys_max = limits >= WIRE_LEVEL_LARGE ? KV_COMMAND_KEYS_MAX : KV_BATCH_KEYS_MAX,
         .session_outstanding_max = KV_SESSION_OUTSTANDING_MAX,
         .longest_us = node->pings.mesh.own.longest_us,
     };

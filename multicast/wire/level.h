@@ -54,6 +54,8 @@ enum {
     WIRE_LEVEL_SCALE = 19,
     /* New checkpoint files have format 2, whose keys are padded. */
     WIRE_LEVEL_PADDED = 20,
+    /* BACKED_UP, and its time in the oracle's state. */
+    WIRE_LEVEL_BACKED_UP = WIRE_LEVEL_PADDED,
 };
 
 /* The levels that this program knows. */

@@ -138,6 +138,7 @@ struct oracle_machine {
     struct oracle_sessions sessions;
     struct oracle_places places;
     struct oracle_pins pins;
+    uint64_t backup_us; /* of the last BACKED_UP; 0: none */
     struct wire_users users;
 
     struct machine_context context; /* of the command that is open */

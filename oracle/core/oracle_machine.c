@@ -150,6 +150,15 @@ static void oracle_machine_payload(void *state, kv_group_id to, struct kv_buffer
     oracle_payload(state, ret);
 }
 
+/* It has no variables, so all replicas execute it in the order of delivery. A client whose clock is
+ * ahead must not keep the backup young. */
+static void record_backup(struct oracle_machine *machine)
+{
+    const uint64_t said_us = (uint64_t)machine->command.number;
+    const uint64_t now_us = machine->context.timestamp.clock.value;
+    machine->backup_us = said_us < now_us ? said_us : now_us;
+}
+
 static enum machine_outcome oracle_machine_execute(void *state, const struct machine_vote *votes,
                                                    uint32_t count, struct wire_answer *ret)
 {
@@ -194,6 +203,8 @@ static enum machine_outcome oracle_machine_execute(void *state, const struct mac
         oracle_lease_alone(machine, ret);
     } else if (machine->command.op == WIRE_OP_USER) {
         oracle_users_execute(machine, ret);
+    } else if (machine->command.op == WIRE_OP_BACKED_UP) {
+        record_backup(machine);
     } else {
         oracle_read(machine, ret);
     }
@@ -227,7 +238,7 @@ static uint64_t oracle_machine_digest(const void *state)
                               machine->pins.digest,     machine->leases.digest,
                               machine->leases.now};
     return oracle_hash(parts, sizeof(parts)) + oracle_directory_digest(machine) +
-           oracle_users_digest(&machine->users);
+           oracle_users_digest(&machine->users) + machine->backup_us;
 }
 
 static uint64_t oracle_machine_keys(const void *state)
@@ -258,6 +269,7 @@ static void oracle_machine_clear(struct oracle_machine *machine)
     wire_directory_found(&machine->directory, machine->partitions);
     machine->elastic_since = (kv_timestamp){0};
     wire_users_close(&machine->users);
+    machine->backup_us = 0;
 }
 
 static enum status oracle_machine_load(void *state, kv_slice bytes, const struct store_base *bases)
@@ -278,6 +290,7 @@ static void oracle_machine_renew(void *state)
     oracle_pins_clear(&machine->pins);
     oracle_leases_clear(&machine->leases);
     wire_directory_renew(&machine->directory);
+    machine->backup_us = 0; /* a restored cluster has had no backup of its own */
 }
 
 static void oracle_machine_destroy(void *state)
@@ -348,4 +361,9 @@ const struct wire_directory *oracle_machine_directory(const struct machine *mach
 struct oracle_rebalance oracle_machine_rebalance(const struct machine *machine)
 {
     return ((const struct oracle_machine *)machine->state)->drive.told;
+}
+
+uint64_t oracle_machine_backup_us(const struct machine *machine)
+{
+    return ((const struct oracle_machine *)machine->state)->backup_us;
 }

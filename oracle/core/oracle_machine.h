@@ -35,6 +35,9 @@ kv_slice oracle_machine_granted(const struct machine *machine, kv_timestamp toke
  * user. Empty: there is nothing that a user could do but wait. */
 kv_slice oracle_machine_why_full(const struct machine *machine);
 
+/* The Unix time of the last backup that finished; 0: there was none. */
+uint64_t oracle_machine_backup_us(const struct machine *machine);
+
 /* Open sessions. */
 uint32_t oracle_machine_sessions(const struct machine *machine);
 

@@ -9,12 +9,15 @@
  *   u32 EXECs, then for each in the order of their turns:
  *     u64+u16 session  u64 sequence  u32 attempt  u64 floor  u32 dispatches  u32 bytes of command  command
  *   u64 ordered time  u64+u16 largest timestamp  u32 locks that are held, then for each:
- *     u64+u16 token  u64+u16 session  u64 renewals  u8 unlocked  u32 bytes of command  command */
+ *     u64+u16 token  u64+u16 session  u64 renewals  u8 unlocked  u32 bytes of command  command
+ *   the users (oracle_users.c);  after a backup: u8 'B'  u64 its time */
 #include "oracle/core/oracle_internal.h"
 
 #define ORACLE_SAVE_FORM         4
 #define ORACLE_SAVE_FORM_HEAD    5
 #define ORACLE_SAVE_FORM_ELASTIC 2 /* more */
+
+#define BACKUP_TAG               'B'
 
 /* A member may finish a MOVE to a new partition before its BIRTH. */
 static uint32_t oracle_last_partition(const struct oracle_machine *machine)
@@ -121,6 +124,10 @@ void oracle_save(const struct oracle_machine *machine, bool rows, struct kv_buff
     oracle_save_pins(&machine->pins, ret);
     oracle_leases_save(&machine->leases, ret);
     oracle_users_save(&machine->users, ret);
+    if (machine->backup_us != 0) {
+        kv_le_write_u8(ret, BACKUP_TAG);
+        kv_le_write_u64(ret, machine->backup_us);
+    }
 }
 
 /* Ids are the timestamps of the openings: they ascend. */
@@ -250,6 +257,16 @@ static bool oracle_load_pins(struct oracle_machine *machine, struct kv_le_reader
     return true;
 }
 
+static bool oracle_load_backup(struct oracle_machine *machine, struct kv_le_reader *reader)
+{
+    if (reader->rest.size == 0) {
+        return true;
+    }
+    const bool is_tagged = kv_le_read_u8(reader) == BACKUP_TAG;
+    machine->backup_us = kv_le_read_u64(reader);
+    return is_tagged && machine->backup_us != 0;
+}
+
 bool oracle_load(struct oracle_machine *machine, kv_slice bytes, const struct store_base *base)
 {
     struct kv_le_reader reader = {bytes, false};
@@ -265,5 +282,5 @@ bool oracle_load(struct oracle_machine *machine, kv_slice bytes, const struct st
                          : oracle_load_counts(machine, base, &reader)) &&
            oracle_load_history(machine, &reader) && oracle_load_pins(machine, &reader) &&
            oracle_leases_load(machine, &reader) && oracle_users_load(&machine->users, &reader) &&
-           kv_le_reader_is_done(&reader);
+           oracle_load_backup(machine, &reader) && kv_le_reader_is_done(&reader);
 }

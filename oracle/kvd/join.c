@@ -59,8 +59,8 @@ static void await_addition(const struct join_settings *settings, struct wire_dir
         if (state != WIRE_NODE_NONE && state != WIRE_NODE_PARKED) {
             return;
         }
-        if (answered || strstr(error.text, "feature level") != NULL) {
-            error.text[0] = '\0'; /* a cluster that is bootstrapping has no level yet */
+        if (answered) {
+            error.text[0] = '\0';
         }
         if (strcmp(error.text, last.text) != 0) {
             (void)snprintf(

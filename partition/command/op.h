@@ -93,6 +93,8 @@
       READS | UNORDERED, "oracle: one row, the table of users")                                    \
     X(MARK, mark, 30, 0, 0, 0, OTHER, NONE, NONE, ADMIN, FIRST, NO, NONE, TO_ALL,                  \
       "to all groups: a cut between what stands before it and what behind; changes nothing")       \
+    X(BACKED_UP, backed_up, 52, 0, 0, 0, OTHER, NONE, NONE, ADMIN, BACKED_UP, YES, NONE,           \
+      COUNTS, "oracle: a backup of the Unix time `number`, in microseconds, has finished")         \
     X(DIRECTORY, directory, 40, 1, 1, 1, OTHER, NONE, NONE, ADMIN, ELASTIC, NO, NONE, 0,           \
       "oracle: want what the directory in the value wants; MISMATCH unless it is the next "        \
       "version")                                                                                   \

@@ -20,7 +20,7 @@ class Alerts(Case):
         self.targets = [url.removeprefix("http://") for url in monitors()]
         rules = (EXAMPLES / "alerts.yml").read_text()
         self.untried = set(re.findall(r"alert: (\w+)", rules))
-        (self.work / "alerts.yml").write_text(re.sub(r"for: \w+", "for: 0s", rules).replace("offset 1m", "offset 1s"))
+        (self.work / "alerts.yml").write_text(re.sub(r"for: \w+", "for: 0s", rules).replace("offset 1m", "offset 1s").replace("> 2 * 86400", "> 1"))
         config = (EXAMPLES / "prometheus.yml").read_text().replace("15s", "300ms")
         (self.work / "prometheus.yml").write_text(re.sub(r"targets: .*", "targets: " + json.dumps(self.targets), config))
         log = self.work / "prometheus.log"
@@ -53,6 +53,11 @@ class Alerts(Case):
         for panel in json.loads((EXAMPLES / "dashboard.json").read_text())["panels"]:
             until(lambda: self.query(panel["targets"][0]["expr"].replace("$job", "kv").replace("$__rate_interval", "1m")), panel["title"])
 
+        kvctl("backup", self.work / "backup.kvb")
+        self.fires("KvBackupOld")
+        kvctl("node", "even", "--replicas", 2)
+        self.fires("KvFewReplicas")
+        kvctl("node", "even", "--replicas", 3)
         self.fires("KvFrequentElections", by=lead)
         stranger = kvctl("keygen", "user", "stranger", timeout=None).stdout.strip()
         self.fires("KvAccessRefused", by=lambda: kvctl("get", "k", "--identity", stranger, code=None, timeout="2s"))

@@ -181,6 +181,7 @@ uint32_t model_apply(struct model *model, const struct model_step *step, uint32_
     case WIRE_OP_SESSION_CLOSE:
     case WIRE_OP_MAP:
     case WIRE_OP_USER:
+    case WIRE_OP_BACKED_UP:
     case WIRE_OP_USERS:
     case WIRE_OP_MARK:
     case WIRE_OP_DIRECTORY:

@@ -9,6 +9,7 @@
 
 #include "client/kvctl/admin/admin_commands.h"
 #include "client/kvctl/local/cluster.h"
+#include "client/survey/health.h"
 #include "client/survey/survey.h"
 
 /* Between two looks; between two lines of progress where they cannot replace each other. */
@@ -176,6 +177,49 @@ static void catch_up(struct kvctl_elastic *elastic)
     }
 }
 
+/* 'node resize' waits for all nodes to start, and so for those of a new cluster too. */
+static kv_status get_directory(struct kvctl_elastic *elastic)
+{
+    const bool is_patient =
+        elastic->command->detail == KVCTL_ELASTIC_NODE_RESIZE && elastic->options->timeout_ms == 0;
+    kv_status status = kv_directory_get(elastic->client, &elastic->directory);
+    while (is_patient && status == KV_UNAVAILABLE && !kvctl_interrupted()) {
+        kvctl_note(elastic->options, "%s", kv_client_error(elastic->client));
+        kvctl_elastic_ask(elastic);
+        if (elastic->status == NULL) {
+            break;
+        }
+        status = kv_directory_get(elastic->client, &elastic->directory);
+    }
+    return status;
+}
+
+/* After a command that has changed the nodes or the groups. */
+static void advise_on_replicas(const struct kvctl_elastic *elastic)
+{
+    const struct wire_wanted *wanted = &elastic->directory.wanted;
+    const int act = elastic->command->detail;
+    uint32_t voters[KV_GROUPS_MAX];
+    uint32_t nodes = 0;
+    struct health_text advice;
+    if (act != KVCTL_ELASTIC_NODE_RESIZE && act != KVCTL_ELASTIC_NODE_SHRINK &&
+        act != KVCTL_ELASTIC_NODE_EVEN && act != KVCTL_ELASTIC_NODE_REMOVE &&
+        act != KVCTL_ELASTIC_PARTITION_ADD) {
+        return;
+    }
+    for (uint32_t id = 1; id <= KV_NODES_MAX; id++) {
+        nodes += wanted->nodes[id].state == WIRE_NODE_IN;
+    }
+    for (uint32_t g = 0; g < wanted->group_count; g++) {
+        voters[g] = wanted->voters[g].count;
+    }
+    if (health_few_replicas(voters, wanted->group_count, nodes, &advice) &&
+        (nodes > 1 || act != KVCTL_ELASTIC_PARTITION_ADD)) {
+        (void)fflush(stdout);
+        kvctl_warn(elastic->options, "%s", advice.text);
+    }
+}
+
 enum kvctl_exit kvctl_run_elastic(const struct kvctl_command *command,
                                   const struct kvctl_options *options)
 {
@@ -191,13 +235,15 @@ enum kvctl_exit kvctl_run_elastic(const struct kvctl_command *command,
                                : kvctl_target_find(options, &target);
     code = code == KVCTL_EXIT_OK ? kvctl_connect(options, &target, &elastic->client) : code;
     kvctl_target_close(&target);
-    const kv_status status =
-        code == KVCTL_EXIT_OK ? kv_directory_get(elastic->client, &elastic->directory) : KV_OK;
+    const kv_status status = code == KVCTL_EXIT_OK ? get_directory(elastic) : KV_OK;
     if (status != KV_OK) {
         code = kvctl_fail_status(options, elastic->client, status, command->name);
     } else if (code == KVCTL_EXIT_OK) {
         catch_up(elastic);
         code = act(elastic);
+    }
+    if (code == KVCTL_EXIT_OK) {
+        advise_on_replicas(elastic);
     }
     kv_cluster_status_free(elastic->status);
     kv_client_close(&elastic->client);

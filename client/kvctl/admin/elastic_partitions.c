@@ -325,9 +325,8 @@ enum kvctl_exit kvctl_partition_retire(struct kvctl_elastic *elastic)
 
 /* ---- restore --partitions ---- */
 
-/* For the feature level of a backup of version 0.1 to rise: so often, with this pause. */
-#define LEVEL_LOOKS_MAX 300
-#define LEVEL_LOOK_MS   100
+/* For the feature level of a backup of version 0.1 to rise. Each try waits for --timeout. */
+#define LEVEL_TRIES_MAX 6
 
 static uint32_t serving(const struct wire_wanted *wanted)
 {
@@ -356,8 +355,7 @@ static enum kvctl_exit resize(struct kvctl_elastic *elastic)
                               kv_cluster_status_partitions(elastic->status) == elastic->subject) {
         return KVCTL_EXIT_OK;
     }
-    for (uint32_t looks = 0; status == KV_REFUSED && looks < LEVEL_LOOKS_MAX; looks++) {
-        kvctl_pause(LEVEL_LOOK_MS);
+    for (uint32_t tries = 1; status == KV_UNAVAILABLE && tries < LEVEL_TRIES_MAX; tries++) {
         status = kv_directory_get(elastic->client, &elastic->directory);
     }
     if (status != KV_OK) {

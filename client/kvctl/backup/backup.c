@@ -221,6 +221,11 @@ enum kvctl_exit kvctl_backup_once(const struct kvctl_options *options, const str
             : fail(backup, KVCTL_EXIT_FAILURE);
     code = code == KVCTL_EXIT_OK ? look_at_cluster(backup) : code;
     code = code == KVCTL_EXIT_OK ? attempt_repeatedly(backup) : code;
+    if (code == KVCTL_EXIT_OK && backup->client != NULL &&
+        kv_backup_record(backup->client, backup->head.created_us) != KV_OK) {
+        kvctl_warn(options, "backup: it is complete, but status may still show the one before: %s",
+                   kv_client_error(backup->client));
+    }
     backup_increment_destroy(&backup->increment);
     kv_client_close(&backup->client);
     kv_client_close(&backup->lease.client);

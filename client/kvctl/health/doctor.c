@@ -7,6 +7,7 @@
 
 #include "client/kvctl/health/health.h"
 #include "client/kvctl/health/inspect.h"
+#include "client/lib/kv_inspect.h"
 #include "client/survey/latency.h"
 #include "client/survey/links.h"
 
@@ -53,8 +54,8 @@ __attribute__((format(printf, 4, 5))) static void find(struct doctor *doctor, en
                                                        const char *advice, const char *format, ...)
 {
     const bool grave = problem_table[kind].severity == PROBLEM_UNHEALTHY;
-    const bool guess = problem_table[kind].flag == PROBLEM_GUESS;
-    const char *mild = guess ? "note" : "warning";
+    const bool is_note = problem_table[kind].flag == PROBLEM_NOTE;
+    const char *mild = is_note ? "note" : "warning";
     va_list arguments;
     va_start(arguments, format);
     json_array_append_new(doctor->findings,
@@ -64,7 +65,7 @@ __attribute__((format(printf, 4, 5))) static void find(struct doctor *doctor, en
                                     problem_table[kind].name));
     va_end(arguments);
     doctor->has_problem = doctor->has_problem || grave;
-    doctor->has_warning = doctor->has_warning || (!grave && !guess);
+    doctor->has_warning = doctor->has_warning || (!grave && !is_note);
 }
 
 static const json_t *machine_field(const struct patient *patient, const char *name)
@@ -193,7 +194,7 @@ static void check_version(struct doctor *doctor, const struct patient *patient)
     if (strcmp(patient->version, first.version) != 0) {
         find(doctor, PROBLEM_VERSIONS, "finish the upgrade", "node %u runs %s, node %u %s",
              patient->node.node, patient->version, first.node.node, first.version);
-    } else if (known > level) {
+    } else if (known > level && kv_cluster_status_knows_level(doctor->survey->status)) {
         find(doctor, PROBLEM_VERSIONS, "once all nodes run the new kvd, run 'kvctl upgrade'",
              "node %u supports feature level %.0f, but the cluster is at %u", patient->node.node,
              known, level);
@@ -300,6 +301,16 @@ static void list_resources(struct doctor *doctor)
     }
 }
 
+static void list_backup(struct doctor *doctor)
+{
+    const uint64_t backup_us = health_backup_us(doctor->survey->status);
+    if (backup_us != 0 && !health_backup_is_old(backup_us)) {
+        json_array_append_new(doctor->findings,
+                              json_pack("{ss ss ss}", "verdict", "ok", "check", "backup", "finding",
+                                        health_backup_text(backup_us).text));
+    }
+}
+
 static void check_answers(struct doctor *doctor)
 {
     for (uint32_t i = 0; i < kv_cluster_status_nodes(doctor->survey->status); i++) {
@@ -329,6 +340,9 @@ static void check_health(struct doctor *doctor, const struct node_config *config
     struct health health;
     health_of(doctor->survey->status, config, &health);
     health_judge_certificate(&health, "this user", key_ends_s);
+    if (kv_cluster_status_nodes(doctor->survey->status) == 1) {
+        health_judge_replicas(doctor->survey->status, &health);
+    }
     doctor->check = "health";
     for (size_t i = 0; i < json_array_size(health.findings); i++) {
         const json_t *finding = json_array_get(health.findings, i);
@@ -401,6 +415,7 @@ enum kvctl_exit kvctl_doctor(struct kvctl_inspect *inspect)
     check_health(&doctor, inspect->target.config, kv_client_key_ends(inspect->client));
     check_answers(&doctor);
     check_nodes(&doctor);
+    list_backup(&doctor);
     list_resources(&doctor);
     list_links(&doctor);
     if (inspect->options->output == KVCTL_OUTPUT_JSON) {

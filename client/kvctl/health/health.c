@@ -5,6 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "client/lib/kv_inspect.h"
+
 const char *kvctl_group_text(uint32_t group)
 {
     static char text[16];
@@ -149,6 +151,7 @@ json_t *kvctl_health_json(const kv_cluster_status *status, const struct health *
     const unsigned long long id = kv_cluster_status_id(status);
     json_object_set_new(json, "id", id == 0 ? json_null() : kvctl_text_json("%016llx", id));
     set_number(json, "level", kv_cluster_status_level(status));
+    json_object_set_new(json, "last_backup_us", health_backup_json(status));
     for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
         json_t *node = node_json(kv_cluster_status_node(status, i));
         set_number(node, "level_max", kv_cluster_status_node_level(status, i));
@@ -277,11 +280,17 @@ void kvctl_health_print(const kv_cluster_status *status, const struct health *he
     fputc('\n', file);
     print_members(status, health, file);
     fprintf(file, "\nfeature level %u", kv_cluster_status_level(status));
+    if (!kv_cluster_status_knows_level(status)) {
+        fputs(" on the nodes that answer, which may not know the cluster's yet", file);
+    }
     if (kv_cluster_status_id(status) != 0) {
         fprintf(file, ", cluster id %016llx", (unsigned long long)kv_cluster_status_id(status));
     }
     fputc('\n', file);
     kvctl_health_print_keys(status, file);
+    if (health_backup_us(status) != 0) {
+        fprintf(file, "%s\n", health_backup_text(health_backup_us(status)).text);
+    }
     print_sentences(problems_of(health), file);
     print_sentences(warnings_of(health), file);
 }

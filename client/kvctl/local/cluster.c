@@ -228,6 +228,10 @@ static enum kvctl_exit describe(struct kvctl_cluster *cluster)
                    "number",
                    file->groups[0].count, file->groups[0].count - 1);
     }
+    if (file->groups[0].count == 1 && file->node_count > 1) {
+        kvctl_note(options, "note: with one replica per group, the cluster cannot survive the "
+                            "failure of a node; use three nodes and --replicas 3");
+    }
     file->security =
         kvctl_given(options, KVCTL_OPTION_SECURE) ? NODE_SECURITY_KEYS : NODE_SECURITY_UNSAID;
     cluster->created = true;

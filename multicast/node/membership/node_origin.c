@@ -242,6 +242,11 @@ bool node_origin_is_open(const struct node *node)
            !has_history(node);
 }
 
+bool node_origin_knows_level(const struct node *node)
+{
+    return node->settings.level_max == 0 || has_id(node) || has_served(node);
+}
+
 /* ---- Bootstrap ---- */
 
 static bool may_be_new(const struct node *node)

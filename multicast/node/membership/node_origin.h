@@ -68,6 +68,9 @@ bool node_origin_hears(const struct node *node, kv_node_id peer);
 bool node_origin_may_follow(const struct node *node, kv_node_id peer);
 bool node_origin_is_open(const struct node *node);
 
+/* Whether the level in force is that of the cluster, and not just where an empty node begins. */
+bool node_origin_knows_level(const struct node *node);
+
 /* Append its problems to the notes of a status. */
 void node_origin_problems(const struct node *node, struct kv_buffer *ret);
 

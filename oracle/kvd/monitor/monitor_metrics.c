@@ -298,6 +298,20 @@ static void write_suspensions(const struct node_facts *facts, FILE *out)
     }
 }
 
+/* Without a backup there is no sample, so no rule can take it for a very old one. */
+static void write_backup(const struct node_facts *facts, FILE *out)
+{
+    static const char name[] = "kv_last_backup_timestamp_seconds";
+    write_head(
+        out, name, "gauge",
+        "Time of the last backup that finished; only on the oracle's nodes, once there is one.");
+    for (uint32_t i = 0; i < facts->member_count; i++) {
+        if (facts->members[i].backup_us != 0) {
+            fprintf(out, "%s %.3f\n", name, (double)facts->members[i].backup_us / 1e6);
+        }
+    }
+}
+
 static void write_facts(const struct monitor *monitor, const struct node_facts *facts, FILE *out)
 {
     write_head(out, "kv_node_info", "gauge", "The node's identity, as labels.");
@@ -307,6 +321,7 @@ static void write_facts(const struct monitor *monitor, const struct node_facts *
     fputs("} 1\n", out);
     write_suspensions(facts, out);
     write_problems(facts, out);
+    write_backup(facts, out);
     write_catch_up(facts, out);
     write_links(facts, out);
 #define X(name, number, help) write_number(out, name, (double)(number), help);

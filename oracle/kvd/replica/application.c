@@ -563,6 +563,8 @@ static struct node_application_status application_status(const void *state)
         .sessions = engine_sessions(application->engine),
         .waiting = engine_unfinished(application->engine),
         .level = engine_level(application->engine),
+        .backup_us =
+            application->oracle.ops == NULL ? 0 : oracle_machine_backup_us(&application->oracle),
     };
 }
 
@@ -607,6 +609,9 @@ static void application_notes(void *state, const struct order_silence *silence,
                       pauses.median_us, pauses.longest_us);
         }
         return;
+    }
+    if (oracle_machine_backup_us(&application->oracle) != 0) {
+        node_note(ret, "backup_us=%" PRIu64, oracle_machine_backup_us(&application->oracle));
     }
     if (oracle_machine_alarms(&application->oracle) > 0) {
         node_note(ret,

@@ -29,8 +29,10 @@ static void name_deed(const struct wire_command *command, char deed[NODE_DEED_BY
 {
     enum wire_user_change change;
     struct wire_user user;
-    if (command->op != WIRE_OP_USER ||
-        !wire_user_change_decode(command->values[0], &change, &user)) {
+    if (command->op == WIRE_OP_BACKED_UP) {
+        snprintf(deed, NODE_DEED_BYTES, "backup finished");
+    } else if (command->op != WIRE_OP_USER ||
+               !wire_user_change_decode(command->values[0], &change, &user)) {
         snprintf(deed, NODE_DEED_BYTES, "%s",
                  command->op == WIRE_OP_MARK ? "backup" : wire_op_name(command->op));
     } else if (change == WIRE_USER_SET) {

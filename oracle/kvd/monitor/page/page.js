@@ -67,6 +67,7 @@ function draw(view) {
   document.title = `kv ${view.cluster}`;
   byId("cluster").textContent = view.cluster;
   byId("level").textContent = `feature level ${view.level}`;
+  if (view.last_backup_us) byId("level").append(`, last backup ${shown("time_us", view.last_backup_us)}`);
   judge(view.verdict, view.problems);
   byId("advice").replaceChildren(...view.advice.map((advice) => element("li", advice)));
   document.querySelectorAll("figure").forEach(plot);
