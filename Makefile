@@ -227,12 +227,15 @@ deb: ## Debian packages in build/deb
 # The packages need the libraries of the Debian release that they are built on.
 IMAGE := kv
 BASE = docker.io/library/debian:$(shell . /etc/os-release && echo $$VERSION_ID)-slim
-BUILDER = $(shell command -v docker || command -v podman || command -v buildah)
+# Docker and Podman may be only clients of an engine that does not run.
+BUILDER = $(shell for name in docker podman; do timeout 20 $$name info >/dev/null 2>&1 && echo $$name && exit; done; command -v buildah)
 
+# The default image format of Podman and buildah has no HEALTHCHECK.
 .PHONY: image
-image: deb ## the container image IMAGE=kv; BASE, BUILDER and BUILDER_OPTIONS say how to build it
-	$(if $(BUILDER),,$(error there is no image builder; install Docker, Podman or buildah))
-	@$(BUILDER) build $(BUILDER_OPTIONS) --build-arg BASE=$(BASE) -t $(IMAGE) -f cmake/packaging/container/Containerfile $(BUILD)/deb
+image: ## the container image IMAGE=kv; BASE, BUILDER and BUILDER_OPTIONS say how to build it
+	$(if $(BUILDER),,$(error there is no image builder that works; start Docker's engine and check that 'docker info' succeeds, or install Podman or buildah))
+	@$(MAKE) --no-print-directory deb
+	@BUILDAH_FORMAT=docker $(BUILDER) build $(BUILDER_OPTIONS) --build-arg BASE=$(BASE) -t $(IMAGE) -f cmake/packaging/container/Containerfile $(BUILD)/deb
 
 .PHONY: kubernetes
 kubernetes: ## test the image and the Helm chart against a real control plane (root); or only SCENARIOS="..."

@@ -17,7 +17,7 @@ kv_library(kvctl_commands
   transfer/rows_ignored.c transfer/rows_settings.c
   local/cluster.c local/cluster_file.c local/cluster_fill.c local/cluster_gate.c local/cluster_layout.c
   local/cluster_remove.c local/cluster_run.c local/cluster_secure.c local/cluster_wait.c local/cluster_zones.c local/demo.c local/keygen.c
-  local/local_commands.c local/process.c
+  local/local_commands.c local/process.c local/ready.c
   admin/admin_commands.c admin/elastic.c admin/elastic_nodes.c admin/elastic_partitions.c
   admin/elastic_rebalance.c admin/elastic_resize.c admin/elastic_zones.c admin/placement.c admin/procedures.c admin/procedures_new.c
   admin/procedures_tags.c admin/status.c admin/users.c admin/workers.c

@@ -16,6 +16,7 @@
 
 #include "multicast/base/address.h"
 #include "multicast/config/config_yaml.h"
+#include "multicast/file/file.h"
 
 /* Bytes of a cluster file: many times the largest cluster; a wrong file is not read into memory. */
 #define CONFIG_FILE_BYTES_MAX (1024 * 1024)
@@ -381,7 +382,8 @@ static enum status read_file(const char *path, char **ret, size_t *ret_size,
 {
     FILE *file = fopen(path, "rb");
     if (file == NULL) {
-        snprintf(error->text, sizeof error->text, "%.200s: %s", path, strerror(errno));
+        snprintf(error->text, sizeof error->text, "%.200s: %.290s", path,
+                 file_explain(path, errno).text);
         return errno == ENOENT ? STATUS_NOT_FOUND : STATUS_IO;
     }
     char *bytes = kv_alloc(CONFIG_FILE_BYTES_MAX + 1);

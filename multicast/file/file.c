@@ -54,9 +54,8 @@ enum status file_fail_call(struct file_error *error, int64_t result, const char 
                            const char *what)
 {
     int code = (int)-result;
-    char text[128] = "";
     return file_fail(error, file_status(code), "%s: %s: %s", path, what,
-                     strerror_r(code, text, sizeof text));
+                     file_explain(path, code).text);
 }
 
 enum status file_failpoint(enum failpoint point, const char *path, struct file_error *error)
@@ -268,6 +267,9 @@ enum status file_make_directory(struct file_io *io, const char *path, struct fil
 {
     int result = failpoint(FAILPOINT_FILE_MAKE);
     result = result != 0 ? result : io_of(io)->mkdir(io, path);
+    if (result == -ENOENT) {
+        return file_fail_call(error, result, path, "cannot create it before its parent exists");
+    }
     return result < 0 && result != -EEXIST ? file_fail_call(error, result, path, "cannot create")
                                            : STATUS_OK;
 }
@@ -320,6 +322,10 @@ enum status file_create_directory(const char *path, unsigned mode, struct file_e
 {
     if (mkdir(path, mode) == 0) {
         return file_persist_name(path, error);
+    }
+    if (errno == ENOENT) {
+        return file_fail_call(error, -errno, path,
+                              "cannot create the directory before its parent exists");
     }
     return errno == EEXIST ? STATUS_OK
                            : file_fail_call(error, -errno, path, "cannot create the directory");

@@ -47,7 +47,11 @@ enum status file_status(int code);
 enum status file_fail(struct file_error *error, enum status status, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
-/* The same for a call that returned -errno: "PATH: what: text of the error". */
+/* The text of an errno. If access to the path was denied, or its file system is read-only, it goes
+ * on to say what to do. */
+struct file_error file_explain(const char *path, int code);
+
+/* The same as file_fail for a call that returned -errno: "PATH: what: file_explain". */
 enum status file_fail_call(struct file_error *error, int64_t result, const char *path,
                            const char *what);
 

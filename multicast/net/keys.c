@@ -130,6 +130,12 @@ static enum status read_text(const char *path, bool is_private, gnutls_datum_t *
     if (fd >= 0) {
         (void)close(fd);
     }
+    if (size < 0 && code == EACCES) {
+        return keys_fail(error,
+                         "%s: %s; this program runs as user %u, so chown the file and its "
+                         "directory to that user" KEYS_SECRET_MODE_ADVICE,
+                         path, strerror(code), (unsigned)geteuid());
+    }
     if (size < 0) {
         (void)keys_fail(error, "%s: %s", path, strerror(code));
         return code == ENOENT || code == ENOTDIR ? STATUS_NOT_FOUND : STATUS_INVALID;

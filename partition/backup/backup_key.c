@@ -74,7 +74,7 @@ enum status backup_key_read(const char *path, struct backup_key **ret, struct fi
     struct backup_key key;
     if (file == NULL || ferror(file)) {
         status = file_fail(error, STATUS_INVALID, "cannot read the backup key %s: %s", path,
-                           strerror(errno));
+                           file_explain(path, errno).text);
     } else if (!parse(text, size, &key)) {
         status = file_fail(error, STATUS_INVALID,
                            "%s is not a backup key, which is 64 hexadecimal digits in ASCII; give "

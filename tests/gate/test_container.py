@@ -5,10 +5,12 @@ import json
 import os
 import pathlib
 import re
+import shutil
 import socket
 import ssl
 import subprocess
 import tempfile
+import unittest
 
 import zmq
 
@@ -101,6 +103,78 @@ class Container(Case):
         self.assertEqual(kvctl("get", "k", "--endpoints", node, "--identity=kv-cluster/keys/user-admin.pem"), "kept")
         kvctl("cluster", "kill", 1, "--dir=kv-cluster")
         self.assertEqual((process.wait(PATIENCE_S), listens(redis)), (1, False))
+
+    def test_the_command_starts_after_a_recursive_chmod_and_an_interrupted_keygen(self):
+        os.makedirs("kv-cluster/keys")
+        pathlib.Path("kv-cluster/keys/authority.pem.partial").write_text("-----BEGIN")
+        for mode in ("g+rwX", "a+rwX", None):
+            process, output, *_ = self.start_container()
+            self.assertEqual("was open to all users" in output(), mode is None)
+            process.terminate()
+            self.assertEqual(process.wait(PATIENCE_S), 0)
+            subprocess.run(["chmod", "-R", mode or "u+r", "."], check=True)
+
+    def test_a_local_cluster_starts_from_the_same(self):
+        self.addCleanup(kvctl, "cluster", "destroy", "--dir=local")
+        start = ("cluster", "start", "--dir=local", "--nodes=1", "--secure", "--timeout=60s")
+        kvctl(*start)
+        kvctl("cluster", "stop", "--dir=local")
+        subprocess.run("rm -r local/node-1 local/gate local/keys/* && touch local/keys/authority.pem.partial", shell=True, check=True)
+        for words in (start, ("cluster", "restart", 1, "--dir=local", "--timeout=60s"), start):
+            kvctl(*words)
+            kvctl("cluster", "stop", "--dir=local")
+            subprocess.run(["chmod", "-R", "g+rwX", "local"], check=True)
+
+    def test_every_file_that_the_command_names_exists(self):
+        for _ in range(2):
+            process, output, *_ = self.start_container()
+            text = output() + kvctl("cluster", "status", "--dir=kv-cluster", check=False) + kvctl("cluster", "status", "--dir=kv-cluster", "-ojson", check=False)
+            named = re.findall(re.escape(os.getcwd()) + r"[\w/.-]*\w", text)
+            self.assertTrue(named)
+            self.assertEqual([path for path in named if not os.path.exists(path)], [])
+            process.terminate()
+            process.wait(PATIENCE_S)
+            pathlib.Path("kv-cluster/gate/password").unlink(missing_ok=True)
+
+    @unittest.skipUnless(os.geteuid() == 0, "it runs programs as another user")
+    def test_denied_access_names_the_directory_the_user_and_the_remedy(self):
+        os.chmod(self.work, 0o755)
+        os.chmod(".", 0o755)
+        for name in ("kvctl", "kvd"):
+            shutil.copy(program(name), self.work)
+        for words in ("kvctl cluster run", "kvctl cluster run --dir=.", "kvd --dev --dir=data", "kvctl keygen --cluster-name=kv",
+                      "kvctl export all.csv --endpoints=127.0.0.1:1"):
+            said = subprocess.run(f"{self.work}/{words}".split(), user=7400, group=7400, env={}, capture_output=True, text=True, timeout=PATIENCE_S).stderr
+            self.assertRegex(said, f"{os.getcwd()} belongs to user 0, but this program runs as user 7400.*chown -R 7400:7400")
+
+    def test_the_health_check_passes_only_while_node_and_gateway_serve(self):
+        def check():
+            command = re.search("^HEALTHCHECK .* CMD (.*)", CONTAINERFILE.read_text(), re.M)[1].replace("kvctl ready", "kvctl ready --timeout=3s")
+            return subprocess.run(command, shell=True, env={"PATH": os.path.dirname(program("kvctl"))}, capture_output=True).returncode
+
+        os.mkdir("kv-cluster")
+        self.assertEqual(check(), 1)
+        self.start_container()
+        for part in ("gate", 1):
+            until(lambda: check() == 0)
+            kvctl("cluster", "pause", part, "--dir=kv-cluster")
+            until(lambda: check() == 1)
+            kvctl("cluster", "resume", part, "--dir=kv-cluster")
+
+    def test_make_image_takes_the_first_builder_that_works(self):
+        def builder():
+            done = subprocess.run([shutil.which("make"), "-n", "-C", CONTAINERFILE.parents[3], "image", "MAKE=true"],
+                                  env={"PATH": os.getcwd()}, capture_output=True, text=True)
+            return done.stdout + done.stderr
+
+        for name in ("timeout", "true"):
+            os.symlink(shutil.which(name), name)
+        os.symlink(shutil.which("false"), "docker")
+        self.assertIn("start Docker's engine", builder())
+        os.symlink(shutil.which("true"), "buildah")
+        self.assertIn("buildah build", builder())
+        os.replace("buildah", "docker")
+        self.assertIn(" docker build", builder())
 
     def test_plaintext_requires_a_login_even_on_loopback_of_a_cluster_without_tls(self):
         gate = self.another_gate("--plaintext", listeners=("redis", "http"))

@@ -38,7 +38,9 @@ static enum status write_new(const char *path, const char *text, struct file_err
 {
     int handle = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, DEFFILEMODE);
     if (handle < 0) {
-        return file_fail(error, errno == EEXIST ? STATUS_EXISTS : STATUS_IO, "%s: %m", path);
+        const int code = errno;
+        return file_fail(error, code == EEXIST ? STATUS_EXISTS : STATUS_IO, "%s: %s", path,
+                         file_explain(path, code).text);
     }
     enum status status = file_write_all(NULL, handle, path, text, strlen(text), 0, error);
     status = status == STATUS_OK ? file_persist(handle, path, error) : status;

@@ -59,7 +59,9 @@ void kvctl_cluster_print_nodes(const struct kvctl_cluster *cluster)
             &table, "%s",
             kvctl_process_state_name(kvctl_process_state(&cluster->local, node->node.value)));
         kvctl_table_add(&table, "%s", node->endpoint);
-        kvctl_table_add(&table, "%s", kvctl_node_path(&cluster->local, node->node.value, "log"));
+        const char *log = kvctl_node_path(&cluster->local, node->node.value, "log");
+        kvctl_table_add(&table, "%s",
+                        access(log, F_OK) == 0 ? log : "-"); /* 'cluster run' has none */
     }
     kvctl_table_print(&table, stdout);
     kvctl_gate_print(&cluster->local);
@@ -287,6 +289,14 @@ static enum kvctl_exit check_alone(const struct kvctl_cluster *cluster)
                : KVCTL_EXIT_OK;
 }
 
+/* Whether an earlier start wrote this cluster file, but never got as far as starting a node. */
+static bool was_cut_off(const struct kvctl_cluster *cluster, const char *path)
+{
+    const uint32_t first = cluster->file.nodes[0].node.value;
+    return kvctl_cluster_file_is_made(path) &&
+           access(kvctl_node_path(&cluster->local, first, ""), F_OK) != 0;
+}
+
 /* One attempt: files, processes, wait. KVCTL_WAIT_ENDED with an address in use may be tried
  * again. */
 static enum kvctl_exit start_once(struct kvctl_cluster *cluster, enum kvctl_wait *ret_wait,
@@ -303,7 +313,8 @@ static enum kvctl_exit start_once(struct kvctl_cluster *cluster, enum kvctl_wait
                                   sizeof(error))) {
         code = kvctl_fail(options, KVCTL_EXIT_FAILURE, "cluster start: %s", error);
     }
-    if (code == KVCTL_EXIT_OK && cluster->created && cluster->file.security == NODE_SECURITY_KEYS) {
+    if (code == KVCTL_EXIT_OK && cluster->file.security == NODE_SECURITY_KEYS &&
+        (cluster->created || was_cut_off(cluster, path))) {
         code = kvctl_keygen_missing(options, cluster->local.directory, &cluster->file, NULL);
     }
     if (code == KVCTL_EXIT_OK && cluster->created && options->delay != NULL) {
@@ -350,6 +361,7 @@ enum kvctl_exit kvctl_cluster_start(struct kvctl_cluster *cluster)
     code = code == KVCTL_EXIT_OK ? kvctl_cluster_lock(cluster) : code;
     code = code == KVCTL_EXIT_OK ? kvctl_cluster_open(cluster, false) : code; /* as it is now */
     if (code == KVCTL_EXIT_OK) {
+        kvctl_cluster_protect_keys(cluster);
         code = cluster->file.node_count == 0 ? describe(cluster) : check_empty(cluster);
     }
     code = code == KVCTL_EXIT_OK && !cluster->created ? check_alone(cluster) : code;
@@ -642,7 +654,10 @@ enum kvctl_exit kvctl_run_cluster_restart(const struct kvctl_command *command,
         code = place_of(cluster, arguments.words[i], &place);
     }
     code = code == KVCTL_EXIT_OK ? kvctl_cluster_lock(cluster) : code;
-    code = code == KVCTL_EXIT_OK ? check_alone(cluster) : code;
+    if (code == KVCTL_EXIT_OK) {
+        kvctl_cluster_protect_keys(cluster);
+        code = check_alone(cluster);
+    }
     for (uint32_t i = 0; i < arguments.count && code == KVCTL_EXIT_OK; i++) {
         code = place_of(cluster, arguments.words[i], &place);
         code = code == KVCTL_EXIT_OK ? restart_node(cluster, place) : code;

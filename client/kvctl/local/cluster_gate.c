@@ -228,9 +228,11 @@ json_t *kvctl_gate_json(const struct kvctl_local *local)
     const char *state = kvctl_process_state_name(kvctl_process_state(local, KVCTL_GATE));
     struct addresses at;
     const bool known = read_addresses(local, &at);
-    return json_pack(
-        "{so ss so ss? ss? so?}", "pid", pid == 0 ? json_null() : json_integer(pid), "state", state,
-        "log", kvctl_text_json("%s", kvctl_node_path(local, KVCTL_GATE, "log")), "redis",
-        known ? at.redis : NULL, "http", known ? at.http : NULL, "password_file",
-        password_file(local) == NULL ? NULL : kvctl_text_json("%s", password_file(local)));
+    const char *log = kvctl_node_path(local, KVCTL_GATE, "log");
+    json_t *log_json = access(log, F_OK) == 0 ? kvctl_text_json("%s", log) : json_null();
+    return json_pack("{so ss so ss? ss? so?}", "pid", pid == 0 ? json_null() : json_integer(pid),
+                     "state", state, "log", log_json, "redis", known ? at.redis : NULL, "http",
+                     known ? at.http : NULL, "password_file",
+                     password_file(local) == NULL ? NULL
+                                                  : kvctl_text_json("%s", password_file(local)));
 }

@@ -70,13 +70,13 @@ static enum kvctl_exit claim_directory(struct run *run)
     }
     if (file_create_directory(gate.text, 0750, &error) != STATUS_OK ||
         file_create_directory(path_of(run, "node-1").text, 0750, &error) != STATUS_OK) {
-        return fail(run, error.text, "give a --dir or volume that this user can write");
+        return fail(run, "it needs a --dir or volume that it can write", error.text);
     }
     run->lock = open(gate.text, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (run->lock < 0 || flock(run->lock, LOCK_EX | LOCK_NB) != 0) {
         return fail(run, directory,
                     errno == EWOULDBLOCK ? "it is in use; stop the other 'kvctl cluster run'"
-                                         : strerror(errno));
+                                         : file_explain(gate.text, errno).text);
     }
     return KVCTL_EXIT_OK;
 }
@@ -113,6 +113,7 @@ static enum kvctl_exit make_certificates(const struct run *run)
     struct kvctl_options *options = kv_alloc(sizeof *options);
     *options = *run->cluster->options;
     options->days = KVCTL_DAYS_MAX;
+    kvctl_cluster_protect_keys(run->cluster);
     const enum kvctl_exit code =
         kvctl_keygen_missing(options, run->cluster->local.directory, &run->cluster->file, NULL);
     kv_free(options);
@@ -178,9 +179,14 @@ static enum kvctl_exit ensure_user(const struct run *run)
         file_load(NULL, file.text, TEXT_BYTES_MAX, &password, NULL) == STATUS_OK) {
         printf("user gate, password %.*s\n", (int)password.size, (const char *)password.data);
     }
+    if (code == KVCTL_EXIT_OK && access(file.text, F_OK) == 0) {
+        printf("password file: %s\n", file.text);
+    } else if (code == KVCTL_EXIT_OK) {
+        printf("the password of the user gate is no longer stored here; for a new one, run "
+               "'kvctl user remove gate' and restart\n");
+    }
     if (code == KVCTL_EXIT_OK) {
-        printf("password file: %s\nidentity for kvctl: %s\n", file.text,
-               path_of(run, KEYS_ADMIN_FILE).text);
+        printf("identity for kvctl: %s\n", path_of(run, KEYS_ADMIN_FILE).text);
     }
     kv_buffer_close(&password);
     return kvctl_flush(run->cluster->options, code);

@@ -3,6 +3,7 @@
  * `both` until all of them take keys, and then `keys`. Cut off at any point, the command can be
  * given again. */
 #include <dirent.h>
+#include <fcntl.h>
 #include <fnmatch.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -21,6 +22,9 @@
 /* For the nodes to answer, and between two questions. */
 #define ANSWER_MS 500
 #define PAUSE_MS  20
+
+/* What keygen writes. */
+#define KEY_FILES "@(authority|node-*|user-*).pem"
 
 /* As node_config reads. */
 #define FILE_BYTES_MAX ((size_t)1024 * 1024)
@@ -203,6 +207,41 @@ enum kvctl_exit kvctl_run_cluster_secure(const struct kvctl_command *command,
     return kvctl_flush(options, code);
 }
 
+static void protect(const struct kvctl_cluster *cluster, const char *path)
+{
+    const mode_t refused = S_IWGRP | S_IRWXO;
+    struct stat about;
+    int handle = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    const bool is_open = handle >= 0 && fstat(handle, &about) == 0 && S_ISREG(about.st_mode) &&
+                         (about.st_mode & refused) != 0;
+    /* If this fails, the program that loads the key says what to do. */
+    if (is_open && fchmod(handle, about.st_mode & ACCESSPERMS & ~refused) == 0 &&
+        (about.st_mode & S_IRWXO) != 0) {
+        kvctl_warn(cluster->options,
+                   "%s was open to all users, and now is not; replace it if one may have read it",
+                   path);
+    }
+    file_close(NULL, &handle);
+}
+
+void kvctl_cluster_protect_keys(const struct kvctl_cluster *cluster)
+{
+    const struct file_path keys = path_in(cluster, KEYS_DIRECTORY);
+    protect(cluster, path_in(cluster, "gate/password").text);
+    DIR *directory = opendir(keys.text);
+    if (directory == NULL) {
+        return;
+    }
+    for (const struct dirent *entry; (entry = readdir(directory)) != NULL;) {
+        struct file_path path;
+        if (fnmatch(KEY_FILES, entry->d_name, FNM_EXTMATCH) == 0 &&
+            file_path_join(&path, keys.text, entry->d_name, NULL) == STATUS_OK) {
+            protect(cluster, path.text);
+        }
+    }
+    (void)closedir(directory);
+}
+
 /* Entries whose names match, and that are links to `target` unless that is NULL. */
 static void remove_matching(const char *path, const char *pattern, const char *target)
 {
@@ -231,7 +270,7 @@ void kvctl_cluster_remove_keys(const struct kvctl_cluster *cluster)
     if (lstat(keys.text, &found) != 0 || !S_ISDIR(found.st_mode)) {
         return;
     }
-    remove_matching(keys.text, "@(authority|node-*|user-*).pem?(.partial)", NULL);
+    remove_matching(keys.text, KEY_FILES "?(.partial)", NULL);
     (void)rmdir(keys.text);
     if (keys_path_of_id(0, link.text, sizeof link.text) &&
         file_path_parent(&links, link.text, NULL) == STATUS_OK) {

@@ -113,7 +113,8 @@ enum kvctl_exit kvctl_cluster_lock(struct kvctl_cluster *cluster)
     }
     if (local->lock < 0) {
         return kvctl_fail(cluster->options, KVCTL_EXIT_FAILURE, "%s: cannot lock %s: %s",
-                          cluster->command->name, local->directory, strerror(errno));
+                          cluster->command->name, local->directory,
+                          file_explain(local->directory, errno).text);
     }
     return KVCTL_EXIT_OK;
 }

@@ -77,6 +77,18 @@ static enum kvctl_exit make_node(const struct maker *maker, uint16_t node, bool 
     return make(maker, KEYS_NODE, name, replace);
 }
 
+/* Whether a new authority may go into this directory. Beside other keys a missing one is kept
+ * elsewhere, and a new one would fit none of them. What an interrupted keygen has left is no key. */
+static bool make_room(const char *keys)
+{
+    struct file_path partial;
+    if (file_path_join(&partial, keys, "authority.pem.partial", NULL) == STATUS_OK) {
+        (void)unlink(partial.text);
+    }
+    /* An empty directory is made again with the right mode, unless it is a mount point. */
+    return access(keys, F_OK) != 0 || rmdir(keys) == 0 || file_is_empty(keys) == 1;
+}
+
 enum kvctl_exit kvctl_keygen_missing(const struct kvctl_options *options, const char *directory,
                                      const struct node_config *config, json_t *made)
 {
@@ -85,10 +97,7 @@ enum kvctl_exit kvctl_keygen_missing(const struct kvctl_options *options, const 
     struct file_path keys;
     struct keys_error error;
     enum kvctl_exit code = KVCTL_EXIT_OK;
-    /* Beside other keys a missing authority is kept elsewhere, and a new one would fit none of
-     * them. */
-    if (file_path_parent(&keys, authority.text, NULL) == STATUS_OK &&
-        (access(keys.text, F_OK) != 0 || rmdir(keys.text) == 0)) {
+    if (file_path_parent(&keys, authority.text, NULL) == STATUS_OK && make_room(keys.text)) {
         struct file_error failure;
         if (file_create_directory(keys.text, S_IRWXU, &failure) != STATUS_OK) {
             return kvctl_fail(options, KVCTL_EXIT_FAILURE, "keygen: %s", failure.text);

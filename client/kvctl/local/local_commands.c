@@ -33,6 +33,15 @@ static const struct kvctl_command commands[] = {
      "'gate'. SIGTERM stops both. If one exits, the other is stopped, and the exit code is 1.\n"
      "\n"
      "  kvctl cluster run --dir /var/lib/kv 0.0.0.0:7400 0.0.0.0:6379 0.0.0.0:7380\n"},
+    {"ready", "[HOST:PORT]", 0, 1, KVCTL_SET(KVCTL_WITH(DIR), KVCTL_WITH(TIMEOUT)), 0,
+     kvctl_run_ready, "ask a node or a gateway whether it is ready",
+     "Asks /readyz of a node's monitor, or of a gateway's HTTP without TLS; by default that of the "
+     "local cluster's gateway. Exit code 9 if it is not ready, and 5 if it does not answer. This "
+     "is "
+     "the health check of the container image.\n"
+     "\n"
+     "  kvctl ready\n"
+     "  kvctl ready 127.0.0.1:7480\n"},
     {"cluster layout", "DIR N HOST[:PORT]...", 3, 2 + KV_NODES_MAX,
      KVCTL_SET(KVCTL_WITH(PARTITIONS), KVCTL_WITH(REPLICAS), KVCTL_WITH(NAME)), 0,
      kvctl_run_cluster_layout, "write the files for N nodes on each machine",

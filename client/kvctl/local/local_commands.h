@@ -25,6 +25,7 @@ kvctl_run kvctl_run_cluster_status;
 kvctl_run kvctl_run_cluster_signal;
 kvctl_run kvctl_run_cluster_restart;
 kvctl_run kvctl_run_cluster_destroy;
+kvctl_run kvctl_run_ready;
 kvctl_run kvctl_run_demo;
 
 #endif

@@ -314,7 +314,7 @@ pid_t kvctl_process_start_with(const struct kvctl_local *local, uint32_t node, c
     const int failure = spawn(words, log, &pid);
     if (failure != 0) {
         snprintf(error, error_size, "cannot start node %u (%s, log %s): %s", node, words[0], log,
-                 strerror(failure));
+                 file_explain(log, failure).text);
         return 0;
     }
     struct file_error unwritten;

@@ -14,6 +14,10 @@ enum kvctl_exit kvctl_keygen_missing(const struct kvctl_options *options, const 
 /* Close a cluster whose nodes read the file in its directory; one that is closed stays so. */
 enum kvctl_exit kvctl_cluster_secure(struct kvctl_cluster *cluster);
 
+/* Take from the cluster's own keys and password the access for which they would be refused. A
+ * volume's files get that from a recursive chmod, such as Kubernetes does for an fsGroup. */
+void kvctl_cluster_protect_keys(const struct kvctl_cluster *cluster);
+
 /* Remove its keys, and the links to them in ~/.config/kv. */
 void kvctl_cluster_remove_keys(const struct kvctl_cluster *cluster);
 

@@ -230,7 +230,7 @@ static enum kvctl_exit run(struct export *export, kv_bytes prefix, const char *p
     export->file = stdout;
     if (!is_stdout && !open_file(export, path)) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE, "export: cannot write %s: %s", path,
-                          strerror(errno));
+                          file_explain(path, errno).text);
     }
     enum kvctl_exit code = kvctl_connect_any(options, &client);
     if (code == KVCTL_EXIT_OK) {

@@ -11,6 +11,7 @@
 #include "client/kvctl/transfer/import_redis.h"
 #include "client/kvctl/transfer/rows.h"
 #include "client/kvctl/transfer/transfer.h"
+#include "multicast/file/file.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -511,7 +512,8 @@ static enum kvctl_exit connect_to(struct import *import)
 /* The path may be a mistyped address, whose password must not be shown. */
 static enum kvctl_exit fail_to_open(const struct kvctl_options *options, const char *path)
 {
-    const char *why = strerror(errno);
+    const int code = errno;
+    const char *why = strerror(code);
     const char *colon = strchr(path, ':');
     const char *at = colon == NULL ? NULL : strrchr(colon, '@');
     if (at != NULL || strstr(path, "://") != NULL) {
@@ -520,7 +522,8 @@ static enum kvctl_exit fail_to_open(const struct kvctl_options *options, const c
                           "begins with redis://",
                           at == NULL ? "" : "***", at == NULL ? path : at, why);
     }
-    return kvctl_fail(options, KVCTL_EXIT_USAGE, "import: cannot read %s: %s", path, why);
+    return kvctl_fail(options, KVCTL_EXIT_USAGE, "import: cannot read %s: %s", path,
+                      file_explain(path, code).text);
 }
 
 enum kvctl_exit kvctl_run_import(const struct kvctl_command *command,

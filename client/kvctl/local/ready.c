@@ -1,0 +1,119 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* ready: 'kvctl ready' asks one /readyz. It is the health check of the container image, which has
+ * no HTTP client. */
+#include <errno.h>
+#include <netdb.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "client/kvctl/cli/target.h"
+#include "client/kvctl/local/cluster_gate.h"
+#include "client/kvctl/local/local_commands.h"
+
+/* Of an address, and of an answer: its head and one line. */
+#define ADDRESS_BYTES 256
+#define ANSWER_BYTES  2048
+
+/* Returns a connected socket whose calls time out, or -1 with errno. */
+static int connect_to(const struct addrinfo *address, uint64_t timeout_ms)
+{
+    const struct timeval limit = {.tv_sec = (time_t)(timeout_ms / 1000),
+                                  .tv_usec = (suseconds_t)(timeout_ms % 1000 * 1000)};
+    int handle = socket(address->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    if (handle >= 0 && (setsockopt(handle, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit) != 0 ||
+                        setsockopt(handle, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit) != 0 ||
+                        connect(handle, address->ai_addr, address->ai_addrlen) != 0)) {
+        const int code = errno;
+        file_close(NULL, &handle);
+        errno = code;
+    }
+    return handle;
+}
+
+/* NULL, or why there is no answer. */
+static const char *fetch(const char *host, const char *port, uint64_t timeout_ms,
+                         char ret[ANSWER_BYTES])
+{
+    static const char request[] = "GET /readyz HTTP/1.0\r\nHost: localhost\r\n\r\n";
+    struct addrinfo *found = NULL;
+    const int result =
+        getaddrinfo(host, port, &(struct addrinfo){.ai_socktype = SOCK_STREAM}, &found);
+    if (result != 0) {
+        return gai_strerror(result);
+    }
+    int handle = -1;
+    for (const struct addrinfo *at = found; at != NULL && handle < 0; at = at->ai_next) {
+        handle = connect_to(at, timeout_ms);
+    }
+    ssize_t size = handle < 0 ? -1 : send(handle, request, strlen(request), MSG_NOSIGNAL);
+    if (size > 0) {
+        size = recv(handle, ret, ANSWER_BYTES - 1, MSG_WAITALL);
+    }
+    const int code = errno == EAGAIN || errno == EINPROGRESS ? ETIMEDOUT : errno;
+    file_close(NULL, &handle);
+    freeaddrinfo(found);
+    ret[size > 0 ? size : 0] = '\0';
+    return size < 0 ? strerror(code) : NULL;
+}
+
+static enum kvctl_exit ask(const struct kvctl_options *options, const char *address)
+{
+    static const char scheme[] = "http://", head_end[] = "\r\n\r\n";
+    char host[ADDRESS_BYTES], answer[ANSWER_BYTES];
+    const bool has_scheme = strncmp(address, scheme, strlen(scheme)) == 0;
+    (void)snprintf(host, sizeof host, "%s", address + (has_scheme ? strlen(scheme) : 0));
+    char *port = strrchr(host, ':');
+    if (port == NULL || port == host || strchr(host, '/') != NULL) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "ready: '%s' is not the HOST:PORT of a monitor or of a gateway's HTTP",
+                          address);
+    }
+    const bool has_brackets = host[0] == '[' && port[-1] == ']';
+    port[has_brackets ? -1 : 0] = '\0';
+    const char *why = fetch(host + has_brackets, port + 1,
+                            kvctl_timeout_ms(options, KVCTL_TIMEOUT_MS_DEFAULT), answer);
+    if (why != NULL) {
+        return kvctl_fail(options, KVCTL_EXIT_UNAVAILABLE, "ready: %s: %s; check that it runs",
+                          address, why);
+    }
+    char *body = strstr(answer, head_end);
+    if (body == NULL || strncmp(answer, "HTTP/1.", strlen("HTTP/1.")) != 0) {
+        return kvctl_fail(options, KVCTL_EXIT_UNAVAILABLE,
+                          "ready: %s does not answer in HTTP; give a port without TLS", address);
+    }
+    body += strlen(head_end);
+    body[strcspn(body, "\r\n")] = '\0';
+    if (strncmp(answer + strlen("HTTP/1.x"), " 200 ", strlen(" 200 ")) != 0) {
+        return kvctl_fail(options, KVCTL_EXIT_UNHEALTHY, "ready: %s: %s", address, body);
+    }
+    if (options->output == KVCTL_OUTPUT_JSON) {
+        kvctl_print_json(stdout, json_pack("{ss ss}", "op", "ready", "status", "ok"));
+    } else if (!kvctl_given(options, KVCTL_OPTION_QUIET)) {
+        puts("OK");
+    }
+    return KVCTL_EXIT_OK;
+}
+
+enum kvctl_exit kvctl_run_ready(const struct kvctl_command *command,
+                                const struct kvctl_options *options)
+{
+    const struct kvctl_arguments arguments = kvctl_arguments_of(command, options);
+    if (arguments.count > 0) {
+        return kvctl_flush(options, ask(options, arguments.words[0]));
+    }
+    struct kvctl_cluster *cluster = kvctl_cluster_new(command, options);
+    enum kvctl_exit code = kvctl_cluster_open(cluster, /* required */ true);
+    json_t *gate = code == KVCTL_EXIT_OK ? kvctl_gate_json(&cluster->local) : NULL;
+    const char *address = json_string_value(json_object_get(gate, "http"));
+    if (code == KVCTL_EXIT_OK) {
+        code = address != NULL
+                   ? ask(options, address)
+                   : kvctl_fail(options, KVCTL_EXIT_UNAVAILABLE,
+                                "ready: the gateway of %s has not started yet; see its messages",
+                                cluster->local.directory);
+    }
+    json_decref(gate);
+    kvctl_cluster_close(cluster);
+    return kvctl_flush(options, code);
+}
