@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# run.sh BUILD [SCENARIO...]: builds the image, and tests the chart against a real control plane.
-# That is the oldest Kubernetes that the chart accepts, or the version in KUBERNETES.
+# run.sh BUILD [SCENARIO...]: builds the image, runs the Compose example, and tests the chart against
+# a real control plane. That has the oldest version that the chart accepts, or that in KUBERNETES.
 # Logs stay in BUILD/kubernetes/run. Exit status 77 without root or micromamba.
 set -euo pipefail
 cd "$(dirname "$0")/../../.."
@@ -38,5 +38,11 @@ done
 for release in 0.4 0.5; do
     cp "$work/$release"/bin/{kvd,kvctl,kvgate} "$work/roots/kv:$release.0/usr/bin/"
 done
+
+buildah inspect --type image kv | jq -e .Docker.config.Healthcheck.Test >/dev/null ||
+    { echo "the image has lost its HEALTHCHECK" >&2; exit 1; }
+mkdir "$work/run/compose"
+env -C "$work/run/compose" unshare --net --mount --pid --fork --kill-child --mount-proc \
+    /usr/bin/python3 "$PWD/tests/operate/kubernetes/compose.py" "$(realpath "$work/roots/kv")"
 
 PATH="$build/bin:$PATH" exec tests/operate/kubernetes/control_plane.sh "$work/run" "${@:2}"
