@@ -4,8 +4,9 @@
 set -euo pipefail
 cd "$(dirname "$0")/../../.."
 . tests/operate/kubernetes/tools.sh
-use_tools "helm${HELM:+-$HELM}" "kubernetes-helm=${HELM:-4}"
-export KUBECONFIG=/dev/null
+# The oldest Helm that the manual promises; run.sh uses the newest.
+use_tools helm-3.14 kubernetes-helm=3.14
+export KUBECONFIG=/nonexistent
 chart=(cmake/packaging/helm --kube-version "$(oldest_kubernetes).0")
 fail() { echo "$*" >&2; exit 1; }
 render() { helm template kv "${chart[@]}" "$@"; }
