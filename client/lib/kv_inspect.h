@@ -24,7 +24,14 @@ kv_status kv_cluster_status_patiently(kv_client *client, uint32_t node, uint64_t
                                       kv_cluster_status **ret);
 
 /* Whether the level of a status is that of the cluster: a node knows its id, or a leader. */
-bool kv_cluster_status_knows_level(const kv_cluster_status *status);
+static inline bool kv_cluster_status_knows_level(const kv_cluster_status *status)
+{
+    bool knows = kv_cluster_status_id(status) != 0;
+    for (uint32_t i = 0; i < kv_cluster_status_members(status) && !knows; i++) {
+        knows = kv_cluster_status_member(status, i).leader != 0;
+    }
+    return knows;
+}
 
 /* Whether a node has ever answered this client, and none refuses its user now. */
 bool kv_is_welcome(const kv_client *client);

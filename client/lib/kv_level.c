@@ -35,15 +35,6 @@ static struct look look_at_nodes(kv_client *client, uint16_t level, struct look 
     return look;
 }
 
-bool kv_cluster_status_knows_level(const kv_cluster_status *status)
-{
-    bool knows = kv_cluster_status_id(status) != 0;
-    for (uint32_t i = 0; i < kv_cluster_status_members(status) && !knows; i++) {
-        knows = kv_cluster_status_member(status, i).leader != 0;
-    }
-    return knows;
-}
-
 kv_status kv_await_level(kv_client *client, uint16_t level, const char *subject, uint64_t until_us)
 {
     struct look look = {0};

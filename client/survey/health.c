@@ -316,6 +316,9 @@ void health_judge_replicas(const kv_cluster_status *status, struct health *healt
     uint32_t voters[KV_GROUPS_MAX];
     struct health_text advice;
     for (uint32_t group = 0; group < health->group_count; group++) {
+        if (!health_has_quorum(&health->groups[group], 0)) {
+            return; /* that comes first, and the advice cannot be followed until then */
+        }
         voters[group] = health->groups[group].members;
     }
     if (health_few_replicas(voters, health->group_count, kv_cluster_status_nodes(status),

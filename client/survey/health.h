@@ -52,7 +52,7 @@ struct health_text {
 bool health_few_replicas(const uint32_t *voters, uint32_t group_count, uint32_t nodes,
                          struct health_text *ret);
 
-/* Add that as a finding. health_of leaves it out for a single node, where it goes without saying. */
+/* Add that as a finding. health_of does, except for a single node, where it is evident. */
 void health_judge_replicas(const kv_cluster_status *status, struct health *health);
 
 /* The Unix time of the last backup that finished. 0, or JSON null: none is known. */

@@ -128,7 +128,7 @@ class Container(Case):
     def test_every_file_that_the_command_names_exists(self):
         for _ in range(2):
             process, output, *_ = self.start_container()
-            text = output() + kvctl("cluster", "status", "--dir=kv-cluster", check=False) + kvctl("cluster", "status", "--dir=kv-cluster", "-ojson", check=False)
+            text = output() + "\n".join(kvctl("cluster", "status", "--dir=kv-cluster", "-o", form, check=False) for form in ("plain", "json"))
             named = re.findall(re.escape(os.getcwd()) + r"[\w/.-]*\w", text)
             self.assertTrue(named)
             self.assertEqual([path for path in named if not os.path.exists(path)], [])

@@ -196,7 +196,7 @@ static void sum_range(struct usage *usage, struct wire_range range)
     read_range(usage, range, add_key);
 }
 
-/* Only the progress bar needs this, so a failure does not count. */
+/* Only the progress bar needs this, so the caller ignores a failure. */
 static void count_range(struct usage *usage, struct wire_range range)
 {
     const kv_op op = {
@@ -209,7 +209,7 @@ static void count_range(struct usage *usage, struct wire_range range)
     kv_result_free(result);
 }
 
-/* The keys with the prefix in each database. A prefix of the gateway's own keys means just those. */
+/* The keys with the prefix in each database. A reserved prefix means just its own keys. */
 static void for_each_range(struct usage *usage,
                            void (*visit)(struct usage *usage, struct wire_range range))
 {

@@ -78,7 +78,7 @@ static enum kvctl_exit make_node(const struct maker *maker, uint16_t node, bool 
 }
 
 /* Whether a new authority may go into this directory. Beside other keys a missing one is kept
- * elsewhere, and a new one would fit none of them. What an interrupted keygen has left is no key. */
+ * elsewhere, and a new one would fit none of them. An interrupted keygen leaves no key. */
 static bool make_room(const char *keys)
 {
     struct file_path partial;

@@ -154,6 +154,13 @@ void kv_backup_drop(kv_client *client, uint64_t cut)
     (void)cut;
 }
 
+kv_status kv_backup_record(kv_client *client, uint64_t created_us)
+{
+    (void)client;
+    (void)created_us;
+    return KV_OK;
+}
+
 /* ---- Locks ---- */
 
 kv_status kv_unlock(kv_client *client, kv_token token)
