@@ -18,7 +18,9 @@ expect 0 old fill row-a
 expect 0 old kvctl lock held --ttl 10m --timeout 30s -o json
 token="$(jq -r .token <<<"$out")"
 expect 4 old kvctl lock held --timeout 1s
-"$KV_RELEASED/bin/kvctl" mput held late a 1 b 1 c 1 --timeout 120s >/dev/null &
+# Unlike 'kvctl mput', which tries again and again, 'kvctl pipe' queues for the lock.
+"$KV_RELEASED/bin/kvctl" pipe --timeout 120s >/dev/null \
+    <<<'{"op":"mput","pairs":[["held","late"],["a","1"],["b","1"],["c","1"]]}' &
 writer=$!
 await 30 a_write_waits
 expect 0 old kvctl backup "$work/backup"
