@@ -292,9 +292,9 @@ uint32_t client_outstanding(const struct client *client)
     return client->outstanding;
 }
 
-bool client_is_withdrawing(const struct client *client)
+bool client_has_abandoned(const struct client *client)
 {
-    return client->closed && client->abandoned > 0;
+    return client->abandoned > 0;
 }
 
 bool client_is_idle(const struct client *client)

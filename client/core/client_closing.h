@@ -5,7 +5,8 @@
 
 #include "client/core/client.h"
 
-/* Whether a closed client still has to end a lock whose caller has gone. [locks.md, T10] */
-bool client_is_withdrawing(const struct client *client);
+/* Whether operations go on whose callers have gone. After that event, these are only the ends of
+ * locks. [locks.md, T10] */
+bool client_has_abandoned(const struct client *client);
 
 #endif

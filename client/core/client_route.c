@@ -216,8 +216,16 @@ void client_route(struct client *client, struct client_operation *operation,
     }
     if (wire_command_goes_to_all(command)) {
         operation->destinations = wire_command_destinations(command, client->partitions);
-        operation->recoded = false;
         operation->exec = false;
+        operation->recoded =
+            operation->op == WIRE_OP_SESSION_CLOSE && client->level.number >= WIRE_LEVEL_CONFIRMED;
+        if (operation->recoded) {
+            struct wire_command *confirmed =
+                client_decode(client, kv_buffer_slice(&operation->command));
+            confirmed->number = WIRE_CLOSE_CONFIRMED;
+            kv_buffer_clear(&operation->body);
+            wire_command_encode(confirmed, &operation->body);
+        }
     } else if (operation->exec || operation->op == WIRE_OP_TXN || operation->op == WIRE_OP_LOCK ||
                wire_op_is_per_key(operation->op)) {
         if (!client_route_keys(client, operation)) {

@@ -19,6 +19,7 @@
 #include "client/gate/redis/server/server.h"
 #include "client/gate/http/http.h"
 #include "client/gate/access/tls.h"
+#include "client/gate/access/withdrawal.h"
 #include "client/gate/zeromq/zeromq.h"
 #include "multicast/file/file.h"
 #include "multicast/net/keys.h"
@@ -442,6 +443,7 @@ int main(int argc, char **argv)
     server_destroy(&program.redis);
     http_destroy(&program.http);
     zeromq_server_destroy(&program.zeromq);
+    gate_await_withdrawals(&program.gate);
     gate_accounts_close(&program.gate);
     gate_tls_close(&program.tls);
     kv_endpoints_close(&program.endpoints);

@@ -130,7 +130,7 @@ typedef struct kv_client_options {
  * KV_INVALID, KV_NETWORK, KV_CLOSED (no memory): *ret is NULL. */
 kv_status kv_client_open(const char *endpoints, const kv_client_options *options, kv_client **ret);
 
-/* End the session if it can be done at once, and free. Operations in flight complete with KV_CLOSED or, if they have been sent,
+/* End the session if it can be done at once, and free; waits up to 2 s to withdraw a waiting lock. Operations in flight complete with KV_CLOSED or, if they have been sent,
  * KV_IN_DOUBT. NULL inside is fine; sets it to NULL. */
 void kv_client_close(kv_client **client);
 

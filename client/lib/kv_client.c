@@ -586,6 +586,11 @@ uint32_t kv_client_partition_of(const kv_client *client, kv_bytes key)
 /* Enough for a change of leader. A lock whose withdrawal is lost keeps its keys for its ttl. */
 #define WITHDRAW_WAIT_US 2000000
 
+bool kv_has_abandoned(const kv_client *client)
+{
+    return !client->spent && client_has_abandoned(client->core);
+}
+
 static void kv_free_client(kv_client *client)
 {
     for (uint32_t slot = 0; slot < CLIENT_SLOTS_MAX; slot++) {
@@ -636,7 +641,7 @@ void kv_client_close(kv_client **client_ref)
         return;
     }
     (void)kv_try(client, kv_close_work, NULL);
-    const uint64_t wait_us = client_is_withdrawing(client->core)
+    const uint64_t wait_us = client_has_abandoned(client->core)
                                  ? kv_patience_us(client, WITHDRAW_WAIT_US)
                                  : KV_CLOSE_WAIT_US;
     const uint64_t until_us = kv_now_us() + wait_us;

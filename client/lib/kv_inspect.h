@@ -33,6 +33,9 @@ static inline bool kv_cluster_status_knows_level(const kv_cluster_status *status
     return knows;
 }
 
+/* Whether kv_client_run still has to finish or withdraw an operation that ended in doubt. */
+bool kv_has_abandoned(const kv_client *client);
+
 /* Whether a node has ever answered this client, and none refuses its user now. */
 bool kv_is_welcome(const kv_client *client);
 

@@ -30,6 +30,7 @@ enum node_admission {
     NODE_BUSY,            /* too many messages wait for others */
     NODE_STUCK,           /* BUSY for long, as when a group has failed: ret->body says why */
     NODE_PAUSED,          /* order it when the pause is over */
+    NODE_HELD,            /* ask again after node_port_resume for ret->timestamp; one group only */
     NODE_MALFORMED        /* the body is not a valid command, or may not go to these destinations */
 };
 
@@ -39,6 +40,7 @@ struct node_application_status {
     uint64_t keys;
     uint64_t sessions;
     uint64_t waiting;        /* delivered messages that have not executed */
+    uint64_t held;           /* requests that wait in its state, although it is at rest */
     struct wire_level level; /* behind the last LEVEL that it was given; zero: it knows of none */
     /* Its parts of clients' snapshots; the drops are counted since the node was opened. */
     uint64_t views, view_bytes, view_idle_drops, view_limit_drops;
@@ -105,8 +107,10 @@ struct node_application_ops {
     /* Likewise, for the audit: why the command of this answer was refused, as a fixed text, or
      * NULL. */
     const char *(*refusal)(kv_slice answer);
-    /* The table of users has changed, which may concern commands that wait. May be NULL. */
-    void (*recall)(void *state, const struct wire_users *before, const struct wire_users *now);
+    /* The table of users has changed, which may concern commands that wait. `changed` is
+     * indexed by a user's number. May be NULL. */
+    void (*recall)(void *state, const struct wire_users *before, const struct wire_users *now,
+                   const bool *changed);
     /* Take a delivered message; calls come in the order of delivery. It is answered now or
      * later. */
     void (*deliver)(void *state, const struct node_port *port,

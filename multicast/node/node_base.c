@@ -126,7 +126,7 @@ struct wire_member_status node_member_status(const struct node_member *member)
         .commands = member->commands,
         .reads = member->reads_served,
         .messages = member->messages,
-        .waiting = application.waiting,
+        .waiting = application.waiting + application.held + member->aside[member->group.value],
         .checkpoint = member->cut.last,
     };
 }

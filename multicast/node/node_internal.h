@@ -70,6 +70,7 @@ struct node_member {
     bool has_caught_up;  /* with a leader, at some time since the node started */
     kv_group_set failed; /* [waiting.md, SK1] */
     struct node_window window;
+    const uint32_t *aside;                  /* the queue's counts, by lane */
     uint64_t rounds_begun, round_confirmed; /* of reads; node_reads.c */
     struct node_read *reads;
     uint32_t read_capacity;

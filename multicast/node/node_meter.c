@@ -9,6 +9,7 @@ void node_meter_take(struct node *node, struct node_timing *timing, kv_slice bod
 {
     if (node->settings.observer != NULL && timing->taken.us == 0) {
         timing->taken = arrived;
+        timing->aside_us = node->meter.was_aside ? node->now.us - arrived.us : 0;
         timing->sync_us = node->meter.sync_us;
         node->settings.observer->label(body, &timing->label);
     }
@@ -71,12 +72,13 @@ void node_meter_answer(struct node *node, kv_group_id group, kv_message_id id,
     const bool ordered = timing->delivered.us != 0;
     const uint64_t delivered_us = ordered ? timing->delivered.us : timing->taken.us;
     /* A sync on the log's thread may have begun before the request came. */
-    const uint64_t until_us = less(delivered_us, timing->taken.us);
+    const uint64_t until_us = less(delivered_us, timing->taken.us + timing->aside_us);
     const uint64_t sync_us = timing->sync_us < until_us ? timing->sync_us : until_us;
     const uint64_t phases_us[NODE_PHASES] = {
-        [NODE_PHASE_ORDERING] = less(delivered_us, timing->taken.us + sync_us),
+        [NODE_PHASE_ORDERING] = until_us - sync_us,
         [NODE_PHASE_SYNC] = sync_us,
-        [NODE_PHASE_WAITING] = less(node->meter.step_began.us, delivered_us),
+        [NODE_PHASE_WAITING] =
+            less(node->meter.step_began.us, delivered_us) + (ordered ? timing->aside_us : 0),
         [NODE_PHASE_EXECUTION] = less(node_clock().us, node->meter.step_began.us),
     };
     observer->answered(observer, group, &timing->label, phases_us);

@@ -12,6 +12,7 @@ struct node_meter {
     uint64_t work, sample_after; /* since the last sample */
     uint64_t sync_us;            /* of all syncs so far */
     kv_instant step_began;       /* of the application that runs now */
+    bool was_aside;              /* the request that is being taken */
 };
 
 /* Of one request; all zero before it is taken. */
@@ -19,6 +20,7 @@ struct node_timing {
     kv_instant taken, delivered;
     uint64_t
         sync_us; /* the meter's when it was taken; from its delivery on, what was added since */
+    uint64_t aside_us; /* before it was ordered */
     struct node_label label;
 };
 

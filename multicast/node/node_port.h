@@ -73,6 +73,9 @@ void node_port_send(const struct node_port *port, const struct wire_message *mes
 void node_port_append(const struct node_port *port, const struct order_remote *remote);
 void node_port_submit(const struct node_port *port, const struct order_submit *submit);
 
+/* The writes that were NODE_HELD for this timestamp are offered again, in their order. */
+void node_port_resume(const struct node_port *port, kv_timestamp cause);
+
 /* The leader waits for its followers to deliver what it has: they are told now, not with the next
  * entries. */
 void node_port_announce(const struct node_port *port);

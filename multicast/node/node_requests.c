@@ -61,7 +61,7 @@ struct offer {
     kv_instant arrived;
 };
 
-#define UNANSWERED ((struct node_fate){NODE_FATE_TAKEN, NODE_REQUEST_WORK})
+#define UNANSWERED ((struct node_fate){.kind = NODE_FATE_TAKEN, .work = NODE_REQUEST_WORK})
 
 static struct node_fate await_answer(struct node *node, const struct node_member *member,
                                      const struct offer *offer)
@@ -70,14 +70,16 @@ static struct node_fate await_answer(struct node *node, const struct node_member
     node_meter_take(node,
                     node_waiters_add(&node->waiters, member->group, request->id, offer->route),
                     request->body, offer->arrived);
-    return (struct node_fate){NODE_FATE_TAKEN, NODE_REQUEST_WORK + request->body.size};
+    return (struct node_fate){.kind = NODE_FATE_TAKEN,
+                              .work = NODE_REQUEST_WORK + request->body.size};
 }
 
 static struct node_fate refuse(struct node *node, const struct node_member *member,
                                const struct offer *offer, enum wire_outcome outcome)
 {
     node_answer_outcome(node, offer->route, member->group, offer->request->id, outcome);
-    return (struct node_fate){NODE_FATE_REFUSED, NODE_REQUEST_WORK + offer->request->body.size};
+    return (struct node_fate){.kind = NODE_FATE_REFUSED,
+                              .work = NODE_REQUEST_WORK + offer->request->body.size};
 }
 
 static struct node_fate answer_recorded(struct node *node, const struct node_member *member,
@@ -91,7 +93,8 @@ static struct node_fate answer_recorded(struct node *node, const struct node_mem
                                       .timestamp = answer->timestamp,
                                       .index = answer->index,
                                       .body = answer->body});
-    return (struct node_fate){NODE_FATE_TAKEN, NODE_REQUEST_WORK + answer->body.size};
+    return (struct node_fate){.kind = NODE_FATE_TAKEN,
+                              .work = NODE_REQUEST_WORK + answer->body.size};
 }
 
 /* The order has delivered it, perhaps a moment ago: the application executes that first, and then knows the answer or has
@@ -118,7 +121,8 @@ static struct node_fate answer_delivered(struct node *node, struct node_member *
     /* The application would take it: then it is the order that no longer knows the ids of this
      * session. */
     return refuse(node, member, offer,
-                  admission == NODE_ADMIT || admission == NODE_PAUSED || admission == NODE_STUCK
+                  admission == NODE_ADMIT || admission == NODE_PAUSED || admission == NODE_HELD ||
+                          admission == NODE_STUCK
                       ? WIRE_OUTCOME_SESSION_UNKNOWN
                       : WIRE_OUTCOME_REFUSED);
 }
@@ -144,7 +148,7 @@ static struct node_fate order_request(struct node *node, struct node_member *mem
         return refuse(node, member, offer, WIRE_OUTCOME_NO_SPACE);
     }
     if (maybe_refuse_for_checkpoints(node, member, route, request)) {
-        return (struct node_fate){NODE_FATE_REFUSED, work};
+        return (struct node_fate){.kind = NODE_FATE_REFUSED, .work = work};
     }
     const bool unborn =
         node->settings.level_max != 0 &&
@@ -169,7 +173,7 @@ static struct node_fate order_request(struct node *node, struct node_member *mem
         const uint64_t taken = node_admission_take(node, member, request, work);
         node_meter_work(node,
                         &(struct node_begun){member->group, route->user, request->body, taken});
-        return (struct node_fate){NODE_FATE_TAKEN, taken};
+        return (struct node_fate){.kind = NODE_FATE_TAKEN, .work = taken};
     }
     if (status == STATUS_EXISTS) {
         return await_answer(node, member, offer);
@@ -199,9 +203,11 @@ struct node_fate node_on_ordered(struct node *node, struct node_member *member,
     switch (admission) {
     case NODE_PAUSED:
         if (!node_admission_is_named(node, member, request)) {
-            return (struct node_fate){NODE_FATE_PAUSED, 0};
+            return (struct node_fate){.kind = NODE_FATE_PAUSED, .cause = NODE_CAUSE_PAUSE};
         }
         return order_request(node, member, &offer);
+    case NODE_HELD:
+        return (struct node_fate){.kind = NODE_FATE_PAUSED, .cause = answer.timestamp.clock.value};
     case NODE_ADMIT:
         return order_request(node, member, &offer);
     case NODE_RECORDED:
@@ -219,7 +225,8 @@ struct node_fate node_on_ordered(struct node *node, struct node_member *member,
         return refuse(node, member, &offer, WIRE_OUTCOME_BUSY);
     case NODE_STUCK:
         node_answer_stuck(node, route, member->group, request->id, answer.body);
-        return (struct node_fate){NODE_FATE_REFUSED, NODE_REQUEST_WORK + request->body.size};
+        return (struct node_fate){.kind = NODE_FATE_REFUSED,
+                                  .work = NODE_REQUEST_WORK + request->body.size};
     case NODE_MALFORMED:
         return refuse(node, member, &offer, WIRE_OUTCOME_MALFORMED);
     }
@@ -231,9 +238,12 @@ static void on_write(struct node *node, struct node_member *member, const struct
 {
     if (node_admission_holds_write(node, member, request)) {
         (void)node_admission_add(node, member, route, request, node->now);
-    } else if (node_on_ordered(node, member, route, request, node->now).kind == NODE_FATE_PAUSED) {
-        node_queue_step_aside(node->admission.queue,
-                              node_admission_add(node, member, route, request, node->now));
+        return;
+    }
+    const struct node_fate fate = node_on_ordered(node, member, route, request, node->now);
+    if (fate.kind == NODE_FATE_PAUSED) {
+        node_admission_set_aside(node, node_admission_add(node, member, route, request, node->now),
+                                 fate.cause);
     }
 }
 

@@ -33,7 +33,7 @@ void node_on_client(struct node *node, const struct net_route *route,
 /* What has become of one copy of a write. PAUSED: it has had no answer, and is to be kept. */
 struct node_fate {
     enum { NODE_FATE_TAKEN, NODE_FATE_REFUSED, NODE_FATE_PAUSED } kind;
-    uint64_t work;
+    uint64_t work, cause; /* the latter if it is PAUSED */
 };
 
 /* node_requests.c: a request whose turn it is. */

@@ -54,13 +54,17 @@ enum {
     WIRE_LEVEL_SCALE = 19,
     /* New checkpoint files have format 2, whose keys are padded. */
     WIRE_LEVEL_PADDED = 20,
+    /* Partitions refuse what meets a held lock, and the oracle keeps a line of waiters. */
+    WIRE_LEVEL_LINE = 21,
     /* BACKED_UP, and its time in the oracle's state. */
-    WIRE_LEVEL_BACKED_UP = WIRE_LEVEL_PADDED,
+    WIRE_LEVEL_BACKED_UP = WIRE_LEVEL_LINE,
+    /* WIRE_CLOSE_CONFIRMED. */
+    WIRE_LEVEL_CONFIRMED = WIRE_LEVEL_LINE,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_PADDED
+#define WIRE_VERSION     WIRE_LEVEL_LINE
 
 /* A level, and the cluster that has it. */
 struct wire_level {

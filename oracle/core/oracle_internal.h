@@ -4,7 +4,7 @@
  * 1. oracle_machine.c is the vtable; oracle_read.c answers questions.
  * 2. oracle_places.c is the map of placed keys, with counts and history; oracle_vote.c votes on changes of it and carries them out.
  * 3. oracle_pins.c runs commands in their clients' names: pin lists and dispatch.
- * 4. oracle_leases.c knows locks, and ordered time.
+ * 4. oracle_leases.c knows locks, and ordered time; oracle_line.c the requests that wait for them.
  * 5. oracle_sessions.c is the registry of sessions, oracle_save.c makes bytes of everything. */
 #ifndef KV_ORACLE_ORACLE_INTERNAL_H
 #define KV_ORACLE_ORACLE_INTERNAL_H
@@ -16,6 +16,7 @@
 #include "multicast/base/little_endian.h"
 #include "oracle/core/oracle_elastic.h"
 #include "oracle/core/oracle_leases.h"
+#include "oracle/core/oracle_line.h"
 #include "oracle/core/oracle_machine.h"
 #include "partition/store/store.h"
 #include "partition/placement/placement.h"
@@ -135,6 +136,7 @@ struct oracle_machine {
     struct oracle_drive drive;
     uint8_t bucket_variable[MACHINE_ELASTIC_VARIABLE_BYTES];
     struct oracle_leases leases;
+    struct oracle_line line;
     struct oracle_sessions sessions;
     struct oracle_places places;
     struct oracle_pins pins;
@@ -222,8 +224,14 @@ enum wire_verdict oracle_exec_begin(struct oracle_machine *machine);
 bool oracle_exec_load(struct oracle_machine *machine, kv_message_id id, uint64_t floor,
                       uint32_t dispatches, kv_slice asked);
 
+/* D2: give an EXEC the owners and homes that its keys have now. Returns its destinations. */
+kv_group_set oracle_address(struct oracle_machine *machine, struct wire_command *command);
+
 /* D4: the execution that is open has executed with this verdict. MACHINE_PENDING: it has to be dispatched again. */
 enum machine_outcome oracle_exec_end(struct oracle_machine *machine, enum wire_verdict verdict);
+
+/* Whether the command that is open is the dispatch of an EXEC that has pins. */
+bool oracle_exec_is_open(const struct oracle_machine *machine);
 
 bool oracle_is_pinned(const struct oracle_machine *machine, kv_slice key);
 bool oracle_next_dispatch(struct oracle_machine *machine, uint64_t after,
@@ -236,6 +244,10 @@ void oracle_payload(struct oracle_machine *machine, struct kv_buffer *ret);
 enum machine_outcome oracle_execute_shared(struct oracle_machine *machine,
                                            const struct machine_vote *votes, uint32_t count,
                                            struct wire_answer *ret);
+
+/* [lock-waits.md, LW5] The EXEC that is open comes from the oracle itself. */
+void oracle_execute_dismissal(struct oracle_machine *machine, const struct machine_vote *votes,
+                              uint32_t count, struct wire_answer *ret);
 
 /* ---- oracle_read.c ---- */
 

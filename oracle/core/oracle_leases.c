@@ -46,13 +46,27 @@ static uint64_t lease_hash(const struct oracle_lease *lease)
     return oracle_hash(parts, sizeof(parts));
 }
 
-static struct oracle_lease *lease_new(struct oracle_leases *leases, kv_timestamp token,
-                                      kv_session_id session, enum wire_op op, kv_slice asked)
+static const struct wire_command *lease_asked(struct oracle_machine *machine,
+                                              const struct oracle_lease *lease)
 {
+    const enum status status =
+        wire_command_decode(kv_buffer_slice(&lease->asked), &machine->dispatch);
+    KV_ASSERT(status == STATUS_OK); /* it was opened before */
+    return &machine->dispatch;
+}
+
+/* `command` is the decoded `asked`. */
+static struct oracle_lease *lease_new(struct oracle_machine *machine, kv_timestamp token,
+                                      kv_message_id id, const struct wire_command *command,
+                                      kv_slice asked)
+{
+    struct oracle_leases *leases = &machine->leases;
     struct oracle_lease *lease = kv_alloc_zero(1, sizeof(*lease));
     lease->key = key_of(token);
-    lease->session = session;
-    lease->locks = op == WIRE_OP_LOCK;
+    lease->session = id.session;
+    lease->sequence = id.sequence;
+    lease->locks = command->op == WIRE_OP_LOCK;
+    oracle_line_add_lease(&machine->line, command);
     lease->since = leases->now;
     kv_buffer_append(&lease->asked, asked.data, asked.size);
     leases->bytes += asked.size;
@@ -82,8 +96,10 @@ static void lease_enlist(struct oracle_leases *leases, struct oracle_lease *leas
     TAILQ_INSERT_TAIL(list, lease, link);
 }
 
-static void lease_free(struct oracle_leases *leases, struct oracle_lease *lease)
+static void lease_free(struct oracle_machine *machine, struct oracle_lease *lease)
 {
+    struct oracle_leases *leases = &machine->leases;
+    oracle_line_end_lease(&machine->line, lease_asked(machine, lease));
     if (lease->held) {
         leases->digest -= lease_hash(lease);
         leases->held--;
@@ -105,10 +121,11 @@ void oracle_leases_init(struct oracle_leases *leases)
     leases->bytes_max = ORACLE_LEASE_BYTES_MAX;
 }
 
-void oracle_leases_clear(struct oracle_leases *leases)
+void oracle_leases_clear(struct oracle_machine *machine)
 {
+    struct oracle_leases *leases = &machine->leases;
     while (leases->by_token != NULL) {
-        lease_free(leases, leases->by_token);
+        lease_free(machine, leases->by_token);
     }
     KV_ASSERT(leases->held == 0 && leases->digest == 0 && leases->bytes == 0);
     leases->now = 0;
@@ -117,7 +134,7 @@ void oracle_leases_clear(struct oracle_leases *leases)
 
 void oracle_leases_close(struct oracle_leases *leases)
 {
-    oracle_withdrawals_close(&leases->withdrawals);
+    oracle_ids_clear(&leases->withdrawals);
     kv_buffer_close(&leases->tick);
     kv_free(leases->texts);
 }
@@ -143,11 +160,16 @@ kv_slice oracle_machine_why_full(const struct machine *machine)
                             "locks, or lock fewer keys");
 }
 
-/* [T10] Of the command that is open. */
+bool oracle_is_withdrawn(const struct oracle_machine *machine, kv_message_id id)
+{
+    return oracle_ids_find(&machine->line.withdrawals, oracle_id_of(id)) != NULL ||
+           oracle_ids_find(&machine->leases.withdrawals, oracle_id_of(id)) != NULL;
+}
+
+/* Of the command that is open. */
 static bool is_withdrawn(const struct oracle_machine *machine)
 {
-    return machine->command.op == WIRE_OP_LOCK &&
-           oracle_withdrawals_have(&machine->leases.withdrawals, machine->context.id);
+    return machine->command.op == WIRE_OP_LOCK && oracle_is_withdrawn(machine, machine->context.id);
 }
 
 void oracle_lease_footprint(struct oracle_machine *machine, struct machine_footprint *ret)
@@ -164,17 +186,15 @@ void oracle_lease_footprint(struct oracle_machine *machine, struct machine_footp
     if (!wire_op_has(machine->command.op, WIRE_TRAIT_GRANTS)) {
         ret->count = 0; /* [L6] others may wait at the oracle for the keys that it holds */
     }
+    if (machine->command.op == WIRE_OP_UNLOCK && machine->command.number != 0 &&
+        machine->context.lined) {
+        return; /* all replicas note withdrawals in the order of their delivery */
+    }
+    if (machine->command.op == WIRE_OP_LOCK && machine->context.lined) {
+        oracle_line_footprint(machine, ret);
+    }
     ret->variables[ret->count++] = (struct machine_variable){
         .key = kv_slice_of(leases->variable, sizeof(leases->variable)), .write = true};
-}
-
-static const struct wire_command *lease_asked(struct oracle_machine *machine,
-                                              const struct oracle_lease *lease)
-{
-    const enum status status =
-        wire_command_decode(kv_buffer_slice(&lease->asked), &machine->dispatch);
-    KV_ASSERT(status == STATUS_OK); /* it was opened before */
-    return &machine->dispatch;
 }
 
 static int compare_keys(const void *left, const void *right)
@@ -260,9 +280,8 @@ enum wire_verdict oracle_lease_vote(struct oracle_machine *machine)
     struct oracle_leases *leases = &machine->leases;
     if (wire_op_has(command->op, WIRE_TRAIT_GRANTS)) {
         if (lease_find(leases, machine->context.timestamp) == NULL) {
-            lease_new(leases, machine->context.timestamp, machine->context.id.session, command->op,
-                      machine->body)
-                ->sequence = machine->context.id.sequence;
+            (void)lease_new(machine, machine->context.timestamp, machine->context.id, command,
+                            machine->body);
         }
         return WIRE_VERDICT_OK;
     }
@@ -304,7 +323,7 @@ static void lease_on_end(struct oracle_machine *machine, struct oracle_lease *le
         lease->held) {
         lease_end_in_part(leases, lease, machine->context.destinations);
     } else if (!again && verdict != WIRE_VERDICT_LOCKED) {
-        lease_free(leases, lease); /* also after a NO of another kind: its owners do not know it */
+        lease_free(machine, lease); /* also after a NO of another kind: its owners do not know it */
     }
 }
 
@@ -315,13 +334,13 @@ void oracle_lease_execute(struct oracle_machine *machine, enum wire_verdict verd
         struct oracle_lease *lease = lease_find(leases, machine->context.timestamp);
         if (verdict != WIRE_VERDICT_OK) {
             if (lease != NULL) {
-                lease_free(leases, lease);
+                lease_free(machine, lease);
             }
             return;
         }
         if (lease == NULL) { /* it waited when this member was loaded */
-            lease = lease_new(leases, machine->context.timestamp, machine->context.id.session,
-                              machine->command.op, machine->body);
+            lease = lease_new(machine, machine->context.timestamp, machine->context.id,
+                              &machine->command, machine->body);
         }
         lease_hold(machine, lease, &machine->command);
         lease_extend(machine, lease, &machine->command);
@@ -337,10 +356,16 @@ void oracle_lease_execute(struct oracle_machine *machine, enum wire_verdict verd
 }
 
 /* [T10] */
-static void withdraw(struct oracle_leases *leases, kv_session_id client, uint64_t sequence)
+static void withdraw(struct oracle_machine *machine, kv_session_id client, uint64_t sequence)
 {
-    oracle_withdrawals_add(&leases->withdrawals,
-                           (kv_message_id){.session = client, .sequence = sequence});
+    struct oracle_leases *leases = &machine->leases;
+    const kv_message_id id = {.session = client, .sequence = sequence};
+    struct oracle_waiter *waiter = oracle_line_find(&machine->line, id);
+    oracle_ids_add(machine->context.lined ? &machine->line.withdrawals : &leases->withdrawals,
+                   oracle_id_of(id), 0);
+    if (waiter != NULL) {
+        oracle_line_dismiss(&machine->line, waiter);
+    }
     for (struct oracle_lease *lease = leases->by_token; lease != NULL; lease = lease->hh.next) {
         if (lease->sequence == sequence && kv_session_compare(lease->session, client) == 0) {
             lease->withdrawn = true;
@@ -379,10 +404,11 @@ void oracle_lease_alone(struct oracle_machine *machine, struct wire_answer *ret)
                 pass_time(leases, lease, (uint64_t)command->number);
             }
         }
+        oracle_line_tick(machine);
         return;
     }
     if (command->number != 0) {
-        withdraw(leases, (kv_session_id){command->token}, (uint64_t)command->number);
+        withdraw(machine, (kv_session_id){command->token}, (uint64_t)command->number);
         return;
     }
     lease = lease_find(leases, command->token);
@@ -505,8 +531,9 @@ bool oracle_lease_tick(struct oracle_machine *machine, uint64_t us, kv_timestamp
                        struct machine_dispatch *ret)
 {
     struct oracle_leases *leases = &machine->leases;
-    if (leases->held == 0 || us == 0) {
-        return leases->held > 0;
+    const bool is_wanted = leases->held > 0 || machine->line.by_id != NULL;
+    if (!is_wanted || us == 0) {
+        return is_wanted;
     }
     wire_command_begin(&machine->dispatch, WIRE_OP_TICK);
     machine->dispatch.number = (int64_t)us;
@@ -627,6 +654,26 @@ kv_slice oracle_machine_granted(const struct machine *machine, kv_timestamp toke
     return lease == NULL ? (kv_slice){0} : kv_slice_of(lease->asked.data, lease->asked.size);
 }
 
+/* It is shown as a lease that waits, with its ticket as the token. */
+static void read_waiter(struct oracle_machine *machine, const struct oracle_waiter *waiter,
+                        struct wire_answer *ret)
+{
+    const struct oracle_lease shown = {.key = key_of(waiter->ticket),
+                                       .session = waiter->id.session,
+                                       .since = waiter->since,
+                                       .asked = waiter->asked};
+    if (waiter->locks) {
+        read_lock(machine, &shown, lease_asked(machine, &shown), ret);
+    }
+}
+
+static bool is_shown_as_waiter(const struct oracle_machine *machine,
+                               const struct oracle_lease *lease)
+{
+    const kv_message_id id = {.session = lease->session, .sequence = lease->sequence};
+    return !lease->held && oracle_line_find(&machine->line, id) != NULL;
+}
+
 void oracle_lease_read(struct oracle_machine *machine, struct wire_answer *ret)
 {
     struct oracle_leases *leases = &machine->leases;
@@ -637,11 +684,15 @@ void oracle_lease_read(struct oracle_machine *machine, struct wire_answer *ret)
     for (const struct oracle_lease *lease = leases->by_token; lease != NULL && !ret->more;
          lease = lease->hh.next) {
         const struct wire_command *asked = lease_asked(machine, lease);
-        if (locks && asked->op == WIRE_OP_LOCK) {
+        if (locks && asked->op == WIRE_OP_LOCK && !is_shown_as_waiter(machine, lease)) {
             read_lock(machine, lease, asked, ret);
         } else if (!locks && asked->op == WIRE_OP_SESSION_BEGIN) {
             read_session(machine, lease, asked, ret);
         }
+    }
+    for (const struct oracle_waiter *waiter = locks ? TAILQ_FIRST(&machine->line.all) : NULL;
+         waiter != NULL && !ret->more; waiter = TAILQ_NEXT(waiter, by_ticket)) {
+        read_waiter(machine, waiter, ret);
     }
     if (!locks) {
         read_clients(machine, ret);
@@ -688,7 +739,8 @@ static bool lease_load(struct oracle_machine *machine, struct kv_le_reader *read
                            false, machine->partitions)) {
         return false;
     }
-    struct oracle_lease *lease = lease_new(leases, token, session, machine->dispatch.op, asked);
+    struct oracle_lease *lease =
+        lease_new(machine, token, (kv_message_id){.session = session}, &machine->dispatch, asked);
     lease->renewals = renewals;
     lease->unlocked = unlocked == 1;
     lease_hold(machine, lease, &machine->dispatch);
@@ -707,6 +759,35 @@ bool oracle_leases_load(struct oracle_machine *machine, struct kv_le_reader *rea
     for (uint32_t i = 0; i < count; i++) {
         if (!lease_load(machine, reader)) {
             return false;
+        }
+    }
+    return !reader->failed;
+}
+
+void oracle_leases_save_sequences(const struct oracle_leases *leases, struct kv_buffer *ret)
+{
+    kv_le_write_u32(ret, leases->held);
+    for (const struct oracle_lease *lease = leases->by_token; lease != NULL;
+         lease = lease->hh.next) {
+        if (lease->held) {
+            kv_le_write_timestamp(ret, token_of(lease));
+            kv_le_write_u64(ret, lease->sequence);
+        }
+    }
+}
+
+bool oracle_leases_load_sequences(struct oracle_machine *machine, struct kv_le_reader *reader)
+{
+    for (uint32_t left = kv_le_read_u32(reader); left > 0; left--) {
+        struct oracle_lease *lease = lease_find(&machine->leases, kv_le_read_timestamp(reader));
+        if (lease == NULL || reader->failed) {
+            return false;
+        }
+        lease->sequence = kv_le_read_u64(reader);
+        if (lease->locks &&
+            oracle_is_withdrawn(
+                machine, (kv_message_id){.session = lease->session, .sequence = lease->sequence})) {
+            lease_end(&machine->leases, lease);
         }
     }
     return !reader->failed;

@@ -7,7 +7,7 @@
 
 #include "multicast/base/hash_table.h"
 #include "multicast/base/little_endian.h"
-#include "oracle/core/oracle_withdrawals.h"
+#include "oracle/core/oracle_ids.h"
 #include "partition/engine/machine.h"
 
 struct oracle_machine;
@@ -70,7 +70,7 @@ struct oracle_leases {
     struct oracle_lease_list ending[2],
         sent;                           /* of sessions, and of locks; `sent` by ascending number */
     struct oracle_lease_list postponed; /* ends that need one of the groups in `silent` */
-    struct oracle_withdrawals withdrawals;
+    struct oracle_ids withdrawals;      /* [T10] from before the line; not saved */
     kv_group_set silent;
     uint32_t partitions; /* in which sessions could end in part when they were postponed */
     uint32_t held, sent_count[2];
@@ -85,11 +85,14 @@ struct oracle_leases {
 };
 
 void oracle_leases_init(struct oracle_leases *leases);
-void oracle_leases_clear(struct oracle_leases *leases);
+void oracle_leases_clear(struct oracle_machine *machine);
 void oracle_leases_close(struct oracle_leases *leases);
 
 /* Whether there is no room for what the command that is open begins. */
 bool oracle_lease_is_full(const struct oracle_machine *machine);
+
+/* [T10] Whether the LOCK with this id, of any attempt, was withdrawn lately. */
+bool oracle_is_withdrawn(const struct oracle_machine *machine, kv_message_id id);
 
 /* The variable that commands about one token share, so that they have their turns in the order of their deliveries. */
 void oracle_lease_footprint(struct oracle_machine *machine, struct machine_footprint *ret);
@@ -120,5 +123,9 @@ bool oracle_lease_tick(struct oracle_machine *machine, uint64_t us, kv_timestamp
 void oracle_lease_read(struct oracle_machine *machine, struct wire_answer *ret);
 void oracle_leases_save(const struct oracle_leases *leases, struct kv_buffer *ret);
 bool oracle_leases_load(struct oracle_machine *machine, struct kv_le_reader *reader);
+
+/* What the line adds to those bytes, so that a withdrawal also finds a lease that was loaded. */
+void oracle_leases_save_sequences(const struct oracle_leases *leases, struct kv_buffer *ret);
+bool oracle_leases_load_sequences(struct oracle_machine *machine, struct kv_le_reader *reader);
 
 #endif

@@ -33,6 +33,7 @@ static void oracle_machine_close_session(struct oracle_machine *machine, struct 
         return;
     }
     oracle_session_close(&machine->sessions, session);
+    oracle_line_dismiss_client(&machine->line, id);
 }
 
 /* Commands about a lock or a session: they stand in the line of its token. */
@@ -136,7 +137,7 @@ static bool oracle_machine_full(const void *state)
     if (command->exec && command->target.value > machine->directory.partitions) {
         return true; /* it could not be sent on */
     }
-    return oracle_exec_is_full(state) || oracle_lease_is_full(state);
+    return oracle_exec_is_full(state) || oracle_lease_is_full(state) || oracle_line_is_full(state);
 }
 
 static enum wire_verdict oracle_machine_vote(void *state)
@@ -168,7 +169,7 @@ static enum machine_outcome oracle_machine_execute(void *state, const struct mac
         return MACHINE_DONE;
     }
     if (machine->command.op == WIRE_OP_TAGS) {
-        ret->verdict = placement_tags_verdict(votes, count);
+        ret->verdict = placement_first_no(votes, count);
         if (ret->verdict == WIRE_VERDICT_OK) {
             oracle_tags_begin(machine);
         }
@@ -178,17 +179,21 @@ static enum machine_outcome oracle_machine_execute(void *state, const struct mac
         ret->verdict = oracle_passage_execute(machine, votes, count);
         return MACHINE_DONE;
     }
-    if (machine->command.op == WIRE_OP_SESSION_CLOSE && count > 0 &&
-        (votes[0].verdict == WIRE_VERDICT_STALE || votes[0].verdict == WIRE_VERDICT_DEFERRED)) {
-        ret->verdict = votes[0].verdict;
-        return MACHINE_DONE;
-    }
     if (machine->command.op == WIRE_OP_SESSION_CLOSE) {
-        oracle_machine_close_session(machine, ret);
+        const enum wire_verdict verdict = placement_first_no(votes, count);
+        if (verdict == WIRE_VERDICT_STALE || verdict == WIRE_VERDICT_DEFERRED) {
+            ret->verdict = verdict;
+        } else {
+            oracle_machine_close_session(machine, ret);
+        }
         return MACHINE_DONE;
     }
     if (kv_group_set_count(machine->context.destinations) > 1) {
         return oracle_execute_shared(machine, votes, count, ret);
+    }
+    if (machine->command.exec && kv_message_id_is_execution(machine->context.id)) {
+        oracle_execute_dismissal(machine, votes, count, ret);
+        return MACHINE_DONE;
     }
     if (machine->command.exec) {
         ret->verdict = oracle_exec_begin(machine);
@@ -221,7 +226,19 @@ static bool oracle_machine_dispatch(void *state, const struct machine_moment *no
                                     struct machine_dispatch *ret)
 {
     oracle_leases_send(state, now->silent); /* they have their own reckoning of time [T7] */
+    oracle_line_send(state, now);
     return oracle_next_dispatch(state, after, ret);
+}
+
+static void oracle_machine_asked(void *state, kv_message_id id, uint32_t budget_ms)
+{
+    oracle_line_hear(state, id, budget_ms);
+}
+
+static void oracle_machine_raised(void *state, uint16_t level)
+{
+    struct oracle_machine *machine = state;
+    machine->line.is_saved = level >= WIRE_LEVEL_LINE;
 }
 
 static bool oracle_machine_tick(void *state, uint64_t us, kv_timestamp since,
@@ -238,7 +255,8 @@ static uint64_t oracle_machine_digest(const void *state)
                               machine->pins.digest,     machine->leases.digest,
                               machine->leases.now};
     return oracle_hash(parts, sizeof(parts)) + oracle_directory_digest(machine) +
-           oracle_users_digest(&machine->users) + machine->backup_us;
+           oracle_users_digest(&machine->users) + oracle_line_digest(&machine->line) +
+           machine->backup_us;
 }
 
 static uint64_t oracle_machine_keys(const void *state)
@@ -263,11 +281,13 @@ static void oracle_machine_clear(struct oracle_machine *machine)
 {
     oracle_sessions_clear(&machine->sessions);
     oracle_pins_clear(&machine->pins);
-    oracle_leases_clear(&machine->leases);
+    oracle_line_clear(&machine->line);
+    oracle_leases_clear(machine);
     oracle_places_clear(&machine->places);
     oracle_drive_clear(&machine->drive);
     wire_directory_found(&machine->directory, machine->partitions);
     machine->elastic_since = (kv_timestamp){0};
+    machine->line.is_saved = false;
     wire_users_close(&machine->users);
     machine->backup_us = 0;
 }
@@ -288,7 +308,8 @@ static void oracle_machine_renew(void *state)
     struct oracle_machine *machine = state;
     oracle_sessions_clear(&machine->sessions);
     oracle_pins_clear(&machine->pins);
-    oracle_leases_clear(&machine->leases);
+    oracle_line_clear(&machine->line);
+    oracle_leases_clear(machine);
     wire_directory_renew(&machine->directory);
     machine->backup_us = 0; /* a restored cluster has had no backup of its own */
 }
@@ -310,6 +331,8 @@ static const struct machine_ops oracle_machine_ops = {
     .execute = oracle_machine_execute,
     .read = oracle_machine_read,
     .dispatch = oracle_machine_dispatch,
+    .asked = oracle_machine_asked,
+    .raised = oracle_machine_raised,
     .tick = oracle_machine_tick,
     .decide = oracle_passage_decide,
     .drive = oracle_drive,
@@ -333,6 +356,7 @@ struct machine oracle_machine_new(uint32_t partitions, uint32_t sessions_max)
     oracle_places_init(&machine->places);
     oracle_pins_init(&machine->pins);
     oracle_leases_init(&machine->leases);
+    oracle_line_init(&machine->line);
     return (struct machine){.ops = &oracle_machine_ops, .state = machine};
 }
 
@@ -346,6 +370,11 @@ uint64_t oracle_machine_alarms(const struct machine *machine)
 uint32_t oracle_machine_pending(const struct machine *machine)
 {
     return HASH_COUNT(((const struct oracle_machine *)machine->state)->pins.by_id);
+}
+
+uint32_t oracle_machine_waiters(const struct machine *machine)
+{
+    return HASH_COUNT(((const struct oracle_machine *)machine->state)->line.by_id);
 }
 
 uint32_t oracle_machine_sessions(const struct machine *machine)

@@ -38,6 +38,12 @@ kv_slice oracle_machine_why_full(const struct machine *machine);
 /* The Unix time of the last backup that finished; 0: there was none. */
 uint64_t oracle_machine_backup_us(const struct machine *machine);
 
+/* Requests that wait for locks. */
+uint32_t oracle_machine_waiters(const struct machine *machine);
+
+/* Waiters of these users, by number, are not dispatched before their requests have come again. */
+void oracle_machine_recall(const struct machine *machine, const bool *changed);
+
 /* Open sessions. */
 uint32_t oracle_machine_sessions(const struct machine *machine);
 

@@ -111,12 +111,14 @@ static bool is_first(const struct oracle_exec *exec)
     return first;
 }
 
-/* D2: the command with its owners. Everything in it is a function of the pinned keys' places. */
-static void exec_address(struct oracle_machine *machine, struct oracle_exec *exec)
+bool oracle_exec_is_open(const struct oracle_machine *machine)
 {
-    struct wire_command *command = &machine->dispatch;
-    const enum status status = wire_command_decode(kv_buffer_slice(&exec->asked), command);
-    KV_ASSERT(status == STATUS_OK); /* it was opened before */
+    return kv_message_id_is_execution(machine->context.id) &&
+           exec_find(machine, machine->context.id) != NULL;
+}
+
+kv_group_set oracle_address(struct oracle_machine *machine, struct wire_command *command)
+{
     command->exec = false;
     oracle_tags_amend(machine, command);
     const bool addressed = command->owner_count > 0; /* under a token: its owners stay */
@@ -131,8 +133,17 @@ static void exec_address(struct oracle_machine *machine, struct oracle_exec *exe
     if (!addressed) {
         wire_command_name_homes(command, &machine->directory.homes, machine->partitions);
     }
-    exec->destinations = wire_command_destinations(command, machine->partitions);
-    exec->destinations.bits |= kv_group_set_of(KV_GROUP_ORACLE).bits;
+    return (kv_group_set){wire_command_destinations(command, machine->partitions).bits |
+                          kv_group_set_of(KV_GROUP_ORACLE).bits};
+}
+
+/* D2: everything in the command is a function of the pinned keys' places. */
+static void exec_address(struct oracle_machine *machine, struct oracle_exec *exec)
+{
+    struct wire_command *command = &machine->dispatch;
+    const enum status status = wire_command_decode(kv_buffer_slice(&exec->asked), command);
+    KV_ASSERT(status == STATUS_OK); /* it was opened before */
+    exec->destinations = oracle_address(machine, command);
     kv_buffer_clear(&exec->body);
     wire_command_encode(command, &exec->body);
     exec->number = ++machine->pins.dispatched;
@@ -207,6 +218,10 @@ enum wire_verdict oracle_exec_begin(struct oracle_machine *machine)
         token ? oracle_lease_address(machine, &addressed) : WIRE_VERDICT_OK;
     if (verdict != WIRE_VERDICT_OK) {
         return verdict;
+    }
+    if (oracle_may_wait(&machine->command) && oracle_line_is_ahead(machine) &&
+        oracle_line_join(machine)) {
+        return WIRE_VERDICT_OK; /* [LW3] many of them would each wait for the pins of the last */
     }
     /* Whether there is room has been asked before it was ordered: how many are under way now is each member's own. */
     exec_begin(machine, token ? kv_buffer_slice(&addressed) : machine->body);
@@ -290,13 +305,10 @@ enum machine_outcome oracle_exec_end(struct oracle_machine *machine, enum wire_v
     return MACHINE_DONE;
 }
 
-bool oracle_next_dispatch(struct oracle_machine *machine, uint64_t after,
-                          struct machine_dispatch *ret)
+static bool next_exec(const struct oracle_machine *machine, uint64_t after,
+                      struct machine_dispatch *ret)
 {
     const struct oracle_exec *exec, *next = NULL;
-    if (after >= machine->pins.dispatched) {
-        return false; /* the usual case */
-    }
     TAILQ_FOREACH(exec, &machine->pins.execs, link)
     {
         if (exec->number > after && (next == NULL || exec->number < next->number)) {
@@ -304,10 +316,7 @@ bool oracle_next_dispatch(struct oracle_machine *machine, uint64_t after,
         }
     }
     if (next == NULL) {
-        return oracle_lease_next(machine, after, UINT64_MAX, ret);
-    }
-    if (oracle_lease_next(machine, after, next->number, ret)) {
-        return true;
+        return false;
     }
     *ret = (struct machine_dispatch){.number = next->number,
                                      .id = next->id,
@@ -316,4 +325,19 @@ bool oracle_next_dispatch(struct oracle_machine *machine, uint64_t after,
                                      .body = kv_buffer_slice(&next->body)};
     ret->id.attempt |= next->dispatches << KV_ATTEMPT_DISPATCH_SHIFT;
     return true;
+}
+
+bool oracle_next_dispatch(struct oracle_machine *machine, uint64_t after,
+                          struct machine_dispatch *ret)
+{
+    struct machine_dispatch waiter;
+    if (after >= machine->pins.dispatched) {
+        return false; /* the usual case */
+    }
+    bool any = next_exec(machine, after, ret);
+    if (oracle_line_next(&machine->line, after, &waiter) && (!any || waiter.number < ret->number)) {
+        *ret = waiter;
+        any = true;
+    }
+    return oracle_lease_next(machine, after, any ? ret->number : UINT64_MAX, ret) || any;
 }

@@ -9,7 +9,7 @@ static bool concerns(const struct oracle_machine *machine, uint32_t i)
                                machine->partitions) != 0;
 }
 
-/* Whether the oracle runs it in a client's name: then the pins are its own. */
+/* Whether the oracle runs it in a client's name. */
 static bool is_for_client(kv_message_id id)
 {
     return kv_message_id_is_execution(id) && !kv_message_id_is_own(id);
@@ -24,7 +24,9 @@ enum wire_verdict oracle_vote(struct oracle_machine *machine)
 {
     const struct wire_command *command = &machine->command;
     const bool per_key = wire_op_is_per_key(command->op);
-    const bool execution = is_for_client(machine->context.id);
+    /* Then the pins are its own. */
+    const bool execution = is_for_client(machine->context.id) &&
+                           oracle_line_find(&machine->line, machine->context.id) == NULL;
     enum wire_verdict verdict = WIRE_VERDICT_OK;
     placement_vote_begin(&machine->own);
     if (wire_op_is_passage(command->op)) {
@@ -37,6 +39,9 @@ enum wire_verdict oracle_vote(struct oracle_machine *machine)
     }
     if (command->op == WIRE_OP_TAGS) {
         return oracle_tags_vote(machine);
+    }
+    if (command->op == WIRE_OP_LOCK && oracle_line_is_ahead(machine)) {
+        return WIRE_VERDICT_LOCKED; /* LW3 */
     }
     if (has_lease(command->op)) {
         return oracle_lease_vote(machine);
@@ -167,6 +172,70 @@ static enum wire_verdict keep_held_places(const struct wire_command *command,
     return ret->verdict;
 }
 
+/* The waiter whose next dispatch is open, or NULL. */
+static struct oracle_waiter *dispatched_waiter(const struct oracle_machine *machine)
+{
+    const kv_message_id id = machine->context.id;
+    struct oracle_waiter *waiter = is_for_client(id) ? oracle_line_find(&machine->line, id) : NULL;
+    return waiter != NULL && id.attempt == (waiter->id.attempt | (waiter->dispatches + 1)
+                                                                     << KV_ATTEMPT_DISPATCH_SHIFT)
+               ? waiter
+               : NULL;
+}
+
+static enum machine_outcome end_dispatch(struct oracle_machine *machine,
+                                         struct oracle_waiter *waiter, enum wire_verdict verdict,
+                                         struct wire_answer *ret)
+{
+    const enum machine_outcome outcome = oracle_line_on_dispatch(machine, waiter, &verdict);
+    if (verdict != ret->verdict) {
+        wire_answer_begin(ret, verdict);
+    }
+    return outcome;
+}
+
+void oracle_execute_dismissal(struct oracle_machine *machine, const struct machine_vote *votes,
+                              uint32_t count, struct wire_answer *ret)
+{
+    struct oracle_waiter *waiter = dispatched_waiter(machine);
+    ret->verdict = count > 0 ? votes[0].verdict : WIRE_VERDICT_DEFERRED; /* a NO is its own */
+    if (waiter != NULL) {
+        (void)end_dispatch(machine, waiter, ret->verdict, ret);
+    }
+}
+
+/* [LW2] A command that was willing to wait has met a lock. Only a LOCK and an EXEC hold all of
+ * their keys here; the client of any other one sends an EXEC after the third PINNED. */
+static enum machine_outcome on_lock_met(struct oracle_machine *machine, struct wire_answer *ret)
+{
+    const bool is_exec = oracle_exec_is_open(machine);
+    const bool may_join = is_exec || machine->command.op == WIRE_OP_LOCK;
+    if (is_exec) {
+        (void)oracle_exec_end(machine, WIRE_VERDICT_LOCKED);
+    }
+    if (may_join && oracle_line_join(machine)) {
+        return MACHINE_PENDING;
+    }
+    wire_answer_begin(ret, may_join ? WIRE_VERDICT_DEFERRED : WIRE_VERDICT_PINNED);
+    return MACHINE_DONE;
+}
+
+/* A LOCK that is also STALE joins all the same, or later ones would overtake it. A command with
+ * ranges never waits (SN15). */
+static bool has_met_lock(const struct oracle_machine *machine, const struct machine_vote *votes,
+                         uint32_t count, enum wire_verdict verdict)
+{
+    const struct wire_command *command = &machine->command;
+    const bool is_stale_lock =
+        verdict == WIRE_VERDICT_STALE && command->op == WIRE_OP_LOCK && machine->context.lined;
+    bool is_locked = false;
+    for (uint32_t i = 0; i < count; i++) {
+        is_locked = is_locked || votes[i].verdict == WIRE_VERDICT_LOCKED;
+    }
+    return is_locked && (verdict == WIRE_VERDICT_LOCKED || is_stale_lock) && !command->no_wait &&
+           command->ranges.count == 0 && !kv_message_id_is_own(machine->context.id);
+}
+
 enum machine_outcome oracle_execute_shared(struct oracle_machine *machine,
                                            const struct machine_vote *votes, uint32_t count,
                                            struct wire_answer *ret)
@@ -199,6 +268,13 @@ enum machine_outcome oracle_execute_shared(struct oracle_machine *machine,
     }
     if (machine->command.op == WIRE_OP_MOVE && wire_command_is_own(&machine->command)) {
         oracle_drive_moved(machine, ret);
+    }
+    struct oracle_waiter *waiter = dispatched_waiter(machine);
+    if (waiter != NULL) {
+        return end_dispatch(machine, waiter, verdict, ret);
+    }
+    if (verdict != WIRE_VERDICT_OK && has_met_lock(machine, votes, count, verdict)) {
+        return on_lock_met(machine, ret);
     }
     return is_for_client(machine->context.id) ? oracle_exec_end(machine, verdict) : MACHINE_DONE;
 }

@@ -80,6 +80,9 @@ uint16_t wire_command_level(const struct wire_command *command)
 {
     uint16_t level =
         command->trimmed_for.value != 0 ? WIRE_LEVEL_TRIM : wire_op_row(command->op)->level;
+    if (command->op == WIRE_OP_SESSION_CLOSE && command->number == WIRE_CLOSE_CONFIRMED) {
+        return WIRE_LEVEL_CONFIRMED;
+    }
     if (command->refuses_moved ||
         (command->op == WIRE_OP_MGET && command->number == WIRE_MGET_DATED)) {
         return WIRE_LEVEL_SCALE;

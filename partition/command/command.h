@@ -50,6 +50,9 @@ enum {
 /* `number` of a MOVE that the oracle wants, not a person. */
 enum { WIRE_MOVE_OWN = 1 };
 
+/* `number` of a SESSION_CLOSE with a token that is answered after all groups have delivered it. */
+enum { WIRE_CLOSE_CONFIRMED = 1 };
+
 /* The two lists of steps of a command. Every other command on keys has its steps in the first. */
 enum wire_branch { WIRE_BRANCH_THEN, WIRE_BRANCH_ELSE };
 #define WIRE_BRANCHES 2

@@ -114,6 +114,7 @@ static bool numbers_fit(const struct wire_command *command)
             (wire_op_has(command->op, WIRE_TRAIT_COUNTS) && command->number > 0) ||
             (command->op == WIRE_OP_SCAN && scan_bits_fit(command->number)) ||
             (command->op == WIRE_OP_MOVE && command->number == WIRE_MOVE_OWN) ||
+            (command->op == WIRE_OP_SESSION_CLOSE && command->number == WIRE_CLOSE_CONFIRMED) ||
             (command->op == WIRE_OP_MGET && command->number >= WIRE_MGET_STAMPED &&
              command->number <= WIRE_MGET_DATED) ||
             (command->op == WIRE_OP_GET && command->number == WIRE_GET_TTL)) &&

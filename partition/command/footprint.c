@@ -229,7 +229,7 @@ static bool fits_oracle(const struct wire_command *command, bool on_keys, kv_gro
     const bool only_read = wire_op_has(command->op, WIRE_TRAIT_UNORDERED);
     const bool own = wire_op_has(command->op, WIRE_TRAIT_OWN);
     return destinations.bits == kv_group_set_of(KV_GROUP_ORACLE).bits &&
-           (!execution || command->op == WIRE_OP_DIRECTORY) &&
+           (!execution || command->op == WIRE_OP_DIRECTORY || command->exec) &&
            (command->exec ? on_keys && !own : !only_read);
 }
 

@@ -125,6 +125,8 @@ struct engine_effects {
     struct calls_batch *
         *batches; /* to be run; each comes back once, or is freed behind the engine */
     uint32_t batch_count, batch_capacity;
+    kv_timestamp *wakes; /* tokens from engine_lock_await */
+    uint32_t wake_count, wake_capacity;
     bool announce; /* the leader waits for followers to run one of them, too: RAFT_EVENT_ANNOUNCE */
     struct kv_buffer bytes; /* of answers */
 };
@@ -176,6 +178,10 @@ void engine_expect(struct engine *engine);
 
 /* Whether a command may be sent to these destinations at all. */
 bool engine_fits(struct engine *engine, kv_slice body, kv_message_id id, kv_group_set destinations);
+
+/* [lock-waits.md, LW6] If that command is to wait for a lock before it is ordered, the lock's
+ * token; otherwise zero. A later step has the token among its `wakes`. */
+kv_timestamp engine_lock_await(struct engine *engine);
 
 /* Of that command, or of the last read. */
 struct engine_size {

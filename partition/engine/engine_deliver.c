@@ -78,6 +78,7 @@ static void engine_deliver_run(struct engine *engine, const struct engine_event 
     run->timestamp = reply->timestamp;
     run->before = engine->before;
     run->serial = reply->serial;
+    run->lined = engine->level.number >= WIRE_LEVEL_LINE;
     run->index = reply->index;
     run->position = engine->delivered;
     run->time_us = engine->clock.now_us;
@@ -92,11 +93,15 @@ static void engine_deliver_run(struct engine *engine, const struct engine_event 
     run->answers = engine->footprint.answers;
     run->computes = engine_job_is_possible(engine);
     run->mere = engine->footprint.mere;
+    run->keeps = engine->footprint.keeps;
     run->moves = engine->footprint.elastic.moves;
     run->yields = run->moves && engine->level.number >= WIRE_LEVEL_TRUST;
     engine_signal_keep_awaited(engine, run);
     engine_forecast_redeem(engine, run);
     engine_places_enter(engine, run);
+    if (run->lined && engine_lock_is_awaited(run)) {
+        engine_lock_stop_waiting(engine, run); /* [lock-waits.md, LW1] */
+    }
     engine_open_look(engine, run);
     run->wait.since = engine->now;
     if (engine->stuck.failed.bits != 0) {
@@ -123,14 +128,14 @@ static void engine_deliver_opened(struct engine *engine, const struct engine_eve
 {
     const bool alone = kv_group_set_count(event->entry->destinations) <= 1;
     const struct machine_calls *calls = engine->footprint.calls;
-    if (alone && refusal != WIRE_VERDICT_OK) {
+    if (alone && refusal != WIRE_VERDICT_OK && !kv_message_id_is_execution(event->entry->id)) {
         engine_refuse(engine, refusal, reply);
     } else if (calls != NULL && calls->kind >= MACHINE_CALLS_SETTLE) {
         engine_deliver_now(engine, session,
                            reply); /* also behind a gate, which may wait for its batch */
         engine_on_settle(engine, *calls);
-    } else if (alone && engine->footprint.token.clock.value == 0 && !engine->gate.closed &&
-               (calls == NULL || calls->kind != MACHINE_CALLS_BATCH) &&
+    } else if (alone && refusal == WIRE_VERDICT_OK && engine->footprint.token.clock.value == 0 &&
+               !engine->gate.closed && (calls == NULL || calls->kind != MACHINE_CALLS_BATCH) &&
                !engine_job_may_go_out(engine) && engine_queue_is_free(engine)) {
         engine_deliver_now(engine, session, reply);
     } else {
@@ -207,6 +212,9 @@ static void engine_deliver_level(struct engine *engine, kv_slice body)
     struct wire_level wanted;
     if (wire_level_decode(body, &wanted)) {
         engine->level = wire_level_raised(engine->level, wanted);
+    }
+    if (engine->machine.ops->raised != NULL) {
+        engine->machine.ops->raised(engine->machine.state, engine->level.number);
     }
 }
 
@@ -288,7 +296,8 @@ static void engine_deliver(struct engine *engine, const struct engine_event *eve
                                             .id = entry->id,
                                             .floor = entry->floor,
                                             .position = event->position,
-                                            .time_us = engine->clock.now_us};
+                                            .time_us = engine->clock.now_us,
+                                            .lined = engine->level.number >= WIRE_LEVEL_LINE};
     if (engine_open(engine, wire_entry_body(entry), &context)) {
         const kv_session_id ends = engine->footprint.ends;
         const kv_message_id withdraws = engine->footprint.withdraws;

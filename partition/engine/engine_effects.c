@@ -29,6 +29,7 @@ void engine_effects_clear(struct engine_effects *effects)
     effects->submit_count = 0;
     effects->job_count = 0;
     effects->batch_count = 0;
+    effects->wake_count = 0;
     effects->announce = false;
     kv_buffer_clear(&effects->bytes);
 }
@@ -42,6 +43,7 @@ void engine_effects_close(struct engine_effects *effects)
     kv_free(effects->submits);
     kv_free(effects->jobs);
     kv_free(effects->batches);
+    kv_free(effects->wakes);
     kv_buffer_close(&effects->bytes);
     *effects = (struct engine_effects){0};
 }
@@ -121,4 +123,11 @@ void engine_emit_batch(struct engine *engine, struct calls_batch *batch)
     struct engine_effects *effects = engine->effects;
     ENGINE_GROW(effects->batches, effects->batch_count, effects->batch_capacity);
     effects->batches[effects->batch_count++] = batch;
+}
+
+void engine_emit_wake(struct engine *engine, kv_timestamp token)
+{
+    struct engine_effects *effects = engine->effects;
+    ENGINE_GROW(effects->wakes, effects->wake_count, effects->wake_capacity);
+    effects->wakes[effects->wake_count++] = token;
 }

@@ -23,7 +23,8 @@ static bool opens_free(struct engine *engine, const struct engine_event *event)
                                             .timestamp = event->timestamp,
                                             .id = entry->id,
                                             .floor = entry->floor,
-                                            .time_us = engine->clock.now_us};
+                                            .time_us = engine->clock.now_us,
+                                            .lined = engine->level.number >= WIRE_LEVEL_LINE};
     struct engine_record *record;
     if (session == NULL || engine->gate.closed ||
         kv_group_set_has(entry->destinations, KV_GROUP_ORACLE) ||

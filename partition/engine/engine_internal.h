@@ -97,8 +97,9 @@ struct engine_run {
     struct engine_inside *insides; /* inside of others; of one with a token one */
     uint32_t inside_count;
     kv_timestamp impatient_from; /* serial from which it waits for no lock [L10]; zero: none */
+    bool lined;                  /* as in machine_context */
     bool inside_waits;           /* it has a token, and not its turn inside */
-    bool releases, mere, brings, moves;
+    bool releases, mere, keeps, brings, moves;
     bool yields; /* it moves keys, and is refused if a lock's holder overtakes it [locks.md, L8] */
     bool stays;  /* scratch of engine_scan.c */
     bool stuck;  /* engine_stuck.h */
@@ -128,7 +129,7 @@ struct engine_clock {
 
 struct engine {
     kv_group_id group;
-    uint64_t steps; /* counted */
+    uint64_t steps, leadership; /* counted */
     struct machine machine;
     struct machine_store stores[MACHINE_STORES_MAX];
     uint32_t store_count;

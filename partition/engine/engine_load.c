@@ -257,7 +257,8 @@ static bool engine_load_waiting(struct engine *engine, struct engine_run *run, k
                                             .timestamp = run->timestamp,
                                             .id = run->id,
                                             .floor = run->entry->floor,
-                                            .time_us = run->time_us};
+                                            .time_us = run->time_us,
+                                            .lined = run->lined};
     if (!engine_open(engine, run->body, &context)) {
         return false;
     }
@@ -269,6 +270,7 @@ static bool engine_load_waiting(struct engine *engine, struct engine_run *run, k
     run->reports = engine->footprint.reports;
     run->computes = engine_job_is_possible(engine);
     run->mere = engine->footprint.mere;
+    run->keeps = engine->footprint.keeps;
     run->moves = engine->footprint.elastic.moves;
     run->position = ++engine->delivered;
     for (uint32_t i = 0; i < run->signal_count; i++) {
@@ -363,7 +365,8 @@ static struct engine_veto engine_load_veto(struct kv_le_reader *reader, uint8_t 
 
 static bool engine_load_run(struct engine *engine, struct kv_le_reader *reader)
 {
-    const uint8_t state = kv_le_read_u8(reader);
+    const uint8_t first = kv_le_read_u8(reader);
+    const unsigned state = first & ~ENGINE_SAVED_LINED;
     const uint8_t refusal = kv_le_read_u8(reader);
     const uint8_t verdict = kv_le_read_u8(reader);
     const uint8_t flags = kv_le_read_u8(reader);
@@ -399,6 +402,7 @@ static bool engine_load_run(struct engine *engine, struct kv_le_reader *reader)
     run->answers = (flags & ENGINE_SAVED_ANSWERS) != 0;
     run->timestamp = timestamp;
     run->serial = serial;
+    run->lined = (first & ENGINE_SAVED_LINED) != 0;
     run->veto = veto;
     run->impatient_from = impatient_from;
     run->index.value = index;

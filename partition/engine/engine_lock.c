@@ -76,6 +76,33 @@ static void engine_inside_add(struct engine_run *run, struct engine_lock *lock, 
     TAILQ_INSERT_TAIL(&lock->inside, inside, link);
 }
 
+static void engine_lock_wake(struct engine *engine, struct engine_lock *lock)
+{
+    if (lock->is_awaited && engine->effects != NULL) {
+        engine_emit_wake(engine, lock->run->timestamp);
+    }
+    lock->is_awaited = false;
+}
+
+kv_timestamp engine_lock_await(struct engine *engine)
+{
+    const struct machine_footprint *footprint = &engine->footprint;
+    if (engine->locks == NULL || engine->level.number < WIRE_LEVEL_LINE || footprint->count != 1 ||
+        footprint->no_wait || footprint->token.clock.value != 0 || footprint->elastic.fences ||
+        footprint->calls != NULL || (footprint->awaits.bits | footprint->tells.bits) != 0) {
+        return (kv_timestamp){0};
+    }
+    const struct engine_queue *queue = engine_queue_find(engine, footprint->variables[0].key);
+    for (const struct engine_place *place = queue == NULL ? NULL : TAILQ_FIRST(&queue->locks);
+         place != NULL; place = TAILQ_NEXT(place, in_locks)) {
+        if (place->write && engine_lock_lasts(place->run)) {
+            place->run->lock->is_awaited = true;
+            return place->run->timestamp;
+        }
+    }
+    return (kv_timestamp){0};
+}
+
 /* ---- Places ---- */
 
 static void engine_inside_enter(struct engine *engine, struct engine_run *run)
@@ -91,6 +118,9 @@ static void engine_inside_enter(struct engine *engine, struct engine_run *run)
         engine_inside_add(run, lock, false);
         run->inside_waits = true;
         run->blocked++;
+        if (run->releases) {
+            engine_lock_wake(engine, lock);
+        }
     } else if (run->refusal == WIRE_VERDICT_OK) {
         run->refusal = WIRE_VERDICT_LOCK_LOST;
     }
@@ -256,6 +286,7 @@ static void engine_insides_leave(struct engine *engine, struct engine_run *run)
 static void engine_lock_end(struct engine *engine, struct engine_lock *lock)
 {
     struct engine_inside *inside;
+    engine_lock_wake(engine, lock);
     HASH_DELETE(hh, engine->locks, lock);
     lock->run->lock = NULL;
     for (uint32_t i = 0; i < lock->run->place_count; i++) {
@@ -292,12 +323,27 @@ void engine_lock_leave(struct engine *engine, struct engine_run *run)
 
 /* ---- Turns ---- */
 
+/* [lock-waits.md, LW1] The oracle lets a command wait that is LOCKED. A client that gets PINNED
+ * sends the command to the oracle after the third time. */
+static enum wire_verdict engine_lock_refusal(const struct engine_run *run)
+{
+    if (run->impatient_from.clock.value == 0) {
+        return WIRE_VERDICT_LOCKED;
+    }
+    if (kv_timestamp_compare(run->impatient_from, run->serial) != 0 ||
+        kv_message_id_is_own(run->id)) {
+        return WIRE_VERDICT_DEFERRED; /* L10, L12 */
+    }
+    return kv_group_set_has(run->destinations, KV_GROUP_ORACLE) ? WIRE_VERDICT_LOCKED
+                                                                : WIRE_VERDICT_PINNED;
+}
+
 static void engine_lock_refuse(struct engine *engine, struct engine_run *run)
 {
-    const bool defers = run->impatient_from.clock.value != 0; /* L10 */
-    KV_ASSERT(run->state == ENGINE_RUN_QUEUED && (run->refusal == WIRE_VERDICT_OK || defers));
+    KV_ASSERT(run->state == ENGINE_RUN_QUEUED &&
+              (run->refusal == WIRE_VERDICT_OK || run->impatient_from.clock.value != 0));
     if (run->refusal == WIRE_VERDICT_OK) {
-        run->refusal = defers ? WIRE_VERDICT_DEFERRED : WIRE_VERDICT_LOCKED;
+        run->refusal = engine_lock_refusal(run);
     }
     if (run->batch != NULL) { /* it keeps its place among those of its tag */
         engine_insides_leave(engine, run);

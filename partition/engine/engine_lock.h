@@ -33,6 +33,7 @@ struct engine_lock {
     struct engine_lock_key token;
     struct engine_run *run;
     bool advancing;                   /* so that turns do not nest */
+    bool is_awaited;                  /* by engine_lock_await; this member's own */
     struct engine_inside_list inside; /* in the order of delivery; the first one has its turn */
     UT_hash_handle hh;
 };

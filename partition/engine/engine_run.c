@@ -131,6 +131,7 @@ void engine_run_open(struct engine *engine, struct engine_run *run)
         .floor = run->entry == NULL ? 0 : run->entry->floor,
         .position = engine->begun != 0 && run->position >= engine->begun ? run->position : 0,
         .time_us = run->time_us,
+        .lined = run->lined,
         .read = run->local,
         .again = true,
         .plain = run->plain,
@@ -216,7 +217,7 @@ static enum machine_outcome engine_run_execute(struct engine *engine, const stru
         return engine_execute(engine, engine->votes, 1);
     }
     if (run->refusal != WIRE_VERDICT_OK && kv_group_set_count(run->destinations) <= 1 &&
-        !kv_message_id_is_own(run->id)) {            /* whose machine wants to hear of it */
+        !kv_message_id_is_execution(run->id)) {      /* whose machine wants to hear of it */
         engine_answer_verdict(engine, run->refusal); /* of a lock: nobody else has a say */
         return MACHINE_DONE;
     }
@@ -322,7 +323,7 @@ void engine_run_maybe_forget(struct engine *engine, struct engine_run *run)
 
 bool engine_run_lets_go(const struct engine_run *run)
 {
-    return run->verdict != WIRE_VERDICT_OK && !kv_message_id_is_execution(run->id);
+    return run->verdict != WIRE_VERDICT_OK && !kv_message_id_is_execution(run->id) && !run->keeps;
 }
 
 /* Its turn has come: it votes, once. */

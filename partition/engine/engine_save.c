@@ -110,8 +110,8 @@ static unsigned engine_run_flags(const struct engine_run *run)
 static void engine_save_run(const struct engine_run *run, struct kv_buffer *scratch,
                             struct kv_buffer *ret)
 {
-    kv_le_write_u8(ret,
-                   (uint8_t)(run->state == ENGINE_RUN_WORKING ? ENGINE_RUN_GRANTED : run->state));
+    const unsigned state = run->state == ENGINE_RUN_WORKING ? ENGINE_RUN_GRANTED : run->state;
+    kv_le_write_u8(ret, (uint8_t)(state | (run->lined ? ENGINE_SAVED_LINED : 0u)));
     kv_le_write_u8(ret, (uint8_t)run->refusal);
     kv_le_write_u8(ret, (uint8_t)run->verdict);
     const unsigned flags = engine_run_flags(run);

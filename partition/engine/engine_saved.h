@@ -25,6 +25,9 @@
 #define ENGINE_SAVED_PASSED      64u  /* also of a record: its serial is not its timestamp */
 #define ENGINE_SAVED_IMPATIENT   128u /* from WIRE_LEVEL_BACKUPS on */
 
+/* A flag in the byte of a run's state; from WIRE_LEVEL_LINE on. */
+#define ENGINE_SAVED_LINED 128u
+
 /* The other flag of a record. */
 #define ENGINE_SAVED_COMPLETE 1u
 

@@ -137,6 +137,7 @@ static void engine_rouse(struct engine *engine, struct engine_run_list *list)
 void engine_on_role(struct engine *engine, bool leads)
 {
     engine->leads = leads;
+    engine->leadership += leads;
     engine->batches.at.us = 0;
     engine->wake = KV_INSTANT_NEVER;
     engine_rouse(engine, &engine->waiting);
@@ -204,6 +205,7 @@ void engine_maybe_dispatch(struct engine *engine, kv_group_set silent)
                                        .time_us = engine->clock.now_us,
                                        .silent = silent,
                                        .failed = engine->stuck.failed,
+                                       .leadership = engine->leadership,
                                        .engine = engine};
     while (
         engine->machine.ops->dispatch(engine->machine.state, &now, engine->dispatched, &dispatch)) {

@@ -11,7 +11,8 @@
  *                                 \-> take -> work -> open -> apply -> (payload ...)
  *
  * open decodes it and tells what it touches; the other slots are about the command that was opened last. A command to one
- * group is executed without votes, but for one in the machine's own name that was refused by a lock: it gets that NO. */
+ * group is executed without votes, but for one that the machine has dispatched and that was
+ * refused: it gets that NO. */
 #ifndef KV_ENGINE_MACHINE_H
 #define KV_ENGINE_MACHINE_H
 
@@ -46,6 +47,7 @@ struct machine_context {
     kv_timestamp latest;   /* of a read: no delivered message has a higher timestamp */
     kv_timestamp finished; /* of a read: every message up to this one has been executed here */
     bool read;  /* it is not a message: it runs here, on the state as it is, and changes nothing */
+    bool lined; /* it was delivered at WIRE_LEVEL_LINE or later */
     bool again; /* `open` has accepted this command before, and need not check it */
     bool admitting; /* it is not ordered yet, so `open` may refuse more than at a delivery */
     bool
@@ -105,6 +107,7 @@ struct machine_footprint {
     kv_timestamp token; /* it runs inside of this lock, and takes no other places; {0,0}: none */
     kv_session_id
         ends;    /* no message of this client runs any more that is delivered behind; {0}: none */
+    bool keeps;  /* it keeps its variables also after its own NO; false unless `open` sets it */
     bool closes; /* its own client needs no answer any more; false unless `open` sets it */
     kv_message_id withdraws; /* [locks.md, T10] its sequence is 0 unless `open` sets it */
     uint64_t passes_us; /* so much time has passed at this group, since `since` was delivered */
@@ -147,6 +150,7 @@ struct machine_moment {
     uint64_t time_us;
     kv_group_set silent;         /* for `dispatch`: a command to one of these is refused for now */
     kv_group_set failed;         /* for `dispatch`: these seem to be down [waiting.md, SK1] */
+    uint64_t leadership;         /* counts the times that this member has become the leader */
     const struct engine *engine; /* for the question below, if any has failed */
 };
 
@@ -240,7 +244,12 @@ struct machine_ops {
     /* Whether it wants to be told how time passes; if so, and `us` is not 0, a command to this group alone that says that `us` have
      * passed, since a moment at which this member had been given what is up to `since`. NULL: it never does. */
     bool (*tick)(void *state, uint64_t us, kv_timestamp since, struct machine_dispatch *ret);
-    /* The next four are a leader's alone, change nothing that is replicated, and may be NULL. */
+    /* A LEVEL is delivered. May be NULL. */
+    void (*raised)(void *state, uint16_t level);
+    /* The next five are a leader's alone, change nothing that is replicated, and may be NULL. */
+
+    /* A client has sent the command that is open; as engine_caller_waits. */
+    void (*asked)(void *state, kv_message_id id, uint32_t budget_ms);
 
     /* The vote on a command that fences, with its payload. Nothing in front of it touches the
      * bucket. The payload of PINNED, TOO_LARGE (too many keys) and DEFERRED (too many changed

@@ -109,7 +109,8 @@ static void kv_machine_payload(void *state, kv_group_id to, struct kv_buffer *re
                          kv_group_equal(to, KV_GROUP_ORACLE) ? machine->report.size : 0);
     } else if (executes) {
         kv_execute_report(machine, to, ret);
-    } else if (machine->command.op != WIRE_OP_TAGS) {
+    } else if (machine->command.op != WIRE_OP_TAGS &&
+               machine->command.op != WIRE_OP_SESSION_CLOSE) {
         kv_vote_payload(machine, to, ret);
     }
 }
@@ -158,14 +159,14 @@ static enum machine_outcome kv_machine_execute(void *state, const struct machine
         return kv_calls_execute(machine, votes, count, ret);
     }
     if (op == WIRE_OP_TAGS) {
-        ret->verdict = placement_tags_verdict(votes, count);
+        ret->verdict = placement_first_no(votes, count);
         if (ret->verdict == WIRE_VERDICT_OK) {
             kv_tags_begin(machine);
         }
     } else if (wire_op_is_passage(op)) {
         ret->verdict = kv_handover_execute(machine, votes, count);
     } else if (op == WIRE_OP_MARK || op == WIRE_OP_SESSION_CLOSE) {
-        ret->verdict = count > 0 ? votes[0].verdict : WIRE_VERDICT_OK; /* a NO is its own */
+        ret->verdict = placement_first_no(votes, count);
     } else if (op == WIRE_OP_EXPIRE && kv_group_set_count(machine->context.destinations) == 1 &&
                count > 0) {
         ret->verdict = votes[0].verdict; /* somebody has it locked */

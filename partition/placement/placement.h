@@ -173,9 +173,10 @@ bool placement_all_agree(const struct machine_vote *votes, uint32_t count, kv_gr
 
 /* ---- Tags [calls.md, Q1] ---- */
 
-/* The footprint of TAGS, and its verdict: the first NO. */
 void placement_tags(const struct machine_context *context, struct machine_footprint *ret);
-enum wire_verdict placement_tags_verdict(const struct machine_vote *votes, uint32_t count);
+
+/* The verdict of TAGS and other commands without keys. OK if there is no NO. */
+enum wire_verdict placement_first_no(const struct machine_vote *votes, uint32_t count);
 /* The next row that has a tag, of a cursor that is not in front of "{". */
 bool placement_next_tagged(struct store_cursor *cursor, struct kv_map_row *ret);
 /* The same for who removes each one: `key`, empty at first, becomes its key, and is closed when there is none. */

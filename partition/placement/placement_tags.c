@@ -12,7 +12,7 @@ void placement_tags(const struct machine_context *context, struct machine_footpr
     placement_take_births(true, ret);
 }
 
-enum wire_verdict placement_tags_verdict(const struct machine_vote *votes, uint32_t count)
+enum wire_verdict placement_first_no(const struct machine_vote *votes, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
         if (votes[i].verdict != WIRE_VERDICT_OK) {

@@ -8,7 +8,7 @@
 . "$(dirname "$0")/../system/apart.sh"
 
 old="$KV_RELEASED/bin"
-upgrade() { for node; do expect 0 kvctl cluster restart "$node" --kvd "$KV_BIN/kvd" --timeout 60s; done; }
+upgrade() { for node; do KV_LEVEL_MAX=20 expect 0 kvctl cluster restart "$node" --kvd "$KV_BIN/kvd" --timeout 60s; done; }
 
 say "older nodes read the log of a newer leader, and its messages"
 PATH="$old:$PATH" start_apart

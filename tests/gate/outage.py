@@ -48,6 +48,7 @@ class Outage(Web):
         gate.close()
         cls.stuck = cls.one.pop()
         cls.hold(cls.stuck, cls.dead.pop())
+        kvctl("upgrade", "--timeout=60s")
         kvctl("cluster", "pause", 4, 5, 6)
 
     @classmethod

@@ -76,7 +76,7 @@ class Watches(WebCase):
         waiter = subprocess.Popen([program("kvctl"), "pipe", "--timeout=10m"], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, text=True)
         self.addCleanup(waiter.kill)
         print(json.dumps({"op": "mput", "pairs": {locked: "1", held: "1"}}), file=waiter.stdin, flush=True)
-        until(lambda: subprocess.run([program("kvctl"), "get", held, "--timeout=1s"], capture_output=True).returncode == 5)
+        until(lambda: json.loads(kvctl("top", "--count=1", "--interval=50ms", "-o", "json"))["tables"]["groups"][0]["waiting"] > 0)
         for number in range(20):
             kvctl("put", free, number)
             self.assertEqual(values(changes, 1), [str(number)])

@@ -301,6 +301,9 @@ void sim_parameters_draw(uint64_t seed, enum sim_profile profile, struct sim_par
     if (profile == SIM_PROFILE_WIDE) {
         set_wide(seed, ret);
     }
+    if (ret->locks_percent > 0 && profile != SIM_PROFILE_ELASTIC && kv_prng_chance(&prng, 3, 4)) {
+        ret->raise_us = 1 + ret->level_us * ret->nodes + sometimes(&prng, 1, 1000) * MILLISECOND;
+    }
 }
 
 void sim_parameters_print(const struct sim_parameters *parameters, FILE *out)

@@ -201,6 +201,7 @@ static void on_ordered(struct sim *sim, struct sim_node *node, struct sim_member
     }
     switch (admission) {
     case ENGINE_ADMIT:
+        engine_caller_asks(member->engine, request->id, request->budget_ms);
         engine_expect(member->engine);
         submit(sim, node, member, client, request);
         return;

@@ -11,7 +11,7 @@ both='{"op":"mput","pairs":[["held","2"],["other","2"]]}'
 both_wait() { kvctl top --count 1 --interval 50ms -o json | jq -e 'all(.tables.groups[1:][]; .waiting > 0)'; }
 readers=("backup $work/all.kvb" "export" "export --prefix other" "scan")
 
-start --partitions 2
+KV_LEVEL_MAX=20 start --partitions 2 # lock_line.sh has the later levels
 await 60 status_is '.level >= 16'
 for key in held count gone moved; do expect 0 kvctl create $key 1 --on 1 --timeout 30s; done
 expect 0 kvctl create other 1 --on 2 --timeout 30s

@@ -8,7 +8,7 @@ trap 'kill -9 $(jobs -p) 2>/dev/null; finish' EXIT
 
 waits() { kvctl locks | grep -q "^$1[[:space:]].*waits"; }
 
-start_apart
+KV_LEVEL_MAX=20 start_apart # until hold_keys, waiting requests reserve their keys
 find_keys
 use_procedures unruly
 tag="$(kvctl where \{t{1..30}\}x | awk '$2 == 1 && !seen++ { sub(/x$/, "", $1); print $1 }')"

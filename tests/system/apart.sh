@@ -29,7 +29,8 @@ find_keys() {
 }
 
 # hold_keys KEY...: a write of these keys waits for a lock on one of them, and so holds the first.
-# Its process is `holder`.
+# Its process is `holder`. Writes wait like that only below feature level 21, so the cluster must have
+# been started with KV_LEVEL_MAX=20. The level rises afterwards.
 # shellcheck disable=SC2034 # for the caller
 hold_keys() {
     local pairs
@@ -37,4 +38,5 @@ hold_keys() {
     kvctl pipe --strict --timeout 5m <<<"{\"op\":\"mput\",\"pairs\":[${pairs:1}]}" >/dev/null &
     holder=$!
     await 30 exits 5 kvctl get "$1" --timeout 1s
+    expect 0 kvctl upgrade --timeout 60s
 }

@@ -110,8 +110,11 @@ expect 0 kvctl backup "$work/locked" --timeout 30s
 checks=$((checks + 1))
 held f || complain "the lock was gone before the backup was taken"
 let_go
-wait "$holder" "$waiter" "$putter"
-same "who waited has had his turn" waits "$(kvctl get f)"
+wait "$holder"
+expect 0 wait "$waiter"
+expect 0 wait "$putter"
+has "the write that waited" '"ok"' "$(cat "$work/pipe")"
+expect 0 grep -x -e waited -e waits <(kvctl get f) # a write has no fixed place among locks
 (
     export KV_CLUSTER="$work/new"
     expect 0 kvctl restore "$work/locked" --dir "$work/new" --timeout 60s

@@ -46,6 +46,7 @@ struct gate {
     atomic_bool draining; /* requests that have arrived are answered; then `stopping` is set */
     atomic_bool stopping;
     atomic_size_t reserved_bytes; /* budget.h */
+    atomic_uint withdrawals;      /* withdrawal.h */
     struct gate_counters counters;
 };
 

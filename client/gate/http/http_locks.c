@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "client/format/locks.h"
+#include "client/gate/access/withdrawal.h"
 #include "client/gate/http/http_internal.h"
 
 /* Requests that wait for a lock: half of those that may be stalled (http_exchange.c). */
@@ -110,7 +111,7 @@ void http_on_lock(struct http_request *request)
         }
         send_grant(request, &operation.op, status, token);
         if (status < 0 || (waits && status != KV_OK)) {
-            kv_client_close(&request->client); /* an idle client would not finish the withdrawal */
+            gate_withdraw_and_close(request->gate, &request->client);
         }
     }
     kvctl_operation_close(&operation);

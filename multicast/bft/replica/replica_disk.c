@@ -76,6 +76,11 @@ bool replica_check_state(struct replica *replica, enum status status)
     }
     if (status == STATUS_CORRUPT) {
         set_state_aside(replica);
+    } else if (status == STATUS_UNAVAILABLE) {
+        replica_note(replica, file_fail(replica->error, STATUS_IO,
+                                        "the checkpoint in %s and a copy of it both refuse a "
+                                        "write; nothing is lost; check the disk, and start again",
+                                        replica_path(replica, STATE_DIRECTORY).text));
     } else {
         replica_note(replica,
                      file_fail(replica->error, status, "the checkpoint in %s: %s",

@@ -13,6 +13,10 @@
 #define MARGIN_PART 10
 #define MARGIN_US   200000
 
+/* A request that the application holds is refused only when its caller has gone. An earlier refusal
+ * would look like overload, and the cause may end at the last moment. */
+#define HELD_AFTER_US 500000
+
 /* Commands of other groups that are remembered: a tenth of a second at full speed. One that is
  * forgotten waits like any other, until its group sends it again with its body. */
 #define NAMED_MAX 8192
@@ -38,9 +42,10 @@ void node_admission_close(struct node_backlog *admission)
     kv_free(admission->named);
 }
 
-void node_admission_open_window(const struct node *node, struct node_window *window)
+void node_admission_open_member(const struct node *node, struct node_member *member)
 {
-    node_window_init(window, least_window(node), node->admission.bytes_max);
+    node_window_init(&member->window, least_window(node), node->admission.bytes_max);
+    member->aside = node->admission.counts->aside;
 }
 
 static uint64_t hash_of(kv_group_id group, kv_message_id id)
@@ -127,4 +132,15 @@ struct node_queued *node_admission_add(struct node *node, const struct node_memb
                                                  .request = *request,
                                                  .arrived = arrived,
                                                  .expires = expiry_of(member, request, arrived)});
+}
+
+void node_admission_set_aside(struct node *node, struct node_queued *queued, uint64_t cause)
+{
+    const struct node_arrival *arrival = &queued->arrival;
+    node_queue_step_aside(node->admission.queue, queued, cause);
+    if (cause != NODE_CAUSE_PAUSE && arrival->expires.us != 0 &&
+        arrival->expires.us != KV_INSTANT_NEVER.us) {
+        node_queue_postpone(node->admission.queue, queued,
+                            kv_instant_add(node_deadline_of(arrival), HELD_AFTER_US));
+    }
 }

@@ -57,7 +57,7 @@ struct node_backlog {
 
 void node_admission_open(struct node *node);
 void node_admission_close(struct node_backlog *admission);
-void node_admission_open_window(const struct node *node, struct node_window *window);
+void node_admission_open_member(const struct node *node, struct node_member *member);
 
 /* Whether a write has to wait for its group's window (AD3). */
 bool node_admission_holds_write(const struct node *node, const struct node_member *member,
@@ -79,6 +79,18 @@ static inline bool node_admission_holds_reads(const struct node_backlog *admissi
 struct node_queued *node_admission_add(struct node *node, const struct node_member *member,
                                        const struct net_route *route,
                                        const struct wire_request *request, kv_instant arrived);
+
+/* Why a request is aside: a snapshot's pause, or else the clock of the timestamp of NODE_HELD. */
+#define NODE_CAUSE_PAUSE UINT64_MAX
+
+void node_admission_set_aside(struct node *node, struct node_queued *queued, uint64_t cause);
+
+static inline kv_instant node_deadline_of(const struct node_arrival *arrival)
+{
+    const uint32_t ms = arrival->request.budget_ms;
+    return ms == 0 || ms == UINT32_MAX ? KV_INSTANT_NEVER
+                                       : kv_instant_add(arrival->arrived, UINT64_C(1000) * ms);
+}
 
 /* Another group has begun this command, and delivers nothing until this one has ordered it too. The
  * second function tells whether that was noted lately. */

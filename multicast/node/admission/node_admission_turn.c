@@ -18,7 +18,7 @@ static bool leads(const struct node_member *member)
 
 static void note_wait(struct node *node, const struct node_queued *queued)
 {
-    const uint64_t waited_us = node->now.us - queued->arrival.arrived.us;
+    const uint64_t waited_us = queued->was_aside ? 0 : node->now.us - queued->arrival.arrived.us;
     uint64_t *longest_us = &node->admission.longest_wait_us[0];
     *longest_us = waited_us > *longest_us ? waited_us : *longest_us;
 }
@@ -31,7 +31,8 @@ static void answer_copies(struct node *node, const struct node_queued *queued,
     for (uint32_t i = 0; i < queued->copies; i++) {
         node_answer_outcome(node, &arrival->route, arrival->group, arrival->request.id, outcome);
     }
-    node->admission.refusals += outcome == WIRE_OUTCOME_BUSY ? queued->copies : 0;
+    node->admission.refusals +=
+        outcome == WIRE_OUTCOME_BUSY && !queued->was_aside ? queued->copies : 0;
     if (queued->copies > 0) {
         note_wait(node, queued);
     }
@@ -67,6 +68,7 @@ static struct node_member *member_for(struct node *node, struct node_queued *que
     if (member == NULL) {
         refuse(node, queued, WIRE_OUTCOME_WRONG_GROUP);
     } else if (kv_instant_reached(queued->arrival.expires, node->now) ||
+               kv_instant_reached(node_deadline_of(&queued->arrival), node->now) ||
                net_server_has_lost(node->net, &queued->arrival.route)) {
         give_up(node, queued);
         return NULL;
@@ -94,9 +96,11 @@ static void begin_write(struct node *node, struct node_queued *queued)
     if (member == NULL) {
         return;
     }
+    node->meter.was_aside = queued->was_aside;
     const struct node_fate fate = offer_write(node, member, queued);
+    node->meter.was_aside = false;
     if (fate.kind == NODE_FATE_PAUSED) {
-        node_queue_step_aside(node->admission.queue, queued);
+        node_admission_set_aside(node, queued, fate.cause);
         return;
     }
     note_wait(node, queued);
@@ -143,10 +147,13 @@ static bool has_room(const struct node_member *member)
     return member == NULL || !leads(member) || !node_window_is_full(&member->window);
 }
 
-static bool pauses(const struct node_member *member)
+/* Whether requests that are aside go on, although the application has not said so. */
+static bool may_resume(const struct node *node, const struct node_member *member)
 {
-    return member != NULL && leads(member) && member->application.ops->pauses != NULL &&
-           member->application.ops->pauses(member->application.state);
+    const struct node_application *application = &member->application;
+    return !leads(member) ||
+           (node_queue_has_aside(node->admission.queue, member->group.value, NODE_CAUSE_PAUSE) &&
+            !application->ops->pauses(application->state));
 }
 
 static void follow_commits(const struct node *node, struct node_member *member)
@@ -167,8 +174,10 @@ static void drain_lane(struct node *node, kv_group_id group)
 {
     struct node_backlog *admission = &node->admission;
     struct node_member *member = node_member_of(node, group);
-    if (admission->counts->aside[group.value] > 0 && !pauses(member)) {
-        node_queue_resume(admission->queue, group.value);
+    if (admission->counts->aside[group.value] > 0 && (member == NULL || !leads(member))) {
+        node_queue_resume_all(admission->queue, group.value);
+    } else if (admission->counts->aside[group.value] > 0 && may_resume(node, member)) {
+        node_queue_resume(admission->queue, group.value, NODE_CAUSE_PAUSE);
     }
     if (member != NULL) {
         follow_commits(node, member);
@@ -177,6 +186,11 @@ static void drain_lane(struct node *node, kv_group_id group)
            node->failure == STATUS_OK) {
         begin_write(node, node_queue_next(admission->queue, group.value));
     }
+}
+
+void node_port_resume(const struct node_port *port, kv_timestamp cause)
+{
+    node_queue_resume(port->node->admission.queue, port->member->group.value, cause.clock.value);
 }
 
 void node_admission_begin_writes(struct node *node)
@@ -304,7 +318,7 @@ kv_instant node_admission_deadline(const struct node *node)
     for (uint32_t i = 0; i < node->member_count; i++) {
         const struct node_member *member = &node->members[i];
         if ((counts->waiting[member->group.value] > 0 && has_room(member)) ||
-            (counts->aside[member->group.value] > 0 && !pauses(member))) {
+            (counts->aside[member->group.value] > 0 && may_resume(node, member))) {
             return node->now;
         }
     }

@@ -15,16 +15,18 @@ TAILQ_HEAD(share_list, node_share);
 
 enum share_place { SHARE_NEW, SHARE_OUT, SHARE_IN_ROUND, SHARE_RESTING };
 
-/* A lane has users, a user has connections, and a connection has requests. So has the share of a
- * lane's requests that are aside. Users and connections exist only while they have a backlog. */
+/* A lane has users, a user has connections, and a connection has requests. Requests that are aside
+ * have a share for each cause, and those that were resumed one for each lane. Only lanes, and what
+ * was resumed, exist without a backlog. */
 struct node_share {
     struct share_key {
+        uint64_t cause; /* 0 unless it is aside */
         uint16_t lane, user;
-        uint8_t route_size; /* 0: a user */
-        uint8_t route[NET_ROUTE_BYTES_MAX + 1];
+        uint8_t route_size;                     /* 0: a user */
+        uint8_t route[NET_ROUTE_BYTES_MAX + 3]; /* no padding */
     } key;
     UT_hash_handle hh;
-    struct node_share *parent; /* NULL: a lane, or what is aside */
+    struct node_share *parent; /* NULL: it is no user or connection */
     enum share_place place;
     TAILQ_ENTRY(node_share) in_list;
     int64_t credit;
@@ -38,8 +40,8 @@ struct node_share {
 
 struct node_queue {
     struct node_queue_counts counts;
-    struct node_share lanes[NODE_LANES], aside[NODE_LANES];
-    struct node_share *shares; /* users and connections, by key */
+    struct node_share lanes[NODE_LANES], resumed[NODE_LANES];
+    struct node_share *shares; /* the others, by key */
     struct node_queued *by_id;
     struct share_list resting;
     LIST_HEAD(tick_list, node_queued) ticks[NODE_QUEUE_TICKS], due;
@@ -58,10 +60,10 @@ static void share_init(struct node_share *share)
 struct node_queue *node_queue_new(void)
 {
     struct node_queue *queue = kv_alloc_zero(1, sizeof *queue);
-    for (uint16_t lane = 0; lane < NODE_LANES; lane++) {
+    for (uint32_t lane = 0; lane < NODE_LANES; lane++) {
         share_init(&queue->lanes[lane]);
-        share_init(&queue->aside[lane]);
-        queue->aside[lane].key.lane = lane;
+        share_init(&queue->resumed[lane]);
+        queue->resumed[lane].key.lane = (uint16_t)lane;
     }
     TAILQ_INIT(&queue->resting);
     return queue;
@@ -129,7 +131,9 @@ static struct node_share *share_of(struct node_queue *queue, const struct share_
         share->key = *key;
         share->parent = parent;
         share->credit = NODE_QUANTUM_WORK;
-        parent->children++;
+        if (parent != NULL) {
+            parent->children++;
+        }
         HASH_ADD(hh, queue->shares, key, sizeof *key, share);
     }
     return share;
@@ -158,14 +162,17 @@ static struct node_share *connection_of(struct node_queue *queue,
  * free. */
 static void maybe_end_share(struct node_queue *queue, struct node_share *share)
 {
-    while (share->parent != NULL && share->children == 0 && TAILQ_EMPTY(&share->requests) &&
-           share->credit > 0) {
+    while ((share->parent != NULL || share->key.cause != 0) && share->children == 0 &&
+           TAILQ_EMPTY(&share->requests) && share->credit > 0) {
         struct node_share *parent = share->parent;
         leave_list(queue, share);
         HASH_DELETE(hh, queue->shares, share);
         queue->latest = queue->latest == share ? NULL : queue->latest;
         queue->heaviest = queue->heaviest == share ? NULL : queue->heaviest;
         kv_free(share);
+        if (parent == NULL) {
+            return;
+        }
         parent->children--;
         share = parent;
     }
@@ -180,7 +187,7 @@ static uint64_t bytes_of(const struct node_queued *queued)
 
 static uint32_t *count_of(struct node_queue *queue, const struct node_share *share)
 {
-    return share->parent == NULL ? &queue->counts.aside[share->key.lane]
+    return share->key.cause != 0 ? &queue->counts.aside[share->key.lane]
                                  : &queue->counts.waiting[share->key.lane];
 }
 
@@ -319,6 +326,9 @@ static struct node_share *first_with_credit(struct node_queue *queue, struct nod
  * charged. */
 struct node_queued *node_queue_next(struct node_queue *queue, uint32_t lane)
 {
+    if (!TAILQ_EMPTY(&queue->resumed[lane].requests)) {
+        return TAILQ_FIRST(&queue->resumed[lane].requests);
+    }
     while (!TAILQ_EMPTY(&queue->lanes[lane].round)) {
         struct node_share *user = first_with_credit(queue, &queue->lanes[lane]);
         if (user != NULL && TAILQ_EMPTY(&user->round)) {
@@ -337,41 +347,95 @@ struct node_queued *node_queue_next(struct node_queue *queue, uint32_t lane)
 
 void node_queue_finish(struct node_queue *queue, struct node_queued *queued, uint64_t work)
 {
-    KV_ASSERT(queued->share->parent != NULL && queued->share->place == SHARE_IN_ROUND);
-    queued->share->credit -= (int64_t)work;
-    queued->share->parent->credit -= (int64_t)work;
+    if (queued->share->parent != NULL) {
+        KV_ASSERT(queued->share->place == SHARE_IN_ROUND);
+        queued->share->credit -= (int64_t)work;
+        queued->share->parent->credit -= (int64_t)work;
+    }
     node_queue_remove(queue, queued);
 }
 
-void node_queue_step_aside(struct node_queue *queue, struct node_queued *queued)
+static void put_aside(struct node_queue *queue, struct node_queued *queued, uint32_t lane,
+                      uint64_t cause)
 {
-    detach(queue, queued);
-    attach(queue, queued, &queue->aside[lane_of(&queued->arrival)]);
+    const struct share_key key = {.cause = cause, .lane = (uint16_t)lane};
+    KV_ASSERT(cause != 0);
+    if (memcmp(&queued->share->key, &key, sizeof key) != 0) {
+        detach(queue, queued);
+        attach(queue, queued, share_of(queue, &key, NULL));
+    }
 }
 
-void node_queue_resume(struct node_queue *queue, uint32_t lane)
+void node_queue_step_aside(struct node_queue *queue, struct node_queued *queued, uint64_t cause)
 {
-    while (!TAILQ_EMPTY(&queue->aside[lane].requests)) {
-        struct node_queued *queued = TAILQ_FIRST(&queue->aside[lane].requests);
-        detach(queue, queued);
-        attach(queue, queued, connection_of(queue, &queued->arrival));
+    put_aside(queue, queued, lane_of(&queued->arrival), cause);
+    queued->was_aside = true;
+}
+
+static struct node_share *aside_for(const struct node_queue *queue, uint32_t lane, uint64_t cause)
+{
+    const struct share_key key = {.cause = cause, .lane = (uint16_t)lane};
+    struct node_share *share = NULL;
+    HASH_FIND(hh, queue->shares, &key, sizeof key, share);
+    return share;
+}
+
+bool node_queue_has_aside(const struct node_queue *queue, uint32_t lane, uint64_t cause)
+{
+    return queue->counts.aside[lane] > 0 && aside_for(queue, lane, cause) != NULL;
+}
+
+static void resume(struct node_queue *queue, const struct node_share *share)
+{
+    struct node_share *resumed = &queue->resumed[share->key.lane];
+    for (struct node_queued *next = TAILQ_FIRST(&share->requests); next != NULL;) {
+        struct node_queued *queued = next;
+        next = TAILQ_NEXT(queued, in_share);
+        detach(queue, queued); /* the last one ends the share */
+        attach(queue, queued, resumed);
+    }
+}
+
+void node_queue_resume(struct node_queue *queue, uint32_t lane, uint64_t cause)
+{
+    const struct node_share *share = aside_for(queue, lane, cause);
+    if (share != NULL) {
+        resume(queue, share);
+    }
+}
+
+void node_queue_resume_all(struct node_queue *queue, uint32_t lane)
+{
+    for (struct node_share *next = queue->shares; next != NULL;) {
+        const struct node_share *share = next;
+        next = share->hh.next;
+        if (share->key.cause != 0 && share->key.lane == lane) {
+            resume(queue, share);
+        }
     }
 }
 
 void node_queue_keep(struct node_queue *queue, struct node_queued *queued, kv_instant expires)
 {
-    detach(queue, queued);
     queued->copies = 0;
-    attach(queue, queued, &queue->aside[NODE_LANE_KEPT]);
+    put_aside(queue, queued, NODE_LANE_KEPT, 1);
+    node_queue_postpone(queue, queued, expires);
+}
+
+void node_queue_postpone(struct node_queue *queue, struct node_queued *queued, kv_instant expires)
+{
     LIST_REMOVE(queued, in_tick);
     queued->arrival.expires = expires;
     schedule(queue, queued);
 }
 
-void node_queue_rest(struct node_queue *queue, const struct node_queued *queued)
+void node_queue_rest(struct node_queue *queue, struct node_queued *queued)
 {
+    if (queued->share->parent == NULL) { /* it was resumed */
+        detach(queue, queued);
+        attach(queue, queued, connection_of(queue, &queued->arrival));
+    }
     struct node_share *connection = queued->share;
-    KV_ASSERT(connection->place == SHARE_IN_ROUND);
     leave_list(queue, connection);
     TAILQ_INSERT_TAIL(&queue->resting, connection, in_list);
     connection->place = SHARE_RESTING;
@@ -421,9 +485,9 @@ void node_queue_recall(struct node_queue *queue, const bool *users, uint32_t use
 
 static struct node_share *find_heaviest(struct node_queue *queue)
 {
-    struct node_share *heaviest = &queue->aside[0];
+    struct node_share *heaviest = &queue->resumed[0];
     for (uint32_t lane = 1; lane < NODE_LANES; lane++) {
-        heaviest = queue->aside[lane].bytes > heaviest->bytes ? &queue->aside[lane] : heaviest;
+        heaviest = queue->resumed[lane].bytes > heaviest->bytes ? &queue->resumed[lane] : heaviest;
     }
     for (struct node_share *share = queue->shares; share != NULL; share = share->hh.next) {
         heaviest = share->bytes > heaviest->bytes ? share : heaviest;
@@ -452,7 +516,7 @@ void node_queue_check(const struct node_queue *queue)
         KV_ASSERT(share->key.lane == lane && share->bytes >= bytes_of(queued));
         KV_ASSERT(share->parent == NULL || share->place > SHARE_OUT);
         found.bytes += bytes_of(queued);
-        ++*(share->parent == NULL ? &found.aside[lane] : &found.waiting[lane]);
+        ++*(share->key.cause != 0 ? &found.aside[lane] : &found.waiting[lane]);
     }
     KV_ASSERT(memcmp(&found, &queue->counts, sizeof found) == 0); /* AQ2 */
 }

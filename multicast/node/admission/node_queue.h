@@ -64,6 +64,7 @@ struct node_share;
 struct node_queued {
     struct node_arrival arrival; /* the request's body is `body` */
     uint32_t copies;             /* that have had no answer; 0: it is kept */
+    bool was_aside;              /* so its wait is no sign of load */
 
     struct node_share *share;
     TAILQ_ENTRY(node_queued) in_share;
@@ -97,15 +98,20 @@ struct node_queued *node_queue_next(struct node_queue *queue, uint32_t lane);
 void node_queue_finish(struct node_queue *queue, struct node_queued *queued, uint64_t work);
 void node_queue_remove(struct node_queue *queue, struct node_queued *queued);
 
-/* The request holds back no other, until all such requests of its lane are resumed. */
-void node_queue_step_aside(struct node_queue *queue, struct node_queued *queued);
-void node_queue_resume(struct node_queue *queue, uint32_t lane);
+/* The request holds back no other, until those of its lane and cause are resumed. They then go
+ * first, in their order. A cause is not 0. */
+void node_queue_step_aside(struct node_queue *queue, struct node_queued *queued, uint64_t cause);
+bool node_queue_has_aside(const struct node_queue *queue, uint32_t lane, uint64_t cause);
+void node_queue_resume(struct node_queue *queue, uint32_t lane, uint64_t cause);
+void node_queue_resume_all(struct node_queue *queue, uint32_t lane);
+
+void node_queue_postpone(struct node_queue *queue, struct node_queued *queued, kv_instant expires);
 
 /* Keep a request whose copies have all been refused, until it expires again or comes again. */
 void node_queue_keep(struct node_queue *queue, struct node_queued *queued, kv_instant expires);
 
 /* The connection of what `next` has given is passed over, until `wake` is called. */
-void node_queue_rest(struct node_queue *queue, const struct node_queued *queued);
+void node_queue_rest(struct node_queue *queue, struct node_queued *queued);
 void node_queue_wake(struct node_queue *queue);
 
 /* A request whose time is up, or NULL. Remove it before the next call. */

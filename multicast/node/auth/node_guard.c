@@ -173,7 +173,8 @@ void node_guard_recall(struct node *node, const struct wire_users *before)
         }
         node_reads_give_up(node, member);
         if (member->application.ops->recall != NULL) {
-            member->application.ops->recall(member->application.state, before, &node->door.users);
+            member->application.ops->recall(member->application.state, before, &node->door.users,
+                                            recall.changed);
         }
     }
 }

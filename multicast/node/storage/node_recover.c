@@ -73,7 +73,7 @@ static void add_member(struct node *node, kv_group_id group)
     member->trace = kv_alloc_zero(1, sizeof *member->trace);
     member->trace->level = node->settings.trace;
     member->tag.value = log_id(node->log);
-    node_admission_open_window(node, &member->window);
+    node_admission_open_member(node, member);
 }
 
 /* Where a record stands, for pruning. */

@@ -182,9 +182,14 @@ static enum node_admission application_admit(void *state, const struct wire_requ
             ret->body = obstacle_why_stuck(application->engine, key, &application->remote);
             return NODE_STUCK;
         }
+        ret->timestamp = engine_lock_await(application->engine);
+        if (ret->timestamp.clock.value != 0) {
+            return NODE_HELD;
+        }
         if (is_paused(application, request)) {
             return NODE_PAUSED;
         }
+        engine_caller_asks(application->engine, request->id, request->budget_ms);
         engine_expect(application->engine);
         return NODE_ADMIT;
     case ENGINE_RECORDED:
@@ -225,11 +230,13 @@ static kv_session_id application_holder(const void *state, kv_timestamp token)
 }
 
 static void application_recall(void *state, const struct wire_users *before,
-                               const struct wire_users *now)
+                               const struct wire_users *now, const bool *changed)
 {
     const struct application *application = state;
     if (application->partition.ops != NULL) {
         kv_machine_revoke_calls(&application->partition, before, now);
+    } else if (application->oracle.ops != NULL) {
+        oracle_machine_recall(&application->oracle, changed);
     }
 }
 
@@ -294,6 +301,9 @@ static void carry_out(struct application *application, const struct node_port *p
                                                  .job = job->job,
                                                  .number = job->number,
                                                  .shard = job->shard});
+    }
+    for (uint32_t i = 0; i < effects->wake_count; i++) {
+        node_port_resume(port, effects->wakes[i]);
     }
     if (effects->announce) {
         node_port_announce(port);
@@ -562,6 +572,7 @@ static struct node_application_status application_status(const void *state)
         .keys = engine_keys(application->engine),
         .sessions = engine_sessions(application->engine),
         .waiting = engine_unfinished(application->engine),
+        .held = application->oracle.ops == NULL ? 0 : oracle_machine_waiters(&application->oracle),
         .level = engine_level(application->engine),
         .backup_us =
             application->oracle.ops == NULL ? 0 : oracle_machine_backup_us(&application->oracle),

@@ -34,8 +34,16 @@ static bool is_named(const struct named *named, const struct engine_run *run)
     return i < named->count;
 }
 
+void engine_caller_asks(struct engine *engine, kv_message_id id, uint32_t budget_ms)
+{
+    if (engine->machine.ops->asked != NULL && engine->leads) {
+        engine->machine.ops->asked(engine->machine.state, id, budget_ms);
+    }
+}
+
 void engine_caller_waits(struct engine *engine, kv_message_id id, uint32_t budget_ms)
 {
+    engine_caller_asks(engine, id, budget_ms);
     kv_message_id dispatched = id;
     dispatched.attempt |= UINT32_C(1) << KV_ATTEMPT_DISPATCH_SHIFT; /* if it is an EXEC */
     struct engine_run *run = engine_run_find(engine, id);

@@ -17,6 +17,9 @@
  * of its caller's time; 0: not known. */
 void engine_caller_waits(struct engine *engine, kv_message_id id, uint32_t budget_ms);
 
+/* The same for one that is about to be ordered. Both follow engine_fits. */
+void engine_caller_asks(struct engine *engine, kv_message_id id, uint32_t budget_ms);
+
 /* The rest is for the files of the engine. */
 
 /* A run's part. It is this replica's own, and is not saved. */

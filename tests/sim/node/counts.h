@@ -36,6 +36,8 @@ enum count_scope {
     X(LARGE_MOVES, CLUSTER, "moves of more than 1024 keys")                                        \
     X(LARGE_READS, CLUSTER, "reads of more than 1024 keys")                                        \
     X(VIEW_EVICTED, CLUSTER, "reads of a missing view at a replica that has evicted views")        \
+    X(LINES, CLUSTER, "lines of waiting locks that were granted in order")                         \
+    X(RISES_WITH_WAITERS, CLUSTER, "rises of the feature level while locks waited")                \
     X(FLOOD_REFUSED, CLUSTER, "commands of floods that were not executed")                         \
     X(BESIDE_FLOOD, CLUSTER, "commands of floods that were begun while another write waited")      \
     X(READS_QUEUED, CLUSTER, "reads that have waited for their turn")                              \

@@ -325,8 +325,9 @@ static void start(struct host *host)
     host->lacked_memory = false;
     host->kvd =
         os_exec(host->machine, world_format("node %u", (unsigned)host->node).of, kvd_main, line.of);
-    level = world_format("KV_LEVEL_MAX=%u", world.level_held);
-    host->kvd->environment[0] = host->level_held ? level.of : NULL;
+    level =
+        world_format("KV_LEVEL_MAX=%u", world.old_waits ? WIRE_LEVEL_LINE - 1 : world.level_held);
+    host->kvd->environment[0] = host->level_held || world.old_waits ? level.of : NULL;
     host->starts++;
     host->kvd->owner = host;
     host->kvd->on_line = on_line;

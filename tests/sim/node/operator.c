@@ -211,6 +211,15 @@ static bool restart_all(void)
     return true;
 }
 
+void operator_raise_level(void)
+{
+    if (world.old_waits) {
+        os_sleep(5 * OS_SECOND); /* it rises by itself, and `upgrade` would lift the limit */
+    } else {
+        operator_insist("upgrade");
+    }
+}
+
 /* Both ways of the manual to let the feature level rise. */
 static void upgrade(void)
 {
@@ -221,11 +230,17 @@ static void upgrade(void)
         }
         (void)restart_all();
     }
-    operator_insist("upgrade");
+    operator_raise_level();
     EACH_HOST(host)
     {
         host->level_held = false;
     }
+}
+
+void operator_leave_old_waits(void)
+{
+    world.old_waits = false;
+    operator_raise_level();
 }
 
 static bool administer(void)
@@ -407,6 +422,7 @@ static const struct task {
     {"audits health", audit_health, 3},
     {"lets a node come back", operator_await_return, 12},
     {"stops a partition", operator_stop_partition, 32},
+    {"lets locks wait", operator_queue_for_locks, 8},
     {"cuts off a minority", operator_cut_off_minority, 6},
     {"prefers leaders", operator_prefer_leaders, 3},
     {"breaks a link", operator_break_link, 6},

@@ -36,6 +36,10 @@ void operator_await_health(void);
 /* Repair all faults, and wait for health. */
 void operator_settle(void);
 
+/* To the highest level that the world has. The second also ends world.old_waits. */
+void operator_raise_level(void);
+void operator_leave_old_waits(void);
+
 /* Give the first `nodes` hosts ids and a cluster file, and no data. They are not started yet.
  * The groups of world.apart get the last of them. */
 void operator_lay_out(uint32_t nodes, uint32_t replicas, uint32_t partitions);
@@ -63,6 +67,10 @@ bool operator_await_return(void);
 /* ---- operator_isolation.c ---- */
 
 bool operator_stop_partition(void);
+
+/* ---- operator_locks.c ---- */
+
+bool operator_queue_for_locks(void);
 
 /* ---- operator_minority.c ---- */
 

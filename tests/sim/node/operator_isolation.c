@@ -254,7 +254,7 @@ bool operator_stop_partition(void)
     }
     operator_settle();
     if (world.level_held == 0) {
-        operator_insist("upgrade"); /* nothing is isolated while the level rises (guarantees.md) */
+        operator_raise_level(); /* nothing is isolated while the level rises (guarantees.md) */
     }
     if (!can_stop(isolation.stopped)) {
         return false;

@@ -101,7 +101,7 @@ static int start_when_named(void *context)
 static void allow_labels(void)
 {
     if (world.zones) {
-        operator_insist("upgrade");
+        operator_raise_level();
     }
 }
 

@@ -74,7 +74,7 @@ bool operator_prefer_leaders(void)
     const struct host *chosen = hosts_any();
     const struct world_text place =
         world.zones ? world_zone(chosen) : world_format("%u", (unsigned)chosen->node);
-    operator_insist("upgrade");
+    operator_raise_level();
     operator_insist(world_format("leader prefer %s", place.of).of);
     if (os_one_in(2)) {
         return true; /* the preference meets the faults and the later tasks */
@@ -148,7 +148,7 @@ bool operator_break_link(void)
         return false;
     }
     operator_settle();
-    operator_insist("upgrade");
+    operator_raise_level();
     const struct host *a = leader_of(groups[0]);
     const struct host *b = leader_of(groups[1]);
     if (!can_break(a, b) || wire_homes_count(&hosts_map()->homes, groups[0]) == 0 ||

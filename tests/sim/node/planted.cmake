@@ -330,7 +330,7 @@ mutate(partition/kv/kv_places.c
 # ---- Overload (docs/protocol/admission.md) ----
 
 mutate(multicast/node/admission/node_admission_turn.c
-  "const struct node_fate fate = offer_write(node, member, queued); if (fate.kind == NODE_FATE_PAUSED) {"
+  "const struct node_fate fate = offer_write(node, member, queued); node->meter.was_aside = false;"
   "if (PLANTED(REFUSED_IS_ORDERED) && node->now.us > queued->arrival.arrived.us + (queued->arrival.expires.us - queued->arrival.arrived.us) / 2) {
      answer_copies(node, queued, WIRE_OUTCOME_BUSY); }
    @OLD@")
@@ -343,3 +343,21 @@ mutate(multicast/node/admission/node_queue.c
 mutate(multicast/node/admission/node_queue.c
   "if (share->place == SHARE_NEW &&"
   "@OLD@ !PLANTED(BACKLOG_GOES_FIRST) &&")
+
+# ---- Waiting for locks (docs/protocol/lock-waits.md) ----
+
+mutate(partition/engine/engine_deliver.c
+  "run->lined && engine_lock_is_awaited(run)"
+  "@OLD@ && !PLANTED(LW1_ORDERED_WAITS)")
+mutate(oracle/core/oracle_vote.c
+  "may_join && oracle_line_join(machine)"
+  "!PLANTED(LW2_WAITER_NOT_KEPT) && @OLD@")
+mutate(oracle/core/oracle_line.c
+  "if (machine->line.by_id == NULL ||"
+  "@OLD@ PLANTED(LW3_LOCK_OVERTAKES) ||")
+mutate(oracle/core/oracle_line_turns.c
+  "&& is_behind(line, claim)"
+  "@OLD@ && !PLANTED(LW4_TURN_OUT_OF_ORDER)")
+mutate(oracle/core/oracle_line_turns.c
+  "(waiter->silent_at <= now || waiter->deadline <= now)"
+  "@OLD@ && !PLANTED(LW5_GONE_CALLER_STAYS)")

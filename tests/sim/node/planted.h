@@ -36,6 +36,11 @@
     X(REFUSED_IS_ORDERED, "refused_is_ordered", 100)                                               \
     X(EXPIRED_IS_BEGUN, "expired_is_begun", 100)                                                   \
     X(BACKLOG_GOES_FIRST, "backlog_goes_first", 300)                                               \
+    X(LW1_ORDERED_WAITS, "lw1_ordered_waits", 100)                                                 \
+    X(LW2_WAITER_NOT_KEPT, "lw2_waiter_not_kept", 100)                                             \
+    X(LW3_LOCK_OVERTAKES, "lw3_lock_overtakes", 100)                                               \
+    X(LW4_TURN_OUT_OF_ORDER, "lw4_turn_out_of_order", 100)                                         \
+    X(LW5_GONE_CALLER_STAYS, "lw5_gone_caller_stays", 100)                                         \
     X(CLIENT_STAYS, "client_stays", 1000)                                                          \
     X(ALARM_IGNORED, "alarm_ignored", 1000)                                                        \
     X(STAMP_OF_LAST_KEY, "stamp_of_last_key", 300)                                                 \

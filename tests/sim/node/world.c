@@ -167,6 +167,8 @@ static bool meets_need(void)
         return world.replicas == 3 && world.partitions > 1;
     case WORLD_NEEDS_PROCEDURES:
         return world.replicas == 3 && world.procedures;
+    case WORLD_NEEDS_OLD_WAITS:
+        return world.old_waits;
     case WORLD_NEEDS_APART:
         return world.apart.bits != 0;
     }
@@ -256,5 +258,6 @@ void world_run(void)
     sizes_bft_bytes = small ? world.chunk_bytes : SIZES_BFT_BYTES_REAL;
     draw_machines();
     overload_draw();
+    world.old_waits = !world.bft && world.level_held == 0 && os_one_in(world.transactions ? 2 : 4);
     os_run(&world.machines[0], begin, NULL);
 }

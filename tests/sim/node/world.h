@@ -56,14 +56,16 @@ enum world_need {
     WORLD_NEEDS_SNAPSHOTS,    /* three replicas that keep little */
     WORLD_NEEDS_PARTITIONS,   /* several, with three replicas */
     WORLD_NEEDS_PROCEDURES,   /* and three replicas */
-    WORLD_NEEDS_APART         /* a group on nodes of its own */
+    WORLD_NEEDS_OLD_WAITS,
+    WORLD_NEEDS_APART /* a group on nodes of its own */
 };
 
 extern struct world {
     uint32_t nodes, replicas, partitions; /* of the first cluster file */
     kv_group_set apart;                   /* groups to which it gives nodes of their own */
     uint32_t level_held;                  /* 0: none */
-    uint32_t drift_permille;              /* most that a monotonic clock is off */
+    bool old_waits;          /* nodes know no level with the oracle's line (lock-waits.md) */
+    uint32_t drift_permille; /* most that a monotonic clock is off */
     uint64_t segment_bytes, checkpoint_bytes, checkpoint_us, reserve_bytes, chunk_bytes;
     uint64_t log_bytes_max;  /* 0: the default */
     uint64_t view_bytes_max; /* 0: the default */

@@ -178,7 +178,9 @@ static void offer_load(kv_client *client, int64_t number)
             (void)kv_submit(client, &fenced, on_fenced_put, NULL);
         }
         owed += (double)(os.now - before) * (double)load_rate / (double)scale.connections / 1e6;
-        for (; owed >= 1; owed--) {
+        const uint64_t due = (uint64_t)owed;
+        owed -= (double)due;
+        for (uint64_t i = 0; i < due; i++) {
             struct user *user = kv_alloc(sizeof *user);
             *user = (struct user){.client = client,
                                   .home = 1 + (uint32_t)(number % scale.partitions),

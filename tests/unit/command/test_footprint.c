@@ -195,9 +195,11 @@ static void only_the_oracle_is_asked_to_find_owners(void **state)
     command.exec = true;
     assert_int_equal(wire_command_destinations(&command, PARTITIONS).bits, GROUPS(0));
     assert_true(fits(GROUPS(0), false));
-    assert_false(fits(GROUPS(0), true));
+    assert_true(fits(GROUPS(0), true)); /* the dismissal of a waiter (LW5) */
     assert_false(fits(GROUPS(2), false));
+    assert_false(fits(GROUPS(2), true));
     wire_command_begin(&command, WIRE_OP_SESSION_OPEN);
+    assert_false(fits(GROUPS(0), true));
     assert_true(fits(GROUPS(0), false));
     assert_false(fits(GROUPS(1), false));
     wire_command_begin(&command, WIRE_OP_SCAN);

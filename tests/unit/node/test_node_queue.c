@@ -132,16 +132,32 @@ static void a_copy_is_counted_and_one_of_a_kept_request_waits_again(void **state
 
 static void what_is_aside_or_rests_holds_back_nobody(void **state)
 {
-    node_queue_step_aside(*state, add(*state, 1, 0, 1));
+    node_queue_step_aside(*state, add(*state, 1, 0, 1), 7);
     add(*state, 1, 0, 2);
     assert_int_equal(serve(*state, 1).request.id.sequence, 2);
-    node_queue_resume(*state, LANE);
+    node_queue_resume(*state, LANE, 7);
     node_queue_rest(*state, node_queue_next(*state, LANE));
     add(*state, 1, 1, 3);
     assert_int_equal(serve(*state, 1).request.id.sequence, 3);
     assert_null(node_queue_next(*state, LANE));
     node_queue_wake(*state);
     assert_int_equal(serve(*state, 1).request.id.sequence, 1);
+}
+
+static void a_cause_resumes_its_own_requests_first_and_in_their_order(void **state)
+{
+    for (uint8_t connection = 1; connection <= 20; connection++) {
+        node_queue_step_aside(*state, add(*state, 1, connection, 1), 1 + connection % 2);
+    }
+    node_queue_step_aside(*state, add(*state, 1, 2, 1), 1); /* a resend keeps its place */
+    add(*state, 1, 0, 1);
+    node_queue_resume(*state, LANE, 1);
+    for (uint8_t connection = 2; connection <= 22; connection += 2) {
+        assert_int_equal(serve(*state, 1).route.bytes[0], connection % 22);
+    }
+    assert_null(node_queue_next(*state, LANE));
+    node_queue_resume_all(*state, LANE);
+    assert_int_equal(node_queue_counts(*state)->waiting[LANE], 10);
 }
 
 /* Also beyond one turn of the wheel. */
@@ -227,6 +243,7 @@ int main(void)
         TEST(requests_are_served_by_their_ids_however_they_arrive),
         TEST(a_copy_is_counted_and_one_of_a_kept_request_waits_again),
         TEST(what_is_aside_or_rests_holds_back_nobody),
+        TEST(a_cause_resumes_its_own_requests_first_and_in_their_order),
         TEST(each_request_expires_within_a_tick_of_its_time),
         TEST(a_changed_user_loses_only_its_own_requests),
         TEST(the_heaviest_connection_loses_its_newest_requests),

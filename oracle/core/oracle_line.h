@@ -1,0 +1,181 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* oracle_line: the requests that wait for locks. [docs/protocol/lock-waits.md]
+ *
+ * A partition refuses a command that meets a held lock. The oracle then keeps it as a *waiter*,
+ * which is in no queue anywhere, and dispatches it again in its client's name.
+ *
+ * Which waiters there are is replicated state. It changes only while a command holds all of its
+ * keys at the oracle, so all replicas agree. When to dispatch one is its leader's own judgement: a
+ * wrong one costs another refusal.
+ *
+ * Invariants. LN1 A waiter has one place for each of its keys, and each list of places ascends by
+ *                 ticket.
+ *             LN2 A key has an entry if and only if a lease or a waiter names it.
+ *             LN3 A waiter is dispatched to be executed only while its caller is known to wait.
+ * Threads.    Pure; one thread at a time. */
+#ifndef ORACLE_CORE_ORACLE_LINE_H
+#define ORACLE_CORE_ORACLE_LINE_H
+
+#include <sys/queue.h>
+
+#include "multicast/base/hash_table.h"
+#include "multicast/base/little_endian.h"
+#include "oracle/core/oracle_ids.h"
+#include "partition/engine/machine.h"
+
+struct oracle_machine;
+
+/* Beyond these, a request that would wait is answered BUSY. They are checked before ordering, so
+ * commands that are under way may exceed them. */
+#define ORACLE_WAITERS_MAX      65536
+#define ORACLE_WAITER_BYTES_MAX (UINT64_C(64) * 1024 * 1024)
+
+/* Waiters that are dispatched at one time. */
+#define ORACLE_WAITERS_SENT_MAX 1024
+
+/* Dispatches of one waiter, which its id has room for. Then its client has to ask again. */
+#define ORACLE_WAITER_DISPATCHES_MAX 1024
+
+/* Bits of a waiter's claim on one key. */
+enum { ORACLE_CLAIM_WRITES = 1, ORACLE_CLAIM_LOCKS = 2, ORACLE_CLAIMS = 4 };
+
+/* Sets of kinds have the bit 1 << kind. */
+#define ORACLE_LOCK_KINDS                                                                          \
+    (1U << ORACLE_CLAIM_LOCKS | 1U << (ORACLE_CLAIM_LOCKS | ORACLE_CLAIM_WRITES))
+
+static inline unsigned oracle_conflicts_of(unsigned kind)
+{
+    const unsigned writing =
+        1U << ORACLE_CLAIM_WRITES | 1U << (ORACLE_CLAIM_LOCKS | ORACLE_CLAIM_WRITES);
+    return (kind & ORACLE_CLAIM_WRITES) != 0 ? (1U << ORACLE_CLAIMS) - 1 : writing;
+}
+
+/* Of a client's request. Any other command reaches the line as an EXEC. */
+static inline bool oracle_may_wait(const struct wire_command *command)
+{
+    return (command->op == WIRE_OP_LOCK || command->exec) && !command->no_wait &&
+           !wire_command_has_token(command);
+}
+
+struct oracle_claim {
+    struct oracle_waiter *waiter;
+    struct oracle_key *key;
+    unsigned kind;
+    TAILQ_ENTRY(oracle_claim) link;
+};
+
+struct oracle_key {
+    TAILQ_HEAD(oracle_claim_list, oracle_claim) claims[ORACLE_CLAIMS];
+    uint32_t leases[2]; /* shared and exclusive, held or being voted on; no part of the state */
+    UT_hash_handle hh;
+    uint8_t bytes[];
+};
+
+/*   WAITS -> READY -> SENT -> gone
+ *     ^--------'-------'          it must wait after all; it was refused again */
+enum oracle_waiter_phase { ORACLE_WAITER_WAITS, ORACLE_WAITER_READY, ORACLE_WAITER_SENT };
+
+enum oracle_caller {
+    ORACLE_CALLER_UNHEARD, /* by this leader */
+    ORACLE_CALLER_WAITS,
+    ORACLE_CALLER_GONE
+};
+
+struct oracle_waiter {
+    struct oracle_id key;
+    kv_message_id id; /* its client's */
+    uint64_t floor;
+    kv_timestamp ticket;    /* of the message with which it joined */
+    uint32_t dispatches;    /* that have been executed */
+    struct kv_buffer asked; /* as an EXEC */
+
+    /* The rest follows from that, or is this replica's own. Times are replicated time. */
+    bool locks;
+    uint32_t claim_count;
+    struct oracle_claim *claims;
+    enum oracle_waiter_phase phase;
+    enum oracle_caller caller;
+    uint64_t since, silent_at, deadline; /* it joined; its caller counts as gone from either on */
+    bool rests;                          /* it is not looked at before the next TICK */
+    kv_group_set destinations;
+    uint64_t number;       /* SENT: of the dispatch */
+    struct kv_buffer body; /* SENT */
+    TAILQ_ENTRY(oracle_waiter) by_ticket, in_phase;
+    UT_hash_handle hh;
+};
+TAILQ_HEAD(oracle_waiter_list, oracle_waiter);
+
+struct oracle_line {
+    bool is_saved;                 /* from WIRE_LEVEL_LINE on */
+    struct oracle_ids withdrawals; /* [locks.md, T10] those from that level on */
+    struct oracle_waiter *by_id;
+    struct oracle_waiter_list all;
+    uint64_t digest; /* of the waiters */
+
+    struct oracle_key *keys;
+    uint64_t bytes;
+    struct oracle_waiter_list ready, sent;
+    uint32_t sent_count;
+    struct oracle_ids deadlines; /* of requests that may join soon */
+    kv_group_set down;
+    uint64_t leadership;
+};
+
+/* ---- oracle_line.c: the replicated state ---- */
+
+void oracle_line_init(struct oracle_line *line);
+void oracle_line_clear(struct oracle_line *line); /* `is_saved` stays */
+
+/* Any attempt of it, or NULL. */
+struct oracle_waiter *oracle_line_find(const struct oracle_line *line, kv_message_id id);
+
+/* Whether the command that is open would wait, and there is no room for it. */
+bool oracle_line_is_full(const struct oracle_machine *machine);
+
+/* The variables of a LOCK that is open. */
+void oracle_line_footprint(const struct oracle_machine *machine, struct machine_footprint *ret);
+
+/* [LW3] Whether the LOCK or EXEC that is open is new, and conflicts with a waiter. */
+bool oracle_line_is_ahead(const struct oracle_machine *machine);
+
+/* [LW2] Let the command that is open wait. It holds all of its keys. False: it cannot. */
+bool oracle_line_join(struct oracle_machine *machine);
+
+/* The dispatch that is open has been executed with this verdict, which may become another one. */
+enum machine_outcome oracle_line_on_dispatch(struct oracle_machine *machine,
+                                             struct oracle_waiter *waiter,
+                                             enum wire_verdict *verdict);
+
+/* A lease on the keys of this LOCK begins, or ends. */
+void oracle_line_add_lease(struct oracle_line *line, const struct wire_command *lock);
+void oracle_line_end_lease(struct oracle_line *line, const struct wire_command *lock);
+
+/* Below WIRE_LEVEL_LINE, these add nothing to the digest and the saved bytes. */
+uint64_t oracle_line_digest(const struct oracle_line *line);
+void oracle_line_save(const struct oracle_machine *machine, struct kv_buffer *ret);
+bool oracle_line_load(struct oracle_machine *machine, struct kv_le_reader *reader);
+
+/* ---- oracle_line_turns.c: the leader's judgement ---- */
+
+/* A waiter has joined or was loaded; it has been refused again. */
+void oracle_line_greet(struct oracle_machine *machine, struct oracle_waiter *waiter);
+void oracle_line_set_back(struct oracle_line *line, struct oracle_waiter *waiter);
+
+/* Something has left the key that may have held back claims of these kinds. */
+void oracle_line_look_at(struct oracle_line *line, const struct oracle_key *key, unsigned kinds);
+void oracle_line_look(struct oracle_line *line, struct oracle_waiter *waiter);
+
+/* [LW5] A request has come that is open; its caller has left; all callers of a client have. */
+void oracle_line_hear(struct oracle_machine *machine, kv_message_id id, uint32_t budget_ms);
+void oracle_line_dismiss(struct oracle_line *line, struct oracle_waiter *waiter);
+void oracle_line_dismiss_client(struct oracle_line *line, kv_session_id client);
+
+void oracle_line_tick(struct oracle_machine *machine);
+
+/* Waiters whose turn it is get the numbers of their dispatches, as far as there is room. */
+void oracle_line_send(struct oracle_machine *machine, const struct machine_moment *now);
+
+/* The dispatch with the lowest number above `after`. */
+bool oracle_line_next(const struct oracle_line *line, uint64_t after, struct machine_dispatch *ret);
+
+#endif

@@ -1,0 +1,299 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* oracle_line_turns: which waiters a leader dispatches. Nothing here is replicated.
+ *
+ * A waiter is looked at when something that may have held it back has gone, and once more just
+ * before it is dispatched. */
+#include "oracle/core/oracle_internal.h"
+
+/* A client that waits resends its request every 2.5 s at most, to one replica after the other. */
+#define SILENT_US UINT64_C(10000000)
+
+/* The next TICK also counts time from before the request came. */
+#define TICK_US 100000
+
+#define NEVER   UINT64_MAX
+
+/* ---- Whose turn it is ---- */
+
+static bool needs_group_that_is_down(const struct oracle_line *line,
+                                     const struct oracle_waiter *waiter)
+{
+    return (waiter->destinations.bits & line->down.bits) != 0;
+}
+
+/* [LW4] One that needs a group that is down holds nobody back. */
+static bool is_behind(const struct oracle_line *line, const struct oracle_claim *claim)
+{
+    const unsigned conflicts = oracle_conflicts_of(claim->kind);
+    for (unsigned kind = 0; kind < ORACLE_CLAIMS; kind++) {
+        const struct oracle_claim *first =
+            (conflicts >> kind & 1) != 0 ? TAILQ_FIRST(&claim->key->claims[kind]) : NULL;
+        while (first != NULL && first != claim && needs_group_that_is_down(line, first->waiter)) {
+            first = TAILQ_NEXT(first, link);
+        }
+        if (first != NULL &&
+            kv_timestamp_compare(first->waiter->ticket, claim->waiter->ticket) < 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_held_back(const struct oracle_line *line, const struct oracle_claim *claim)
+{
+    const uint32_t *leases = claim->key->leases;
+    return leases[true] > 0 || ((claim->kind & ORACLE_CLAIM_WRITES) != 0 && leases[false] > 0) ||
+           ((claim->kind & ORACLE_CLAIM_LOCKS) != 0 && is_behind(line, claim));
+}
+
+/* [LN3] */
+static bool has_turn(const struct oracle_line *line, const struct oracle_waiter *waiter)
+{
+    if (waiter->caller != ORACLE_CALLER_WAITS) {
+        return waiter->caller == ORACLE_CALLER_GONE;
+    }
+    bool has = !waiter->rests && !needs_group_that_is_down(line, waiter);
+    for (uint32_t i = 0; i < waiter->claim_count && has; i++) {
+        has = !is_held_back(line, &waiter->claims[i]);
+    }
+    return has;
+}
+
+void oracle_line_look(struct oracle_line *line, struct oracle_waiter *waiter)
+{
+    if (waiter->phase == ORACLE_WAITER_WAITS && has_turn(line, waiter)) {
+        waiter->phase = ORACLE_WAITER_READY;
+        TAILQ_INSERT_TAIL(&line->ready, waiter, in_phase);
+    }
+}
+
+/* By ascending kind, so that writes go before the next holder. What holds back one claim here holds
+ * back all later ones of its kind. */
+void oracle_line_look_at(struct oracle_line *line, const struct oracle_key *key, unsigned kinds)
+{
+    for (unsigned kind = 0; kind < ORACLE_CLAIMS; kind++) {
+        const struct oracle_claim *claim =
+            (kinds >> kind & 1) != 0 ? TAILQ_FIRST(&key->claims[kind]) : NULL;
+        for (; claim != NULL && !is_held_back(line, claim); claim = TAILQ_NEXT(claim, link)) {
+            oracle_line_look(line, claim->waiter);
+        }
+    }
+}
+
+void oracle_line_set_back(struct oracle_line *line, struct oracle_waiter *waiter)
+{
+    switch (waiter->phase) {
+    case ORACLE_WAITER_WAITS:
+        break;
+    case ORACLE_WAITER_READY:
+        TAILQ_REMOVE(&line->ready, waiter, in_phase);
+        break;
+    case ORACLE_WAITER_SENT:
+        TAILQ_REMOVE(&line->sent, waiter, in_phase);
+        line->sent_count--;
+        kv_buffer_close(&waiter->body);
+        break;
+    }
+    waiter->phase = ORACLE_WAITER_WAITS;
+}
+
+/* ---- Callers ---- */
+
+/* A dispatch that is under way has the same id as the dismissal, so the log has only one of
+ * them. */
+void oracle_line_dismiss(struct oracle_line *line, struct oracle_waiter *waiter)
+{
+    waiter->caller = ORACLE_CALLER_GONE;
+    oracle_line_set_back(line, waiter);
+    oracle_line_look(line, waiter);
+}
+
+void oracle_line_dismiss_client(struct oracle_line *line, kv_session_id client)
+{
+    struct oracle_waiter *waiter;
+    TAILQ_FOREACH(waiter, &line->all, by_ticket)
+    {
+        if (kv_session_compare(waiter->id.session, client) == 0) {
+            oracle_line_dismiss(line, waiter);
+        }
+    }
+}
+
+/* The earliest deadline counts, because older clients resend with a new budget after their caller
+ * has gone. */
+static void note_caller(struct oracle_machine *machine, struct oracle_waiter *waiter,
+                        uint64_t deadline)
+{
+    waiter->silent_at = machine->leases.now + SILENT_US;
+    waiter->deadline = deadline < waiter->deadline ? deadline : waiter->deadline;
+    if (waiter->caller == ORACLE_CALLER_GONE) {
+        return;
+    }
+    if (waiter->deadline <= machine->leases.now) {
+        oracle_line_dismiss(&machine->line, waiter);
+        return;
+    }
+    waiter->caller = ORACLE_CALLER_WAITS;
+    oracle_line_look(&machine->line, waiter);
+}
+
+/* A group's number leaves room for the attempt. */
+static struct oracle_id attempt_of(kv_message_id id)
+{
+    struct oracle_id attempt = oracle_id_of(id);
+    attempt.group |= (uint64_t)id.attempt << 32;
+    return attempt;
+}
+
+void oracle_line_hear(struct oracle_machine *machine, kv_message_id id, uint32_t budget_ms)
+{
+    const uint64_t deadline = budget_ms == 0 ? NEVER
+                              : budget_ms == 1
+                                  ? 0 /* its caller has gone */
+                                  : machine->leases.now + TICK_US + UINT64_C(1000) * budget_ms;
+    struct oracle_waiter *waiter = oracle_line_find(&machine->line, id);
+    if (waiter != NULL && waiter->id.attempt == id.attempt) {
+        note_caller(machine, waiter, deadline);
+    } else if (oracle_may_wait(&machine->command)) {
+        oracle_ids_add(&machine->line.deadlines, attempt_of(id), deadline);
+    }
+}
+
+/* Where it would go now. The command is machine->dispatch then. */
+static void address(struct oracle_machine *machine, struct oracle_waiter *waiter)
+{
+    wire_command_decode_again(kv_buffer_slice(&waiter->asked), &machine->dispatch);
+    waiter->destinations = oracle_address(machine, &machine->dispatch);
+}
+
+void oracle_line_greet(struct oracle_machine *machine, struct oracle_waiter *waiter)
+{
+    struct oracle_line *line = &machine->line;
+    const struct oracle_noted *noted = oracle_ids_find(&line->deadlines, attempt_of(waiter->id));
+    waiter->since = machine->leases.now;
+    waiter->silent_at = machine->leases.now + SILENT_US;
+    waiter->deadline = NEVER;
+    address(machine, waiter);
+    if (oracle_is_withdrawn(machine, waiter->id)) {
+        oracle_line_dismiss(line, waiter);
+    } else if (noted != NULL) {
+        note_caller(machine, waiter, noted->number);
+    }
+}
+
+void oracle_line_tick(struct oracle_machine *machine)
+{
+    const uint64_t now = machine->leases.now;
+    struct oracle_waiter *waiter;
+    TAILQ_FOREACH(waiter, &machine->line.all, by_ticket)
+    {
+        if (waiter->caller != ORACLE_CALLER_GONE &&
+            (waiter->silent_at <= now || waiter->deadline <= now)) {
+            oracle_line_dismiss(&machine->line, waiter);
+        } else if (waiter->rests) {
+            waiter->rests = false;
+            oracle_line_look(&machine->line, waiter);
+        }
+    }
+}
+
+/* The waiter keeps its place, but is not dispatched until its request comes again. */
+static void forget_caller(struct oracle_machine *machine, struct oracle_waiter *waiter)
+{
+    oracle_line_set_back(&machine->line, waiter);
+    waiter->caller = ORACLE_CALLER_UNHEARD;
+    waiter->silent_at = machine->leases.now + SILENT_US;
+    if (oracle_is_withdrawn(machine, waiter->id)) {
+        oracle_line_dismiss(&machine->line, waiter);
+    }
+}
+
+void oracle_machine_recall(const struct machine *machine, const bool *changed)
+{
+    struct oracle_machine *oracle = machine->state;
+    struct oracle_waiter *waiter;
+    TAILQ_FOREACH(waiter, &oracle->line.all, by_ticket)
+    {
+        if (changed[wire_user_of_session(waiter->id.session)]) {
+            forget_caller(oracle, waiter);
+        }
+    }
+}
+
+/* ---- Dispatches ---- */
+
+static void follow_moment(struct oracle_machine *machine, const struct machine_moment *now)
+{
+    struct oracle_line *line = &machine->line;
+    const kv_group_set down = {now->silent.bits | now->failed.bits};
+    const bool is_new_leader = now->leadership != line->leadership;
+    if (!is_new_leader && down.bits == line->down.bits) {
+        return;
+    }
+    line->leadership = now->leadership;
+    line->down = down;
+    struct oracle_waiter *waiter;
+    TAILQ_FOREACH(waiter, &line->all, by_ticket)
+    {
+        if (is_new_leader) {
+            forget_caller(machine, waiter);
+        } else if (waiter->phase != ORACLE_WAITER_SENT) {
+            address(machine, waiter);
+        }
+    }
+    TAILQ_FOREACH(waiter, &line->all, by_ticket)
+    {
+        oracle_line_look(line, waiter);
+    }
+}
+
+/* [LW5] A dismissal is the EXEC itself, and goes to the oracle alone. */
+static void send(struct oracle_machine *machine, struct oracle_waiter *waiter)
+{
+    struct oracle_line *line = &machine->line;
+    if (waiter->caller == ORACLE_CALLER_GONE) {
+        waiter->destinations = kv_group_set_of(KV_GROUP_ORACLE);
+        kv_buffer_append(&waiter->body, waiter->asked.data, waiter->asked.size);
+    } else {
+        KV_ASSERT(waiter->caller == ORACLE_CALLER_WAITS); /* LN3 */
+        address(machine, waiter);
+        wire_command_encode(&machine->dispatch, &waiter->body);
+    }
+    waiter->phase = ORACLE_WAITER_SENT;
+    waiter->number = ++machine->pins.dispatched;
+    TAILQ_INSERT_TAIL(&line->sent, waiter, in_phase);
+    line->sent_count++;
+}
+
+void oracle_line_send(struct oracle_machine *machine, const struct machine_moment *now)
+{
+    struct oracle_line *line = &machine->line;
+    follow_moment(machine, now);
+    while (!TAILQ_EMPTY(&line->ready) && line->sent_count < ORACLE_WAITERS_SENT_MAX) {
+        struct oracle_waiter *waiter = TAILQ_FIRST(&line->ready);
+        oracle_line_set_back(line, waiter);
+        if (has_turn(line, waiter)) {
+            send(machine, waiter);
+        }
+    }
+}
+
+bool oracle_line_next(const struct oracle_line *line, uint64_t after, struct machine_dispatch *ret)
+{
+    const struct oracle_waiter *next = NULL;
+    for (const struct oracle_waiter *waiter = TAILQ_LAST(&line->sent, oracle_waiter_list);
+         waiter != NULL && waiter->number > after;
+         waiter = TAILQ_PREV(waiter, oracle_waiter_list, in_phase)) {
+        next = waiter;
+    }
+    if (next == NULL) {
+        return false;
+    }
+    *ret = (struct machine_dispatch){.number = next->number,
+                                     .id = next->id,
+                                     .destinations = next->destinations,
+                                     .floor = next->floor,
+                                     .body = kv_buffer_slice(&next->body)};
+    ret->id.attempt |= (next->dispatches + 1) << KV_ATTEMPT_DISPATCH_SHIFT;
+    return true;
+}
