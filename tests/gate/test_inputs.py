@@ -235,6 +235,11 @@ class Inputs(Case):
                     path.write_bytes(gzip.compress(data) if name.endswith(".gz") else data)
                     self.check("", ["import", path], rows, None)
 
+    def test_a_table_with_env_in_its_name_gets_the_advice_for_tables(self):
+        path = pathlib.Path(self.work, "prod.env.csv")
+        path.write_text("id,name\n1,Al\n")
+        self.check("", ["import", path], {}, "--key-column", 2)
+
     def test_a_setting_may_cross_the_end_of_a_read(self):
         for form, lines in (("env", 'K%d="one\r\ntwo"\r\n'), ("properties", "K%d=one\\n\\\r\n  two\r\n")):
             self.check("".join(lines % n for n in range(40000)) + "last='\\u", ["import", "-", "--format", form], None, "line 80001:", 1)

@@ -397,6 +397,9 @@ enum rows_settings rows_settings_of_name(const char *path)
     if (fnmatch("*.properties?(.gz)", name, flags) == 0) {
         return ROWS_SETTINGS_PROPERTIES;
     }
+    if (fnmatch("*.[ct]sv?(.gz)", name, flags) == 0) {
+        return ROWS_SETTINGS_NONE;
+    }
     return fnmatch("*.env?(rc|[-._]*)", name, flags) == 0 ? ROWS_SETTINGS_ENV : ROWS_SETTINGS_NONE;
 }
 
