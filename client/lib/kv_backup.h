@@ -39,7 +39,7 @@ uint32_t kv_backup_node(const kv_client *client, uint32_t group);
 void kv_backup_renew(kv_client *client, uint32_t node, uint32_t group,
                      const kv_backup_piece *piece);
 
-/* Tell the oracle that the backup of this Unix time has finished. Below feature level 20, the
+/* Tell the oracle that the backup of this Unix time has finished. Below feature level 21, the
  * cluster keeps no such time, and nothing is sent. */
 kv_status kv_backup_record(kv_client *client, uint64_t created_us);
 

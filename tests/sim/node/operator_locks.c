@@ -186,18 +186,22 @@ static void check_line(void)
 {
     const kv_token first = expect(scene.client, "a lock", lock_of(FIRST, 1), KV_OK);
     const kv_token second = expect(scene.client, "a lock", lock_of(SECOND, 1), KV_OK);
+    const bool rises = world.old_waits;
     queue_waiters((uint32_t)os_between(1, WAITERS_MAX - 1));
-    if (world.old_waits) {
+    if (rises) {
         os_count(COUNT_RISES_WITH_WAITERS);
         operator_leave_old_waits();
     } else {
         probe_beside_waiters();
         let_callers_go();
     }
-    if (os_one_in(3)) {
+    if (!rises && os_one_in(3)) {
         restart_from_checkpoints();
     }
     queue_waiters(1);
+    if (rises && os_one_in(3)) { /* a checkpoint does not list waiters of the older level */
+        restart_from_checkpoints();
+    }
     unlock(scene.client, first);
     os_sleep(os_spread(OS_MS, 2 * OS_SECOND));
     unlock(scene.client, second);
