@@ -20,6 +20,7 @@ void store_destroy(struct store **store)
     }
     kv_map_destroy(&(*store)->live);
     kv_map_destroy(&(*store)->frozen);
+    kv_map_destroy(&(*store)->spans);
     kv_free(*store);
     *store = NULL;
 }
@@ -28,6 +29,7 @@ void store_clear(struct store *store, const struct store_base *base)
 {
     kv_map_clear(store->live);
     kv_map_destroy(&store->frozen);
+    kv_map_destroy(&store->spans);
     store->base = base == NULL ? (struct store_base){.ops = NULL} : *base;
     store->below = store->base.sum;
     store->damage = STATUS_OK;
@@ -102,6 +104,9 @@ void store_put(struct store *store, kv_slice key, kv_slice value, kv_timestamp v
         }
         row = (struct kv_map_row){.key = key, .value = value, .version = version};
         store->see(store->see_context, &row, /* comes */ true);
+    }
+    if (store->spans != NULL) {
+        store_spans_split(store, key);
     }
     const uint64_t entries = kv_map_entries(store->live);
     kv_map_put(store->live, key, value, version);
@@ -198,6 +203,7 @@ enum status store_thaw(struct store *store, const struct store_base *base,
     *ret_layer = store->frozen;
     store->frozen = NULL;
     store->base = *base;
+    kv_map_destroy(&store->spans); /* most of their tombstones have gone, and puts pay for them */
     return STATUS_OK;
 }
 
@@ -261,6 +267,7 @@ void store_check(struct store *store)
         kv_map_check(store->frozen);
         store_check_tombstones(store, store->frozen);
     }
+    store_spans_check(store);
     store_seek(store, before, &cursor);
     while (store_next(&cursor, &row)) {
         struct kv_map_row same = {.hash = 0};

@@ -23,6 +23,7 @@
  *             Y2 count and digest are those of the content: equal contents have equal digests, however they came about.
  *             Y3 A tombstone hides a row of a lower layer.
  *             Y4 The frozen layer does not change (kv_map_seal).
+ *             Y5 The spans of tombstones that cursors jump over hold no row, and do not overlap.
  *             Asserted in store_check.
  * Ownership.  Keys and values are copied in. A row is valid until its own key changes, or the layers do (freeze, thaw, abandon,
  *             clear, destroy); changes of other keys leave it where it is. Rows of a base stay as long as the base, which its owner
@@ -46,6 +47,9 @@ static inline bool store_sum_equal(struct store_sum a, struct store_sum b)
 {
     return a.count == b.count && a.digest == b.digest;
 }
+
+/* Bytes of values that a read takes from a store in one step, whether it returns them or not. */
+#define STORE_STEP_BYTES (UINT32_C(4) * 1024 * 1024)
 
 /* The slots of a base. They may block on the disk. What they give is checked: key and value have legal sizes, `hash` is
  * kv_map_row_hash of the row, and it is no tombstone. Rows are valid as long as the base. Any other status than those named
@@ -138,7 +142,7 @@ void store_rebase(struct store *store, const struct store_base *base);
 /* The frozen layer could not be written: it joins the live one again. Nobody reads it any more. O(live). */
 void store_abandon(struct store *store);
 
-/* Assert Y1-Y3 over the whole content, if it has no damage; slow, for tests. */
+/* Assert Y1-Y3 and Y5 over the whole content, if it has no damage; slow, for tests. */
 void store_check(struct store *store);
 
 #endif

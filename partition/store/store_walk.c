@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* store_walk: forward it merges two cursors. Leaves are not chained backward, so each backward step
- * searches every layer. */
+/* store_walk: merges the rows of the store with those of the kept maps. */
 #include "partition/store/store_walk.h"
 
 #include "partition/store/store_internal.h"
@@ -62,66 +61,40 @@ void store_walk_begin(struct store_walk *walk)
         }
     }
     advance_kept(walk);
-    walk->has_next = false;
-    if (!walk->backward) {
+    if (walk->backward) {
+        walk->has_next = store_before(walk->store, walk->to, &walk->next);
+    } else {
         store_seek(walk->store, walk->from, &walk->cursor);
         walk->has_next = store_next(&walk->cursor, &walk->next);
     }
 }
 
-/* Both steps may give a tombstone. */
-static bool step_forward(struct store_walk *walk, struct kv_map_row *ret)
+/* It may give a tombstone of the kept maps. */
+static bool step(struct store_walk *walk, struct kv_map_row *ret)
 {
     if (!walk->has_next && !walk->has_next_kept) {
         return false;
     }
-    const int order = !walk->has_next_kept ? -1
-                      : !walk->has_next    ? 1
-                                           : kv_slice_compare(walk->next.key, walk->next_kept.key);
-    *ret = order < 0 ? walk->next : walk->next_kept;
-    if (order <= 0) {
-        walk->has_next = store_next(&walk->cursor, &walk->next);
-    }
-    if (order >= 0) {
-        advance_kept(walk);
-    }
-    return walk->to.size == 0 || kv_slice_compare(ret->key, walk->to) < 0;
-}
-
-static bool step_backward(struct store_walk *walk, struct kv_map_row *ret)
-{
-    struct store *store = walk->store;
-    const struct kv_map *const maps[] = {store->frozen, store->live};
-    const enum status status = store->base.ops == NULL
-                                   ? STATUS_END
-                                   : store->base.ops->before(store->base.state, walk->to, ret);
-    bool found = status == STATUS_OK;
-    if (!found && status != STATUS_END) {
-        store_damage(store, status);
+    const bool kept = walk->has_next_kept &&
+                      (!walk->has_next || !comes_first(walk, walk->next.key, walk->next_kept.key));
+    *ret = kept ? walk->next_kept : walk->next;
+    if (walk->backward ? kv_slice_compare(ret->key, walk->from) < 0
+                       : walk->to.size > 0 && kv_slice_compare(ret->key, walk->to) >= 0) {
         return false;
     }
-    for (size_t i = 0; i < sizeof maps / sizeof maps[0]; i++) {
-        struct kv_map_row row;
-        if (maps[i] != NULL && kv_map_before(maps[i], walk->to, &row) &&
-            (!found || kv_slice_compare(row.key, ret->key) >= 0)) {
-            *ret = row;
-            found = true;
-        }
+    if (!kept || (walk->has_next && kv_slice_equal(walk->next.key, ret->key))) {
+        walk->has_next = walk->backward ? store_before(walk->store, ret->key, &walk->next)
+                                        : store_next(&walk->cursor, &walk->next);
     }
-    if (walk->has_next_kept && (!found || kv_slice_compare(walk->next_kept.key, ret->key) >= 0)) {
-        *ret = walk->next_kept;
-        found = true;
+    if (kept) {
         advance_kept(walk);
     }
-    if (found) {
-        walk->to = ret->key;
-    }
-    return found && kv_slice_compare(ret->key, walk->from) >= 0;
+    return true;
 }
 
 bool store_walk_next(struct store_walk *walk, struct kv_map_row *ret)
 {
-    while (walk->backward ? step_backward(walk, ret) : step_forward(walk, ret)) {
+    while (step(walk, ret)) {
         walk->store->walked_bytes += STORE_WALK_ROW_BYTES + ret->key.size + ret->value.size;
         if (!ret->tombstone) {
             return true;

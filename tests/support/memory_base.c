@@ -50,8 +50,9 @@ void memory_base_damage(struct memory_base *base, kv_slice key)
     kv_buffer_append(&base->damaged, key.data, key.size);
 }
 
-static enum status check_row(const struct memory_base *base, const struct kv_map_row *row)
+static enum status check_row(struct memory_base *base, const struct kv_map_row *row)
 {
+    base->reads++;
     return base->has_damage && kv_slice_equal(row->key, kv_buffer_slice(&base->damaged))
                ? STATUS_CORRUPT
                : STATUS_OK;
@@ -59,7 +60,7 @@ static enum status check_row(const struct memory_base *base, const struct kv_map
 
 static enum status get(void *state, kv_slice key, struct kv_map_row *ret)
 {
-    const struct memory_base *base = state;
+    struct memory_base *base = state;
     if (!kv_map_get(base->rows, key, ret)) {
         return STATUS_NOT_FOUND;
     }
@@ -68,7 +69,7 @@ static enum status get(void *state, kv_slice key, struct kv_map_row *ret)
 
 static enum status next(void *state, kv_slice from, bool behind, struct kv_map_row *ret)
 {
-    const struct memory_base *base = state;
+    struct memory_base *base = state;
     struct kv_map_cursor cursor;
     kv_map_seek(base->rows, from, &cursor);
     while (kv_map_next(&cursor, ret)) {
@@ -81,7 +82,7 @@ static enum status next(void *state, kv_slice from, bool behind, struct kv_map_r
 
 static enum status before(void *state, kv_slice to, struct kv_map_row *ret)
 {
-    const struct memory_base *base = state;
+    struct memory_base *base = state;
     return kv_map_before(base->rows, to, ret) ? check_row(base, ret) : STATUS_END;
 }
 

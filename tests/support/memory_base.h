@@ -10,6 +10,7 @@ struct memory_base {
     struct kv_map *rows;
     bool has_damage;
     struct kv_buffer damaged; /* a key whose row cannot be read */
+    uint64_t reads;           /* rows that it has given */
 };
 
 /* The content of `before` (NULL: none) with a layer on it. */

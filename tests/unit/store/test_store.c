@@ -12,6 +12,7 @@
 
 #include "multicast/base/limits.h"
 #include "multicast/base/prng.h"
+#include "partition/store/store_walk.h"
 #include "tests/support/memory_base.h"
 
 #define KEYS            200
@@ -220,6 +221,108 @@ static void layers_are_one_map_whatever_happens_to_them(void **state)
     }
 }
 
+/* The rows below the i-th key, or all if i is the count, at most `most` of them. */
+static void check_before(struct bench *bench, uint32_t i, uint64_t most)
+{
+    struct store_walk walk = {.store = bench->store,
+                              .to = i == bench->count ? (kv_slice){0} : key_of(&bench->rows[i]),
+                              .backward = true};
+    struct kv_map_row row;
+    store_walk_begin(&walk);
+    for (; i > 0 && most > 0; i--) {
+        if (bench->rows[i - 1].present) {
+            assert_true(store_walk_next(&walk, &row));
+            check_row(&bench->rows[i - 1], &row);
+            most--;
+        }
+    }
+    assert_true(most == 0 || !store_walk_next(&walk, &row));
+}
+
+static void spans_of_tombstones_hide_no_row(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 1; seed <= 4 * SEEDS; seed++) {
+        struct bench *bench = bench_new(seed);
+        for (uint32_t i = 0; i < bench->count; i++) {
+            if (i % 8 != 0) {
+                put(bench, &bench->rows[i]);
+            }
+        }
+        freeze(bench);
+        thaw(bench);
+        for (uint32_t n = 0; n < 200; n++) {
+            const uint32_t at = (uint32_t)kv_prng_below(&bench->prng, bench->count);
+            const uint32_t run = n % 8 == 0 ? (uint32_t)kv_prng_below(&bench->prng, 60) : 0;
+            for (uint32_t i = at; i < at + run && i < bench->count; i++) {
+                drop(bench, &bench->rows[i]);
+            }
+            step(bench);
+            check_from(bench, at, 3);
+            check_before(bench, (uint32_t)kv_prng_between(&bench->prng, 1, bench->count), 3);
+            store_check(bench->store);
+        }
+        bench_destroy(&bench);
+    }
+}
+
+/* Many queues in one store. A job's key is the number of its queue, and its own. */
+enum { QUEUES = 40, JOBS = 1000, JOB_KEY_BYTES = 3 };
+
+static kv_slice job_key(uint8_t room[JOB_KEY_BYTES], uint32_t queue, uint32_t job)
+{
+    room[0] = (uint8_t)queue;
+    room[1] = (uint8_t)(job >> 8);
+    room[2] = (uint8_t)job;
+    return kv_slice_of(room, JOB_KEY_BYTES);
+}
+
+static void put_job(struct bench *bench, uint32_t queue, uint32_t job)
+{
+    uint8_t key[JOB_KEY_BYTES];
+    store_put(bench->store, job_key(key, queue, job), (kv_slice){0}, (kv_timestamp){0});
+}
+
+static void take_job(struct bench *bench, uint32_t queue, bool backward, uint32_t expected)
+{
+    uint8_t from[JOB_KEY_BYTES], to[JOB_KEY_BYTES], key[JOB_KEY_BYTES];
+    struct store_walk walk = {.store = bench->store,
+                              .from = job_key(from, queue, 0),
+                              .to = job_key(to, queue + 1, 0),
+                              .backward = backward};
+    struct kv_map_row row;
+    store_walk_begin(&walk);
+    assert_true(store_walk_next(&walk, &row));
+    assert_true(kv_slice_equal(row.key, job_key(key, queue, expected)));
+    assert_true(store_remove(bench->store, job_key(key, queue, expected)));
+}
+
+static void taking_a_job_reads_few_rows_however_many_were_taken_before(void **state)
+{
+    (void)state;
+    for (int backward = 0; backward <= 1; backward++) {
+        struct bench *bench = bench_new(1);
+        for (uint32_t i = 0; i < QUEUES * JOBS; i++) {
+            put_job(bench, i / JOBS, i % JOBS);
+        }
+        freeze(bench);
+        thaw(bench);
+        for (uint32_t i = 0; i < QUEUES * (JOBS - 10); i++) {
+            const uint32_t queue = i % QUEUES;
+            const uint32_t taken = i / QUEUES;
+            const uint64_t before = bench->base->reads;
+            if (taken % 100 == 99) { /* an urgent job, among those that have gone */
+                const uint32_t urgent = backward ? JOBS - 1 - taken / 2 : taken / 2;
+                put_job(bench, queue, urgent);
+                take_job(bench, queue, backward, urgent);
+            }
+            take_job(bench, queue, backward, backward ? JOBS - 1 - taken : taken);
+            assert_in_range(bench->base->reads - before, 1, 24);
+        }
+        bench_destroy(&bench);
+    }
+}
+
 static void equal_contents_have_equal_digests(void **state)
 {
     (void)state;
@@ -423,6 +526,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(layers_are_one_map_whatever_happens_to_them),
+        cmocka_unit_test(spans_of_tombstones_hide_no_row),
+        cmocka_unit_test(taking_a_job_reads_few_rows_however_many_were_taken_before),
         cmocka_unit_test(equal_contents_have_equal_digests),
         cmocka_unit_test(a_row_stays_while_other_keys_change),
         cmocka_unit_test(the_frozen_layer_can_be_read_while_the_store_changes),
