@@ -32,6 +32,9 @@
  * on a large value would take a gigabyte. */
 #define KV_BRANCH_BYTES_MAX (32 * 1024 * 1024)
 
+/* Rows that one answer counts: a few milliseconds of the event loop. */
+#define KV_COUNT_ROWS_MAX 16384
+
 /* A key's value, or that there is none. */
 struct kv_state {
     bool present;
@@ -74,7 +77,8 @@ struct kv_machine {
     struct kv_left left;
     struct kv_drive drive;
     struct kv_calls calls;
-    uint32_t copy_rows; /* that make a COPY full */
+    uint32_t copy_rows;  /* that make a COPY full */
+    uint64_t read_bytes; /* of values, after which a page or a count ends */
     /* [R6] No row, stub or bucket has been removed by a command with a later timestamp. Not part of
      * the state, so after loading it is unknown until the next stamp. */
     kv_timestamp removed_at;

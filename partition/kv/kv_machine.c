@@ -350,6 +350,7 @@ struct machine kv_machine_new(kv_group_id group, uint32_t partitions)
     machine->group = group;
     machine->partitions = partitions;
     machine->copy_rows = WIRE_COPY_ROWS_MAX;
+    machine->read_bytes = STORE_STEP_BYTES;
     wire_homes_found(&machine->homes, partitions);
     return (struct machine){.ops = &kv_machine_ops, .state = machine};
 }
@@ -358,6 +359,12 @@ void kv_machine_set_copy_rows(const struct machine *machine, uint32_t rows)
 {
     KV_ASSERT(machine->ops == &kv_machine_ops && rows >= 1 && rows <= WIRE_COPY_ROWS_MAX);
     ((struct kv_machine *)machine->state)->copy_rows = rows;
+}
+
+void kv_machine_set_read_bytes(const struct machine *machine, uint64_t bytes)
+{
+    KV_ASSERT(machine->ops == &kv_machine_ops);
+    ((struct kv_machine *)machine->state)->read_bytes = bytes;
 }
 
 void kv_machine_seed_views(const struct machine *machine, uint64_t random)

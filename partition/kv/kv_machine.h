@@ -34,6 +34,10 @@ void kv_machine_revoke_calls(const struct machine *machine, const struct wire_us
 /* So many rows of a bucket go ahead together. For tests, whose buckets are small. */
 void kv_machine_set_copy_rows(const struct machine *machine, uint32_t rows);
 
+/* A page or a count ends once it has read more bytes of values than this, instead of
+ * STORE_STEP_BYTES. */
+void kv_machine_set_read_bytes(const struct machine *machine, uint64_t bytes);
+
 /* Use the forms of WIRE_LEVEL_WIDE whatever the engine's level is. For the simulator, which orders
  * no LEVEL. */
 void kv_machine_set_wide(const struct machine *machine);

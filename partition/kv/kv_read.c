@@ -140,8 +140,8 @@ bool kv_read(struct kv_machine *machine, struct wire_answer *ret)
     return true;
 }
 
-/* A page ends at the limit or before the row that would exceed KV_SCAN_BYTES_MAX, but has at least
- * one row: otherwise a large value could not be passed. */
+/* A page ends at the limit, or before the row that would exceed KV_SCAN_BYTES_MAX or what a step
+ * may read. But it has at least one row, because clients go on from its last key. */
 void kv_read_scan(const struct kv_machine *machine, struct wire_answer *ret)
 {
     const struct wire_command *command = &machine->command;
@@ -149,6 +149,7 @@ void kv_read_scan(const struct kv_machine *machine, struct wire_answer *ret)
     struct store_cursor cursor;
     struct kv_map_row row;
     size_t bytes = 0;
+    uint64_t read = 0;
     const bool keys_only = command->number == WIRE_SCAN_KEYS;
     const bool counts = keys_only && command->value_count == 0; /* rights.h */
     ret->number = counts ? (int64_t)store_count(machine->rows) : 0;
@@ -164,6 +165,11 @@ void kv_read_scan(const struct kv_machine *machine, struct wire_answer *ret)
             }
             store_seek(machine->rows, next, &cursor);
             continue;
+        }
+        read += row.value.size;
+        if (read > machine->read_bytes && ret->row_count > 0) {
+            ret->more = true;
+            return;
         }
         if (kv_is_hidden(machine, row.key)) {
             ret->number -= counts;

@@ -213,6 +213,8 @@ struct replica_application bft_store_new(struct replica_journal *journal)
     struct bft_store *store = kv_alloc_zero(1, sizeof *store);
     const struct machine machine = kv_machine_new(BFT_PARTITION, 1);
     struct machine_store stores[MACHINE_STORES_MAX];
+    /* Clients compare the answers of replicas, which may be of releases without that bound. */
+    kv_machine_set_read_bytes(&machine, UINT64_MAX);
     bft_batches_init(&store->batches);
     store->journal = journal != NULL ? journal : &store->silent;
     store->machine = machine;

@@ -462,6 +462,51 @@ static void what_is_not_of_this_machine_is_unsupported(void **state)
     assert_int_equal(script_digest(script), 0);
 }
 
+/* Returns how many rows the answer has passed, and moves `from` to the next one. */
+static uint64_t read_step(struct script *script, int64_t form, uint8_t *from)
+{
+    const struct wire_answer *answer = &script->answer;
+    script_command(script, WIRE_OP_SCAN);
+    script_key(script, kv_slice_of(from, 1));
+    script_key(script, (kv_slice){0});
+    script->command.number = form;
+    script->command.limit = KV_SCAN_ROWS_MAX;
+    assert_int_equal(script_read(script), WIRE_VERDICT_OK);
+    if ((form & WIRE_SCAN_COUNT) == 0) {
+        *from = (uint8_t)(answer->rows[answer->row_count - 1].key.data[0] + 1);
+        return answer->row_count;
+    }
+    *from = answer->more ? answer->rows[0].key.data[0] : 0;
+    return wire_digest_read(answer->rows[0].value.data).count;
+}
+
+static void a_count_or_a_page_of_keys_reads_a_bounded_amount_of_values(void **state)
+{
+    enum { ROWS = 100, VALUE_BYTES = 100000 };
+    static const uint8_t value[VALUE_BYTES];
+    static const int64_t forms[] = {WIRE_SCAN_KEYS, WIRE_SCAN_KEYS | WIRE_SCAN_VERSIONS,
+                                    WIRE_SCAN_VERSIONS | WIRE_SCAN_COUNT};
+    struct script *script = script_new(1, 1);
+    (void)state;
+    for (uint8_t key = 1; key <= ROWS; key++) {
+        script_command(script, WIRE_OP_PUT);
+        script_key(script, kv_slice_of(&key, 1));
+        script_value(script, kv_slice_of(value, sizeof value));
+        assert_int_equal(script_execute(script), WIRE_VERDICT_OK);
+    }
+    for (size_t i = 0; i < sizeof forms / sizeof forms[0]; i++) {
+        uint8_t from = 1;
+        uint64_t total = 0;
+        do {
+            const uint64_t rows = read_step(script, forms[i], &from);
+            assert_in_range(rows, 1, STORE_STEP_BYTES / VALUE_BYTES);
+            total += rows;
+        } while (script->answer.more);
+        assert_int_equal(total, ROWS);
+    }
+    script_destroy(&script);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -488,6 +533,7 @@ int main(void)
         TEST(a_scan_is_never_stale),
         TEST(what_is_not_of_this_machine_is_unsupported),
 #undef TEST
+        cmocka_unit_test(a_count_or_a_page_of_keys_reads_a_bounded_amount_of_values),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
