@@ -30,13 +30,15 @@ void kv_lists_add(struct kv_lists *lists, kv_slice key)
 {
     struct kv_list *list = &lists->of[wire_bucket_in(lists->homes, key)];
     struct kv_listed *listed = NULL;
-    HASH_FIND(hh, list->keys, key.data, key.size, listed);
+    /* The low bits choose the bucket, and so are equal for all keys of a list. */
+    const unsigned hash = (unsigned)(XXH3_64bits(key.data, key.size) >> 32);
+    HASH_FIND_BYHASHVALUE(hh, list->keys, key.data, key.size, hash, listed);
     if (!list->kept || listed != NULL || kv_list_overflows(list)) {
         return;
     }
     listed = kv_alloc_zero(1, sizeof *listed + key.size);
     memcpy(listed->key, key.data, key.size);
-    HASH_ADD_KEYPTR(hh, list->keys, listed->key, key.size, listed);
+    HASH_ADD_KEYPTR_BYHASHVALUE(hh, list->keys, listed->key, key.size, hash, listed);
     list->name_bytes += key.size + ITEM_BYTES_MIN;
     lists->bytes += sizeof *listed + key.size;
     for (uint32_t bucket = KV_BUCKETS; lists->bytes > KV_LISTS_BYTES_MAX; bucket--) {
