@@ -98,6 +98,19 @@ static void a_closed_client_leaves_no_values_and_its_messages_never_run_again(vo
     assert_string_equal(value_at(together, together_key(1, 7), 1), "1");
 }
 
+static void a_closed_client_that_left_many_small_records_is_released_too(void **state)
+{
+    struct together *together = *state;
+    order_level(together, WIRE_LEVEL_TRUST);
+    for (uint64_t sequence = 1; sequence <= 20; sequence++) {
+        put_bytes(together, id_of(1, sequence), together_key(1, 0), 1);
+    }
+    run_for(together, SHORT_US);
+    assert_int_equal(admission_of(together, id_of(1, 1)), ENGINE_RECORDED);
+    close_client(together, 1);
+    assert_int_equal(admission_of(together, id_of(1, 1)), ENGINE_SESSION_UNKNOWN);
+}
+
 static void nothing_is_released_below_level_9(void **state)
 {
     struct together *together = *state;
@@ -168,6 +181,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(a_closed_client_leaves_no_values_and_its_messages_never_run_again),
+        TEST(a_closed_client_that_left_many_small_records_is_released_too),
         TEST(nothing_is_released_below_level_9),
         TEST(killed_clients_share_one_budget_and_the_youngest_keep_their_answers),
         TEST(a_state_with_a_small_answer_before_many_large_ones_can_be_loaded),
