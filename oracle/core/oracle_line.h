@@ -117,7 +117,8 @@ struct oracle_line {
     struct oracle_waiter_list ready, sent;
     uint32_t sent_count;
     struct oracle_ids deadlines; /* of requests that may join soon */
-    kv_group_set down;
+    kv_group_set down, lost;     /* the latter have been down for long */
+    uint64_t down_at;            /* when the last one went down */
     uint64_t leadership;
 };
 

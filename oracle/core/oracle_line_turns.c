@@ -11,24 +11,26 @@
 /* The next TICK also counts time from before the request came. */
 #define TICK_US 100000
 
+/* An election or a restart takes less, and must not change the order of the line. */
+#define LOST_US UINT64_C(5000000)
+
 #define NEVER   UINT64_MAX
 
 /* ---- Whose turn it is ---- */
 
-static bool needs_group_that_is_down(const struct oracle_line *line,
-                                     const struct oracle_waiter *waiter)
+static bool needs_any(const struct oracle_waiter *waiter, kv_group_set groups)
 {
-    return (waiter->destinations.bits & line->down.bits) != 0;
+    return (waiter->destinations.bits & groups.bits) != 0;
 }
 
-/* [LW4] One that needs a group that is down holds nobody back. */
+/* [LW4] One that needs a group that has long been down holds nobody back. */
 static bool is_behind(const struct oracle_line *line, const struct oracle_claim *claim)
 {
     const unsigned conflicts = oracle_conflicts_of(claim->kind);
     for (unsigned kind = 0; kind < ORACLE_CLAIMS; kind++) {
         const struct oracle_claim *first =
             (conflicts >> kind & 1) != 0 ? TAILQ_FIRST(&claim->key->claims[kind]) : NULL;
-        while (first != NULL && first != claim && needs_group_that_is_down(line, first->waiter)) {
+        while (first != NULL && first != claim && needs_any(first->waiter, line->lost)) {
             first = TAILQ_NEXT(first, link);
         }
         if (first != NULL &&
@@ -52,7 +54,7 @@ static bool has_turn(const struct oracle_line *line, const struct oracle_waiter 
     if (waiter->caller != ORACLE_CALLER_WAITS) {
         return waiter->caller == ORACLE_CALLER_GONE;
     }
-    bool has = !waiter->rests && !needs_group_that_is_down(line, waiter);
+    bool has = !waiter->rests && !needs_any(waiter, line->down);
     for (uint32_t i = 0; i < waiter->claim_count && has; i++) {
         has = !is_held_back(line, &waiter->claims[i]);
     }
@@ -183,16 +185,19 @@ void oracle_line_greet(struct oracle_machine *machine, struct oracle_waiter *wai
 
 void oracle_line_tick(struct oracle_machine *machine)
 {
+    struct oracle_line *line = &machine->line;
     const uint64_t now = machine->leases.now;
+    const bool loses = line->lost.bits != line->down.bits && now >= line->down_at + LOST_US;
     struct oracle_waiter *waiter;
-    TAILQ_FOREACH(waiter, &machine->line.all, by_ticket)
+    line->lost = loses ? line->down : line->lost;
+    TAILQ_FOREACH(waiter, &line->all, by_ticket)
     {
         if (waiter->caller != ORACLE_CALLER_GONE &&
             (waiter->silent_at <= now || waiter->deadline <= now)) {
-            oracle_line_dismiss(&machine->line, waiter);
-        } else if (waiter->rests) {
+            oracle_line_dismiss(line, waiter);
+        } else if (waiter->rests || loses) {
             waiter->rests = false;
-            oracle_line_look(&machine->line, waiter);
+            oracle_line_look(line, waiter);
         }
     }
 }
@@ -230,7 +235,11 @@ static void follow_moment(struct oracle_machine *machine, const struct machine_m
     if (!is_new_leader && down.bits == line->down.bits) {
         return;
     }
+    if (is_new_leader || (down.bits & ~line->down.bits) != 0) {
+        line->down_at = machine->leases.now;
+    }
     line->leadership = now->leadership;
+    line->lost.bits &= is_new_leader ? 0 : down.bits;
     line->down = down;
     struct oracle_waiter *waiter;
     TAILQ_FOREACH(waiter, &line->all, by_ticket)

@@ -156,6 +156,12 @@ static void let_callers_go(void)
         os_exit(callers[i], OS_KILLED);
     }
     os_sleep(kills ? SILENT_US : 0);
+    for (const uint64_t until = os.now + 2 * SILENT_US; count_listed() != 1 + scene.queued;) {
+        os_sleep(OS_SECOND); /* a new leader of the oracle begins to count again */
+        if (os.now > until || !kills) {
+            os_fail("locks", "the line does not have just those whose callers wait");
+        }
+    }
 }
 
 static void probe_beside_waiters(void)
