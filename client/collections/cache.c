@@ -19,7 +19,7 @@ struct entry {
 struct redis_cache {
     struct entry *entries;
     TAILQ_HEAD(, entry) unpinned;
-    size_t bytes, bytes_max;
+    size_t bytes, bytes_max, pinned_bytes_max;
 };
 
 static size_t memory_of(const struct entry *entry)
@@ -77,8 +77,14 @@ struct redis_cache *redis_cache_new(size_t bytes_max)
 {
     struct redis_cache *cache = kv_alloc_zero(1, sizeof *cache);
     cache->bytes_max = bytes_max;
+    cache->pinned_bytes_max = 2 * bytes_max;
     TAILQ_INIT(&cache->unpinned);
     return cache;
+}
+
+void redis_cache_keep_at_most(struct redis_cache *cache, size_t bytes_max)
+{
+    cache->bytes_max = bytes_max;
 }
 
 void redis_cache_destroy(struct redis_cache **cache)
@@ -106,7 +112,7 @@ bool redis_cache_add(struct redis_cache *cache, kv_slice name, kv_slice bytes,
 {
     shrink(cache, cache->bytes_max);
     struct entry *entry = entry_of(cache, name);
-    if (entry == NULL && cache->bytes > 2 * cache->bytes_max) {
+    if (entry == NULL && cache->bytes > cache->pinned_bytes_max) {
         return false;
     }
     if (entry == NULL) {

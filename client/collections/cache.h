@@ -18,6 +18,9 @@ struct redis_pins {
 
 struct redis_cache *redis_cache_new(size_t bytes_max);
 
+/* Keep less of what is not pinned. Pins may still hold as much as before. */
+void redis_cache_keep_at_most(struct redis_cache *cache, size_t bytes_max);
+
 /* Nothing may be pinned. */
 void redis_cache_destroy(struct redis_cache **cache);
 

@@ -2,6 +2,8 @@ pkg_check_modules(MICROHTTPD REQUIRED IMPORTED_TARGET libmicrohttpd)
 pkg_check_modules(LUA REQUIRED IMPORTED_TARGET lua5.1 lua5.1-cjson lua5.1-bitop libseccomp)
 find_library(KV_EV_LIBRARY ev REQUIRED)
 
+kv_core(gate_admission admission/admission.c LIBS kv_base)
+
 # The protocol and its commands: no I/O, no clock, no client.
 kv_library(gate_redis
   redis/commands/algebra.c redis/commands/bind.c redis/commands/bits.c redis/commands/call.c redis/commands/collections.c redis/commands/hashes.c
@@ -29,10 +31,10 @@ kv_library(gate_servers
   redis/server/keyspace.c redis/server/paging.c redis/server/procedures.c redis/server/info.c redis/server/session.c
   http/http.c http/http_exchange.c http/http_head.c http/http_health.c http/http_keys.c http/http_lines.c http/http_ranges.c http/http_writer.c
   http/http_locks.c http/http_watch.c http/hub.c http/outlet.c
-  LIBS gate_redis kv_endpoints kv_file kv_format kv_scout kv_survey kv_client PkgConfig::GNUTLS PkgConfig::SODIUM
+  LIBS gate_admission gate_redis kv_endpoints kv_file kv_format kv_scout kv_survey kv_client PkgConfig::GNUTLS PkgConfig::SODIUM
   PkgConfig::LUA kv_msgpack PkgConfig::MICROHTTPD PkgConfig::XXHASH PkgConfig::ZMQ ${KV_EV_LIBRARY} Threads::Threads)
 target_compile_definitions(gate_servers PUBLIC GATE_VERSION="${PROJECT_VERSION}")
 target_include_directories(gate_servers PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
 
-kv_program(kvgate main.c LIBS gate_servers)
+kv_program(kvgate main.c LIBS gate_servers kv_resources)
 install(TARGETS kvgate RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})

@@ -14,6 +14,7 @@
 #include "client/format/parse.h"
 #include "client/gate/access/account.h"
 #include "client/gate/access/address.h"
+#include "client/gate/access/budget.h"
 #include "client/gate/redis/commands/call.h"
 #include "client/gate/redis/scripts/frame.h"
 #include "client/gate/redis/server/server.h"
@@ -22,6 +23,7 @@
 #include "client/gate/access/withdrawal.h"
 #include "client/gate/zeromq/zeromq.h"
 #include "multicast/file/file.h"
+#include "multicast/file/resources.h"
 #include "multicast/net/keys.h"
 
 #define EXIT_USAGE 2
@@ -42,8 +44,8 @@
 /* By itself glibc gives many threads an arena each, and lets each keep tens of MiB that were freed.
  * With these, the memory of a large request goes back to the system, and the budget holds. */
 #define ARENAS_MAX          4
-#define MAPPED_BYTES_MIN    (4 * 1024 * 1024)
-#define UNTRIMMED_BYTES_MAX (16 * 1024 * 1024)
+#define MAPPED_BYTES_MIN    (4 * GATE_MIB)
+#define UNTRIMMED_BYTES_MAX (16 * GATE_MIB)
 
 /* X(NAME, "name", "ARGUMENT" or "", "help"); the listeners come first. */
 #define OPTION_MAP(X)                                                                              \
@@ -214,6 +216,8 @@ static void make_gate(struct program *program)
     gate->cluster_path = program->endpoints.file;
     gate->messages_key = REDIS_OWN_KEY("messages");
     gate->identity = options[OPTION_IDENTITY];
+    gate->memory_bytes = resources_memory_bytes();
+    gate_budget_open(gate);
 }
 
 static void load_tls(struct program *program)
@@ -426,8 +430,8 @@ int main(int argc, char **argv)
         (void)setrlimit(RLIMIT_NOFILE, &descriptors);
     }
     (void)mallopt(M_ARENA_MAX, ARENAS_MAX);
-    (void)mallopt(M_MMAP_THRESHOLD, MAPPED_BYTES_MIN);
-    (void)mallopt(M_TRIM_THRESHOLD, UNTRIMMED_BYTES_MAX);
+    (void)mallopt(M_MMAP_THRESHOLD, (int)gate_scaled(&program.gate, MAPPED_BYTES_MIN));
+    (void)mallopt(M_TRIM_THRESHOLD, (int)gate_scaled(&program.gate, UNTRIMMED_BYTES_MAX));
     signal(SIGPIPE, SIG_IGN);
     json_object_seed(0); /* before there are threads */
     struct ev_loop *loop = ev_default_loop(EVFLAG_AUTO);
@@ -445,6 +449,7 @@ int main(int argc, char **argv)
     zeromq_server_destroy(&program.zeromq);
     gate_await_withdrawals(&program.gate);
     gate_accounts_close(&program.gate);
+    gate_budget_close(&program.gate);
     gate_tls_close(&program.tls);
     kv_endpoints_close(&program.endpoints);
     kv_buffer_close(&program.addresses);

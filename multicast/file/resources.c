@@ -99,6 +99,12 @@ static void read_own(void)
     const char *root = secure_getenv("KV_CGROUP_ROOT");
     own = resources_read(root == NULL || root[0] == '\0' ? "/sys/fs/cgroup" : root,
                          "/proc/self/cgroup");
+    const char *share = secure_getenv(RESOURCES_MEMORY_VARIABLE);
+    char *end = NULL;
+    const uint64_t mib = share == NULL ? 0 : strtoull(share, &end, 10);
+    if (mib != 0 && *end == '\0' && mib < LIMIT_MAX >> 20) {
+        lower(&own.memory_bytes, mib << 20);
+    }
 }
 
 uint64_t resources_memory_bytes(void)

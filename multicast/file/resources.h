@@ -7,6 +7,9 @@
 
 #include <stdint.h>
 
+/* In the environment: the part of the memory limit, in MiB, for a process that shares its cgroup. */
+#define RESOURCES_MEMORY_VARIABLE "KV_MEMORY_MIB"
+
 /* 0: no limit. */
 struct resources {
     uint64_t memory_bytes;

@@ -64,9 +64,9 @@ class Wire:
 class Gate:
     """One more gate; it has to end in order, which under sanitizers means without leaks."""
 
-    def __init__(self, *options, listeners=("redis", "http", "zeromq")):
+    def __init__(self, *options, listeners=("redis", "http", "zeromq"), environment=(), **more):
         self.process = subprocess.Popen([program("kvgate"), *options, *(f"--{listener}=127.0.0.1:0" for listener in listeners)],
-                                        stdout=subprocess.PIPE, text=True)
+                                        stdout=subprocess.PIPE, text=True, env={**os.environ, **dict(environment)}, **more)
         for _ in listeners:
             setattr(self, *self.process.stdout.readline().split())
 

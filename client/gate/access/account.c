@@ -38,8 +38,9 @@ struct gate_account {
     uint64_t rights; /* a hash of role and prefixes, as last reviewed */
     atomic_bool admin, reader, has_prefixes, reads_messages, ended;
     _Atomic uint64_t reviewed_us; /* of kv_now_us */
-    pthread_mutex_t mutex;        /* of what follows */
-    kv_client *model;             /* the one that has logged in */
+    struct admission_user holdings;
+    pthread_mutex_t mutex; /* of what follows */
+    kv_client *model;      /* the one that has logged in */
     kv_client *idle[IDLE_CLIENTS_MAX];
     uint32_t idle_count;
 };
@@ -279,6 +280,11 @@ bool gate_account_is_fresh(const struct gate_account *account)
     const uint64_t reviewed_us = account->reviewed_us;
     return account->kind != KIND_USER ||
            kv_now_us() - reviewed_us < 1000 * (account->gate->timeout_ms + REVIEW_PAUSE_MS);
+}
+
+struct admission_user *gate_account_holdings(struct gate_account *account)
+{
+    return account == NULL ? NULL : &account->holdings;
 }
 
 /* ---- Clients ---- */

@@ -14,6 +14,7 @@
 #define CLIENT_GATE_ACCOUNT_H
 
 #include "client/gate/access/gate.h"
+#include "client/gate/admission/admission.h"
 
 /* What is under way for a revoked user has this long to get the nodes' refusal, which says that it
  * was not executed. After that it is abandoned. */
@@ -59,6 +60,9 @@ bool gate_account_reads_messages(const struct gate_account *account);
 
 /* False: the cluster has not answered lately, so the rights may have changed unnoticed. */
 bool gate_account_is_fresh(const struct gate_account *account);
+
+/* What its requests hold of the gateway's budgets; for budget.c. NULL for NULL. */
+struct admission_user *gate_account_holdings(struct gate_account *account);
 
 /* Lend the caller a client, which must be given back without a watch or anything in flight. Never
  * waits. KV_REFUSED: the account is not valid. Statuses of kv_client_open. */

@@ -4,18 +4,31 @@
 
 #include <malloc.h>
 #include <stdio.h>
-#include <time.h>
+#include <sys/param.h>
 
+#include "client/gate/access/account.h"
 #include "multicast/base/limits.h"
 
-/* How full the budget may become, by the size of a reservation. */
-#define TINY_BYTES     ((size_t)64 * 1024)
-#define MEDIUM_BYTES   (5 * GATE_MIB)
-#define MEDIUM_CEILING (304 * GATE_MIB)
-#define LARGE_CEILING  (224 * GATE_MIB)
-#define SPARE_CEILING  (144 * GATE_MIB)
+/* Without a limit, all budgets and caches together take about FULL_BYTES. Beside them the process
+ * needs FIXED_BYTES to check a password. Below 1 / SCALE_MAX they would cost too much speed. */
+#define FULL_BYTES  (2048 * GATE_MIB)
+#define FIXED_BYTES (64 * GATE_MIB)
+#define SCALE_MAX   16
 
-#define WAIT_LOOK_MS   5
+/* How much of the memory a reservation may fill, by its size. */
+#define TINY_BYTES   ((size_t)64 * 1024)
+#define MEDIUM_BYTES (5 * GATE_MIB)
+#define MEDIUM_PART  304
+#define LARGE_PART   224
+#define SPARE_PART   144
+
+/* Between two calls of is_wanted, which may run a client. */
+#define WAIT_LOOK_US 20000
+
+/* Between two log lines about one limit. */
+#define LOG_PAUSE_US 60000000
+
+#define TIME_IS_UP   "timeout_ms passed while the request waited in the gateway; not executed"
 
 /* Freed JSON values stay in one arena of malloc, where other threads cannot use them. */
 #define TRIMMED_BYTES_MIN (8 * GATE_MIB)
@@ -41,60 +54,232 @@
 /* A value and its key in hex. */
 #define LARGEST_BYTES (2 * (GATE_MIB + KV_KEY_BYTES_MAX))
 
-static bool try_add(struct gate_share *share, size_t bytes, size_t ceiling)
+static const struct {
+    uint64_t most;
+    bool scales, waits_at_most;
+    const char *refusal;
+} pools[ADMISSION_POOLS] = {
+    [ADMISSION_BODIES] = {128 * GATE_MIB, .scales = true,
+                          .refusal = "the gateway's memory for request bodies is exhausted; not "
+                                     "executed, try again"},
+    [ADMISSION_REQUESTS] = {512, .refusal = "the gateway has reached its limit of 512 requests at "
+                                            "once; not executed, try again"},
+    [ADMISSION_STALLED] = {.most = 1024}, /* a further one keeps its place among the requests */
+    [ADMISSION_LOCK_WAITERS] = {512, .refusal = "the gateway has reached its limit of 512 requests "
+                                                "that wait for locks; not executed, try again"},
+    [ADMISSION_OPENINGS] = {512, .waits_at_most = true,
+                            .refusal = "too many watches are opening or catching up; try again"},
+    /* The three limits on requests and openings together. */
+    [ADMISSION_CLIENTS] = {2048, .scales = true, .waits_at_most = true,
+                           .refusal = "the gateway has no memory for more connections to the "
+                                      "cluster; not executed, try again"},
+    [ADMISSION_MEMORY] = {320 * GATE_MIB, .scales = true, .waits_at_most = true,
+                          .refusal = "the gateway's request memory is exhausted; not executed, try "
+                                     "again"},
+};
+
+struct gate_budget {
+    _Atomic uint64_t used[ADMISSION_POOLS], logged_us[ADMISSION_POOLS];
+    pthread_mutex_t mutex; /* of the core, and of all users and waiting tickets */
+    struct admission core;
+};
+
+size_t gate_scaled(const struct gate *gate, size_t full)
 {
-    size_t used = share->gate->reserved_bytes;
-    while (used + bytes <= ceiling) {
-        if (atomic_compare_exchange_weak(&share->gate->reserved_bytes, &used, used + bytes)) {
-            share->bytes += bytes;
-            return true;
-        }
+    if (gate->memory_bytes == 0 || gate->memory_bytes >= FIXED_BYTES + FULL_BYTES) {
+        return full;
     }
-    return false;
+    const size_t spare = gate->memory_bytes - MIN(gate->memory_bytes, FIXED_BYTES);
+    return MAX(full / SCALE_MAX, full * spare / FULL_BYTES);
 }
 
-static size_t ceiling_of(size_t bytes, size_t medium)
+size_t gate_capped(const struct gate *gate, size_t full)
+{
+    return gate->memory_bytes == 0 ? full : MIN(full, gate->memory_bytes / 4 * 3);
+}
+
+/* With the mutex. */
+static void step(struct gate_budget *budget, struct admission_event event)
+{
+    struct admission_tickets decided;
+    const struct admission_ticket *ticket;
+    event.now_us = kv_now_us();
+    admission_step(&budget->core, &event, &decided);
+    atomic_store_explicit(&budget->used[event.claim.pool],
+                          budget->core.pools[event.claim.pool].used, memory_order_relaxed);
+    TAILQ_FOREACH(ticket, &decided, in_list)
+    {
+        pthread_cond_signal(((const struct gate_share *)ticket)->decided);
+    }
+}
+
+void gate_budget_open(struct gate *gate)
+{
+    gate->budget = kv_alloc_zero(1, sizeof *gate->budget);
+    pthread_mutex_init(&gate->budget->mutex, NULL);
+    admission_init(&gate->budget->core);
+    for (enum admission_pool pool = 0; pool < ADMISSION_POOLS; pool++) {
+        const struct admission_limit limit = {pools[pool].most, gate_budget_limit(gate, pool),
+                                              pools[pool].waits_at_most};
+        step(gate->budget, (struct admission_event){
+                               .kind = ADMISSION_EVENT_LIMIT, .claim.pool = pool, .limit = limit});
+    }
+}
+
+void gate_budget_close(struct gate *gate)
+{
+    kv_free(gate->budget);
+    gate->budget = NULL;
+}
+
+uint64_t gate_budget_used(const struct gate *gate, enum admission_pool pool)
+{
+    return gate->budget->used[pool];
+}
+
+uint64_t gate_budget_limit(const struct gate *gate, enum admission_pool pool)
+{
+    return pools[pool].scales ? gate_scaled(gate, pools[pool].most) : pools[pool].most;
+}
+
+/* ---- Shares ---- */
+
+struct gate_share gate_share_of(struct gate *gate, struct gate_account *account)
+{
+    return (struct gate_share){.ticket.user = gate_account_holdings(account), .gate = gate};
+}
+
+static bool is_wanted(const struct gate_share *share)
+{
+    return !share->gate->stopping && (share->is_wanted == NULL || share->is_wanted(share->context));
+}
+
+/* With the mutex. is_wanted may change what other shares hold, so it runs without. */
+static void await_verdict(struct gate_share *share)
+{
+    struct gate_budget *budget = share->gate->budget;
+    struct admission_ticket *ticket = &share->ticket;
+    pthread_cond_t decided = PTHREAD_COND_INITIALIZER;
+    bool wanted = true;
+    share->decided = &decided;
+    while (ticket->verdict == ADMISSION_WAITS && wanted) {
+        pthread_mutex_unlock(&budget->mutex);
+        wanted = is_wanted(share) && kv_now_us() < ticket->claim.until_us;
+        pthread_mutex_lock(&budget->mutex);
+        const uint64_t look_us = kv_now_us() + WAIT_LOOK_US;
+        if (ticket->verdict == ADMISSION_WAITS && wanted) {
+            (void)pthread_cond_clockwait(
+                &decided, &budget->mutex, CLOCK_MONOTONIC,
+                &(struct timespec){(time_t)(look_us / 1000000), (long)(look_us % 1000000 * 1000)});
+        }
+    }
+    if (ticket->verdict == ADMISSION_WAITS) {
+        step(budget, (struct admission_event){
+                         .kind = ADMISSION_EVENT_QUIT, .ticket = ticket, .claim = ticket->claim});
+    }
+    share->decided = NULL;
+    pthread_cond_destroy(&decided);
+}
+
+static void maybe_log(struct gate_budget *budget, enum admission_pool pool)
+{
+    const uint64_t now_us = kv_now_us();
+    uint64_t logged_us = budget->logged_us[pool];
+    if ((logged_us == 0 || logged_us + LOG_PAUSE_US < now_us) &&
+        atomic_compare_exchange_strong(&budget->logged_us[pool], &logged_us, now_us)) {
+        (void)fprintf(stderr, "kvgate: at a limit: %s\n", pools[pool].refusal);
+    }
+}
+
+static bool take(struct gate_share *share, struct admission_claim claim)
+{
+    struct gate_budget *budget = share->gate->budget;
+    struct admission_ticket *ticket = &share->ticket;
+    if (claim.amount == 0) {
+        return true;
+    }
+    pthread_mutex_lock(&budget->mutex);
+    step(budget,
+         (struct admission_event){.kind = ADMISSION_EVENT_CLAIM, .ticket = ticket, .claim = claim});
+    const bool waits = ticket->verdict == ADMISSION_WAITS;
+    if (waits) {
+        await_verdict(share);
+    }
+    pthread_mutex_unlock(&budget->mutex);
+    bool granted = ticket->verdict == ADMISSION_GRANTED;
+    if (granted && waits && !is_wanted(share)) {
+        gate_share_hold(share, claim.pool, ticket->held[claim.pool] - claim.amount);
+        granted = false;
+    }
+    if (!granted) {
+        share->refusal = pools[claim.pool].refusal;
+    }
+    return granted;
+}
+
+bool gate_share_await(struct gate_share *share, enum admission_pool pool, uint64_t amount,
+                      uint32_t part)
+{
+    const uint64_t timeout_us = kv_now_us() + 1000 * share->gate->timeout_ms;
+    const uint64_t until_us = share->until_us == 0 ? timeout_us : MIN(share->until_us, timeout_us);
+    const bool granted = take(share, (struct admission_claim){pool, amount, part, until_us});
+    if (!granted && share->until_us != 0 && kv_now_us() >= share->until_us) {
+        share->refusal = TIME_IS_UP;
+    } else if (!granted) {
+        maybe_log(share->gate->budget, pool);
+    }
+    return granted;
+}
+
+bool gate_share_try(struct gate_share *share, enum admission_pool pool, uint64_t amount,
+                    uint32_t part)
+{
+    return take(share, (struct admission_claim){.pool = pool, .amount = amount, .part = part});
+}
+
+void gate_share_hold(struct gate_share *share, enum admission_pool pool, uint64_t amount)
+{
+    struct gate_budget *budget = share->gate->budget;
+    if (share->ticket.held[pool] != amount) {
+        pthread_mutex_lock(&budget->mutex);
+        step(budget, (struct admission_event){.kind = ADMISSION_EVENT_HOLD,
+                                              .ticket = &share->ticket,
+                                              .claim = {.pool = pool, .amount = amount}});
+        pthread_mutex_unlock(&budget->mutex);
+    }
+}
+
+void gate_share_close(struct gate_share *share)
+{
+    gate_share_release(share, 0);
+    for (enum admission_pool pool = 0; pool < ADMISSION_POOLS; pool++) {
+        gate_share_hold(share, pool, 0);
+    }
+}
+
+/* ---- Memory ---- */
+
+static uint32_t part_for(size_t bytes, uint32_t medium)
 {
     if (bytes <= TINY_BYTES) {
-        return GATE_BUDGET_BYTES;
+        return ADMISSION_WHOLE;
     }
-    return bytes <= MEDIUM_BYTES ? medium : LARGE_CEILING;
-}
-
-/* The client, which may be NULL, is run meanwhile. */
-static bool await_room(struct gate_share *share, size_t bytes, size_t ceiling, kv_client *client)
-{
-    const uint64_t until_us = kv_now_us() + 1000 * share->gate->timeout_ms;
-    while (!try_add(share, bytes, ceiling)) {
-        if (share->gate->stopping || kv_now_us() >= until_us) {
-            return false;
-        }
-        if (client == NULL || kv_client_run(client, 0) == 0) {
-            nanosleep(&(struct timespec){.tv_nsec = WAIT_LOOK_MS * 1000000L}, NULL);
-        }
-    }
-    return true;
+    return bytes <= MEDIUM_BYTES ? medium : LARGE_PART;
 }
 
 bool gate_share_add(struct gate_share *share, size_t bytes)
 {
-    return await_room(share, bytes, ceiling_of(bytes, MEDIUM_CEILING), /* client */ NULL);
+    return gate_share_await(share, ADMISSION_MEMORY, bytes, part_for(bytes, MEDIUM_PART));
 }
 
 bool gate_share_add_event(struct gate_share *share, size_t bytes)
 {
-    return await_room(share, bytes, ceiling_of(bytes, LARGE_CEILING), /* client */ NULL);
-}
-
-static bool add_for_line(struct gate_share *share, size_t bytes, kv_client *client)
-{
-    return client == NULL ? try_add(share, bytes, SPARE_CEILING)
-                          : await_room(share, bytes, ceiling_of(bytes, MEDIUM_CEILING), client);
+    return gate_share_await(share, ADMISSION_MEMORY, bytes, part_for(bytes, LARGE_PART));
 }
 
 void gate_share_release(struct gate_share *share, size_t kept_bytes)
 {
-    if (share->bytes >= kept_bytes + TRIMMED_BYTES_MIN) {
+    if (gate_share_bytes(share) >= kept_bytes + TRIMMED_BYTES_MIN) {
         (void)malloc_trim(0);
     }
     gate_share_set(share, kept_bytes);
@@ -102,8 +287,7 @@ void gate_share_release(struct gate_share *share, size_t kept_bytes)
 
 void gate_share_set(struct gate_share *share, size_t bytes)
 {
-    share->gate->reserved_bytes += bytes - share->bytes;
-    share->bytes = bytes;
+    gate_share_hold(share, ADMISSION_MEMORY, bytes);
 }
 
 static size_t least(size_t a, size_t b)
@@ -158,10 +342,61 @@ size_t gate_json_bytes(const json_t *json)
     return bytes;
 }
 
+/* ---- Lines ---- */
+
+static bool add_for_line(struct gate_share *share, size_t bytes, bool waits)
+{
+    return waits ? gate_share_add(share, bytes)
+                 : gate_share_try(share, ADMISSION_MEMORY, bytes, SPARE_PART);
+}
+
+/* A lock's timeout_ms is its time in line, which begins later. */
+static uint64_t deadline_of(const struct kvctl_operation *operation, uint64_t arrived_us)
+{
+    return operation->timeout_ms == 0 || operation->op.code == KV_OP_LOCK
+               ? 0
+               : arrived_us + 1000 * (uint64_t)operation->timeout_ms;
+}
+
+static bool parse(kv_slice line, struct gate_line_options options, struct kvctl_operation *ret)
+{
+    const bool valid =
+        kvctl_operation_parse_as(ret, options.op, (const char *)line.data, line.size);
+    ret->op.deadline_us = deadline_of(ret, options.arrived_us);
+    return valid;
+}
+
+/* Lines that waited for more room while they kept theirs would wait for each other. So this one
+ * gives up all but its id, and is parsed again. */
+static enum gate_line await_answer_room(struct gate_share *share, size_t before, kv_slice line,
+                                        struct gate_line_options options,
+                                        struct kvctl_operation *ret)
+{
+    const size_t line_bytes = gate_share_bytes(share) - before;
+    const size_t answer_bytes = gate_answer_bytes(&ret->op);
+    json_t *id = json_incref(ret->id);
+    share->until_us = ret->op.deadline_us;
+    kvctl_operation_close(ret);
+    ret->id = id;
+    gate_share_set(share, before + gate_json_bytes(id));
+    const bool granted = options.waits && gate_share_add(share, line_bytes + answer_bytes);
+    share->until_us = 0;
+    if (!granted) {
+        gate_share_set(share, before);
+        return GATE_LINE_BUSY;
+    }
+    kvctl_operation_close(ret);
+    if (!parse(line, options, ret)) {
+        return GATE_LINE_INVALID;
+    }
+    gate_share_set(share, before + line_bytes + gate_answer_bytes(&ret->op));
+    return GATE_LINE_READY;
+}
+
 enum gate_line gate_line_parse(struct gate_share *share, kv_slice line,
                                struct gate_line_options options, struct kvctl_operation *ret)
 {
-    const size_t before = share->bytes;
+    const size_t before = gate_share_bytes(share);
     const size_t values = 1 + format_json_scan_all(line).values;
     const size_t size = least(line.size, (size_t)KVCTL_LINE_BYTES_MAX); /* more is not parsed */
     if (values > VALUES_MAX) {
@@ -169,43 +404,31 @@ enum gate_line gate_line_parse(struct gate_share *share, kv_slice line,
                        VALUES_MAX);
         return GATE_LINE_TOO_LARGE;
     }
-    if (!add_for_line(share, PARSING_COPIES * size + values * VALUE_BYTES, options.client)) {
-        return GATE_LINE_NO_ROOM;
+    if (!add_for_line(share, PARSING_COPIES * size + values * VALUE_BYTES, options.waits)) {
+        return GATE_LINE_BUSY;
     }
-    const bool valid =
-        kvctl_operation_parse_as(ret, options.op, (const char *)line.data, line.size);
+    const bool valid = parse(line, options, ret);
     gate_share_set(share, before + FLYING_COPIES * size + values * VALUE_BYTES);
     if (!valid) {
         return GATE_LINE_INVALID;
     }
+    if (ret->op.deadline_us != 0 && kv_now_us() >= ret->op.deadline_us) {
+        share->refusal = TIME_IS_UP;
+        gate_share_set(share, before);
+        return GATE_LINE_BUSY;
+    }
     if (options.sends_at_once && ret->op.code != KV_OP_SCAN) {
         return GATE_LINE_READY;
     }
-    const size_t answer_bytes = gate_answer_bytes(&ret->op), line_bytes = share->bytes - before;
-    if (try_add(share, answer_bytes,
-                options.client == NULL ? SPARE_CEILING
-                                       : ceiling_of(answer_bytes, MEDIUM_CEILING))) {
-        return GATE_LINE_READY;
-    }
-    /* Lines that waited for more room while they kept theirs would wait for each other. */
-    json_t *id = json_incref(ret->id);
-    kvctl_operation_close(ret);
-    ret->id = id;
-    gate_share_set(share, before + gate_json_bytes(id));
-    if (options.client == NULL || !add_for_line(share, line_bytes + answer_bytes, options.client)) {
-        gate_share_set(share, before);
-        return GATE_LINE_NO_ROOM;
-    }
-    kvctl_operation_close(ret);
-    if (!kvctl_operation_parse_as(ret, options.op, (const char *)line.data, line.size)) {
-        return GATE_LINE_INVALID;
-    }
-    gate_share_set(share, before + line_bytes + gate_answer_bytes(&ret->op));
-    return GATE_LINE_READY;
+    const size_t answer_bytes = gate_answer_bytes(&ret->op);
+    const uint32_t part = options.waits ? part_for(answer_bytes, MEDIUM_PART) : SPARE_PART;
+    return gate_share_try(share, ADMISSION_MEMORY, answer_bytes, part)
+               ? GATE_LINE_READY
+               : await_answer_room(share, before, line, options, ret);
 }
 
-json_t *gate_no_room_json(const struct kvctl_operation *operation)
+json_t *gate_busy_json(const struct gate_share *share, const struct kvctl_operation *operation)
 {
     return json_pack("{sO? ss sn ss ss}", "id", operation->id, "status", "failed", "result",
-                     "error", kv_status_name(KV_BUSY), "text", GATE_NO_ROOM);
+                     "error", kv_status_name(KV_BUSY), "text", share->refusal);
 }

@@ -1,41 +1,82 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* budget: the memory that HTTP and ZeroMQ requests may take together. [gate.md, R23]
+/* budget: the gateway's limits, and the threads that wait for them; the driver of admission.h.
+ * [gate.md, R23]
  *
  * A request reserves its worst case before it parses or executes anything, and gives back the rest
- * once the size of its answer is known. So a request without room has not been executed. Large
- * reservations leave a part of the budget to small ones.
+ * once the size of its answer is known. So a request without room has not been executed.
  *
  * Threads: any, one at a time for each share. */
 #ifndef CLIENT_GATE_BUDGET_H
 #define CLIENT_GATE_BUDGET_H
 
+#include <pthread.h>
+
 #include "client/format/operation.h"
 #include "client/gate/access/gate.h"
+#include "client/gate/admission/admission.h"
 
-#define GATE_MIB          ((size_t)1024 * 1024)
+#define GATE_MIB ((size_t)1024 * 1024)
 
-#define GATE_BUDGET_BYTES (320 * GATE_MIB)
+/* Set gate->budget, by gate->memory_bytes. Close it when all shares have been given back. */
+void gate_budget_open(struct gate *gate);
+void gate_budget_close(struct gate *gate);
 
-#define GATE_NO_ROOM      "the gateway's request memory is exhausted; not executed, try again"
+/* What all shares hold of a pool, and the limit from which claims wait. */
+uint64_t gate_budget_used(const struct gate *gate, enum admission_pool pool);
+uint64_t gate_budget_limit(const struct gate *gate, enum admission_pool pool);
 
-/* What one request has reserved. Set it to 0 at the end. */
+/* The size of a cache, or of a budget at which work waits, that is `full` without a memory limit. */
+size_t gate_scaled(const struct gate *gate, size_t full);
+
+/* The same for a budget beyond which callers are dropped. It is lowered only as far as the process
+ * would otherwise be killed. */
+size_t gate_capped(const struct gate *gate, size_t full);
+
+/* What one request holds. */
 struct gate_share {
+    struct admission_ticket ticket; /* first: the driver finds the share by it */
     struct gate *gate;
-    size_t bytes;
+    uint64_t until_us; /* no wait lasts beyond this, nor beyond the gateway's timeout; 0: none */
+    /* Called now and then during a wait, and at its end. False: give up. May be NULL. */
+    bool (*is_wanted)(void *context);
+    void *context;
+    const char *refusal; /* a static text that says why its last claim has failed */
+    pthread_cond_t *decided;
 };
 
-/* Reserve more, and wait for room up to the gateway's timeout. False: nothing has changed. */
+/* The account may be NULL. */
+struct gate_share gate_share_of(struct gate *gate, struct gate_account *account);
+
+static inline size_t gate_share_bytes(const struct gate_share *share)
+{
+    return share->ticket.held[ADMISSION_MEMORY];
+}
+
+/* Hold `amount` more, if the pool is then filled to at most `part`. False: nothing has changed. */
+bool gate_share_await(struct gate_share *share, enum admission_pool pool, uint64_t amount,
+                      uint32_t part);
+bool gate_share_try(struct gate_share *share, enum admission_pool pool, uint64_t amount,
+                    uint32_t part);
+
+/* Never fails: for giving back, and for what is in use already. */
+void gate_share_hold(struct gate_share *share, enum admission_pool pool, uint64_t amount);
+
+/* Give back everything, after its memory has been freed. The share can be used again. */
+void gate_share_close(struct gate_share *share);
+
+/* ---- Memory. Large reservations leave a part of it to small ones. ---- */
+
+/* Reserve more, and wait for room. */
 bool gate_share_add(struct gate_share *share, size_t bytes);
 
 /* The same for the event of a watch. One change reaches all watches at once, so they leave as much
  * to others as a large reservation does. */
 bool gate_share_add_event(struct gate_share *share, size_t bytes);
 
-/* As gate_share_set, after the memory has been freed. Much of it is returned to the system. */
-void gate_share_release(struct gate_share *share, size_t kept_bytes);
-
-/* Never fails: for giving back, and for memory that is in use already. */
+/* gate_share_hold of memory; and the same after it has been freed, which returns much of it to the
+ * system. */
 void gate_share_set(struct gate_share *share, size_t bytes);
+void gate_share_release(struct gate_share *share, size_t kept_bytes);
 
 /* The most that an operation's answer takes as JSON values. Lowers the limit of a scan to the rows
  * that one answer may have. */
@@ -48,14 +89,14 @@ enum gate_line {
     GATE_LINE_READY,
     GATE_LINE_INVALID,   /* see format_flight_refusal */
     GATE_LINE_TOO_LARGE, /* the same */
-    GATE_LINE_NO_ROOM    /* the operation has its id, if the line could be parsed */
+    GATE_LINE_BUSY       /* see gate_busy_json */
 };
 
 struct gate_line_options {
-    const char *op; /* of a request without one; may be NULL */
-    /* It is run while the line waits for room. NULL: do not wait, and leave more room to others. */
-    kv_client *client;
-    bool sends_at_once; /* answers are not held, so only a scan's pages need room */
+    const char *op;      /* of a request without one; may be NULL */
+    uint64_t arrived_us; /* from when its "timeout_ms" counts */
+    bool waits;          /* for room; otherwise it leaves more of it to others */
+    bool sends_at_once;  /* answers are not held, so only a scan's pages need room */
 };
 
 /* Parse a JSON request, and add to the share what it needs until it is answered. Close *ret, which
@@ -63,7 +104,7 @@ struct gate_line_options {
 enum gate_line gate_line_parse(struct gate_share *share, kv_slice line,
                                struct gate_line_options options, struct kvctl_operation *ret);
 
-/* The answer for GATE_LINE_NO_ROOM. */
-json_t *gate_no_room_json(const struct kvctl_operation *operation);
+/* The answer for GATE_LINE_BUSY. The operation has its id, if the line could be parsed. */
+json_t *gate_busy_json(const struct gate_share *share, const struct kvctl_operation *operation);
 
 #endif

@@ -45,8 +45,9 @@ struct gate {
     bool plaintext;       /* --plaintext: any address without TLS, and no client without a login */
     atomic_bool draining; /* requests that have arrived are answered; then `stopping` is set */
     atomic_bool stopping;
-    atomic_size_t reserved_bytes; /* budget.h */
     atomic_uint withdrawals;      /* withdrawal.h */
+    size_t memory_bytes; /* that the process may use; 0: no limit */
+    struct gate_budget *budget;
     struct gate_counters counters;
 };
 

@@ -16,14 +16,10 @@
 #define SILENCE_S       30
 #define STACK_BYTES     (1024 * 1024)
 
-/* Requests at once: each has a client of the store, with its connections and its
- * session. Stalled requests do not count (http_exchange.c). */
-#define WORKING_MAX 512
+/* A client that has carried more bytes is closed, to free its buffers. */
+#define KEPT_CLIENT_BYTES_MAX (4 * GATE_MIB)
 
-/* The size of the bodies of all requests together. */
-#define BODIES_BYTES_MAX (128 * GATE_MIB)
-
-#define TEXT_BYTES_MAX   256
+#define TEXT_BYTES_MAX        256
 
 enum access {
     ACCESS_USER,  /* needs a login, and gets a client */
@@ -268,16 +264,10 @@ static bool is_well_formed(struct http_request *request)
 
 /* ---- The life of a request ---- */
 
-void http_count_body(struct http_request *request, size_t bytes)
-{
-    request->http->bodies_bytes += bytes - request->counted_bytes;
-    request->counted_bytes = bytes;
-}
-
 static void drop_body(struct http_request *request)
 {
     kv_buffer_close(&request->body);
-    http_count_body(request, 0);
+    gate_share_hold(&request->share, ADMISSION_BODIES, 0);
 }
 
 /* False: it has been refused, and the rest of the body is not read. */
@@ -285,9 +275,8 @@ static bool take_body(struct http_request *request, const char *data, size_t siz
 {
     const bool too_large = request->body.size + size > request->route->body_bytes_max;
     char text[TEXT_BYTES_MAX];
-    if (!too_large && request->http->bodies_bytes + size <= BODIES_BYTES_MAX) {
+    if (!too_large && gate_share_await(&request->share, ADMISSION_BODIES, size, ADMISSION_WHOLE)) {
         kv_buffer_append(&request->body, data, size);
-        http_count_body(request, request->body.size);
         return true;
     }
     drop_body(request);
@@ -296,47 +285,77 @@ static bool take_body(struct http_request *request, const char *data, size_t siz
                        too_large_text(request, text));
     } else {
         http_interrupt(request, MHD_HTTP_SERVICE_UNAVAILABLE, kv_status_name(KV_BUSY),
-                       GATE_NO_ROOM);
+                       request->share.refusal);
     }
     return false;
 }
 
-static void give_client(struct http_request *request)
+bool http_take_client(struct http_request *request, uint32_t part)
 {
-    http_watch_close(request);
-    if (request->client != NULL && kv_client_outstanding(request->client) > 0) {
+    if (!gate_share_await(&request->share, ADMISSION_CLIENTS, 1, part)) {
+        http_send_refusal(request);
+        return false;
+    }
+    const kv_status status = gate_account_take(request->account, &request->client);
+    if (status != KV_OK) {
+        http_send_failure(request, status, /* wrote */ false);
+    }
+    return status == KV_OK;
+}
+
+void http_give_client(struct http_request *request)
+{
+    const bool large = request->body.size + request->response_bytes >
+                       gate_scaled(request->gate, KEPT_CLIENT_BYTES_MAX);
+    if (request->client != NULL && (large || kv_client_outstanding(request->client) > 0)) {
         kv_client_close(&request->client);
     }
     gate_account_give(request->account, &request->client);
-    if (request->stalled) {
-        request->http->stalled--;
+    gate_share_hold(&request->share, ADMISSION_CLIENTS, 0);
+}
+
+static void end_work(struct http_request *request)
+{
+    http_watch_close(request);
+    http_give_client(request);
+    drop_body(request);
+    gate_share_hold(&request->share, ADMISSION_REQUESTS, 0);
+    gate_share_hold(&request->share, ADMISSION_STALLED, 0);
+}
+
+/* False: it has its response. */
+static bool begin_work(struct http_request *request)
+{
+    if (!needs_login(request->route) || request->route->access == ACCESS_WATCH) {
+        return true;
     }
-    request->stalled = false;
-    if (request->working) {
-        request->http->working--;
+    if (http_is_deserted(request)) {
+        http_send_busy(request, "not executed: the gateway is busy, and the caller has closed its "
+                                "connection or its sending side");
+        return false;
     }
-    request->working = false;
+    if (!gate_share_await(&request->share, ADMISSION_REQUESTS, 1, ADMISSION_WHOLE)) {
+        http_send_refusal(request);
+        return false;
+    }
+    return http_take_client(request, ADMISSION_WHOLE);
 }
 
 static void handle(struct http_request *request)
 {
-    kv_status status = KV_OK;
-    if (needs_login(request->route) && request->route->access != ACCESS_WATCH) {
-        request->working = true;
-        status = request->http->working++ >= WORKING_MAX + request->http->stalled
-                     ? KV_BUSY
-                     : gate_account_take(request->account, &request->client);
-    }
-    if (status == KV_OK) {
+    request->arrived_us = kv_now_us();
+    if (begin_work(request)) {
         request->route->handle(request);
-    } else {
-        http_send_failure(request, status, /* wrote */ false);
     }
     if (request->more == NULL) { /* a slow reader keeps only its response */
-        give_client(request);
-        drop_body(request);
+        end_work(request);
         gate_share_set(&request->share, request->response_bytes);
     }
+}
+
+static bool is_wanted_cb(void *request)
+{
+    return !http_has_caller_gone(request);
 }
 
 /* Each check that fails sends the response. */
@@ -361,6 +380,7 @@ static void admit(struct http_request *request, const char *method, const char *
     if (needs_login(request->route) && !http_find_account(request)) {
         return;
     }
+    request->share.ticket.user = gate_account_holdings(request->account);
     (void)is_well_formed(request);
 }
 
@@ -375,13 +395,14 @@ static enum MHD_Result request_cb(void *context, struct MHD_Connection *connecti
         request = kv_alloc(sizeof *request);
         *state = request;
         http->requests++;
-        *request = (struct http_request){.http = http,
-                                         .gate = http->gate,
-                                         .connection = connection,
-                                         .share.gate = http->gate,
-                                         .head = strcmp(method, "HEAD") == 0,
-                                         .chunked = strcmp(version, MHD_HTTP_VERSION_1_0) != 0,
-                                         .account = http->gate->anonymous};
+        *request = (struct http_request){
+            .http = http,
+            .gate = http->gate,
+            .connection = connection,
+            .share = {.gate = http->gate, .is_wanted = is_wanted_cb, .context = request},
+            .head = strcmp(method, "HEAD") == 0,
+            .chunked = strcmp(version, MHD_HTTP_VERSION_1_0) != 0,
+            .account = http->gate->anonymous};
         admit(request, method, path, version);
     } else if (request->answered) {
         return MHD_NO; /* there was no memory for its response */
@@ -404,10 +425,9 @@ static void completed_cb(void *context, struct MHD_Connection *connection, void 
     if (request == NULL) {
         return;
     }
-    give_client(request);
-    drop_body(request);
+    end_work(request);
     http_writer_close(&request->writer);
-    gate_share_release(&request->share, 0);
+    gate_share_close(&request->share);
     kv_buffer_close(&request->key);
     kv_buffer_close(&request->output);
     request->http->requests--;
@@ -461,7 +481,6 @@ struct http *http_new(struct gate *gate, int listener)
     http->gate = gate;
     http->listener = -1;
     pthread_mutex_init(&http->probing, NULL);
-    sem_init(&http->private_watches, /* pshared */ 0, HTTP_PRIVATE_WATCHES_MAX);
     http->hub = hub_new(gate);
     if (http->hub != NULL) {
         http->daemon = MHD_start_daemon(flags, 0, accept_cb, http, request_cb, http,

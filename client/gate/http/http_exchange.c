@@ -19,13 +19,10 @@
 
 #define INTERRUPTION_BYTES_MAX 1024
 
-/* Requests that wait long for the store, and leave their places to others meanwhile. */
-#define STALLED_MAX 1024
-
 /* A caller that has closed only its sending side looks like one that has gone. So their requests
- * are kept while so few are stalled, and so little memory is reserved. */
-#define KEPT_STALLED_MAX 64
-#define KEPT_BYTES_MAX   (GATE_BUDGET_BYTES / 4)
+ * are served while so few are in progress, and at most this part of the memory is reserved. */
+#define KEPT_REQUESTS_MAX 64
+#define KEPT_MEMORY_PARTS 4
 
 const char *http_header(const struct http_request *request, const char *name)
 {
@@ -121,6 +118,11 @@ void http_send_busy(struct http_request *request, const char *text)
     http_send(request, MHD_HTTP_SERVICE_UNAVAILABLE, http_error(kv_status_name(KV_BUSY), text));
 }
 
+void http_send_refusal(struct http_request *request)
+{
+    http_send_busy(request, request->share.refusal);
+}
+
 void http_send_unmet(struct http_request *request)
 {
     http_send(
@@ -181,7 +183,7 @@ void http_interrupt(struct http_request *request, unsigned code, const char *nam
 bool http_reserve(struct http_request *request, size_t bytes)
 {
     if (!gate_share_add(&request->share, bytes)) {
-        http_send_busy(request, GATE_NO_ROOM);
+        http_send_refusal(request);
         return false;
     }
     return true;
@@ -199,24 +201,32 @@ bool http_has_caller_gone(const struct http_request *request)
     return poll(&wanted, 1, 0) > 0;
 }
 
+bool http_is_deserted(const struct http_request *request)
+{
+    const struct gate *gate = request->gate;
+    const uint64_t requests =
+        gate_budget_used(gate, ADMISSION_REQUESTS) + gate_budget_used(gate, ADMISSION_STALLED);
+    return (requests > KEPT_REQUESTS_MAX ||
+            gate_budget_used(gate, ADMISSION_MEMORY) >
+                gate_budget_limit(gate, ADMISSION_MEMORY) / KEPT_MEMORY_PARTS) &&
+           http_has_caller_gone(request);
+}
+
 /* [R50] After a moment without an answer. Returns whether the request should be abandoned. */
 static bool note_wait(struct http_request *request)
 {
-    struct http *http = request->http;
+    struct gate_share *share = &request->share;
     if (request->withdraws && (request->gate->draining || http_has_caller_gone(request))) {
         return true;
     }
     if (kv_now_us() - request->waits_since_us < gate_patience_us(request->client)) {
         return false;
     }
-    if (!request->stalled) {
-        request->stalled = http->stalled++ < STALLED_MAX;
-        if (!request->stalled) {
-            http->stalled--;
-        }
+    if (share->ticket.held[ADMISSION_REQUESTS] > 0 &&
+        gate_share_try(share, ADMISSION_STALLED, 1, ADMISSION_WHOLE)) {
+        gate_share_hold(share, ADMISSION_REQUESTS, 0);
     }
-    return (http->stalled > KEPT_STALLED_MAX || request->gate->reserved_bytes > KEPT_BYTES_MAX) &&
-           http_has_caller_gone(request);
+    return http_is_deserted(request);
 }
 
 void http_run(struct http_request *request)

@@ -93,14 +93,15 @@ void http_on_metrics(struct http_request *request)
          counters->redis_commands},
         {"kvgate_http_requests_in_flight", "gauge",
          "HTTP requests and watches currently using the cluster.",
-         request->http->working + counters->http_watches},
+         gate_budget_used(gate, ADMISSION_REQUESTS) + gate_budget_used(gate, ADMISSION_STALLED) +
+             counters->http_watches},
         {"kvgate_http_watches", "gauge", "Open HTTP watches.", counters->http_watches},
         {"kvgate_http_body_bytes", "gauge", "Bytes of request bodies in memory.",
-         request->http->bodies_bytes},
+         gate_budget_used(gate, ADMISSION_BODIES)},
         {"kvgate_reserved_bytes", "gauge", "Memory reserved by HTTP and ZeroMQ requests.",
-         gate->reserved_bytes},
+         gate_budget_used(gate, ADMISSION_MEMORY)},
         {"kvgate_budget_bytes", "gauge", "Limit on the memory that requests may reserve.",
-         GATE_BUDGET_BYTES},
+         gate_budget_limit(gate, ADMISSION_MEMORY)},
     };
     struct kv_buffer text = {0};
     for (size_t i = 0; i < sizeof plain / sizeof plain[0]; i++) {

@@ -19,23 +19,16 @@
 #include "client/format/flight.h"
 #include "client/gate/http/hub.h"
 
-/* Watches at once, and those among them that still have a client of their own (http_watch.c). */
-#define HTTP_WATCHES_MAX         16384
-#define HTTP_PRIVATE_WATCHES_MAX 512
+#define HTTP_WATCHES_MAX 16384
 
 struct http {
     struct gate *gate;
     struct MHD_Daemon *daemon;
-    atomic_size_t bodies_bytes;
     int listener;            /* once http_drain has taken it back from the daemon; else -1 */
     atomic_uint requests;    /* from their head to the end of their response */
     atomic_uint connections; /* that have a thread */
     atomic_uint watching;    /* of those, the ones that serve a watch */
-    sem_t private_watches;   /* free places */
     struct hub *hub;
-    atomic_uint lock_waiters;
-    atomic_uint working;
-    atomic_uint stalled;             /* of those, the ones that have waited long for the store */
     atomic_bool slow[KV_GROUPS_MAX]; /* the partition's last read has had to wait */
     pthread_mutex_t probing;         /* of what follows: the last outcome for /readyz */
     uint64_t probed_us;
@@ -52,12 +45,10 @@ struct http_request {
     uint64_t revoked_us;  /* when its account was first seen to be invalid; 0: it is valid */
     struct kv_buffer key; /* of the path */
     struct kv_buffer body;
-    size_t counted_bytes; /* of it, among those of all requests */
     struct gate_share share;
     size_t response_bytes;   /* of the share: what stays when the handler has returned */
     size_t flying_bytes;     /* of the share: for lines of a pipe that are not answered yet */
-    bool working;            /* it counts among those with a client */
-    bool stalled;            /* and among the stalled ones */
+    uint64_t arrived_us;     /* when its body was complete */
     uint64_t waits_since_us; /* when it first waited for the store; 0: it has not */
     bool head;               /* the method is HEAD */
     bool chunked;            /* its version of HTTP sends a stream in chunks */
@@ -75,8 +66,10 @@ struct http_request {
 
 /* ---- http.c ---- */
 
-/* Count the body with this size among those of all requests. */
-void http_count_body(struct http_request *request, size_t bytes);
+/* Give the request a client of its own, which may fill this part of the clients' budget. False:
+ * it has its response. */
+bool http_take_client(struct http_request *request, uint32_t part);
+void http_give_client(struct http_request *request);
 
 /* ---- http_head.c ---- */
 
@@ -113,6 +106,7 @@ struct MHD_Response *http_with(struct MHD_Response *response, const char *header
 void http_send(struct http_request *request, unsigned code, struct MHD_Response *response);
 void http_send_bad(struct http_request *request, const char *text);
 void http_send_busy(struct http_request *request, const char *text);
+void http_send_refusal(struct http_request *request); /* of its share's last claim */
 void http_send_unmet(struct http_request *request);
 
 /* Refuse a request while its body is arriving. The caller then has libmicrohttpd close the
@@ -124,6 +118,9 @@ int http_socket(const struct http_request *request);
 
 /* Also true if the caller has closed only its sending side. */
 bool http_has_caller_gone(const struct http_request *request);
+
+/* Whether the caller has gone while others need the room. */
+bool http_is_deserted(const struct http_request *request);
 
 /* Wait for room in the budget. False: it has its response. */
 bool http_reserve(struct http_request *request, size_t bytes);

@@ -111,7 +111,7 @@ static bool read_value(struct http_request *request, kv_op op, kv_status *ret_st
                        kv_result **ret)
 {
     const size_t room = (size_t)VALUE_COPIES * KV_VALUE_BYTES_MAX;
-    const size_t before = request->share.bytes;
+    const size_t before = gate_share_bytes(&request->share);
     const uint64_t until_us = kv_now_us() + request->gate->timeout_ms * 1000;
     if (!http_reserve(request, room)) {
         return false;

@@ -29,7 +29,7 @@ static bool decode_body(struct http_request *request)
         return false;
     }
     const bool decoded = kvctl_input_whole(&request->body) == NULL;
-    http_count_body(request, request->body.size);
+    gate_share_hold(&request->share, ADMISSION_BODIES, request->body.size);
     gate_share_set(&request->share, 0);
     if (!decoded) {
         http_send_bad(request, "the body is not valid in the text encoding that it starts with");
@@ -44,11 +44,11 @@ bool http_parse(struct http_request *request, const char *op, struct kvctl_opera
         return false;
     }
     const kv_slice text = format_line_trim(kv_buffer_slice(&request->body));
-    const enum gate_line line =
-        gate_line_parse(&request->share, text,
-                        (struct gate_line_options){.op = op, .client = request->client}, ret);
-    if (line == GATE_LINE_NO_ROOM) {
-        http_send_busy(request, GATE_NO_ROOM);
+    const struct gate_line_options options = {
+        .op = op, .arrived_us = request->arrived_us, .waits = true};
+    const enum gate_line line = gate_line_parse(&request->share, text, options, ret);
+    if (line == GATE_LINE_BUSY) {
+        http_send_refusal(request);
     } else if (line == GATE_LINE_TOO_LARGE) {
         http_send(request, MHD_HTTP_CONTENT_TOO_LARGE, http_error("TOO_LARGE", ret->error));
     } else if (line == GATE_LINE_INVALID) {
@@ -99,7 +99,8 @@ static void on_line_landed(void *context, kv_status status, bool in_doubt, json_
     struct line *line = context;
     struct http_request *request = line->request;
     request->flying_bytes -= line->bytes;
-    gate_share_set(&request->share, request->share.bytes - line->bytes + gate_json_bytes(answer));
+    gate_share_set(&request->share,
+                   gate_share_bytes(&request->share) - line->bytes + gate_json_bytes(answer));
     http_writer_add(&request->writer, answer);
     kv_free(line);
 }
@@ -108,20 +109,20 @@ static void on_line_landed(void *context, kv_status status, bool in_doubt, json_
 static bool start_line(struct http_request *request, kv_slice text)
 {
     struct kvctl_operation operation = {0};
-    const size_t before = request->share.bytes;
+    const size_t before = gate_share_bytes(&request->share);
     /* Waiting for room while holding some could wait for itself. */
     const enum gate_line parsed = gate_line_parse(
         &request->share, text,
-        (struct gate_line_options){.client = before == 0 ? request->client : NULL}, &operation);
-    const bool starts = parsed != GATE_LINE_NO_ROOM || before == 0;
+        (struct gate_line_options){.arrived_us = kv_now_us(), .waits = before == 0}, &operation);
+    const bool starts = parsed != GATE_LINE_BUSY || before == 0;
     if (starts) {
         struct line *line = kv_alloc(sizeof *line);
-        *line = (struct line){request, request->share.bytes - before};
+        *line = (struct line){request, gate_share_bytes(&request->share) - before};
         request->flying_bytes += line->bytes;
         if (parsed != GATE_LINE_READY) {
             on_line_landed(line, KV_INVALID, /* in_doubt */ false,
-                           parsed == GATE_LINE_NO_ROOM ? gate_no_room_json(&operation)
-                                                       : format_flight_refusal(&operation));
+                           parsed == GATE_LINE_BUSY ? gate_busy_json(&request->share, &operation)
+                                                    : format_flight_refusal(&operation));
         }
         while (parsed == GATE_LINE_READY &&
                !format_flight_start(request->client, &operation, on_line_landed, line)) {

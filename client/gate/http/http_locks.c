@@ -8,9 +8,6 @@
 #include "client/gate/access/withdrawal.h"
 #include "client/gate/http/http_internal.h"
 
-/* Requests that wait for a lock: half of those that may be stalled (http_exchange.c). */
-#define WAITERS_MAX 512
-
 /* Between two looks whether a released lock has gone. */
 #define UNLOCK_LOOK_MS 5
 
@@ -84,9 +81,8 @@ static kv_status await_lock(struct http_request *request, kv_op op, uint64_t wai
 {
     op.no_wait = false;
     op.deadline_us = kv_now_us() + 1000 * wait_ms;
-    const kv_status status =
-        request->http->lock_waiters++ < WAITERS_MAX ? ask(request, &op, ret) : KV_BUSY;
-    request->http->lock_waiters--;
+    const kv_status status = ask(request, &op, ret);
+    gate_share_hold(&request->share, ADMISSION_LOCK_WAITERS, 0);
     return status < 0 && kv_now_us() >= op.deadline_us ? KV_LOCKED : status;
 }
 
@@ -101,6 +97,12 @@ void http_on_lock(struct http_request *request)
         kv_status status = ask(request, &operation.op, &token);
         const bool waits =
             status == KV_LOCKED && operation.timeout_ms > 0 && request->client != NULL;
+        if (waits &&
+            !gate_share_await(&request->share, ADMISSION_LOCK_WAITERS, 1, ADMISSION_WHOLE)) {
+            http_send_refusal(request);
+            kvctl_operation_close(&operation);
+            return;
+        }
         if (waits) {
             status = await_lock(request, operation.op, (uint64_t)operation.timeout_ms, &token);
         }

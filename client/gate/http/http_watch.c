@@ -33,8 +33,8 @@ struct http_watch {
 static void leave_private_place(struct http_request *request)
 {
     kvctl_listing_close(&request->watch->listing);
-    gate_account_give(request->account, &request->client);
-    sem_post(&request->http->private_watches);
+    http_give_client(request);
+    gate_share_hold(&request->share, ADMISSION_OPENINGS, 0);
 }
 
 void http_watch_close(struct http_request *request)
@@ -176,7 +176,6 @@ static bool take_place(struct http_request *request, uint64_t number)
     const long descriptors = sysconf(_SC_OPEN_MAX);
     const long allowed = MAX(descriptors / 2, descriptors - SPARE_DESCRIPTORS);
     const long limit = MIN(HTTP_WATCHES_MAX, allowed);
-    const int64_t end_us = gate_unix_us() + 1000 * (int64_t)request->gate->timeout_ms;
     char text[TEXT_BYTES_MAX];
     if (number > (uint64_t)limit) {
         (void)snprintf(text, sizeof text,
@@ -185,15 +184,16 @@ static bool take_place(struct http_request *request, uint64_t number)
         http_send_busy(request, text);
         return false;
     }
-    if (sem_timedwait(&request->http->private_watches,
-                      &(struct timespec){end_us / 1000000, end_us % 1000000 * 1000}) != 0) {
-        http_send_busy(request, "too many watches are opening or catching up; try again");
+    if (!gate_share_await(&request->share, ADMISSION_OPENINGS, 1, ADMISSION_WHOLE)) {
+        http_send_refusal(request);
         return false;
     }
     request->watch->phase = WATCH_PRIVATE;
-    if (request->flying_bytes > 0 &&
-        !gate_share_add_event(&request->share, request->flying_bytes)) {
-        http_send_busy(request, GATE_NO_ROOM);
+    if (!http_take_client(request, ADMISSION_WHOLE / 2)) {
+        return false;
+    }
+    if (!gate_share_add_event(&request->share, request->flying_bytes)) {
+        http_send_refusal(request);
         return false;
     }
     return true;
@@ -208,10 +208,7 @@ void http_on_watch(struct http_request *request)
     if (!read_request(request) || !take_place(request, number)) {
         return;
     }
-    kv_status status = gate_account_take(request->account, &request->client);
-    if (status == KV_OK) {
-        status = kvctl_listing_open(&watch->listing, request->client, &watch->asked);
-    }
+    const kv_status status = kvctl_listing_open(&watch->listing, request->client, &watch->asked);
     if (status != KV_OK) {
         http_send_failure(request, status, /* wrote */ false);
         return;

@@ -15,6 +15,7 @@
 #include <unistd.h>
 #include <xxhash.h>
 
+#include "client/gate/access/budget.h"
 #include "multicast/base/assert.h"
 
 /* Feeds for exactly one prefix, and all feeds. [HW5] */
@@ -405,11 +406,12 @@ static bool turn(struct hub *hub)
         }
     }
     flush_watchers(hub, now_us);
+    const size_t bytes_max = gate_capped(hub->gate, EVENTS_BYTES_MAX);
     LIST_FOREACH(feed, &hub->feeds, in_hub)
     {
-        forget_events(feed, hub->events_bytes > EVENTS_BYTES_MAX ? UINT64_MAX : now_us);
+        forget_events(feed, hub->events_bytes > bytes_max ? UINT64_MAX : now_us);
     }
-    while (hub->events_bytes > EVENTS_BYTES_MAX) {
+    while (hub->events_bytes > bytes_max) {
         close_slowest(hub);
     }
     if (hub->untrimmed_feeds > UNTRIMMED_FEEDS_MAX) {
@@ -490,7 +492,8 @@ struct choice {
 static struct choice choose_feed(const struct hub *hub, const struct gate_account *account,
                                  kv_slice prefix)
 {
-    struct choice choice = {.wide = hub->feed_count >= EXACT_FEEDS_MAX, .prefix_size = prefix.size};
+    struct choice choice = {.wide = hub->feed_count >= gate_scaled(hub->gate, EXACT_FEEDS_MAX),
+                            .prefix_size = prefix.size};
     struct feed *feed = NULL;
     LIST_FOREACH(feed, &hub->feeds, in_hub)
     {

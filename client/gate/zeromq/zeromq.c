@@ -40,7 +40,7 @@
 #define ANSWERS_MAX  10000
 
 /* The size of all answers that libzmq holds; beyond it a large one is replaced by an error. */
-#define HELD_BYTES_MAX  (256 * 1024 * 1024)
+#define HELD_BYTES_MAX  (256 * GATE_MIB)
 #define SMALL_BYTES_MAX 1024
 
 /* The frames in front of a request: a few brokers' identities. */
@@ -54,6 +54,7 @@
 
 struct envelope {
     struct zeromq_server *server;
+    uint64_t arrived_us;
     uint32_t count;
     uint8_t sizes[ENVELOPE_FRAMES_MAX];
     uint8_t frames[ENVELOPE_FRAMES_MAX][ENVELOPE_FRAME_BYTES_MAX];
@@ -121,8 +122,8 @@ static int send_json(const struct envelope *to, const json_t *json)
     zmq_msg_t message;
     char small[SMALL_BYTES_MAX];
     const size_t size = json_dumpb(json, small, sizeof small, JSON_COMPACT);
-    const bool fits =
-        size > 0 && (size <= sizeof small || server->held_bytes + size <= HELD_BYTES_MAX);
+    const size_t held_max = gate_capped(server->gate, HELD_BYTES_MAX);
+    const bool fits = size > 0 && (size <= sizeof small || server->held_bytes + size <= held_max);
     char *text = fits ? malloc(size + 1) : NULL;
     if (text != NULL) {
         text[size] = '\0';
@@ -173,7 +174,7 @@ static void on_landed(void *context, kv_status status, bool in_doubt, json_t *js
     struct flying *flying = context;
     answer(&flying->to, json);
     flying->lane->count--;
-    flying->lane->bytes -= flying->share.bytes;
+    flying->lane->bytes -= gate_share_bytes(&flying->share);
     gate_share_set(&flying->share, 0);
     kv_free(flying);
 }
@@ -398,13 +399,14 @@ static struct lane *lane_of(struct zeromq_server *server, const kv_op *op)
 static bool has_room(const struct zeromq_server *server, const struct lane *lane)
 {
     return lane->count + kv_client_outstanding(server->client) < OUTSTANDING_MAX &&
-           lane->bytes < LANE_BYTES_MAX;
+           lane->bytes < gate_scaled(server->gate, LANE_BYTES_MAX);
 }
 
 /* Lanes need the cluster map, which the client fetches for its first operation. */
 static bool takes_requests(const struct zeromq_server *server)
 {
-    return !server->gate->draining && server->parked.bytes < PARKED_BYTES_MAX &&
+    return !server->gate->draining &&
+           gate_share_bytes(&server->parked) < gate_scaled(server->gate, PARKED_BYTES_MAX) &&
            (has_room(server, &server->lanes[0]) ||
             kv_client_partition_of(server->client, kv_bytes_of("k", 1)) != 0);
 }
@@ -417,7 +419,8 @@ static void park(const struct envelope *from, kv_slice line, struct lane *lane)
     *parked = (struct parked){.envelope_size = used, .line_size = line.size};
     memcpy(mempcpy(parked->bytes, from, used), line.data, line.size);
     STAILQ_INSERT_TAIL(&lane->parked, parked, in_lane);
-    gate_share_set(&from->server->parked, from->server->parked.bytes + used + line.size);
+    gate_share_set(&from->server->parked,
+                   gate_share_bytes(&from->server->parked) + used + line.size);
 }
 
 /* The caller frees it. */
@@ -426,8 +429,15 @@ static struct parked *unpark(struct zeromq_server *server, struct lane *lane)
     struct parked *parked = STAILQ_FIRST(&lane->parked);
     STAILQ_REMOVE_HEAD(&lane->parked, in_lane);
     gate_share_set(&server->parked,
-                   server->parked.bytes - parked->envelope_size - parked->line_size);
+                   gate_share_bytes(&server->parked) - parked->envelope_size - parked->line_size);
     return parked;
+}
+
+/* While a request waits for room, those in flight must go on and give theirs back. */
+static bool run_client_cb(void *client)
+{
+    (void)kv_client_run(client, 0);
+    return true;
 }
 
 /* `turn`: the lane in which the request has waited, or NULL. */
@@ -435,14 +445,16 @@ static void on_request(const struct envelope *from, kv_slice line, struct lane *
 {
     kv_client *client = from->server->client;
     struct kvctl_operation operation = {0};
-    struct gate_share share = {.gate = from->server->gate};
-    const enum gate_line parsed = gate_line_parse(
-        &share, line, (struct gate_line_options){.client = client, .sends_at_once = true},
-        &operation);
+    struct gate_share share = gate_share_of(from->server->gate, from->server->gate->anonymous);
+    const struct gate_line_options options = {
+        .arrived_us = from->arrived_us, .waits = true, .sends_at_once = true};
+    share.is_wanted = run_client_cb;
+    share.context = client;
+    const enum gate_line parsed = gate_line_parse(&share, line, options, &operation);
     struct lane *lane =
         turn == NULL && parsed == GATE_LINE_READY ? lane_of(from->server, &operation.op) : turn;
-    if (parsed == GATE_LINE_NO_ROOM) {
-        answer(from, gate_no_room_json(&operation));
+    if (parsed == GATE_LINE_BUSY) {
+        answer(from, gate_busy_json(&share, &operation));
     } else if (parsed != GATE_LINE_READY) {
         on_other(from, &operation);
     } else if (turn == NULL && !(STAILQ_EMPTY(&lane->parked) && has_room(from->server, lane))) {
@@ -451,8 +463,8 @@ static void on_request(const struct envelope *from, kv_slice line, struct lane *
         struct flying *flying = kv_alloc(sizeof *flying);
         *flying = (struct flying){*from, share, lane};
         lane->count++;
-        lane->bytes += share.bytes;
-        share.bytes = 0;
+        lane->bytes += gate_share_bytes(&share);
+        share.ticket = (struct admission_ticket){0};
         while (!format_flight_start(client, &operation, on_landed, flying)) {
             (void)kv_client_run(client, -1);
         }
@@ -463,7 +475,7 @@ static void on_request(const struct envelope *from, kv_slice line, struct lane *
 
 static void start_parked(struct zeromq_server *server)
 {
-    for (uint32_t i = 0; i < GATE_LANES && server->parked.bytes > 0; i++) {
+    for (uint32_t i = 0; i < GATE_LANES && gate_share_bytes(&server->parked) > 0; i++) {
         struct lane *lane = &server->lanes[i];
         while (!STAILQ_EMPTY(&lane->parked) && has_room(server, lane)) {
             struct parked *parked = unpark(server, lane);
@@ -493,6 +505,7 @@ static bool receive(struct zeromq_server *server)
         }
     }
     if (size >= 0 && fits) {
+        from.arrived_us = kv_now_us();
         on_request(&from, format_line_trim(kv_slice_of(zmq_msg_data(&frame), (size_t)size)),
                    /* turn */ NULL);
     }
@@ -520,7 +533,7 @@ static void *run_thread(void *context)
         }
         (void)kv_client_run(server->client, 0);
         start_parked(server);
-        server->drained = server->gate->draining && server->parked.bytes == 0 &&
+        server->drained = server->gate->draining && gate_share_bytes(&server->parked) == 0 &&
                           kv_client_outstanding(server->client) == 0;
         for (uint32_t i = server->watcher_count; i-- > 0;) {
             if (turn_watcher(server, i)) {
@@ -565,7 +578,7 @@ struct zeromq_server *zeromq_server_new(struct gate *gate, int listener)
 {
     struct zeromq_server *server = kv_alloc_zero(1, sizeof *server);
     server->gate = gate;
-    server->parked.gate = gate;
+    server->parked = gate_share_of(gate, gate->anonymous);
     for (uint32_t i = 0; i < GATE_LANES; i++) {
         STAILQ_INIT(&server->lanes[i].parked);
     }

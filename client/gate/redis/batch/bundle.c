@@ -42,7 +42,7 @@ static void on_missing_pages(struct gate_batch *batch)
 static bool must_wait_for_room(const struct gate_batch *batch, size_t reply_bytes)
 {
     return reply_bytes > GATE_ROOM_SMALL_BYTES && !batch->writes && has_other_way(batch) &&
-           !gate_room_fits(batch->queue->options.room, 4 * reply_bytes);
+           !gate_room_bears(batch->queue->options.room, 4 * reply_bytes);
 }
 
 static void reply(struct gate_batch *batch, const kv_result *result)

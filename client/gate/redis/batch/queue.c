@@ -205,7 +205,8 @@ static void end_task(struct gate_queue *queue, struct gate_task *task)
     }
     kv_free(task->claims);
     task->claims = NULL;
-    queue->options.room->work_bytes -= gate_room_work_bytes(task->bytes, task->key_count);
+    gate_room_end_work(queue->options.room, queue->options.user,
+                       gate_room_work_bytes(task->bytes, task->key_count));
     queue->options.done(task);
 }
 
@@ -255,7 +256,8 @@ void gate_queue_add(struct gate_queue *queue, struct gate_task *task)
     task->deadline_us = kv_now_us() + 1000 * queue->options.timeout_ms;
     task->placed = false;
     task->met_stuck = false;
-    queue->options.room->work_bytes += gate_room_work_bytes(task->bytes, task->key_count);
+    gate_room_begin_work(queue->options.room, queue->options.user,
+                         gate_room_work_bytes(task->bytes, task->key_count));
     task->direct = task->direct && task->step_count <= gate_queue_steps_max(queue);
     find_partitions(queue, task);
     if (!task->unordered) {
@@ -362,6 +364,7 @@ static struct gate_batch *batch_for(struct gate_queue *queue, struct pass *pass,
                                  .phase = GATE_PHASE_FILLING,
                                  .kind = task->direct ? GATE_BUNDLE : GATE_ROUND,
                                  .lane = lane,
+                                 .seat.user = queue->options.user,
                                  .next = pass->first};
     TAILQ_INIT(&batch->tasks);
     queue->batch_count++;
@@ -444,7 +447,7 @@ void gate_queue_dispatch(struct gate_queue *queue)
     find_silent(queue);
     for (struct gate_task *task = TAILQ_FIRST(&queue->waiting), *next; task != NULL; task = next) {
         next = TAILQ_NEXT(task, in_queue);
-        if (now_us < task->deadline_us && queue->client != NULL) {
+        if (now_us < task->deadline_us && queue->client != NULL && !task->unwanted) {
             place(queue, &pass, task);
             continue;
         }

@@ -30,6 +30,7 @@ struct gate_queue_options {
     struct ev_loop *loop;
     struct redis_cache *pages, *scripts; /* `scripts` has sources by SHA-1 */
     struct gate_room *room;
+    struct gate_room_user *user;
     const bool *paging; /* large collections become pages; it may turn true later */
     void (*done)(struct gate_task *task); /* gets each task back, with its replies */
     void *context;

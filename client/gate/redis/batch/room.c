@@ -10,21 +10,33 @@
 #define WORK_COPIES    3
 #define WORK_KEY_BYTES 384
 
-/* The part of the room that tasks may take, and that they get however full it is. */
-#define WORK_BYTES_MAX (GATE_ROOM_BYTES / 2)
-#define WORK_BYTES_MIN (GATE_ROOM_BYTES / 16)
+/* The part of the room that tasks may take, and that a user's get however full it is. */
+#define WORK_PARTS_MAX 2
+#define WORK_PARTS_MIN 16
 
-void gate_room_init(struct gate_room *room, uint64_t patience_us)
+void gate_room_init(struct gate_room *room, size_t bytes_max, size_t connection_bytes_max,
+                    uint64_t patience_us)
 {
-    *room = (struct gate_room){.patience_us = patience_us};
+    KV_ASSERT(bytes_max <= connection_bytes_max);
+    *room = (struct gate_room){.bytes_max = bytes_max,
+                               .connection_bytes_max = connection_bytes_max,
+                               .patience_us = patience_us};
     TAILQ_INIT(&room->line);
+}
+
+static size_t used_bytes(const struct gate_room *room)
+{
+    return room->connection_bytes + room->reply_bytes + room->work_bytes + room->round_bytes;
 }
 
 bool gate_room_fits(const struct gate_room *room, size_t bytes)
 {
-    return room->connection_bytes + room->reply_bytes + room->work_bytes + room->round_bytes +
-               bytes <=
-           GATE_ROOM_BYTES;
+    return used_bytes(room) + bytes <= room->bytes_max;
+}
+
+bool gate_room_bears(const struct gate_room *room, size_t bytes)
+{
+    return used_bytes(room) + bytes <= room->connection_bytes_max;
 }
 
 size_t gate_room_work_bytes(size_t request_bytes, size_t key_count)
@@ -32,9 +44,23 @@ size_t gate_room_work_bytes(size_t request_bytes, size_t key_count)
     return WORK_COPIES * request_bytes + WORK_KEY_BYTES * key_count;
 }
 
-bool gate_room_is_busy(const struct gate_room *room)
+void gate_room_begin_work(struct gate_room *room, struct gate_room_user *user, size_t bytes)
 {
-    return room->work_bytes > (gate_room_fits(room, 0) ? WORK_BYTES_MAX : WORK_BYTES_MIN);
+    room->work_bytes += bytes;
+    user->work_bytes += bytes;
+}
+
+void gate_room_end_work(struct gate_room *room, struct gate_room_user *user, size_t bytes)
+{
+    KV_ASSERT(room->work_bytes >= user->work_bytes && user->work_bytes >= bytes);
+    room->work_bytes -= bytes;
+    user->work_bytes -= bytes;
+}
+
+bool gate_room_is_busy(const struct gate_room *room, const struct gate_room_user *user)
+{
+    return user->work_bytes > room->bytes_max / WORK_PARTS_MIN &&
+           (room->work_bytes > room->bytes_max / WORK_PARTS_MAX || !gate_room_fits(room, 0));
 }
 
 static bool is_large(const struct gate_seat *seat)
@@ -58,7 +84,24 @@ static void resize(struct gate_room *room, struct gate_seat *seat, size_t bytes)
 /* Whether the connections can take the largest reply without one of them being closed. */
 static bool takes_any_reply(const struct gate_room *room)
 {
-    return room->connection_bytes + room->reply_bytes + REDIS_REPLY_BYTES_MAX <= GATE_ROOM_BYTES;
+    return room->connection_bytes + room->reply_bytes + REDIS_REPLY_BYTES_MAX <=
+           room->connection_bytes_max;
+}
+
+/* Each user has one seat in each turn. A user without any joins the turn that is under way. */
+static void join_line(struct gate_room *room, struct gate_seat *seat)
+{
+    struct gate_seat *next = TAILQ_FIRST(&room->line);
+    seat->turn = room->turn > seat->user->last_turn ? room->turn : seat->user->last_turn + 1;
+    seat->user->last_turn = seat->turn;
+    while (next != NULL && next->turn <= seat->turn) {
+        next = TAILQ_NEXT(next, in_line);
+    }
+    if (next == NULL) {
+        TAILQ_INSERT_TAIL(&room->line, seat, in_line);
+    } else {
+        TAILQ_INSERT_BEFORE(next, seat, in_line);
+    }
 }
 
 bool gate_room_take(struct gate_room *room, struct gate_seat *seat, size_t bytes, bool may_wait,
@@ -77,9 +120,10 @@ bool gate_room_take(struct gate_room *room, struct gate_seat *seat, size_t bytes
         return true;
     }
     if (is_large(seat)) { /* it has had its turn before all those in line */
+        seat->turn = room->turn;
         TAILQ_INSERT_HEAD(&room->line, seat, in_line);
     } else {
-        TAILQ_INSERT_TAIL(&room->line, seat, in_line);
+        join_line(room, seat);
     }
     resize(room, seat, 0);
     seat->wanted = bytes;
@@ -100,6 +144,7 @@ struct gate_seat *gate_room_admit(struct gate_room *room, uint64_t now_us)
         return NULL;
     }
     TAILQ_REMOVE(&room->line, seat, in_line);
+    room->turn = seat->turn;
     resize(room, seat, 2 * seat->wanted);
     seat->wanted = 0;
     return seat;

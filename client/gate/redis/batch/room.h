@@ -3,7 +3,8 @@
  *
  * A round reports what it needs as it grows. If that is much and does not fit, the round gives up
  * its memory and waits in line. One large round can always run, so no command fails for lack of
- * room.
+ * room. Users take turns in that line, and one whose tasks take little is never held up by the
+ * tasks of others.
  *
  * Pure: time is an argument. One thread; all queues of a gateway share one room. */
 #ifndef CLIENT_GATE_BATCH_ROOM_H
@@ -14,6 +15,7 @@
 #include <stdint.h>
 #include <sys/queue.h>
 
+/* Without a memory limit. */
 #define GATE_ROOM_BYTES ((size_t)256 * 1024 * 1024)
 
 /* A round of up to this size never waits. */
@@ -22,8 +24,16 @@
 /* A connection whose requests need up to so much work memory never waits for it. */
 #define GATE_ROOM_SMALL_WORK_BYTES ((size_t)256 * 1024)
 
-/* What one round has. Zero is nothing. */
+/* What one user has. Zero is nothing. */
+struct gate_room_user {
+    size_t work_bytes;
+    uint64_t last_turn; /* of its seats in line */
+};
+
+/* What one round has. Set the user, and zero the rest. */
 struct gate_seat {
+    struct gate_room_user *user;
+    uint64_t turn;     /* the line is in this order */
     size_t bytes;      /* the most that it has needed */
     size_t wanted;     /* not 0: it waits for so much */
     uint64_t since_us; /* when it began to wait */
@@ -31,27 +41,36 @@ struct gate_seat {
 };
 
 struct gate_room {
-    size_t connection_bytes; /* requests and unsent replies; the owner keeps it current */
+    size_t bytes_max;            /* beyond it work waits */
+    size_t connection_bytes_max; /* beyond it a connection is closed; at least bytes_max */
+    size_t connection_bytes;     /* requests and unsent replies; the owner keeps it current */
     size_t reply_bytes; /* of finished work, until the owner has counted them and resets this */
 
     size_t work_bytes; /* of the tasks in the queues, also if their connections have closed */
     size_t round_bytes;
     uint32_t large_count; /* of the seats */
     uint64_t patience_us;
+    uint64_t turn; /* of the seat that was admitted last */
     TAILQ_HEAD(, gate_seat) line;
 };
 
 /* A round waits for `patience_us` at most for clients to read their replies. */
-void gate_room_init(struct gate_room *room, uint64_t patience_us);
+void gate_room_init(struct gate_room *room, size_t bytes_max, size_t connection_bytes_max,
+                    uint64_t patience_us);
 
-/* Whether so many more bytes are within the budget. */
+/* Whether so many more bytes are within bytes_max; and within connection_bytes_max. */
 bool gate_room_fits(const struct gate_room *room, size_t bytes);
+bool gate_room_bears(const struct gate_room *room, size_t bytes);
 
 /* About the memory that a request of this size takes beside itself, while it is executed. */
 size_t gate_room_work_bytes(size_t request_bytes, size_t key_count);
 
-/* Whether large requests have to wait until some tasks have ended. */
-bool gate_room_is_busy(const struct gate_room *room);
+/* A task of this work size begins or ends. */
+void gate_room_begin_work(struct gate_room *room, struct gate_room_user *user, size_t bytes);
+void gate_room_end_work(struct gate_room *room, struct gate_room_user *user, size_t bytes);
+
+/* Whether the user's large requests have to wait until some tasks have ended. */
+bool gate_room_is_busy(const struct gate_room *room, const struct gate_room_user *user);
 
 /* The seat needs `bytes` in all. False, only with `may_wait`: it has nothing now, and is in
  * line. */

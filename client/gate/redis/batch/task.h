@@ -40,6 +40,7 @@ struct gate_task {
     struct gate_watched *watched;
     bool transaction;
     bool unordered;               /* it only reads, and need not see what is queued before it */
+    bool unwanted;                /* it only reads, and its client has gone: it is not begun */
     int64_t sequence;             /* it takes effect after earlier tasks with this one; 0: none */
     struct server_waiter *waiter; /* if it may block */
     struct redis_reply instead;   /* if not empty, the replies of its calls do not count */

@@ -75,6 +75,7 @@ void server_connection_drop(struct server_connection *connection)
     ev_io_stop(connection->server->loop, &connection->io);
     ev_timer_stop(connection->server->loop, &connection->stalled);
     ev_timer_stop(connection->server->loop, &connection->nameless);
+    server_session_on_gone(connection);
     gate_stream_close(&connection->stream);
     kv_buffer_close(&connection->output);
     connection->output_sent = 0;
@@ -97,6 +98,9 @@ static void receive(struct server_connection *connection)
         kv_buffer_append(&connection->input, bytes, (size_t)size);
     } else if (size == 0 || (errno != EAGAIN && errno != EINTR)) {
         connection->ending = true;
+        if (size < 0) { /* an orderly end may be that of the sending side only */
+            server_session_on_gone(connection);
+        }
     }
 }
 
@@ -108,9 +112,9 @@ static void transmit(struct server_connection *connection)
     }
     const ssize_t size = gate_stream_send(
         &connection->stream, connection->output.data + connection->output_sent, unsent(connection));
-    /* The client has gone. What it sent before is still read and executed. */
-    connection->deaf = size < 0 && errno != EAGAIN && errno != EINTR;
-    if (connection->deaf) {
+    /* The client has gone. What it sent before is still read, and its writes are executed. */
+    if (size < 0 && errno != EAGAIN && errno != EINTR) {
+        server_session_on_gone(connection);
         connection->output_sent += unsent(connection);
     } else if (size > 0) {
         connection->output_sent += (size_t)size;
@@ -197,11 +201,16 @@ static void free_connection(struct server_connection *connection)
     kv_free(connection);
 }
 
+static bool is_busy(const struct server_connection *connection)
+{
+    return gate_room_is_busy(&connection->server->room, &connection->tenant->room);
+}
+
 /* [R49] Whether the connection's requests, with the one that is being read, must wait for room. */
 static bool lacks_room(const struct server_connection *connection)
 {
     const struct redis_reader *reader = &connection->reader;
-    return gate_room_is_busy(&connection->server->room) &&
+    return is_busy(connection) &&
            gate_room_work_bytes(reader->bytes.size + connection->task_bytes +
                                     connection->queued_bytes,
                                 reader->sizes.size / sizeof(uint32_t) + connection->watched_count) >
@@ -210,12 +219,17 @@ static bool lacks_room(const struct server_connection *connection)
 
 static void set_paused(struct server_connection *connection, bool paused)
 {
-    if (paused && !connection->paused) {
-        TAILQ_INSERT_TAIL(&connection->server->paused, connection, in_paused);
-    } else if (!paused && connection->paused) {
-        TAILQ_REMOVE(&connection->server->paused, connection, in_paused);
+    struct server_tenant *tenant = paused ? connection->tenant : NULL;
+    if (tenant == connection->paused_in) {
+        return;
     }
-    connection->paused = paused;
+    if (connection->paused_in != NULL) {
+        TAILQ_REMOVE(&connection->paused_in->paused, connection, in_paused);
+    }
+    if (tenant != NULL) {
+        TAILQ_INSERT_TAIL(&tenant->paused, connection, in_paused);
+    }
+    connection->paused_in = tenant;
 }
 
 static bool can_take_request(const struct server_connection *connection)
@@ -230,7 +244,7 @@ static void take_requests(struct server_connection *connection)
     while (can_take_request(connection) && !lacks_room(connection)) {
         kv_slice rest = {input->data + connection->input_taken,
                          input->size - connection->input_taken};
-        if (rest.size > CAREFUL_BYTES && gate_room_is_busy(&connection->server->room)) {
+        if (rest.size > CAREFUL_BYTES && is_busy(connection)) {
             rest.size = CAREFUL_BYTES;
         }
         const size_t end = connection->input_taken + rest.size;
@@ -274,7 +288,7 @@ void server_connection_turn(struct server_connection *connection)
     }
     set_paused(connection, can_take_request(connection) && lacks_room(connection));
     if (can_take_request(connection)) {
-        if (!connection->paused) {
+        if (connection->paused_in == NULL) {
             server_touch(connection);
         }
     } else if (connection->ending && connection->task_count == 0 && unsent(connection) == 0) {

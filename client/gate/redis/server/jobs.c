@@ -17,6 +17,7 @@ struct pool {
     pthread_t threads[THREADS];
     pthread_cond_t changed;
     struct line waiting;
+    const struct server_job *running[THREADS]; /* NULL: a free place */
 };
 
 struct server_jobs {
@@ -50,21 +51,52 @@ static void run_job(struct server_job *job)
     gate_account_give(job->account, &job->client);
 }
 
+static uint32_t running_of(const struct pool *pool, const struct gate_account *account)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < THREADS; i++) {
+        count += pool->running[i] != NULL && pool->running[i]->account == account;
+    }
+    return count;
+}
+
+/* [R46] The oldest job of the user who has the fewest threads. NULL: none waits. */
+static struct server_job *next_job(const struct pool *pool)
+{
+    struct server_job *job, *best = NULL;
+    uint32_t least = THREADS;
+    STAILQ_FOREACH(job, &pool->waiting, in_line)
+    {
+        const uint32_t count = running_of(pool, job->account);
+        if (count < least) {
+            least = count;
+            best = job;
+        }
+    }
+    return best;
+}
+
 static void *run_thread(void *context)
 {
     struct pool *pool = context;
     struct server_jobs *jobs = pool->jobs;
     pthread_mutex_lock(&jobs->mutex);
     while (!jobs->closing || !STAILQ_EMPTY(&pool->waiting)) {
-        struct server_job *job = STAILQ_FIRST(&pool->waiting);
+        struct server_job *job = next_job(pool);
+        uint32_t place = 0;
         if (job == NULL) {
             pthread_cond_wait(&pool->changed, &jobs->mutex);
             continue;
         }
-        STAILQ_REMOVE_HEAD(&pool->waiting, in_line);
+        STAILQ_REMOVE(&pool->waiting, job, server_job, in_line);
+        while (pool->running[place] != NULL) {
+            place++;
+        }
+        pool->running[place] = job;
         pthread_mutex_unlock(&jobs->mutex);
         run_job(job);
         pthread_mutex_lock(&jobs->mutex);
+        pool->running[place] = NULL;
         STAILQ_INSERT_TAIL(&jobs->done, job, in_line);
         ev_async_send(jobs->server->loop, &jobs->returned);
     }

@@ -4,9 +4,11 @@
 #include <ctype.h>
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "client/gate/access/budget.h"
 #include "client/gate/redis/server/server_internal.h"
 #include "multicast/base/assert.h"
 
@@ -21,7 +23,7 @@
 #define LISTENER_PAUSE_S   0.1
 
 #define PAGE_CACHE_BYTES   ((size_t)256 * 1024 * 1024)
-#define SCRIPT_CACHE_BYTES (64 * 1024 * 1024)
+#define SCRIPT_CACHE_BYTES ((size_t)64 * 1024 * 1024)
 
 /* No command's name is longer. */
 #define NAME_BYTES_MAX 32
@@ -118,6 +120,7 @@ struct server_tenant *server_tenant_of(struct server *server, struct gate_accoun
     tenant = kv_alloc(sizeof *tenant);
     *tenant = (struct server_tenant){.server = server, .account = account};
     TAILQ_INIT(&tenant->held_calls);
+    TAILQ_INIT(&tenant->paused);
     LIST_INSERT_HEAD(&server->tenants, tenant, in_server);
     return tenant;
 }
@@ -142,6 +145,7 @@ static kv_status open_queue(struct server_tenant *tenant)
                                                    .pages = server->pages,
                                                    .scripts = server->scripts,
                                                    .room = &server->room,
+                                                   .user = &tenant->room,
                                                    .paging = &server->paging.converts,
                                                    .done = server_session_on_done,
                                                    .context = server,
@@ -237,17 +241,18 @@ static void turn_connections(struct server *server)
         next = STAILQ_NEXT(connection, in_touched);
         connection->touched = false;
         server_connection_turn(connection);
-        if (server->room.connection_bytes > GATE_ROOM_BYTES) { /* [gate.md, R15] */
+        if (server->room.connection_bytes >
+            server->room.connection_bytes_max) { /* [gate.md, R15] */
             drop_largest(server);
         }
     }
 }
 
 /* Oldest first, one in each iteration: together they would all read a part of a request. */
-static void resume_connections(struct server *server)
+static void resume_connections(struct server_tenant *tenant)
 {
-    if (!TAILQ_EMPTY(&server->paused) && !gate_room_is_busy(&server->room)) {
-        server_touch(TAILQ_FIRST(&server->paused));
+    if (!TAILQ_EMPTY(&tenant->paused) && !gate_room_is_busy(&tenant->server->room, &tenant->room)) {
+        server_touch(TAILQ_FIRST(&tenant->paused));
     }
 }
 
@@ -272,7 +277,10 @@ static void turn_cb(struct ev_loop *loop, ev_prepare *turn, int events)
         turn_tenant(tenant);
     }
     server_channels_settle(server);
-    resume_connections(server);
+    LIST_FOREACH(tenant, &server->tenants, in_server)
+    {
+        resume_connections(tenant);
+    }
     struct gate_counters *counters = &server->gate->counters;
     atomic_store_explicit(&counters->redis_connections, server->connection_count,
                           memory_order_relaxed);
@@ -335,6 +343,7 @@ struct server *server_new(struct gate *gate, struct ev_loop *loop, int listener)
         server_keyspace_commands, server_procedure_commands, server_channel_commands,
         server_script_commands,   server_pubsub_commands,    NULL};
     const long descriptors = sysconf(_SC_OPEN_MAX) / 4 * 3;
+    const size_t room_bytes_max = gate_capped(gate, GATE_ROOM_BYTES);
     struct server *server = kv_alloc(sizeof *server);
     *server = (struct server){
         .gate = gate,
@@ -343,8 +352,8 @@ struct server *server_new(struct gate *gate, struct ev_loop *loop, int listener)
         .connections_max = descriptors < CONNECTIONS_MAX ? (uint32_t)descriptors : CONNECTIONS_MAX};
     STAILQ_INIT(&server->touched);
     STAILQ_INIT(&server->published);
-    TAILQ_INIT(&server->paused);
-    gate_room_init(&server->room, 1000 * gate->timeout_ms);
+    gate_room_init(&server->room, MIN(gate_scaled(gate, GATE_ROOM_BYTES), room_bytes_max),
+                   room_bytes_max, 1000 * gate->timeout_ms);
     add_commands(server, redis_tables);
     add_commands(server, own);
     server_paging_open(server);
@@ -354,6 +363,8 @@ struct server *server_new(struct gate *gate, struct ev_loop *loop, int listener)
     server->sweeper = server_sweeper_new(gate);
     server->pages = redis_cache_new(PAGE_CACHE_BYTES);
     server->scripts = redis_cache_new(SCRIPT_CACHE_BYTES);
+    redis_cache_keep_at_most(server->pages, gate_scaled(gate, PAGE_CACHE_BYTES));
+    redis_cache_keep_at_most(server->scripts, gate_scaled(gate, SCRIPT_CACHE_BYTES));
     ev_io_init(&server->listener, accept_cb, listener, EV_READ);
     ev_timer_init(&server->listener_pause, listener_pause_cb, 0, LISTENER_PAUSE_S);
     ev_timer_init(&server->look, look_cb, 0, GATE_LOOK_MS / 1000.0);

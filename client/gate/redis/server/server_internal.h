@@ -44,6 +44,8 @@ struct server_tenant {
     struct gate_account *account; /* NULL: of those who have yet to log in */
     struct server_link link;
     struct gate_queue *queue;
+    struct gate_room_user room;
+    TAILQ_HEAD(, server_connection) paused;
     uint32_t waiting_calls;              /* procedures.c */
     uint32_t call_counts[KV_GROUPS_MAX]; /* its other calls in flight, by partition */
     struct gate_tasks held_calls;
@@ -91,9 +93,9 @@ struct server_connection {
     ev_io io;
     ev_timer stalled, nameless;
     bool touched;
-    bool paused; /* its next request waits for room */
-    bool ending; /* nothing more is read; it closes when all is answered */
-    bool deaf;   /* sending has failed: its commands still run, and replies are discarded */
+    struct server_tenant *paused_in; /* its next request waits for room there; NULL: it does not */
+    bool ending;                     /* nothing more is read; it closes when all is answered */
+    bool deaf; /* its client has gone: its writes still run, and replies are discarded */
     struct kv_buffer input, output;
     size_t input_taken, output_sent;
     size_t memory; /* as the server has counted it */
@@ -139,7 +141,6 @@ struct server {
     ev_idle again;
     LIST_HEAD(, server_connection) connections;
     STAILQ_HEAD(server_touched, server_connection) touched;
-    TAILQ_HEAD(, server_connection) paused;
     LIST_HEAD(, server_tenant) tenants;
     struct server_jobs *jobs;
     struct server_waiters *waiters;
@@ -216,6 +217,9 @@ void server_session_on_done(struct gate_task *task);
 
 /* As server_session_on_done, without the wait of a task that publishes. */
 void server_session_finish(struct gate_task *task);
+
+/* The client has gone: its reads that have not begun are dropped. */
+void server_session_on_gone(struct server_connection *connection);
 
 /* Leave MULTI, and watch nothing. */
 void server_session_discard(struct server_connection *connection);

@@ -425,6 +425,16 @@ static bool is_pointless(const struct server_connection *connection, const struc
     return connection->deaf && !task->writes && !task->transaction && !is_watch(task);
 }
 
+void server_session_on_gone(struct server_connection *connection)
+{
+    struct gate_task *task;
+    connection->deaf = true;
+    STAILQ_FOREACH(task, &connection->tasks, in_owner)
+    {
+        task->unwanted = is_pointless(connection, task);
+    }
+}
+
 static void hand_over(struct server_connection *connection, struct gate_task *task, bool job)
 {
     if ((job || task->scripts) && server_scripts_begin(task)) {

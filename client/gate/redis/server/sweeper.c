@@ -18,6 +18,7 @@
 
 #include "client/format/operation.h"
 #include "client/gate/access/account.h"
+#include "client/gate/access/budget.h"
 #include "client/gate/redis/batch/fetch.h"
 #include "client/collections/collection.h"
 #include "client/collections/record.h"
@@ -36,7 +37,7 @@
 
 /* Fetches of inner pages for one collection, whose writers keep replacing them. */
 #define FETCHES_MAX 64
-#define CACHE_BYTES (32 * 1024 * 1024)
+#define CACHE_BYTES (32 * GATE_MIB)
 
 struct server_sweeper {
     const struct gate *gate;
@@ -368,6 +369,7 @@ struct server_sweeper *server_sweeper_new(const struct gate *gate)
                                        .mutex = PTHREAD_MUTEX_INITIALIZER,
                                        .woken = PTHREAD_COND_INITIALIZER,
                                        .pager.cache = redis_cache_new(CACHE_BYTES)};
+    redis_cache_keep_at_most(sweeper->pager.cache, gate_scaled(gate, CACHE_BYTES));
     const int failed = pthread_create(&sweeper->thread, NULL, run_sweeper, sweeper);
     KV_ASSERT(failed == 0); /* a machine without room for a thread */
     return sweeper;
