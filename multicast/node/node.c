@@ -85,6 +85,22 @@ static enum status open_net(struct node *node, struct node_error *error)
     return status;
 }
 
+/* Whatever its write buffer, a node needs about this much for its queues, its connections and the
+ * history of watches. And a buffer holds a few of the largest commands. */
+#define FIXED_BYTES      (UINT64_C(96) * 1024 * 1024)
+#define BUFFER_BYTES_MIN (UINT64_C(4) * KV_BODY_BYTES_MAX)
+
+/* A node takes up to three times its buffer, and its files need some cache. */
+static uint64_t buffer_within(uint64_t limit_bytes)
+{
+    if (limit_bytes == 0) {
+        return UINT64_MAX;
+    }
+    const uint64_t spare = limit_bytes > FIXED_BYTES ? (limit_bytes - FIXED_BYTES) / 3 : 0;
+    const uint64_t fitting = spare > BUFFER_BYTES_MIN ? spare : BUFFER_BYTES_MIN;
+    return fitting < limit_bytes / 4 ? fitting : limit_bytes / 4;
+}
+
 static void report_resources(struct node *node)
 {
     char limit[sizeof "18446744073709551615 MiB"] = "none";
@@ -130,10 +146,9 @@ enum status node_open(const struct node_settings *settings, struct node **ret,
         node->settings.memory_bytes =
             NODE_MEMORY_CHECKPOINTS *
             (period > NODE_CHECKPOINT_BYTES ? period : NODE_CHECKPOINT_BYTES);
-        /* A node takes up to three times its buffer, and its files need some cache. */
-        const uint64_t quarter = resources_memory_bytes() / 4;
-        if (quarter != 0 && quarter < node->settings.memory_bytes) {
-            node->settings.memory_bytes = quarter;
+        const uint64_t fitting = buffer_within(resources_memory_bytes());
+        if (fitting < node->settings.memory_bytes) {
+            node->settings.memory_bytes = fitting;
         }
     }
     if (node->settings.checkpoint_us == 0) {

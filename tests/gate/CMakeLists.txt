@@ -3,8 +3,9 @@ foreach(test redis promises same_as_redis faults http locks watches reshaped mem
 endforeach()
 kv_python(system inputs test_inputs)
 kv_python(system usage test_usage)
-kv_label(direct system.gate_secure system.gate_container)
-kv_label(slow system.gate_memory)
+kv_python(system gate_memory_limit test_memory_limit)
+kv_label(direct system.gate_secure system.gate_container system.gate_memory_limit)
+kv_label(slow system.gate_memory system.gate_memory_limit)
 kv_long(5 system.gate_reshaped)
 
 # Libraries for Redis, of which some come from npm and Debian 13.

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/param.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -17,6 +18,7 @@
 #include "client/kvctl/local/local_commands.h"
 #include "client/kvctl/local/security.h"
 #include "multicast/file/file_stamp.h"
+#include "multicast/file/resources.h"
 #include "multicast/net/keys.h"
 #include "multicast/net/names.h"
 
@@ -31,6 +33,10 @@
 
 /* Between two looks at the children. */
 #define LOOK_MS 100
+
+/* The least memory with which overload kills neither process, and the most that a gateway uses. */
+#define MEMORY_MIB_MIN      256
+#define GATE_MEMORY_MIB_MAX 2112
 
 enum { ADDRESS_NODE, ADDRESS_REDIS, ADDRESS_HTTP, ADDRESSES };
 
@@ -121,6 +127,30 @@ static enum kvctl_exit make_certificates(const struct run *run)
     return code;
 }
 
+/* Both children would size themselves by the whole limit, so each is told its half. The node gets
+ * what the gateway has no use for. */
+static void set_memory_share(uint32_t child)
+{
+    const unsigned long long all = resources_memory_bytes() >> 20;
+    const unsigned long long gate = MIN(all / 2, GATE_MEMORY_MIB_MAX);
+    char text[sizeof "18446744073709551615"];
+    if (all != 0) {
+        snprintf(text, sizeof text, "%llu", child == KVCTL_GATE ? gate : all - gate);
+        (void)setenv(RESOURCES_MEMORY_VARIABLE, text, 1);
+    }
+}
+
+static void maybe_warn_of_memory(const struct kvctl_options *options)
+{
+    const unsigned long long mib = resources_memory_bytes() >> 20;
+    if (mib != 0 && mib < MEMORY_MIB_MIN) {
+        kvctl_warn(options,
+                   "cluster run: with a memory limit of %llu MiB, load can get the node or the "
+                   "gateway killed; allow at least %d MiB",
+                   mib, MEMORY_MIB_MIN);
+    }
+}
+
 static enum kvctl_exit spawn(struct run *run, uint32_t child, const char *const *words)
 {
     char text[sizeof "-2147483648\n"];
@@ -132,6 +162,7 @@ static enum kvctl_exit spawn(struct run *run, uint32_t child, const char *const 
         (void)signal(SIGTERM, SIG_DFL);
         (void)setsid(); /* Ctrl-C must not stop the node before the gateway */
         (void)prctl(PR_SET_PDEATHSIG, SIGTERM);
+        set_memory_share(child);
         if (!kvctl_interrupted()) {
             execv(words[0], (char *const *)words);
             perror(words[0]);
@@ -253,6 +284,7 @@ enum kvctl_exit kvctl_run_cluster_run(const struct kvctl_command *command,
     struct run run = {.cluster = kvctl_cluster_new(command, options),
                       .addresses = arguments.count == 0 ? defaults : arguments.words,
                       .lock = -1};
+    maybe_warn_of_memory(options);
     enum kvctl_exit code = kvctl_cluster_open(run.cluster, /* required */ false);
     code = code == KVCTL_EXIT_OK ? kvctl_cluster_find_kvd(run.cluster) : code;
     code = code == KVCTL_EXIT_OK ? claim_directory(&run) : code;

@@ -8,6 +8,7 @@
 #include <pthread.h>
 #include <unistd.h>
 
+#include "multicast/file/resources.h"
 #include "multicast/node/node_internal.h"
 
 /* Of a thread whose job can wait: it gets a tenth of a CPU that the node's thread wants, too. */
@@ -21,9 +22,10 @@
 /* Each checkpoint frees what the next one needs again: entries, rows and LMDB's pages. By default
  * glibc returns that memory to the kernel, and faulting it in again takes a third of the CPU time of
  * large puts. It keeps a thread's empty heaps only if the padding is as large as one of them.
- * Blocks from MAPPED_BYTES_MIN on, the most that glibc allows, are still returned at once. */
+ * Blocks from half of that on, the most that glibc allows, are still returned at once. Under a
+ * memory limit, at most a part of the limit is kept. */
 #define KEPT_BYTES       (64 * 1024 * 1024)
-#define MAPPED_BYTES_MIN (32 * 1024 * 1024)
+#define KEPT_LIMIT_PARTS 32
 
 /* Until the next checkpoint: reads alone cause no further trim, so little of theirs may be kept. */
 #define REST_PAD_BYTES  (128 * 1024)
@@ -55,9 +57,11 @@ struct node_writer {
  * tables that it hardly uses. */
 static void keep_free_memory(void)
 {
-    (void)mallopt(M_MMAP_THRESHOLD, MAPPED_BYTES_MIN);
-    (void)mallopt(M_TRIM_THRESHOLD, KEPT_BYTES);
-    (void)mallopt(M_TOP_PAD, KEPT_BYTES);
+    const uint64_t part = resources_memory_bytes() / KEPT_LIMIT_PARTS;
+    const int kept = part == 0 || part > KEPT_BYTES ? KEPT_BYTES : (int)part;
+    (void)mallopt(M_MMAP_THRESHOLD, kept / 2);
+    (void)mallopt(M_TRIM_THRESHOLD, kept);
+    (void)mallopt(M_TOP_PAD, kept);
 }
 
 /* malloc_trim leaves the free end of every arena but the main thread's, so each thread that runs
