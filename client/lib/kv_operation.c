@@ -104,7 +104,7 @@ static bool kv_is_placement(kv_op_code code)
 struct kv_submission {
     const kv_op *op;           /* of kv_submit */
     struct kv_sending sending; /* of kv_submit_command */
-    bool shared;               /* of kv_submit_shared */
+    struct kv_variant variant;
     kv_done done;
     void *context;
     kv_status status;
@@ -156,6 +156,14 @@ static void kv_submit_work(kv_client *client, void *context)
         submission->status = checked;
         return;
     }
+    if (submission->variant.number != 0) {
+        client->command->number = submission->variant.number;
+    }
+    for (uint32_t i = 0; i < submission->variant.prefix_count; i++) {
+        const kv_bytes prefix = submission->variant.prefixes[i];
+        client->command->values[client->command->value_count++] =
+            kv_slice_of(prefix.data, prefix.size);
+    }
     const struct kv_sending sending = {
         .deadline_us = op->deadline_us, .stale_ok = op->stale_ok, .policy = op->policy};
     const uint64_t wait_ms = op->code == KV_OP_CALL ? (uint64_t)op->number : 0;
@@ -163,7 +171,7 @@ static void kv_submit_work(kv_client *client, void *context)
     kv_call_remember(client, call, op);
     struct client_event event = kv_submit_event(client, call, sending, wait_ms);
     event.submit.target.value = kv_is_placement(op->code) ? (uint16_t)0 : (uint16_t)op->partition;
-    event.submit.shared = submission->shared;
+    event.submit.shared = submission->variant.shared;
     event.submit.least_loaded = op->least_loaded;
     kv_start(client, &event, submission);
 }
@@ -199,12 +207,18 @@ kv_status kv_submit(kv_client *client, const kv_op *op, kv_done done, void *cont
     return submission.status;
 }
 
-kv_status kv_submit_shared(kv_client *client, const kv_op *op, kv_done done, void *context)
+kv_status kv_submit_variant(kv_client *client, const kv_op *op, struct kv_variant variant,
+                            kv_done done, void *context)
 {
     struct kv_submission submission = {
-        .op = op, .shared = true, .done = done, .context = context, .status = KV_CLOSED};
+        .op = op, .variant = variant, .done = done, .context = context, .status = KV_CLOSED};
     (void)kv_try(client, kv_submit_work, &submission);
     return submission.status;
+}
+
+kv_status kv_submit_shared(kv_client *client, const kv_op *op, kv_done done, void *context)
+{
+    return kv_submit_variant(client, op, (struct kv_variant){.shared = true}, done, context);
 }
 
 static void kv_check_work(kv_client *client, void *context)

@@ -345,6 +345,10 @@ kv_status kv_watch_open(kv_client *client, kv_bytes prefix, const kv_watch_posit
                         uint32_t count, uint64_t timeout_ms, kv_watch **ret)
 {
     *ret = NULL;
+    if (client != NULL && prefix.size > KV_KEY_BYTES_MAX) {
+        kv_set_error(client, "the prefix has %zu bytes, at most %d are allowed", prefix.size,
+                     KV_KEY_BYTES_MAX);
+    }
     if (client == NULL || client->in_callback || !kv_fits_key(prefix) ||
         (count > 0 && positions == NULL) || client->watcher != NULL) {
         return client != NULL && client->watcher != NULL ? KV_BUSY : KV_INVALID;

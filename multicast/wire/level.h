@@ -60,6 +60,8 @@ enum {
     WIRE_LEVEL_BACKED_UP = WIRE_LEVEL_LINE,
     /* WIRE_CLOSE_CONFIRMED. */
     WIRE_LEVEL_CONFIRMED = WIRE_LEVEL_LINE,
+    /* A GET can ask for the version, and a LOCKS for a later page or one token. */
+    WIRE_LEVEL_READS = WIRE_LEVEL_LINE,
 };
 
 /* The levels that this program knows. */

@@ -591,11 +591,12 @@ static struct wire_row *next_row(struct oracle_machine *machine, struct wire_ans
 
 /* Keys borrow from the lease, which does not change before the answer is encoded. */
 static void read_lock(struct oracle_machine *machine, const struct oracle_lease *lease,
-                      const struct wire_command *lock, struct wire_answer *ret)
+                      const struct wire_command *lock, int64_t *skipped, struct wire_answer *ret)
 {
     char *text;
     for (uint32_t i = 0; i < lock->key_count; i++) {
-        if (!wire_command_shows(&machine->command, lock->keys[i])) {
+        if (!wire_command_shows(&machine->command, lock->keys[i]) ||
+            (*skipped)++ < machine->command.number) {
             continue;
         }
         struct wire_row *row = next_row(machine, ret, &text);
@@ -656,14 +657,14 @@ kv_slice oracle_machine_granted(const struct machine *machine, kv_timestamp toke
 
 /* It is shown as a lease that waits, with its ticket as the token. */
 static void read_waiter(struct oracle_machine *machine, const struct oracle_waiter *waiter,
-                        struct wire_answer *ret)
+                        int64_t *skipped, struct wire_answer *ret)
 {
     const struct oracle_lease shown = {.key = key_of(waiter->ticket),
                                        .session = waiter->id.session,
                                        .since = waiter->since,
                                        .asked = waiter->asked};
-    if (waiter->locks) {
-        read_lock(machine, &shown, lease_asked(machine, &shown), ret);
+    if (waiter->locks && machine->command.number >= 0) {
+        read_lock(machine, &shown, lease_asked(machine, &shown), skipped, ret);
     }
 }
 
@@ -678,21 +679,26 @@ void oracle_lease_read(struct oracle_machine *machine, struct wire_answer *ret)
 {
     struct oracle_leases *leases = &machine->leases;
     const bool locks = machine->command.op == WIRE_OP_LOCKS;
+    const uint64_t only = machine->command.number < 0 ? (uint64_t)-machine->command.number : 0;
+    int64_t skipped = 0;
     if (leases->texts == NULL) {
         leases->texts = kv_alloc_zero(KV_SCAN_ROWS_MAX, sizeof(*leases->texts));
     }
     for (const struct oracle_lease *lease = leases->by_token; lease != NULL && !ret->more;
          lease = lease->hh.next) {
+        if (only != 0 && lease->key.clock != only) {
+            continue;
+        }
         const struct wire_command *asked = lease_asked(machine, lease);
         if (locks && asked->op == WIRE_OP_LOCK && !is_shown_as_waiter(machine, lease)) {
-            read_lock(machine, lease, asked, ret);
+            read_lock(machine, lease, asked, &skipped, ret);
         } else if (!locks && asked->op == WIRE_OP_SESSION_BEGIN) {
             read_session(machine, lease, asked, ret);
         }
     }
     for (const struct oracle_waiter *waiter = locks ? TAILQ_FIRST(&machine->line.all) : NULL;
          waiter != NULL && !ret->more; waiter = TAILQ_NEXT(waiter, by_ticket)) {
-        read_waiter(machine, waiter, ret);
+        read_waiter(machine, waiter, &skipped, ret);
     }
     if (!locks) {
         read_clients(machine, ret);

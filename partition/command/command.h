@@ -18,6 +18,12 @@
 /* `number` of a GET that asks how long its key lives; such a GET is a read, never ordered. The answer's is ms, or one of the other two. */
 enum { WIRE_GET_TTL = 1, WIRE_TTL_NONE = -1, WIRE_TTL_SESSION = -2 };
 
+/* From feature level 21: the same for a GET whose row has a `stat`, and its value or none. */
+enum { WIRE_GET_STAT = 2, WIRE_GET_STAT_ONLY };
+
+/* Also from that level, a positive `number` of a LOCKS is how many rows to skip. A negative one
+ * asks only for the locks whose token has the clock -number. */
+
 /* The `number` of an MGET that is not ordered and asks for a stamp of its keys, which is the
  * `number` of its answer: with their values, or without [placement.md, R5]; or with values and
  * versions [snapshots.md, SN19]; or with values, and with two timestamps as places [R8]. */

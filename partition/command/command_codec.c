@@ -117,7 +117,9 @@ static bool numbers_fit(const struct wire_command *command)
             (command->op == WIRE_OP_SESSION_CLOSE && command->number == WIRE_CLOSE_CONFIRMED) ||
             (command->op == WIRE_OP_MGET && command->number >= WIRE_MGET_STAMPED &&
              command->number <= WIRE_MGET_DATED) ||
-            (command->op == WIRE_OP_GET && command->number == WIRE_GET_TTL)) &&
+            (command->op == WIRE_OP_LOCKS && command->number != INT64_MIN) ||
+            (command->op == WIRE_OP_GET && command->number >= WIRE_GET_TTL &&
+             command->number <= WIRE_GET_STAT_ONLY)) &&
            (limited ? command->limit >= 1 : command->limit == 0);
 }
 

@@ -84,9 +84,19 @@ const char *wire_command_forbidden(const struct wire_command *command, const str
     return NULL;
 }
 
+/* Whether a LOCKS asks only for prefixes within the user's. */
+static bool is_narrow(const struct wire_command *command, const struct wire_user *user)
+{
+    bool narrow = command->op == WIRE_OP_LOCKS && command->value_count > 0;
+    for (uint32_t i = 0; narrow && i < command->value_count; i++) {
+        narrow = wire_prefixes_reach(user->prefixes, user->prefix_count, command->values[i]);
+    }
+    return narrow;
+}
+
 bool wire_command_narrow(struct wire_command *command, const struct wire_user *user)
 {
-    if (user->prefix_count == 0 || !wire_op_lists_keys(command->op)) {
+    if (user->prefix_count == 0 || !wire_op_lists_keys(command->op) || is_narrow(command, user)) {
         return false;
     }
     command->value_count = user->prefix_count;

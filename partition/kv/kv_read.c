@@ -105,6 +105,16 @@ static void stamp(struct kv_machine *machine, struct wire_answer *ret)
     }
 }
 
+static void add_stat(struct kv_machine *machine, struct wire_row *row)
+{
+    struct kv_state state;
+    (void)kv_presence_of(machine, machine->command.keys[0], &state);
+    row->stat = kv_row_stat(machine, &state, kv_moment_of(machine));
+    if (machine->command.number == WIRE_GET_STAT_ONLY) {
+        row->value.size = 0;
+    }
+}
+
 bool kv_read(struct kv_machine *machine, struct wire_answer *ret)
 {
     if (machine->command.op == WIRE_OP_VIEW) {
@@ -129,6 +139,10 @@ bool kv_read(struct kv_machine *machine, struct wire_answer *ret)
         ret->verdict == WIRE_VERDICT_OK) {
         const struct kv_bond bond = kv_bond_of(&machine->bonds, machine->command.keys[0]);
         ret->number = kv_bond_left_ms(&bond, kv_moment_of(machine));
+    }
+    if (machine->command.op == WIRE_OP_GET && machine->command.number >= WIRE_GET_STAT &&
+        ret->verdict == WIRE_VERDICT_OK) {
+        add_stat(machine, &ret->rows[0]);
     }
     if (machine->command.op == WIRE_OP_MGET && ret->verdict == WIRE_VERDICT_OK) {
         if (machine->command.number != 0) {

@@ -7,9 +7,17 @@
 #include "client/lib/kv_directory.h"
 #include "client/lib/kv_discovery.h"
 #include "client/lib/kv_inspect.h"
+#include "client/lib/kv_read.h"
 #include "tests/unit/kvctl/fake_client.h"
 
 /* ---- Surveys: its nodes have no monitors ---- */
+
+kv_status kv_submit_read(kv_client *client, const kv_op *op, bool shared, kv_done done,
+                         void *context)
+{
+    (void)shared;
+    return kv_submit(client, op, done, context);
+}
 
 bool kv_is_welcome(const kv_client *client)
 {

@@ -10,6 +10,7 @@
 #include <uthash.h>
 
 #include "client/gate/redis/batch/batch.h"
+#include "client/lib/kv_read.h"
 #include "client/lib/kv_shared.h"
 #include "multicast/base/assert.h"
 
@@ -521,7 +522,9 @@ void gate_batch_submit(struct gate_batch *batch, enum gate_phase phase, const kv
         }
     }
     kv_status status = KV_CLOSED;
-    if (client != NULL) {
+    if (client != NULL && !batch->writes && kv_is_plain_read(op)) { /* [R52] */
+        status = kv_submit_read(client, op, is_shared(batch), on_done, batch);
+    } else if (client != NULL) {
         status = is_shared(batch) ? kv_submit_shared(client, op, on_done, batch)
                                   : kv_submit(client, op, on_done, batch);
     }
