@@ -38,13 +38,6 @@ json_t *kvctl_event_json(const char *event)
     return json;
 }
 
-json_t *format_positions_json(const kv_watch *watch)
-{
-    kv_watch_position positions[KV_GROUPS_MAX];
-    return format_position_list_json(positions,
-                                     kv_watch_positions(watch, positions, KV_GROUPS_MAX));
-}
-
 json_t *format_position_list_json(const kv_watch_position *positions, uint32_t count)
 {
     struct kv_buffer text = {0};

@@ -11,7 +11,6 @@
 bool kvctl_positions_parse(const char *text, kv_watch_position *ret, uint32_t *ret_count);
 
 /* Where a watch goes on, as such a string. */
-json_t *format_positions_json(const kv_watch *watch);
 json_t *format_position_list_json(const kv_watch_position *positions, uint32_t count);
 
 json_t *kvctl_event_json(const char *event);

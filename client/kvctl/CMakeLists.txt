@@ -7,7 +7,7 @@ set_property(TARGET PkgConfig::HIREDIS PROPERTY INTERFACE_COMPILE_OPTIONS "")
 # All of kvctl but main, so that the tests can link it with a client of their own.
 kv_library(kvctl_commands
   commands.c completion.c help.c prompt.c trace_command.c
-  cli/command.c cli/guess.c cli/locked.c cli/options.c cli/progress.c cli/renewer.c cli/report.c cli/target.c
+  cli/command.c cli/guess.c cli/options.c cli/progress.c cli/renewer.c cli/report.c cli/target.c
   health/compact.c health/doctor.c health/health.c health/health_calls.c health/health_commands.c
   health/health_keys.c health/inspect.c health/records.c health/upgrade.c
   data/data.c data/data_commands.c data/held.c data/lock.c data/pipe.c data/pipe_requests.c data/range.c data/request.c
@@ -23,7 +23,7 @@ kv_library(kvctl_commands
   admin/procedures_tags.c admin/status.c admin/users.c admin/workers.c
   backup/backup.c backup/backup_catalog.c backup/backup_prune.c backup/restore_choice.c backup/backup_commands.c backup/backup_copy.c backup/backup_cut.c
   backup/backup_input.c backup/backup_series.c backup/restore_time.c backup/restore.c backup/salvage.c
-  LIBS kv_base kv_command kv_backup kv_endpoints kv_file kv_format kv_keys_make kv_net kv_node_config kv_resources PkgConfig::JANSSON PkgConfig::EDIT PkgConfig::HIREDIS)
+  LIBS kv_base kv_command kv_backup kv_endpoints kv_file kv_request kv_keys_make kv_net kv_node_config kv_resources PkgConfig::JANSSON PkgConfig::EDIT PkgConfig::HIREDIS)
 target_link_libraries(kvctl_commands PUBLIC kv_scout kv_survey kv_collections PkgConfig::ZLIB)
 target_compile_definitions(kvctl_commands PRIVATE KVCTL_VERSION="${PROJECT_VERSION}")
 

@@ -23,7 +23,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     (void)kvctl_input_whole(&text);
     const kv_slice line = format_line_trim(kv_buffer_slice(&text));
     if (!kvctl_operation_parse_as(&operation, "txn", (const char *)line.data, line.size)) {
-        format_line_append(&output, format_flight_refusal(&operation));
+        format_line_append(&output, request_refusal_json(&operation));
     }
     kvctl_operation_close(&operation);
     kv_buffer_close(&text);

@@ -54,6 +54,18 @@ awk -v page="$page" '
     }
     END { exit failed }' "$page" "${files[@]}" || status=1
 
+# forbid FOLDERS PATTERN WHY: no code in these folders matches; comments may.
+forbid() {
+    local file
+    while read -r file; do
+        if perl -0777 -pe 's{/\*.*?\*/}{}gs' "$file" | grep -qE "$2"; then complain "$file $3"; fi
+    done < <(printf '%s\n' "${files[@]}" | grep -E "^($1)/")
+}
+forbid client/format '\bkv_(client|submit|execute|cursor|reader|snapshot|tx|watch\b|watch_(open|next|positions))' \
+    "uses a client; that belongs in client/request"
+forbid 'client/gate/(http|zeromq)' '\b(kv_op|kv_step|kv_step_of|kv_submit\w*|kv_execute|KV_(OP|STEP|GUARD)_\w+)\b' \
+    "builds an operation; that belongs in client/request"
+
 while read -r file; do
     complain "$file declares a test; declare it under tests/"
 done < <(project_files CMakeLists.txt | grep -v '^tests/' | xargs grep -lE '(kv_(test|fuzzer|script)|add_test)\(')

@@ -333,6 +333,24 @@ void gate_account_give(struct gate_account *account, kv_client **client)
     kv_client_close(client);
 }
 
+/* A question that only the oracle's leader answers. */
+kv_status gate_probe(const struct gate *gate, uint64_t timeout_us)
+{
+    const kv_op op = {.code = KV_OP_WHERE,
+                      .key = kv_bytes_of("ready", strlen("ready")),
+                      .deadline_us = kv_now_us() + timeout_us};
+    kv_client *client = NULL;
+    kv_status status = gate_account_take(gate->own, &client);
+    if (status == KV_OK) {
+        status = kv_execute(client, &op, NULL);
+    }
+    if (client != NULL && kv_client_is_orphaned(client)) {
+        kv_client_close(&client);
+    }
+    gate_account_give(gate->own, &client);
+    return status;
+}
+
 /* ---- Logins ---- */
 
 static struct proof proof_of(const struct gate_accounts *accounts, const char *name,

@@ -71,4 +71,7 @@ kv_status gate_account_take(struct gate_account *account, kv_client **ret);
 /* Give a client back. *client may be NULL, and is set to NULL. */
 void gate_account_give(struct gate_account *account, kv_client **client);
 
+/* Whether the cluster answers the gateway in this time: KV_OK, or why not. */
+kv_status gate_probe(const struct gate *gate, uint64_t timeout_us);
+
 #endif

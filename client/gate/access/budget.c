@@ -47,7 +47,7 @@
 #define SCAN_ROWS_MAX 100000
 #define ROW_BYTES     (3 * VALUE_BYTES)
 
-/* Keys and values: of a scan, whose last page begins below 16 MiB (flight.c); of other answers. */
+/* Keys and values: of a scan, whose last page begins below 16 MiB (request_range.h); of other answers. */
 #define SCAN_VALUES_MAX   18
 #define ANSWER_VALUES_MAX (KV_BODY_BYTES_MAX / KV_VALUE_BYTES_MAX)
 
@@ -272,6 +272,11 @@ bool gate_share_add(struct gate_share *share, size_t bytes)
     return gate_share_await(share, ADMISSION_MEMORY, bytes, part_for(bytes, MEDIUM_PART));
 }
 
+bool gate_share_try_add(struct gate_share *share, size_t bytes)
+{
+    return gate_share_try(share, ADMISSION_MEMORY, bytes, part_for(bytes, MEDIUM_PART));
+}
+
 bool gate_share_add_event(struct gate_share *share, size_t bytes)
 {
     return gate_share_await(share, ADMISSION_MEMORY, bytes, part_for(bytes, LARGE_PART));
@@ -306,7 +311,8 @@ static size_t count_reads(const kv_step *steps, uint32_t count)
     return reads;
 }
 
-size_t gate_answer_bytes(kv_op *op)
+/* The most that an answer takes as JSON values. Lowers the limit of a scan. */
+static size_t answer_bytes_of(kv_op *op)
 {
     size_t rows = (size_t)op->count + op->step_count + op->otherwise_count;
     size_t values = 0;
@@ -325,6 +331,14 @@ size_t gate_answer_bytes(kv_op *op)
         values = op->code == KV_OP_GET || (op->code == KV_OP_CALL && op->number == 0);
     }
     return values * LARGEST_BYTES + rows * ROW_BYTES + (size_t)4 * KV_ANSWER_VALUE_BYTES_MAX;
+}
+
+size_t gate_scan_bytes(uint32_t *limit)
+{
+    kv_op op = {.code = KV_OP_SCAN, .limit = *limit};
+    const size_t bytes = answer_bytes_of(&op);
+    *limit = op.limit;
+    return bytes;
 }
 
 /* NOLINTNEXTLINE(misc-no-recursion): requests nest KVCTL_NESTING_MAX deep at most */
@@ -373,7 +387,7 @@ static enum gate_line await_answer_room(struct gate_share *share, size_t before,
                                         struct kvctl_operation *ret)
 {
     const size_t line_bytes = gate_share_bytes(share) - before;
-    const size_t answer_bytes = gate_answer_bytes(&ret->op);
+    const size_t answer_bytes = answer_bytes_of(&ret->op);
     json_t *id = json_incref(ret->id);
     share->until_us = ret->op.deadline_us;
     kvctl_operation_close(ret);
@@ -389,7 +403,7 @@ static enum gate_line await_answer_room(struct gate_share *share, size_t before,
     if (!parse(line, options, ret)) {
         return GATE_LINE_INVALID;
     }
-    gate_share_set(share, before + line_bytes + gate_answer_bytes(&ret->op));
+    gate_share_set(share, before + line_bytes + answer_bytes_of(&ret->op));
     return GATE_LINE_READY;
 }
 
@@ -420,11 +434,10 @@ enum gate_line gate_line_parse(struct gate_share *share, kv_slice line,
     if (options.sends_at_once && ret->op.code != KV_OP_SCAN) {
         return GATE_LINE_READY;
     }
-    const size_t answer_bytes = gate_answer_bytes(&ret->op);
-    const uint32_t part = options.waits ? part_for(answer_bytes, MEDIUM_PART) : SPARE_PART;
-    return gate_share_try(share, ADMISSION_MEMORY, answer_bytes, part)
-               ? GATE_LINE_READY
-               : await_answer_room(share, before, line, options, ret);
+    const size_t answer_bytes = answer_bytes_of(&ret->op);
+    const bool fits = options.waits ? gate_share_try_add(share, answer_bytes)
+                                    : add_for_line(share, answer_bytes, /* waits */ false);
+    return fits ? GATE_LINE_READY : await_answer_room(share, before, line, options, ret);
 }
 
 json_t *gate_busy_json(const struct gate_share *share, const struct kvctl_operation *operation)

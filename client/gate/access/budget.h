@@ -66,8 +66,9 @@ void gate_share_close(struct gate_share *share);
 
 /* ---- Memory. Large reservations leave a part of it to small ones. ---- */
 
-/* Reserve more, and wait for room. */
+/* Reserve more, and wait for room; or only if there is room now. */
 bool gate_share_add(struct gate_share *share, size_t bytes);
+bool gate_share_try_add(struct gate_share *share, size_t bytes);
 
 /* The same for the event of a watch. One change reaches all watches at once, so they leave as much
  * to others as a large reservation does. */
@@ -78,16 +79,16 @@ bool gate_share_add_event(struct gate_share *share, size_t bytes);
 void gate_share_set(struct gate_share *share, size_t bytes);
 void gate_share_release(struct gate_share *share, size_t kept_bytes);
 
-/* The most that an operation's answer takes as JSON values. Lowers the limit of a scan to the rows
- * that one answer may have. */
-size_t gate_answer_bytes(kv_op *op);
+/* The most that the answer to a scan takes as JSON values. Lowers its limit to the rows that one
+ * answer may have; 0 is one page. */
+size_t gate_scan_bytes(uint32_t *limit);
 
 /* About what these JSON values take. */
 size_t gate_json_bytes(const json_t *json);
 
 enum gate_line {
     GATE_LINE_READY,
-    GATE_LINE_INVALID,   /* see format_flight_refusal */
+    GATE_LINE_INVALID,   /* see request_refusal_json */
     GATE_LINE_TOO_LARGE, /* the same */
     GATE_LINE_BUSY       /* see gate_busy_json */
 };

@@ -30,6 +30,31 @@ static inline uint32_t gate_lane_of(uint64_t partitions)
                : KV_GROUPS_MAX + (uint32_t)(partitions % GATE_SPANNING_LANES);
 }
 
+static inline uint64_t gate_partitions_of_steps(const kv_client *client, const kv_step *steps,
+                                                uint32_t count)
+{
+    uint64_t partitions = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        partitions |= gate_partition_set(client, steps[i].key);
+    }
+    return partitions;
+}
+
+/* Operations without keys, such as scans, share a lane. */
+static inline uint32_t gate_lane_of_operation(const kv_client *client, const kv_op *op)
+{
+    uint64_t partitions = gate_partitions_of_steps(client, op->guards, op->guard_count) |
+                          gate_partitions_of_steps(client, op->steps, op->step_count) |
+                          gate_partitions_of_steps(client, op->otherwise, op->otherwise_count);
+    if (op->key.size > 0) {
+        partitions |= gate_partition_set(client, op->key);
+    }
+    for (uint32_t i = 0; op->key.size == 0 && op->keys != NULL && i < op->count; i++) {
+        partitions |= gate_partition_set(client, op->keys[i]);
+    }
+    return gate_lane_of(partitions);
+}
+
 /* An operation that takes longer probably waits for a lock, a stuck key or a failed partition. */
 static inline uint64_t gate_patience_us(const kv_client *client)
 {

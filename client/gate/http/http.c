@@ -267,7 +267,7 @@ static bool is_well_formed(struct http_request *request)
 static void drop_body(struct http_request *request)
 {
     kv_buffer_close(&request->body);
-    gate_share_hold(&request->share, ADMISSION_BODIES, 0);
+    gate_share_hold(&request->caller.share, ADMISSION_BODIES, 0);
 }
 
 /* False: it has been refused, and the rest of the body is not read. */
@@ -275,7 +275,8 @@ static bool take_body(struct http_request *request, const char *data, size_t siz
 {
     const bool too_large = request->body.size + size > request->route->body_bytes_max;
     char text[TEXT_BYTES_MAX];
-    if (!too_large && gate_share_await(&request->share, ADMISSION_BODIES, size, ADMISSION_WHOLE)) {
+    if (!too_large &&
+        gate_share_await(&request->caller.share, ADMISSION_BODIES, size, ADMISSION_WHOLE)) {
         kv_buffer_append(&request->body, data, size);
         return true;
     }
@@ -285,77 +286,44 @@ static bool take_body(struct http_request *request, const char *data, size_t siz
                        too_large_text(request, text));
     } else {
         http_interrupt(request, MHD_HTTP_SERVICE_UNAVAILABLE, kv_status_name(KV_BUSY),
-                       request->share.refusal);
+                       request->caller.share.refusal);
     }
     return false;
-}
-
-bool http_take_client(struct http_request *request, uint32_t part)
-{
-    if (!gate_share_await(&request->share, ADMISSION_CLIENTS, 1, part)) {
-        http_send_refusal(request);
-        return false;
-    }
-    const kv_status status = gate_account_take(request->account, &request->client);
-    if (status != KV_OK) {
-        http_send_failure(request, status, /* wrote */ false);
-    }
-    return status == KV_OK;
-}
-
-void http_give_client(struct http_request *request)
-{
-    const bool large = request->body.size + request->response_bytes >
-                       gate_scaled(request->gate, KEPT_CLIENT_BYTES_MAX);
-    if (request->client != NULL && (large || kv_client_outstanding(request->client) > 0)) {
-        kv_client_close(&request->client);
-    }
-    gate_account_give(request->account, &request->client);
-    gate_share_hold(&request->share, ADMISSION_CLIENTS, 0);
 }
 
 static void end_work(struct http_request *request)
 {
     http_watch_close(request);
-    http_give_client(request);
+    if (request->body.size + request->response_bytes >
+        gate_scaled(request->gate, KEPT_CLIENT_BYTES_MAX)) {
+        gate_caller_close_client(&request->caller);
+    }
+    gate_caller_end(&request->caller);
     drop_body(request);
-    gate_share_hold(&request->share, ADMISSION_REQUESTS, 0);
-    gate_share_hold(&request->share, ADMISSION_STALLED, 0);
 }
 
-/* False: it has its response. */
-static bool begin_work(struct http_request *request)
+static kv_status begin_work(struct http_request *request)
 {
     if (!needs_login(request->route) || request->route->access == ACCESS_WATCH) {
-        return true;
+        return KV_OK;
     }
-    if (http_is_deserted(request)) {
-        http_send_busy(request, "not executed: the gateway is busy, and the caller has closed its "
-                                "connection or its sending side");
-        return false;
-    }
-    if (!gate_share_await(&request->share, ADMISSION_REQUESTS, 1, ADMISSION_WHOLE)) {
-        http_send_refusal(request);
-        return false;
-    }
-    return http_take_client(request, ADMISSION_WHOLE);
+    const kv_status status = gate_caller_begin(&request->caller);
+    return status != KV_OK ? status : gate_caller_take_client(&request->caller, ADMISSION_WHOLE);
 }
 
 static void handle(struct http_request *request)
 {
     request->arrived_us = kv_now_us();
-    if (begin_work(request)) {
+    const kv_status status = begin_work(request);
+    if (status == KV_OK) {
         request->route->handle(request);
+    } else {
+        http_send_failure(request, status, /* wrote */ false);
     }
     if (request->more == NULL) { /* a slow reader keeps only its response */
         end_work(request);
-        gate_share_set(&request->share, request->response_bytes);
+        gate_share_set(&request->caller.share, request->response_bytes);
     }
-}
-
-static bool is_wanted_cb(void *request)
-{
-    return !http_has_caller_gone(request);
 }
 
 /* Each check that fails sends the response. */
@@ -380,7 +348,6 @@ static void admit(struct http_request *request, const char *method, const char *
     if (needs_login(request->route) && !http_find_account(request)) {
         return;
     }
-    request->share.ticket.user = gate_account_holdings(request->account);
     (void)is_well_formed(request);
 }
 
@@ -395,14 +362,12 @@ static enum MHD_Result request_cb(void *context, struct MHD_Connection *connecti
         request = kv_alloc(sizeof *request);
         *state = request;
         http->requests++;
-        *request = (struct http_request){
-            .http = http,
-            .gate = http->gate,
-            .connection = connection,
-            .share = {.gate = http->gate, .is_wanted = is_wanted_cb, .context = request},
-            .head = strcmp(method, "HEAD") == 0,
-            .chunked = strcmp(version, MHD_HTTP_VERSION_1_0) != 0,
-            .account = http->gate->anonymous};
+        *request = (struct http_request){.http = http,
+                                         .gate = http->gate,
+                                         .connection = connection,
+                                         .head = strcmp(method, "HEAD") == 0,
+                                         .chunked = strcmp(version, MHD_HTTP_VERSION_1_0) != 0};
+        gate_caller_init(&request->caller, http->gate, http_has_caller_gone, request);
         admit(request, method, path, version);
     } else if (request->answered) {
         return MHD_NO; /* there was no memory for its response */
@@ -427,7 +392,7 @@ static void completed_cb(void *context, struct MHD_Connection *connection, void 
     }
     end_work(request);
     http_writer_close(&request->writer);
-    gate_share_close(&request->share);
+    gate_share_close(&request->caller.share);
     kv_buffer_close(&request->key);
     kv_buffer_close(&request->output);
     request->http->requests--;

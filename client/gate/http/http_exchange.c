@@ -19,11 +19,6 @@
 
 #define INTERRUPTION_BYTES_MAX 1024
 
-/* A caller that has closed only its sending side looks like one that has gone. So their requests
- * are served while so few are in progress, and at most this part of the memory is reserved. */
-#define KEPT_REQUESTS_MAX 64
-#define KEPT_MEMORY_PARTS 4
-
 const char *http_header(const struct http_request *request, const char *name)
 {
     return MHD_lookup_connection_value(request->connection, MHD_HEADER_KIND, name);
@@ -77,6 +72,11 @@ struct MHD_Response *http_json(json_t *json)
     return response;
 }
 
+struct MHD_Response *http_done(void)
+{
+    return http_response("application/json", kv_slice_of_text("{\"status\":\"ok\"}\n"));
+}
+
 static json_t *error_json(const char *outcome, const char *name, json_t *text)
 {
     return json_pack("{ss ss so}", "status", outcome, "error", name, "text", text);
@@ -120,7 +120,7 @@ void http_send_busy(struct http_request *request, const char *text)
 
 void http_send_refusal(struct http_request *request)
 {
-    http_send_busy(request, request->share.refusal);
+    http_send_busy(request, request->caller.share.refusal);
 }
 
 void http_send_unmet(struct http_request *request)
@@ -182,7 +182,7 @@ void http_interrupt(struct http_request *request, unsigned code, const char *nam
 
 bool http_reserve(struct http_request *request, size_t bytes)
 {
-    if (!gate_share_add(&request->share, bytes)) {
+    if (!gate_share_add(&request->caller.share, bytes)) {
         http_send_refusal(request);
         return false;
     }
@@ -195,83 +195,10 @@ int http_socket(const struct http_request *request)
         ->connect_fd;
 }
 
-bool http_has_caller_gone(const struct http_request *request)
+bool http_has_caller_gone(void *request)
 {
     struct pollfd wanted = {.fd = http_socket(request), .events = POLLRDHUP};
     return poll(&wanted, 1, 0) > 0;
-}
-
-bool http_is_deserted(const struct http_request *request)
-{
-    const struct gate *gate = request->gate;
-    const uint64_t requests =
-        gate_budget_used(gate, ADMISSION_REQUESTS) + gate_budget_used(gate, ADMISSION_STALLED);
-    return (requests > KEPT_REQUESTS_MAX ||
-            gate_budget_used(gate, ADMISSION_MEMORY) >
-                gate_budget_limit(gate, ADMISSION_MEMORY) / KEPT_MEMORY_PARTS) &&
-           http_has_caller_gone(request);
-}
-
-/* [R50] After a moment without an answer. Returns whether the request should be abandoned. */
-static bool note_wait(struct http_request *request)
-{
-    struct gate_share *share = &request->share;
-    if (request->withdraws && (request->gate->draining || http_has_caller_gone(request))) {
-        return true;
-    }
-    if (kv_now_us() - request->waits_since_us < gate_patience_us(request->client)) {
-        return false;
-    }
-    if (share->ticket.held[ADMISSION_REQUESTS] > 0 &&
-        gate_share_try(share, ADMISSION_STALLED, 1, ADMISSION_WHOLE)) {
-        gate_share_hold(share, ADMISSION_REQUESTS, 0);
-    }
-    return http_is_deserted(request);
-}
-
-void http_run(struct http_request *request)
-{
-    if (request->waits_since_us == 0) {
-        request->waits_since_us = kv_now_us();
-    }
-    const bool deserted = kv_client_run(request->client, GATE_LOOK_MS) == 0 && note_wait(request);
-    if (request->revoked_us == 0 && !gate_account_is_valid(request->account)) {
-        request->revoked_us = kv_now_us();
-    }
-    if (deserted ||
-        (request->revoked_us != 0 && kv_now_us() - request->revoked_us > GATE_REVOKED_GRACE_US)) {
-        kv_client *client = request->client; /* its last callbacks still look at it */
-        kv_client_close(&client);
-        request->client = NULL;
-    }
-}
-
-struct outcome {
-    bool done;
-    kv_status status;
-    kv_result *result;
-};
-
-static void on_executed(void *context, kv_status status, kv_result *result)
-{
-    struct outcome *outcome = context;
-    *outcome = (struct outcome){true, status, kv_result_keep(result)};
-    if (result != NULL && outcome->result == NULL) {
-        outcome->status = KV_IN_DOUBT; /* no memory for the answer */
-    }
-}
-
-kv_status http_execute(struct http_request *request, const kv_op *op, kv_result **ret)
-{
-    struct outcome outcome = {.status = KV_REFUSED};
-    if (request->client != NULL) {
-        outcome.status = kv_submit(request->client, op, on_executed, &outcome);
-    }
-    while (!outcome.done && outcome.status == KV_OK) {
-        http_run(request);
-    }
-    *ret = outcome.result;
-    return outcome.status;
 }
 
 static ssize_t stream_cb(void *context, uint64_t position, char *piece, size_t room);
@@ -340,19 +267,20 @@ static unsigned code_of(kv_status status)
     return MHD_HTTP_SERVICE_UNAVAILABLE;
 }
 
-void http_send_answer(void *context, kv_status status, bool in_doubt, json_t *answer)
+void http_send_answer(struct http_request *request, kv_status status, bool wrote, json_t *answer)
 {
-    struct http_request *request = context;
-    const bool failed = status < 0 && !in_doubt;
-    const bool abandoned = failed && request->revoked_us != 0;
+    const bool in_doubt = wrote && kv_status_in_doubt(status);
     /* A read that was in flight when a node refused its user ends with another status. */
-    const bool may_be_refused = status == KV_REFUSED || (failed && request->client != NULL);
-    if (abandoned || (may_be_refused && !gate_account_check(request->account, request->client))) {
+    if (status < 0 && !in_doubt && !gate_account_is_valid(request->caller.account)) {
         json_decref(answer);
         http_send(request, MHD_HTTP_UNAUTHORIZED,
                   http_with(http_error("NO_LOGIN", "name or password is missing or wrong"),
                             "WWW-Authenticate", "Basic realm=\"kv\", charset=\"UTF-8\""));
         return;
+    }
+    if (answer == NULL) {
+        answer = error_json(in_doubt ? "in_doubt" : "failed", kv_status_name(status),
+                            request_reason_json(&request->caller.base.reason, status, in_doubt));
     }
     if (in_doubt) {
         json_object_set_new(answer, "in_doubt", json_true());
@@ -363,13 +291,7 @@ void http_send_answer(void *context, kv_status status, bool in_doubt, json_t *an
 
 void http_send_failure(struct http_request *request, kv_status status, bool wrote)
 {
-    const bool in_doubt = wrote && kv_status_in_doubt(status);
-    const bool explains = request->client != NULL &&
-                          (status < 0 || status == KV_TOO_LARGE || status == KV_SNAPSHOT_TOO_OLD);
-    json_t *text = kvctl_text_json("%s%s%s", kv_status_text(status), explains ? ": " : "",
-                                   explains ? kv_client_error(request->client) : "");
-    http_send_answer(request, status, in_doubt,
-                     error_json(in_doubt ? "in_doubt" : "failed", kv_status_name(status), text));
+    http_send_answer(request, status, wrote, /* answer */ NULL);
 }
 
 /* More is made only when all before has been taken: the reader sets the pace. */
@@ -378,7 +300,7 @@ static ssize_t stream_cb(void *context, uint64_t position, char *piece, size_t r
     (void)position;
     struct http_request *request = context;
     struct kv_buffer *output = &request->output;
-    if (request->watch != NULL && !gate_account_is_valid(request->account)) {
+    if (request->watch != NULL && !gate_account_is_valid(request->caller.account)) {
         return MHD_CONTENT_READER_END_OF_STREAM;
     }
     while (request->output_sent == output->size) {
@@ -390,7 +312,7 @@ static ssize_t stream_cb(void *context, uint64_t position, char *piece, size_t r
         if (output->size > 0) {
             break;
         }
-        gate_share_release(&request->share, request->flying_bytes);
+        gate_share_release(&request->caller.share, request->running_bytes);
         if (output->capacity > GATE_MIB) {
             kv_buffer_close(output);
         }

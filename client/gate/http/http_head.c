@@ -179,7 +179,7 @@ bool http_is_from_here(struct http_request *request, kv_slice authority)
 }
 
 /* Credentials that cannot be read are wrong ones: their sender does not want to be anonymous. */
-static kv_status log_in(struct http_request *request, const char *encoded)
+static kv_status log_in(const struct gate *gate, const char *encoded, struct gate_account **ret)
 {
     char name[CREDENTIALS_BYTES_MAX];
     size_t size = 0;
@@ -188,12 +188,12 @@ static kv_status log_in(struct http_request *request, const char *encoded)
                           &size, NULL, sodium_base64_VARIANT_ORIGINAL_NO_PADDING) == 0;
     name[size] = '\0';
     char *colon = readable && strlen(name) == size ? strchr(name, ':') : NULL;
-    request->account = NULL;
+    *ret = NULL;
     if (colon == NULL) {
         return KV_REFUSED;
     }
     *colon = '\0';
-    const kv_status status = gate_login(request->gate, name, colon + 1, &request->account);
+    const kv_status status = gate_login(gate, name, colon + 1, ret);
     sodium_memzero(name, size);
     return status;
 }
@@ -206,18 +206,24 @@ bool http_find_account(struct http_request *request)
     /* Other schemes are meant for a proxy in front. */
     const bool basic = given != NULL && strcspn(given, BLANKS) == scheme &&
                        strncasecmp(given, "Basic", scheme) == 0;
+    struct gate_account *account = request->gate->anonymous;
     kv_status status = KV_OK;
     if (basic) {
-        status = log_in(request, given + scheme);
-    } else if (!gate_account_is_valid(request->account)) {
+        status = log_in(request->gate, given + scheme, &account);
+    } else if (!gate_account_is_valid(account)) {
         status = KV_REFUSED;
     }
     kv_buffer_close(&text);
+    gate_caller_set_account(&request->caller, account);
     if (status == KV_BUSY) {
         http_send_busy(request,
                        "the password was not checked, for lack of time or memory; try again");
-    } else if (status != KV_OK) {
+    } else if (status == KV_REFUSED) {
         http_send_failure(request, status, /* wrote */ false);
+    } else if (status != KV_OK) {
+        http_send(request, MHD_HTTP_SERVICE_UNAVAILABLE,
+                  http_error(kv_status_name(status), "the password was not checked, because the "
+                                                     "cluster did not answer; try again"));
     }
     return status == KV_OK;
 }

@@ -23,31 +23,13 @@ void http_on_livez(struct http_request *request)
     send_text(request, MHD_HTTP_OK, "ok\n");
 }
 
-/* A question that only the oracle's leader answers. */
-static kv_status probe(const struct gate *gate)
-{
-    const kv_op op = {.code = KV_OP_WHERE,
-                      .key = kv_bytes_of("ready", strlen("ready")),
-                      .deadline_us = kv_now_us() + PROBE_TIMEOUT_US};
-    kv_client *client = NULL;
-    kv_status status = gate_account_take(gate->own, &client);
-    if (status == KV_OK) {
-        status = kv_execute(client, &op, NULL);
-    }
-    if (client != NULL && kv_client_is_orphaned(client)) {
-        kv_client_close(&client);
-    }
-    gate_account_give(gate->own, &client);
-    return status;
-}
-
 void http_on_readyz(struct http_request *request)
 {
     struct http *http = request->http;
     const uint64_t asked_us = kv_now_us();
     pthread_mutex_lock(&http->probing);
     if (http->probed_us == 0 || http->probed_us + PROBE_REUSE_US < asked_us) {
-        http->probed = probe(http->gate);
+        http->probed = gate_probe(http->gate, PROBE_TIMEOUT_US);
         http->probed_us = kv_now_us();
     }
     const kv_status status = http->probed;

@@ -10,14 +10,11 @@
 #include <pthread.h>
 #include <semaphore.h>
 
-#include "client/format/listing.h"
-#include "client/gate/access/account.h"
-#include "client/gate/access/budget.h"
-#include "client/gate/access/lane.h"
+#include "client/gate/access/caller.h"
 #include "client/gate/http/http.h"
 #include "client/gate/http/http_writer.h"
-#include "client/format/flight.h"
 #include "client/gate/http/hub.h"
+#include "client/request/request.h"
 
 #define HTTP_WATCHES_MAX 16384
 
@@ -29,8 +26,7 @@ struct http {
     atomic_uint connections; /* that have a thread */
     atomic_uint watching;    /* of those, the ones that serve a watch */
     struct hub *hub;
-    atomic_bool slow[KV_GROUPS_MAX]; /* the partition's last read has had to wait */
-    pthread_mutex_t probing;         /* of what follows: the last outcome for /readyz */
+    pthread_mutex_t probing; /* of what follows: the last outcome for /readyz */
     uint64_t probed_us;
     kv_status probed;
 };
@@ -40,19 +36,14 @@ struct http_request {
     struct gate *gate;
     struct MHD_Connection *connection;
     const struct http_route *route;
-    struct gate_account *account;
-    kv_client *client;    /* NULL also once it has been abandoned */
-    uint64_t revoked_us;  /* when its account was first seen to be invalid; 0: it is valid */
+    struct gate_caller caller;
     struct kv_buffer key; /* of the path */
     struct kv_buffer body;
-    struct gate_share share;
-    size_t response_bytes;   /* of the share: what stays when the handler has returned */
-    size_t flying_bytes;     /* of the share: for lines of a pipe that are not answered yet */
-    uint64_t arrived_us;     /* when its body was complete */
-    uint64_t waits_since_us; /* when it first waited for the store; 0: it has not */
-    bool head;               /* the method is HEAD */
-    bool chunked;            /* its version of HTTP sends a stream in chunks */
-    bool withdraws;          /* it is abandoned as soon as its caller has gone */
+    size_t response_bytes; /* of the share: what stays when the handler has returned */
+    size_t running_bytes;  /* of the share: for lines of a pipe that are not answered yet */
+    uint64_t arrived_us;   /* when its body was complete */
+    bool head;             /* the method is HEAD */
+    bool chunked;          /* its version of HTTP sends a stream in chunks */
     bool answered;
 
     /* The state of a response that is made while it is sent. */
@@ -63,13 +54,6 @@ struct http_request {
     size_t output_sent, body_taken;
     struct http_watch *watch; /* NULL: it is none */
 };
-
-/* ---- http.c ---- */
-
-/* Give the request a client of its own, which may fill this part of the clients' budget. False:
- * it has its response. */
-bool http_take_client(struct http_request *request, uint32_t part);
-void http_give_client(struct http_request *request);
 
 /* ---- http_head.c ---- */
 
@@ -98,6 +82,7 @@ bool http_parameter(const struct http_request *request, const char *name, struct
  * memory; http_send accepts that. */
 struct MHD_Response *http_response(const char *type, kv_slice bytes);
 struct MHD_Response *http_json(json_t *json);
+struct MHD_Response *http_done(void);
 struct MHD_Response *http_error(const char *name, const char *text);
 struct MHD_Response *http_with(struct MHD_Response *response, const char *header,
                                const char *value);
@@ -117,23 +102,14 @@ void http_interrupt(struct http_request *request, unsigned code, const char *nam
 int http_socket(const struct http_request *request);
 
 /* Also true if the caller has closed only its sending side. */
-bool http_has_caller_gone(const struct http_request *request);
-
-/* Whether the caller has gone while others need the room. */
-bool http_is_deserted(const struct http_request *request);
+bool http_has_caller_gone(void *request);
 
 /* Wait for room in the budget. False: it has its response. */
 bool http_reserve(struct http_request *request, size_t bytes);
 
-/* Run the client for a moment. Abandon what is in flight if the user has been revoked, or if the
- * caller has gone and others need the room. */
-void http_run(struct http_request *request);
-
-/* As kv_execute, but it ends with its user. */
-kv_status http_execute(struct http_request *request, const kv_op *op, kv_result **ret);
-
-/* An answer as in kvctl pipe, which is freed, under the code for its status; a format_landed. */
-void http_send_answer(void *context, kv_status status, bool in_doubt, json_t *answer);
+/* An answer as in kvctl pipe, which is freed, under the code for its status. Without one, the
+ * failure is told by the caller's reason. `wrote`: the status may mean that it is in doubt. */
+void http_send_answer(struct http_request *request, kv_status status, bool wrote, json_t *answer);
 void http_send_failure(struct http_request *request, kv_status status, bool wrote);
 void http_send_stream(struct http_request *request, const char *type,
                       bool (*more)(struct http_request *request));
@@ -143,22 +119,15 @@ void http_send_stream(struct http_request *request, const char *type,
 /* Parse the body as kvctl_operation_parse_as does. False: the request has its response. */
 bool http_parse(struct http_request *request, const char *op, struct kvctl_operation *ret);
 
-/* Run an operation of kvctl pipe until `landed` has sent the response. */
-void http_fly(struct http_request *request, struct kvctl_operation *operation,
-              format_landed landed);
-
 /* ---- http_ranges.c ---- */
 
 /* A parameter that is true or false. False: it is neither, and the request has its response. */
 bool http_flag(struct http_request *request, const char *name, bool *ret);
 
-/* Read the key of the path from a snapshot. */
-kv_status http_get_at(struct http_request *request, const char *name, kv_result **ret);
-
 /* ---- http_locks.c ---- */
 
-/* Set op->token and op->session from the query. False: the request has its response. */
-bool http_read_tokens(struct http_request *request, kv_op *op);
+/* A parameter that is a lock's token or a lease. False: the request has its response. */
+bool http_token(struct http_request *request, const char *name, kv_token *ret);
 
 /* ---- http_watch.c ---- */
 

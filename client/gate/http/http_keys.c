@@ -7,39 +7,31 @@
 #include <string.h>
 
 #include "client/gate/http/http_internal.h"
+#include "client/request/request_key.h"
 #include "multicast/base/limits.h"
 
 #define ETAG_BYTES (2 * KV_VERSION_BYTES + sizeof "\"\"")
 
-/* Copies of a value: in the client's frame, as a result or command, and in the response. */
+/* Copies of a value that is written: in the command, its routed form and the client's frame. */
 #define VALUE_COPIES 3
 
-/* Tries of a write whose preconditions are not guards, while others keep changing the key. */
-#define TRIES_MAX 16
-
-static kv_step step_of(const struct http_request *request, kv_step_code code)
-{
-    return (kv_step){.code = code, .key = {request->key.data, request->key.size}};
-}
-
-static void etag_of(kv_bytes version, char ret[ETAG_BYTES])
+static void etag_of(const struct request_version *version, char ret[ETAG_BYTES])
 {
     *ret++ = '"';
-    sodium_bin2hex(ret, ETAG_BYTES - 2, version.data, version.size);
-    memcpy(ret + 2 * version.size, "\"", sizeof "\"");
+    sodium_bin2hex(ret, ETAG_BYTES - 2, version->bytes, version->size);
+    memcpy(ret + 2 * version->size, "\"", sizeof "\"");
 }
 
-/* Send a response with the ETag and expiry time of the result's last row, which is a STAT's. */
+/* Send a response with the key's ETag and expiry time. */
 static void send_described(struct http_request *request, unsigned code,
-                           struct MHD_Response *response, const kv_result *result)
+                           struct MHD_Response *response, const struct request_key_state *state)
 {
-    const uint32_t row = kv_result_count(result) - 1;
     char text[ETAG_BYTES];
-    if (kv_result_end(result, row) != 0) {
-        snprintf(text, sizeof text, "%" PRId64, kv_result_end(result, row));
+    if (state->end_ms != 0) {
+        snprintf(text, sizeof text, "%" PRId64, state->end_ms);
         http_with(response, "Kv-End", text);
     }
-    etag_of(kv_result_version(result, row), text);
+    etag_of(&state->version, text);
     http_send(request, code, http_with(response, "ETag", text));
 }
 
@@ -86,11 +78,31 @@ static void conditions_close(struct conditions *conditions)
     kv_buffer_close(&conditions->texts[1]);
 }
 
-/* ---- GET ---- */
+static bool is_wanted(const struct conditions *conditions, const struct request_version *version)
+{
+    char etag[ETAG_BYTES];
+    etag_of(version, etag);
+    return conditions->wanted == NULL ||
+           (version->size > 0 && names_etag(conditions->wanted, etag, /* weakly */ false));
+}
 
-/* A read that takes longer than both is taken to wait for a lock or a leader. */
-#define QUICK_READ_US          250000
-#define QUICK_READ_ROUND_TRIPS 4
+static bool is_unwanted(const struct conditions *conditions, const struct request_version *version)
+{
+    char etag[ETAG_BYTES];
+    etag_of(version, etag);
+    return conditions->unwanted != NULL && version->size > 0 &&
+           names_etag(conditions->unwanted, etag, /* weakly */ true);
+}
+
+/* False: it has its response. */
+static bool read_key(struct http_request *request, struct request_key *ret)
+{
+    *ret = (struct request_key){.key = {request->key.data, request->key.size}};
+    request->caller.base.front = REQUEST_HTTP_KEY;
+    return http_token(request, "lock_token", &ret->token);
+}
+
+/* ---- GET ---- */
 
 /* Text is served as text, so that a browser shows it. */
 static const char *type_of(kv_bytes value)
@@ -103,207 +115,100 @@ static const char *type_of(kv_bytes value)
     return type;
 }
 
-/* A read needs room for the largest value. One that waits for a lock or a leader would keep that
- * from other keys, so it gives the room back and waits with its last step alone, which has no
- * value. Later reads of that partition begin so, until one is answered.
- * False: the gateway is out of memory, and has said so. */
-static bool read_value(struct http_request *request, kv_op op, kv_status *ret_status,
-                       kv_result **ret)
+static void send_value(struct http_request *request, const struct request_key_state *state,
+                       kv_bytes value)
 {
-    const size_t room = (size_t)VALUE_COPIES * KV_VALUE_BYTES_MAX;
-    const size_t before = gate_share_bytes(&request->share);
-    const uint64_t until_us = kv_now_us() + request->gate->timeout_ms * 1000;
-    if (!http_reserve(request, room)) {
-        return false;
+    struct conditions conditions = conditions_of(request);
+    if (is_wanted(&conditions, &state->version)) {
+        request->response_bytes = value.size;
+        send_described(
+            request,
+            is_unwanted(&conditions, &state->version) ? MHD_HTTP_NOT_MODIFIED : MHD_HTTP_OK,
+            http_with(http_response(type_of(value), gate_slice(value)), "Accept-Ranges", "none"),
+            state);
+    } else {
+        http_send_unmet(request);
     }
-    atomic_bool *slow =
-        &request->http->slow[kv_client_partition_of(request->client, op.steps[0].key)];
-    if (op.stale_ok || op.token.clock != 0) { /* it may pass what others wait for */
-        *ret_status = http_execute(request, &op, ret);
-        return true;
+    conditions_close(&conditions);
+}
+
+static void get(struct http_request *request, const struct request_key *key)
+{
+    struct request_key_state state;
+    kv_result *row = NULL;
+    const kv_status status = request_key_read(&request->caller.base, key, &state, &row);
+    if (status != KV_OK || state.version.size == 0) {
+        http_send_failure(request, status == KV_OK ? KV_NOT_FOUND : status, /* wrote */ false);
+    } else {
+        send_value(request, &state, kv_result_value(row, 0));
     }
-    if (!*slow) {
-        const uint64_t soon_us = kv_now_us() + QUICK_READ_US +
-                                 QUICK_READ_ROUND_TRIPS * kv_client_round_trip_us(request->client);
-        op.deadline_us = soon_us < until_us ? soon_us : 0;
-        *ret_status = http_execute(request, &op, ret);
-        if (*ret_status != KV_UNAVAILABLE || op.deadline_us == 0) {
-            return true;
-        }
-        kv_result_free(*ret);
-        *slow = true;
-    }
-    gate_share_set(&request->share, before);
-    const kv_op wait = {.code = KV_OP_TXN,
-                        .steps = &op.steps[op.step_count - 1],
-                        .step_count = 1,
-                        .deadline_us = until_us};
-    *ret_status = http_execute(request, &wait, ret);
-    if (*ret_status != KV_OK) {
-        return true;
-    }
-    *slow = false;
-    kv_result_free(*ret);
-    if (!http_reserve(request, room)) {
-        return false;
-    }
-    op.deadline_us = 0;
-    *ret_status = http_execute(request, &op, ret);
-    return true;
+    kv_result_free(row);
 }
 
 void http_on_get(struct http_request *request)
 {
-    const kv_step steps[] = {step_of(request, KV_STEP_GET), step_of(request, KV_STEP_STAT)};
-    kv_op op = {.code = KV_OP_TXN, .steps = steps, .step_count = 2};
-    kv_result *result = NULL;
-    kv_status status = KV_OK;
-    char etag[ETAG_BYTES];
+    struct request_key key;
     struct kv_buffer snapshot = {0};
-    if (!http_flag(request, "stale", &op.stale_ok) || !http_read_tokens(request, &op)) {
+    if (!read_key(request, &key) || !http_flag(request, "stale", &key.stale)) {
         return;
     }
-    const bool past = http_parameter(request, "snapshot", &snapshot);
-    if (past && op.token.clock != 0) {
-        kv_buffer_close(&snapshot);
+    request->caller.pays_for_results = !http_parameter(request, "snapshot", &snapshot);
+    key.snapshot = (const char *)snapshot.data;
+    if (key.snapshot != NULL && key.token.clock != 0) {
         http_send_bad(request, "a snapshot cannot be read under a lock; omit lock_token");
-        return;
-    }
-    const bool read = past ? http_reserve(request, (size_t)VALUE_COPIES * KV_VALUE_BYTES_MAX)
-                           : read_value(request, op, &status, &result);
-    if (read && past) {
-        status = http_get_at(request, (const char *)snapshot.data, &result);
+    } else if (key.snapshot == NULL ||
+               http_reserve(request, (size_t)VALUE_COPIES * KV_VALUE_BYTES_MAX)) {
+        get(request, &key);
     }
     kv_buffer_close(&snapshot);
-    if (!read) {
-        return;
-    }
-    struct conditions conditions = conditions_of(request);
-    if (!op.stale_ok && op.token.clock == 0 && kv_result_end(result, 1) != 0 &&
-        kv_result_end(result, 1) <= gate_unix_us() / 1000) {
-        kv_result_free(result);
-        op.no_wait = true; /* [gate.md, R18] now it is ordered, and has a time of its own */
-        status = http_execute(request, &op, &result);
-    }
-    const kv_bytes value = kv_result_value(result, 0);
-    etag_of(kv_result_version(result, past ? 0 : 1), etag);
-    if (status != KV_OK || !kv_result_present(result, 0)) {
-        http_send_failure(request, status == KV_OK ? KV_NOT_FOUND : status, /* wrote */ false);
-    } else if (conditions.wanted != NULL &&
-               !names_etag(conditions.wanted, etag, /* weakly */ false)) {
-        http_send_unmet(request);
-    } else {
-        const bool known =
-            conditions.unwanted != NULL && names_etag(conditions.unwanted, etag, /* weakly */ true);
-        request->response_bytes = value.size;
-        send_described(
-            request, known ? MHD_HTTP_NOT_MODIFIED : MHD_HTTP_OK,
-            http_with(http_response(type_of(value), gate_slice(value)), "Accept-Ranges", "none"),
-            result);
-    }
-    conditions_close(&conditions);
-    kv_result_free(result);
 }
 
 /* ---- PUT and DELETE ---- */
 
-/* The usual preconditions are one guard, or none. False: these are not. */
-static bool find_guard(const struct conditions *conditions, uint8_t version[KV_VERSION_BYTES],
-                       kv_step *guard)
+static bool holds_cb(const void *conditions, const struct request_version *version)
+{
+    return is_wanted(conditions, version) && !is_unwanted(conditions, version);
+}
+
+/* The usual preconditions are one guard, or none. */
+static struct request_condition condition_of(const struct conditions *conditions)
 {
     const char *wanted = conditions->wanted, *unwanted = conditions->unwanted;
-    char etag[ETAG_BYTES];
-    if (wanted == NULL || unwanted != NULL) {
-        guard->code = KV_GUARD_ABSENT;
-        return wanted == NULL && (unwanted == NULL || strcmp(unwanted, "*") == 0);
+    struct request_condition other = {REQUEST_IF_OTHER, .holds = holds_cb, .context = conditions};
+    if (wanted == NULL && (unwanted == NULL || strcmp(unwanted, "*") == 0)) {
+        return (struct request_condition){.kind = unwanted == NULL ? REQUEST_ALWAYS
+                                                                   : REQUEST_IF_ABSENT};
+    }
+    if (unwanted != NULL || strpbrk(wanted, ", \t") != NULL) {
+        return other;
     }
     if (strcmp(wanted, "*") == 0) {
-        guard->code = KV_GUARD_EXISTS;
-        return true;
+        return (struct request_condition){.kind = REQUEST_IF_EXISTS};
     }
+    struct request_condition one = {.kind = REQUEST_IF_VERSION, .version.size = KV_VERSION_BYTES};
     const char *digits = wanted + (wanted[0] == '"');
-    (void)sodium_hex2bin(version, KV_VERSION_BYTES, digits, strcspn(digits, "\""), NULL, NULL,
-                         NULL);
-    *guard = kv_step_of(KV_GUARD_VERSION, guard->key, kv_bytes_of(version, KV_VERSION_BYTES));
-    etag_of(guard->value, etag);
-    return strchr(wanted, ',') == NULL && strpbrk(wanted, " \t") == NULL &&
-           names_etag(wanted, etag, /* weakly */ false);
+    (void)sodium_hex2bin(one.version.bytes, KV_VERSION_BYTES, digits, strcspn(digits, "\""), NULL,
+                         NULL, NULL);
+    return is_wanted(conditions, &one.version) ? one : other;
 }
 
-/* Other preconditions are checked against the key's version, which then guards the write. *ret
- * stays NULL if they do not hold. */
-static kv_status change_by_version(struct http_request *request,
-                                   const struct conditions *conditions, kv_op op, kv_result **ret)
+/* False: it was not executed, and has its response. */
+static bool change(struct http_request *request, struct request_key *key,
+                   struct request_key_state *ret)
 {
-    const kv_step stat = step_of(request, KV_STEP_STAT);
-    for (uint32_t tries = 0; tries < TRIES_MAX; tries++) {
-        kv_result *seen;
-        char etag[ETAG_BYTES];
-        kv_status status = http_execute(request,
-                                        &(kv_op){.code = KV_OP_TXN,
-                                                 .steps = &stat,
-                                                 .step_count = 1,
-                                                 .no_wait = op.no_wait,
-                                                 .token = op.token},
-                                        &seen);
-        const kv_step guard = kv_step_of(KV_GUARD_VERSION, stat.key, kv_result_version(seen, 0));
-        const bool exists = guard.value.size > 0;
-        etag_of(guard.value, etag);
-        const bool holds = status == KV_OK &&
-                           (conditions->wanted == NULL ||
-                            (exists && names_etag(conditions->wanted, etag, /* weakly */ false))) &&
-                           (conditions->unwanted == NULL || !exists ||
-                            !names_etag(conditions->unwanted, etag, /* weakly */ true));
-        op.guards = &guard;
-        op.guard_count = 1;
-        if (holds) {
-            status = http_execute(request, &op, ret);
-        } else if (kv_status_in_doubt(status)) {
-            status = KV_UNAVAILABLE;
-        }
-        kv_result_free(seen);
-        if (!holds || status != KV_OK || kv_result_number(*ret) == 1) {
-            return status;
-        }
-        kv_result_free(*ret);
-        *ret = NULL;
-    }
-    return KV_BUSY;
-}
-
-/* Do steps if the preconditions hold. False: it has its response. */
-static bool change(struct http_request *request, const kv_step *steps, uint32_t count,
-                   kv_result **ret)
-{
-    kv_op given = {0};
-    if (!http_read_tokens(request, &given) ||
-        !http_reserve(request, VALUE_COPIES * request->body.size)) {
+    if (!http_reserve(request, VALUE_COPIES * request->body.size)) {
         return false;
     }
     struct conditions conditions = conditions_of(request);
-    uint8_t version[KV_VERSION_BYTES] = {0};
-    kv_step guard = {.key = steps[0].key};
-    const kv_op op = {.code = KV_OP_TXN,
-                      .guards = &guard,
-                      .guard_count = conditions.wanted != NULL || conditions.unwanted != NULL,
-                      .steps = steps,
-                      .step_count = count,
-                      .token = given.token,
-                      .session = given.session,
-                      .no_wait = given.token.clock == 0};
-    const kv_status status = find_guard(&conditions, version, &guard)
-                                 ? http_execute(request, &op, ret)
-                                 : change_by_version(request, &conditions, op, ret);
+    key->condition = condition_of(&conditions);
+    const kv_status status = request_key_write(&request->caller.base, key, ret);
     conditions_close(&conditions);
     if (status != KV_OK) {
         http_send_failure(request, status, /* wrote */ true);
-        return false;
-    }
-    if (kv_result_number(*ret) != 1) {
+    } else if (!ret->met) {
         http_send_unmet(request);
-        return false;
     }
-    return true;
+    return status == KV_OK && ret->met;
 }
 
 /* Seconds, or a time with its unit; 0: none is given. False: it has its response. */
@@ -327,42 +232,35 @@ static bool read_ttl(struct http_request *request, uint64_t *ret_ms)
     return true;
 }
 
-static struct MHD_Response *done(void)
-{
-    return http_json(json_pack("{ss}", "status", "ok"));
-}
-
 void http_on_put(struct http_request *request)
 {
-    const kv_step stat = step_of(request, KV_STEP_STAT);
-    kv_step steps[] = {
-        stat,
-        kv_step_of(KV_STEP_PUT, stat.key, kv_bytes_of(request->body.data, request->body.size)),
-        stat, stat};
-    kv_result *result = NULL;
-    uint64_t ttl_ms = 0;
-    if (!read_ttl(request, &ttl_ms)) {
+    struct request_key key;
+    struct request_key_state state;
+    if (!read_key(request, &key) || !read_ttl(request, &key.ttl_ms) ||
+        !http_token(request, "lease", &key.lease)) {
         return;
     }
-    if (ttl_ms > 0) {
-        steps[2] = kv_step_number(KV_STEP_LAST, stat.key, (int64_t)ttl_ms);
+    key.value = kv_bytes_of(request->body.data, request->body.size);
+    if (key.lease.clock != 0 && (key.token.clock != 0 || key.ttl_ms != 0)) {
+        http_send_bad(request, "a put with a lease cannot have a ttl or a lock_token");
+    } else if (change(request, &key, &state)) {
+        send_described(request, state.existed ? MHD_HTTP_OK : MHD_HTTP_CREATED, http_done(),
+                       &state);
     }
-    if (change(request, steps, ttl_ms > 0 ? 4 : 3, &result)) {
-        send_described(request, kv_result_present(result, 0) ? MHD_HTTP_OK : MHD_HTTP_CREATED,
-                       done(), result);
-    }
-    kv_result_free(result);
 }
 
 void http_on_delete(struct http_request *request)
 {
-    const kv_step step = step_of(request, KV_STEP_DELETE);
-    kv_result *result = NULL;
-    const bool executed = change(request, &step, 1, &result);
-    if (executed && kv_result_present(result, 0)) {
-        http_send(request, MHD_HTTP_OK, done());
+    struct request_key key;
+    struct request_key_state state;
+    if (!read_key(request, &key)) {
+        return;
+    }
+    key.deletes = true;
+    const bool executed = change(request, &key, &state);
+    if (executed && state.existed) {
+        http_send(request, MHD_HTTP_OK, http_done());
     } else if (executed) {
         http_send_failure(request, KV_NOT_FOUND, /* wrote */ false);
     }
-    kv_result_free(result);
 }

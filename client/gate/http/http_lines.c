@@ -11,15 +11,6 @@
 /* Copies of a body in UTF-16 while it is converted. */
 #define DECODING_COPIES 2
 
-/* The request's client has nothing in flight, so it cannot be busy. */
-void http_fly(struct http_request *request, struct kvctl_operation *operation, format_landed landed)
-{
-    (void)format_flight_start(request->client, operation, landed, request);
-    while (!request->answered) {
-        http_run(request);
-    }
-}
-
 /* ---- /v1/txn and /v1/pipe ---- */
 
 /* Make the body UTF-8. False: it has its response. */
@@ -29,8 +20,8 @@ static bool decode_body(struct http_request *request)
         return false;
     }
     const bool decoded = kvctl_input_whole(&request->body) == NULL;
-    gate_share_hold(&request->share, ADMISSION_BODIES, request->body.size);
-    gate_share_set(&request->share, 0);
+    gate_share_hold(&request->caller.share, ADMISSION_BODIES, request->body.size);
+    gate_share_set(&request->caller.share, 0);
     if (!decoded) {
         http_send_bad(request, "the body is not valid in the text encoding that it starts with");
         return false;
@@ -46,27 +37,29 @@ bool http_parse(struct http_request *request, const char *op, struct kvctl_opera
     const kv_slice text = format_line_trim(kv_buffer_slice(&request->body));
     const struct gate_line_options options = {
         .op = op, .arrived_us = request->arrived_us, .waits = true};
-    const enum gate_line line = gate_line_parse(&request->share, text, options, ret);
+    const enum gate_line line = gate_line_parse(&request->caller.share, text, options, ret);
     if (line == GATE_LINE_BUSY) {
         http_send_refusal(request);
     } else if (line == GATE_LINE_TOO_LARGE) {
         http_send(request, MHD_HTTP_CONTENT_TOO_LARGE, http_error("TOO_LARGE", ret->error));
     } else if (line == GATE_LINE_INVALID) {
-        http_send_answer(request, KV_INVALID, /* in_doubt */ false, format_flight_refusal(ret));
+        http_send_answer(request, KV_INVALID, /* wrote */ false, request_refusal_json(ret));
     }
     return line == GATE_LINE_READY;
 }
 
 /* `fields` is the error for a request that has unknown fields: with "gaurds" it would run
  * unguarded. */
-static void on_operation(struct http_request *request, kv_op_code code, const char *fields)
+static void on_operation(struct http_request *request, const char *name, const char *fields)
 {
     struct kvctl_operation operation = {0};
-    if (http_parse(request, kvctl_op_name(code), &operation)) {
-        if (operation.op.code != code || operation.ignored != NULL) {
+    json_t *answer = NULL;
+    if (http_parse(request, name, &operation)) {
+        if (strcmp(kvctl_op_name(operation.op.code), name) != 0 || operation.ignored != NULL) {
             http_send_bad(request, fields);
         } else {
-            http_fly(request, &operation, http_send_answer);
+            const kv_status status = request_run(&request->caller.base, &operation, &answer);
+            http_send_answer(request, status, /* wrote */ true, answer);
         }
     }
     kvctl_operation_close(&operation);
@@ -74,7 +67,7 @@ static void on_operation(struct http_request *request, kv_op_code code, const ch
 
 void http_on_txn(struct http_request *request)
 {
-    on_operation(request, KV_OP_TXN,
+    on_operation(request, "txn",
                  "a transaction has \"guards\", \"ops\" and \"else\", and this one has an unknown "
                  "field or another \"op\"; \"lock_token\" and \"lease\" are strings such as "
                  "\"1732700000000.1\"");
@@ -82,7 +75,7 @@ void http_on_txn(struct http_request *request)
 
 void http_on_call(struct http_request *request)
 {
-    on_operation(request, KV_OP_CALL,
+    on_operation(request, "call",
                  "a call has \"tag\", \"procedure\", \"argument\", \"keys\" and \"wait_ms\", and "
                  "this one has an unknown field or another \"op\"");
 }
@@ -93,14 +86,14 @@ struct line {
 };
 
 /* From now on the line needs only what its answer takes. */
-static void on_line_landed(void *context, kv_status status, bool in_doubt, json_t *answer)
+static void on_line_done(void *context, kv_status status, bool in_doubt, json_t *answer)
 {
     (void)status, (void)in_doubt;
     struct line *line = context;
     struct http_request *request = line->request;
-    request->flying_bytes -= line->bytes;
-    gate_share_set(&request->share,
-                   gate_share_bytes(&request->share) - line->bytes + gate_json_bytes(answer));
+    request->running_bytes -= line->bytes;
+    gate_share_set(&request->caller.share, gate_share_bytes(&request->caller.share) - line->bytes +
+                                               gate_json_bytes(answer));
     http_writer_add(&request->writer, answer);
     kv_free(line);
 }
@@ -109,24 +102,26 @@ static void on_line_landed(void *context, kv_status status, bool in_doubt, json_
 static bool start_line(struct http_request *request, kv_slice text)
 {
     struct kvctl_operation operation = {0};
-    const size_t before = gate_share_bytes(&request->share);
+    const size_t before = gate_share_bytes(&request->caller.share);
     /* Waiting for room while holding some could wait for itself. */
     const enum gate_line parsed = gate_line_parse(
-        &request->share, text,
+        &request->caller.share, text,
         (struct gate_line_options){.arrived_us = kv_now_us(), .waits = before == 0}, &operation);
     const bool starts = parsed != GATE_LINE_BUSY || before == 0;
     if (starts) {
         struct line *line = kv_alloc(sizeof *line);
-        *line = (struct line){request, gate_share_bytes(&request->share) - before};
-        request->flying_bytes += line->bytes;
+        *line = (struct line){request, gate_share_bytes(&request->caller.share) - before};
+        request->running_bytes += line->bytes;
         if (parsed != GATE_LINE_READY) {
-            on_line_landed(line, KV_INVALID, /* in_doubt */ false,
-                           parsed == GATE_LINE_BUSY ? gate_busy_json(&request->share, &operation)
-                                                    : format_flight_refusal(&operation));
+            on_line_done(line, KV_INVALID, /* in_doubt */ false,
+                         parsed == GATE_LINE_BUSY
+                             ? gate_busy_json(&request->caller.share, &operation)
+                             : request_refusal_json(&operation));
         }
         while (parsed == GATE_LINE_READY &&
-               !format_flight_start(request->client, &operation, on_line_landed, line)) {
-            (void)kv_client_run(request->client, -1);
+               !request_submit(request->caller.base.client, REQUEST_GATE_JSON, &operation,
+                               on_line_done, line)) {
+            (void)kv_client_run(request->caller.base.client, -1);
         }
     }
     kvctl_operation_close(&operation);
@@ -148,19 +143,19 @@ static bool take_line(struct http_request *request)
 /* Called when all answers so far have been written. */
 static bool more_answers(struct http_request *request)
 {
-    if (request->client == NULL) {
+    if (request->caller.base.client == NULL) {
         request->broken = request->body_taken < request->body.size; /* lines without an answer */
         return false;
     }
-    for (uint32_t count = kv_client_outstanding(request->client);
+    for (uint32_t count = kv_client_outstanding(request->caller.base.client);
          count < PIPE_OUTSTANDING_MAX && request->body_taken < request->body.size &&
          take_line(request);) {
         count++;
     }
-    if (kv_client_outstanding(request->client) == 0) {
+    if (kv_client_outstanding(request->caller.base.client) == 0) {
         return !http_writer_is_empty(&request->writer) || request->body_taken < request->body.size;
     }
-    http_run(request);
+    gate_caller_run(&request->caller);
     return true;
 }
 

@@ -1,15 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* http_locks: locks and leases. The oracle has all of their state, so any gateway can renew or end
  * one, and none does so by itself. */
-#include <poll.h>
 #include <string.h>
 
-#include "client/format/locks.h"
 #include "client/gate/access/withdrawal.h"
 #include "client/gate/http/http_internal.h"
-
-/* Between two looks whether a released lock has gone. */
-#define UNLOCK_LOOK_MS 5
+#include "client/request/request_lock.h"
 
 static bool parse_token(struct http_request *request, const struct kv_buffer *text, kv_token *ret)
 {
@@ -21,7 +17,7 @@ static bool parse_token(struct http_request *request, const struct kv_buffer *te
     return true;
 }
 
-static bool read_token(struct http_request *request, const char *name, kv_token *ret)
+bool http_token(struct http_request *request, const char *name, kv_token *ret)
 {
     struct kv_buffer text = {0};
     const bool valid = !http_parameter(request, name, &text) || parse_token(request, &text, ret);
@@ -29,92 +25,54 @@ static bool read_token(struct http_request *request, const char *name, kv_token 
     return valid;
 }
 
-bool http_read_tokens(struct http_request *request, kv_op *op)
-{
-    if (!read_token(request, "lock_token", &op->token) ||
-        !read_token(request, "lease", &op->session)) {
-        return false;
-    }
-    if (op->session.clock != 0 &&
-        (op->token.clock != 0 ||
-         MHD_lookup_connection_value(request->connection, MHD_GET_ARGUMENT_KIND, "ttl") != NULL)) {
-        http_send_bad(request, "a put with a lease cannot have a ttl or a lock_token");
-        return false;
-    }
-    return true;
-}
-
 /* ---- Taking ---- */
 
-static kv_status ask(struct http_request *request, const kv_op *op, kv_token *ret)
-{
-    kv_result *result = NULL;
-    const kv_status status = http_execute(request, op, &result);
-    *ret = kv_result_token(result);
-    kv_result_free(result);
-    return status;
-}
-
-static kv_status tell(struct http_request *request, kv_op_code code, kv_token token)
-{
-    return ask(request, &(kv_op){.code = code, .token = token}, &(kv_token){0});
-}
-
-/* A grant that its caller never hears of has no use, so a failure is never in doubt. */
-static void send_grant(struct http_request *request, const kv_op *op, kv_status status,
-                       kv_token token)
+static void send_grant(struct http_request *request, const char *field,
+                       const struct kvctl_operation *operation, kv_status status, kv_token token)
 {
     char text[KVCTL_TOKEN_BYTES_MAX];
     if (status != KV_OK) {
-        http_send_failure(request, kv_status_in_doubt(status) ? KV_UNAVAILABLE : status,
-                          /* wrote */ false);
+        http_send_failure(request, status, /* wrote */ false);
         return;
     }
     kvctl_token_text(token, text);
     http_send(request, MHD_HTTP_CREATED,
-              http_json(json_pack("{ss ss si}", "status", "ok",
-                                  op->code == KV_OP_LOCK ? "lock_token" : "lease", text, "ttl_ms",
-                                  (int)op->ttl_ms)));
-}
-
-static kv_status await_lock(struct http_request *request, kv_op op, uint64_t wait_ms, kv_token *ret)
-{
-    op.no_wait = false;
-    op.deadline_us = kv_now_us() + 1000 * wait_ms;
-    const kv_status status = ask(request, &op, ret);
-    gate_share_hold(&request->share, ADMISSION_LOCK_WAITERS, 0);
-    return status < 0 && kv_now_us() >= op.deadline_us ? KV_LOCKED : status;
+              http_json(json_pack("{ss ss si}", "status", "ok", field, text, "ttl_ms",
+                                  (int)operation->op.ttl_ms)));
 }
 
 /* It asks without waiting first: that tells a locked key from a cluster that does not answer. */
+static void lock(struct http_request *request, const struct kvctl_operation *operation)
+{
+    struct gate_caller *caller = &request->caller;
+    kv_token token;
+    caller->withdraws = operation->timeout_ms > 0;
+    kv_status status = request_grant(&caller->base, operation, /* waits */ false, &token);
+    const bool waits = status == KV_LOCKED && operation->timeout_ms > 0 && !caller->abandoned;
+    if (waits && !gate_share_await(&caller->share, ADMISSION_LOCK_WAITERS, 1, ADMISSION_WHOLE)) {
+        http_send_refusal(request);
+        return;
+    }
+    if (waits) {
+        status = request_grant(&caller->base, operation, /* waits */ true, &token);
+        gate_share_hold(&caller->share, ADMISSION_LOCK_WAITERS, 0);
+    }
+    caller->withdraws = false;
+    if (status == KV_OK && operation->timeout_ms > 0 && http_has_caller_gone(request)) {
+        (void)request_unlock(&caller->base, token);
+        status = KV_UNAVAILABLE;
+    }
+    send_grant(request, "lock_token", operation, status, token);
+    if (status < 0 || (waits && status != KV_OK)) {
+        gate_withdraw_and_close(request->gate, &caller->base.client);
+    }
+}
+
 void http_on_lock(struct http_request *request)
 {
     struct kvctl_operation operation = {0};
-    kv_token token;
     if (http_parse(request, "lock", &operation)) {
-        operation.op.no_wait = true;
-        request->withdraws = operation.timeout_ms > 0;
-        kv_status status = ask(request, &operation.op, &token);
-        const bool waits =
-            status == KV_LOCKED && operation.timeout_ms > 0 && request->client != NULL;
-        if (waits &&
-            !gate_share_await(&request->share, ADMISSION_LOCK_WAITERS, 1, ADMISSION_WHOLE)) {
-            http_send_refusal(request);
-            kvctl_operation_close(&operation);
-            return;
-        }
-        if (waits) {
-            status = await_lock(request, operation.op, (uint64_t)operation.timeout_ms, &token);
-        }
-        request->withdraws = false;
-        if (status == KV_OK && operation.timeout_ms > 0 && http_has_caller_gone(request)) {
-            (void)tell(request, KV_OP_UNLOCK, token);
-            status = KV_UNAVAILABLE;
-        }
-        send_grant(request, &operation.op, status, token);
-        if (status < 0 || (waits && status != KV_OK)) {
-            gate_withdraw_and_close(request->gate, &request->client);
-        }
+        lock(request, &operation);
     }
     kvctl_operation_close(&operation);
 }
@@ -124,8 +82,9 @@ void http_on_lease(struct http_request *request)
     struct kvctl_operation operation = {0};
     kv_token token;
     if (http_parse(request, "lease", &operation)) {
-        const kv_status status = ask(request, &operation.op, &token);
-        send_grant(request, &operation.op, status, token);
+        const kv_status status =
+            request_grant(&request->caller.base, &operation, /* waits */ false, &token);
+        send_grant(request, "lease", &operation, status, token);
     }
     kvctl_operation_close(&operation);
 }
@@ -134,49 +93,27 @@ void http_on_lease(struct http_request *request)
 
 void http_on_list_locks(struct http_request *request)
 {
-    kv_result *locks = NULL;
-    if (!http_reserve(request, gate_answer_bytes(&(kv_op){.code = KV_OP_SCAN}))) {
-        return;
-    }
-    const kv_status status = http_execute(request, &(kv_op){.code = KV_OP_LOCKS}, &locks);
-    if (status == KV_OK) {
-        http_send_answer(request, status, /* in_doubt */ false,
-                         json_pack("{ss so sb}", "status", "ok", "result",
-                                   format_locks_json(locks, KVCTL_ENCODING_UTF8), "more",
-                                   kv_result_more(locks)));
-    } else {
-        http_send_failure(request, status, /* wrote */ false);
-    }
-    kv_result_free(locks);
-}
-
-/* The partitions learn of an UNLOCK a moment after its answer. The caller's next PUT must not find
- * the key locked. */
-static void await_release(struct http_request *request, kv_token token)
-{
-    const kv_op op = {.code = KV_OP_LOCKS,
-                      .deadline_us = kv_now_us() + 1000 * request->gate->timeout_ms};
-    for (bool held = true; held && kv_now_us() < op.deadline_us;) {
-        kv_result *locks = NULL;
-        held = http_execute(request, &op, &locks) == KV_OK && format_locks_have(locks, token);
-        kv_result_free(locks);
-        (void)poll(NULL, 0, held ? UNLOCK_LOOK_MS : 0);
+    json_t *answer = NULL;
+    if (http_reserve(request, gate_scan_bytes(&(uint32_t){0}))) {
+        const kv_status status = request_locks_json(&request->caller.base, &answer);
+        http_send_answer(request, status, /* wrote */ false, answer);
     }
 }
 
-/* `gone` names the error for a lock or lease that has ended. */
-static void on_token(struct http_request *request, kv_op_code code, kv_status gone)
+/* `gone` names the error for a lock or lease that has ended. Either route takes either token. */
+static void on_token(struct http_request *request, bool ends, kv_status gone)
 {
+    struct request_caller *caller = &request->caller.base;
     kv_token token;
     if (!parse_token(request, &request->key, &token)) {
         return;
     }
-    const kv_status status = tell(request, code, token);
-    if (status == KV_OK && code == KV_OP_UNLOCK && gone == KV_LOCK_LOST) {
-        await_release(request, token);
+    const kv_status status = ends ? request_unlock(caller, token) : request_renew(caller, token);
+    if (status == KV_OK && ends) {
+        request_await_release(caller, token, kv_now_us() + 1000 * caller->timeout_ms);
     }
     if (status == KV_OK) {
-        http_send(request, MHD_HTTP_OK, http_json(json_pack("{ss}", "status", "ok")));
+        http_send(request, MHD_HTTP_OK, http_done());
     } else if (status == KV_LOCK_LOST || status == KV_SESSION_ENDED) {
         http_send(request, MHD_HTTP_GONE, http_error(kv_status_name(gone), kv_status_text(gone)));
     } else {
@@ -186,20 +123,20 @@ static void on_token(struct http_request *request, kv_op_code code, kv_status go
 
 void http_on_renew_lock(struct http_request *request)
 {
-    on_token(request, KV_OP_KEEPALIVE, KV_LOCK_LOST);
+    on_token(request, /* ends */ false, KV_LOCK_LOST);
 }
 
 void http_on_unlock(struct http_request *request)
 {
-    on_token(request, KV_OP_UNLOCK, KV_LOCK_LOST);
+    on_token(request, /* ends */ true, KV_LOCK_LOST);
 }
 
 void http_on_renew_lease(struct http_request *request)
 {
-    on_token(request, KV_OP_KEEPALIVE, KV_SESSION_ENDED);
+    on_token(request, /* ends */ false, KV_SESSION_ENDED);
 }
 
 void http_on_end_lease(struct http_request *request)
 {
-    on_token(request, KV_OP_UNLOCK, KV_SESSION_ENDED);
+    on_token(request, /* ends */ true, KV_SESSION_ENDED);
 }

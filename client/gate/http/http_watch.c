@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "client/format/change.h"
+#include "client/gate/access/lane.h"
 #include "client/gate/http/http_internal.h"
 #include "client/lib/kv_watch.h"
 
@@ -26,15 +27,15 @@
 struct http_watch {
     enum { WATCH_WAITING, WATCH_PRIVATE, WATCH_SHARED } phase;
     struct kv_buffer prefix;
-    struct kvctl_watch_request asked;
-    struct kvctl_listing listing;
+    struct request_watch_query asked;
+    struct request_watch listing;
 };
 
 static void leave_private_place(struct http_request *request)
 {
-    kvctl_listing_close(&request->watch->listing);
-    http_give_client(request);
-    gate_share_hold(&request->share, ADMISSION_OPENINGS, 0);
+    request_watch_close(&request->watch->listing);
+    gate_caller_give_client(&request->caller);
+    gate_share_hold(&request->caller.share, ADMISSION_OPENINGS, 0);
 }
 
 void http_watch_close(struct http_request *request)
@@ -60,7 +61,7 @@ void http_watch_close(struct http_request *request)
 static bool move_to_hub(struct http_request *request)
 {
     struct http_watch *watch = request->watch;
-    if (watch->listing.phase != KVCTL_LISTING_LIVE ||
+    if (watch->listing.phase != REQUEST_WATCH_LIVE ||
         !kv_watch_is_confirmed(watch->listing.watch)) {
         return false;
     }
@@ -74,11 +75,11 @@ static bool move_to_hub(struct http_request *request)
     }
     watch->asked.position_count =
         kv_watch_positions(watch->listing.watch, watch->asked.positions, KV_GROUPS_MAX);
-    if (!hub_adopt(request->http->hub, request->account, &watch->asked, link)) {
+    if (!hub_adopt(request->http->hub, request->caller.account, &watch->asked, link)) {
         return false;
     }
     leave_private_place(request);
-    gate_share_release(&request->share, 0);
+    gate_share_release(&request->caller.share, 0);
     watch->phase = WATCH_SHARED;
     while (link.ended != NULL && sem_wait(&ended) != 0) {
     }
@@ -87,7 +88,7 @@ static bool move_to_hub(struct http_request *request)
 
 static void add_event(struct http_request *request, json_t *data)
 {
-    outlet_begin_event(&request->output, kvctl_listing_positions(&request->watch->listing),
+    outlet_begin_event(&request->output, request_watch_positions(&request->watch->listing),
                        data != NULL);
     if (data != NULL) {
         http_writer_add(&request->writer, data);
@@ -96,44 +97,44 @@ static void add_event(struct http_request *request, json_t *data)
 
 static bool more_events(struct http_request *request)
 {
-    struct kvctl_listing *listing = &request->watch->listing;
+    struct request_watch *listing = &request->watch->listing;
     const uint64_t quiet_us = kv_now_us() + OUTLET_QUIET_US;
-    enum kvctl_listed listed = KVCTL_LISTED_NONE;
+    enum request_watched listed = REQUEST_WATCHED_NONE;
     kv_change change = {0};
-    while (listed == KVCTL_LISTED_NONE && kv_now_us() < quiet_us && !request->gate->draining) {
+    while (listed == REQUEST_WATCHED_NONE && kv_now_us() < quiet_us && !request->gate->draining) {
         if (move_to_hub(request)) {
             request->broken = true;
             return false;
         }
-        const bool was_live = listing->phase == KVCTL_LISTING_LIVE;
-        listed = kvctl_listing_next(listing, was_live ? GATE_LOOK_MS : 0, &change);
-        if (!gate_account_check(request->account, request->client)) {
+        const bool was_live = listing->phase == REQUEST_WATCH_LIVE;
+        listed = request_watch_next(listing, was_live ? GATE_LOOK_MS : 0, &change);
+        if (!gate_account_check(request->caller.account, request->caller.base.client)) {
             return false;
         }
     }
-    if (listing->phase == KVCTL_LISTING_LIVE) {
-        request->flying_bytes = 0;
+    if (listing->phase == REQUEST_WATCH_LIVE) {
+        request->running_bytes = 0;
     }
     switch (listed) {
-    case KVCTL_LISTED_ROW:
-    case KVCTL_LISTED_CHANGE:
+    case REQUEST_WATCHED_ROW:
+    case REQUEST_WATCHED_CHANGE:
         /* Without room the stream ends, and the watcher resumes from its last event. */
-        if (!gate_share_add_event(&request->share, EVENT_COPIES * change.value.size)) {
+        if (!gate_share_add_event(&request->caller.share, EVENT_COPIES * change.value.size)) {
             return false;
         }
-        add_event(request, listed == KVCTL_LISTED_ROW
+        add_event(request, listed == REQUEST_WATCHED_ROW
                                ? kvctl_row_json(KVCTL_ENCODING_UTF8, &change)
                                : kvctl_change_json(KVCTL_ENCODING_UTF8, &change));
         break;
-    case KVCTL_LISTED_END:
+    case REQUEST_WATCHED_END:
         add_event(request, kvctl_event_json("listed"));
         break;
-    case KVCTL_LISTED_HIDDEN:
-    case KVCTL_LISTED_NONE:
+    case REQUEST_WATCHED_HIDDEN:
+    case REQUEST_WATCHED_NONE:
         add_event(request, /* data */ NULL);
         break;
-    case KVCTL_LISTED_FAILED:
-        request->broken = listing->phase == KVCTL_LISTING_ROWS;
+    case REQUEST_WATCHED_FAILED:
+        request->broken = listing->phase == REQUEST_WATCH_ROWS;
         return false;
     }
     return true;
@@ -143,7 +144,7 @@ static bool more_events(struct http_request *request)
 
 static bool read_request(struct http_request *request)
 {
-    struct kvctl_watch_request *asked = &request->watch->asked;
+    struct request_watch_query *asked = &request->watch->asked;
     struct kv_buffer from = {0};
     bool lists = false;
     const char *last = http_header(request, "Last-Event-ID");
@@ -165,7 +166,7 @@ static bool read_request(struct http_request *request)
     asked->timeout_ms = request->gate->timeout_ms;
     if (lists && asked->position_count == 0) { /* a watcher that resumes has had the rows */
         asked->buffer_bytes = LISTING_BUFFER_BYTES;
-        request->flying_bytes = LISTING_BYTES;
+        request->running_bytes = LISTING_BYTES;
     }
     return true;
 }
@@ -184,15 +185,17 @@ static bool take_place(struct http_request *request, uint64_t number)
         http_send_busy(request, text);
         return false;
     }
-    if (!gate_share_await(&request->share, ADMISSION_OPENINGS, 1, ADMISSION_WHOLE)) {
+    if (!gate_share_await(&request->caller.share, ADMISSION_OPENINGS, 1, ADMISSION_WHOLE)) {
         http_send_refusal(request);
         return false;
     }
     request->watch->phase = WATCH_PRIVATE;
-    if (!http_take_client(request, ADMISSION_WHOLE / 2)) {
+    const kv_status status = gate_caller_take_client(&request->caller, ADMISSION_WHOLE / 2);
+    if (status != KV_OK) {
+        http_send_failure(request, status, /* wrote */ false);
         return false;
     }
-    if (!gate_share_add_event(&request->share, request->flying_bytes)) {
+    if (!gate_share_add_event(&request->caller.share, request->running_bytes)) {
         http_send_refusal(request);
         return false;
     }
@@ -208,12 +211,15 @@ void http_on_watch(struct http_request *request)
     if (!read_request(request) || !take_place(request, number)) {
         return;
     }
-    const kv_status status = kvctl_listing_open(&watch->listing, request->client, &watch->asked);
+    const kv_status status =
+        request_watch_open(&watch->listing, request->caller.base.client, &watch->asked);
     if (status != KV_OK) {
+        request_caller_note(&request->caller.base, request->caller.base.client);
+        (void)gate_account_check(request->caller.account, request->caller.base.client);
         http_send_failure(request, status, /* wrote */ false);
         return;
     }
     add_event(request, /* data */ NULL);
-    kv_watch_probe(watch->listing.watch, gate_patience_us(request->client));
+    kv_watch_probe(watch->listing.watch, gate_patience_us(request->caller.base.client));
     http_send_stream(request, "text/event-stream", more_events);
 }

@@ -63,7 +63,7 @@ struct feed {
     LIST_ENTRY(feed) in_hub;
     struct gate_account *account;
     kv_client *client;
-    struct kvctl_listing listing;
+    struct request_watch listing;
     struct kv_buffer prefix;
     bool wide;
     bool due; /* it may have a change */
@@ -229,14 +229,14 @@ static void forget_events(struct feed *feed, uint64_t now_us)
 static void feed_free(struct feed *feed)
 {
     forget_events(feed, UINT64_MAX);
-    kvctl_listing_close(&feed->listing);
+    request_watch_close(&feed->listing);
     gate_account_give(feed->account, &feed->client);
     kv_buffer_close(&feed->prefix);
     kv_free(feed);
 }
 
 /* Blocks. NULL: it has failed. */
-static struct feed *feed_new(struct gate_account *account, struct kvctl_watch_request asked,
+static struct feed *feed_new(struct gate_account *account, struct request_watch_query asked,
                              size_t prefix_size)
 {
     struct feed *feed = kv_alloc_zero(1, sizeof *feed);
@@ -251,7 +251,7 @@ static struct feed *feed_new(struct gate_account *account, struct kvctl_watch_re
     asked.all = true;
     asked.buffer_bytes = 0;
     if (gate_account_take(account, &feed->client) != KV_OK ||
-        kvctl_listing_open(&feed->listing, feed->client, &asked) != KV_OK) {
+        request_watch_open(&feed->listing, feed->client, &asked) != KV_OK) {
         feed_free(feed);
         return NULL;
     }
@@ -304,8 +304,8 @@ static void read_feed(struct hub *hub, struct feed *feed)
         hub->events_bytes + MAX(TURN_BYTES_MAX, TURN_WATCHER_BYTES * feed->watcher_count);
     while (hub->events_bytes < end_bytes) {
         kv_change change;
-        if (kvctl_listing_next(&feed->listing, /* timeout_ms */ 0, &change) !=
-            KVCTL_LISTED_CHANGE) {
+        if (request_watch_next(&feed->listing, /* timeout_ms */ 0, &change) !=
+            REQUEST_WATCHED_CHANGE) {
             feed->due = kv_client_timeout_ms(feed->client) == 0;
             return;
         }
@@ -534,7 +534,7 @@ static bool take_socket(struct hub *hub, struct watcher *watcher)
     return true;
 }
 
-static bool join(struct hub *hub, struct feed *feed, const struct kvctl_watch_request *asked,
+static bool join(struct hub *hub, struct feed *feed, const struct request_watch_query *asked,
                  struct outlet_link link)
 {
     struct watcher *watcher = kv_alloc(sizeof *watcher + asked->prefix.size);
@@ -557,7 +557,7 @@ static bool join(struct hub *hub, struct feed *feed, const struct kvctl_watch_re
 }
 
 bool hub_adopt(struct hub *hub, struct gate_account *account,
-               const struct kvctl_watch_request *asked, struct outlet_link link)
+               const struct request_watch_query *asked, struct outlet_link link)
 {
     struct feed *spare = NULL;
     pthread_mutex_lock(&hub->mutex);

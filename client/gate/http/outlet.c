@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "client/format/change.h"
-#include "client/format/flight.h"
+#include "client/request/request.h"
 #include "client/format/reserved.h"
 #include "multicast/base/assert.h"
 

@@ -8,7 +8,7 @@
 #include <semaphore.h>
 #include <sys/queue.h>
 
-#include "client/format/listing.h"
+#include "client/request/request_watch.h"
 
 /* A quiet watch says where it is: proxies keep the connection, and a watcher that has gone is
  * noticed. */

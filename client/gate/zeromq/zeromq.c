@@ -19,8 +19,8 @@
 #include "client/gate/access/budget.h"
 #include "client/gate/access/lane.h"
 #include "client/format/change.h"
-#include "client/format/flight.h"
-#include "client/format/listing.h"
+#include "client/request/request.h"
+#include "client/request/request_watch.h"
 
 /* Operations in flight for all peers: what a client takes. A lane may have as many as are free. */
 #define OUTSTANDING_MAX 1024
@@ -67,14 +67,14 @@ struct watcher {
     uint64_t told_us;
     bool cancelled; /* while it was being opened */
     kv_client *client;
-    struct kvctl_listing listing;
+    struct request_watch listing;
 
     /* Opening waits for every partition, so a thread does it. Until it is joined, it has the
      * client, the watch and these, and `unsent` is the answer. */
     bool opening;
     pthread_t opener;
     struct kv_buffer prefix;
-    struct kvctl_watch_request asked;
+    struct request_watch_query asked;
     kv_status status;
 };
 
@@ -162,21 +162,21 @@ static void answer(const struct envelope *to, json_t *json)
     json_decref(json);
 }
 
-struct flying {
+struct running {
     struct envelope to;
     struct gate_share share;
     struct lane *lane;
 };
 
-static void on_landed(void *context, kv_status status, bool in_doubt, json_t *json)
+static void on_done(void *context, kv_status status, bool in_doubt, json_t *json)
 {
     (void)status, (void)in_doubt;
-    struct flying *flying = context;
-    answer(&flying->to, json);
-    flying->lane->count--;
-    flying->lane->bytes -= gate_share_bytes(&flying->share);
-    gate_share_set(&flying->share, 0);
-    kv_free(flying);
+    struct running *running = context;
+    answer(&running->to, json);
+    running->lane->count--;
+    running->lane->bytes -= gate_share_bytes(&running->share);
+    gate_share_set(&running->share, 0);
+    kv_free(running);
 }
 
 /* ---- Watches ---- */
@@ -189,7 +189,7 @@ static void remove_watcher(struct zeromq_server *server, uint32_t i)
         pthread_join(watcher->opener, NULL);
     }
     kv_buffer_close(&watcher->prefix);
-    kvctl_listing_close(&watcher->listing);
+    request_watch_close(&watcher->listing);
     gate_account_give(server->gate->anonymous, &watcher->client);
     json_decref(watcher->id);
     json_decref(watcher->unsent);
@@ -208,12 +208,15 @@ static bool read_prefix(const json_t *prefix, struct kv_buffer *ret)
                          &error));
 }
 
-static json_t *with_status(json_t *json, kv_status status)
+/* The client, which may be NULL, gives the reason. */
+static json_t *with_status(json_t *json, kv_status status, const kv_client *client)
 {
+    struct request_caller failed = {0};
+    request_caller_note(&failed, client);
     if (status != KV_OK) {
-        json_object_update_new(json,
-                               json_pack("{ss ss ss}", "status", "failed", "error",
-                                         kv_status_name(status), "text", kv_status_text(status)));
+        json_object_update_new(json, json_pack("{ss ss so}", "status", "failed", "error",
+                                               kv_status_name(status), "text",
+                                               request_reason_json(&failed.reason, status, false)));
     }
     return json;
 }
@@ -221,7 +224,7 @@ static json_t *with_status(json_t *json, kv_status status)
 static void *open_watch(void *context)
 {
     struct watcher *watcher = context;
-    watcher->status = kvctl_listing_open(&watcher->listing, watcher->client, &watcher->asked);
+    watcher->status = request_watch_open(&watcher->listing, watcher->client, &watcher->asked);
     return NULL;
 }
 
@@ -238,9 +241,9 @@ static void await_opener(struct zeromq_server *server, uint32_t i, uint64_t wait
     }
     if (watcher->status == KV_OK) {
         json_object_set_new(watcher->unsent, "positions",
-                            kvctl_listing_positions(&watcher->listing));
+                            request_watch_positions(&watcher->listing));
     }
-    answer(&watcher->to, with_status(watcher->unsent, watcher->status));
+    answer(&watcher->to, with_status(watcher->unsent, watcher->status, watcher->client));
     watcher->unsent = NULL;
     if (watcher->status != KV_OK || watcher->cancelled) {
         remove_watcher(server, i);
@@ -305,14 +308,14 @@ static void on_other(const struct envelope *from, const struct kvctl_operation *
 {
     const char *op = json_string_value(json_object_get(operation->request, "op"));
     if (op == NULL || (strcmp(op, "watch") != 0 && strcmp(op, "unwatch") != 0)) {
-        answer(from, format_flight_refusal(operation));
+        answer(from, request_refusal_json(operation));
         return;
     }
     json_t *json = json_pack("{sO ss ss}", "id", operation->id, "op", op, "status", "ok");
     const bool opens = strcmp(op, "watch") == 0;
     const kv_status status = opens ? watch(from, operation, json) : unwatch(from, operation->id);
     if (!opens || status != KV_OK) {
-        answer(from, with_status(json, status));
+        answer(from, with_status(json, status, /* client */ NULL));
     }
 }
 
@@ -321,20 +324,20 @@ static void on_other(const struct envelope *from, const struct kvctl_operation *
 static json_t *next_event(struct watcher *watcher)
 {
     kv_change change;
-    enum kvctl_listed listed = KVCTL_LISTED_HIDDEN;
-    for (uint32_t count = 0; count < TURN_MAX && listed == KVCTL_LISTED_HIDDEN; count++) {
-        listed = kvctl_listing_next(&watcher->listing, /* timeout_ms */ 0, &change);
+    enum request_watched listed = REQUEST_WATCHED_HIDDEN;
+    for (uint32_t count = 0; count < TURN_MAX && listed == REQUEST_WATCHED_HIDDEN; count++) {
+        listed = request_watch_next(&watcher->listing, /* timeout_ms */ 0, &change);
     }
-    const bool changed = listed == KVCTL_LISTED_CHANGE;
+    const bool changed = listed == REQUEST_WATCHED_CHANGE;
     const bool is_due =
-        listed == KVCTL_LISTED_HIDDEN || kv_now_us() - watcher->told_us >= WATCH_QUIET_US;
+        listed == REQUEST_WATCHED_HIDDEN || kv_now_us() - watcher->told_us >= WATCH_QUIET_US;
     if (!changed && !is_due) {
         return NULL;
     }
     json_t *event =
         changed ? kvctl_change_json(KVCTL_ENCODING_UTF8, &change) : kvctl_event_json("quiet");
     json_object_set(event, "id", watcher->id);
-    json_object_set_new(event, "positions", kvctl_listing_positions(&watcher->listing));
+    json_object_set_new(event, "positions", request_watch_positions(&watcher->listing));
     watcher->told_us = kv_now_us();
     return event;
 }
@@ -370,31 +373,6 @@ static bool turn_watcher(struct zeromq_server *server, uint32_t i)
 }
 
 /* ---- Requests ---- */
-
-static uint64_t partitions_of_steps(const kv_client *client, const kv_step *steps, uint32_t count)
-{
-    uint64_t partitions = 0;
-    for (uint32_t i = 0; i < count; i++) {
-        partitions |= gate_partition_set(client, steps[i].key);
-    }
-    return partitions;
-}
-
-/* Operations without keys, such as scans, share a lane. */
-static struct lane *lane_of(struct zeromq_server *server, const kv_op *op)
-{
-    const kv_client *client = server->client;
-    uint64_t partitions = partitions_of_steps(client, op->guards, op->guard_count) |
-                          partitions_of_steps(client, op->steps, op->step_count) |
-                          partitions_of_steps(client, op->otherwise, op->otherwise_count);
-    if (op->key.size > 0) {
-        partitions |= gate_partition_set(client, op->key);
-    }
-    for (uint32_t i = 0; op->key.size == 0 && op->keys != NULL && i < op->count; i++) {
-        partitions |= gate_partition_set(client, op->keys[i]);
-    }
-    return &server->lanes[gate_lane_of(partitions)];
-}
 
 static bool has_room(const struct zeromq_server *server, const struct lane *lane)
 {
@@ -451,8 +429,9 @@ static void on_request(const struct envelope *from, kv_slice line, struct lane *
     share.is_wanted = run_client_cb;
     share.context = client;
     const enum gate_line parsed = gate_line_parse(&share, line, options, &operation);
-    struct lane *lane =
-        turn == NULL && parsed == GATE_LINE_READY ? lane_of(from->server, &operation.op) : turn;
+    struct lane *lane = turn == NULL && parsed == GATE_LINE_READY
+                            ? &from->server->lanes[gate_lane_of_operation(client, &operation.op)]
+                            : turn;
     if (parsed == GATE_LINE_BUSY) {
         answer(from, gate_busy_json(&share, &operation));
     } else if (parsed != GATE_LINE_READY) {
@@ -460,12 +439,12 @@ static void on_request(const struct envelope *from, kv_slice line, struct lane *
     } else if (turn == NULL && !(STAILQ_EMPTY(&lane->parked) && has_room(from->server, lane))) {
         park(from, line, lane);
     } else {
-        struct flying *flying = kv_alloc(sizeof *flying);
-        *flying = (struct flying){*from, share, lane};
+        struct running *running = kv_alloc(sizeof *running);
+        *running = (struct running){*from, share, lane};
         lane->count++;
         lane->bytes += gate_share_bytes(&share);
         share.ticket = (struct admission_ticket){0};
-        while (!format_flight_start(client, &operation, on_landed, flying)) {
+        while (!request_submit(client, REQUEST_GATE_JSON, &operation, on_done, running)) {
             (void)kv_client_run(client, -1);
         }
     }

@@ -6,7 +6,6 @@
 #include <sys/param.h>
 
 #include "client/kvctl/backup/backup_internal.h"
-#include "client/kvctl/cli/locked.h"
 #include "client/kvctl/cli/target.h"
 #include "client/lib/kv_directory.h"
 #include "client/lib/kv_inspect.h"

@@ -7,14 +7,15 @@
 #include <string.h>
 
 #include "client/endpoints/scout.h"
-#include "client/kvctl/cli/locked.h"
+#include "client/lib/kv_read.h"
 #include "multicast/net/net.h"
 
 /* How long an interrupt may wait to be seen. */
 #define INTERRUPT_POLL_MS 100
 
-/* Of the client that was opened last. */
+/* Of the client that was opened last, and of its last operation. */
 static uint64_t client_timeout_ms;
+static struct request_reason last_reason;
 
 /* Between kvctl_follow_begin and kvctl_follow_end. */
 static struct kvctl_target followed;
@@ -150,41 +151,79 @@ static void on_done(void *context, kv_status status, kv_result *result)
     }
 }
 
-static kv_status execute_once(kv_client **client, const kv_op *op, kv_result **ret_result)
+static kv_status execute_once(struct request_caller *caller, const kv_op *op,
+                              kv_result **ret_result)
 {
     struct completion completion = {.status = KV_CLOSED};
-    *ret_result = NULL;
-    const kv_status status = kv_submit(*client, op, on_done, &completion);
-    if (status != KV_OK) {
-        return status;
-    }
-    while (!completion.done && !kvctl_interrupted()) {
-        kv_client_run(*client, INTERRUPT_POLL_MS);
-    }
-    if (!completion.done) {
-        kv_client_close(client);
+    kv_status status = caller->client == NULL
+                           ? KV_CLOSED
+                           : kv_submit_read(caller->client, op, false, on_done, &completion);
+    if (status == KV_OK) {
+        while (!completion.done && !kvctl_interrupted()) {
+            kv_client_run(caller->client, INTERRUPT_POLL_MS);
+        }
+        if (!completion.done) {
+            kv_client_close(&caller->client);
+        }
+        status = completion.status;
     }
     *ret_result = completion.result;
-    return completion.status;
+    if (status != KV_OK) {
+        request_caller_note(caller, caller->client);
+    }
+    return status;
+}
+
+static bool pause_once(struct request_caller *caller, uint64_t ms)
+{
+    kvctl_pause(ms);
+    return caller->client != NULL && !kvctl_interrupted();
+}
+
+struct request_caller kvctl_caller_of(kv_client *client)
+{
+    return (struct request_caller){.front = REQUEST_KVCTL,
+                                   .timeout_ms = client_timeout_ms,
+                                   .execute = execute_once,
+                                   .pause = pause_once,
+                                   .client = client};
 }
 
 kv_status kvctl_execute(kv_client **client, const kv_op *op, kv_result **ret_result)
 {
-    const kv_status status =
-        kvctl_execute_behind_locks(execute_once, client, op, client_timeout_ms, ret_result);
-    if (status != KV_REFUSED || op->partition == 0 || *client == NULL) {
-        return status;
-    }
+    struct request_caller caller = kvctl_caller_of(*client);
+    kv_status status = request_execute(&caller, op, ret_result);
     /* A client that has not heard yet how many partitions there are cannot say what is wrong. Now it
      * has, and a partition that does not exist is not valid. Nothing was executed. */
-    kv_result_free(*ret_result);
-    return execute_once(client, op, ret_result);
+    if (status == KV_REFUSED && op->partition != 0 && caller.client != NULL) {
+        kv_result_free(*ret_result);
+        status = execute_once(&caller, op, ret_result);
+    }
+    *client = caller.client;
+    last_reason = caller.reason;
+    return status;
+}
+
+const char *kvctl_locked_text(kv_status status)
+{
+    static char text[2 * REQUEST_LOCK_BYTES];
+    if (last_reason.held[0] == '\0' || (status != KV_LOCKED && status != KV_IN_DOUBT)) {
+        return "";
+    }
+    snprintf(text, sizeof text, "%s; %s", last_reason.held,
+             request_outcome_text(status == KV_IN_DOUBT));
+    return text;
+}
+
+const char *kvctl_waiter_text(kv_status status)
+{
+    return status == KV_UNAVAILABLE || status == KV_IN_DOUBT ? last_reason.reserved : "";
 }
 
 enum kvctl_exit kvctl_fail_status(const struct kvctl_options *options, const kv_client *client,
                                   kv_status status, const char *what)
 {
-    const char *specific = status == KV_LOCKED ? kvctl_locked_text()
+    const char *specific = status == KV_LOCKED ? kvctl_locked_text(status)
                            : client == NULL    ? ""
                                                : kv_client_error(client);
     const char *hint = kvctl_hint_after(status, specific);

@@ -9,6 +9,7 @@
 #include "client/endpoints/endpoints.h"
 #include "client/kvctl/cli/report.h"
 #include "multicast/config/node_config.h"
+#include "client/request/request_lock.h"
 
 #define KVCTL_FILE_NAME "cluster.yaml"
 
@@ -44,6 +45,15 @@ enum kvctl_exit kvctl_connect_any(const struct kvctl_options *options, kv_client
  * and NULL, and the status tells whether the operation is in doubt. *ret_result may be NULL;
  * free it. */
 kv_status kvctl_execute(kv_client **client, const kv_op *op, kv_result **ret_result);
+
+/* The same way to the cluster, for client/request. Its `client` is NULL after an interrupt. */
+struct request_caller kvctl_caller_of(kv_client *client);
+
+/* After kvctl_execute has returned this status: which key is locked, and since when; and a clause
+ * to append if a lock that is not granted yet was in the way. "" if there is none. Valid until the
+ * next operation. */
+const char *kvctl_locked_text(kv_status status);
+const char *kvctl_waiter_text(kv_status status);
 
 /* Report a status of the library other than KV_OK. what is the command and its key. */
 enum kvctl_exit kvctl_fail_status(const struct kvctl_options *options, const kv_client *client,

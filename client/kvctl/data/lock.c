@@ -6,14 +6,10 @@
 
 #include "client/kvctl/data/data_commands.h"
 #include "client/kvctl/data/held.h"
-#include "client/kvctl/cli/locked.h"
 #include "client/kvctl/cli/report.h"
 #include "client/kvctl/data/request.h"
 #include "client/kvctl/cli/target.h"
 #include "multicast/base/bytes.h"
-
-/* Between two looks whether an unlocked lock has gone. */
-#define UNLOCK_LOOK_MS 5
 
 /* The keys in front of "--", as bytes. */
 static enum kvctl_exit read_keys(const struct kvctl_options *options,
@@ -114,17 +110,6 @@ enum kvctl_exit kvctl_run_lock(const struct kvctl_command *command,
     return code;
 }
 
-/* Whether the oracle still has a lock with this token. */
-static bool is_there(kv_client **client, kv_token token)
-{
-    const kv_op question = {.code = KV_OP_LOCKS};
-    kv_result *locks = NULL;
-    const bool found =
-        kvctl_execute(client, &question, &locks) == KV_OK && format_locks_have(locks, token);
-    kv_result_free(locks);
-    return found;
-}
-
 enum kvctl_exit kvctl_run_unlock(const struct kvctl_command *command,
                                  const struct kvctl_options *options)
 {
@@ -138,9 +123,10 @@ enum kvctl_exit kvctl_run_unlock(const struct kvctl_command *command,
         kv_result *result = NULL;
         const kv_status status = kvctl_execute(&client, &op, &result);
         kv_result_free(result);
-        /* UNLOCK is answered when nothing renews it any more; it ends a moment later, at all partitions at once. */
-        while (status == KV_OK && !kvctl_interrupted() && is_there(&client, op.token)) {
-            kvctl_pause(UNLOCK_LOOK_MS);
+        if (status == KV_OK) {
+            struct request_caller caller = kvctl_caller_of(client);
+            request_await_release(&caller, op.token, UINT64_MAX);
+            client = caller.client;
         }
         code =
             status == KV_OK ? KVCTL_EXIT_OK : kvctl_fail_status(options, client, status, "unlock");

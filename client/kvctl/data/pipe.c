@@ -172,7 +172,7 @@ static void drop_long_line(struct pipeline *pipeline)
 
 static uint32_t unanswered(const struct pipeline *pipeline)
 {
-    return kv_client_outstanding(pipeline->requests.client) + pipeline->requests.held_count;
+    return kv_client_outstanding(pipeline->requests.client);
 }
 
 static bool has_room(const struct pipeline *pipeline)
@@ -286,7 +286,6 @@ static enum kvctl_exit run_pipeline(struct pipeline *pipeline, const struct kvct
     while (!is_finished(pipeline) && !kvctl_interrupted() && !pipeline->output_lost) {
         const bool more_lines = take_lines(pipeline);
         kv_client_run(pipeline->requests.client, 0);
-        pipe_requests_turn(&pipeline->requests);
         write_output(pipeline);
         if (!is_finished(pipeline)) {
             wait_for_something(pipeline, more_lines);
@@ -297,7 +296,7 @@ static enum kvctl_exit run_pipeline(struct pipeline *pipeline, const struct kvct
     }
     /* Interrupted or unread: everything that has been started still gets its answer, closed or
      * in doubt. */
-    pipe_requests_end(&pipeline->requests);
+    kv_client_close(&pipeline->requests.client);
     while (pipeline->output_start < pipeline->output.size && !pipeline->output_lost) {
         struct pollfd writable = {.fd = STDOUT_FILENO, .events = POLLOUT};
         if (poll(&writable, 1, KVCTL_TIMEOUT_MS_DEFAULT) == 0) {

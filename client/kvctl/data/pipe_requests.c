@@ -4,24 +4,18 @@
 
 #include <string.h>
 
-#include "client/kvctl/cli/locked.h"
 #include "client/kvctl/cli/report.h"
-#include "client/lib/kv_inspect.h"
 
 /* Line numbers that are told of each kind of failure. */
 #define LINES_TOLD_MAX 5
 
 struct pipe_request {
     struct pipe_requests *requests;
-    struct kvctl_operation operation;
     uint64_t line;
-    json_t *answer;
-    STAILQ_ENTRY(pipe_request) next;
 };
 
 void pipe_requests_open(struct pipe_requests *requests)
 {
-    STAILQ_INIT(&requests->held);
     requests->failures = json_object();
 }
 
@@ -75,7 +69,7 @@ static void answer_line(struct pipe_requests *requests, json_t *answer, uint64_t
 void pipe_requests_refuse(struct pipe_requests *requests, const struct kvctl_operation *operation,
                           uint64_t line)
 {
-    answer_line(requests, format_flight_refusal(operation), line);
+    answer_line(requests, request_refusal_json(operation), line);
 }
 
 static void tell_failure(const struct kvctl_options *options, const char *error,
@@ -109,97 +103,23 @@ bool pipe_requests_close(struct pipe_requests *requests)
 
 /* ---- Requests ---- */
 
-static void finish(struct pipe_request *request)
+static void on_done(void *context, kv_status status, bool in_doubt, json_t *answer)
 {
-    answer_line(request->requests, request->answer, request->line);
-    kvctl_operation_close(&request->operation);
-    kv_free(request);
-}
-
-static void on_landed(void *context, kv_status status, bool in_doubt, json_t *answer)
-{
+    (void)status;
     struct pipe_request *request = context;
-    struct pipe_requests *requests = request->requests;
-    const kv_op *op = &request->operation.op;
-    requests->any_in_doubt = requests->any_in_doubt || in_doubt;
-    request->answer = answer;
-    if (kvctl_may_have_waited(op, status) && requests->client != NULL &&
-        kv_is_welcome(requests->client)) {
-        STAILQ_INSERT_TAIL(&requests->held, request, next);
-        requests->held_count++;
-    } else {
-        finish(request);
-    }
+    request->requests->any_in_doubt = request->requests->any_in_doubt || in_doubt;
+    answer_line(request->requests, answer, request->line);
+    kv_free(request);
 }
 
 bool pipe_requests_start(struct pipe_requests *requests, struct kvctl_operation *operation,
                          uint64_t line)
 {
     struct pipe_request *request = kv_alloc(sizeof *request);
-    *request = (struct pipe_request){.requests = requests, .operation = *operation, .line = line};
-    if (!format_flight_start(requests->client, &request->operation, on_landed, request)) {
-        operation->op.deadline_us = request->operation.op.deadline_us;
+    *request = (struct pipe_request){.requests = requests, .line = line};
+    if (!request_submit(requests->client, REQUEST_KVCTL_PIPE, operation, on_done, request)) {
         kv_free(request);
         return false;
     }
-    *operation = (struct kvctl_operation){0};
     return true;
-}
-
-/* ---- Locks ---- */
-
-static void name_lock(struct pipe_request *request, const kv_result *locks)
-{
-    const kv_op *op = &request->operation.op;
-    const bool queued = kvctl_is_write(op->code);
-    if (!kvctl_find_holder(locks, op, queued, &(kv_token){0})) {
-        const char *text = json_string_value(json_object_get(request->answer, "text"));
-        if (text != NULL) {
-            json_object_set_new(request->answer, "text",
-                                kvctl_text_json("%s%s", text, kvctl_waiter_text(KV_UNAVAILABLE)));
-        }
-        return;
-    }
-    json_object_set_new(request->answer, "text", kvctl_text_json("%s", kvctl_locked_text()));
-    if (!queued) {
-        json_object_set_new(request->answer, "error", json_string(kv_status_name(KV_LOCKED)));
-    }
-}
-
-static void finish_held(struct pipe_requests *requests, const kv_result *locks)
-{
-    for (; requests->held_count > 0; requests->held_count--) {
-        struct pipe_request *request = STAILQ_FIRST(&requests->held);
-        STAILQ_REMOVE_HEAD(&requests->held, next);
-        name_lock(request, locks);
-        finish(request);
-    }
-}
-
-static void on_locks(void *context, kv_status status, kv_result *result)
-{
-    struct pipe_requests *requests = context;
-    requests->asking = false;
-    finish_held(requests, status == KV_OK ? result : NULL);
-}
-
-void pipe_requests_turn(struct pipe_requests *requests)
-{
-    if (requests->held_count == 0 || requests->asking) {
-        return;
-    }
-    const kv_op question = {.code = KV_OP_LOCKS,
-                            .deadline_us = kv_now_us() + KVCTL_QUESTION_MS * UINT64_C(1000)};
-    requests->asking = kv_submit(requests->client, &question, on_locks, requests) == KV_OK;
-    if (!requests->asking) {
-        finish_held(requests, NULL);
-    }
-}
-
-void pipe_requests_end(struct pipe_requests *requests)
-{
-    kv_client *client = requests->client;
-    requests->client = NULL;
-    kv_client_close(&client);
-    finish_held(requests, NULL);
 }

@@ -7,7 +7,7 @@
 #include "client/format/operation.h"
 #include "client/kvctl/data/data_commands.h"
 #include "client/kvctl/data/request.h"
-#include "client/format/range_answer.h"
+#include "client/request/request_range.h"
 #include "client/format/shown.h"
 #include "client/kvctl/cli/renewer.h"
 #include "client/kvctl/cli/target.h"
@@ -34,16 +34,16 @@ static kv_status read_page(void *context, const kv_op *op, kv_result **ret)
                                    : kv_snapshot_execute(range->snapshot, op, ret);
 }
 
-static struct format_range reader_of(const struct range *range, uint64_t limit)
+static struct request_range reader_of(const struct range *range, uint64_t limit)
 {
     const struct kvctl_options *options = range->request->options;
-    return (struct format_range){.reserved = range->skips_reserved ? FORMAT_RESERVED_SKIPPED
-                                                                   : FORMAT_RESERVED_SHOWN,
-                                 .limit = limit,
-                                 .keys_only = kvctl_given(options, KVCTL_OPTION_KEYS_ONLY),
-                                 .wants_json = options->output == KVCTL_OUTPUT_JSON &&
-                                               range->request->op.code != KV_OP_DELETE,
-                                 .encoding = options->encoding};
+    return (struct request_range){.reserved = range->skips_reserved ? REQUEST_RESERVED_SKIPPED
+                                                                    : REQUEST_RESERVED_SHOWN,
+                                  .limit = limit,
+                                  .keys_only = kvctl_given(options, KVCTL_OPTION_KEYS_ONLY),
+                                  .wants_json = options->output == KVCTL_OUTPUT_JSON &&
+                                                range->request->op.code != KV_OP_DELETE,
+                                  .encoding = options->encoding};
 }
 
 /* Give the pages of up to `limit` rows to `take`. A failure has been reported. */
@@ -51,16 +51,16 @@ static enum kvctl_exit walk(struct range *range, uint64_t limit, take_page take)
 {
     const kv_op *asked = &range->request->op;
     const bool reverse = kvctl_given(range->request->options, KVCTL_OPTION_REVERSE);
-    struct format_range reader = reader_of(range, limit);
+    struct request_range reader = reader_of(range, limit);
     kv_result *page = NULL;
     enum kvctl_exit code = KVCTL_EXIT_OK;
-    format_range_begin(&reader, &(kv_op){.code = reverse ? KV_OP_SCAN_REVERSE : KV_OP_SCAN,
-                                         .from = asked->from,
-                                         .to = asked->to,
-                                         .stale_ok = asked->stale_ok});
+    request_range_begin(&reader, &(kv_op){.code = reverse ? KV_OP_SCAN_REVERSE : KV_OP_SCAN,
+                                          .from = asked->from,
+                                          .to = asked->to,
+                                          .stale_ok = asked->stale_ok});
     uint64_t start_us = kv_now_us();
     while (code == KVCTL_EXIT_OK && !ferror(stdout) &&
-           format_range_next(&reader, read_page, range, &page)) {
+           request_range_next(&reader, read_page, range, &page)) {
         code = take(range, page);
         kvctl_request_tell(range->request, page, start_us);
         if (kv_result_count(page) > 0) {
@@ -230,9 +230,9 @@ static enum kvctl_exit list(struct range *range)
 static enum kvctl_exit count_keys(struct range *range)
 {
     struct kvctl_request *request = range->request;
-    struct format_range answer = reader_of(range, 0);
+    struct request_range answer = reader_of(range, 0);
     request->op.code = KV_OP_COUNT;
-    const kv_status status = format_range_read(&answer, &request->op, read_page, range);
+    const kv_status status = request_range_read(&answer, &request->op, read_page, range);
     if (status == KV_OK && request->options->output == KVCTL_OUTPUT_JSON) {
         print_json(range, json_incref(answer.json));
     } else if (status == KV_OK) {

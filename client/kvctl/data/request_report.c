@@ -7,7 +7,6 @@
 #include <unistd.h>
 
 #include "client/kvctl/health/health.h"
-#include "client/kvctl/cli/locked.h"
 #include "client/format/operation.h"
 #include "client/kvctl/cli/target.h"
 #include "client/format/shown.h"
@@ -67,7 +66,7 @@ enum kvctl_exit kvctl_request_fail(const struct kvctl_request *request, const kv
                                    kv_status status, const kv_result *result)
 {
     const bool write = kvctl_is_write(request->op.code);
-    const char *locked = status == KV_LOCKED || status == KV_IN_DOUBT ? kvctl_locked_text() : "";
+    const char *locked = kvctl_locked_text(status);
     const char *specific = locked[0] != '\0' ? locked
                            : client == NULL  ? ""
                                              : kv_client_error(client);

@@ -3,7 +3,7 @@
  * transaction on the lines of stdin. */
 #include "client/format/input.h"
 #include "client/format/operation.h"
-#include "client/format/range_answer.h"
+#include "client/request/request_range.h"
 #include "client/kvctl/cli/command.h"
 #include "client/kvctl/cli/lines.h"
 #include "client/kvctl/cli/target.h"
@@ -115,13 +115,13 @@ static void print_answer(const struct conversation *talk, kv_status status, cons
 static kv_status read_sides(const struct conversation *talk)
 {
     const struct kvctl_options *options = talk->request->options;
-    struct format_range answer = {.reserved = FORMAT_RESERVED_UNREAD,
-                                  .wants_json = options->output == KVCTL_OUTPUT_JSON,
-                                  .encoding = options->encoding};
+    struct request_range answer = {.reserved = REQUEST_RESERVED_UNREAD,
+                                   .wants_json = options->output == KVCTL_OUTPUT_JSON,
+                                   .encoding = options->encoding};
     const bool counts = talk->request->op.code == KV_OP_COUNT;
     kv_result *page = NULL;
-    format_range_begin(&answer, &talk->request->op);
-    while (format_range_next(&answer, kv_read_tx, talk->tx, &page)) {
+    request_range_begin(&answer, &talk->request->op);
+    while (request_range_next(&answer, kv_read_tx, talk->tx, &page)) {
         if (!answer.wants_json && !counts) {
             kvctl_print_pairs(talk->request, page);
         }

@@ -2,7 +2,7 @@
 /* txn_command: kvctl txn: its result to stdout. */
 #include <stdio.h>
 
-#include "client/format/range_answer.h"
+#include "client/request/request_range.h"
 #include "client/kvctl/data/data_commands.h"
 #include "client/kvctl/data/request.h"
 

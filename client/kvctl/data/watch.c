@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "client/format/change.h"
-#include "client/format/listing.h"
+#include "client/request/request_watch.h"
 #include "client/format/reserved.h"
 #include "client/kvctl/cli/command.h"
 #include "client/kvctl/data/data_commands.h"
@@ -112,32 +112,32 @@ static enum kvctl_exit fail_idle(const struct kvctl_options *options, uint64_t s
 }
 
 /* Until there were enough, or none for long, or somebody wants it to end. */
-static enum kvctl_exit follow(const struct kvctl_options *options, struct kvctl_listing *listing)
+static enum kvctl_exit follow(const struct kvctl_options *options, struct request_watch *listing)
 {
     uint64_t seen = 0, silent = 0, idle_since_us = kv_now_us();
-    enum kvctl_listed listed = KVCTL_LISTED_END;
+    enum request_watched listed = REQUEST_WATCHED_END;
     kv_change change;
     while (!kvctl_interrupted() && !ferror(stdout)) {
         const uint64_t before = silent;
-        listed =
-            kvctl_listing_next(listing, listed == KVCTL_LISTED_NONE ? WATCH_LOOK_MS : 0, &change);
+        listed = request_watch_next(listing, listed == REQUEST_WATCHED_NONE ? WATCH_LOOK_MS : 0,
+                                    &change);
         switch (listed) {
-        case KVCTL_LISTED_ROW:
-        case KVCTL_LISTED_CHANGE:
+        case REQUEST_WATCHED_ROW:
+        case REQUEST_WATCHED_CHANGE:
             print_change(options, &change);
-            seen += listed == KVCTL_LISTED_CHANGE && change.kind != KV_CHANGE_GAP;
+            seen += listed == REQUEST_WATCHED_CHANGE && change.kind != KV_CHANGE_GAP;
             break;
-        case KVCTL_LISTED_END:
+        case REQUEST_WATCHED_END:
             fputs(options->output == KVCTL_OUTPUT_JSON ? "" : "listed\n", stdout);
-            tell_positions(options, kvctl_listing_positions(listing), "listed");
+            tell_positions(options, request_watch_positions(listing), "listed");
             break;
-        case KVCTL_LISTED_HIDDEN:
+        case REQUEST_WATCHED_HIDDEN:
             break;
-        case KVCTL_LISTED_NONE:
+        case REQUEST_WATCHED_NONE:
             (void)fflush(stdout);
             tell_silence(options, listing->watch, &silent);
             break;
-        case KVCTL_LISTED_FAILED:
+        case REQUEST_WATCHED_FAILED:
             return kvctl_fail_status(options, listing->client, listing->status, "watch");
         }
         if (options->count > 0 && seen >= options->count) {
@@ -146,7 +146,7 @@ static enum kvctl_exit follow(const struct kvctl_options *options, struct kvctl_
         if (silent > before && is_refused(listing->client)) {
             return kvctl_fail_status(options, listing->client, KV_REFUSED, "watch");
         }
-        if (listed == KVCTL_LISTED_CHANGE || listing->phase != KVCTL_LISTING_LIVE) {
+        if (listed == REQUEST_WATCHED_CHANGE || listing->phase != REQUEST_WATCH_LIVE) {
             idle_since_us = kv_now_us();
         } else if (is_idle(options, idle_since_us)) {
             return fail_idle(options, silent);
@@ -159,7 +159,7 @@ enum kvctl_exit kvctl_run_watch(const struct kvctl_command *command,
                                 const struct kvctl_options *options)
 {
     const struct kvctl_arguments arguments = kvctl_arguments_of(command, options);
-    struct kvctl_watch_request request = {.all = kvctl_given(options, KVCTL_OPTION_ALL),
+    struct request_watch_query request = {.all = kvctl_given(options, KVCTL_OPTION_ALL),
                                           .timeout_ms =
                                               kvctl_timeout_ms(options, KVCTL_TIMEOUT_MS_DEFAULT)};
     struct kv_buffer prefix = {0};
@@ -186,18 +186,18 @@ enum kvctl_exit kvctl_run_watch(const struct kvctl_command *command,
     kvctl_catch_signals();
     enum kvctl_exit code = kvctl_connect_any(options, &client);
     if (code == KVCTL_EXIT_OK) {
-        struct kvctl_listing listing;
+        struct request_watch listing;
         request.prefix = kv_bytes_of(prefix.data, prefix.size);
         request.buffer_bytes = lists ? WATCH_BUFFER_BYTES : 0;
-        const kv_status status = kvctl_listing_open(&listing, client, &request);
+        const kv_status status = request_watch_open(&listing, client, &request);
         if (status == KV_OK) {
-            tell_positions(options, kvctl_listing_positions(&listing), "begins");
+            tell_positions(options, request_watch_positions(&listing), "begins");
             code = follow(options, &listing);
-            tell_positions(options, kvctl_listing_positions(&listing), "ends");
+            tell_positions(options, request_watch_positions(&listing), "ends");
         } else {
             code = kvctl_fail_status(options, client, status, "watch");
         }
-        kvctl_listing_close(&listing);
+        request_watch_close(&listing);
     }
     kv_client_close(&client);
     kv_buffer_close(&prefix);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* listing: see the header. A collected change is its kv_change, then its key and value. */
-#include "client/format/listing.h"
+/* request_watch: see the header. A collected change is its kv_change, then its key and value. */
+#include "client/request/request_watch.h"
 
 #include "client/format/change.h"
 #include "client/format/json.h"
@@ -10,12 +10,12 @@
 #include <endian.h>
 #include <string.h>
 
-kv_status kvctl_listing_open(struct kvctl_listing *listing, kv_client *client,
-                             const struct kvctl_watch_request *request)
+kv_status request_watch_open(struct request_watch *listing, kv_client *client,
+                             const struct request_watch_query *request)
 {
     const kv_bytes prefix = request->prefix;
     struct kv_buffer end = {0};
-    *listing = (struct kvctl_listing){.client = client,
+    *listing = (struct request_watch){.client = client,
                                       .skips_reserved = !request->all && prefix.size == 0,
                                       .bytes_max = request->buffer_bytes};
     if (request->buffer_bytes == 0) {
@@ -30,7 +30,7 @@ kv_status kvctl_listing_open(struct kvctl_listing *listing, kv_client *client,
         status = kv_snapshot_watch(listing->snapshot, prefix, &listing->watch);
     }
     if (status == KV_OK) {
-        listing->phase = KVCTL_LISTING_ROWS;
+        listing->phase = REQUEST_WATCH_ROWS;
         listing->position_count =
             kv_watch_positions(listing->watch, listing->positions, KV_GROUPS_MAX);
         kv_cursor_init(&listing->rows, kv_read_snapshot, listing->snapshot,
@@ -39,7 +39,7 @@ kv_status kvctl_listing_open(struct kvctl_listing *listing, kv_client *client,
     return status;
 }
 
-static void collect(struct kvctl_listing *listing)
+static void collect(struct request_watch *listing)
 {
     kv_change change;
     while (listing->changes.size < listing->bytes_max &&
@@ -51,7 +51,7 @@ static void collect(struct kvctl_listing *listing)
 }
 
 /* False: there is no further page, or it has failed. */
-static bool turn_page(struct kvctl_listing *listing)
+static bool turn_page(struct request_watch *listing)
 {
     const kv_result *page = NULL;
     collect(listing);
@@ -59,7 +59,7 @@ static bool turn_page(struct kvctl_listing *listing)
     return kv_cursor_next(&listing->rows, &page) && kv_result_count(page) > 0;
 }
 
-static void give_row(struct kvctl_listing *listing, kv_change *ret)
+static void give_row(struct request_watch *listing, kv_change *ret)
 {
     const uint8_t *version = kv_result_version(listing->rows.page, listing->row).data;
     uint64_t clock = 0;
@@ -72,7 +72,7 @@ static void give_row(struct kvctl_listing *listing, kv_change *ret)
     listing->row++;
 }
 
-static void give_change(struct kvctl_listing *listing, kv_change *ret)
+static void give_change(struct request_watch *listing, kv_change *ret)
 {
     const uint8_t *at = listing->changes.data + listing->taken;
     memcpy(ret, at, sizeof *ret);
@@ -87,57 +87,63 @@ static void give_change(struct kvctl_listing *listing, kv_change *ret)
         ret->kind == KV_CHANGE_GAP ? ret->first : ret->index + 1;
 }
 
-static enum kvctl_listed next_row(struct kvctl_listing *listing, kv_change *ret)
+static enum request_watched next_row(struct request_watch *listing, kv_change *ret)
 {
     if (listing->row < kv_result_count(listing->rows.page) || turn_page(listing)) {
         give_row(listing, ret);
-        return KVCTL_LISTED_ROW;
+        return REQUEST_WATCHED_ROW;
     }
     listing->status = kv_cursor_finish(&listing->rows);
     if (listing->status != KV_OK) {
-        return KVCTL_LISTED_FAILED;
+        return REQUEST_WATCHED_FAILED;
     }
     kv_snapshot_close(&listing->snapshot);
-    listing->phase = KVCTL_LISTING_COLLECTED;
-    return KVCTL_LISTED_END;
+    listing->phase = REQUEST_WATCH_COLLECTED;
+    return REQUEST_WATCHED_END;
 }
 
-static enum kvctl_listed next_change(struct kvctl_listing *listing, int timeout_ms, kv_change *ret)
+static enum request_watched next_change(struct request_watch *listing, int timeout_ms,
+                                        kv_change *ret)
 {
     const kv_client *client = listing->client;
     if (listing->taken < listing->changes.size) {
         give_change(listing, ret);
-        return KVCTL_LISTED_CHANGE;
+        return REQUEST_WATCHED_CHANGE;
     }
     kv_buffer_close(&listing->changes);
-    listing->phase = KVCTL_LISTING_LIVE;
+    listing->phase = REQUEST_WATCH_LIVE;
     if (kv_client_is_turned_away(client) || kv_client_is_orphaned(client) ||
         kv_client_is_out_of_memory(client)) {
         listing->status = kv_client_is_out_of_memory(client) ? KV_CLOSED : KV_REFUSED;
-        return KVCTL_LISTED_FAILED;
+        return REQUEST_WATCHED_FAILED;
     }
-    return kv_watch_next(listing->watch, timeout_ms, ret) ? KVCTL_LISTED_CHANGE : KVCTL_LISTED_NONE;
+    return kv_watch_next(listing->watch, timeout_ms, ret) ? REQUEST_WATCHED_CHANGE
+                                                          : REQUEST_WATCHED_NONE;
 }
 
-enum kvctl_listed kvctl_listing_next(struct kvctl_listing *listing, int timeout_ms, kv_change *ret)
+enum request_watched request_watch_next(struct request_watch *listing, int timeout_ms,
+                                        kv_change *ret)
 {
-    const enum kvctl_listed listed = listing->phase == KVCTL_LISTING_ROWS
-                                         ? next_row(listing, ret)
-                                         : next_change(listing, timeout_ms, ret);
-    const bool has_change = listed == KVCTL_LISTED_ROW || listed == KVCTL_LISTED_CHANGE;
+    const enum request_watched listed = listing->phase == REQUEST_WATCH_ROWS
+                                            ? next_row(listing, ret)
+                                            : next_change(listing, timeout_ms, ret);
+    const bool has_change = listed == REQUEST_WATCHED_ROW || listed == REQUEST_WATCHED_CHANGE;
     return has_change && listing->skips_reserved && kvctl_changes_reserved(ret)
-               ? KVCTL_LISTED_HIDDEN
+               ? REQUEST_WATCHED_HIDDEN
                : listed;
 }
 
-json_t *kvctl_listing_positions(const struct kvctl_listing *listing)
+json_t *request_watch_positions(const struct request_watch *listing)
 {
-    if (listing->phase == KVCTL_LISTING_ROWS) {
+    if (listing->phase == REQUEST_WATCH_ROWS) {
         return NULL;
     }
-    return listing->phase == KVCTL_LISTING_LIVE
-               ? format_positions_json(listing->watch)
-               : format_position_list_json(listing->positions, listing->position_count);
+    if (listing->phase == REQUEST_WATCH_COLLECTED) {
+        return format_position_list_json(listing->positions, listing->position_count);
+    }
+    kv_watch_position positions[KV_GROUPS_MAX];
+    return format_position_list_json(positions,
+                                     kv_watch_positions(listing->watch, positions, KV_GROUPS_MAX));
 }
 
 json_t *kvctl_row_json(enum kvctl_encoding encoding, const kv_change *row)
@@ -149,7 +155,7 @@ json_t *kvctl_row_json(enum kvctl_encoding encoding, const kv_change *row)
     return json;
 }
 
-void kvctl_listing_close(struct kvctl_listing *listing)
+void request_watch_close(struct request_watch *listing)
 {
     kv_snapshot_close(&listing->snapshot);
     (void)kv_cursor_finish(&listing->rows);

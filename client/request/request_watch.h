@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* listing: the one loop that follows a watch, for kvctl and the gateway's HTTP and ZeroMQ
+/* request_watch: the one loop that follows a watch, for kvctl and the gateway's HTTP and ZeroMQ
  * listeners. It may begin with the rows of the prefix, from a snapshot. Threads: the client's.
  *
  * Nodes keep only recent changes, so the listing collects them while the rows are read. Once that
  * buffer is full they wait at the nodes, and may end in a gap. */
-#ifndef CLIENT_FORMAT_LISTING_H
-#define CLIENT_FORMAT_LISTING_H
+#ifndef CLIENT_REQUEST_REQUEST_WATCH_H
+#define CLIENT_REQUEST_REQUEST_WATCH_H
 
 #include "client/format/encoding.h"
 #include "client/lib/kv_cursor.h"
@@ -13,16 +13,16 @@
 
 #include <jansson.h>
 
-enum kvctl_listed {
-    KVCTL_LISTED_ROW,    /* as a put, without group and index */
-    KVCTL_LISTED_END,    /* once, after the last row */
-    KVCTL_LISTED_CHANGE, /* or a gap */
-    KVCTL_LISTED_HIDDEN, /* a row or change of a reserved key was left out */
-    KVCTL_LISTED_NONE,   /* nothing has changed in the time */
-    KVCTL_LISTED_FAILED  /* it cannot go on; `status` says why */
+enum request_watched {
+    REQUEST_WATCHED_ROW,    /* as a put, without group and index */
+    REQUEST_WATCHED_END,    /* once, after the last row */
+    REQUEST_WATCHED_CHANGE, /* or a gap */
+    REQUEST_WATCHED_HIDDEN, /* a row or change of a reserved key was left out */
+    REQUEST_WATCHED_NONE,   /* nothing has changed in the time */
+    REQUEST_WATCHED_FAILED  /* it cannot go on; `status` says why */
 };
 
-struct kvctl_watch_request {
+struct request_watch_query {
     kv_bytes prefix;
     bool all; /* without a prefix, also show the gateway's reserved keys */
     uint64_t timeout_ms;
@@ -32,8 +32,8 @@ struct kvctl_watch_request {
 };
 
 /* Zero-initialised, it can be closed. It must not be copied. */
-struct kvctl_listing {
-    enum { KVCTL_LISTING_LIVE, KVCTL_LISTING_ROWS, KVCTL_LISTING_COLLECTED } phase;
+struct request_watch {
+    enum { REQUEST_WATCH_LIVE, REQUEST_WATCH_ROWS, REQUEST_WATCH_COLLECTED } phase;
     kv_status status;
     kv_client *client;
     kv_watch *watch;
@@ -48,18 +48,19 @@ struct kvctl_listing {
 };
 
 /* Blocks. Close the listing whatever the status is. */
-kv_status kvctl_listing_open(struct kvctl_listing *listing, kv_client *client,
-                             const struct kvctl_watch_request *request);
+kv_status request_watch_open(struct request_watch *listing, kv_client *client,
+                             const struct request_watch_query *request);
 
 /* Waits for a change for timeout_ms, and for a page of rows for the client's timeout. The bytes of
  * *ret are valid until the next call. */
-enum kvctl_listed kvctl_listing_next(struct kvctl_listing *listing, int timeout_ms, kv_change *ret);
+enum request_watched request_watch_next(struct request_watch *listing, int timeout_ms,
+                                        kv_change *ret);
 
-/* Where a watcher resumes, as format_positions_json; NULL while rows are still to come. */
-json_t *kvctl_listing_positions(const struct kvctl_listing *listing);
+/* Where a watcher resumes, as format_position_list_json; NULL while rows are still to come. */
+json_t *request_watch_positions(const struct request_watch *listing);
 
 json_t *kvctl_row_json(enum kvctl_encoding encoding, const kv_change *row);
 
-void kvctl_listing_close(struct kvctl_listing *listing);
+void request_watch_close(struct request_watch *listing);
 
 #endif

@@ -1,0 +1,53 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* caller: a request's way to the cluster, on a thread that may wait for it. [gate.md, R50]
+ *
+ * It holds the request's share of the budgets. An operation is abandoned when its user has been
+ * revoked, or when its caller has gone and others need the room.
+ *
+ * Threads: one at a time. It must stay in place from gate_caller_init on. */
+#ifndef CLIENT_GATE_CALLER_H
+#define CLIENT_GATE_CALLER_H
+
+#include "client/gate/access/account.h"
+#include "client/gate/access/budget.h"
+#include "client/request/request_policy.h"
+
+struct gate_caller {
+    struct request_caller base; /* first: its functions find the rest by it */
+    struct gate *gate;
+    struct gate_account *account;
+    struct gate_share share;
+    bool (*has_gone)(void *context);
+    void *context;
+    bool withdraws; /* it is abandoned as soon as its caller has gone */
+    bool
+        pays_for_results; /* it has reserved no memory for them, so each read does when it is back */
+    bool abandoned;       /* every further operation is KV_CLOSED */
+    uint64_t revoked_us;  /* when its account was first seen to be invalid; 0: it is valid */
+    uint64_t waits_since_us; /* when it first waited for the store; 0: it has not */
+};
+
+void gate_caller_init(struct gate_caller *caller, struct gate *gate,
+                      bool (*has_gone)(void *context), void *context);
+
+/* Before it holds anything. */
+void gate_caller_set_account(struct gate_caller *caller, struct gate_account *account);
+
+/* These two return KV_BUSY, with caller->base.reason, if there is no room.
+ *
+ * Take a place among the requests in progress. Take a client of its own, which may fill this part
+ * of the clients' budget; also with the statuses of gate_account_take. */
+kv_status gate_caller_begin(struct gate_caller *caller);
+kv_status gate_caller_take_client(struct gate_caller *caller, uint32_t part);
+
+/* Give the client back, or close it. Both do nothing without one. */
+void gate_caller_give_client(struct gate_caller *caller);
+void gate_caller_close_client(struct gate_caller *caller);
+
+/* Give back its client and its place. Its memory stays reserved. */
+void gate_caller_end(struct gate_caller *caller);
+
+/* Run its own client for a moment. That client is NULL afterwards if it was abandoned. */
+void gate_caller_run(struct gate_caller *caller);
+
+#endif

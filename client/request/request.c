@@ -1,0 +1,232 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* request: see the header. A request keeps its operation, to find the lock that was in its way. */
+#include "client/request/request.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "client/lib/kv_read.h"
+#include "client/request/request_lock.h"
+#include "client/request/request_range.h"
+
+struct request {
+    kv_client *client;
+    enum request_front front;
+    request_done done;
+    void *context;
+    struct kvctl_operation operation;
+    struct request_range *range; /* of a scan */
+    struct failure {
+        kv_status status;
+        json_t *json;
+        struct request_reason reason;
+        struct request_search search;
+    } * failure;
+};
+
+/* ---- Answers ---- */
+
+/* The id first, then the rest, which is freed. */
+static json_t *answer_of(const struct kvctl_operation *operation, json_t *rest)
+{
+    json_t *answer = json_object(), *ignored = operation->ignored;
+    json_object_set(answer, "id", operation->id == NULL ? json_null() : operation->id);
+    json_object_update_new(answer, rest);
+    if (ignored != NULL) {
+        json_object_set(answer, "ignored", ignored);
+    }
+    for (size_t i = 0; i < json_array_size(ignored); i++) {
+        if (strcmp(json_string_value(json_array_get(ignored, i)), "token") == 0) {
+            json_object_set_new(answer, "warning", json_string(KVCTL_TOKEN_WARNING));
+        }
+    }
+    return answer;
+}
+
+static bool is_in_doubt(const struct kvctl_operation *operation, kv_status status)
+{
+    return kvctl_is_write(operation->op.code) && kv_status_in_doubt(status);
+}
+
+static json_t *explained(json_t *json, const struct kvctl_operation *operation, kv_status status,
+                         const struct request_reason *reason)
+{
+    if (json_object_get(json, "error") != NULL) {
+        json_object_set_new(json, "text",
+                            request_reason_json(reason, status, is_in_doubt(operation, status)));
+    }
+    return answer_of(operation, json);
+}
+
+/* The rows of an MGET with versions are all values, and then all versions. */
+static void move_versions(json_t *json, const kv_result *result)
+{
+    const uint32_t count = kv_result_count(result) / 2;
+    json_t *values = json_object_get(json, "result"), *versions = json_array();
+    for (uint32_t i = 0; i < count; i++) {
+        json_array_remove(values, json_array_size(values) - 1);
+        json_array_append_new(
+            versions, kvctl_bytes_json(KVCTL_ENCODING_HEX, kv_result_version(result, count + i)));
+    }
+    json_object_set_new(json, "versions", versions);
+}
+
+static json_t *result_json(const struct kvctl_operation *operation, kv_status status,
+                           const kv_result *result)
+{
+    json_t *json = kvctl_answer_json(operation->op.code, status, result, KVCTL_ENCODING_UTF8,
+                                     /* present_or_null */ true);
+    kvctl_txn_join_rows(operation->txn.continued, result, KVCTL_ENCODING_UTF8, json);
+    if (operation->versions && status == KV_OK) {
+        move_versions(json, result);
+    }
+    return json;
+}
+
+json_t *request_failure_json(const struct kvctl_operation *operation, kv_status status,
+                             const struct request_reason *reason)
+{
+    return explained(result_json(operation, status, /* result */ NULL), operation, status, reason);
+}
+
+json_t *request_refusal_json(const struct kvctl_operation *operation)
+{
+    return answer_of(operation, kvctl_bad_request_json(operation->error));
+}
+
+kv_status request_run(struct request_caller *caller, const struct kvctl_operation *operation,
+                      json_t **ret)
+{
+    kv_result *result = NULL;
+    const kv_status status = request_execute(caller, &operation->op, &result);
+    *ret = explained(result_json(operation, status, result), operation, status, &caller->reason);
+    kv_result_free(result);
+    return status;
+}
+
+/* ---- Without blocking ---- */
+
+/* Takes the answer, and frees the request. */
+static void finish(struct request *request, kv_status status, json_t *answer)
+{
+    request->done(request->context, status, is_in_doubt(&request->operation, status), answer);
+    kvctl_operation_close(&request->operation);
+    kv_free(request->range);
+    kv_free(request->failure);
+    kv_free(request);
+}
+
+static void on_explained(void *context)
+{
+    struct request *request = context;
+    const struct failure *failure = request->failure;
+    if (failure->reason.held[0] != '\0' && failure->status == KV_UNAVAILABLE &&
+        request_policy_of(request->front).read_is_locked) {
+        json_object_set_new(failure->json, "error", json_string(kv_status_name(KV_LOCKED)));
+    }
+    finish(request, failure->status,
+           explained(failure->json, &request->operation, failure->status, &failure->reason));
+}
+
+/* Takes the JSON. */
+static void conclude(struct request *request, kv_status status, json_t *json)
+{
+    if (status == KV_OK) {
+        finish(request, status, answer_of(&request->operation, json));
+        return;
+    }
+    struct failure *failure = kv_alloc(sizeof *failure);
+    *failure = (struct failure){
+        .status = status,
+        .json = json,
+        .search = {&request->operation.op, &failure->reason, on_explained, .context = request}};
+    request->failure = failure;
+    (void)snprintf(failure->reason.error, sizeof failure->reason.error, "%s",
+                   kv_client_error(request->client));
+    if (request_may_be_locked(&request->operation.op, status)) {
+        request_search_submit(&failure->search, request->client);
+    } else {
+        on_explained(request);
+    }
+}
+
+static void on_done(void *context, kv_status status, kv_result *result)
+{
+    struct request *request = context;
+    conclude(request, status, result_json(&request->operation, status, result));
+}
+
+static void on_page(void *context, kv_status status, kv_result *page)
+{
+    struct request *request = context;
+    struct request_range *range = request->range;
+    (void)request_range_take(range, status, page);
+    if (range->phase != REQUEST_RANGE_DONE) {
+        status = kv_submit(request->client, &range->cursor.op, on_page, request);
+        if (status == KV_OK) {
+            return;
+        }
+        status = range->count > 0 ? KV_OK : status; /* its "more" says that rows are left */
+    }
+    if (status == KV_OK) {
+        conclude(request, status, range->json);
+    } else {
+        json_decref(range->json);
+        on_done(request, status, /* result */ NULL);
+    }
+}
+
+static kv_status submit_versions(struct request *request)
+{
+    kv_op op = request->operation.op;
+    kv_step *steps = kv_alloc_zero(op.count, 2 * sizeof *steps);
+    for (uint32_t i = 0; i < op.count; i++) {
+        steps[i] = (kv_step){.code = KV_STEP_GET, .key = op.keys[i]};
+        steps[op.count + i] = (kv_step){.code = KV_STEP_STAT, .key = op.keys[i]};
+    }
+    op.code = KV_OP_TXN;
+    op.steps = steps;
+    op.step_count = 2 * op.count;
+    const kv_status status =
+        kv_submit_read(request->client, &op, /* shared */ false, on_done, request);
+    kv_free(steps);
+    return status;
+}
+
+static kv_status submit(struct request *request)
+{
+    const struct kvctl_operation *operation = &request->operation;
+    if (operation->versions) {
+        return submit_versions(request);
+    }
+    if (operation->op.code != KV_OP_SCAN) {
+        return kv_submit_read(request->client, &operation->op, /* shared */ false, on_done,
+                              request);
+    }
+    request->range = kv_alloc(sizeof *request->range);
+    *request->range = request_range_for_json(&operation->op, operation->all);
+    request->range->keys_only = operation->keys_only;
+    request_range_begin(request->range, &operation->op);
+    return kv_submit(request->client, &request->range->cursor.op, on_page, request);
+}
+
+bool request_submit(kv_client *client, enum request_front front, struct kvctl_operation *operation,
+                    request_done done, void *context)
+{
+    if (operation->timeout_ms > 0 && operation->op.deadline_us == 0) {
+        operation->op.deadline_us = kv_now_us() + (uint64_t)operation->timeout_ms * 1000;
+    }
+    struct request *request = kv_alloc(sizeof *request);
+    *request = (struct request){client, front, done, context, .operation = *operation};
+    const kv_status status = submit(request);
+    if (status == KV_BUSY && kv_client_outstanding(client) > 0) {
+        kv_free(request->range);
+        kv_free(request);
+        return false;
+    }
+    *operation = (struct kvctl_operation){0};
+    if (status != KV_OK) {
+        on_done(request, status, /* result */ NULL);
+    }
+    return true;
+}

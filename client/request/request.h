@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* request: a JSON request on its way to its answer, the same for kvctl pipe and the listeners of
+ * kvgate. Threads: that of the client or caller. */
+#ifndef CLIENT_REQUEST_REQUEST_H
+#define CLIENT_REQUEST_REQUEST_H
+
+#include "client/format/line.h"
+#include "client/format/operation.h"
+#include "client/request/request_policy.h"
+
+/* Takes the answer. `in_doubt`: a write may have been executed. */
+typedef void (*request_done)(void *context, kv_status status, bool in_doubt, json_t *answer);
+
+/* Takes the operation and leaves it zeroed. `done` is called once, perhaps at once; until then the
+ * client has something outstanding. False: the client is busy, something in flight will make room,
+ * and the caller keeps the operation. */
+bool request_submit(kv_client *client, enum request_front front, struct kvctl_operation *operation,
+                    request_done done, void *context);
+
+/* The same for a caller, who waits; not for a scan. The operation is borrowed. */
+kv_status request_run(struct request_caller *caller, const struct kvctl_operation *operation,
+                      json_t **ret);
+
+/* The answer to an operation that has failed with this status. */
+json_t *request_failure_json(const struct kvctl_operation *operation, kv_status status,
+                             const struct request_reason *reason);
+
+/* The answer to an operation that is not valid, with its error. */
+json_t *request_refusal_json(const struct kvctl_operation *operation);
+
+#endif

@@ -1,0 +1,143 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* request_key: see the header. */
+#include "client/request/request_key.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "client/request/request_lock.h"
+
+/* Tries of a write whose condition is no guard, while others keep changing the key. */
+#define TRIES_MAX 16
+
+static void take_stat(const kv_result *result, uint32_t row, struct request_key_state *ret)
+{
+    const kv_bytes version = kv_result_version(result, row);
+    ret->version = (struct request_version){.size = (uint8_t)version.size};
+    ret->end_ms = kv_result_end(result, row);
+    if (version.size > 0) {
+        memcpy(ret->version.bytes, version.data, version.size);
+    }
+}
+
+static kv_status read_snapshot(struct request_caller *caller, const struct request_key *key,
+                               kv_result **ret)
+{
+    kv_snapshot *snapshot = NULL;
+    kv_status status = kv_snapshot_attach(caller->client, key->snapshot, &snapshot);
+    if (status == KV_OK) {
+        status = kv_snapshot_execute(snapshot, &(kv_op){.code = KV_OP_GET, .key = key->key}, ret);
+    }
+    request_caller_note(caller, caller->client);
+    kv_snapshot_detach(&snapshot);
+    return status == KV_NOT_FOUND ? KV_OK : status;
+}
+
+kv_status request_key_read(struct request_caller *caller, const struct request_key *key,
+                           struct request_key_state *ret, kv_result **ret_row)
+{
+    const kv_step steps[] = {{.code = KV_STEP_GET, .key = key->key},
+                             {.code = KV_STEP_STAT, .key = key->key}};
+    const kv_op op = {.code = KV_OP_TXN,
+                      .steps = steps,
+                      .step_count = 2,
+                      .stale_ok = key->stale,
+                      .token = key->token};
+    *ret_row = NULL;
+    const kv_status status = key->snapshot != NULL ? read_snapshot(caller, key, ret_row)
+                                                   : request_execute(caller, &op, ret_row);
+    take_stat(*ret_row, key->snapshot != NULL ? 0 : 1, ret);
+    return status;
+}
+
+/* `guard` is NULL if there is none. */
+static kv_status write_guarded(struct request_caller *caller, const struct request_key *key,
+                               const kv_step *guard, struct request_key_state *ret)
+{
+    const kv_step stat = {.code = KV_STEP_STAT, .key = key->key};
+    kv_step steps[] = {stat, kv_step_of(KV_STEP_PUT, key->key, key->value), stat, stat};
+    kv_op op = {.code = KV_OP_TXN,
+                .guards = guard,
+                .guard_count = guard != NULL,
+                .steps = steps,
+                .step_count = 3,
+                .token = key->token,
+                .session = key->lease};
+    kv_result *result = NULL;
+    if (key->deletes) {
+        steps[0].code = KV_STEP_DELETE;
+        op.step_count = 1;
+    } else if (key->ttl_ms > 0) {
+        steps[2] = kv_step_number(KV_STEP_LAST, key->key, (int64_t)key->ttl_ms);
+        op.step_count = 4;
+    }
+    const kv_status status = request_execute(caller, &op, &result);
+    *ret = (struct request_key_state){.met = kv_result_number(result) == 1,
+                                      .existed = kv_result_present(result, 0)};
+    if (!key->deletes) {
+        take_stat(result, op.step_count - 1, ret);
+    }
+    kv_result_free(result);
+    return status;
+}
+
+static kv_step version_guard(const struct request_key *key, const struct request_version *version)
+{
+    return kv_step_of(KV_GUARD_VERSION, key->key, kv_bytes_of(version->bytes, version->size));
+}
+
+/* Its read is part of a write, and so does not wait for a lock either. */
+static kv_status write_by_version(struct request_caller *caller, const struct request_key *key,
+                                  struct request_key_state *ret)
+{
+    const kv_step stat = {.code = KV_STEP_STAT, .key = key->key};
+    const kv_op read = {.code = KV_OP_TXN,
+                        .steps = &stat,
+                        .step_count = 1,
+                        .token = key->token,
+                        .no_wait = key->token.clock == 0};
+    for (uint32_t tries = 0; tries < TRIES_MAX; tries++) {
+        struct request_key_state seen;
+        kv_result *result = NULL;
+        kv_status status = request_execute(caller, &read, &result);
+        take_stat(result, 0, &seen);
+        kv_result_free(result);
+        *ret = (struct request_key_state){0};
+        if (status != KV_OK || !key->condition.holds(key->condition.context, &seen.version)) {
+            return kv_status_in_doubt(status) ? KV_UNAVAILABLE : status;
+        }
+        const kv_step guard = version_guard(key, &seen.version);
+        status = write_guarded(caller, key, &guard, ret);
+        if (status != KV_OK || ret->met) {
+            return status;
+        }
+    }
+    (void)snprintf(
+        caller->reason.error, sizeof caller->reason.error,
+        "the key changed %d times while its condition was checked; not executed, try again",
+        TRIES_MAX);
+    caller->reason.is_whole = true;
+    return KV_BUSY;
+}
+
+kv_status request_key_write(struct request_caller *caller, const struct request_key *key,
+                            struct request_key_state *ret)
+{
+    kv_step guard = {.key = key->key};
+    switch (key->condition.kind) {
+    case REQUEST_ALWAYS:
+        return write_guarded(caller, key, /* guard */ NULL, ret);
+    case REQUEST_IF_OTHER:
+        return write_by_version(caller, key, ret);
+    case REQUEST_IF_EXISTS:
+        guard.code = KV_GUARD_EXISTS;
+        break;
+    case REQUEST_IF_ABSENT:
+        guard.code = KV_GUARD_ABSENT;
+        break;
+    case REQUEST_IF_VERSION:
+        guard = version_guard(key, &key->condition.version);
+        break;
+    }
+    return write_guarded(caller, key, &guard, ret);
+}

@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* request_key: one key with its version and expiry, read or written under a condition.
+ *
+ * The functions block, and borrow their arguments. Threads: that of the caller. */
+#ifndef CLIENT_REQUEST_REQUEST_KEY_H
+#define CLIENT_REQUEST_REQUEST_KEY_H
+
+#include "client/request/request_policy.h"
+
+/* A version of a key that does not exist has size 0. */
+struct request_version {
+    uint8_t size;
+    uint8_t bytes[KV_VERSION_BYTES];
+};
+
+/* Zero is none. The first four are guards of the write. Any other is checked against the key's
+ * version, which then guards the write. */
+struct request_condition {
+    enum {
+        REQUEST_ALWAYS,
+        REQUEST_IF_EXISTS,
+        REQUEST_IF_ABSENT,
+        REQUEST_IF_VERSION,
+        REQUEST_IF_OTHER
+    } kind;
+    struct request_version version;
+    bool (*holds)(const void *context, const struct request_version *version);
+    const void *context;
+};
+
+struct request_key {
+    kv_bytes key;
+    kv_token token;
+
+    /* Of a read. A snapshot needs a client of the caller's own. */
+    bool stale;
+    const char *snapshot;
+
+    /* Of a write. */
+    bool deletes;
+    kv_bytes value;
+    uint64_t ttl_ms;
+    kv_token lease;
+    struct request_condition condition;
+};
+
+struct request_key_state {
+    bool met, existed; /* of a write: its condition held; the key was there before */
+    struct request_version version;
+    int64_t end_ms; /* Unix time; 0: none */
+};
+
+/* KV_OK, also for a key that does not exist. Its value is row 0 of *ret_row; free that. */
+kv_status request_key_read(struct request_caller *caller, const struct request_key *key,
+                           struct request_key_state *ret, kv_result **ret_row);
+
+/* KV_OK, also if the condition does not hold. KV_BUSY: others kept changing the key. */
+kv_status request_key_write(struct request_caller *caller, const struct request_key *key,
+                            struct request_key_state *ret);
+
+#endif

@@ -1,0 +1,68 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* request_policy: what differs between the front ends, and the reason for a failure, which does
+ * not. Released statuses are rows of one table here.
+ *
+ * Threads: a caller is used by one thread at a time. */
+#ifndef CLIENT_REQUEST_REQUEST_POLICY_H
+#define CLIENT_REQUEST_REQUEST_POLICY_H
+
+#include "client/format/json.h"
+
+enum request_front {
+    REQUEST_KVCTL,
+    REQUEST_KVCTL_PIPE,
+    REQUEST_HTTP_KEY, /* /v1/keys/KEY */
+    REQUEST_GATE_JSON /* the other HTTP routes, and ZeroMQ */
+};
+
+/* What a write does about a locked key. A read always waits for it. */
+enum request_wait {
+    REQUEST_REFUSES, /* KV_LOCKED at once */
+    REQUEST_RETRIES, /* it is sent again when the lock has gone; KV_LOCKED at its deadline */
+    REQUEST_QUEUES   /* it waits in the cluster, and is in doubt at its deadline */
+};
+
+struct request_policy {
+    enum request_wait write;
+    bool read_is_locked; /* a read that waited in vain is KV_LOCKED, and not KV_UNAVAILABLE */
+};
+
+struct request_policy request_policy_of(enum request_front front);
+
+#define REQUEST_ERROR_BYTES 512
+#define REQUEST_LOCK_BYTES  256
+
+/* Why an operation has failed. Its texts are empty if nothing is known. */
+struct request_reason {
+    char error[REQUEST_ERROR_BYTES];   /* of kv_client_error */
+    bool is_whole;                     /* that is the front end's own, and says everything */
+    char held[REQUEST_LOCK_BYTES];     /* "'k' has been locked for 1.2 s (by 1732700000000.1)" */
+    char reserved[REQUEST_LOCK_BYTES]; /* a clause to append, about a lock that still waits */
+};
+
+/* What follows the text of a held lock. */
+const char *request_outcome_text(bool in_doubt);
+
+/* The text of a failure as a JSON string, the same for every front end. */
+json_t *request_reason_json(const struct request_reason *reason, kv_status status, bool in_doubt);
+
+/* A front end's way to the cluster, for requests that block. */
+struct request_caller {
+    enum request_front front;
+    uint64_t timeout_ms;
+    /* Submit an operation once with kv_submit_read, and wait. As kv_execute, and after a failure it
+     * calls request_caller_note. */
+    kv_status (*execute)(struct request_caller *caller, const kv_op *op, kv_result **ret);
+    bool (*pause)(struct request_caller *caller, uint64_t ms); /* false: the caller has gone */
+    kv_client *client; /* its own, which snapshots need; else NULL */
+
+    /* As of the last failure. */
+    struct request_reason reason;
+    uint64_t round_trip_us;
+    bool is_welcome; /* some node has answered, and none refuses the user */
+};
+
+/* Take the reason for a failure from the client, which may be NULL. */
+void request_caller_note(struct request_caller *caller, const kv_client *client);
+
+#endif

@@ -1,0 +1,328 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* request_range: a scan is first executed as it was asked for. Only if that page has a reserved key
+ * is it read again, in one part on each side of those keys. */
+#include "client/request/request_range.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "client/request/request.h"
+#include "client/request/request_lock.h"
+#include "multicast/base/assert.h"
+
+/* ---- Deleting ---- */
+
+static int64_t deleted_count(const kv_result *result, uint32_t row, uint32_t count)
+{
+    uint64_t sum = 0;
+    for (uint32_t step = row; step < row + count; step++) {
+        const kv_slice digits = format_slice(kv_result_value(result, step));
+        uint64_t number = 0;
+        for (size_t i = 0; i < digits.size; i++) {
+            number = 10 * number + (uint64_t)(digits.data[i] - '0');
+        }
+        sum += number;
+    }
+    return (int64_t)sum;
+}
+
+kv_bytes kvctl_deleted_text(const kv_result *result, uint32_t row,
+                            char room[KVCTL_DELETED_TEXT_BYTES])
+{
+    (void)snprintf(room, KVCTL_DELETED_TEXT_BYTES, "%" PRId64, deleted_count(result, row, 2));
+    return kv_bytes_of(room, strlen(room));
+}
+
+void kvctl_txn_join_rows(const uint32_t continued[KVCTL_TXN_PARTS], const kv_result *result,
+                         enum kvctl_encoding encoding, json_t *answer)
+{
+    json_t *rows = json_object_get(answer, "rows");
+    const bool held = json_is_true(json_object_get(answer, "guards_held"));
+    const uint32_t of_branch = continued[held ? KVCTL_TXN_THEN : KVCTL_TXN_ELSE];
+    for (uint32_t row = (uint32_t)json_array_size(rows); row-- > 0;) {
+        if (kvctl_txn_is_continued(of_branch, row)) {
+            char room[KVCTL_DELETED_TEXT_BYTES];
+            json_t *count = kvctl_bytes_json(encoding, kvctl_deleted_text(result, row, room));
+            json_array_set_new(json_array_get(rows, row), 1, count);
+            json_array_remove(rows, row + 1);
+        }
+    }
+}
+
+/* ---- Reading ---- */
+
+static struct wire_range range_of(const kv_op *op)
+{
+    return (struct wire_range){format_slice(op->from), format_slice(op->to)};
+}
+
+static kv_op_code code_to_read(const struct request_range *range, kv_op_code code)
+{
+    return range->keys_only && code == KV_OP_SCAN ? KV_OP_KEYS : code;
+}
+
+static void aim_at(struct request_range *range, kv_op_code code, struct wire_range part)
+{
+    if (wire_range_is_empty(part)) { /* An empty page still has the fields of an answer. */
+        part.from = format_reserved_range().from;
+        part.to = part.from;
+    }
+    range->cursor.op.code = code_to_read(range, code);
+    range->cursor.op.from = format_bytes(part.from);
+    range->cursor.op.to = format_bytes(part.to);
+}
+
+static void begin_first_side(struct request_range *range)
+{
+    const struct wire_range rest = range_of(&range->cursor.op);
+    const bool reverse = range->asked.code == KV_OP_SCAN_REVERSE;
+    range->phase = REQUEST_RANGE_FIRST_SIDE;
+    aim_at(range, range->asked.code,
+           reverse ? format_above_reserved(rest) : format_below_reserved(rest));
+}
+
+static void begin_second_side(struct request_range *range)
+{
+    const struct wire_range all = range_of(&range->asked);
+    const bool reverse = range->asked.code == KV_OP_SCAN_REVERSE;
+    range->phase = REQUEST_RANGE_SECOND_SIDE;
+    aim_at(range, range->asked.code,
+           reverse ? format_below_reserved(all) : format_above_reserved(all));
+}
+
+static struct wire_range reserved_part(const struct request_range *range)
+{
+    return wire_range_common(range_of(&range->asked), format_reserved_range());
+}
+
+/* Returns whether the answer has room for a row. */
+static bool set_page_limit(struct request_range *range)
+{
+    if (range->asked.code == KV_OP_COUNT) {
+        return true;
+    }
+    const uint64_t limit = range->limit == 0 ? KV_SCAN_ROWS_MAX : range->limit;
+    const uint64_t left = limit > range->count ? limit - range->count : 0;
+    range->cursor.op.limit = left < KV_SCAN_ROWS_MAX ? (uint32_t)left : KV_SCAN_ROWS_MAX;
+    return left > 0 && (range->bytes_max == 0 || range->bytes < range->bytes_max);
+}
+
+struct request_range request_range_for_json(const kv_op *op, bool all)
+{
+    const bool skips = !all && format_skips_reserved(op->from);
+    return (struct request_range){.reserved =
+                                      skips ? REQUEST_RESERVED_SKIPPED : REQUEST_RESERVED_SHOWN,
+                                  .limit = op->limit,
+                                  .bytes_max = REQUEST_RANGE_BYTES_MAX,
+                                  .wants_json = true,
+                                  .encoding = KVCTL_ENCODING_UTF8};
+}
+
+void request_range_begin(struct request_range *range, const kv_op *op)
+{
+    range->asked = *op;
+    kv_cursor_init(&range->cursor, NULL, NULL, op);
+    range->cursor.op.code = code_to_read(range, op->code);
+    (void)set_page_limit(range);
+    if (wire_range_is_empty(reserved_part(range))) {
+        range->reserved = REQUEST_RESERVED_SHOWN;
+    }
+    if (range->reserved == REQUEST_RESERVED_UNREAD ||
+        (range->reserved == REQUEST_RESERVED_SKIPPED && op->code == KV_OP_COUNT)) {
+        begin_first_side(range);
+    }
+}
+
+static bool has_reserved(const kv_result *page)
+{
+    for (uint32_t row = 0; row < kv_result_count(page); row++) {
+        if (format_is_reserved(kv_result_key(page, row))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The keys that were left out add only to the digest. */
+static void take_reserved(struct request_range *range, const kv_result *count)
+{
+    json_t *digest = kvctl_bytes_json(KVCTL_ENCODING_HEX, kv_result_digest(count));
+    range->json = kvctl_pages_join(
+        json_pack("{s[] s[] so}", "result", "versions", "digest", digest), range->json);
+    begin_second_side(range);
+}
+
+static void add_page(struct request_range *range, const kv_result *page)
+{
+    const bool counts = range->asked.code == KV_OP_COUNT;
+    range->count += counts ? (uint64_t)kv_result_number(page) : kv_result_count(page);
+    for (uint32_t row = 0; row < kv_result_count(page); row++) {
+        range->bytes += kv_result_key(page, row).size + kv_result_value(page, row).size;
+    }
+    kv_cursor_pass(&range->cursor, page);
+    range->more = range->cursor.more || range->phase == REQUEST_RANGE_FIRST_SIDE;
+    if (range->wants_json) {
+        json_t *json = kvctl_answer_json(range->asked.code, KV_OK, page, range->encoding, false);
+        json_t *rows = json_object_get(json, "result");
+        for (size_t row = 0; range->keys_only && row < json_array_size(rows); row++) {
+            json_array_remove(json_array_get(rows, row), 1);
+        }
+        range->json = kvctl_pages_join(range->json, json);
+        json_object_set_new(range->json, counts ? "result" : "more",
+                            counts ? json_integer((json_int_t)range->count)
+                                   : json_boolean(range->more));
+    }
+}
+
+bool request_range_take(struct request_range *range, kv_status status, const kv_result *page)
+{
+    KV_ASSERT(range->phase != REQUEST_RANGE_DONE);
+    range->status = status;
+    if (status != KV_OK) {
+        range->phase = REQUEST_RANGE_DONE;
+        return false;
+    }
+    if (range->phase == REQUEST_RANGE_BETWEEN) {
+        take_reserved(range, page);
+        return false;
+    }
+    if (range->phase == REQUEST_RANGE_WHOLE && range->reserved != REQUEST_RESERVED_SHOWN &&
+        has_reserved(page)) {
+        begin_first_side(range);
+        return false;
+    }
+    add_page(range, page);
+    if (!range->more || !set_page_limit(range) || (range->limit == 0 && range->cursor.more)) {
+        range->phase = REQUEST_RANGE_DONE;
+    } else if (!range->cursor.more && range->reserved == REQUEST_RESERVED_SKIPPED &&
+               json_object_get(range->json, "digest") != NULL) {
+        range->phase = REQUEST_RANGE_BETWEEN;
+        aim_at(range, KV_OP_COUNT, reserved_part(range));
+    } else if (!range->cursor.more) {
+        begin_second_side(range);
+    }
+    return true;
+}
+
+bool request_range_next(struct request_range *range, kv_reader *read, void *source,
+                        kv_result **page)
+{
+    for (;;) {
+        kv_result_free(*page);
+        *page = NULL;
+        if (range->phase == REQUEST_RANGE_DONE) {
+            return false;
+        }
+        const kv_status status = read(source, &range->cursor.op, page);
+        if (request_range_take(range, status, *page)) {
+            return true;
+        }
+    }
+}
+
+kv_status request_range_read(struct request_range *range, const kv_op *op, kv_reader *read,
+                             void *source)
+{
+    kv_result *page = NULL;
+    request_range_begin(range, op);
+    while (request_range_next(range, read, source, &page)) {
+    }
+    return range->status;
+}
+
+/* ---- For callers ---- */
+
+/* It borrows from the query and from `end`. */
+static kv_op bounds_of(const struct request_range_query *query, struct kv_buffer *end)
+{
+    kvctl_prefix_end(query->prefix, end);
+    const struct wire_range range =
+        wire_range_common((struct wire_range){format_slice(query->prefix), kv_buffer_slice(end)},
+                          (struct wire_range){format_slice(query->from), format_slice(query->to)});
+    return (kv_op){
+        .code = KV_OP_SCAN, .from = format_bytes(range.from), .to = format_bytes(range.to)};
+}
+
+static kv_status read_cluster(void *caller, const kv_op *op, kv_result **ret)
+{
+    return request_execute(caller, op, ret);
+}
+
+static kv_status read_in_snapshot(struct request_caller *caller, const char *name, const kv_op *op,
+                                  struct request_range *page)
+{
+    const bool opens = name == NULL || strcmp(name, "new") == 0;
+    kv_snapshot *snapshot = NULL;
+    kv_status status = opens ? kv_snapshot_open(caller->client, op->from, op->to, 0, &snapshot)
+                             : kv_snapshot_attach(caller->client, name, &snapshot);
+    if (status == KV_OK) {
+        status = request_range_read(page, op, kv_read_snapshot, snapshot);
+    }
+    if (status != KV_OK) {
+        request_caller_note(caller, caller->client);
+    } else if (name != NULL) {
+        json_object_set_new(page->json, "snapshot", json_string(kv_snapshot_name(snapshot)));
+    }
+    if (opens && (name == NULL || status != KV_OK)) {
+        kv_snapshot_close(&snapshot);
+    }
+    kv_snapshot_detach(&snapshot);
+    return status;
+}
+
+/* A count, or a forward scan with versions, always has a snapshot. A plain scan has the answer of
+ * kvctl pipe. */
+kv_status request_range_list(struct request_caller *caller, const struct request_range_query *query,
+                             json_t **ret)
+{
+    struct kv_buffer end = {0};
+    kv_op op = bounds_of(query, &end);
+    op.code = query->count ? KV_OP_COUNT : query->reverse ? KV_OP_SCAN_REVERSE : KV_OP_SCAN;
+    op.limit = query->count ? 0 : query->limit;
+    const bool in_snapshot =
+        query->snapshot != NULL || query->count || (query->versions && !query->reverse);
+    const bool plain = !in_snapshot && !query->reverse;
+    struct request_range page = request_range_for_json(&op, query->all);
+    page.keys_only = query->keys_only;
+    const kv_status status = in_snapshot ? read_in_snapshot(caller, query->snapshot, &op, &page)
+                                         : request_range_read(&page, &op, read_cluster, caller);
+    if (status == KV_OK) {
+        *ret = plain ? json_pack("{sn}", "id") : json_object();
+        json_object_update(*ret, page.json);
+    } else if (plain) {
+        *ret = request_failure_json(&(struct kvctl_operation){.op = op}, status, &caller->reason);
+    }
+    json_decref(page.json);
+    kv_buffer_close(&end);
+    return status;
+}
+
+/* A range that has keys on both sides of the reserved ones takes two steps. */
+kv_status request_range_delete(struct request_caller *caller,
+                               const struct request_range_query *query, json_t **ret)
+{
+    struct kv_buffer end = {0};
+    const kv_op range = bounds_of(query, &end);
+    const kv_step asked = kv_step_of(KV_STEP_DELETE_RANGE, range.from, range.to);
+    kv_step steps[2];
+    const kv_op op = {
+        .code = KV_OP_TXN, .steps = steps, .step_count = kvctl_split_range_delete(&asked, steps)};
+    kv_result *result = NULL;
+    const kv_status status = request_execute(caller, &op, &result);
+    if (status == KV_OK) {
+        *ret = kvctl_answer_json(KV_OP_DELETE_RANGE, status, result, KVCTL_ENCODING_UTF8, false);
+        json_object_set_new(*ret, "result", json_integer(deleted_count(result, 0, op.step_count)));
+    }
+    kv_result_free(result);
+    kv_buffer_close(&end);
+    return status;
+}
+
+kv_status request_snapshot_close(struct request_caller *caller, const char *name)
+{
+    kv_snapshot *snapshot = NULL;
+    const kv_status status = kv_snapshot_attach(caller->client, name, &snapshot);
+    request_caller_note(caller, caller->client);
+    kv_snapshot_close(&snapshot);
+    return status;
+}

@@ -1,0 +1,100 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* request_range: one answer to a scan, count or range delete that went around the reserved keys
+ * (reserved.h). A digest still covers those keys, because the nodes check a range guard against the
+ * whole range. One thread at a time uses an answer. */
+#ifndef CLIENT_REQUEST_REQUEST_RANGE_H
+#define CLIENT_REQUEST_REQUEST_RANGE_H
+
+#include <jansson.h>
+
+#include "client/format/reserved.h"
+#include "client/format/txn.h"
+#include "client/lib/kv_cursor.h"
+#include "client/request/request_policy.h"
+
+/* The number of keys that the two halves of a split step have deleted, as the text of a row. It borrows from `room`. */
+enum { KVCTL_DELETED_TEXT_BYTES = 24 };
+kv_bytes kvctl_deleted_text(const kv_result *result, uint32_t row,
+                            char room[KVCTL_DELETED_TEXT_BYTES]);
+
+/* Make one row of the two halves of each split step, in the JSON answer to a transaction.
+ * `continued` is that of its struct kvctl_txn. */
+void kvctl_txn_join_rows(const uint32_t continued[KVCTL_TXN_PARTS], const kv_result *result,
+                         enum kvctl_encoding encoding, json_t *answer);
+
+/* Whether a reader leaves the reserved keys out. An interactive transaction must not even read
+ * them, because it conflicts with every change to what it has read. */
+enum request_reserved { REQUEST_RESERVED_SHOWN, REQUEST_RESERVED_SKIPPED, REQUEST_RESERVED_UNREAD };
+
+/* For an answer that is held whole: the size of its rows beyond which it takes no further page. */
+#define REQUEST_RANGE_BYTES_MAX ((size_t)16 * 1024 * 1024)
+
+/* Reads one SCAN, SCAN_REVERSE or COUNT, in as many pages as its limit needs. It must not be
+ * copied. */
+struct request_range {
+    /* The caller sets these. */
+    enum request_reserved reserved;
+    uint64_t limit;   /* rows; 0: as many as one page has */
+    size_t bytes_max; /* 0: no limit */
+    bool keys_only;   /* a row of the JSON is [key]; a reverse page still has its values */
+    bool wants_json;
+    enum kvctl_encoding encoding;
+
+    /* The answer so far. */
+    kv_status status;
+    uint64_t count; /* of rows, or of the keys that were counted */
+    size_t bytes;
+    bool more;    /* a scan may have further rows */
+    json_t *json; /* as of kvctl_answer_json; the caller frees it */
+
+    enum {
+        REQUEST_RANGE_WHOLE,
+        REQUEST_RANGE_FIRST_SIDE,
+        REQUEST_RANGE_BETWEEN,
+        REQUEST_RANGE_SECOND_SIDE,
+        REQUEST_RANGE_DONE
+    } phase;
+    kv_op asked;
+    kv_cursor cursor; /* unless it is done, its `op` is the next read */
+};
+
+/* The settings for an answer in JSON that is held whole. `all`: also the reserved keys. */
+struct request_range request_range_for_json(const kv_op *op, bool all);
+
+/* Borrows the bounds of `op`, and ignores its limit. */
+void request_range_begin(struct request_range *range, const kv_op *op);
+
+/* Takes the outcome of the next read. Returns whether the page is part of the answer. */
+bool request_range_take(struct request_range *range, kv_status status, const kv_result *page);
+
+/* Reads up to the next page of the answer. It frees the one in *page, which begins as NULL. False:
+ * the answer is complete, or `status` says why not. */
+bool request_range_next(struct request_range *range, kv_reader *read, void *source,
+                        kv_result **page);
+
+/* Begins, and reads the whole answer. */
+kv_status request_range_read(struct request_range *range, const kv_op *op, kv_reader *read,
+                             void *source);
+
+/* ---- For callers. *ret is the JSON answer; after a failure it may stay NULL. ---- */
+
+/* The part of the prefix between `from` and `to`. */
+struct request_range_query {
+    kv_bytes prefix, from, to;
+    bool all; /* as above */
+    bool reverse, count, versions, keys_only;
+    uint32_t limit;
+    const char *snapshot; /* a name, "new", or NULL */
+};
+
+/* One page or count. The caller needs a client of its own. */
+kv_status request_range_list(struct request_caller *caller, const struct request_range_query *query,
+                             json_t **ret);
+
+kv_status request_range_delete(struct request_caller *caller,
+                               const struct request_range_query *query, json_t **ret);
+
+/* The caller needs a client of its own. */
+kv_status request_snapshot_close(struct request_caller *caller, const char *name);
+
+#endif
