@@ -63,12 +63,10 @@ static uint64_t strays(struct kvctl_elastic *elastic)
     return sum;
 }
 
-/* Buckets and placed keys that are to move and have a lock. */
-static uint64_t held_by_locks(struct kvctl_elastic *elastic)
+static uint64_t held_in_page(struct kvctl_elastic *elastic, const kv_result *result,
+                             bool seen[KV_BUCKETS])
 {
     const struct wire_directory *directory = &elastic->directory;
-    bool seen[KV_BUCKETS] = {false};
-    kv_result *result = ask(elastic, &(kv_op){.code = KV_OP_LOCKS, .limit = KV_SCAN_ROWS_MAX});
     uint64_t held = 0;
     for (uint32_t i = 0; i < kv_result_count(result); i++) {
         const kv_bytes key = kv_result_key(result, i);
@@ -81,7 +79,21 @@ static uint64_t held_by_locks(struct kvctl_elastic *elastic)
                 kv_group_set_has(directory->wanted.retired, (kv_group_id){(uint16_t)owner});
         seen[b] = true;
     }
-    kv_result_free(result);
+    return held;
+}
+
+/* Buckets and placed keys that are to move and have a lock. */
+static uint64_t held_by_locks(struct kvctl_elastic *elastic)
+{
+    bool seen[KV_BUCKETS] = {false};
+    kv_op op = {.code = KV_OP_LOCKS};
+    uint64_t held = 0;
+    for (bool more = true; more; op.number += KV_SCAN_ROWS_MAX) {
+        kv_result *page = ask(elastic, &op);
+        held += held_in_page(elastic, page, seen);
+        more = kv_result_more(page);
+        kv_result_free(page);
+    }
     return held;
 }
 

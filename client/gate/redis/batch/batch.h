@@ -56,6 +56,7 @@ enum gate_phase {
     GATE_PHASE_NO_ROOM,    /* for memory (R41) */
     GATE_PHASE_STAGING,    /* for a TXN that writes new pages */
     GATE_PHASE_COMMITTING, /* for the TXN that writes its keys */
+    GATE_PHASE_EXPLAINING, /* it has failed, and waits to hear whether a lock is why */
     GATE_PHASE_ENDED       /* it has no tasks any more */
 };
 

@@ -12,6 +12,7 @@
 #include "client/gate/redis/batch/batch.h"
 #include "client/lib/kv_read.h"
 #include "client/lib/kv_shared.h"
+#include "client/request/request_lock.h"
 #include "multicast/base/assert.h"
 
 /* Batches in progress. A client takes 1024 operations, and the rest are for releasing locks. */
@@ -480,7 +481,8 @@ void gate_batch_await(struct gate_batch *batch, enum gate_phase phase)
 {
     KV_ASSERT(batch->phase == GATE_PHASE_RUNNING);
     KV_ASSERT(phase > GATE_PHASE_RUNNING && phase < GATE_PHASE_ENDED);
-    KV_ASSERT((phase == GATE_PHASE_BUNDLE) == (batch->kind != GATE_ROUND));
+    KV_ASSERT(phase == GATE_PHASE_EXPLAINING ||
+              (phase == GATE_PHASE_BUNDLE) == (batch->kind != GATE_ROUND));
     /* Only a script's own read may keep it waiting for an answer. */
     KV_ASSERT(batch->script.run.pool == NULL || phase == GATE_PHASE_SCRIPT ||
               (phase == GATE_PHASE_READING && batch->script.asked != NULL));
@@ -592,6 +594,65 @@ void gate_batch_split(struct gate_batch *batch, const char *error)
     gate_batch_finish(batch);
 }
 
+struct explanation {
+    struct gate_batch *batch;
+    struct kv_buffer keys; /* of kv_bytes */
+    kv_op op;
+    struct request_reason reason;
+    struct request_search search;
+};
+
+static void list_key(void *keys, kv_slice key)
+{
+    const kv_bytes bytes = gate_bytes(key);
+    kv_buffer_append(keys, &bytes, sizeof bytes);
+}
+
+static void on_explained(void *context)
+{
+    struct explanation *explanation = context;
+    struct gate_batch *batch = explanation->batch;
+    const struct request_reason *reason = &explanation->reason;
+    struct gate_task *task;
+    gate_batch_continue(batch, GATE_PHASE_EXPLAINING);
+    TAILQ_FOREACH(task, &batch->tasks, in_queue)
+    {
+        if (reason->held[0] != '\0' || reason->reserved[0] != '\0') {
+            gate_task_forget(task);
+            redis_error(&task->instead, "TRYAGAIN not executed: %s%s",
+                        reason->held[0] != '\0' ? reason->held : "no answer", reason->reserved);
+        }
+    }
+    kv_buffer_close(&explanation->keys);
+    kv_free(explanation);
+    gate_batch_finish(batch);
+}
+
+/* The tasks have their errors, which a lock on one of their keys replaces. */
+static void finish_explained(struct gate_batch *batch)
+{
+    struct explanation *explanation = kv_alloc_zero(1, sizeof *explanation);
+    const struct gate_task *task;
+    gate_script_stop(batch);
+    TAILQ_FOREACH(task, &batch->tasks, in_queue)
+    {
+        gate_task_each_key(task, list_key, &explanation->keys);
+    }
+    for (uint32_t i = 0; i < batch->key_count; i++) {
+        if (batch->keys[i].copy != NULL) { /* a script has found it */
+            list_key(&explanation->keys, batch->keys[i].key);
+        }
+    }
+    explanation->batch = batch;
+    explanation->op = (kv_op){.code = batch->writes ? KV_OP_MPUT : KV_OP_MGET,
+                              .keys = (const kv_bytes *)explanation->keys.data,
+                              .count = (uint32_t)(explanation->keys.size / sizeof(kv_bytes))};
+    explanation->search = (struct request_search){&explanation->op, &explanation->reason,
+                                                  on_explained, .context = explanation};
+    gate_batch_await(batch, GATE_PHASE_EXPLAINING);
+    request_search_submit(&explanation->search, batch->queue->client);
+}
+
 void gate_batch_fail(struct gate_batch *batch, kv_status status, bool wrote)
 {
     const kv_client *client = batch->queue->client;
@@ -612,5 +673,9 @@ void gate_batch_fail(struct gate_batch *batch, kv_status status, bool wrote)
         gate_task_forget(task);
         gate_reply_failure(&task->instead, status, client, wrote && task->writes && !unserved);
     }
-    gate_batch_finish(batch);
+    if (client != NULL && !wrote && (status == KV_UNAVAILABLE || status == KV_IN_DOUBT)) {
+        finish_explained(batch); /* only reads and locks wait for a lock (R19) */
+    } else {
+        gate_batch_finish(batch);
+    }
 }
