@@ -62,7 +62,7 @@
     X(CERTIFICATE, "tls-cert", "FILE", "PEM certificate for TLS on the Redis and HTTP listeners")  \
     X(KEY, "tls-key", "FILE", "its private key")                                                   \
     X(PLAINTEXT, "plaintext", "", "allow any address without TLS; every client must log in")       \
-    X(ORIGIN, "allow-origin", "ORIGIN", "origin allowed by CORS, such as https://example.org")     \
+    X(ORIGIN, "allow-origin", "ORIGIN", "allowed by CORS, as https://example.org; repeatable")     \
     X(HOST, "allow-host", "NAME,...", "also accept this HTTP Host, for use behind a proxy")        \
     X(PAGING, "paging", "on|off", "Redis collections above 1 MiB; default: on in a new cluster")   \
     X(ORDER, "pipeline-order", "ORDER", "strict (default), or key: only per key, but faster")      \
@@ -102,6 +102,7 @@ struct program {
     int listeners[LISTENERS];
     struct kv_buffer addresses; /* a line for each listener */
     struct kv_buffer hosts;     /* of all --allow-host */
+    struct kv_buffer origins;   /* pointers to all --allow-origin */
     uint64_t drain_end_us;      /* of kv_now_us */
     struct server *redis;
     struct http *http;
@@ -141,15 +142,45 @@ static void add_hosts(struct program *program, const char *given)
     program->gate.hosts = (const char *)hosts->data;
 }
 
+static void add_origin(struct program *program, const char *given)
+{
+    kv_buffer_append(&program->origins, (const void *)&given, sizeof given);
+    program->gate.origins = (const char *const *)program->origins.data;
+    program->gate.origin_count++;
+}
+
+/* Earlier versions checked only the last one, so the others get a warning. */
+static void check_origins(const struct gate *gate)
+{
+    for (size_t i = 0; i < gate->origin_count; i++) {
+        const char *host = strstr(gate->origins[i], "://");
+        if (host != NULL && strpbrk(host + strlen("://"), "/* ") == NULL) {
+            continue;
+        }
+        if (i + 1 == gate->origin_count) {
+            fail(EXIT_USAGE, "--allow-origin",
+                 "must be one origin without a path, such as http://localhost:3000");
+        }
+        fprintf(stderr, "kvgate: --allow-origin: %s is no origin, so it matches no page\n",
+                gate->origins[i]);
+    }
+}
+
 static void read_options(struct program *program, int argc, char **argv)
 {
     const char **options = program->options;
     int option;
     while ((option = getopt_long(argc, argv, "h", names, NULL)) >= 0 && option < OPTIONS) {
-        options[option] = option == OPTION_PLAINTEXT ? "" : optarg;
         if (option == OPTION_HOST) {
             add_hosts(program, optarg);
+        } else if (option == OPTION_ORIGIN) {
+            add_origin(program, optarg);
+        } else if (options[option] != NULL && option != OPTION_PLAINTEXT &&
+                   strcmp(options[option], optarg) != 0) {
+            fprintf(stderr, "kvgate: --%s is given twice; only the last one counts\n",
+                    names[option].name);
         }
+        options[option] = option == OPTION_PLAINTEXT ? "" : optarg;
     }
     if (option == 'h') {
         print_help();
@@ -202,12 +233,7 @@ static void make_gate(struct program *program)
         fail(EXIT_USAGE, "--notify-keyspace-events",
              "must be letters of KEAg$lshzxetdmn, such as KEA");
     }
-    gate->origin = options[OPTION_ORIGIN];
-    const char *host = gate->origin == NULL ? NULL : strstr(gate->origin, "://");
-    if (gate->origin != NULL && (host == NULL || strpbrk(host + strlen("://"), "/* ") != NULL)) {
-        fail(EXIT_USAGE, "--allow-origin",
-             "must be one origin without a path, such as http://localhost:3000");
-    }
+    check_origins(gate);
     if (kv_endpoints_find(&where, &program->endpoints, &error) != STATUS_OK) {
         fail(EXIT_USAGE, "no cluster", error.text);
     }
@@ -454,6 +480,7 @@ int main(int argc, char **argv)
     kv_endpoints_close(&program.endpoints);
     kv_buffer_close(&program.addresses);
     kv_buffer_close(&program.hosts);
+    kv_buffer_close(&program.origins);
     ev_loop_destroy(loop);
     return EXIT_SUCCESS;
 }

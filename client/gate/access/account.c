@@ -9,14 +9,27 @@
 #include <sodium.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
 #include <xxhash.h>
 
 #include "client/endpoints/scout.h"
+#include "client/gate/access/budget.h"
 #include "client/lib/kv_users.h"
 #include "multicast/base/assert.h"
 
-/* Each idle client has connections and a session at the nodes. A larger burst opens new ones. */
-#define IDLE_CLIENTS_MAX 64
+/* Each idle client has connections and a session at the nodes. An account keeps a few for good, and
+ * closes the others by their age. All together take at most a part of the limit on open files. */
+#define IDLE_CLIENTS_MAX  512
+#define IDLE_CLIENTS_KEPT 4
+#define IDLE_US_MAX       10000000
+#define IDLE_FILES_PARTS  16
+
+/* Of the old ones, for each account in one review: closing waits for the cluster. */
+#define CLOSED_CLIENTS_MAX 8
+
+/* A client has a connection to each node, one that greets, and a descriptor to wait for them. */
+#define CLIENT_OTHER_DESCRIPTORS 2
 
 /* The pause between two reviews of the accounts, and the timeout of a review. */
 #define REVIEW_PAUSE_MS   200
@@ -41,7 +54,10 @@ struct gate_account {
     struct admission_user holdings;
     pthread_mutex_t mutex; /* of what follows */
     kv_client *model;      /* the one that has logged in */
-    kv_client *idle[IDLE_CLIENTS_MAX];
+    struct idle_client {
+        kv_client *client;
+        uint64_t since_us;
+    } idle[IDLE_CLIENTS_MAX]; /* the oldest first */
     uint32_t idle_count;
 };
 
@@ -53,6 +69,8 @@ struct gate_accounts {
     struct kv_scout *scout; /* tells new and idle clients where the nodes are now */
     pthread_t reviewer;
     _Atomic uint64_t changes;
+    atomic_uint idle_count;
+    _Atomic uint64_t opened;
 };
 
 static kv_client_options options_of(const struct gate_account *account)
@@ -85,7 +103,8 @@ static void end(struct gate_account *account)
     account->gate->accounts->changes++;
     kv_client_close(&account->model);
     while (account->idle_count > 0) {
-        kv_client_close(&account->idle[--account->idle_count]);
+        kv_client_close(&account->idle[--account->idle_count].client);
+        account->gate->accounts->idle_count--;
     }
     pthread_mutex_unlock(&account->mutex);
 }
@@ -155,6 +174,38 @@ static bool ensure_client(struct gate_account *account, kv_client **client)
     return true;
 }
 
+static void close_old_clients(struct gate_account *account)
+{
+    for (uint32_t i = 0; i < CLOSED_CLIENTS_MAX; i++) {
+        kv_client *old = NULL;
+        pthread_mutex_lock(&account->mutex);
+        if (account->idle_count > IDLE_CLIENTS_KEPT &&
+            account->idle[0].since_us + IDLE_US_MAX < kv_now_us()) {
+            old = account->idle[0].client;
+            memmove(account->idle, account->idle + 1,
+                    --account->idle_count * sizeof *account->idle);
+            account->gate->accounts->idle_count--;
+        }
+        pthread_mutex_unlock(&account->mutex);
+        if (old == NULL) {
+            return;
+        }
+        kv_client_close(&old);
+    }
+}
+
+/* Until a node has answered, the endpoints stand for the nodes. */
+static void count_descriptors(struct gate *gate)
+{
+    struct kv_addresses nodes;
+    uint32_t count = 1;
+    kv_scout_addresses(gate->accounts->scout, &nodes);
+    for (const char *comma = gate->endpoints; (comma = strchr(comma + 1, ',')) != NULL;) {
+        count++;
+    }
+    gate->client_descriptors = CLIENT_OTHER_DESCRIPTORS + MAX(count, nodes.count);
+}
+
 struct reviewer {
     struct gate *gate;
     struct gate_account *keyless; /* NULL: there is none */
@@ -179,6 +230,11 @@ static void *run_reviewer(void *context)
             review_users(gate->accounts->first, own);
             gate->counters.identity_ends_s = kv_client_key_ends(own);
         }
+        for (struct gate_account *account = gate->accounts->first; account != NULL;
+             account = account->next) {
+            close_old_clients(account);
+        }
+        count_descriptors(gate);
         nanosleep(&(struct timespec){.tv_nsec = REVIEW_PAUSE_MS * 1000000L}, NULL);
     }
     kv_client_close(&keyless);
@@ -220,6 +276,7 @@ void gate_accounts_open(struct gate *gate, bool open)
     kv_client_close(&client);
     const kv_client_options options = options_of(gate->own);
     gate->accounts->scout = kv_scout_new(gate->endpoints, &options);
+    count_descriptors(gate);
     start_reviewer(gate);
 }
 
@@ -292,6 +349,7 @@ struct admission_user *gate_account_holdings(struct gate_account *account)
 static kv_status open_client(const struct gate_account *account, kv_client **ret)
 {
     const kv_client_options options = options_of(account);
+    account->gate->accounts->opened++;
     return kv_client_open(account->gate->endpoints, &options, ret);
 }
 
@@ -302,7 +360,7 @@ kv_status gate_account_take(struct gate_account *account, kv_client **ret)
         return KV_REFUSED;
     }
     pthread_mutex_lock(&account->mutex);
-    kv_client *idle = account->idle_count > 0 ? account->idle[--account->idle_count] : NULL;
+    kv_client *idle = account->idle_count > 0 ? account->idle[--account->idle_count].client : NULL;
     kv_status status = KV_OK;
     *ret = idle;
     if (idle == NULL) {
@@ -310,6 +368,7 @@ kv_status gate_account_take(struct gate_account *account, kv_client **ret)
     }
     pthread_mutex_unlock(&account->mutex);
     if (idle != NULL) {
+        account->gate->accounts->idle_count--;
         /* Otherwise the client would send into connections that have closed meanwhile. */
         (void)kv_client_run(idle, 0);
     }
@@ -319,13 +378,27 @@ kv_status gate_account_take(struct gate_account *account, kv_client **ret)
     return status;
 }
 
+static bool has_idle_room(const struct gate *gate)
+{
+    const size_t count = gate->accounts->idle_count + 1;
+    return count <= gate_scaled(gate, (size_t)2 * IDLE_CLIENTS_MAX) &&
+           count * gate->client_descriptors <= (size_t)sysconf(_SC_OPEN_MAX) / IDLE_FILES_PARTS;
+}
+
+uint64_t gate_accounts_opened(const struct gate *gate)
+{
+    return gate->accounts->opened;
+}
+
 void gate_account_give(struct gate_account *account, kv_client **client)
 {
     if (*client != NULL && gate_account_check(account, *client) &&
         !kv_client_is_out_of_memory(*client)) {
         pthread_mutex_lock(&account->mutex);
-        if (!account->ended && account->idle_count < IDLE_CLIENTS_MAX) {
-            account->idle[account->idle_count++] = *client;
+        if (!account->ended && account->idle_count < IDLE_CLIENTS_MAX &&
+            has_idle_room(account->gate)) {
+            account->idle[account->idle_count++] = (struct idle_client){*client, kv_now_us()};
+            account->gate->accounts->idle_count++;
             *client = NULL;
         }
         pthread_mutex_unlock(&account->mutex);

@@ -68,6 +68,9 @@ struct admission_user *gate_account_holdings(struct gate_account *account);
  * waits. KV_REFUSED: the account is not valid. Statuses of kv_client_open. */
 kv_status gate_account_take(struct gate_account *account, kv_client **ret);
 
+/* How many clients have been opened for that. */
+uint64_t gate_accounts_opened(const struct gate *gate);
+
 /* Give a client back. *client may be NULL, and is set to NULL. */
 void gate_account_give(struct gate_account *account, kv_client **client);
 

@@ -5,6 +5,7 @@
 #include <malloc.h>
 #include <stdio.h>
 #include <sys/param.h>
+#include <unistd.h>
 
 #include "client/gate/access/account.h"
 #include "multicast/base/limits.h"
@@ -21,6 +22,13 @@
 #define MEDIUM_PART  304
 #define LARGE_PART   224
 #define SPARE_PART   144
+
+/* The descriptors that are not in the budget: for idle clients, background work and refusals. */
+#define SPARE_FILES_PARTS 8
+
+/* Resident memory of an HTTP connection with its thread, and of a request with its own client. */
+#define CONNECTION_BYTES ((size_t)96 * 1024)
+#define WAITER_BYTES     ((size_t)320 * 1024)
 
 /* Between two calls of is_wanted, which may run a client. */
 #define WAIT_LOOK_US 20000
@@ -58,7 +66,18 @@ static const struct {
     uint64_t most;
     bool scales, waits_at_most;
     const char *refusal;
+    size_t unit_bytes; /* not 0: no more of them than the memory limit holds */
 } pools[ADMISSION_POOLS] = {
+    [ADMISSION_DESCRIPTORS] = {.waits_at_most = true,
+                               .refusal = "the gateway is near its limit on open files; not "
+                                          "executed, try again, or raise that limit"},
+    [ADMISSION_CONNECTIONS] = {2048, .unit_bytes = CONNECTION_BYTES,
+                               .refusal = "the gateway has reached its limit on HTTP connections; "
+                                          "not executed, close idle ones or use another gateway"},
+    [ADMISSION_WAITERS] =
+        {1536, .unit_bytes = WAITER_BYTES,
+         .refusal =
+             "the gateway has no memory for more requests that wait; not executed, try again"},
     [ADMISSION_BODIES] = {128 * GATE_MIB, .scales = true,
                           .refusal = "the gateway's memory for request bodies is exhausted; not "
                                      "executed, try again"},
@@ -79,7 +98,7 @@ static const struct {
 };
 
 struct gate_budget {
-    _Atomic uint64_t used[ADMISSION_POOLS], logged_us[ADMISSION_POOLS];
+    _Atomic uint64_t used[ADMISSION_POOLS], logged_us[ADMISSION_POOLS], files;
     pthread_mutex_t mutex; /* of the core, and of all users and waiting tickets */
     struct admission core;
 };
@@ -113,17 +132,39 @@ static void step(struct gate_budget *budget, struct admission_event event)
     }
 }
 
+static uint64_t most_of(const struct gate *gate, enum admission_pool pool)
+{
+    const size_t unit = pools[pool].unit_bytes;
+    return unit == 0 ? pools[pool].most : gate_capped(gate, pools[pool].most * unit) / unit;
+}
+
+uint64_t gate_budget_follow_files(const struct gate *gate)
+{
+    struct gate_budget *budget = gate->budget;
+    const uint64_t files = (uint64_t)sysconf(_SC_OPEN_MAX);
+    const uint64_t most = files - files / SPARE_FILES_PARTS;
+    if (atomic_exchange(&budget->files, files) != files) {
+        pthread_mutex_lock(&budget->mutex);
+        step(budget, (struct admission_event){.kind = ADMISSION_EVENT_LIMIT,
+                                              .claim.pool = ADMISSION_DESCRIPTORS,
+                                              .limit = {most, most, /* waits_at_most */ true}});
+        pthread_mutex_unlock(&budget->mutex);
+    }
+    return files;
+}
+
 void gate_budget_open(struct gate *gate)
 {
     gate->budget = kv_alloc_zero(1, sizeof *gate->budget);
     pthread_mutex_init(&gate->budget->mutex, NULL);
     admission_init(&gate->budget->core);
     for (enum admission_pool pool = 0; pool < ADMISSION_POOLS; pool++) {
-        const struct admission_limit limit = {pools[pool].most, gate_budget_limit(gate, pool),
+        const struct admission_limit limit = {most_of(gate, pool), gate_budget_limit(gate, pool),
                                               pools[pool].waits_at_most};
         step(gate->budget, (struct admission_event){
                                .kind = ADMISSION_EVENT_LIMIT, .claim.pool = pool, .limit = limit});
     }
+    (void)gate_budget_follow_files(gate);
 }
 
 void gate_budget_close(struct gate *gate)
@@ -139,7 +180,7 @@ uint64_t gate_budget_used(const struct gate *gate, enum admission_pool pool)
 
 uint64_t gate_budget_limit(const struct gate *gate, enum admission_pool pool)
 {
-    return pools[pool].scales ? gate_scaled(gate, pools[pool].most) : pools[pool].most;
+    return pools[pool].scales ? gate_scaled(gate, pools[pool].most) : most_of(gate, pool);
 }
 
 /* ---- Shares ---- */
@@ -181,13 +222,13 @@ static void await_verdict(struct gate_share *share)
     pthread_cond_destroy(&decided);
 }
 
-static void maybe_log(struct gate_budget *budget, enum admission_pool pool)
+void gate_log_limit(_Atomic uint64_t *logged_us, const char *text)
 {
     const uint64_t now_us = kv_now_us();
-    uint64_t logged_us = budget->logged_us[pool];
-    if ((logged_us == 0 || logged_us + LOG_PAUSE_US < now_us) &&
-        atomic_compare_exchange_strong(&budget->logged_us[pool], &logged_us, now_us)) {
-        (void)fprintf(stderr, "kvgate: at a limit: %s\n", pools[pool].refusal);
+    uint64_t last_us = *logged_us;
+    if ((last_us == 0 || last_us + LOG_PAUSE_US < now_us) &&
+        atomic_compare_exchange_strong(logged_us, &last_us, now_us)) {
+        (void)fprintf(stderr, "kvgate: at a limit: %s\n", text);
     }
 }
 
@@ -226,7 +267,7 @@ bool gate_share_await(struct gate_share *share, enum admission_pool pool, uint64
     if (!granted && share->until_us != 0 && kv_now_us() >= share->until_us) {
         share->refusal = TIME_IS_UP;
     } else if (!granted) {
-        maybe_log(share->gate->budget, pool);
+        gate_log_limit(&share->gate->budget->logged_us[pool], share->refusal);
     }
     return granted;
 }
@@ -235,6 +276,16 @@ bool gate_share_try(struct gate_share *share, enum admission_pool pool, uint64_t
                     uint32_t part)
 {
     return take(share, (struct admission_claim){.pool = pool, .amount = amount, .part = part});
+}
+
+bool gate_share_insist(struct gate_share *share, enum admission_pool pool, uint64_t amount,
+                       uint32_t part)
+{
+    const bool granted = gate_share_try(share, pool, amount, part);
+    if (!granted) {
+        gate_log_limit(&share->gate->budget->logged_us[pool], share->refusal);
+    }
+    return granted;
 }
 
 void gate_share_hold(struct gate_share *share, enum admission_pool pool, uint64_t amount)

@@ -17,13 +17,24 @@
 
 #define GATE_MIB ((size_t)1024 * 1024)
 
+/* The parts of the descriptors that may be filled by what waits for other requests, and by the
+ * clients of other requests. The rest is for connections, so that an unlock gets in. */
+#define GATE_WAITING_PART 250
+#define GATE_WORKING_PART 280
+
 /* Set gate->budget, by gate->memory_bytes. Close it when all shares have been given back. */
 void gate_budget_open(struct gate *gate);
 void gate_budget_close(struct gate *gate);
 
+/* Read the limit on open files again, which may be changed from outside. Returns it. */
+uint64_t gate_budget_follow_files(const struct gate *gate);
+
 /* What all shares hold of a pool, and the limit from which claims wait. */
 uint64_t gate_budget_used(const struct gate *gate, enum admission_pool pool);
 uint64_t gate_budget_limit(const struct gate *gate, enum admission_pool pool);
+
+/* Log that a limit has been met, unless *logged_us says that this was done within a minute. */
+void gate_log_limit(_Atomic uint64_t *logged_us, const char *text);
 
 /* The size of a cache, or of a budget at which work waits, that is `full` without a memory limit. */
 size_t gate_scaled(const struct gate *gate, size_t full);
@@ -52,9 +63,12 @@ static inline size_t gate_share_bytes(const struct gate_share *share)
     return share->ticket.held[ADMISSION_MEMORY];
 }
 
-/* Hold `amount` more, if the pool is then filled to at most `part`. False: nothing has changed. */
+/* Hold `amount` more, if the pool is then filled to at most `part`. False: nothing has changed.
+ * Only the first waits. After the first two the request is refused, so they log the limit. */
 bool gate_share_await(struct gate_share *share, enum admission_pool pool, uint64_t amount,
                       uint32_t part);
+bool gate_share_insist(struct gate_share *share, enum admission_pool pool, uint64_t amount,
+                       uint32_t part);
 bool gate_share_try(struct gate_share *share, enum admission_pool pool, uint64_t amount,
                     uint32_t part);
 

@@ -6,6 +6,7 @@
 #include <time.h>
 
 #include "client/gate/access/lane.h"
+#include "client/gate/access/shared.h"
 #include "client/lib/kv_read.h"
 
 /* A caller that has closed only its sending side looks like one that has gone. So their requests
@@ -13,10 +14,9 @@
 #define KEPT_REQUESTS_MAX 64
 #define KEPT_MEMORY_PARTS 4
 
-/* Copies of a value: in the client's frame, as a result, and in the response. A smaller result than
- * this takes less than its connection, and needs no reservation. */
-#define RESULT_COPIES    3
-#define UNPAID_BYTES_MAX ((size_t)4096)
+/* For a read that had no room for its value: the largest one, in the client's frame, as a result,
+ * and in the response. */
+#define VALUE_ROOM_BYTES ((size_t)3 * KV_VALUE_BYTES_MAX)
 
 static kv_status refuse(struct gate_caller *caller, const char *why)
 {
@@ -49,12 +49,30 @@ kv_status gate_caller_begin(struct gate_caller *caller)
                : refuse(caller, caller->share.refusal);
 }
 
-kv_status gate_caller_take_client(struct gate_caller *caller, uint32_t part)
+kv_status gate_caller_take_client(struct gate_caller *caller, bool lasts)
 {
-    if (!gate_share_await(&caller->share, ADMISSION_CLIENTS, 1, part)) {
-        return refuse(caller, caller->share.refusal);
+    struct gate_share *share = &caller->share;
+    if (!gate_share_await(share, ADMISSION_CLIENTS, 1,
+                          lasts ? GATE_WAITING_PART : ADMISSION_WHOLE) ||
+        !gate_share_await(share, ADMISSION_DESCRIPTORS, caller->gate->client_descriptors,
+                          lasts ? GATE_WAITING_PART : GATE_WORKING_PART)) {
+        gate_share_hold(share, ADMISSION_CLIENTS, 0);
+        return refuse(caller, share->refusal);
     }
     return gate_account_take(caller->account, &caller->base.client);
+}
+
+/* It leaves the clients that others wait for, because it may keep its own for an hour. */
+kv_status gate_caller_begin_wait(struct gate_caller *caller, bool for_lock)
+{
+    struct gate_share *share = &caller->share;
+    if (!gate_share_insist(share, ADMISSION_WAITERS, 1, ADMISSION_WHOLE) ||
+        !gate_share_insist(share, ADMISSION_LOCK_WAITERS, for_lock, ADMISSION_WHOLE) ||
+        !gate_share_insist(share, ADMISSION_DESCRIPTORS, 1, GATE_WAITING_PART)) {
+        return refuse(caller, share->refusal);
+    }
+    gate_share_hold(share, ADMISSION_CLIENTS, 0);
+    return KV_OK;
 }
 
 void gate_caller_close_client(struct gate_caller *caller)
@@ -72,6 +90,9 @@ void gate_caller_give_client(struct gate_caller *caller)
     }
     gate_account_give(caller->account, &caller->base.client);
     gate_share_hold(&caller->share, ADMISSION_CLIENTS, 0);
+    gate_share_hold(&caller->share, ADMISSION_DESCRIPTORS, 0);
+    gate_share_hold(&caller->share, ADMISSION_WAITERS, 0);
+    gate_share_hold(&caller->share, ADMISSION_LOCK_WAITERS, 0);
 }
 
 void gate_caller_end(struct gate_caller *caller)
@@ -124,59 +145,100 @@ void gate_caller_run(struct gate_caller *caller)
 
 /* ---- Operations ---- */
 
-struct outcome {
+struct own_job {
+    struct gate_caller *caller;
+    struct gate_job *job;
     bool done;
-    kv_status status;
-    kv_result *result;
 };
 
 static void on_executed(void *context, kv_status status, kv_result *result)
 {
-    struct outcome *outcome = context;
-    *outcome = (struct outcome){true, status, kv_result_keep(result)};
-    if (result != NULL && outcome->result == NULL) {
-        outcome->status = KV_IN_DOUBT; /* no memory for the answer */
-    }
+    struct own_job *own = context;
+    gate_job_take(own->job, own->caller->base.client, status, result);
+    (void)gate_account_check(own->caller->account, own->caller->base.client);
+    own->done = true;
 }
 
-static kv_status execute_alone(struct gate_caller *caller, const kv_op *op, kv_result **ret)
+static void run_alone(struct gate_caller *caller, struct gate_job *job)
 {
-    struct outcome outcome = {0};
-    outcome.status =
-        kv_submit_read(caller->base.client, op, /* shared */ false, on_executed, &outcome);
-    while (!outcome.done && outcome.status == KV_OK) {
+    struct own_job own = {caller, job, false};
+    const kv_status status =
+        kv_submit_read(caller->base.client, job->op, /* shared */ false, on_executed, &own);
+    if (status != KV_OK) {
+        on_executed(&own, status, /* result */ NULL);
+    }
+    while (!own.done) {
         gate_caller_run(caller);
     }
-    if (outcome.status != KV_OK) {
-        request_caller_note(&caller->base, caller->base.client);
-        (void)gate_account_check(caller->account, caller->base.client);
-    }
-    *ret = outcome.result;
-    return outcome.status;
 }
 
-static kv_status execute_once(struct gate_caller *caller, const kv_op *op, kv_result **ret)
+/* *job is NULL if it was abandoned. The shared client sees to a revoked user. */
+static void run_shared(struct gate_caller *caller, struct gate_job **job)
 {
-    *ret = NULL;
-    return caller->abandoned ? KV_CLOSED : execute_alone(caller, op, ret);
+    if (caller->waits_since_us == 0) {
+        caller->waits_since_us = kv_now_us();
+    }
+    gate_job_submit(*job);
+    while (!gate_job_await(*job, GATE_LOOK_MS)) {
+        if ((note_wait(caller, GATE_PATIENCE_US) || caller->gate->stopping) &&
+            gate_job_abandon(job)) {
+            caller->abandoned = true;
+            return;
+        }
+    }
+}
+
+/* Takes the job, which may be NULL. */
+static kv_status conclude(struct gate_caller *caller, const kv_op *op, struct gate_job *job,
+                          kv_result **ret)
+{
+    if (job == NULL) {
+        return kvctl_is_write(op->code) && !kv_is_plain_read(op) ? KV_IN_DOUBT : KV_CLOSED;
+    }
+    const kv_status status = job->status;
+    if (status != KV_OK) {
+        caller->base.reason = job->failed.reason;
+        caller->base.round_trip_us = job->failed.round_trip_us;
+        caller->base.is_welcome = job->failed.is_welcome;
+    }
+    *ret = job->result;
+    job->result = NULL;
+    gate_share_set(&caller->share,
+                   gate_share_bytes(&caller->share) + gate_share_bytes(&job->share));
+    gate_job_destroy(&job);
+    return status;
 }
 
 /* A read that waits for a lock or a leader would keep a reservation from other keys. So it makes
- * one when it knows the size. Without room it frees the value, waits for room, and reads again. */
+ * one when it knows the size. Without room it drops the value, waits for room, and reads again. Each
+ * repetition removes its own cause, so there are at most two. */
 static kv_status execute(struct request_caller *base, const kv_op *op, kv_result **ret)
 {
     struct gate_caller *caller = (struct gate_caller *)base;
-    const kv_status status = execute_once(caller, op, ret);
-    const size_t size = kv_result_value(*ret, 0).size;
-    if (!caller->pays_for_results || size <= UNPAID_BYTES_MAX ||
-        gate_share_try_add(&caller->share, RESULT_COPIES * size)) {
-        return status;
-    }
-    kv_result_free(*ret);
+    kv_status status = caller->abandoned ? KV_CLOSED : KV_OK;
     *ret = NULL;
-    return gate_share_add(&caller->share, RESULT_COPIES * (size_t)KV_VALUE_BYTES_MAX)
-               ? execute_once(caller, op, ret)
-               : refuse(caller, caller->share.refusal);
+    for (bool pays = caller->pays_for_results; status == KV_OK;) {
+        struct gate_job *job = gate_job_new(caller->gate, caller->account, op);
+        job->frees = caller->frees;
+        job->pays = pays;
+        if (base->client != NULL) {
+            run_alone(caller, job);
+        } else {
+            run_shared(caller, &job);
+        }
+        const enum gate_job_end end = job == NULL ? GATE_JOB_ANSWERED : job->end;
+        if (end == GATE_JOB_ANSWERED) {
+            return conclude(caller, op, job, ret);
+        }
+        gate_job_destroy(&job);
+        if (end == GATE_JOB_CROWDED) {
+            status = gate_caller_take_client(caller, /* lasts */ false);
+        } else if (!gate_share_add(&caller->share, VALUE_ROOM_BYTES)) {
+            status = refuse(caller, caller->share.refusal);
+        }
+        pays = pays && end != GATE_JOB_NO_ROOM;
+    }
+    return status;
 }
 
 static bool pause_for(struct request_caller *base, uint64_t ms)

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* caller: a request's way to the cluster, on a thread that may wait for it. [gate.md, R50]
  *
- * It holds the request's share of the budgets. An operation is abandoned when its user has been
+ * It uses its user's shared client (shared.h), unless it takes one of its own. It holds the
+ * request's share of the budgets. An operation is abandoned when its user has been
  * revoked, or when its caller has gone and others need the room.
  *
  * Threads: one at a time. It must stay in place from gate_caller_init on. */
@@ -19,6 +20,7 @@ struct gate_caller {
     struct gate_share share;
     bool (*has_gone)(void *context);
     void *context;
+    bool frees;     /* it renews or ends a lock or lease */
     bool withdraws; /* it is abandoned as soon as its caller has gone */
     bool
         pays_for_results; /* it has reserved no memory for them, so each read does when it is back */
@@ -33,12 +35,16 @@ void gate_caller_init(struct gate_caller *caller, struct gate *gate,
 /* Before it holds anything. */
 void gate_caller_set_account(struct gate_caller *caller, struct gate_account *account);
 
-/* These two return KV_BUSY, with caller->base.reason, if there is no room.
- *
- * Take a place among the requests in progress. Take a client of its own, which may fill this part
- * of the clients' budget; also with the statuses of gate_account_take. */
+/* These three return KV_BUSY, with caller->base.reason, if there is no room. */
+
+/* Take a place among the requests in progress. */
 kv_status gate_caller_begin(struct gate_caller *caller);
-kv_status gate_caller_take_client(struct gate_caller *caller, uint32_t part);
+
+/* Take a client of its own; also with the statuses of gate_account_take. `lasts`: for a watch. */
+kv_status gate_caller_take_client(struct gate_caller *caller, bool lasts);
+
+/* With that client it is about to wait for another request, which therefore needs room. */
+kv_status gate_caller_begin_wait(struct gate_caller *caller, bool for_lock);
 
 /* Give the client back, or close it. Both do nothing without one. */
 void gate_caller_give_client(struct gate_caller *caller);

@@ -31,9 +31,10 @@ struct gate {
     const char *endpoints;
     const char *cluster;                 /* its name; NULL: any */
     const char *cluster_path, *identity; /* where its key is found, as in kv_client_options */
-    const struct gate_tls *tls;     /* of the Redis and HTTP listeners; NULL: they speak plainly */
-    uint64_t timeout_ms;            /* of an operation */
-    const char *origin;             /* whose pages may use the HTTP listener; NULL: none */
+    const struct gate_tls *tls; /* of the Redis and HTTP listeners; NULL: they speak plainly */
+    uint64_t timeout_ms;        /* of an operation */
+    const char *const *origins; /* whose pages may use the HTTP listener */
+    size_t origin_count;
     const char *hosts;              /* names for Host beside loopback, with commas; NULL: none */
     kv_slice messages_key;          /* through which PUBLISH travels */
     char events[GATE_EVENTS_BYTES]; /* the main thread's alone: CONFIG SET changes it */
@@ -48,6 +49,8 @@ struct gate {
     atomic_uint withdrawals;      /* withdrawal.h */
     size_t memory_bytes; /* that the process may use; 0: no limit */
     struct gate_budget *budget;
+    struct gate_shared *shared;
+    atomic_uint client_descriptors; /* that a client of the store takes, at most */
     struct gate_counters counters;
 };
 

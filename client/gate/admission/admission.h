@@ -24,10 +24,13 @@
 #include <sys/queue.h>
 
 enum admission_pool {
+    ADMISSION_DESCRIPTORS,  /* of connections and clients */
+    ADMISSION_CONNECTIONS,  /* HTTP connections of known users, without watches */
     ADMISSION_BODIES,       /* bytes of HTTP bodies */
     ADMISSION_REQUESTS,     /* HTTP requests in progress, without the stalled ones */
     ADMISSION_STALLED,      /* those that have waited long for the store */
-    ADMISSION_LOCK_WAITERS, /* those that wait in line for a lock */
+    ADMISSION_WAITERS,      /* those that have asked to wait, for a lock or in a call */
+    ADMISSION_LOCK_WAITERS, /* of those, the ones for a lock */
     ADMISSION_OPENINGS,     /* watches that list rows or catch up */
     ADMISSION_CLIENTS,      /* libkv clients that requests have for themselves */
     ADMISSION_MEMORY,       /* bytes for parsing, executing and answering */

@@ -4,17 +4,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
-#include <unistd.h>
 
-#include "client/gate/access/tls.h"
 #include "client/gate/http/http_internal.h"
 #include "multicast/base/limits.h"
-
-/* Each connection has a thread; one that is silent for so long is closed. Watches do not count. */
-#define CONNECTIONS_MAX 2048
-#define SILENCE_S       30
-#define STACK_BYTES     (1024 * 1024)
 
 /* A client that has carried more bytes is closed, to free its buffers. */
 #define KEPT_CLIENT_BYTES_MAX (4 * GATE_MIB)
@@ -22,8 +14,10 @@
 #define TEXT_BYTES_MAX        256
 
 enum access {
-    ACCESS_USER,  /* needs a login, and gets a client */
+    ACCESS_USER,  /* needs a login, and uses its user's shared client */
     ACCESS_KEY,   /* the same, for a resource that has an ETag */
+    ACCESS_FREES, /* the same, and is never refused for load: it renews or ends a lock or lease */
+    ACCESS_ALONE, /* needs a login, and gets a client of its own */
     ACCESS_WATCH, /* needs a login, and has limits of its own */
     ACCESS_OPEN,  /* no login */
     ACCESS_PROBE, /* nor a known Host: orchestrators probe by address */
@@ -34,7 +28,7 @@ struct http_route {
     void (*handle)(struct http_request *request);
     enum access access;
     size_t body_bytes_max;
-    const char *parameters[11]; /* up to a NULL */
+    const char *parameters[12]; /* up to a NULL */
 };
 
 static void on_index(struct http_request *request);
@@ -54,11 +48,11 @@ static const struct http_route routes[] = {
     {"GET",
      "/v1/keys",
      http_on_list,
-     ACCESS_USER,
+     ACCESS_ALONE,
      0,
      {"prefix", "from", "to", "limit", "snapshot", "reverse", "count", "all", "versions",
-      "keys_only"}},
-    {"DELETE", "/v1/keys", http_on_delete_range, ACCESS_USER, 0, {"prefix", "from", "to", "all"}},
+      "keys_only", "cursor"}},
+    {"DELETE", "/v1/keys", http_on_delete_range, ACCESS_ALONE, 0, {"prefix", "from", "to", "all"}},
     {"GET", "/v1/keys/{key}", http_on_get, ACCESS_KEY, 0, {"snapshot", "stale", "lock_token"}},
     {"PUT",
      "/v1/keys/{key}",
@@ -67,18 +61,18 @@ static const struct http_route routes[] = {
      KV_VALUE_BYTES_MAX,
      {"ttl", "lease", "lock_token"}},
     {"DELETE", "/v1/keys/{key}", http_on_delete, ACCESS_KEY, 0, {"lock_token"}},
-    {"DELETE", "/v1/snapshots/{name}", http_on_close_snapshot, ACCESS_USER, 0, {NULL}},
-    {"POST", "/v1/txn", http_on_txn, ACCESS_USER, KVCTL_LINE_BYTES_MAX, {NULL}},
-    {"POST", "/v1/call", http_on_call, ACCESS_USER, KVCTL_LINE_BYTES_MAX, {NULL}},
-    {"POST", "/v1/pipe", http_on_pipe, ACCESS_USER, KVCTL_LINE_BYTES_MAX, {NULL}},
+    {"DELETE", "/v1/snapshots/{name}", http_on_close_snapshot, ACCESS_ALONE, 0, {NULL}},
+    {"POST", "/v1/txn", http_on_txn, ACCESS_ALONE, KVCTL_LINE_BYTES_MAX, {NULL}},
+    {"POST", "/v1/call", http_on_call, ACCESS_ALONE, KVCTL_LINE_BYTES_MAX, {NULL}},
+    {"POST", "/v1/pipe", http_on_pipe, ACCESS_ALONE, KVCTL_LINE_BYTES_MAX, {NULL}},
     {"GET", "/v1/watch", http_on_watch, ACCESS_WATCH, 0, {"prefix", "from", "list", "all"}},
-    {"POST", "/v1/locks", http_on_lock, ACCESS_USER, KVCTL_LINE_BYTES_MAX, {NULL}},
+    {"POST", "/v1/locks", http_on_lock, ACCESS_ALONE, KVCTL_LINE_BYTES_MAX, {NULL}},
     {"GET", "/v1/locks", http_on_list_locks, ACCESS_USER, 0, {NULL}},
-    {"PUT", "/v1/locks/{token}", http_on_renew_lock, ACCESS_USER, 0, {NULL}},
-    {"DELETE", "/v1/locks/{token}", http_on_unlock, ACCESS_USER, 0, {NULL}},
-    {"POST", "/v1/leases", http_on_lease, ACCESS_USER, TEXT_BYTES_MAX, {NULL}},
-    {"PUT", "/v1/leases/{id}", http_on_renew_lease, ACCESS_USER, 0, {NULL}},
-    {"DELETE", "/v1/leases/{id}", http_on_end_lease, ACCESS_USER, 0, {NULL}},
+    {"PUT", "/v1/locks/{token}", http_on_renew_lock, ACCESS_FREES, 0, {NULL}},
+    {"DELETE", "/v1/locks/{token}", http_on_unlock, ACCESS_FREES, 0, {NULL}},
+    {"POST", "/v1/leases", http_on_lease, ACCESS_ALONE, TEXT_BYTES_MAX, {NULL}},
+    {"PUT", "/v1/leases/{id}", http_on_renew_lease, ACCESS_FREES, 0, {NULL}},
+    {"DELETE", "/v1/leases/{id}", http_on_end_lease, ACCESS_FREES, 0, {NULL}},
     {"GET", "/livez", http_on_livez, ACCESS_PROBE, 0, {NULL}},
     {"GET", "/readyz", http_on_readyz, ACCESS_PROBE, 0, {NULL}},
     {"GET", "/metrics", http_on_metrics, ACCESS_OPEN, 0, {NULL}},
@@ -249,8 +243,14 @@ static bool is_well_formed(struct http_request *request)
     if (!http_body_is_plain(request)) {
         return false;
     }
-    if (strcmp(request->route->method, "POST") == 0 && !has_type(request, "application/json") &&
-        !has_type(request, "application/x-ndjson") && !has_type(request, "application/jsonl")) {
+    /* A form always has a type, and every field of a lease is optional. */
+    const bool is_bare = request->route->handle == http_on_lease &&
+                         http_header(request, "Content-Type") == NULL &&
+                         http_header(request, "Transfer-Encoding") == NULL &&
+                         (length == NULL || strtoull(length, NULL, 10) == 0);
+    if (strcmp(request->route->method, "POST") == 0 && !is_bare &&
+        !has_type(request, "application/json") && !has_type(request, "application/x-ndjson") &&
+        !has_type(request, "application/jsonl")) {
         http_send(request, MHD_HTTP_UNSUPPORTED_MEDIA_TYPE,
                   http_error("BAD_REQUEST", "a POST needs Content-Type: application/json"));
         return false;
@@ -304,16 +304,30 @@ static void end_work(struct http_request *request)
 
 static kv_status begin_work(struct http_request *request)
 {
-    if (!needs_login(request->route) || request->route->access == ACCESS_WATCH) {
-        return KV_OK;
+    struct gate_caller *caller = &request->caller;
+    kv_status status = KV_OK;
+    switch (request->route->access) {
+    case ACCESS_USER:
+    case ACCESS_KEY:
+        return gate_caller_begin(caller);
+    case ACCESS_ALONE:
+        status = gate_caller_begin(caller);
+        return status == KV_OK ? gate_caller_take_client(caller, /* lasts */ false) : status;
+    case ACCESS_FREES:
+        caller->frees = true;
+        break;
+    case ACCESS_WATCH:
+    case ACCESS_OPEN:
+    case ACCESS_PROBE:
+        break;
     }
-    const kv_status status = gate_caller_begin(&request->caller);
-    return status != KV_OK ? status : gate_caller_take_client(&request->caller, ADMISSION_WHOLE);
+    return status;
 }
 
 static void handle(struct http_request *request)
 {
     request->arrived_us = kv_now_us();
+    request->restarted_us = request->arrived_us;
     const kv_status status = begin_work(request);
     if (status == KV_OK) {
         request->route->handle(request);
@@ -324,6 +338,7 @@ static void handle(struct http_request *request)
         end_work(request);
         gate_share_set(&request->caller.share, request->response_bytes);
     }
+    http_restart_silence(request);
 }
 
 /* Each check that fails sends the response. */
@@ -332,6 +347,11 @@ static void admit(struct http_request *request, const char *method, const char *
 {
     kv_slice authority;
     const char *path = path_of(target, &authority);
+    const char *accepted = http_header(request, "Accept");
+    request->origin = http_origin_of(request);
+    request->wants_events = strcmp(path, "/v1/watch") == 0 && accepted != NULL &&
+                            strcasestr(accepted, "text/event-stream") != NULL;
+    request->closes = http_connection_of(request->connection) == NULL;
     if (!http_head_is_sound(request, version)) {
         return;
     }
@@ -345,16 +365,27 @@ static void admit(struct http_request *request, const char *method, const char *
     if (!find_route(request, method, path)) {
         return;
     }
+    /* The one thread for connections without their own must not wait, not even for /readyz. */
+    if (request->closes && request->route->handle != http_on_livez &&
+        request->route->handle != http_on_metrics) {
+        http_send_busy(request, "the gateway has reached its limit on connections, open files or "
+                                "threads; not executed, try again or use another gateway");
+        return;
+    }
     if (needs_login(request->route) && !http_find_account(request)) {
+        return;
+    }
+    if (needs_login(request->route) && request->route->access != ACCESS_FREES &&
+        request->route->access != ACCESS_WATCH && !http_take_place(request)) {
         return;
     }
     (void)is_well_formed(request);
 }
 
 /* Called with the head, with each piece of the body, and at its end. */
-static enum MHD_Result request_cb(void *context, struct MHD_Connection *connection,
-                                  const char *path, const char *method, const char *version,
-                                  const char *data, size_t *size, void **state)
+enum MHD_Result http_request_cb(void *context, struct MHD_Connection *connection, const char *path,
+                                const char *method, const char *version, const char *data,
+                                size_t *size, void **state)
 {
     struct http *http = context;
     struct http_request *request = *state;
@@ -382,8 +413,8 @@ static enum MHD_Result request_cb(void *context, struct MHD_Connection *connecti
     return MHD_YES;
 }
 
-static void completed_cb(void *context, struct MHD_Connection *connection, void **state,
-                         enum MHD_RequestTerminationCode why)
+void http_completed_cb(void *context, struct MHD_Connection *connection, void **state,
+                       enum MHD_RequestTerminationCode why)
 {
     (void)context, (void)connection, (void)why;
     struct http_request *request = *state;
@@ -398,86 +429,4 @@ static void completed_cb(void *context, struct MHD_Connection *connection, void 
     request->http->requests--;
     kv_free(request);
     *state = NULL;
-}
-
-/* Decoded by libmicrohttpd, a key would end at its first NUL. */
-static size_t keep_encoded_cb(void *context, struct MHD_Connection *connection, char *text)
-{
-    (void)context, (void)connection;
-    return strlen(text);
-}
-
-static enum MHD_Result accept_cb(void *context, const struct sockaddr *address, socklen_t size)
-{
-    (void)address, (void)size;
-    const struct http *http = context;
-    return http->connections < CONNECTIONS_MAX + http->watching ? MHD_YES : MHD_NO;
-}
-
-static void connection_cb(void *context, struct MHD_Connection *connection, void **state,
-                          enum MHD_ConnectionNotificationCode code)
-{
-    (void)connection, (void)state;
-    struct http *http = context;
-    if (code == MHD_CONNECTION_NOTIFY_STARTED) {
-        http->connections++;
-    } else {
-        http->connections--;
-    }
-}
-
-struct http *http_new(struct gate *gate, int listener)
-{
-    const unsigned flags = MHD_USE_THREAD_PER_CONNECTION | MHD_USE_POLL_INTERNAL_THREAD |
-                           MHD_USE_ITC | (gate->tls == NULL ? 0 : MHD_USE_TLS);
-    struct http *http = kv_alloc_zero(1, sizeof *http);
-    struct MHD_OptionItem options[] = {
-        {MHD_OPTION_LISTEN_SOCKET, listener, NULL},
-        {MHD_OPTION_CONNECTION_LIMIT, CONNECTIONS_MAX + HTTP_WATCHES_MAX, NULL},
-        {MHD_OPTION_NOTIFY_CONNECTION, (intptr_t)connection_cb, http},
-        {MHD_OPTION_CONNECTION_TIMEOUT, SILENCE_S, NULL},
-        {MHD_OPTION_THREAD_STACK_SIZE, STACK_BYTES, NULL},
-        {MHD_OPTION_NOTIFY_COMPLETED, (intptr_t)completed_cb, NULL},
-        {MHD_OPTION_UNESCAPE_CALLBACK, (intptr_t)keep_encoded_cb, NULL},
-        {gate->tls == NULL ? MHD_OPTION_END : MHD_OPTION_HTTPS_PRIORITIES, 0, GATE_TLS_PRIORITIES},
-        {MHD_OPTION_HTTPS_CERT_CALLBACK2, 0, __extension__(void *) gate_tls_retrieve_cb},
-        {MHD_OPTION_END, 0, NULL},
-    };
-    http->gate = gate;
-    http->listener = -1;
-    pthread_mutex_init(&http->probing, NULL);
-    http->hub = hub_new(gate);
-    if (http->hub != NULL) {
-        http->daemon = MHD_start_daemon(flags, 0, accept_cb, http, request_cb, http,
-                                        MHD_OPTION_ARRAY, options, MHD_OPTION_END);
-    }
-    if (http->daemon == NULL) {
-        hub_destroy(&http->hub);
-        kv_free(http);
-        return NULL;
-    }
-    return http;
-}
-
-bool http_drain(struct http *http)
-{
-    if (http != NULL && http->listener < 0) {
-        /* The daemon's thread may still use the descriptor, so it is closed later. */
-        http->listener = MHD_quiesce_daemon(http->daemon);
-        (void)shutdown(http->listener, SHUT_RDWR);
-    }
-    return http == NULL || http->requests == 0;
-}
-
-void http_destroy(struct http **http)
-{
-    if (*http != NULL) {
-        MHD_stop_daemon((*http)->daemon);
-        hub_destroy(&(*http)->hub);
-        if ((*http)->listener >= 0) {
-            close((*http)->listener);
-        }
-        kv_free(*http);
-        *http = NULL;
-    }
 }

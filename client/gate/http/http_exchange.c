@@ -19,6 +19,10 @@
 
 #define INTERRUPTION_BYTES_MAX 1024
 
+/* An EventSource gives up for good at any status but 200, and connects again after a stream that
+ * ends. */
+#define RETRY_EVENT ": the watch cannot begin now\nretry: 1000\n\n"
+
 const char *http_header(const struct http_request *request, const char *name)
 {
     return MHD_lookup_connection_value(request->connection, MHD_HEADER_KIND, name);
@@ -93,6 +97,17 @@ void http_send(struct http_request *request, unsigned code, struct MHD_Response 
     if (response == NULL) {
         return;
     }
+    if (code == MHD_HTTP_SERVICE_UNAVAILABLE && request->wants_events) {
+        MHD_destroy_response(response);
+        response = http_response("text/event-stream", kv_slice_of_text(RETRY_EVENT));
+        code = MHD_HTTP_OK;
+    }
+    /* A refused connection would keep the descriptor that others are short of. */
+    if (request->closes || (code == MHD_HTTP_SERVICE_UNAVAILABLE &&
+                            request->caller.share.ticket.claim.pool == ADMISSION_DESCRIPTORS &&
+                            request->caller.share.ticket.verdict == ADMISSION_REFUSED)) {
+        http_with(response, "Connection", "close");
+    }
     http_with(response, "X-Content-Type-Options", "nosniff");
     http_with(response, "Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'");
     http_with(response, "Cache-Control", "no-cache");
@@ -100,12 +115,15 @@ void http_send(struct http_request *request, unsigned code, struct MHD_Response 
         http_with(response, "Retry-After", "1");
     }
     request->gate->counters.http_responses[code / 100]++;
-    if (request->gate->origin != NULL) {
-        http_with(response, "Access-Control-Allow-Origin", request->gate->origin);
+    if (request->origin != NULL) {
+        http_with(response, "Access-Control-Allow-Origin", request->origin);
         http_with(response, "Access-Control-Expose-Headers", "ETag, Kv-End");
+        http_with(response, "Vary", "Origin");
     }
-    MHD_queue_response(request->connection, code, response);
-    MHD_destroy_response(response);
+    if (response != NULL) {
+        MHD_queue_response(request->connection, code, response);
+        MHD_destroy_response(response);
+    }
 }
 
 void http_send_bad(struct http_request *request, const char *text)
@@ -125,9 +143,13 @@ void http_send_refusal(struct http_request *request)
 
 void http_send_unmet(struct http_request *request)
 {
-    http_send(
-        request, MHD_HTTP_PRECONDITION_FAILED,
-        http_error("MISMATCH", "the If-Match or If-None-Match condition failed; not executed"));
+    const char *wanted = http_header(request, "If-Match");
+    http_send(request, MHD_HTTP_PRECONDITION_FAILED,
+              http_error("MISMATCH",
+                         wanted != NULL && strstr(wanted, "W/") != NULL
+                             ? "If-Match has a weak ETag, which never matches; a proxy that "
+                               "compresses adds the W/, so remove it; not executed"
+                             : "the If-Match or If-None-Match condition failed; not executed"));
 }
 
 static void linger(int socket)
@@ -154,7 +176,7 @@ static void linger(int socket)
 void http_interrupt(struct http_request *request, unsigned code, const char *name, const char *text)
 {
     const int socket = http_socket(request);
-    const char *origin = request->gate->origin;
+    const char *origin = request->origin;
     struct kv_buffer body = {0};
     char all[INTERRUPTION_BYTES_MAX];
     format_line_append(&body, error_json("failed", name, json_string(text)));
@@ -319,7 +341,9 @@ static ssize_t stream_cb(void *context, uint64_t position, char *piece, size_t r
         if (request->gate->stopping || (request->gate->draining && request->watch != NULL)) {
             return MHD_CONTENT_READER_END_WITH_ERROR;
         }
-        if (request->more == NULL || !request->more(request)) {
+        const bool goes_on = request->more != NULL && request->more(request);
+        http_restart_silence(request);
+        if (!goes_on) {
             return request->broken ? MHD_CONTENT_READER_END_WITH_ERROR
                                    : MHD_CONTENT_READER_END_OF_STREAM;
         }

@@ -144,6 +144,20 @@ static bool is_listed(const char *hosts, const char *host)
     return false;
 }
 
+/* A request without an allowed origin is told the last one. */
+const char *http_origin_of(const struct http_request *request)
+{
+    const struct gate *gate = request->gate;
+    const char *origin = gate->origin_count == 0 ? NULL : http_header(request, "Origin");
+    for (size_t i = 0; i < gate->origin_count; i++) {
+        if (i + 1 == gate->origin_count ||
+            (origin != NULL && strcmp(origin, gate->origins[i]) == 0)) {
+            return gate->origins[i];
+        }
+    }
+    return NULL;
+}
+
 bool http_is_from_here(struct http_request *request, kv_slice authority)
 {
     const struct gate *gate = request->gate;
@@ -168,7 +182,7 @@ bool http_is_from_here(struct http_request *request, kv_slice authority)
     }
     /* Scripts and images come without an Origin. */
     if (origin != NULL
-            ? gate->origin == NULL || strcmp(origin, gate->origin) != 0
+            ? request->origin == NULL || strcmp(origin, request->origin) != 0
             : site != NULL && strcmp(site, "none") != 0 && strcmp(site, "same-origin") != 0) {
         http_send(request, MHD_HTTP_FORBIDDEN,
                   http_error("FORBIDDEN",

@@ -77,6 +77,8 @@ void http_on_metrics(struct http_request *request)
          "HTTP requests and watches currently using the cluster.",
          gate_budget_used(gate, ADMISSION_REQUESTS) + gate_budget_used(gate, ADMISSION_STALLED) +
              counters->http_watches},
+        {"kvgate_clients_opened_total", "counter", "Clients of the cluster opened for requests.",
+         gate_accounts_opened(gate)},
         {"kvgate_http_watches", "gauge", "Open HTTP watches.", counters->http_watches},
         {"kvgate_http_body_bytes", "gauge", "Bytes of request bodies in memory.",
          gate_budget_used(gate, ADMISSION_BODIES)},

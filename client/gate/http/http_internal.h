@@ -21,6 +21,10 @@
 struct http {
     struct gate *gate;
     struct MHD_Daemon *daemon;
+    struct MHD_Daemon *refuser; /* gets the connections that can have no thread */
+    _Atomic uint64_t logged_us, threads_logged_us, watches_logged_us; /* of gate_log_limit */
+    int dummy;                            /* always readable, and no socket */
+    const struct http_connection *newest; /* only compared */
     int listener;            /* once http_drain has taken it back from the daemon; else -1 */
     atomic_uint requests;    /* from their head to the end of their response */
     atomic_uint connections; /* that have a thread */
@@ -29,6 +33,11 @@ struct http {
     pthread_mutex_t probing; /* of what follows: the last outcome for /readyz */
     uint64_t probed_us;
     kv_status probed;
+};
+
+struct http_connection {
+    struct gate_share descriptor;
+    struct gate_share place; /* among the connections of its last request's user */
 };
 
 struct http_request {
@@ -41,10 +50,14 @@ struct http_request {
     struct kv_buffer body;
     size_t response_bytes; /* of the share: what stays when the handler has returned */
     size_t running_bytes;  /* of the share: for lines of a pipe that are not answered yet */
+    uint64_t restarted_us; /* of http_restart_silence */
     uint64_t arrived_us;   /* when its body was complete */
     bool head;             /* the method is HEAD */
     bool chunked;          /* its version of HTTP sends a stream in chunks */
     bool answered;
+    bool closes;        /* the connection is closed after the response */
+    bool wants_events;  /* it is a watch of a client that gives up at any status but 200 */
+    const char *origin; /* for Access-Control-Allow-Origin; NULL: none */
 
     /* The state of a response that is made while it is sent. */
     bool (*more)(struct http_request *request); /* false: there is no more; may be NULL */
@@ -55,10 +68,32 @@ struct http_request {
     struct http_watch *watch; /* NULL: it is none */
 };
 
+/* ---- http.c: libmicrohttpd's callbacks for a request. ---- */
+
+enum MHD_Result http_request_cb(void *context, struct MHD_Connection *connection, const char *path,
+                                const char *method, const char *version, const char *data,
+                                size_t *size, void **state);
+void http_completed_cb(void *context, struct MHD_Connection *connection, void **state,
+                       enum MHD_RequestTerminationCode why);
+
+/* ---- http_connections.c ---- */
+
+/* NULL: it has no thread, and is served only to be refused. */
+struct http_connection *http_connection_of(struct MHD_Connection *connection);
+
+/* Count the connection for the request's user. False: the request has its response. */
+bool http_take_place(struct http_request *request);
+
+/* The time that the gateway has taken for a request is not its client's silence. */
+void http_restart_silence(struct http_request *request);
+
 /* ---- http_head.c ---- */
 
 /* All lines of a header as one list, without blanks at their ends, in *ret. NULL: it has none. */
 const char *http_field(const struct http_request *request, const char *name, struct kv_buffer *ret);
+
+/* The allowed origin that responses name, or NULL. */
+const char *http_origin_of(const struct http_request *request);
 
 /* False: the request has its response. `authority`: of a target in absolute form, else zero. */
 bool http_head_is_sound(struct http_request *request, const char *version);

@@ -145,6 +145,16 @@ static void get(struct http_request *request, const struct request_key *key)
     kv_result_free(row);
 }
 
+/* False: it has its response. */
+static bool prepare_for_snapshot(struct http_request *request)
+{
+    const kv_status status = gate_caller_take_client(&request->caller, /* lasts */ false);
+    if (status != KV_OK) {
+        http_send_failure(request, status, /* wrote */ false);
+    }
+    return status == KV_OK && http_reserve(request, (size_t)VALUE_COPIES * KV_VALUE_BYTES_MAX);
+}
+
 void http_on_get(struct http_request *request)
 {
     struct request_key key;
@@ -156,8 +166,7 @@ void http_on_get(struct http_request *request)
     key.snapshot = (const char *)snapshot.data;
     if (key.snapshot != NULL && key.token.clock != 0) {
         http_send_bad(request, "a snapshot cannot be read under a lock; omit lock_token");
-    } else if (key.snapshot == NULL ||
-               http_reserve(request, (size_t)VALUE_COPIES * KV_VALUE_BYTES_MAX)) {
+    } else if (key.snapshot == NULL || prepare_for_snapshot(request)) {
         get(request, &key);
     }
     kv_buffer_close(&snapshot);

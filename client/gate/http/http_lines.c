@@ -57,6 +57,9 @@ static void on_operation(struct http_request *request, const char *name, const c
     if (http_parse(request, name, &operation)) {
         if (strcmp(kvctl_op_name(operation.op.code), name) != 0 || operation.ignored != NULL) {
             http_send_bad(request, fields);
+        } else if (operation.op.number > 0 && /* a call's wait_ms */
+                   gate_caller_begin_wait(&request->caller, /* for_lock */ false) != KV_OK) {
+            http_send_failure(request, KV_BUSY, /* wrote */ false);
         } else {
             const kv_status status = request_run(&request->caller.base, &operation, &answer);
             http_send_answer(request, status, /* wrote */ true, answer);

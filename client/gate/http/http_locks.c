@@ -49,13 +49,12 @@ static void lock(struct http_request *request, const struct kvctl_operation *ope
     caller->withdraws = operation->timeout_ms > 0;
     kv_status status = request_grant(&caller->base, operation, /* waits */ false, &token);
     const bool waits = status == KV_LOCKED && operation->timeout_ms > 0 && !caller->abandoned;
-    if (waits && !gate_share_await(&caller->share, ADMISSION_LOCK_WAITERS, 1, ADMISSION_WHOLE)) {
-        http_send_refusal(request);
+    if (waits && gate_caller_begin_wait(caller, /* for_lock */ true) != KV_OK) {
+        http_send_failure(request, KV_BUSY, /* wrote */ false);
         return;
     }
     if (waits) {
         status = request_grant(&caller->base, operation, /* waits */ true, &token);
-        gate_share_hold(&caller->share, ADMISSION_LOCK_WAITERS, 0);
     }
     caller->withdraws = false;
     if (status == KV_OK && operation->timeout_ms > 0 && http_has_caller_gone(request)) {
@@ -81,6 +80,9 @@ void http_on_lease(struct http_request *request)
 {
     struct kvctl_operation operation = {0};
     kv_token token;
+    if (request->body.size == 0) {
+        kv_buffer_append(&request->body, "{}", strlen("{}"));
+    }
     if (http_parse(request, "lease", &operation)) {
         const kv_status status =
             request_grant(&request->caller.base, &operation, /* waits */ false, &token);

@@ -7,7 +7,7 @@
 #include <string.h>
 #include <strings.h>
 
-enum { PREFIX, FROM, TO, LIMIT, SNAPSHOT, TEXTS };
+enum { PREFIX, FROM, TO, LIMIT, SNAPSHOT, CURSOR, TEXTS };
 
 bool http_flag(struct http_request *request, const char *name, bool *ret)
 {
@@ -50,7 +50,8 @@ static void close_texts(struct kv_buffer texts[TEXTS])
     }
 }
 
-/* "next" is the `from` of the next page, or in reverse its `to`, percent-encoded. */
+/* "next" is the `from` of the next page, or in reverse its `to`, percent-encoded. "cursor" is the
+ * same bound in hex, which no client's encoding changes, after a letter for the direction. */
 static void add_next(json_t *answer, bool reverse)
 {
     const json_t *rows = json_object_get(answer, "result");
@@ -69,10 +70,36 @@ static void add_next(json_t *answer, bool reverse)
             kvctl_encode(KVCTL_ENCODING_HEX, kv_bytes_of(next->data + i, 1), &encoded);
         }
         json_object_set_new(answer, "next", json_stringn((const char *)encoded.data, encoded.size));
+        kv_buffer_clear(&encoded);
+        kv_buffer_append(&encoded, reverse ? "r" : "n", 1);
+        kvctl_encode(KVCTL_ENCODING_HEX, kv_bytes_of(next->data, next->size), &encoded);
+        json_object_set_new(answer, "cursor",
+                            json_stringn((const char *)encoded.data, encoded.size));
     }
     kv_buffer_close(&key);
     kv_buffer_close(&after);
     kv_buffer_close(&encoded);
+}
+
+/* An empty cursor is the first page. False: it has its response. */
+static bool apply_cursor(struct http_request *request, struct kv_buffer *bound,
+                         struct request_range_query *query)
+{
+    struct kv_buffer text = {0};
+    const kv_bytes given = bytes_of(request, "cursor", &text);
+    const char *error;
+    const bool valid =
+        given.size == 0 || (given.size > 1 && text.data[0] == (query->reverse ? 'r' : 'n') &&
+                            kvctl_decode(KVCTL_ENCODING_HEX,
+                                         kv_bytes_of(text.data + 1, text.size - 1), bound, &error));
+    kv_buffer_close(&text);
+    if (!valid) {
+        http_send_bad(request, "cursor must be the one of the previous page, with the same "
+                               "parameters as for that page");
+    } else if (bound->size > 0) {
+        *(query->reverse ? &query->to : &query->from) = kv_bytes_of(bound->data, bound->size);
+    }
+    return valid;
 }
 
 static void list(struct http_request *request, struct kv_buffer texts[TEXTS])
@@ -88,7 +115,8 @@ static void list(struct http_request *request, struct kv_buffer texts[TEXTS])
     if (!http_flag(request, "reverse", &query.reverse) ||
         !http_flag(request, "count", &query.count) || !http_flag(request, "all", &query.all) ||
         !http_flag(request, "versions", &query.versions) ||
-        !http_flag(request, "keys_only", &query.keys_only)) {
+        !http_flag(request, "keys_only", &query.keys_only) ||
+        !apply_cursor(request, &texts[CURSOR], &query)) {
         return;
     }
     query.limit = query.count ? 0 : (uint32_t)limit;

@@ -22,7 +22,11 @@
 /* Watches leave so many descriptors to everything else, or half of them if that is less. */
 #define SPARE_DESCRIPTORS 8192
 
-#define TEXT_BYTES_MAX    160
+/* Resident memory of a watch that has caught up (docs/bench/gateway.md). */
+#define WATCH_BYTES     ((size_t)7000)
+#define TLS_WATCH_BYTES ((size_t)155000)
+
+#define TEXT_BYTES_MAX  160
 
 struct http_watch {
     enum { WATCH_WAITING, WATCH_PRIVATE, WATCH_SHARED } phase;
@@ -176,12 +180,18 @@ static bool take_place(struct http_request *request, uint64_t number)
 {
     const long descriptors = sysconf(_SC_OPEN_MAX);
     const long allowed = MAX(descriptors / 2, descriptors - SPARE_DESCRIPTORS);
-    const long limit = MIN(HTTP_WATCHES_MAX, allowed);
+    const size_t bytes = request->gate->tls == NULL ? WATCH_BYTES : TLS_WATCH_BYTES;
+    const long fitting = (long)(gate_capped(request->gate, HTTP_WATCHES_MAX * bytes) / bytes);
+    const long limit = MIN(fitting, allowed);
     char text[TEXT_BYTES_MAX];
     if (number > (uint64_t)limit) {
         (void)snprintf(text, sizeof text,
                        "this gateway has reached its limit of %ld watches; use another gateway%s",
-                       limit, limit < HTTP_WATCHES_MAX ? ", or raise its limit on open files" : "");
+                       limit,
+                       limit == HTTP_WATCHES_MAX ? ""
+                       : limit == allowed        ? ", or raise its limit on open files"
+                                                 : ", or raise its memory limit");
+        gate_log_limit(&request->http->watches_logged_us, text);
         http_send_busy(request, text);
         return false;
     }
@@ -190,7 +200,7 @@ static bool take_place(struct http_request *request, uint64_t number)
         return false;
     }
     request->watch->phase = WATCH_PRIVATE;
-    const kv_status status = gate_caller_take_client(&request->caller, ADMISSION_WHOLE / 2);
+    const kv_status status = gate_caller_take_client(&request->caller, /* lasts */ true);
     if (status != KV_OK) {
         http_send_failure(request, status, /* wrote */ false);
         return false;
@@ -208,6 +218,7 @@ void http_on_watch(struct http_request *request)
     const uint64_t number = ++request->gate->counters.http_watches;
     request->watch = watch;
     request->http->watching++;
+    gate_share_close(&http_connection_of(request->connection)->place);
     if (!read_request(request) || !take_place(request, number)) {
         return;
     }

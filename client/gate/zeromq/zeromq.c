@@ -65,7 +65,8 @@ struct watcher {
     json_t *id;
     json_t *unsent;
     uint64_t told_us;
-    bool cancelled; /* while it was being opened */
+    bool cancelled;          /* while it was being opened */
+    struct gate_share share; /* the descriptors of its client */
     kv_client *client;
     struct request_watch listing;
 
@@ -103,7 +104,8 @@ struct zeromq_server {
     atomic_size_t held_bytes;
     struct lane lanes[GATE_LANES];
     struct gate_share parked;
-    bool opens_slowly; /* the last watch was not opened at once */
+    bool opens_slowly;          /* the last watch was not opened at once */
+    _Atomic uint64_t logged_us; /* of gate_log_limit */
     uint32_t watcher_count;
     struct watcher *watchers[WATCHES_MAX];
 };
@@ -191,6 +193,7 @@ static void remove_watcher(struct zeromq_server *server, uint32_t i)
     kv_buffer_close(&watcher->prefix);
     request_watch_close(&watcher->listing);
     gate_account_give(server->gate->anonymous, &watcher->client);
+    gate_share_close(&watcher->share);
     json_decref(watcher->id);
     json_decref(watcher->unsent);
     kv_free(watcher);
@@ -256,13 +259,20 @@ static kv_status watch(const struct envelope *from, const struct kvctl_operation
 {
     struct zeromq_server *server = from->server;
     const json_t *last = json_object_get(operation->request, "from");
+    struct gate_share share = gate_share_of(server->gate, server->gate->anonymous);
     if (server->watcher_count == WATCHES_MAX) {
+        gate_log_limit(&server->logged_us,
+                       "the gateway has reached its limit of 256 ZeroMQ watches");
+        return KV_BUSY;
+    }
+    if (!gate_share_insist(&share, ADMISSION_DESCRIPTORS, server->gate->client_descriptors,
+                           GATE_WAITING_PART)) {
         return KV_BUSY;
     }
     struct watcher *watcher = kv_alloc(sizeof *watcher);
     server->watchers[server->watcher_count++] = watcher;
-    *watcher =
-        (struct watcher){.to = *from, .id = json_incref(operation->id), .told_us = kv_now_us()};
+    *watcher = (struct watcher){
+        .to = *from, .id = json_incref(operation->id), .told_us = kv_now_us(), .share = share};
     const bool valid =
         read_prefix(json_object_get(operation->request, "prefix"), &watcher->prefix) &&
         (last == NULL || (json_is_string(last) &&

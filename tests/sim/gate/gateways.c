@@ -225,6 +225,7 @@ static int run_gateway(void *context)
                         .messages_key = REDIS_OWN_KEY("messages"),
                         .paging = GATE_PAGING_ON};
     gateway->gate = &gate;
+    gate_budget_open(&gate);
     gate_accounts_open(&gate, /* open */ true);
     struct ev_loop *loop = loop_new();
     struct server *server =
@@ -243,6 +244,7 @@ static int run_gateway(void *context)
         server_sweeper_destroy(&gateway->sweepers[i]);
     }
     gate_accounts_close(&gate);
+    gate_budget_close(&gate);
     return 0;
 }
 

@@ -8,7 +8,6 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "client/gate/access/budget.h"
 #include "client/gate/redis/server/server_internal.h"
 #include "multicast/base/assert.h"
 
@@ -281,6 +280,7 @@ static void turn_cb(struct ev_loop *loop, ev_prepare *turn, int events)
     {
         resume_connections(tenant);
     }
+    gate_share_hold(&server->share, ADMISSION_DESCRIPTORS, server->connection_count);
     struct gate_counters *counters = &server->gate->counters;
     atomic_store_explicit(&counters->redis_connections, server->connection_count,
                           memory_order_relaxed);
@@ -320,7 +320,13 @@ static void accept_cb(struct ev_loop *loop, ev_io *listener, int events)
         if (socket < 0) {
             return;
         }
-        if (server->connection_count < server->connections_max) {
+        (void)gate_budget_follow_files(server->gate);
+        if (server->connection_count >= server->connections_max) {
+            gate_log_limit(&server->logged_us, "the gateway has reached its limit on Redis "
+                                               "connections; raise its limit on open files");
+        }
+        if (server->connection_count < server->connections_max &&
+            gate_share_insist(&server->share, ADMISSION_DESCRIPTORS, 1, ADMISSION_WHOLE)) {
             server_connection_open(server, socket);
         } else {
             (void)send(socket, full, sizeof full - 1, MSG_NOSIGNAL);
@@ -348,6 +354,7 @@ struct server *server_new(struct gate *gate, struct ev_loop *loop, int listener)
     *server = (struct server){
         .gate = gate,
         .loop = loop,
+        .share = gate_share_of(gate, /* account */ NULL),
         .opened_at = ev_now(loop),
         .connections_max = descriptors < CONNECTIONS_MAX ? (uint32_t)descriptors : CONNECTIONS_MAX};
     STAILQ_INIT(&server->touched);
@@ -436,6 +443,7 @@ void server_destroy(struct server **server)
     ev_timer_stop(closed->loop, &closed->look);
     ev_prepare_stop(closed->loop, &closed->turn);
     ev_idle_stop(closed->loop, &closed->again);
+    gate_share_close(&closed->share);
     kv_free(closed);
     *server = NULL;
 }

@@ -16,6 +16,7 @@
 #include <pthread.h>
 
 #include "client/gate/access/account.h"
+#include "client/gate/access/budget.h"
 #include "client/gate/redis/batch/queue.h"
 #include "client/gate/redis/server/jobs.h"
 #include "client/gate/redis/server/pubsub.h"
@@ -153,6 +154,8 @@ struct server {
     const struct redis_command *commands[SERVER_COMMAND_SLOTS];
     uint32_t command_count, connection_count, connections_max, blocked_count;
     struct gate_room room;
+    struct gate_share share;    /* the descriptors of its connections */
+    _Atomic uint64_t logged_us; /* of gate_log_limit */
     int64_t accepted, processed;
     ev_tstamp opened_at;
     int64_t maxmemory; /* CONFIG SET */

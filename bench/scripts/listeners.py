@@ -1,0 +1,108 @@
+#!/usr/bin/env python3
+"""CPU time of gateway and nodes for a write and a read through the Redis and HTTP listeners, without
+and with TLS and a login. Several builds are measured in interleaved rounds. It needs wrk.
+
+usage: listeners.py ROUNDS BIN...
+"""
+import base64
+import collections
+import contextlib
+import os
+import pathlib
+import re
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable
+
+KEYS = 10000
+VALUE = "x" * 100
+REDIS_COMMANDS = 30000
+HTTP_SECONDS = 3
+SCRIPT = 'request = function() return wrk.format("%s", "/v1/keys/k:" .. ("%%012d"):format(math.random(%d) - 1), nil, %s) end'
+
+
+def run(*words: object) -> str:
+    return subprocess.run([str(word) for word in words], check=True, capture_output=True, text=True).stdout
+
+
+def cpu_s(pid: int) -> float:
+    return time.clock_gettime((~pid << 3) | 2)  # clock_getcpuclockid; it includes threads that have ended
+
+
+class Store:
+    """Three nodes, and a gateway."""
+
+    def __init__(self, stack: contextlib.ExitStack, programs: str, tls: bool) -> None:
+        self.work = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory()))
+        cluster, certificate, key = self.work / "cluster", self.work / "tls.crt", self.work / "tls.key"
+        stack.callback(run, programs + "/kvctl", "cluster", "destroy", "--dir", cluster)
+        run(programs + "/kvctl", "cluster", "start", "--dir", cluster, "--partitions", 1, *["--secure"] * tls)
+        self.pids = [int(pid) for pid in run("pgrep", "-f", f"kvd .*{cluster}").split()]
+        words = [programs + "/kvgate", f"--cluster={cluster}", "--redis=127.0.0.1:0", "--http=127.0.0.1:0"]
+        self.redis_login, self.http_login = [], []
+        if tls:
+            run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes",
+                "-keyout", key, "-out", certificate, "-subj", "/CN=localhost")
+            words += [f"--tls-cert={certificate}", f"--tls-key={key}"]
+            password = (cluster / "gate/password").read_text().strip()
+            self.redis_login = ["--tls", "--cacert", str(certificate), "--user", "gate", "-a", password]
+            self.http_login = ["-H", "Authorization: Basic " + base64.b64encode(b"gate:" + password.encode()).decode()]
+        gate = stack.enter_context(subprocess.Popen(words, stdout=subprocess.PIPE, text=True))
+        stack.callback(gate.terminate)
+        assert gate.stdout is not None
+        ports = {line.split()[0]: int(line.rsplit(":", 1)[1]) for line in (gate.stdout.readline(), gate.stdout.readline())}
+        self.pids.append(gate.pid)
+        self.redis_port = ports.pop("redis")
+        self.url = f"http{'s' * tls}://127.0.0.1:{ports.popitem()[1]}"
+        self.redis("set", VALUE, depth=16, count=20 * KEYS)  # so that every key exists
+
+    def redis(self, command: str, *more: str, depth: int = 1, count: int = REDIS_COMMANDS) -> int:
+        run("redis-benchmark", "-p", self.redis_port, *self.redis_login, "-n", count, "-c", 50, "-P", depth, "-r", KEYS,
+            command, "k:__rand_int__", *more)
+        return count
+
+    def http(self, method: str, connections: int) -> int:
+        script = self.work / "load.lua"
+        script.write_text(SCRIPT % (method, KEYS, f'"{VALUE}"' if method == "PUT" else "nil"))
+        output = run("wrk", "-t1", f"-c{connections}", f"-d{HTTP_SECONDS}s", "--timeout=10s", "-s", script, *self.http_login, self.url)
+        answered = re.search(r"(\d+) requests in", output)
+        assert answered is not None and "Non-2xx" not in output, output
+        return int(answered[1])
+
+    def cost_us(self, load: Callable[["Store"], int]) -> float:
+        before_s = sum(map(cpu_s, self.pids))
+        count = load(self)
+        return (sum(map(cpu_s, self.pids)) - before_s) * 1e6 / count
+
+
+LOADS: dict[str, Callable[[Store], int]] = {
+    "Redis SET": lambda store: store.redis("set", VALUE),
+    "HTTP PUT": lambda store: store.http("PUT", 50),
+    "HTTP PUT on 256 connections": lambda store: store.http("PUT", 256),
+    "Redis GET": lambda store: store.redis("get"),
+    "HTTP GET": lambda store: store.http("GET", 50),
+}
+RATIOS = [("HTTP PUT", "Redis SET"), ("HTTP GET", "Redis GET"), ("HTTP PUT on 256 connections", "HTTP PUT")]
+
+
+def main(rounds: str, *builds: str) -> None:
+    os.environ["KV_ENDPOINTS"] = ""
+    figures: dict[str, list[list[float]]] = collections.defaultdict(list)
+    with contextlib.ExitStack() as stack:
+        stores = {f"{programs}{', TLS' * tls}": Store(stack, programs, tls) for programs in builds for tls in (False, True)}
+        for _ in range(int(rounds)):
+            costs = [{name: store.cost_us(load) for name, load in LOADS.items()} for store in stores.values()]
+            for name in LOADS:
+                figures[name + ", µs"].append([cost[name] for cost in costs])
+            for one, other in RATIOS:
+                figures[f"{one}, relative to {other}"].append([cost[one] / cost[other] for cost in costs])
+    print("| measure |", " | ".join(stores), "|")
+    for name, rows in figures.items():
+        print(f"| {name} |", " | ".join(f"{statistics.median(column):.3g} ({min(column):.3g}..{max(column):.3g})" for column in zip(*rows)), "|")
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:] or ["5", "build/bin"])

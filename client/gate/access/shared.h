@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* shared: one thread runs the plain operations of many callers on one client for each user, so that
+ * they share frames, a session and connections to the nodes. [gate.md, R53]
+ *
+ * Renewals and unlocks have a second client, so they queue behind no other request of their user.
+ *
+ * Threads: any; a job has one owner. */
+#ifndef CLIENT_GATE_SHARED_H
+#define CLIENT_GATE_SHARED_H
+
+#include <semaphore.h>
+
+#include "client/gate/access/budget.h"
+#include "client/request/request_policy.h"
+
+/* Set gate->shared. False: the system has no thread or descriptor for it. */
+bool gate_shared_open(struct gate *gate);
+
+/* When no job has an owner any more. It does nothing if it was not opened. */
+void gate_shared_close(struct gate *gate);
+
+struct gate_job {
+    /* The owner sets these. The operation is borrowed until the job is done or abandoned. */
+    struct gate_account *account;
+    const kv_op *op;
+    bool frees; /* it renews or ends a lock or lease */
+    bool pays;  /* a large value needs a reservation before it is copied */
+
+    /* When it is done. */
+    enum gate_job_end {
+        GATE_JOB_ANSWERED,
+        GATE_JOB_CROWDED, /* not begun: use a client of your own */
+        GATE_JOB_NO_ROOM  /* its value was dropped: reserve memory, and read again */
+    } end;
+    kv_status status;
+    kv_result *result;            /* the owner may take it, and set this to NULL */
+    struct request_caller failed; /* has the reason, unless the status is KV_OK */
+    struct gate_share share;      /* what it has paid */
+
+    /* Private. */
+    struct gate_shared_client *runner;
+    STAILQ_ENTRY(gate_job) in_list;
+    atomic_int state;
+    sem_t done;
+};
+
+struct gate_job *gate_job_new(struct gate *gate, struct gate_account *account, const kv_op *op);
+void gate_job_destroy(struct gate_job **job);
+
+/* Give the job to the shared client. */
+void gate_job_submit(struct gate_job *job);
+
+/* Whether it has become done within this time. */
+bool gate_job_await(struct gate_job *job, uint64_t ms);
+
+/* True: *job is NULL, and its operation runs on until its deadline. False: await it once more. */
+bool gate_job_abandon(struct gate_job **job);
+
+/* For the same on a client of one's own: keep an operation's outcome in the job. */
+void gate_job_take(struct gate_job *job, const kv_client *client, kv_status status,
+                   kv_result *result);
+
+#endif
