@@ -55,6 +55,11 @@ kv_status kv_inspect(kv_client *client, const kv_cluster_status *status, uint32_
     return kv_no_answer(client) == KV_UNAVAILABLE ? KV_OK : kv_no_answer(client);
 }
 
+bool kv_is_overload(kv_status status, const char *error)
+{
+    return status == KV_UNAVAILABLE && strstr(error, CLIENT_WHY_OVERLOADED) != NULL;
+}
+
 bool kv_is_welcome(const kv_client *client)
 {
     return !client->spent && client_partitions(client->core) > 0 && !client_is_barred(client->core);

@@ -39,4 +39,7 @@ bool kv_has_abandoned(const kv_client *client);
 /* Whether a node has ever answered this client, and none refuses its user now. */
 bool kv_is_welcome(const kv_client *client);
 
+/* Whether an operation was refused for load, given its status and its kv_client_error. */
+bool kv_is_overload(kv_status status, const char *error);
+
 #endif

@@ -143,7 +143,7 @@ static void conclude(struct request *request, kv_status status, json_t *json)
     request->failure = failure;
     (void)snprintf(failure->reason.error, sizeof failure->reason.error, "%s",
                    kv_client_error(request->client));
-    if (request_may_be_locked(&request->operation.op, status)) {
+    if (request_may_be_locked(&request->operation.op, status, failure->reason.error)) {
         request_search_submit(&failure->search, request->client);
     } else {
         on_explained(request);

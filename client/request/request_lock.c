@@ -92,11 +92,13 @@ static bool is_on_each_key(const kv_op *op)
            (op->code == KV_OP_DELETE || op->code == KV_OP_CREATE || op->code == KV_OP_MOVE);
 }
 
-/* A TXN of guards alone is ordered, but never in doubt. */
-bool request_may_be_locked(const kv_op *op, kv_status status)
+/* A TXN of guards alone is ordered, but never in doubt. After a refusal for load, a question would
+ * only add to that load. */
+bool request_may_be_locked(const kv_op *op, kv_status status, const char *error)
 {
     const bool locks = op->code == KV_OP_LOCK;
-    if (status == KV_LOCKED || op->token.clock != 0 || op->no_wait) {
+    if (status == KV_LOCKED || op->token.clock != 0 || op->no_wait ||
+        kv_is_overload(status, error)) {
         return status == KV_LOCKED;
     }
     return (status == KV_UNAVAILABLE && (locks || is_read_on_keys(op) || op->code == KV_OP_TXN)) ||
@@ -314,7 +316,7 @@ static kv_status write_behind_locks(struct request_caller *caller, kv_op *op, kv
          pause_ms = pause_ms < LOOK_MS_MAX ? 2 * pause_ms : pause_ms) {
         op->no_wait = holders < HOLDERS_MAX;
         const kv_status status = execute_once(caller, op, ret);
-        if (request_may_be_locked(op, status)) {
+        if (request_may_be_locked(op, status, caller->reason.error)) {
             holders += is_another(find_holder(caller, op), &seen);
         }
         if (status != KV_LOCKED || is_too_late(caller, op, pause_ms)) {
@@ -370,7 +372,8 @@ kv_status request_execute(struct request_caller *caller, const kv_op *op, kv_res
     sent.no_wait = op->no_wait || (writes && policy.write == REQUEST_REFUSES);
     const kv_status status = execute_once(caller, &sent, ret);
     const bool queued = status == KV_IN_DOUBT && op->code != KV_OP_LOCK;
-    const bool held = request_may_be_locked(&sent, status) && find_holder(caller, op).clock != 0;
+    const bool held = request_may_be_locked(&sent, status, caller->reason.error) &&
+                      find_holder(caller, op).clock != 0;
     return held && !queued && policy.read_is_locked ? KV_LOCKED : status;
 }
 

@@ -16,8 +16,8 @@ kv_status request_execute(struct request_caller *caller, const kv_op *op, kv_res
 
 /* ---- The same question, for those that do not block ---- */
 
-/* Whether a lock could be why an operation has ended with this status. */
-bool request_may_be_locked(const kv_op *op, kv_status status);
+/* Whether a lock could be why an operation has ended with this status and error. */
+bool request_may_be_locked(const kv_op *op, kv_status status, const char *error);
 
 /* Set the first four. It borrows them, and must stay in place until `done` is called. */
 struct request_search {

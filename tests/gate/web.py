@@ -28,11 +28,12 @@ def add_user(name, role, *options):
 class Web(unittest.TestCase):
     """Requests go to self.gate."""
 
-    def send(self, method, path, body=None, gate=None, user=None):
+    def send(self, method, path, body=None, gate=None, user=None, **headers):
         connection = http.client.HTTPConnection(*place((gate or self.gate).http), timeout=PATIENCE_S)
         self.addCleanup(connection.close)
         login = {"Authorization": b"Basic " + base64.b64encode(f"{user}:secret".encode())} if user else {}
-        connection.request(method, path, None if body is None else json.dumps(body), {"Content-Type": "application/json", **login})
+        headers = {name.replace("_", "-"): value for name, value in headers.items()}
+        connection.request(method, path, None if body is None else json.dumps(body), {"Content-Type": "application/json", **login, **headers})
         return connection
 
     def expect(self, status, method, path, body=None, **where):

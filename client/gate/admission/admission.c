@@ -7,7 +7,7 @@
 
 #include "multicast/base/assert.h"
 
-/* [A2] In units of ADMISSION_WHOLE. */
+/* [GA2] In units of ADMISSION_WHOLE. */
 #define LIGHT_PART   (ADMISSION_WHOLE / 16)
 #define RESERVE_PART (ADMISSION_WHOLE / 8)
 
@@ -33,13 +33,13 @@ static uint64_t ceiling_of(const struct admission_stock *pool,
     return part_of(limit, ticket->claim.part + (is_light(pool, ticket) ? RESERVE_PART : 0));
 }
 
-/* [A2] */
+/* [GA2] */
 static bool fits_most(const struct admission_stock *pool, const struct admission_ticket *ticket)
 {
     return pool->used + ticket->claim.amount <= ceiling_of(pool, ticket, pool->limit.most);
 }
 
-/* [A3] */
+/* [GA3] */
 static bool fits_soft(const struct admission_stock *pool, const struct admission_ticket *ticket)
 {
     return !ticket->exempt[ticket->claim.pool] &&
@@ -65,7 +65,7 @@ static uint64_t least_held_in_line(const struct admission_stock *pool)
     return least;
 }
 
-/* [A4] The exempt ticket yields to nobody, because the others wait for it to finish. */
+/* [GA4] The exempt ticket yields to nobody, because the others wait for it to finish. */
 static bool must_yield(const struct admission_stock *pool, const struct admission_ticket *ticket,
                        uint64_t least_held)
 {
@@ -80,7 +80,7 @@ static bool can_grant(const struct admission_stock *pool, const struct admission
            !must_yield(pool, ticket, least_held);
 }
 
-/* [A1] The only place where an amount changes. */
+/* [GA1] The only place where an amount changes. */
 static void set_held(struct admission_stock *pool, struct admission_ticket *ticket,
                      enum admission_pool name, uint64_t amount)
 {
@@ -102,13 +102,13 @@ static void set_held(struct admission_stock *pool, struct admission_ticket *tick
 static void grant(struct admission_stock *pool, struct admission_ticket *ticket, uint64_t now_us)
 {
     const struct admission_claim *claim = &ticket->claim;
-    KV_ASSERT(claim->until_us == 0 || now_us < claim->until_us); /* [A5] */
+    KV_ASSERT(claim->until_us == 0 || now_us < claim->until_us); /* [GA5] */
     if (!fits_soft(pool, ticket)) {
-        KV_ASSERT(pool->exempt_held == 0 || ticket->exempt[claim->pool]); /* [A3] */
+        KV_ASSERT(pool->exempt_held == 0 || ticket->exempt[claim->pool]); /* [GA3] */
         ticket->exempt[claim->pool] = true;
     }
     set_held(pool, ticket, claim->pool, ticket->held[claim->pool] + claim->amount);
-    KV_ASSERT(pool->used <= part_of(pool->limit.most, claim->part + RESERVE_PART)); /* [A2] */
+    KV_ASSERT(pool->used <= part_of(pool->limit.most, claim->part + RESERVE_PART)); /* [GA2] */
     ticket->verdict = ADMISSION_GRANTED;
 }
 
@@ -127,7 +127,7 @@ static struct admission_ticket *next_in_line(const struct admission_stock *pool)
     return best;
 }
 
-/* [A5] */
+/* [GA5] */
 static void serve_line(struct admission_stock *pool, uint64_t now_us,
                        struct admission_tickets *decided)
 {
@@ -212,11 +212,11 @@ void admission_check(const struct admission *admission, enum admission_pool pool
         for (uint32_t j = 0; j < count; j++) {
             of_user += tickets[j]->user == tickets[i]->user ? tickets[j]->held[pool] : 0;
         }
-        KV_ASSERT(tickets[i]->user == NULL || tickets[i]->user->held[pool] == of_user); /* [A1] */
-        KV_ASSERT(!tickets[i]->exempt[pool] || exempt_held == 0);                       /* [A3] */
+        KV_ASSERT(tickets[i]->user == NULL || tickets[i]->user->held[pool] == of_user); /* [GA1] */
+        KV_ASSERT(!tickets[i]->exempt[pool] || exempt_held == 0);                       /* [GA3] */
         used += tickets[i]->held[pool];
         exempt_held += tickets[i]->exempt[pool] ? tickets[i]->held[pool] : 0;
     }
-    KV_ASSERT(used == stock->used && exempt_held == stock->exempt_held); /* [A1] */
-    KV_ASSERT(next_in_line(stock) == NULL);                              /* [A5] */
+    KV_ASSERT(used == stock->used && exempt_held == stock->exempt_held); /* [GA1] */
+    KV_ASSERT(next_in_line(stock) == NULL);                              /* [GA5] */
 }

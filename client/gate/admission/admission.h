@@ -8,13 +8,13 @@
  * makes claims wait, and one ticket at a time may exceed it, so no request is too large for it.
  *
  * Model.      admission_step(event) -> effects; no I/O, clock or allocation; one thread at a time.
- * Invariants. A1 A pool's use is the sum of what its tickets hold. So is a user's.
- *             A2 A grant stays within the claim's part of the limit. Only a light user, who then
- *                holds at most a sixteenth of the pool, gets up to an eighth of the limit more.
- *             A3 The same holds for the soft limit, without what the one exempt ticket holds.
- *             A4 A claim does not overtake a waiting one of a user who holds less, unless its user
- *                is light or it may fill the whole pool.
- *             A5 No claim waits that could be granted, and none is granted after its deadline.
+ * Invariants. GA1 A pool's use is the sum of what its tickets hold. So is a user's.
+ *             GA2 A grant stays within the claim's part of the limit. Only a light user, who then
+ *                 holds at most a sixteenth of the pool, gets up to an eighth of the limit more.
+ *             GA3 The same holds for the soft limit, without what the one exempt ticket holds.
+ *             GA4 A claim does not overtake a waiting one of a user who holds less, unless its user
+ *                 is light or it may fill the whole pool.
+ *             GA5 No claim waits that could be granted, and none is granted after its deadline.
  * Ownership.  The caller owns users and tickets. A ticket must stay in place while it waits. */
 #ifndef CLIENT_GATE_ADMISSION_ADMISSION_H
 #define CLIENT_GATE_ADMISSION_ADMISSION_H
@@ -58,7 +58,7 @@ enum admission_verdict { ADMISSION_GRANTED, ADMISSION_WAITS, ADMISSION_REFUSED }
 struct admission_ticket {
     struct admission_user *user; /* NULL: not known, and never light */
     uint64_t held[ADMISSION_POOLS];
-    bool exempt[ADMISSION_POOLS];   /* A3 */
+    bool exempt[ADMISSION_POOLS];   /* GA3 */
     enum admission_verdict verdict; /* of its last claim */
     struct admission_claim claim;
     TAILQ_ENTRY(admission_ticket) in_list; /* the pool's line, or the effects */
@@ -75,7 +75,7 @@ struct admission {
     struct admission_stock {
         struct admission_limit limit;
         uint64_t used;
-        uint64_t exempt_held; /* A3; 0: no ticket is exempt */
+        uint64_t exempt_held; /* GA3; 0: no ticket is exempt */
         struct admission_tickets line;
     } pools[ADMISSION_POOLS];
 };
@@ -103,7 +103,7 @@ void admission_init(struct admission *admission);
 void admission_step(struct admission *admission, const struct admission_event *event,
                     struct admission_tickets *ret_decided);
 
-/* Assert A1 and A5 in a pool, given all tickets that hold or claim anything. */
+/* Assert GA1 and GA5 in a pool, given all tickets that hold or claim anything. */
 void admission_check(const struct admission *admission, enum admission_pool pool,
                      const struct admission_ticket *const *tickets, uint32_t count);
 

@@ -12,6 +12,7 @@
 #include "client/gate/redis/batch/batch.h"
 #include "client/lib/kv_read.h"
 #include "client/lib/kv_shared.h"
+#include "client/lib/kv_inspect.h"
 #include "client/request/request_lock.h"
 #include "multicast/base/assert.h"
 
@@ -673,7 +674,8 @@ void gate_batch_fail(struct gate_batch *batch, kv_status status, bool wrote)
         gate_task_forget(task);
         gate_reply_failure(&task->instead, status, client, wrote && task->writes && !unserved);
     }
-    if (client != NULL && !wrote && (status == KV_UNAVAILABLE || status == KV_IN_DOUBT)) {
+    if (client != NULL && !wrote && (status == KV_UNAVAILABLE || status == KV_IN_DOUBT) &&
+        !kv_is_overload(status, kv_client_error(client))) {
         finish_explained(batch); /* only reads and locks wait for a lock (R19) */
     } else {
         gate_batch_finish(batch);
