@@ -41,6 +41,17 @@ static bool hex_of(struct kvctl_operation *operation, struct step_place place,
     return wrong == NULL || REFUSE(operation, "\"%s\"[%zu]: %s", place.field, place.index, wrong);
 }
 
+static bool ttl_of(struct kvctl_operation *operation, struct step_place place, const json_t *json,
+                   int64_t *ret_ms)
+{
+    if (operation_integer(operation, place.field, json, 1, KVCTL_TTL_MS_MAX / 1000, ret_ms)) {
+        *ret_ms *= 1000;
+        return true;
+    }
+    const char *wrong = kvctl_step_ttl(json_is_string(json) ? json_string_value(json) : "", ret_ms);
+    return wrong == NULL || REFUSE(operation, "\"%s\"[%zu]: %s", place.field, place.index, wrong);
+}
+
 static bool operands_parse(struct kvctl_operation *operation, struct step_place place,
                            const struct kvctl_step_form *form, const json_t *json, kv_step *step)
 {
@@ -61,6 +72,8 @@ static bool operands_parse(struct kvctl_operation *operation, struct step_place 
     case KVCTL_OPERANDS_VALUE:
     case KVCTL_OPERANDS_TO:
         return value_of(operation, place, first, &step->value);
+    case KVCTL_OPERANDS_TTL:
+        return ttl_of(operation, place, first, &step->number);
     case KVCTL_OPERANDS_VERSION:
         return hex_of(operation, place, form, first, &step->value);
     case KVCTL_OPERANDS_TO_AND_DIGEST:

@@ -12,14 +12,16 @@ struct wire_range format_reserved_range(void)
                                kv_slice_of(REDIS_OWN_END, sizeof REDIS_OWN_END - 1)};
 }
 
-bool format_is_reserved(kv_bytes key)
+struct wire_range format_hidden_range(bool all)
 {
-    return wire_range_has(format_reserved_range(), format_slice(key));
+    return all ? (struct wire_range){REDIS_OWN_KEY("I"), REDIS_OWN_KEY("J")}
+               : format_reserved_range();
 }
 
-bool kvctl_changes_reserved(const kv_change *change)
+bool format_hides_change(const kv_change *change, bool all)
 {
-    return change->kind != KV_CHANGE_GAP && format_is_reserved(change->key);
+    return change->kind != KV_CHANGE_GAP &&
+           wire_range_has(format_hidden_range(all), format_slice(change->key));
 }
 
 bool format_skips_reserved(kv_bytes from)
@@ -32,26 +34,28 @@ bool format_skips_reserved(kv_bytes from)
     return memcmp(from.data, prefix.data, common) < 0;
 }
 
-struct wire_range format_below_reserved(struct wire_range range)
+struct wire_range format_below(struct wire_range hidden, struct wire_range range)
 {
-    return wire_range_common(range, (struct wire_range){.to = format_reserved_range().from});
+    return wire_range_common(range, (struct wire_range){.to = hidden.from});
 }
 
-struct wire_range format_above_reserved(struct wire_range range)
+struct wire_range format_above(struct wire_range hidden, struct wire_range range)
 {
-    return wire_range_common(range, (struct wire_range){.from = format_reserved_range().to});
+    return wire_range_common(range, (struct wire_range){.from = hidden.to});
 }
 
 uint32_t kvctl_split_range_delete(const kv_step *step, kv_step ret[2])
 {
     const struct wire_range range = {format_slice(step->key), format_slice(step->value)};
     const bool is_everything = range.from.size == 0 && range.to.size == 0;
+    const struct wire_range hidden =
+        format_hidden_range(is_everything || !format_skips_reserved(step->key));
     ret[0] = *step;
-    if (is_everything || !format_skips_reserved(step->key)) {
+    if (kv_slice_compare(range.from, hidden.from) >= 0) {
         return 1;
     }
-    ret[0].value = format_bytes(format_below_reserved(range).to);
-    const struct wire_range above = format_above_reserved(range);
+    ret[0].value = format_bytes(format_below(hidden, range).to);
+    const struct wire_range above = format_above(hidden, range);
     if (wire_range_is_empty(above)) {
         return 1;
     }

@@ -25,14 +25,16 @@ static inline kv_bytes format_bytes(kv_slice slice)
 /* The range of the reserved keys. Its bounds are static. */
 struct wire_range format_reserved_range(void);
 
-bool format_is_reserved(kv_bytes key);
+/* What a reader leaves out: the reserved keys, or if it asks for `all`, only the receipts of
+ * requests among them (request_receipt.h). Its bounds are static. */
+struct wire_range format_hidden_range(bool all);
 
-/* Whether a watch has reported a change to a reserved key. A gap has no key. */
-bool kvctl_changes_reserved(const kv_change *change);
+/* Whether a watch leaves this change out. A gap has no key. */
+bool format_hides_change(const kv_change *change, bool all);
 
-/* The parts of a range on each side of them, which may be empty. */
-struct wire_range format_below_reserved(struct wire_range range);
-struct wire_range format_above_reserved(struct wire_range range);
+/* The parts of a range on each side of a hidden one, which may be empty. */
+struct wire_range format_below(struct wire_range hidden, struct wire_range range);
+struct wire_range format_above(struct wire_range hidden, struct wire_range range);
 
 /* Whether a range with this lower bound leaves the reserved keys out. It does if it has none. It
  * also does if it begins at a binary key below them, as the later pages of such a range may. A
@@ -40,7 +42,7 @@ struct wire_range format_above_reserved(struct wire_range range);
 bool format_skips_reserved(kv_bytes from);
 
 /* Split a KV_STEP_DELETE_RANGE into steps that spare the reserved keys, and return their number.
- * A step without any bound asks for everything, and stays as it is. */
+ * A step without any bound asks for everything, and spares only the receipts. */
 uint32_t kvctl_split_range_delete(const kv_step *step, kv_step ret[2]);
 
 #endif

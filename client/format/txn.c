@@ -5,6 +5,7 @@
 #include <string.h>
 #include <ctype.h>
 
+#include "client/format/parse.h"
 #include "client/format/reserved.h"
 #include "multicast/base/limits.h"
 
@@ -79,6 +80,20 @@ const char *kvctl_step_hex(enum kvctl_operands operands, kv_bytes text, struct k
     return decoded && ret->size == KV_DIGEST_BYTES ? NULL : "a digest is 48 hex digits";
 }
 
+const char *kvctl_step_ttl(const char *text, int64_t *ret_ms)
+{
+    uint64_t seconds = 0, ms = 0;
+    if (kvctl_number_parse(text, KVCTL_TTL_MS_MAX / 1000, &seconds)) {
+        ms = 1000 * seconds;
+    } else if (!kvctl_ttl_parse(text, &ms)) {
+        ms = 0;
+    }
+    *ret_ms = (int64_t)ms;
+    return ms > 0
+               ? NULL
+               : "a TTL is whole seconds, or a duration such as 500ms or 5m; from 1 ms to 49 days";
+}
+
 static bool add_step(struct kvctl_txn *txn, enum kvctl_txn_part part, const kv_step *step)
 {
     const uint32_t all =
@@ -116,6 +131,18 @@ bool kvctl_txn_add(struct kvctl_txn *txn, enum kvctl_txn_part part, const kv_ste
 bool kvctl_txn_is_continued(uint32_t continued, uint32_t row)
 {
     return row < WIRE_RANGES_MAX && (continued & UINT32_C(1) << row) != 0;
+}
+
+bool kvctl_txn_writes(const struct kvctl_txn *txn)
+{
+    for (unsigned part = KVCTL_TXN_THEN; part < KVCTL_TXN_PARTS; part++) {
+        for (uint32_t i = 0; i < txn->counts[part]; i++) {
+            if (txn->steps[part][i].code != KV_STEP_GET) {
+                return true;
+            }
+        }
+    }
+    return false;
 }
 
 void kvctl_txn_fill(const struct kvctl_txn *txn, kv_op *op)

@@ -32,6 +32,7 @@ enum kvctl_operands {
     KVCTL_OPERANDS_TWO_VALUES,
     KVCTL_OPERANDS_NUMBER,
     KVCTL_OPERANDS_NUMBER_OR_ONE, /* 1 if it is left out */
+    KVCTL_OPERANDS_TTL,           /* seconds, or a duration with its unit */
     KVCTL_OPERANDS_VERSION,       /* in hex, whatever the encoding */
     KVCTL_OPERANDS_TO,            /* the key is FROM, and may be empty */
     KVCTL_OPERANDS_TO_AND_DIGEST, /* the same, and a digest in hex */
@@ -61,6 +62,8 @@ enum kvctl_operands {
       "set it; the transaction fails unless it is EXPECT")                                         \
     X(STEP_INCR, "incr", NUMBER_OR_ONE, " [BY]", "add BY (default 1), print the sum")              \
     X(STEP_APPEND, "append", VALUE, " VALUE", "append to it")                                      \
+    X(STEP_LAST, "expire", TTL, " TTL",                                                            \
+      "let it expire after TTL, such as 30 or 5m; the transaction fails if it is absent")          \
     X(STEP_DELETE_RANGE, "delete-range", TO, " TO",                                                \
       "delete the keys from KEY to before TO, print how many; it must be the first step")
 
@@ -83,6 +86,9 @@ uint32_t kvctl_operand_count(enum kvctl_operands operands);
  * fixed text that says what is wrong. */
 const char *kvctl_step_hex(enum kvctl_operands operands, kv_bytes text, struct kv_buffer *bytes,
                            kv_bytes *ret);
+
+/* The same for a TTL, in *ret_ms. */
+const char *kvctl_step_ttl(const char *text, int64_t *ret_ms);
 
 enum kvctl_txn_part {
     KVCTL_TXN_GUARDS,
@@ -114,6 +120,9 @@ bool kvctl_txn_is_continued(uint32_t continued, uint32_t row);
  * in any case. */
 bool kvctl_txn_parse(struct kvctl_txn *txn, enum kvctl_encoding encoding, const char *text,
                      size_t size);
+
+/* Whether a branch has a step that is no read. */
+bool kvctl_txn_writes(const struct kvctl_txn *txn);
 
 /* Make it what an operation asks for; op borrows the steps. */
 void kvctl_txn_fill(const struct kvctl_txn *txn, kv_op *op);

@@ -8,6 +8,7 @@
 #include "client/lib/kv_read.h"
 #include "client/request/request_lock.h"
 #include "client/request/request_range.h"
+#include "client/request/request_receipt.h"
 
 struct request {
     kv_client *client;
@@ -94,14 +95,32 @@ json_t *request_refusal_json(const struct kvctl_operation *operation)
     return answer_of(operation, kvctl_bad_request_json(operation->error));
 }
 
-kv_status request_run(struct request_caller *caller, const struct kvctl_operation *operation,
-                      json_t **ret)
+void request_run(struct request_caller *caller, const struct kvctl_operation *operation,
+                 struct request_outcome *ret)
 {
     kv_result *result = NULL;
-    const kv_status status = request_execute(caller, &operation->op, &result);
-    *ret = explained(result_json(operation, status, result), operation, status, &caller->reason);
+    ret->status = request_write(caller, &operation->op,
+                                &(struct request_branches){.then.met = true}, &result);
+    ret->state.met = kv_result_number(result) == 1;
+    ret->answer = explained(result_json(operation, ret->status, result), operation, ret->status,
+                            &caller->reason);
     kv_result_free(result);
-    return status;
+    json_t *rows = json_object_get(ret->answer, "rows");
+    for (int i = 0;
+         caller->receipt != NULL && caller->receipt->written && i < REQUEST_RECEIPT_STEPS; i++) {
+        json_array_remove(rows, json_array_size(rows) - 1);
+    }
+}
+
+json_t *request_outcome_json(const struct kvctl_operation *operation,
+                             const struct request_outcome *outcome,
+                             const struct request_reason *reason)
+{
+    json_t *answer = request_failure_json(operation, outcome->status, reason);
+    if (json_object_del(answer, "rows") == 0) {
+        json_object_set_new(answer, "guards_held", json_boolean(outcome->state.met));
+    }
+    return answer;
 }
 
 /* ---- Without blocking ---- */

@@ -6,7 +6,7 @@
 
 #include "client/format/line.h"
 #include "client/format/operation.h"
-#include "client/request/request_policy.h"
+#include "client/request/request_receipt.h"
 
 /* Takes the answer. `in_doubt`: a write may have been executed. */
 typedef void (*request_done)(void *context, kv_status status, bool in_doubt, json_t *answer);
@@ -18,8 +18,13 @@ bool request_submit(kv_client *client, enum request_front front, struct kvctl_op
                     request_done done, void *context);
 
 /* The same for a caller, who waits; not for a scan. The operation is borrowed. */
-kv_status request_run(struct request_caller *caller, const struct kvctl_operation *operation,
-                      json_t **ret);
+void request_run(struct request_caller *caller, const struct kvctl_operation *operation,
+                 struct request_outcome *ret);
+
+/* For an outcome without an answer: one that has no rows. */
+json_t *request_outcome_json(const struct kvctl_operation *operation,
+                             const struct request_outcome *outcome,
+                             const struct request_reason *reason);
 
 /* The answer to an operation that has failed with this status. */
 json_t *request_failure_json(const struct kvctl_operation *operation, kv_status status,

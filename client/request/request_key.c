@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "client/request/request_lock.h"
+#include "client/request/request_receipt.h"
 
 /* Tries of a write whose condition is no guard, while others keep changing the key. */
 #define TRIES_MAX 16
@@ -71,8 +72,21 @@ static kv_status write_guarded(struct request_caller *caller, const struct reque
         steps[2] = kv_step_number(KV_STEP_LAST, key->key, (int64_t)key->ttl_ms);
         op.step_count = 4;
     }
-    const kv_status status = request_execute(caller, &op, &result);
-    *ret = (struct request_key_state){.met = kv_result_number(result) == 1,
+    /* A receipt must know whether the key existed, so each case gets a branch. */
+    const kv_step exists = {.code = KV_GUARD_EXISTS, .key = key->key};
+    if (guard == NULL && caller->receipt != NULL) {
+        op.guards = &exists;
+        op.guard_count = 1;
+        op.otherwise = steps;
+        op.otherwise_count = op.step_count;
+    }
+    const struct request_branches branches = {
+        {.met = true,
+         .existed = guard == NULL || guard->code == KV_GUARD_EXISTS || guard->value.size > 0,
+         .end_ms = (int64_t)key->ttl_ms},
+        {.met = true, .existed = false, .end_ms = (int64_t)key->ttl_ms}};
+    const kv_status status = request_write(caller, &op, &branches, &result);
+    *ret = (struct request_key_state){.met = guard == NULL || kv_result_number(result) == 1,
                                       .existed = kv_result_present(result, 0)};
     if (!key->deletes) {
         take_stat(result, op.step_count - 1, ret);

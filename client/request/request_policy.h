@@ -54,7 +54,8 @@ struct request_caller {
      * calls request_caller_note. */
     kv_status (*execute)(struct request_caller *caller, const kv_op *op, kv_result **ret);
     bool (*pause)(struct request_caller *caller, uint64_t ms); /* false: the caller has gone */
-    kv_client *client; /* its own, which snapshots need; else NULL */
+    kv_client *client;               /* its own, which snapshots need; else NULL */
+    struct request_receipt *receipt; /* of request_once; else NULL */
 
     /* As of the last failure. */
     struct request_reason reason;

@@ -12,7 +12,7 @@
 
 /* ---- Deleting ---- */
 
-static int64_t deleted_count(const kv_result *result, uint32_t row, uint32_t count)
+int64_t request_deleted_count(const kv_result *result, uint32_t row, uint32_t count)
 {
     uint64_t sum = 0;
     for (uint32_t step = row; step < row + count; step++) {
@@ -29,7 +29,8 @@ static int64_t deleted_count(const kv_result *result, uint32_t row, uint32_t cou
 kv_bytes kvctl_deleted_text(const kv_result *result, uint32_t row,
                             char room[KVCTL_DELETED_TEXT_BYTES])
 {
-    (void)snprintf(room, KVCTL_DELETED_TEXT_BYTES, "%" PRId64, deleted_count(result, row, 2));
+    (void)snprintf(room, KVCTL_DELETED_TEXT_BYTES, "%" PRId64,
+                   request_deleted_count(result, row, 2));
     return kv_bytes_of(room, strlen(room));
 }
 
@@ -61,6 +62,11 @@ static kv_op_code code_to_read(const struct request_range *range, kv_op_code cod
     return range->keys_only && code == KV_OP_SCAN ? KV_OP_KEYS : code;
 }
 
+static struct wire_range hidden_of(const struct request_range *range)
+{
+    return format_hidden_range(range->reserved == REQUEST_RESERVED_SHOWN);
+}
+
 static void aim_at(struct request_range *range, kv_op_code code, struct wire_range part)
 {
     if (wire_range_is_empty(part)) { /* An empty page still has the fields of an answer. */
@@ -78,7 +84,7 @@ static void begin_first_side(struct request_range *range)
     const bool reverse = range->asked.code == KV_OP_SCAN_REVERSE;
     range->phase = REQUEST_RANGE_FIRST_SIDE;
     aim_at(range, range->asked.code,
-           reverse ? format_above_reserved(rest) : format_below_reserved(rest));
+           reverse ? format_above(hidden_of(range), rest) : format_below(hidden_of(range), rest));
 }
 
 static void begin_second_side(struct request_range *range)
@@ -87,12 +93,12 @@ static void begin_second_side(struct request_range *range)
     const bool reverse = range->asked.code == KV_OP_SCAN_REVERSE;
     range->phase = REQUEST_RANGE_SECOND_SIDE;
     aim_at(range, range->asked.code,
-           reverse ? format_below_reserved(all) : format_above_reserved(all));
+           reverse ? format_below(hidden_of(range), all) : format_above(hidden_of(range), all));
 }
 
 static struct wire_range reserved_part(const struct request_range *range)
 {
-    return wire_range_common(range_of(&range->asked), format_reserved_range());
+    return wire_range_common(range_of(&range->asked), hidden_of(range));
 }
 
 /* Returns whether the answer has room for a row. */
@@ -124,19 +130,16 @@ void request_range_begin(struct request_range *range, const kv_op *op)
     kv_cursor_init(&range->cursor, NULL, NULL, op);
     range->cursor.op.code = code_to_read(range, op->code);
     (void)set_page_limit(range);
-    if (wire_range_is_empty(reserved_part(range))) {
-        range->reserved = REQUEST_RESERVED_SHOWN;
-    }
-    if (range->reserved == REQUEST_RESERVED_UNREAD ||
-        (range->reserved == REQUEST_RESERVED_SKIPPED && op->code == KV_OP_COUNT)) {
+    if (!wire_range_is_empty(reserved_part(range)) &&
+        (range->reserved == REQUEST_RESERVED_UNREAD || op->code == KV_OP_COUNT)) {
         begin_first_side(range);
     }
 }
 
-static bool has_reserved(const kv_result *page)
+static bool has_reserved(const struct request_range *range, const kv_result *page)
 {
     for (uint32_t row = 0; row < kv_result_count(page); row++) {
-        if (format_is_reserved(kv_result_key(page, row))) {
+        if (wire_range_has(hidden_of(range), format_slice(kv_result_key(page, row)))) {
             return true;
         }
     }
@@ -186,15 +189,14 @@ bool request_range_take(struct request_range *range, kv_status status, const kv_
         take_reserved(range, page);
         return false;
     }
-    if (range->phase == REQUEST_RANGE_WHOLE && range->reserved != REQUEST_RESERVED_SHOWN &&
-        has_reserved(page)) {
+    if (range->phase == REQUEST_RANGE_WHOLE && has_reserved(range, page)) {
         begin_first_side(range);
         return false;
     }
     add_page(range, page);
     if (!range->more || !set_page_limit(range) || (range->limit == 0 && range->cursor.more)) {
         range->phase = REQUEST_RANGE_DONE;
-    } else if (!range->cursor.more && range->reserved == REQUEST_RESERVED_SKIPPED &&
+    } else if (!range->cursor.more && range->reserved != REQUEST_RESERVED_UNREAD &&
                json_object_get(range->json, "digest") != NULL) {
         range->phase = REQUEST_RANGE_BETWEEN;
         aim_at(range, KV_OP_COUNT, reserved_part(range));
@@ -308,10 +310,12 @@ kv_status request_range_delete(struct request_caller *caller,
     const kv_op op = {
         .code = KV_OP_TXN, .steps = steps, .step_count = kvctl_split_range_delete(&asked, steps)};
     kv_result *result = NULL;
-    const kv_status status = request_execute(caller, &op, &result);
+    const kv_status status =
+        request_write(caller, &op, &(struct request_branches){.then.met = true}, &result);
     if (status == KV_OK) {
         *ret = kvctl_answer_json(KV_OP_DELETE_RANGE, status, result, KVCTL_ENCODING_UTF8, false);
-        json_object_set_new(*ret, "result", json_integer(deleted_count(result, 0, op.step_count)));
+        json_object_set_new(*ret, "result",
+                            json_integer(request_deleted_count(result, 0, op.step_count)));
     }
     kv_result_free(result);
     kv_buffer_close(&end);

@@ -128,9 +128,8 @@ enum request_watched request_watch_next(struct request_watch *listing, int timeo
                                             ? next_row(listing, ret)
                                             : next_change(listing, timeout_ms, ret);
     const bool has_change = listed == REQUEST_WATCHED_ROW || listed == REQUEST_WATCHED_CHANGE;
-    return has_change && listing->skips_reserved && kvctl_changes_reserved(ret)
-               ? REQUEST_WATCHED_HIDDEN
-               : listed;
+    return has_change && format_hides_change(ret, !listing->skips_reserved) ? REQUEST_WATCHED_HIDDEN
+                                                                            : listed;
 }
 
 json_t *request_watch_positions(const struct request_watch *listing)

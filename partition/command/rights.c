@@ -23,10 +23,20 @@ static size_t gate_front(kv_slice key)
     return front <= key.size ? front : 0;
 }
 
+/* A receipt of an HTTP request: the letter I, the user's name, a NUL and more. [gate.md, R54] */
+static bool is_own_receipt(const struct wire_user *user, kv_slice key)
+{
+    const size_t at = sizeof GATE_PREFIX;
+    return key.size > at + user->name.size && memcmp(key.data, GATE_PREFIX "I", at) == 0 &&
+           kv_slice_equal(kv_slice_of(key.data + at, user->name.size), user->name) &&
+           key.data[at + user->name.size] == '\0';
+}
+
 static bool reaches_key(const struct wire_user *user, kv_slice key)
 {
     const size_t front = gate_front(key);
     return wire_prefixes_reach(user->prefixes, user->prefix_count, key) ||
+           is_own_receipt(user, key) ||
            (front > 0 && wire_prefixes_reach(user->prefixes, user->prefix_count,
                                              kv_slice_of(key.data + front, key.size - front)));
 }

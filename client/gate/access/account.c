@@ -339,6 +339,11 @@ bool gate_account_is_fresh(const struct gate_account *account)
            kv_now_us() - reviewed_us < 1000 * (account->gate->timeout_ms + REVIEW_PAUSE_MS);
 }
 
+const char *gate_account_name(const struct gate_account *account)
+{
+    return account->name;
+}
+
 struct admission_user *gate_account_holdings(struct gate_account *account)
 {
     return account == NULL ? NULL : &account->holdings;

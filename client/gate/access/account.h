@@ -64,6 +64,9 @@ bool gate_account_is_fresh(const struct gate_account *account);
 /* What its requests hold of the gateway's budgets; for budget.c. NULL for NULL. */
 struct admission_user *gate_account_holdings(struct gate_account *account);
 
+/* Empty on a cluster without users. It lasts as long as the account. */
+const char *gate_account_name(const struct gate_account *account);
+
 /* Lend the caller a client, which must be given back without a watch or anything in flight. Never
  * waits. KV_REFUSED: the account is not valid. Statuses of kv_client_open. */
 kv_status gate_account_take(struct gate_account *account, kv_client **ret);

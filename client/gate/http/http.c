@@ -168,8 +168,9 @@ static bool find_route(struct http_request *request, const char *method, const c
     struct MHD_Response *response =
         http_with(http_response("text/plain", (kv_slice){0}), "Allow", methods);
     http_with(response, "Access-Control-Allow-Methods", methods);
-    http_with(response, "Access-Control-Allow-Headers",
-              "Authorization, Content-Type, If-Match, If-None-Match, Last-Event-ID");
+    http_with(
+        response, "Access-Control-Allow-Headers",
+        "Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Last-Event-ID");
     http_send(request, MHD_HTTP_NO_CONTENT, response);
     return false;
 }
@@ -289,6 +290,11 @@ static bool take_body(struct http_request *request, const char *data, size_t siz
                        request->caller.share.refusal);
     }
     return false;
+}
+
+const char *http_method_of(const struct http_request *request)
+{
+    return request->route->method;
 }
 
 static void end_work(struct http_request *request)

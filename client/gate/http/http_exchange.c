@@ -115,9 +115,12 @@ void http_send(struct http_request *request, unsigned code, struct MHD_Response 
         http_with(response, "Retry-After", "1");
     }
     request->gate->counters.http_responses[code / 100]++;
+    if (request->is_repeat) {
+        http_with(response, "Idempotent-Replayed", "true");
+    }
     if (request->origin != NULL) {
         http_with(response, "Access-Control-Allow-Origin", request->origin);
-        http_with(response, "Access-Control-Expose-Headers", "ETag, Kv-End");
+        http_with(response, "Access-Control-Expose-Headers", "ETag, Idempotent-Replayed, Kv-End");
         http_with(response, "Vary", "Origin");
     }
     if (response != NULL) {

@@ -55,6 +55,7 @@ struct http_request {
     bool head;             /* the method is HEAD */
     bool chunked;          /* its version of HTTP sends a stream in chunks */
     bool answered;
+    bool is_repeat;     /* its outcome is that of an earlier request with its Idempotency-Key */
     bool closes;        /* the connection is closed after the response */
     bool wants_events;  /* it is a watch of a client that gives up at any status but 200 */
     const char *origin; /* for Access-Control-Allow-Origin; NULL: none */
@@ -88,6 +89,13 @@ bool http_take_place(struct http_request *request);
 void http_restart_silence(struct http_request *request);
 
 /* ---- http_head.c ---- */
+
+/* That of its route. */
+const char *http_method_of(const struct http_request *request);
+
+/* Run a write's action, at most once for its Idempotency-Key. False: it has its response. */
+bool http_once(struct http_request *request, request_action action, void *context,
+               struct request_outcome *ret);
 
 /* All lines of a header as one list, without blanks at their ends, in *ret. NULL: it has none. */
 const char *http_field(const struct http_request *request, const char *name, struct kv_buffer *ret);

@@ -201,23 +201,39 @@ static struct request_condition condition_of(const struct conditions *conditions
     return is_wanted(conditions, &one.version) ? one : other;
 }
 
-/* False: it was not executed, and has its response. */
+struct change {
+    struct request_caller *caller;
+    const struct request_key *key;
+};
+
+static void change_cb(void *context, struct request_outcome *ret)
+{
+    const struct change *change = context;
+    ret->status = request_key_write(change->caller, change->key, &ret->state);
+}
+
+/* False: it was not executed, and has its response. With a receipt, it has two branches. */
 static bool change(struct http_request *request, struct request_key *key,
                    struct request_key_state *ret)
 {
-    if (!http_reserve(request, VALUE_COPIES * request->body.size)) {
+    const size_t branches = http_header(request, "Idempotency-Key") == NULL ? 1 : 2;
+    if (!http_reserve(request, branches * VALUE_COPIES * request->body.size)) {
         return false;
     }
     struct conditions conditions = conditions_of(request);
+    struct request_outcome outcome;
     key->condition = condition_of(&conditions);
-    const kv_status status = request_key_write(&request->caller.base, key, ret);
+    const bool ran =
+        http_once(request, change_cb, &(struct change){&request->caller.base, key}, &outcome);
     conditions_close(&conditions);
-    if (status != KV_OK) {
-        http_send_failure(request, status, /* wrote */ true);
-    } else if (!ret->met) {
+    json_decref(outcome.answer);
+    *ret = outcome.state;
+    if (ran && outcome.status != KV_OK) {
+        http_send_failure(request, outcome.status, /* wrote */ true);
+    } else if (ran && !ret->met) {
         http_send_unmet(request);
     }
-    return status == KV_OK && ret->met;
+    return !request->answered;
 }
 
 /* Seconds, or a time with its unit; 0: none is given. False: it has its response. */

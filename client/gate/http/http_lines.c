@@ -48,12 +48,37 @@ bool http_parse(struct http_request *request, const char *op, struct kvctl_opera
     return line == GATE_LINE_READY;
 }
 
+struct run {
+    struct request_caller *caller;
+    const struct kvctl_operation *operation;
+};
+
+static void run_cb(void *context, struct request_outcome *ret)
+{
+    const struct run *run = context;
+    request_run(run->caller, run->operation, ret);
+}
+
+static void run(struct http_request *request, const struct kvctl_operation *operation)
+{
+    struct run run = {&request->caller.base, operation};
+    struct request_outcome outcome = {0};
+    if (!kvctl_txn_writes(&operation->txn)) {
+        run_cb(&run, &outcome);
+    } else if (!http_once(request, run_cb, &run, &outcome)) {
+        return;
+    }
+    http_send_answer(request, outcome.status, /* wrote */ true,
+                     outcome.answer != NULL
+                         ? outcome.answer
+                         : request_outcome_json(operation, &outcome, &run.caller->reason));
+}
+
 /* `fields` is the error for a request that has unknown fields: with "gaurds" it would run
  * unguarded. */
 static void on_operation(struct http_request *request, const char *name, const char *fields)
 {
     struct kvctl_operation operation = {0};
-    json_t *answer = NULL;
     if (http_parse(request, name, &operation)) {
         if (strcmp(kvctl_op_name(operation.op.code), name) != 0 || operation.ignored != NULL) {
             http_send_bad(request, fields);
@@ -61,8 +86,7 @@ static void on_operation(struct http_request *request, const char *name, const c
                    gate_caller_begin_wait(&request->caller, /* for_lock */ false) != KV_OK) {
             http_send_failure(request, KV_BUSY, /* wrote */ false);
         } else {
-            const kv_status status = request_run(&request->caller.base, &operation, &answer);
-            http_send_answer(request, status, /* wrote */ true, answer);
+            run(request, &operation);
         }
     }
     kvctl_operation_close(&operation);

@@ -134,17 +134,31 @@ void http_on_list(struct http_request *request)
     close_texts(texts);
 }
 
+struct deletion {
+    struct request_caller *caller;
+    struct request_range_query query;
+};
+
+static void delete_cb(void *context, struct request_outcome *ret)
+{
+    const struct deletion *deletion = context;
+    ret->status = request_range_delete(deletion->caller, &deletion->query, &ret->answer);
+}
+
 static void delete_range(struct http_request *request, struct request_range_query query)
 {
-    json_t *answer = NULL;
+    struct request_outcome outcome;
     if (!http_flag(request, "all", &query.all)) {
         return;
     }
-    if (query.all || query.prefix.size + query.from.size + query.to.size > 0) {
-        const kv_status status = request_range_delete(&request->caller.base, &query, &answer);
-        http_send_answer(request, status, /* wrote */ true, answer);
-    } else {
+    if (!query.all && query.prefix.size + query.from.size + query.to.size == 0) {
         http_send_bad(request, "an empty prefix matches all keys; add all=true if you mean that");
+    } else if (http_once(request, delete_cb, &(struct deletion){&request->caller.base, query},
+                         &outcome)) {
+        if (outcome.status == KV_OK && outcome.answer == NULL) {
+            outcome.answer = json_pack("{ss sn}", "status", "ok", "result");
+        }
+        http_send_answer(request, outcome.status, /* wrote */ true, outcome.answer);
     }
 }
 

@@ -62,7 +62,7 @@ struct outlet_event *outlet_event_new(const kv_watch *watch, const kv_change *ch
         const uint8_t *copy = memcpy(event->positions + count, text.data, text.size);
         event->group = change->group;
         event->after = change->kind == KV_CHANGE_GAP ? change->first : change->index + 1;
-        event->reserved = kvctl_changes_reserved(change);
+        event->reserved = format_hides_change(change, /* all */ false);
         event->key = kv_slice_of(copy, change->key.size);
         event->data = kv_slice_of(copy + change->key.size, text.size - change->key.size);
     }

@@ -325,9 +325,21 @@ static enum kvctl_exit delete_page(struct range *range, const kv_result *page)
 static enum kvctl_exit delete_atomically(struct range *range)
 {
     kv_result *result = NULL;
+    kv_op op = range->request->op;
+    const kv_step asked = kv_step_of(KV_STEP_DELETE_RANGE, op.from, op.to);
+    kv_step parts[2];
+    const uint32_t count = kvctl_split_range_delete(&asked, parts);
     range->request->op.code = KV_OP_DELETE_RANGE;
-    const kv_status status = kvctl_execute(&range->client, &range->request->op, &result);
-    range->deleted = status == KV_OK ? (uint64_t)kv_result_number(result) : 0;
+    op = count == 1 ? range->request->op
+                    : (kv_op){.code = KV_OP_TXN,
+                              .steps = parts,
+                              .step_count = count,
+                              .token = op.token,
+                              .no_wait = op.no_wait};
+    const kv_status status = kvctl_execute(&range->client, &op, &result);
+    range->deleted = (uint64_t)(status != KV_OK ? 0
+                                : count == 1    ? kv_result_number(result)
+                                                : request_deleted_count(result, 0, count));
     kv_result_free(result);
     return status == KV_OK ? KVCTL_EXIT_OK
                            : kvctl_request_fail(range->request, range->client, status, NULL);

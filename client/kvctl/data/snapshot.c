@@ -111,11 +111,13 @@ static void print_answer(const struct conversation *talk, kv_status status, cons
     }
 }
 
-/* A scan or count that leaves the gateway's reserved keys out. */
+/* A scan or count that leaves the gateway's reserved keys out, unless its bound asks for them. */
 static kv_status read_sides(const struct conversation *talk)
 {
     const struct kvctl_options *options = talk->request->options;
-    struct request_range answer = {.reserved = REQUEST_RESERVED_UNREAD,
+    const bool skips = format_skips_reserved(talk->request->op.from);
+    struct request_range answer = {.reserved =
+                                       skips ? REQUEST_RESERVED_UNREAD : REQUEST_RESERVED_SHOWN,
                                    .wants_json = options->output == KVCTL_OUTPUT_JSON,
                                    .encoding = options->encoding};
     const bool counts = talk->request->op.code == KV_OP_COUNT;
@@ -146,7 +148,7 @@ static kv_status execute(const struct conversation *talk)
     kv_op op = talk->request->op;
     kv_result *result = NULL;
     kv_status status = KV_OK;
-    if ((op.code == KV_OP_SCAN || op.code == KV_OP_COUNT) && format_skips_reserved(op.from)) {
+    if (op.code == KV_OP_SCAN || op.code == KV_OP_COUNT) {
         return read_sides(talk);
     }
     if (op.code == KV_OP_DELETE_RANGE) {

@@ -219,8 +219,8 @@ static void for_each_range(struct usage *usage,
         visit(usage, all);
         return;
     }
-    visit(usage, format_below_reserved(all));
-    visit(usage, format_above_reserved(all));
+    visit(usage, format_below(format_reserved_range(), all));
+    visit(usage, format_above(format_reserved_range(), all));
     for (uint32_t database = 1; database < REDIS_DATABASES; database++) {
         struct redis_name room;
         const kv_slice prefix = redis_stored_key(database, usage->prefix, &room);

@@ -1,0 +1,96 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* http_once: the header Idempotency-Key [draft-ietf-httpapi-idempotency-key-header]. */
+#include <sodium.h>
+#include <string.h>
+
+#include "client/gate/http/http_internal.h"
+
+/* With its size, so that no two lists of pieces have the same bytes. */
+static void hash_piece(crypto_generichash_state *state, const void *data, size_t size)
+{
+    uint8_t length[sizeof(uint64_t)];
+    for (size_t i = 0; i < sizeof length; i++) {
+        length[i] = (uint8_t)((uint64_t)size >> (8 * i));
+    }
+    crypto_generichash_update(state, length, sizeof length);
+    crypto_generichash_update(state, data, size);
+}
+
+static enum MHD_Result hash_parameter_cb(void *state, enum MHD_ValueKind kind, const char *name,
+                                         const char *value)
+{
+    (void)kind;
+    hash_piece(state, name, strlen(name));
+    hash_piece(state, value, value == NULL ? 0 : strlen(value));
+    return MHD_YES;
+}
+
+/* All that decides what a request does. */
+static void hash_request(const struct http_request *request, uint8_t ret[REQUEST_HASH_BYTES])
+{
+    static const char *const conditions[] = {"If-Match", "If-None-Match"};
+    crypto_generichash_state state;
+    crypto_generichash_init(&state, NULL, 0, REQUEST_HASH_BYTES);
+    hash_piece(&state, http_method_of(request), strlen(http_method_of(request)));
+    hash_piece(&state, request->key.data, request->key.size);
+    hash_piece(&state, request->body.data, request->body.size);
+    for (size_t i = 0; i < sizeof conditions / sizeof *conditions; i++) {
+        struct kv_buffer text = {0};
+        (void)http_field(request, conditions[i], &text);
+        hash_piece(&state, text.data, text.size);
+        kv_buffer_close(&text);
+    }
+    MHD_get_connection_values(request->connection, MHD_GET_ARGUMENT_KIND, hash_parameter_cb,
+                              &state);
+    crypto_generichash_final(&state, ret, REQUEST_HASH_BYTES);
+}
+
+/* The draft puts it in quotes, and most clients do not. False: it has none. */
+static bool hash_key(const struct http_request *request, uint8_t ret[REQUEST_HASH_BYTES])
+{
+    struct kv_buffer text = {0};
+    const char *key = http_field(request, "Idempotency-Key", &text);
+    size_t size = key == NULL ? 0 : strlen(key);
+    if (size >= 2 && key[0] == '"' && key[size - 1] == '"') {
+        key++;
+        size -= 2;
+    }
+    if (size > 0) {
+        crypto_generichash(ret, REQUEST_HASH_BYTES, (const uint8_t *)key, size, NULL, 0);
+    }
+    kv_buffer_close(&text);
+    return size > 0;
+}
+
+bool http_once(struct http_request *request, request_action action, void *context,
+               struct request_outcome *ret)
+{
+    struct request_receipt receipt = {0};
+    *ret = (struct request_outcome){0};
+    if (!hash_key(request, receipt.key_hash)) {
+        action(context, ret);
+        return true;
+    }
+    receipt.user = gate_account_name(request->caller.account);
+    receipt.now_ms = gate_unix_us() / 1000;
+    randombytes_buf(receipt.nonce, sizeof receipt.nonce);
+    hash_request(request, receipt.request_hash);
+    switch (request_once(&request->caller.base, &receipt, action, context, ret)) {
+    case REQUEST_REPEATED:
+        request->is_repeat = true;
+        return true;
+    case REQUEST_FIRST:
+        return true;
+    case REQUEST_IN_PROGRESS:
+        http_send(request, MHD_HTTP_CONFLICT,
+                  http_error("IN_PROGRESS", "the first request with this Idempotency-Key has not "
+                                            "ended; try again to learn its outcome"));
+        break;
+    case REQUEST_IS_ANOTHER:
+        http_send(request, MHD_HTTP_UNPROCESSABLE_CONTENT,
+                  http_error("KEY_REUSED", "this Idempotency-Key was used for another request in "
+                                           "the last 24 hours; not executed, use a new key"));
+        break;
+    }
+    return false;
+}

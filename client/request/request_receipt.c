@@ -1,0 +1,336 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* request_receipt: the request's own transaction creates the receipt, so both happen or neither.
+ * That cannot be under a lock, which must hold every key, nor at a limit of commands. There the
+ * receipt is first created as a claim. If the gateway then fails, the outcome stays in doubt.
+ *
+ * A receipt is a JSON object. "request" is the request's hash. A claim has "until", the Unix ms
+ * after which it is no longer in progress. Any other has the fields of its outcome. */
+#include "client/request/request_receipt.h"
+
+#include <string.h>
+
+#include "client/format/line.h"
+#include "client/format/reserved.h"
+#include "client/request/request_lock.h"
+#include "multicast/base/assert.h"
+
+/* A claim is in progress for so many timeouts: its own, the write's and the outcome's. */
+#define CLAIM_TIMEOUTS 3
+
+static kv_bytes bytes_of(const struct kv_buffer *buffer)
+{
+    return kv_bytes_of(buffer->data, buffer->size);
+}
+
+static json_t *hex_json(const uint8_t *bytes, size_t size)
+{
+    return kvctl_bytes_json(KVCTL_ENCODING_HEX, kv_bytes_of(bytes, size));
+}
+
+/* ---- What a receipt says ---- */
+
+/* The failures of a step. As with guards that do not hold, a repeat must not succeed later. */
+static bool is_final(kv_status status)
+{
+    return status == KV_OK || status == KV_EXISTS || status == KV_MISMATCH ||
+           status == KV_NOT_FOUND || status == KV_NOT_A_NUMBER || status == KV_OVERFLOW;
+}
+
+/* Takes the fields. */
+static struct kv_buffer value_of(const struct request_receipt *receipt, json_t *fields)
+{
+    struct kv_buffer value = {0};
+    json_object_set_new(fields, "request", hex_json(receipt->request_hash, REQUEST_HASH_BYTES));
+    format_line_append(&value, fields);
+    return value;
+}
+
+/* It gets its version and its time from the receipt's own. */
+static struct kv_buffer branch_value(const struct request_receipt *receipt,
+                                     const struct request_key_state *state)
+{
+    return value_of(receipt,
+                    json_pack("{si sb sb sI}", "status", KV_OK, "met", state->met, "existed",
+                              state->existed, "ttl", (json_int_t)state->end_ms));
+}
+
+static struct kv_buffer outcome_value(const struct request_receipt *receipt,
+                                      const struct request_outcome *outcome)
+{
+    const struct request_key_state *state = &outcome->state;
+    json_t *fields = json_pack("{si sb sb sI so}", "status", outcome->status, "met", state->met,
+                               "existed", state->existed, "end", (json_int_t)state->end_ms,
+                               "version", hex_json(state->version.bytes, state->version.size));
+    if (outcome->answer != NULL &&
+        json_dumpb(outcome->answer, NULL, 0, JSON_COMPACT) <= REQUEST_ANSWER_BYTES_MAX) {
+        json_object_set(fields, "answer", outcome->answer);
+    }
+    return value_of(receipt, fields);
+}
+
+static json_int_t integer_of(const json_t *fields, const char *name)
+{
+    return json_integer_value(json_object_get(fields, name));
+}
+
+/* `own` is the state of the receipt itself. Any writer may have changed its fields. */
+static void read_outcome(const json_t *fields, const struct request_key_state *own,
+                         struct request_outcome *ret)
+{
+    const json_t *version = json_object_get(fields, "version");
+    const json_int_t status = integer_of(fields, "status"), ttl_ms = integer_of(fields, "ttl");
+    const bool known = json_is_integer(json_object_get(fields, "status")) && status >= 0 &&
+                       status <= INT8_MAX && is_final((kv_status)status);
+    ret->status = known ? (kv_status)status : KV_IN_DOUBT;
+    ret->state = (struct request_key_state){
+        json_is_true(json_object_get(fields, "met")),
+        json_is_true(json_object_get(fields, "existed")), own->version,
+        ttl_ms > 0 && ttl_ms <= KVCTL_TTL_MS_MAX ? own->end_ms - (REQUEST_RECEIPT_MS - ttl_ms)
+                                                 : integer_of(fields, "end")};
+    if (json_is_object(json_object_get(fields, "answer"))) {
+        ret->answer = json_incref(json_object_get(fields, "answer"));
+    }
+    struct kv_buffer bytes = {0};
+    const char *why;
+    if (json_is_string(version) &&
+        kvctl_decode(KVCTL_ENCODING_HEX,
+                     kv_bytes_of(json_string_value(version), json_string_length(version)), &bytes,
+                     &why) &&
+        bytes.size == KV_VERSION_BYTES) {
+        memcpy(ret->state.version.bytes, bytes.data, bytes.size);
+    }
+    kv_buffer_close(&bytes);
+}
+
+static enum request_repeat repeat(struct request_caller *caller,
+                                  const struct request_receipt *receipt, kv_bytes value,
+                                  const struct request_key_state *own, struct request_outcome *ret)
+{
+    json_t *fields = json_loadb(value.data, value.size, JSON_ALLOW_NUL, NULL);
+    json_t *request = hex_json(receipt->request_hash, REQUEST_HASH_BYTES);
+    const enum request_repeat kind =
+        !json_equal(json_object_get(fields, "request"), request) ? REQUEST_IS_ANOTHER
+        : receipt->now_ms < integer_of(fields, "until")          ? REQUEST_IN_PROGRESS
+                                                                 : REQUEST_REPEATED;
+    if (kind == REQUEST_REPEATED) {
+        read_outcome(fields, own, ret);
+    }
+    if (kind == REQUEST_REPEATED && ret->status == KV_IN_DOUBT) {
+        caller->reason = (struct request_reason){
+            "the first request with this key has left no outcome; it may have been executed, so "
+            "read its keys",
+            .is_whole = true};
+    }
+    json_decref(request);
+    json_decref(fields);
+    return kind;
+}
+
+/* ---- Reading and writing it ---- */
+
+/* REQUEST_FIRST: there is none, or ret->status says why it cannot be read. */
+static enum request_repeat look_up(struct request_caller *caller,
+                                   const struct request_receipt *receipt,
+                                   struct request_outcome *ret)
+{
+    struct request_key_state own;
+    kv_result *row = NULL;
+    json_decref(ret->answer);
+    *ret = (struct request_outcome){
+        request_key_read(caller, &(struct request_key){.key = bytes_of(&receipt->key)}, &own, &row),
+        .answer = NULL};
+    const enum request_repeat kind =
+        ret->status == KV_OK && own.version.size > 0
+            ? repeat(caller, receipt, kv_result_value(row, 0), &own, ret)
+            : REQUEST_FIRST;
+    kv_result_free(row);
+    return kind;
+}
+
+static void fill_steps(const struct request_receipt *receipt, kv_step_code code,
+                       const struct kv_buffer *value, kv_step ret[REQUEST_RECEIPT_STEPS])
+{
+    ret[0] = kv_step_of(code, bytes_of(&receipt->key), bytes_of(value));
+    ret[1] = kv_step_number(KV_STEP_LAST, bytes_of(&receipt->key), REQUEST_RECEIPT_MS);
+}
+
+/* The reason for the request's own failure stays, unless `explains`. */
+static kv_status execute(struct request_caller *caller, const kv_op *op, bool explains)
+{
+    const struct request_reason reason = caller->reason;
+    kv_result *result = NULL;
+    const kv_status status = request_execute(caller, op, &result);
+    kv_result_free(result);
+    caller->reason = explains ? caller->reason : reason;
+    return status;
+}
+
+/* With PUT, or PUT_IF_ABSENT. */
+static kv_status store(struct request_caller *caller, const struct request_receipt *receipt,
+                       kv_step_code code, const struct kv_buffer *value)
+{
+    kv_step steps[REQUEST_RECEIPT_STEPS];
+    fill_steps(receipt, code, value, steps);
+    const kv_op op = {.code = KV_OP_TXN, .steps = steps, .step_count = REQUEST_RECEIPT_STEPS};
+    return execute(caller, &op, /* explains */ code == KV_STEP_PUT_IF_ABSENT);
+}
+
+/* Only for a receipt of this request. If it fails, a repeat learns less. */
+static void complete(struct request_caller *caller, const struct request_receipt *receipt,
+                     const struct request_outcome *outcome)
+{
+    struct kv_buffer value = outcome_value(receipt, outcome);
+    (void)store(caller, receipt, KV_STEP_PUT, &value);
+    kv_buffer_close(&value);
+}
+
+/* ---- In the request's own transaction ---- */
+
+/* The caller frees it. */
+static kv_step *with_receipt(const struct request_receipt *receipt, const kv_step *steps,
+                             uint32_t count, const struct kv_buffer *value)
+{
+    kv_step *all = kv_alloc((count + REQUEST_RECEIPT_STEPS) * sizeof *all);
+    for (uint32_t i = 0; i < count; i++) {
+        all[i] = steps[i];
+    }
+    fill_steps(receipt, KV_STEP_PUT_IF_ABSENT, value, all + count);
+    return all;
+}
+
+kv_status request_write(struct request_caller *caller, const kv_op *op,
+                        const struct request_branches *branches, kv_result **ret)
+{
+    struct request_receipt *receipt = caller->receipt;
+    if (receipt == NULL) {
+        return request_execute(caller, op, ret);
+    }
+    KV_ASSERT(op->code == KV_OP_TXN && !receipt->written);
+    /* The other policies would bring the keys to the receipt's partition. */
+    if (op->token.clock != 0 || op->policy > KV_POLICY_EXCHANGE) {
+        *ret = NULL;
+        return KV_INVALID;
+    }
+    struct kv_buffer then = branch_value(receipt, &branches->then);
+    struct kv_buffer otherwise = branch_value(receipt, &branches->otherwise);
+    kv_step *steps = with_receipt(receipt, op->steps, op->step_count, &then);
+    kv_step *others = with_receipt(receipt, op->otherwise, op->otherwise_count, &otherwise);
+    kv_op sent = *op;
+    sent.steps = steps;
+    sent.step_count += REQUEST_RECEIPT_STEPS;
+    if (op->otherwise_count > 0) {
+        sent.otherwise = others;
+        sent.otherwise_count += REQUEST_RECEIPT_STEPS;
+    }
+    const kv_status status = request_execute(caller, &sent, ret);
+    receipt->written = status == KV_OK && (kv_result_number(*ret) == 1 || op->otherwise_count > 0);
+    kv_free(steps);
+    kv_free(others);
+    kv_buffer_close(&then);
+    kv_buffer_close(&otherwise);
+    return status;
+}
+
+/* This request has executed nothing, and its outcome is replaced by what the receipt says. */
+static enum request_repeat yield(struct request_caller *caller,
+                                 const struct request_receipt *receipt, kv_status stored,
+                                 struct request_outcome *ret)
+{
+    json_decref(ret->answer);
+    *ret = (struct request_outcome){kv_status_in_doubt(stored) ? KV_UNAVAILABLE : stored,
+                                    .answer = NULL};
+    if (stored != KV_EXISTS) {
+        return REQUEST_FIRST;
+    }
+    const enum request_repeat kind = look_up(caller, receipt, ret);
+    /* Without an error, it was a claim that has been withdrawn. */
+    return kind == REQUEST_FIRST && ret->status == KV_OK ? REQUEST_IN_PROGRESS : kind;
+}
+
+/* A step or guard may have failed only because an earlier request has just been executed. So the
+ * failure counts once it has the receipt. */
+static enum request_repeat conclude(struct request_caller *caller,
+                                    const struct request_receipt *receipt,
+                                    struct request_outcome *outcome)
+{
+    if (receipt->written && outcome->answer != NULL) {
+        complete(caller, receipt, outcome);
+    }
+    if (receipt->written || !is_final(outcome->status)) {
+        return REQUEST_FIRST;
+    }
+    struct kv_buffer value = outcome_value(receipt, outcome);
+    const kv_status stored = store(caller, receipt, KV_STEP_PUT_IF_ABSENT, &value);
+    kv_buffer_close(&value);
+    return stored == KV_OK ? REQUEST_FIRST : yield(caller, receipt, stored, outcome);
+}
+
+/* ---- With a claim ---- */
+
+/* The claim of another request has another nonce. */
+static void withdraw(struct request_caller *caller, const struct request_receipt *receipt,
+                     const struct kv_buffer *claim)
+{
+    const kv_step guard = kv_step_of(KV_GUARD_EQ, bytes_of(&receipt->key), bytes_of(claim));
+    const kv_step step = {.code = KV_STEP_DELETE, .key = guard.key};
+    const kv_op op = {
+        .code = KV_OP_TXN, .guards = &guard, .guard_count = 1, .steps = &step, .step_count = 1};
+    (void)execute(caller, &op, /* explains */ false);
+}
+
+static enum request_repeat run_claimed(struct request_caller *caller,
+                                       const struct request_receipt *receipt, request_action action,
+                                       void *context, struct request_outcome *ret)
+{
+    const json_int_t until = receipt->now_ms + CLAIM_TIMEOUTS * (json_int_t)caller->timeout_ms;
+    struct kv_buffer claim =
+        value_of(receipt, json_pack("{sI so}", "until", until, "nonce",
+                                    hex_json(receipt->nonce, sizeof receipt->nonce)));
+    const kv_status stored = store(caller, receipt, KV_STEP_PUT_IF_ABSENT, &claim);
+    enum request_repeat kind = REQUEST_FIRST;
+    if (stored == KV_OK || stored == KV_REFUSED) {
+        action(context, ret);
+    } else {
+        kind = yield(caller, receipt, stored, ret);
+    }
+    if (stored == KV_OK && (is_final(ret->status) || kv_status_in_doubt(ret->status))) {
+        complete(caller, receipt, ret);
+    } else if (stored == KV_OK || kv_status_in_doubt(stored)) {
+        withdraw(caller, receipt, &claim);
+    }
+    kv_buffer_close(&claim);
+    return kind;
+}
+
+static enum request_repeat run(struct request_caller *caller, struct request_receipt *receipt,
+                               request_action action, void *context, struct request_outcome *ret)
+{
+    const enum request_repeat kind = look_up(caller, receipt, ret);
+    if (kind != REQUEST_FIRST || (ret->status != KV_OK && ret->status != KV_REFUSED)) {
+        return kind;
+    }
+    *ret = (struct request_outcome){0};
+    caller->receipt = receipt;
+    action(context, ret);
+    caller->receipt = NULL;
+    if (ret->status != KV_INVALID && ret->status != KV_TOO_LARGE && ret->status != KV_REFUSED) {
+        return conclude(caller, receipt, ret);
+    }
+    json_decref(ret->answer);
+    *ret = (struct request_outcome){0};
+    return run_claimed(caller, receipt, action, context, ret);
+}
+
+enum request_repeat request_once(struct request_caller *caller, struct request_receipt *receipt,
+                                 request_action action, void *context, struct request_outcome *ret)
+{
+    const kv_slice prefix = format_hidden_range(/* all */ true).from;
+    *ret = (struct request_outcome){0};
+    kv_buffer_append(&receipt->key, prefix.data, prefix.size);
+    kv_buffer_append(&receipt->key, receipt->user, strlen(receipt->user) + 1);
+    kvctl_encode(KVCTL_ENCODING_HEX, kv_bytes_of(receipt->key_hash, REQUEST_HASH_BYTES),
+                 &receipt->key);
+    const enum request_repeat kind = run(caller, receipt, action, context, ret);
+    kv_buffer_close(&receipt->key);
+    return kind;
+}

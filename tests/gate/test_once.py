@@ -1,0 +1,147 @@
+"""A write with an Idempotency-Key takes effect at most once."""
+import json
+import subprocess
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import openapi
+from rig import Gate, client, kvctl, until
+from web import WebCase, add_user, events
+
+PAY = {"id": 7, "guards": [["at-least", "from", 10]], "ops": [["incr", "from", -10], ["incr", "to", 10]], "else": [["incr", "bounced"]]}
+
+
+class OnceCase(WebCase):
+    def ask(self, key, method, path, body=None, **more):
+        """The status, whether it is a repeat, the body, and the headers that describe a key."""
+        connection = self.send(method, path, body, Idempotency_Key=f"{self.id()} {key}", **more)
+        response = openapi.checked(method, path, json.dumps(body), connection.getresponse())
+        answer = response.status, response.headers["Idempotent-Replayed"] == "true", json.loads(response.read()), response.headers["ETag"], response.headers["Kv-End"]
+        connection.close()
+        return answer
+
+    def twice(self, status, key, *request, between=lambda: None, **more):
+        first = self.ask(key, *request, **more)
+        self.assertEqual(first[:2], (status, False), first)
+        between()
+        self.assertEqual(self.ask(key, *request, **more), (status, True, *first[2:]))
+        return first[2]
+
+
+class Once(OnceCase):
+    def test_a_payment_is_made_once_through_any_gateway_and_across_restarts(self):
+        kvctl("mput", "from", 15, "to", 0)
+        gates = [self.gate, self.another_gate("--timeout=30s")]
+        with ThreadPoolExecutor(16) as pool:
+            answers = list(pool.map(lambda gate: self.ask(1, "POST", "/v1/txn", PAY, gate=gate), gates * 8))
+        self.assertEqual(sorted(answer[:2] for answer in answers), [(200, False)] + [(200, True)] * 15)
+        self.assertEqual({answer[2]["guards_held"] for answer in answers}, {True})
+        kvctl("cluster", "restart", 1, "--timeout=60s")
+        first, = (answer[2] for answer in answers if not answer[1])
+        self.assertEqual((first["rows"], self.ask(1, "POST", "/v1/txn", PAY)[2]), ([["from", "5"], ["to", "10"]], first))
+        self.assertEqual(self.twice(200, 2, "POST", "/v1/txn", PAY)["rows"], [["bounced", "1"]])
+        self.assertEqual(client(self.gate.redis).mget("from", "to", "bounced"), [b"5", b"10", b"1"])
+
+    def test_a_repeat_gets_the_first_outcome_whatever_has_happened_since(self):
+        def change():
+            kvctl("put", "k", "changed")
+
+        def remove():
+            kvctl("delete", "k")
+
+        self.twice(404, 1, "DELETE", "/v1/keys/k", between=change)
+        self.twice(412, 2, "PUT", "/v1/keys/k", 1, If_None_Match="*", between=remove)
+        self.twice(201, 3, "PUT", "/v1/keys/k?ttl=1h", 1, between=change)
+        self.twice(200, 4, "PUT", "/v1/keys/k", 2, between=change)
+        self.twice(200, 5, "PUT", "/v1/keys/k", 3, If_None_Match='"00", "11"', between=change)
+        self.twice(200, 6, "DELETE", "/v1/keys/k", between=change)
+        self.twice(409, 7, "POST", "/v1/txn", {"ops": [["put-if-absent", "k", "4"]]}, between=remove)
+        self.assertFalse(self.twice(200, 8, "POST", "/v1/txn", {"guards": [["exists", "k"]], "ops": [["put", "k", "5"]]}, between=change)["guards_held"])
+        self.assertEqual(self.twice(200, 9, "DELETE", "/v1/keys?prefix=k", between=change)["result"], 1)
+        self.assertEqual(kvctl("get", "k"), "changed")
+
+    def test_a_key_is_for_one_request(self):
+        self.ask(1, "PUT", "/v1/keys/one", 1)
+        others = [("PUT", "/v1/keys/one", 2), ("PUT", "/v1/keys/two", 1), ("PUT", "/v1/keys/one?ttl=5", 1), ("DELETE", "/v1/keys/one"), ("POST", "/v1/txn", PAY)]
+        self.assertEqual([self.ask(1, *other)[0] for other in others] + [self.ask(1, "PUT", "/v1/keys/one", 1, If_Match="*")[0]], [422] * 6)
+        self.assertEqual(kvctl("get", "one"), "1")
+        quoted = self.send("PUT", "/v1/keys/one", 1, Idempotency_Key=f'"{self.id()} 1"').getresponse()
+        self.assertEqual(quoted.headers["Idempotent-Replayed"], "true")
+
+    def test_a_failure_that_may_pass_leaves_the_key_free(self):
+        token = self.expect(201, "POST", "/v1/locks", {"key": "busy", "ttl": "5m"})["lock_token"]
+        self.assertEqual(self.ask(1, "PUT", "/v1/keys/busy", 1)[:2], (409, False))
+        self.assertEqual(self.ask(2, "PUT", f"/v1/keys/other?lock_token={token}", 1)[:2], (410, False))
+        self.twice(201, 2, "PUT", f"/v1/keys/busy?lock_token={token}&ttl=1h", 1)
+        self.twice(200, 3, "POST", "/v1/txn", {"ops": [["incr", "busy"]], "lock_token": token}, between=lambda: self.expect(200, "DELETE", f"/v1/locks/{token}"))
+        self.assertEqual(kvctl("get", "busy"), "2")
+        self.twice(200, 1, "PUT", "/v1/keys/busy", 1)
+
+    def test_a_write_whose_gateway_has_died_is_not_repeated(self):
+        gate, txn = Gate("--timeout=5m"), {"ops": [["incr", "lost"]]}
+        self.send("POST", "/v1/txn", txn, gate=gate, Idempotency_Key=f"{self.id()} 1")
+        until(lambda: client(self.gate.redis).get("lost"))
+        gate.process.kill()
+        gate.process.wait()
+        status, repeated, answer, *_ = self.ask(1, "POST", "/v1/txn", txn)
+        self.assertEqual((status, repeated, answer["guards_held"], kvctl("get", "lost")), (200, True, True, "1"))
+
+    def test_a_receipt_counts_against_no_limit_and_takes_no_expiry(self):
+        most = {"ops": [["incr", f"most/{i}"] for i in range(4096)]}
+        self.assertEqual(self.expect(200, "POST", "/v1/txn", most)["status"], "ok")
+        self.assertEqual([self.ask(1, "POST", "/v1/txn", most)[:2] for _ in range(2)], [(200, False), (200, True)])
+        self.assertEqual(kvctl("get", "most/4095"), "2")
+        self.twice(201, 2, "PUT", "/v1/keys/" + "k" * 480, "v" * (2**20 - 2))
+        lease = self.expect(201, "POST", "/v1/leases", {"ttl": 300})["lease"]
+        self.twice(201, 3, "PUT", f"/v1/keys/leased?lease={lease}", 1, between=lambda: self.expect(200, "DELETE", f"/v1/leases/{lease}"))
+        self.twice(200, 4, "POST", "/v1/txn", {"ops": [["put", "brief", "1"]], "ttl_ms": 1},
+                   between=lambda: until(lambda: not client(self.gate.redis).exists("brief", "leased")))
+        self.assertEqual(self.ask(3, "PUT", f"/v1/keys/leased?lease={lease}", 1)[:2], (201, True))
+
+    def test_a_step_lets_one_key_expire(self):
+        self.expect(200, "POST", "/v1/txn", {"ops": [["put", key, "1"] for key in "xyz"] + [["expire", "x", 3600], ["expire", "y", "5m"]]})
+        kvctl("txn", input="put w 1\nexpire w 2h\n")
+        ends = [self.send("GET", "/v1/keys/" + key).getresponse().headers["Kv-End"] for key in "wxyz"]
+        self.assertEqual([end and round((int(end) / 1000 - time.time()) / 300) for end in ends], [24, 12, 1, None])
+        self.expect(404, "POST", "/v1/txn", {"ops": [["expire", "absent", 1]]})
+        for ttl in (0, -1, "soon", 2**40, None):
+            self.expect(400, "POST", "/v1/txn", {"ops": [["expire", "x", ttl]]})
+
+
+class Hidden(OnceCase):
+    def test_receipts_are_in_no_listing_watch_or_export(self):
+        shared = events(self.watch("all=true"))
+        until(lambda: self.metric("kvgate_http_watches") == 1 and self.metric("kvgate_reserved_bytes") == 0)
+        self.twice(201, 1, "PUT", "/v1/keys/a", 1)
+        self.twice(201, 2, "PUT", "/v1/keys/b", 1)
+        self.assertEqual([next(shared)["key"] for _ in range(2)], ["a", "b"])
+        own = self.expect(200, "GET", "/v1/keys?all=true")["result"]
+        self.assertEqual([row[0] for row in own if "kvgate\0I" in row[0]], [])
+        for query in ("all=true", "all=true&reverse=true", "all=true&snapshot=new", "from=%00kvgate"):
+            self.assertCountEqual(self.expect(200, "GET", "/v1/keys?" + query)["result"], own)
+        self.assertEqual(self.expect(200, "GET", "/v1/keys?all=true&count=true")["result"], len(own))
+        listed = events(self.watch("all=true&list=true"))
+        self.assertEqual([next(listed)["key"] for _ in own], [row[0] for row in own])
+        self.assertEqual(len(kvctl("scan", "--all", "--encoding=hex").splitlines()), len(own))
+        kvctl("export", self.work + "/all.jsonl")
+        self.assertNotEqual(subprocess.run(["grep", "-q", "request", self.work + "/all.jsonl"]).returncode, 0)
+        redis = client(self.gate.redis)
+        self.assertEqual((redis.dbsize(), sorted(redis.keys())), (2, [b"a", b"b"]))
+        redis.flushall()
+        self.twice(200, 3, "DELETE", "/v1/keys?all=true")
+        kvctl("delete", "--prefix=00", "--encoding=hex", "--atomic")
+        self.assertEqual(self.ask(1, "PUT", "/v1/keys/a", 1)[:2], (201, True))
+
+
+class Users(OnceCase):
+    cluster = (*WebCase.cluster, "--secure")
+
+    def test_each_user_has_keys_of_their_own(self):
+        add_user("ann", "writer", "--prefix", "count")
+        add_user("anna", "writer")
+        add_user("reader", "reader")
+        for number, user in enumerate(("ann", "anna"), 1):
+            self.assertEqual(self.twice(200, 1, "POST", "/v1/txn", {"ops": [["incr", "count"]]}, user=user)["rows"], [["count", str(number)]])
+        for user, path in (("reader", "/v1/keys/count"), ("ann", "/v1/keys/outside"), ("ann", "/v1/keys/%00kvgate%00Ianna%00x")):
+            self.assertEqual([self.ask(2, "PUT", path, 1, user=user)[:2] for _ in range(2)], [(403, False)] * 2)
+        self.assertEqual(self.ask(3, "POST", "/v1/txn", {"ops": [["get", "count"]]}, user="reader")[:2], (200, False))
