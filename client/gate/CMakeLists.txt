@@ -3,6 +3,7 @@ pkg_check_modules(LUA REQUIRED IMPORTED_TARGET lua5.1 lua5.1-cjson lua5.1-bitop 
 find_library(KV_EV_LIBRARY ev REQUIRED)
 
 kv_core(gate_admission admission/admission.c LIBS kv_base)
+kv_core(gate_feeds feeds/feeds.c LIBS kv_base PkgConfig::XXHASH)
 
 # The protocol and its commands: no I/O, no clock, no client.
 kv_library(gate_redis
@@ -22,7 +23,7 @@ foreach(path http/openapi.json redis/scripts/prelude.lua)
 endforeach()
 
 kv_library(gate_servers
-  access/account.c access/address.c access/budget.c access/caller.c access/shared.c access/tls.c access/withdrawal.c zeromq/zeromq.c
+  access/account.c access/address.c access/budget.c access/caller.c access/shared.c access/source.c access/tls.c access/withdrawal.c zeromq/zeromq.c
   redis/batch/bundle.c redis/batch/commit.c redis/batch/direct.c redis/batch/fetch.c redis/batch/queue.c redis/batch/round.c
   redis/batch/recent.c redis/batch/room.c redis/batch/script.c redis/batch/task.c
   redis/scripts/cmsgpack.c redis/scripts/pool.c redis/scripts/process.c redis/scripts/struct.c redis/scripts/values.c
@@ -31,7 +32,7 @@ kv_library(gate_servers
   redis/server/keyspace.c redis/server/paging.c redis/server/procedures.c redis/server/info.c redis/server/session.c
   http/http.c http/http_connections.c http/http_exchange.c http/http_head.c http/http_health.c http/http_keys.c http/http_lines.c http/http_ranges.c http/http_writer.c
   http/http_locks.c http/http_once.c http/http_watch.c http/hub.c http/outlet.c
-  LIBS gate_admission gate_redis kv_endpoints kv_file kv_request kv_scout kv_survey kv_client PkgConfig::GNUTLS PkgConfig::SODIUM
+  LIBS gate_admission gate_feeds gate_redis kv_endpoints kv_file kv_request kv_scout kv_survey kv_client PkgConfig::GNUTLS PkgConfig::SODIUM
   PkgConfig::LUA kv_msgpack PkgConfig::MICROHTTPD PkgConfig::XXHASH PkgConfig::ZMQ ${KV_EV_LIBRARY} Threads::Threads)
 target_compile_definitions(gate_servers PUBLIC GATE_VERSION="${PROJECT_VERSION}")
 target_include_directories(gate_servers PRIVATE ${CMAKE_CURRENT_BINARY_DIR})

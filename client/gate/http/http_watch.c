@@ -102,7 +102,7 @@ static void add_event(struct http_request *request, json_t *data)
 static bool more_events(struct http_request *request)
 {
     struct request_watch *listing = &request->watch->listing;
-    const uint64_t quiet_us = kv_now_us() + OUTLET_QUIET_US;
+    const uint64_t quiet_us = kv_now_us() + FEEDS_QUIET_US;
     enum request_watched listed = REQUEST_WATCHED_NONE;
     kv_change change = {0};
     while (listed == REQUEST_WATCHED_NONE && kv_now_us() < quiet_us && !request->gate->draining) {

@@ -1,21 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* hub: one thread that serves all HTTP watches that have caught up. They share a few watches of the
- * store, called feeds. A feed belongs to one account, so the nodes still apply each user's rights.
- *
- * HW1. A watcher joins a feed only if the feed still has every event after the watcher's positions.
- * HW2. It gets the feed's events for its prefix in the feed's order, except those that it has had.
- * HW3. An event's id is, for each partition, the higher of the feed's position and the watcher's
- *      first.
- * HW4. A feed waits for no watcher. When events take too much memory, the slowest watchers are
- *      closed.
- * HW5. Each prefix has its own feed, because a write that waits for a lock holds back a whole feed.
- *      Once there are too many, an account's feeds merge into a wide one for their common prefix.
+/* hub: one thread that serves all HTTP watches that have caught up; the driver of feeds.h.
  *
  * Threads: any. */
 #ifndef CLIENT_GATE_HTTP_HUB_H
 #define CLIENT_GATE_HTTP_HUB_H
 
-#include "client/gate/access/account.h"
+#include "client/gate/access/source.h"
 #include "client/gate/http/outlet.h"
 
 /* NULL: the system has no thread or descriptor for it. It ends its watches when the gate drains. */

@@ -1,0 +1,170 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* feeds: which watcher gets which event, when many watchers share a few watches of the store. Those
+ * watches are called feeds. A feed belongs to one user, so the nodes still apply each user's rights.
+ *
+ * Model.      feeds_step(event), then feeds_next_effect until there is none; no I/O or clock; one
+ *             thread at a time.
+ * Invariants. HW1 A watcher joins a feed only if that still has every change after its positions.
+ *             HW2 It gets the feed's changes for its prefix in the feed's order, except those that
+ *                 it has had.
+ *             HW3 An item's id is, for each partition, the higher of the feed's position and the
+ *                 watcher's first.
+ *             HW4 A feed waits for no watcher. When items take too much memory, the slowest
+ *                 watchers are closed.
+ *             HW5 Each prefix has its own feed, because a write that waits for a lock holds back a
+ *                 whole feed. Once there are too many, a user's feeds merge into a wide one for
+ *                 their common prefix.
+ * Ownership.  The caller owns feeds and watchers, and their prefixes. They stay in place from their
+ *             first event until the effect that closes them. The core owns the items. */
+#ifndef CLIENT_GATE_FEEDS_FEEDS_H
+#define CLIENT_GATE_FEEDS_FEEDS_H
+
+#include <sys/queue.h>
+
+#include "multicast/base/bytes.h"
+#include "multicast/base/limits.h"
+
+/* A quiet watcher is told where it is: proxies keep the connection, and a watcher that has gone is
+ * noticed. */
+#define FEEDS_QUIET_US 5000000
+
+#define FEEDS_BUCKETS  1024
+
+/* For partition i + 1: every change before of[i] has been given. The rest of `of` is zero. */
+struct feeds_positions {
+    uint32_t count;
+    uint64_t of[KV_GROUPS_MAX];
+};
+
+struct feeds_change {
+    uint32_t group; /* 0: it is no change, and only tells positions */
+    uint64_t after; /* a watcher at this position of the group has had it */
+    bool reserved;  /* the key is one of the gateway's */
+    kv_slice key;   /* empty: it concerns all watchers, as a gap does */
+    kv_slice data;  /* what a watcher is sent */
+};
+
+/* A change, which all its watchers share. */
+struct feeds_item {
+    struct feeds_change change;
+
+    /* Private. */
+    STAILQ_ENTRY(feeds_item) in_feed;
+    uint32_t references, position_count;
+    size_t bytes;
+    uint64_t made_us;
+    uint64_t positions[]; /* of its feed, just after it */
+};
+
+struct feeds_watcher {
+    /* Set these, and zero the rest. */
+    kv_slice prefix;
+    bool skips_reserved;
+
+    /* Read-only. */
+    size_t lag_bytes;    /* of the items in its queue */
+    uint64_t blocked_us; /* since when its connection has taken nothing; 0: it is not blocked */
+
+    /* Private. */
+    struct feeds_feed *feed; /* NULL: it is being closed */
+    LIST_ENTRY(feeds_watcher) in_bucket, in_due;
+    TAILQ_ENTRY(feeds_watcher) in_core;
+    bool due, in_order;
+    uint64_t told_us;
+    struct feeds_positions start; /* it has had everything before */
+    struct kv_buffer queue;       /* of pointers to items */
+    size_t taken;                 /* bytes of the queue that are done */
+};
+
+LIST_HEAD(feeds_watchers, feeds_watcher);
+
+struct feeds_feed {
+    /* Set these, and zero the rest. */
+    const void *user;
+    kv_slice prefix;
+    bool wide;
+
+    /* Read-only. */
+    LIST_ENTRY(feeds_feed) in_core;
+    uint32_t watcher_count;
+
+    /* Private. */
+    STAILQ_HEAD(, feeds_item) recent;
+    struct feeds_positions floor, positions;      /* `recent` has all changes between these */
+    uint32_t by_size[KV_KEY_BYTES_MAX + 1];       /* watchers, by the size of their prefix */
+    struct feeds_watchers buckets[FEEDS_BUCKETS]; /* by its hash */
+};
+
+struct feeds_limits {
+    uint32_t exact_feeds; /* HW5 */
+    size_t bytes;         /* HW4 */
+};
+
+struct feeds {
+    /* Read-only. */
+    LIST_HEAD(, feeds_feed) open; /* the newest first */
+    uint32_t count;
+    size_t bytes; /* of items, and of references to them */
+
+    /* Private. */
+    struct feeds_limits limits;
+    TAILQ_HEAD(, feeds_watcher) watchers; /* by told_us */
+    struct feeds_watchers due, closed;
+    LIST_HEAD(, feeds_feed) ended;
+};
+
+enum feeds_event_kind {
+    FEEDS_OPEN,     /* the feed begins at `positions`, as feeds_choose has said */
+    FEEDS_CHANGE,   /* it has given `change`, and is now at `positions` */
+    FEEDS_MOVED,    /* it is now at `positions` */
+    FEEDS_END,      /* it cannot go on; its watchers are closed, perhaps `in_order` */
+    FEEDS_JOIN,     /* the watcher is at `positions`, at which feeds_can_join the feed */
+    FEEDS_WRITABLE, /* its connection has room */
+    FEEDS_PROBE,    /* it is to be sent something, to learn whether it is still there */
+    FEEDS_TAKEN,    /* the first item of its queue has been copied */
+    FEEDS_SENT,     /* ends its FEEDS_SEND; `blocked`: something is left; `moved`: something went */
+    FEEDS_LEAVE,    /* its connection has failed */
+    FEEDS_LOOK,     /* several times a second: merges feeds, and tells quiet watchers their place */
+    FEEDS_TRIM      /* when watchers have had their chance to take what has changed; HW4 */
+};
+
+/* It borrows what it points to. */
+struct feeds_event {
+    enum feeds_event_kind kind;
+    uint64_t now_us;
+    struct feeds_feed *feed;
+    struct feeds_watcher *watcher;
+    const struct feeds_positions *positions;
+    struct feeds_change change;
+    bool in_order, blocked, moved;
+};
+
+struct feeds_effect {
+    enum { FEEDS_SEND, FEEDS_CLOSE_WATCHER, FEEDS_CLOSE_FEED } kind;
+    struct feeds_watcher *watcher;
+    struct feeds_feed *feed;
+    bool in_order; /* the watcher has lost nothing */
+};
+
+/* The core must stay in place. It holds nothing when all its feeds have ended. */
+void feeds_init(struct feeds *feeds, struct feeds_limits limits);
+
+void feeds_step(struct feeds *feeds, const struct feeds_event *event);
+
+/* False: there is none. Effects collect over several steps, and a step may be made between two. */
+bool feeds_next_effect(struct feeds *feeds, struct feeds_effect *ret);
+
+struct feeds_choice {
+    struct feeds_feed *feed; /* NULL: a new one is needed, for so much of the prefix */
+    bool wide;
+    size_t prefix_size;
+};
+
+struct feeds_choice feeds_choose(const struct feeds *feeds, const void *user, kv_slice prefix);
+bool feeds_can_join(const struct feeds_feed *feed, const struct feeds_positions *positions);
+
+/* The first item of its queue, which must not be empty, and where the watcher resumes after it. */
+const struct feeds_item *feeds_first(const struct feeds_watcher *watcher);
+void feeds_id_of_first(const struct feeds_watcher *watcher, struct feeds_positions *ret);
+
+#endif
