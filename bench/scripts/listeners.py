@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """CPU time of gateway and nodes for a write and a read through the Redis and HTTP listeners, without
-and with TLS and a login. Several builds are measured in interleaved rounds. It needs wrk.
+and with TLS and a login. Several builds are measured in interleaved rounds. It needs wrk. The last row
+is the memory of an HTTP watch.
 
 usage: listeners.py ROUNDS BIN...
 """
@@ -10,6 +11,9 @@ import contextlib
 import os
 import pathlib
 import re
+import resource
+import socket
+import ssl
 import statistics
 import subprocess
 import sys
@@ -21,6 +25,7 @@ KEYS = 10000
 VALUE = "x" * 100
 REDIS_COMMANDS = 30000
 HTTP_SECONDS = 3
+WATCHES = 1000
 SCRIPT = 'request = function() return wrk.format("%s", "/v1/keys/k:" .. ("%%012d"):format(math.random(%d) - 1), nil, %s) end'
 
 
@@ -43,10 +48,12 @@ class Store:
         self.pids = [int(pid) for pid in run("pgrep", "-f", f"kvd .*{cluster}").split()]
         words = [programs + "/kvgate", f"--cluster={cluster}", "--redis=127.0.0.1:0", "--http=127.0.0.1:0"]
         self.redis_login, self.http_login = [], []
+        self.tls = None
         if tls:
             run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes",
                 "-keyout", key, "-out", certificate, "-subj", "/CN=localhost")
             words += [f"--tls-cert={certificate}", f"--tls-key={key}"]
+            self.tls = ssl.create_default_context(cafile=certificate)
             password = (cluster / "gate/password").read_text().strip()
             self.redis_login = ["--tls", "--cacert", str(certificate), "--user", "gate", "-a", password]
             self.http_login = ["-H", "Authorization: Basic " + base64.b64encode(b"gate:" + password.encode()).decode()]
@@ -72,6 +79,22 @@ class Store:
         assert answered is not None and "Non-2xx" not in output, output
         return int(answered[1])
 
+    def watch_kb(self) -> float:
+        def resident_kb() -> float:
+            return int(pathlib.Path(f"/proc/{self.pids[-1]}/statm").read_text().split()[1]) * os.sysconf("SC_PAGESIZE") / 1000
+
+        head = "\r\n".join(["GET /v1/watch?prefix=w HTTP/1.1", "Host: localhost", *self.http_login[1:], "", ""])
+        with contextlib.ExitStack() as stack:
+            for number in range(2 * WATCHES):
+                if number == WATCHES:  # the first ones reuse freed memory
+                    before_kb = resident_kb()
+                watch = stack.enter_context(socket.create_connection(("127.0.0.1", int(self.url.rsplit(":", 1)[1])), timeout=60))
+                if self.tls is not None:
+                    watch = stack.enter_context(self.tls.wrap_socket(watch, server_hostname="localhost"))
+                watch.sendall(head.encode())
+                assert b" 200 " in watch.recv(4096)
+            return (resident_kb() - before_kb) / WATCHES
+
     def cost_us(self, load: Callable[["Store"], int]) -> float:
         before_s = sum(map(cpu_s, self.pids))
         count = load(self)
@@ -90,6 +113,7 @@ RATIOS = [("HTTP PUT", "Redis SET"), ("HTTP GET", "Redis GET"), ("HTTP PUT on 25
 
 def main(rounds: str, *builds: str) -> None:
     os.environ["KV_ENDPOINTS"] = ""
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     figures: dict[str, list[list[float]]] = collections.defaultdict(list)
     with contextlib.ExitStack() as stack:
         stores = {f"{programs}{', TLS' * tls}": Store(stack, programs, tls) for programs in builds for tls in (False, True)}
@@ -99,6 +123,7 @@ def main(rounds: str, *builds: str) -> None:
                 figures[name + ", µs"].append([cost[name] for cost in costs])
             for one, other in RATIOS:
                 figures[f"{one}, relative to {other}"].append([cost[one] / cost[other] for cost in costs])
+        figures["a watch, kB"].append([store.watch_kb() for store in stores.values()])
     print("| measure |", " | ".join(stores), "|")
     for name, rows in figures.items():
         print(f"| {name} |", " | ".join(f"{statistics.median(column):.3g} ({min(column):.3g}..{max(column):.3g})" for column in zip(*rows)), "|")

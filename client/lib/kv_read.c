@@ -104,7 +104,7 @@ static void on_read(void *context, kv_status status, kv_result *found)
     free(reading);
 }
 
-/* A client that has yet to hear of the level tries it: older nodes refuse what they cannot decode. */
+/* A client that does not know the level tries it: older nodes refuse what they cannot decode. */
 static bool may_have_level(const kv_client *client, unsigned level)
 {
     return client->discovery.welcomes == 0 || client_level(client->core).number >= level;

@@ -15,7 +15,8 @@
 /* How many keys so many steps have deleted, from this row on. */
 int64_t request_deleted_count(const kv_result *result, uint32_t row, uint32_t count);
 
-/* The number of keys that the two halves of a split step have deleted, as the text of a row. It borrows from `room`. */
+/* The number of keys that the two halves of a split step have deleted, as the text of a row.
+ * It borrows from `room`. */
 enum { KVCTL_DELETED_TEXT_BYTES = 24 };
 kv_bytes kvctl_deleted_text(const kv_result *result, uint32_t row,
                             char room[KVCTL_DELETED_TEXT_BYTES]);
@@ -25,8 +26,9 @@ kv_bytes kvctl_deleted_text(const kv_result *result, uint32_t row,
 void kvctl_txn_join_rows(const uint32_t continued[KVCTL_TXN_PARTS], const kv_result *result,
                          enum kvctl_encoding encoding, json_t *answer);
 
-/* Whether a reader leaves the reserved keys out; none gets the receipts. An interactive transaction must not even read
- * them, because it conflicts with every change to what it has read. */
+/* Whether a reader leaves the reserved keys out; none gets the receipts. An interactive
+ * transaction must not even read them, because it conflicts with every change to what it has
+ * read. */
 enum request_reserved { REQUEST_RESERVED_SHOWN, REQUEST_RESERVED_SKIPPED, REQUEST_RESERVED_UNREAD };
 
 /* For an answer that is held whole: the size of its rows beyond which it takes no further page. */

@@ -7,7 +7,7 @@
 
 #include <stdint.h>
 
-/* In the environment: the part of the memory limit, in MiB, for a process that shares its cgroup. */
+/* In the environment: the MiB of the memory limit for a process that shares its cgroup. */
 #define RESOURCES_MEMORY_VARIABLE "KV_MEMORY_MIB"
 
 /* 0: no limit. */

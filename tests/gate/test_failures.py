@@ -162,14 +162,12 @@ class Failures(WebCase):
         self.assertEqual(self.expect(200, "GET", f"/v1/keys/{self.keys[2][0]}?stale=true"), 1)
 
     def test_overload(self):
-        """The follower's disk hangs, and the leader is too patient to resign. So its window fills."""
-        self.restart(2, KVD_OPTIONS="--election-ms 60000")
-        kvctl("leader", "transfer", 2, "--to", 2, "--timeout=60s")
-        self.restart(3, KVD_OPTIONS="--election-ms 60000", KV_FAILPOINTS="wal.after_sync=delay:600000@20")
-        self.addCleanup(kvctl, "cluster", "kill", 3)
-        self.await_error("IN_DOUBT", "put", self.keys[2][0], "1")
-        self.await_error("is overloaded", "put", self.keys[2][0], "-", input="x" * 1000000)
-        self.check("overload", "put", self.take(2))
+        """The disk is slow, so the node syncs on a thread. Then the disk hangs, and the window fills."""
+        self.restart(4, KV_FAILPOINTS="wal.before_sync=delay:5@1+,wal.after_sync=delay:600000@40")
+        self.addCleanup(kvctl, "cluster", "kill", 4)
+        self.await_error("IN_DOUBT", "put", self.keys[3][0], "1")
+        self.await_error("is overloaded", "put", self.keys[3][0], "-", input="x" * 1000000)
+        self.check("overload", "put", self.take(3))
 
     def test_a_full_disk(self):
         self.restart(4, KVD_OPTIONS="--reserve-mib 1048576")

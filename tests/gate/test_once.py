@@ -57,7 +57,7 @@ class Once(OnceCase):
         self.twice(200, 6, "DELETE", "/v1/keys/k", between=change)
         self.twice(409, 7, "POST", "/v1/txn", {"ops": [["put-if-absent", "k", "4"]]}, between=remove)
         self.assertFalse(self.twice(200, 8, "POST", "/v1/txn", {"guards": [["exists", "k"]], "ops": [["put", "k", "5"]]}, between=change)["guards_held"])
-        self.assertEqual(self.twice(200, 9, "DELETE", "/v1/keys?prefix=k", between=change)["result"], 1)
+        self.assertEqual(self.twice(200, 9, "DELETE", "/v1/keys?from=k&to=k0", between=change)["result"], 1)
         self.assertEqual(kvctl("get", "k"), "changed")
 
     def test_a_key_is_for_one_request(self):

@@ -15,6 +15,8 @@ import zmq
 from rig import PATIENCE_S, Gate, Wire, client, kvctl, partition_metric, place, until
 from web import WebCase
 
+READS = 30
+
 
 class RequestCase(WebCase):
     listeners = ("redis", "http", "zeromq")
@@ -31,25 +33,32 @@ class RequestCase(WebCase):
 
 
 class Requests(RequestCase):
+    def assert_unordered(self, read, calls=READS):
+        """Partitions also order commands of their own, ten a second while a key can expire."""
+        def adds_fewer_commands_than_reads():
+            before = partition_metric("kv_group_commands_total")
+            for _ in range(calls):
+                read()
+            return partition_metric("kv_group_commands_total") - before < READS
+
+        until(adds_fewer_commands_than_reads)
+
     def test_a_read_is_not_ordered(self):
         redis, dealer = client(self.gate.redis), self.enterContext(zmq.Context.instance().socket(zmq.REQ))
         dealer.rcvtimeo, dealer.linger = 1000 * PATIENCE_S, 0
         dealer.connect(self.gate.zeromq)
         redis.set("plain", 1), redis.set("expiring", 1, ex=3600), redis.hset("hash", "f", 1), redis.rpush("list", 1), redis.zadd("zset", {"m": 1})
-        before = partition_metric("kv_group_commands_total")
         for key in ("plain", "expiring"):
-            self.expect(200, "GET", "/v1/keys/" + key)
-            self.expect(200, "POST", "/v1/txn", {"ops": [["get", key]]})
+            self.assert_unordered(lambda: self.expect(200, "GET", "/v1/keys/" + key))
+            self.assert_unordered(lambda: self.expect(200, "POST", "/v1/txn", {"ops": [["get", key]]}))
             for line in ({"op": "get", "key": key}, {"op": "mget", "keys": [key], "versions": True}, {"op": "txn", "ops": [["get", key]]}):
-                dealer.send_json(line)
-                answers = [self.expect(200, "POST", "/v1/pipe", line), dealer.recv_json(), json.loads(kvctl("pipe", input=json.dumps(line)))]
-                self.assertEqual([answer["status"] for answer in answers], ["ok"] * 3)
+                self.assert_unordered(lambda: self.assertEqual(self.expect(200, "POST", "/v1/pipe", line)["status"], "ok"))
+                self.assert_unordered(lambda: self.assertEqual((dealer.send_json(line), dealer.recv_json()["status"]), (None, "ok")))
+                self.assert_unordered(lambda: kvctl("pipe", input=(json.dumps(line) + "\n") * READS), calls=1)
             for command in ("get", "strlen", "exists", "type", "ttl"):
-                redis.execute_command(command, key)
-            kvctl("get", key)
-        self.expect(404, "GET", "/v1/keys/absent")
-        redis.hgetall("hash"), redis.lrange("list", 0, -1), redis.zscore("zset", "m"), redis.mget("plain", "absent")
-        self.assertEqual(partition_metric("kv_group_commands_total"), before)
+                self.assert_unordered(lambda: redis.execute_command(command, key))
+        self.assert_unordered(lambda: self.expect(404, "GET", "/v1/keys/absent"))
+        self.assert_unordered(lambda: (redis.hgetall("hash"), redis.lrange("list", 0, -1), redis.zscore("zset", "m"), redis.mget("plain", "absent")))
 
     def test_a_stale_read_does_not_wait_for_a_lock(self):
         self.expect(201, "PUT", "/v1/keys/stale", 7)

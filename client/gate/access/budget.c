@@ -30,6 +30,10 @@
 #define CONNECTION_BYTES ((size_t)96 * 1024)
 #define WAITER_BYTES     ((size_t)320 * 1024)
 
+/* HTTP connections, which have a thread each, and HTTP requests in progress. */
+#define CONNECTIONS_MAX 2048
+#define WORKING_MAX     512
+
 /* Between two calls of is_wanted, which may run a client. */
 #define WAIT_LOOK_US 20000
 
@@ -55,7 +59,7 @@
 #define SCAN_ROWS_MAX 100000
 #define ROW_BYTES     (3 * VALUE_BYTES)
 
-/* Keys and values: of a scan, whose last page begins below 16 MiB (request_range.h); of other answers. */
+/* Keys and values: of a scan, whose last page begins below 16 MiB; and of other answers. */
 #define SCAN_VALUES_MAX   18
 #define ANSWER_VALUES_MAX (KV_BODY_BYTES_MAX / KV_VALUE_BYTES_MAX)
 
@@ -71,7 +75,7 @@ static const struct {
     [ADMISSION_DESCRIPTORS] = {.waits_at_most = true,
                                .refusal = "the gateway is near its limit on open files; not "
                                           "executed, try again, or raise that limit"},
-    [ADMISSION_CONNECTIONS] = {2048, .unit_bytes = CONNECTION_BYTES,
+    [ADMISSION_CONNECTIONS] = {CONNECTIONS_MAX, .unit_bytes = CONNECTION_BYTES,
                                .refusal = "the gateway has reached its limit on HTTP connections; "
                                           "not executed, close idle ones or use another gateway"},
     [ADMISSION_WAITERS] =
@@ -81,8 +85,9 @@ static const struct {
     [ADMISSION_BODIES] = {128 * GATE_MIB, .scales = true,
                           .refusal = "the gateway's memory for request bodies is exhausted; not "
                                      "executed, try again"},
-    [ADMISSION_REQUESTS] = {512, .refusal = "the gateway has reached its limit of 512 requests at "
-                                            "once; not executed, try again"},
+    [ADMISSION_REQUESTS] = {WORKING_MAX, .refusal =
+                                             "the gateway has reached its limit of 512 requests at "
+                                             "once; not executed, try again"},
     [ADMISSION_STALLED] = {.most = 1024}, /* a further one keeps its place among the requests */
     [ADMISSION_LOCK_WAITERS] = {512, .refusal = "the gateway has reached its limit of 512 requests "
                                                 "that wait for locks; not executed, try again"},

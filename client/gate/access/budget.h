@@ -36,7 +36,7 @@ uint64_t gate_budget_limit(const struct gate *gate, enum admission_pool pool);
 /* Log that a limit has been met, unless *logged_us says that this was done within a minute. */
 void gate_log_limit(_Atomic uint64_t *logged_us, const char *text);
 
-/* The size of a cache, or of a budget at which work waits, that is `full` without a memory limit. */
+/* The size of a cache, or of a budget at which work waits; `full` without a memory limit. */
 size_t gate_scaled(const struct gate *gate, size_t full);
 
 /* The same for a budget beyond which callers are dropped. It is lowered only as far as the process

@@ -210,8 +210,8 @@ static kv_status conclude(struct gate_caller *caller, const kv_op *op, struct ga
 }
 
 /* A read that waits for a lock or a leader would keep a reservation from other keys. So it makes
- * one when it knows the size. Without room it drops the value, waits for room, and reads again. Each
- * repetition removes its own cause, so there are at most two. */
+ * one when it knows the size. Without room it drops the value, waits for room, and reads again.
+ * Each repetition removes its own cause, so there are at most two. */
 static kv_status execute(struct request_caller *base, const kv_op *op, kv_result **ret)
 {
     struct gate_caller *caller = (struct gate_caller *)base;

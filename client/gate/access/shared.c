@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* shared: see the header. Owners are woken only after the clients have run. So no job is freed under
- * a callback, and the answers of one frame do not each interrupt the thread. */
+/* shared: see the header. Owners are woken only after the clients have run. So no job is freed
+ * under a callback, and the answers of one frame do not each interrupt the thread. */
 #include "client/gate/access/shared.h"
 
 #include <poll.h>

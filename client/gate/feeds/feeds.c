@@ -463,3 +463,23 @@ bool feeds_next_effect(struct feeds *feeds, struct feeds_effect *ret)
     }
     return watcher != NULL || feed != NULL;
 }
+
+void feeds_check(const struct feeds *feeds)
+{
+    const struct feeds_feed *feed = NULL;
+    const struct feeds_watcher *watcher = NULL;
+    uint32_t feed_count = 0, watcher_count = 0;
+    LIST_FOREACH(feed, &feeds->open, in_core)
+    {
+        feed_count++;
+        watcher_count += feed->watcher_count;
+    }
+    TAILQ_FOREACH(watcher, &feeds->watchers, in_core)
+    {
+        watcher_count--;
+        KV_ASSERT(begins_with(watcher->prefix, watcher->feed->prefix)); /* [HW2] */
+        KV_ASSERT(watcher->lag_bytes <= feeds->bytes);                  /* [HW4] */
+        KV_ASSERT((watcher->lag_bytes > 0) == (watcher->taken < watcher->queue.size));
+    }
+    KV_ASSERT(feed_count == feeds->count && watcher_count == 0);
+}

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* feeds: which watcher gets which event, when many watchers share a few watches of the store. Those
- * watches are called feeds. A feed belongs to one user, so the nodes still apply each user's rights.
+ * watches are called feeds. A feed belongs to one user, so the nodes apply each user's rights.
  *
  * Model.      feeds_step(event), then feeds_next_effect until there is none; no I/O or clock; one
  *             thread at a time.
@@ -153,6 +153,9 @@ void feeds_step(struct feeds *feeds, const struct feeds_event *event);
 
 /* False: there is none. Effects collect over several steps, and a step may be made between two. */
 bool feeds_next_effect(struct feeds *feeds, struct feeds_effect *ret);
+
+/* Assert what must hold between two steps. It visits every watcher. */
+void feeds_check(const struct feeds *feeds);
 
 struct feeds_choice {
     struct feeds_feed *feed; /* NULL: a new one is needed, for so much of the prefix */

@@ -14,6 +14,7 @@
 #include "client/gate/redis/batch/batch.h"
 #include "client/collections/record.h"
 #include "client/gate/redis/server/server_internal.h"
+#include "client/lib/kv_read.h"
 #include "client/lib/kv_shared.h"
 #include "tests/sim/gate/loop.h"
 #include "tests/sim/node/network.h"
@@ -182,6 +183,16 @@ OS_WRAP(kv_submit_shared, kv_status,
         return KV_BUSY;
     }
     return steer(op, context) ? __real_kv_submit_shared(client, op, done, context) : KV_LOCKED;
+}
+
+OS_WRAP(kv_submit_read, kv_status,
+        (kv_client * client, const kv_op *op, bool shared, kv_done done, void *context),
+        (client, op, shared, done, context))
+{
+    if (shared && gateways.rages && os_one_in(16)) {
+        return KV_BUSY;
+    }
+    return __real_kv_submit_read(client, op, shared, done, context);
 }
 
 /* Only sweepers that have work execute TXNs, and those that wait for no lock change a record. */

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* libc: the calls of the C library that only the gateway, the export and the import make. */
+#include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
+#include <semaphore.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
@@ -29,6 +31,21 @@ OS_WRAP(pthread_cond_clockwait, int,
 {
     KV_ASSERT(clock == CLOCK_MONOTONIC);
     return pthread_cond_timedwait(condition, mutex, until);
+}
+
+OS_WRAP(sem_clockwait, int, (sem_t * semaphore, clockid_t clock, const struct timespec *until),
+        (semaphore, clock, until))
+{
+    const uint64_t until_us = (uint64_t)until->tv_sec * OS_SECOND + (uint64_t)until->tv_nsec / 1000;
+    KV_ASSERT(clock == CLOCK_MONOTONIC);
+    while (sem_trywait(semaphore) != 0) {
+        if (os_monotonic_us() >= until_us) {
+            errno = ETIMEDOUT;
+            return -1;
+        }
+        (void)os_wait(semaphore, os_after(until_us - os_monotonic_us()));
+    }
+    return 0;
 }
 
 /* ---- Temporary files ---- */

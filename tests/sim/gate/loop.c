@@ -34,8 +34,19 @@ struct ev_loop {
 static struct link_set *sets[SETS_MAX];
 static int set_count;
 
+static uint64_t due_of_set(int fd)
+{
+    return network_due(sets[fd - SET_FD_FIRST]);
+}
+
 OS_WRAP(link_set_fd, int, (const struct link_set *set), (set))
 {
+    os_due_of_foreign = due_of_set;
+    for (int i = 0; i < set_count; i++) {
+        if (sets[i] == set) {
+            return SET_FD_FIRST + i;
+        }
+    }
     KV_ASSERT(set_count < SETS_MAX);
     sets[set_count] = (struct link_set *)set;
     return SET_FD_FIRST + set_count++;
@@ -149,7 +160,7 @@ void ev_timer_again(struct ev_loop *loop, ev_timer *w)
 static uint64_t due_of_descriptor(const ev_io *io)
 {
     if (io->fd >= SET_FD_FIRST) {
-        return network_due(sets[io->fd - SET_FD_FIRST]);
+        return due_of_set(io->fd);
     }
     const bool reads = (io->events & EV_READ) != 0;
     const bool readable = io->fd >= STREAMS_FD_FIRST && streams_is_readable(io->fd);

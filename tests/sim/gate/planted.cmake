@@ -68,3 +68,24 @@ mutate(client/gate/redis/batch/queue.c
 mutate(client/gate/redis/batch/queue.c
   "return overtakes ?"
   "return overtakes && !PLANTED(R48_KEYS_STAY_CLAIMED) ?")
+
+mutate(client/gate/admission/admission.c
+  "serve_line(pool, event->now_us, ret_decided);"
+  "if (!PLANTED(GA5_LINE_NOT_SERVED) || event->kind != ADMISSION_EVENT_HOLD) { @OLD@ }")
+mutate(client/gate/admission/admission.c
+  "pool->exempt_held = ticket->exempt[name] ? amount : 0;"
+  "@OLD@ if (PLANTED(GA3_EXEMPTION_FORGOTTEN) && amount > 0) { pool->exempt_held = 0; }")
+
+mutate(client/gate/feeds/feeds.c
+  "feed->floor.of[item->change.group - 1] = item->change.after;"
+  "if (!PLANTED(HW1_FLOOR_STAYS)) { @OLD@ }")
+mutate(client/gate/feeds/feeds.c
+  "change->after > watcher->start.of[change->group - 1];"
+  "change->after + PLANTED(HW2_LAST_CHANGE_AGAIN) > watcher->start.of[change->group - 1];")
+
+mutate(client/request/request_key.c
+  "status = write_guarded(caller, key, &guard, ret);"
+  "status = write_guarded(caller, key, PLANTED(R55_CONDITION_UNGUARDED) ? NULL : &guard, ret);")
+mutate(client/request/request_receipt.c
+  "fill_steps(receipt, KV_STEP_PUT_IF_ABSENT, value, all + count);"
+  "fill_steps(receipt, PLANTED(R54_RECEIPT_OVERWRITTEN) ? KV_STEP_PUT : KV_STEP_PUT_IF_ABSENT, value, all + count);")

@@ -8,6 +8,7 @@
 #include "tests/sim/gate/garbage.h"
 #include "tests/sim/gate/gateways.h"
 #include "tests/sim/gate/isolation.h"
+#include "tests/sim/gate/requests.h"
 #include "tests/sim/gate/session.h"
 #include "tests/sim/node/network.h"
 #include "tests/sim/node/operator.h"
@@ -406,6 +407,8 @@ void gate_run(void)
     check_at_the_end();
     if (world.apart.bits != 0) {
         gate_check_isolation();
+    } else {
+        gate_check_requests();
     }
 }
 

@@ -3,7 +3,7 @@ set(sources ${KV_SIM_OS} procedures.c world.c hosts.c check_nodes.c faults.c
   record.c workload.c clients.c operator.c operator_nodes.c operator_backups.c operator_return.c
   operator_isolation.c operator_planner.c operator_zones.c outage.c expiry.c large.c limits.c serial.c transactions.c)
 list(APPEND sources serial_search.c watched.c backups.c operator_minority.c shared.c overload.c operator_locks.c os_sockets.c bft_hosts.c bft_operator.c)
-foreach(name garbage gateways isolation libc loop model run scripts session streams)
+foreach(name garbage gateways isolation libc loop model requests run scripts session streams watchers)
   list(APPEND sources ../gate/${name}.c)
 endforeach()
 add_library(kv_sim_node OBJECT ${sources})

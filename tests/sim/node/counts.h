@@ -66,6 +66,9 @@ enum count_scope {
     X(GATE_FETCHES, GATEWAYS, "fetches of pages")                                                  \
     X(GATE_RECORDS, GATEWAYS, "tries of sweepers to change a record")                              \
     X(GATE_ISOLATED, GATEWAYS, "checks of commands beside a stopped partition")                    \
+    X(GATE_WAITED, GATEWAYS, "claims that have waited for a budget")                               \
+    X(GATE_REPEATS, GATEWAYS, "repeated requests that were answered from a receipt")               \
+    X(GATE_EVENTS, GATEWAYS, "changes that watchers got from a feed")                              \
     X(GATE_IMPORTS, GATEWAYS, "imports of a list")
 
 enum count {

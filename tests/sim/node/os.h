@@ -140,6 +140,9 @@ uint64_t os_after(uint64_t us);
 void os_close_files(const struct os_process *process);
 bool os_is_readable(int fd);
 
+/* For poll: when a descriptor that another file has made up becomes readable. May be NULL. */
+extern uint64_t (*os_due_of_foreign)(int fd);
+
 /* A descriptor for an object of another file of the simulator, and the object behind it. */
 int os_open_object(void *object, void (*on_close)(void *object));
 void *os_object_of(int fd);

@@ -191,18 +191,41 @@ OS_WRAP(epoll_ctl, int, (int epoll, int change, int fd, struct epoll_event *even
 }
 
 /* The product only sleeps by it, or looks at one descriptor. */
+uint64_t (*os_due_of_foreign)(int fd);
+
+/* Sets the events. Returns when a descriptor becomes readable, unless something else happens. */
+static uint64_t look_at(struct pollfd *fds, nfds_t count, int *ret_readable)
+{
+    uint64_t first = OS_NEVER;
+    *ret_readable = 0;
+    for (struct pollfd *fd = fds; fd < fds + count; fd++) {
+        uint64_t due = OS_NEVER;
+        if (fd->fd >= FD_FIRST + FDS_MAX && os_due_of_foreign != NULL) {
+            due = os_due_of_foreign(fd->fd);
+        } else if (os_is_readable(fd->fd)) {
+            due = os.now;
+        }
+        fd->revents = due <= os.now ? POLLIN : 0;
+        *ret_readable += due <= os.now;
+        first = due < first ? due : first;
+    }
+    return first;
+}
+
 OS_WRAP(poll, int, (struct pollfd * fds, nfds_t count, int timeout_ms), (fds, count, timeout_ms))
 {
-    KV_ASSERT(count <= 1 && timeout_ms >= 0);
+    const uint64_t until = timeout_ms < 0 ? OS_NEVER : os_after((uint64_t)timeout_ms * OS_MS);
+    int readable = 0;
     if (count == 0) {
-        (void)os_wait(NULL, os_after((uint64_t)timeout_ms * OS_MS));
+        (void)os_wait(NULL, until);
         return 0;
     }
-    if (timeout_ms > 0 && !os_is_readable(fds->fd)) {
-        (void)os_wait(os_events_of(os.self), os_after((uint64_t)timeout_ms * OS_MS));
+    const uint64_t due = look_at(fds, count, &readable);
+    if (timeout_ms != 0 && readable == 0) {
+        (void)os_wait(os_events_of(os.self), due < until ? due : until);
+        (void)look_at(fds, count, &readable);
     }
-    fds->revents = os_is_readable(fds->fd) ? POLLIN : 0;
-    return fds->revents != 0;
+    return readable;
 }
 
 /* ---- Bytes ---- */

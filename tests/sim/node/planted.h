@@ -103,7 +103,7 @@
     X(BFT_PIECE_TRUNCATES, "bft_piece_truncates", 100)                                             \
     X(BFT_COUNTER_SYNC, "bft_counter_sync", 100)
 
-/* The same for the profile of ../gate/run.h. Names begin with a rule of gate.md. */
+/* The same for the profile of ../gate/run.h. Names begin with the rule that they break. */
 #define PLANTED_GATEWAYS_MAP(X)                                                                    \
     X(R7_READS_UNGUARDED, "r7_reads_unguarded", 100)                                               \
     X(R7_ABSENT_UNGUARDED, "r7_absent_unguarded", 100)                                             \
@@ -124,7 +124,13 @@
     X(R40_GENERATION_REUSED, "r40_generation_reused", 600)                                         \
     X(R45_PAGES_SPREAD, "r45_pages_spread", 100)                                                   \
     X(R47_ONE_LANE, "r47_one_lane", 100)                                                           \
-    X(R48_KEYS_STAY_CLAIMED, "r48_keys_stay_claimed", 100)
+    X(R48_KEYS_STAY_CLAIMED, "r48_keys_stay_claimed", 100)                                         \
+    X(R54_RECEIPT_OVERWRITTEN, "r54_receipt_overwritten", 100)                                     \
+    X(R55_CONDITION_UNGUARDED, "r55_condition_unguarded", 100)                                     \
+    X(GA3_EXEMPTION_FORGOTTEN, "ga3_exemption_forgotten", 100)                                     \
+    X(GA5_LINE_NOT_SERVED, "ga5_line_not_served", 100)                                             \
+    X(HW1_FLOOR_STAYS, "hw1_floor_stays", 100)                                                     \
+    X(HW2_LAST_CHANGE_AGAIN, "hw2_last_change_again", 100)
 
 /* The same for the profile of backups.h. */
 #define PLANTED_BACKUPS_MAP(X)                                                                     \
