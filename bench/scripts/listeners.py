@@ -24,8 +24,8 @@ from collections.abc import Callable
 KEYS = 10000
 VALUE = "x" * 100
 REDIS_COMMANDS = 30000
-HTTP_SECONDS = 3
-WATCHES = 1000
+HTTP_SECONDS = 2
+WATCHES = 200
 SCRIPT = 'request = function() return wrk.format("%s", "/v1/keys/k:" .. ("%%012d"):format(math.random(%d) - 1), nil, %s) end'
 
 
@@ -98,13 +98,13 @@ class Store:
     def cost_us(self, load: Callable[["Store"], int]) -> float:
         before_s = sum(map(cpu_s, self.pids))
         count = load(self)
-        return (sum(map(cpu_s, self.pids)) - before_s) * 1e6 / count
+        return (sum(map(cpu_s, self.pids)) - before_s) * 1e6 / count if count > 0 else float("nan")
 
 
 LOADS: dict[str, Callable[[Store], int]] = {
     "Redis SET": lambda store: store.redis("set", VALUE),
     "HTTP PUT": lambda store: store.http("PUT", 50),
-    "HTTP PUT on 256 connections": lambda store: store.http("PUT", 256),
+    "HTTP PUT on 256 connections": lambda store: store.http("PUT", 256) if store.tls is None else 0,  # handshakes would fill the run
     "Redis GET": lambda store: store.redis("get"),
     "HTTP GET": lambda store: store.http("GET", 50),
 }

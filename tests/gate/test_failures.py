@@ -75,10 +75,11 @@ class Fronts:
         return status[1:], reason
 
 
-class Failures(WebCase):
+class FailureCase(WebCase):
     """Node 1 has the oracle and partition 1, nodes 2 and 3 have partition 2, and node 4 has partition 3."""
     cluster = ("--nodes", 4, "--partitions", 3, "--secure")
     maxDiff = None
+    environment = {}
 
     @classmethod
     def setUpClass(cls):
@@ -89,7 +90,7 @@ class Failures(WebCase):
         head = (directory / "cluster.yaml").read_text().split("\ngroups:")[0]
         groups = "".join(f"  - id: {group}\n    members: {members}\n" for group, members in enumerate([[1], [1], [2, 3], [4]]))
         (directory / "cluster.yaml").write_text(f"{head}\ngroups:\n{groups}")
-        kvctl("cluster", "start", "--timeout=60s")
+        kvctl("cluster", "start", "--timeout=60s", env={**os.environ, **cls.environment})
         rows = [line.split() for line in kvctl("where", *(f"key{i}" for i in range(400))).splitlines()]
         cls.keys = {partition: [row[0] for row in rows if row[1] == str(partition)] for partition in (1, 2, 3)}
 
@@ -135,23 +136,13 @@ class Failures(WebCase):
         with self.subTest(seen=seen):
             until(has_it)
 
+
+class Failures(FailureCase):
     def test_a_locked_key(self):
         keys = self.take(1)
         self.lock(keys)
         self.check("locked key", "get", keys)
         self.check("locked key", "put", keys)
-
-    def test_a_stuck_key(self):
-        keys, other = self.take(1), self.keys[3].pop()
-        self.lock([other])
-        holder = self.enterContext(subprocess.Popen([program("kvctl"), "pipe", "--timeout=10m"], stdin=subprocess.PIPE, text=True))
-        self.addCleanup(holder.kill)
-        print(json.dumps({"op": "mput", "pairs": [[key, "1"] for key in [*keys, other]]}), file=holder.stdin, flush=True)
-        self.await_error("UNAVAILABLE", "get", keys[0])
-        self.addCleanup(kvctl, "cluster", "resume", 4)
-        kvctl("cluster", "pause", 4)
-        self.await_error("is stuck", "get", keys[0])
-        self.check("stuck key", "get", keys)
 
     def test_no_majority(self):
         self.addCleanup(kvctl, "cluster", "restart", 3, "--timeout=60s")
@@ -162,12 +153,14 @@ class Failures(WebCase):
         self.assertEqual(self.expect(200, "GET", f"/v1/keys/{self.keys[2][0]}?stale=true"), 1)
 
     def test_overload(self):
-        """The disk is slow, so the node syncs on a thread. Then the disk hangs, and the window fills."""
-        self.restart(4, KV_FAILPOINTS="wal.before_sync=delay:5@1+,wal.after_sync=delay:600000@40")
-        self.addCleanup(kvctl, "cluster", "kill", 4)
-        self.await_error("IN_DOUBT", "put", self.keys[3][0], "1")
-        self.await_error("is overloaded", "put", self.keys[3][0], "-", input="x" * 1000000)
-        self.check("overload", "put", self.take(3))
+        """The follower's disk is slow and then hangs, and the leader is too patient to resign. So its window fills."""
+        self.restart(2, KVD_OPTIONS="--election-ms 60000")
+        kvctl("leader", "transfer", 2, "--to", 2, "--timeout=60s")
+        self.restart(3, KVD_OPTIONS="--election-ms 60000", KV_FAILPOINTS="wal.before_sync=delay:5@1+,wal.after_sync=delay:600000@40")
+        self.addCleanup(kvctl, "cluster", "kill", 3)
+        self.await_error("IN_DOUBT", "put", self.keys[2][0], "1")
+        self.await_error("is overloaded", "put", self.keys[2][0], "-", input="x" * 1000000)
+        self.check("overload", "put", self.take(2))
 
     def test_a_full_disk(self):
         self.restart(4, KVD_OPTIONS="--reserve-mib 1048576")
@@ -185,3 +178,20 @@ class Failures(WebCase):
         until(lambda: self.wire("get", self.keys[1][0]).startswith(b"-"))
         self.wire = Wire(self.gate.redis)
         self.check("removed user", "get", self.take(1))
+
+
+class StuckKeys(FailureCase):
+    """Until level 21 a request that waits for a lock reserves its other keys, so it is easy to get them stuck."""
+    environment = {"KV_LEVEL_MAX": "20"}
+
+    def test_a_stuck_key(self):
+        keys, other = self.take(1), self.keys[3].pop()
+        self.lock([other])
+        holder = self.enterContext(subprocess.Popen([program("kvctl"), "pipe", "--timeout=10m"], stdin=subprocess.PIPE, text=True))
+        self.addCleanup(holder.kill)
+        print(json.dumps({"op": "mput", "pairs": [[key, "1"] for key in [*keys, other]]}), file=holder.stdin, flush=True)
+        self.await_error("UNAVAILABLE", "get", keys[0])
+        self.addCleanup(kvctl, "cluster", "resume", 4)
+        kvctl("cluster", "pause", 4)
+        self.await_error("is stuck", "get", keys[0])
+        self.check("stuck key", "get", keys)

@@ -16,7 +16,8 @@ class OnceCase(WebCase):
         """The status, whether it is a repeat, the body, and the headers that describe a key."""
         connection = self.send(method, path, body, Idempotency_Key=f"{self.id()} {key}", **more)
         response = openapi.checked(method, path, json.dumps(body), connection.getresponse())
-        answer = response.status, response.headers["Idempotent-Replayed"] == "true", json.loads(response.read()), response.headers["ETag"], response.headers["Kv-End"]
+        headers = response.headers
+        answer = response.status, headers["Idempotent-Replayed"] == "true", json.loads(response.read()), headers["ETag"], headers["Kv-End"]
         connection.close()
         return answer
 
@@ -62,7 +63,8 @@ class Once(OnceCase):
 
     def test_a_key_is_for_one_request(self):
         self.ask(1, "PUT", "/v1/keys/one", 1)
-        others = [("PUT", "/v1/keys/one", 2), ("PUT", "/v1/keys/two", 1), ("PUT", "/v1/keys/one?ttl=5", 1), ("DELETE", "/v1/keys/one"), ("POST", "/v1/txn", PAY)]
+        others = [("PUT", "/v1/keys/one", 2), ("PUT", "/v1/keys/two", 1), ("PUT", "/v1/keys/one?ttl=5", 1), ("DELETE", "/v1/keys/one"),
+                  ("POST", "/v1/txn", PAY)]
         self.assertEqual([self.ask(1, *other)[0] for other in others] + [self.ask(1, "PUT", "/v1/keys/one", 1, If_Match="*")[0]], [422] * 6)
         self.assertEqual(kvctl("get", "one"), "1")
         quoted = self.send("PUT", "/v1/keys/one", 1, Idempotency_Key=f'"{self.id()} 1"').getresponse()
@@ -73,7 +75,8 @@ class Once(OnceCase):
         self.assertEqual(self.ask(1, "PUT", "/v1/keys/busy", 1)[:2], (409, False))
         self.assertEqual(self.ask(2, "PUT", f"/v1/keys/other?lock_token={token}", 1)[:2], (410, False))
         self.twice(201, 2, "PUT", f"/v1/keys/busy?lock_token={token}&ttl=1h", 1)
-        self.twice(200, 3, "POST", "/v1/txn", {"ops": [["incr", "busy"]], "lock_token": token}, between=lambda: self.expect(200, "DELETE", f"/v1/locks/{token}"))
+        self.twice(200, 3, "POST", "/v1/txn", {"ops": [["incr", "busy"]], "lock_token": token},
+                   between=lambda: self.expect(200, "DELETE", f"/v1/locks/{token}"))
         self.assertEqual(kvctl("get", "busy"), "2")
         self.twice(200, 1, "PUT", "/v1/keys/busy", 1)
 

@@ -442,3 +442,9 @@ uint32_t kv_client_partition_of(const kv_client *client, kv_bytes key)
     (void)client, (void)key;
     return 1;
 }
+
+bool kv_is_overload(kv_status status, const char *error)
+{
+    (void)status, (void)error;
+    return false;
+}

@@ -274,7 +274,8 @@ static void append_line(struct kv_buffer *text, unsigned i, bool guard)
     append_word(text, &model[i].key, 1);
     switch (form->operands) {
     case KVCTL_OPERANDS_NONE:
-    case KVCTL_OPERANDS_VERSION: /* these three are not drawn */
+    case KVCTL_OPERANDS_VERSION: /* these four are not drawn */
+    case KVCTL_OPERANDS_TTL:
     case KVCTL_OPERANDS_TO:
     case KVCTL_OPERANDS_TO_AND_DIGEST:
         break;
