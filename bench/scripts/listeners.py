@@ -93,7 +93,8 @@ class Store:
                     watch = stack.enter_context(self.tls.wrap_socket(watch, server_hostname="localhost"))
                 watch.sendall(head.encode())
                 assert b" 200 " in watch.recv(4096)
-            return (resident_kb() - before_kb) / WATCHES
+            after_kb = resident_kb()
+        return (after_kb - before_kb) / WATCHES
 
     def cost_us(self, load: Callable[["Store"], int]) -> float:
         before_s = sum(map(cpu_s, self.pids))
