@@ -184,16 +184,6 @@ kv_status kv_submit_command(kv_client *client, struct kv_sending sending, kv_don
                             void *context);
 kv_status kv_execute_command(kv_client *client, struct kv_sending sending, kv_result **ret);
 
-/* What a command has beside its kv_op. The prefixes are those of rights.h. */
-struct kv_variant {
-    bool shared;
-    int64_t number;
-    const kv_bytes *prefixes;
-    uint32_t prefix_count;
-};
-kv_status kv_submit_variant(kv_client *client, const kv_op *op, struct kv_variant variant,
-                            kv_done done, void *context);
-
 /* Whether a caller's bytes may be read as a key, a prefix or a bound. */
 static inline bool kv_fits_key(kv_bytes bytes)
 {

@@ -4,6 +4,7 @@
 #include <sys/random.h>
 
 #include "client/lib/kv_internal.h"
+#include "client/lib/kv_variant.h"
 #include "client/lib/kv_shared.h"
 
 static struct kv_call *kv_call_new(kv_client *client, kv_done done, void *context)

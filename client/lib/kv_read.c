@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "client/lib/kv_internal.h"
+#include "client/lib/kv_variant.h"
 #include "multicast/base/clock.h"
 #include "multicast/wire/users.h"
 
