@@ -168,6 +168,10 @@ bench-overload: everything ## plot goodput against offered load, beside etcd, in
 	@cmake/install-dependencies.sh --scaling-curves
 	@bench/scripts/overload.sh $(BUILD)/bin $(BUILD)/overload.svg
 
+.PHONY: bench-locks
+bench-locks: everything ## waiting for locks; OTHER_KVD=FILE adds a column for another version
+	@bench/scripts/locks.sh $(BUILD)/bin 5 $(OTHER_KVD)
+
 redis-suite: everything ## Redis' own tests against kvgate (needs tcl, and fetches Debian's source of Redis)
 	@KV_BIN=$(abspath $(BUILD))/bin tests/gate/redis_suite.sh
 
