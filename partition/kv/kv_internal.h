@@ -32,9 +32,6 @@
  * on a large value would take a gigabyte. */
 #define KV_BRANCH_BYTES_MAX (32 * 1024 * 1024)
 
-/* Rows that one answer counts: a few milliseconds of the event loop. */
-#define KV_COUNT_ROWS_MAX 16384
-
 /* A key's value, or that there is none. */
 struct kv_state {
     bool present;

@@ -37,7 +37,7 @@ static const struct {
     {"gather_same_id", 90},
     {"hints_recorded", 48},
     {"leader_counts_unsynced", 722},
-    {"no_not_recorded", 288},
+    {"no_not_recorded", 548},
     {"offer_revoke_same_id", 13},
     {"read_of_new_leader", 115},
     {"session_comes_back", 42},

@@ -8,7 +8,7 @@
 #include "client/lib/kv_inspect.h"
 #include "multicast/base/bytes.h"
 
-/* A healthy cluster answers within this, so that the caller's refusal comes after the withdrawal. */
+/* A healthy cluster answers within this, so that the refusal comes after the withdrawal. */
 #define FOREGROUND_US 2000000
 
 /* libkv does not return when a background operation completes. */

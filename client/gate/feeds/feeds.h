@@ -11,9 +11,8 @@
  *                 watcher's first.
  *             HW4 A feed waits for no watcher. When items take too much memory, the slowest
  *                 watchers are closed.
- *             HW5 Each prefix has its own feed, because a write that waits for a lock holds back a
- *                 whole feed. Once there are too many, a user's feeds merge into a wide one for
- *                 their common prefix.
+ *             HW5 Each prefix has its own feed, because a gap concerns a whole feed. Once there are
+ *                 too many, a user's feeds merge into a wide one for their common prefix.
  * Ownership.  The caller owns feeds and watchers, and their prefixes. They stay in place from their
  *             first event until the effect that closes them. The core owns the items. */
 #ifndef CLIENT_GATE_FEEDS_FEEDS_H

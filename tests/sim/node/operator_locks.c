@@ -2,7 +2,7 @@
 /* operator_locks: lets requests wait for locks, and checks docs/protocol/lock-waits.md:
  *
  * 1. A waiting request delays nothing but later locks on its keys.
- * 2. Locks are granted in the order of their requests, also across restarts and a rise of the level.
+ * 2. Locks are granted in the order of their requests, also across restarts and upgrades.
  * 3. A caller that has gone is granted nothing, and its write is not executed.
  * 4. Locks that follow each other without a gap starve no write and no other lock. */
 #include <string.h>
