@@ -316,6 +316,7 @@ static kv_status write_behind_locks(struct request_caller *caller, kv_op *op, kv
          pause_ms = pause_ms < LOOK_MS_MAX ? 2 * pause_ms : pause_ms) {
         op->no_wait = holders < HOLDERS_MAX;
         const kv_status status = execute_once(caller, op, ret);
+        op->no_wait = false; /* below feature level 21, it still waits behind a waiting lock */
         if (request_may_be_locked(op, status, caller->reason.error)) {
             holders += is_another(find_holder(caller, op), &seen);
         }

@@ -106,8 +106,11 @@ static bool is_narrow(const struct wire_command *command, const struct wire_user
 
 bool wire_command_narrow(struct wire_command *command, const struct wire_user *user)
 {
-    if (user->prefix_count == 0 || !wire_op_lists_keys(command->op) || is_narrow(command, user)) {
+    if (user->prefix_count == 0 || !wire_op_lists_keys(command->op)) {
         return false;
+    }
+    if (is_narrow(command, user)) {
+        return true;
     }
     command->value_count = user->prefix_count;
     for (uint32_t i = 0; i < user->prefix_count; i++) {

@@ -16,7 +16,7 @@ const char *wire_command_forbidden(const struct wire_command *command,
 
 /* The values of a read with WIRE_TRAIT_LISTS are prefixes: with any, it shows only keys that begin
  * so, and counts none. Give such a read the prefixes of the user, from whom it then borrows.
- * False: there was nothing to change. */
+ * False: the user may see everything. */
 bool wire_command_narrow(struct wire_command *command, const struct wire_user *user);
 
 struct wire_database_prefixes {

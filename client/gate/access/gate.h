@@ -46,8 +46,8 @@ struct gate {
     bool plaintext;       /* --plaintext: any address without TLS, and no client without a login */
     atomic_bool draining; /* requests that have arrived are answered; then `stopping` is set */
     atomic_bool stopping;
-    atomic_uint withdrawals;      /* withdrawal.h */
-    size_t memory_bytes; /* that the process may use; 0: no limit */
+    atomic_uint withdrawals; /* withdrawal.h */
+    size_t memory_bytes;     /* that the process may use; 0: no limit */
     struct gate_budget *budget;
     struct gate_shared *shared;
     atomic_uint client_descriptors; /* that a client of the store takes, at most */

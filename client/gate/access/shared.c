@@ -99,7 +99,13 @@ bool gate_job_await(struct gate_job *job, uint64_t ms)
 {
     const uint64_t end_us = kv_now_us() + 1000 * ms;
     const struct timespec end = {(time_t)(end_us / 1000000), (long)(end_us % 1000000 * 1000)};
-    return sem_clockwait(&job->done, CLOCK_MONOTONIC, &end) == 0;
+    if (sem_clockwait(&job->done, CLOCK_MONOTONIC, &end) != 0) {
+        return false;
+    }
+    /* This load also shows the order to ThreadSanitizer, which does not know sem_clockwait. */
+    const int state = job->state;
+    KV_ASSERT(state == JOB_DONE);
+    return true;
 }
 
 bool gate_job_abandon(struct gate_job **job)

@@ -459,7 +459,9 @@ static const struct task *draw_task(void)
             task->run == use_old_copy && world.replicas == 1 && world.partitions == 1;
         /* Only then can one node with a new disk found a group again on its own. */
         const bool risky = task->run == operator_change_replicas && world.replicas == 1;
-        const uint64_t weight = (telling ? 16 : risky ? 3 : 1) * (uint64_t)task->weight;
+        const bool needed =
+            task->run == operator_break_link && world.need == WORLD_NEEDS_BROKEN_LINK;
+        const uint64_t weight = (telling || needed ? 16 : risky ? 3 : 1) * (uint64_t)task->weight;
         total += weight;
         chosen = os_between(1, total) <= weight ? task : chosen;
     }

@@ -337,6 +337,9 @@ mutate(multicast/node/admission/node_admission_turn.c
 mutate(multicast/node/admission/node_admission.c
   "if (request->budget_ms == 0 ||"
   "@OLD@ PLANTED(EXPIRED_IS_BEGUN) ||")
+mutate(multicast/node/admission/node_admission_turn.c
+  "kv_instant_reached(node_deadline_of(&queued->arrival), node->now)"
+  "(@OLD@ && !PLANTED(EXPIRED_IS_BEGUN))")
 mutate(multicast/node/admission/node_queue.c
   "queued->share->credit -= (int64_t)work;"
   "queued->share->credit -= PLANTED(BACKLOG_GOES_FIRST) ? 0 : (int64_t)work;")

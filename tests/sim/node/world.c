@@ -164,6 +164,7 @@ static bool meets_need(void)
     case WORLD_NEEDS_SNAPSHOTS:
         return world.replicas == 3 && world.keeps_little;
     case WORLD_NEEDS_PARTITIONS:
+    case WORLD_NEEDS_BROKEN_LINK:
         return world.replicas == 3 && world.partitions > 1;
     case WORLD_NEEDS_PROCEDURES:
         return world.replicas == 3 && world.procedures;

@@ -56,6 +56,7 @@ enum world_need {
     WORLD_NEEDS_SNAPSHOTS,    /* three replicas that keep little */
     WORLD_NEEDS_PARTITIONS,   /* several, with three replicas */
     WORLD_NEEDS_PROCEDURES,   /* and three replicas */
+    WORLD_NEEDS_BROKEN_LINK,  /* between such partitions; the operator breaks one more often */
     WORLD_NEEDS_OLD_WAITS,
     WORLD_NEEDS_APART /* a group on nodes of its own */
 };
