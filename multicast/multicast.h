@@ -4,7 +4,7 @@
  * A service consists of groups. Each group holds a part of the state and is replicated on several nodes; it survives the crash of a
  * minority of them. A client submits a message to any set of groups. Every replica of every one of those groups executes it, and any
  * two messages are executed in the same order wherever both are: in order of their final timestamps. A message to several groups
- * takes as many network delays as one to a single group. Protocol: docs/protocol/multicast.md. Example: docs/examples/multicast_log.c.
+ * takes as many network delays as one to a single group. Protocol: docs/internals/protocol/multicast.md. Example: docs/examples/multicast_log.c.
  *
  * What a service promises
  *   1. Determinism. State and answers depend on nothing but the messages delivered, in their order: no clock (a message carries its
@@ -109,7 +109,7 @@ typedef struct {
 } multicast_cluster;
 
 typedef struct {
-    const char *cluster_file;         /* docs/operations.md; groups are 0 to `partitions` */
+    const char *cluster_file;         /* docs/operations/README.md; groups are 0 to `partitions` */
     const multicast_cluster *cluster; /* if cluster_file is NULL */
     uint32_t node;                    /* which one this is */
     const char *directory;            /* of its log; made if it does not exist */
@@ -134,7 +134,7 @@ multicast_status multicast_server_run(multicast_server *server, char *error);
 
 void multicast_server_close(multicast_server *server);
 
-/* ---- Services on threads (docs/procedures.md; example: docs/examples/bank.c) ----
+/* ---- Services on threads (docs/use/procedures.md; example: docs/examples/bank.c) ----
  *
  * Messages run side by side, and use what they share under these mutexes and no others. Every replica of a group grants them in the same
  * order, which need not be that of the timestamps; a race makes replicas differ. Reads run while no message does. */

@@ -6,7 +6,7 @@
  *
  * Closed loop (plan.rate is 0): a client begins its next operation when the last one is answered. A slow answer delays the next question,
  * so latencies are service times under exactly `clients` concurrent operations; they say nothing about the queue that an arrival rate of
- * its own would build up (docs/bench.md). One that the driver refuses at once is counted as failed, and the client pauses until the
+ * its own would build up (docs/bench/README.md). One that the driver refuses at once is counted as failed, and the client pauses until the
  * driver has been run, so that a full queue is not asked in a tight loop.
  *
  * Open loop: operations are due at times of their own (arrivals.h) and begin when they are, or, while all clients are busy, as

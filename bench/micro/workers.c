@@ -4,7 +4,7 @@
  *     kvworkers [ROUNDS [MILLISECONDS]]          the table: every case once in a round, so that what disturbs disturbs all
  *     kvworkers latency N                        from the delivery of one command alone to its answer
  *     kvworkers once WORKERS MICROSECONDS N [CELLS]
- *                                                so many commands, of one cell or several, for counting instructions (docs/execution.md); WORKERS may be
+ *                                                so many commands, of one cell or several, for counting instructions (docs/internals/execution.md); WORKERS may be
  *                                                "inline": the engine computes in the step, and nothing is handed over
  *
  * The loop is that of a node without network and log: deliver, hand out, take results, sleep if there is nothing to do. Commands are

@@ -2,7 +2,7 @@
 /* report: a result as text: the lines of YCSB, one JSON object, or an HTML page (page.h).
  *
  * Plain lines are "[SECTION], Name, value". Sections OVERALL, READ, UPDATE, ... are those of YCSB with its names; LOAD and LOG
- * are ours. The form of both is stable: docs/bench.md describes it. */
+ * are ours. The form of both is stable: docs/bench/README.md describes it. */
 #ifndef KV_BENCH_REPORT_H
 #define KV_BENCH_REPORT_H
 

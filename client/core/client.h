@@ -13,7 +13,7 @@
  * Places.     Where keys are that are not at home is remembered, and learnt from answers (client_places.h, client_learn.c).
  * Attempts.   STALE and PINNED are definitive NOs [X2]: the next attempt has the same sequence, the next attempt number, and
  *             the owners as they are known then; after PINNED it waits a while. After CLIENT_NOES_MAX of them the oracle is
- *             asked to run the command (EXEC, rule C1 of docs/protocol/placement.md). CREATE, DELETE and MOVE are tried again
+ *             asked to run the command (EXEC, rule C1 of docs/internals/protocol/placement.md). CREATE, DELETE and MOVE are tried again
  *             with the keys that have no final verdict yet. Answers to older attempts are not answers.
  * Policies.   A command on keys of several partitions is executed by all of them (EXCHANGE), or by a target that the keys
  *             move to (MOVE) or are lent to (BORROW). Of one partition it is always sent as EXCHANGE.

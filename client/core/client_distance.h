@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* client_distance: how far away the nodes are. [docs/protocol/mesh.md, M8, M9]
+/* client_distance: how far away the nodes are. [docs/internals/protocol/mesh.md, M8, M9]
  *
  * 1. Timeouts follow only what a kernel or a node has measured, or what several answers agree on.
  *    The time of one HELLO says too little: the program may not have called the library meanwhile.

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client_overload: a client does not send a group much more than that group answers, once requests
- * have expired in its queue (docs/protocol/admission.md, A18). Pure. */
+ * have expired in its queue (docs/internals/protocol/admission.md, A18). Pure. */
 #ifndef KV_CLIENT_CLIENT_OVERLOAD_H
 #define KV_CLIENT_CLIENT_OVERLOAD_H
 

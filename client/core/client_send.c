@@ -154,7 +154,7 @@ struct client_leg *client_leg_of(struct client_operation *operation, kv_group_id
 }
 
 /* A message that concerns the oracle goes to it alone: it tells the others once it is committed there
- * (docs/decisions/0006-oracle-first.md). */
+ * (docs/internals/decisions/0006-oracle-first.md). */
 static kv_group_set client_legs_wanted(const struct client_operation *operation)
 {
     return kv_group_set_has(operation->destinations, KV_GROUP_ORACLE)

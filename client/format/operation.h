@@ -6,7 +6,7 @@
  *
  * bytes is a string (UTF-8), or {"hex": "..."} for bytes that are not. A definitive NO is status
  * "failed" with the name of the kv_status; status "in_doubt" is a write that may have been
- * executed or may yet be. docs/kvctl.md has every form.
+ * executed or may yet be. docs/clients/kvctl.md has every form.
  *
  * The functions are pure. Hostile lines are refused by size, by nesting, and by the form of
  * every field. */

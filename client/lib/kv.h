@@ -113,9 +113,8 @@ typedef struct kv_client_options {
     uint32_t outstanding_max; /* operations in flight; 0: 1024, which is also the most */
     const char *cluster_name; /* refuse any other cluster; NULL: take what the endpoints say */
     kv_policy policy;         /* of commands on keys of several partitions */
-    const char
-        *transport; /* "direct" or "zeromq" (docs/links.md); NULL: $KV_TRANSPORT, else direct */
-    /* A key file (docs/security.md); with one, only nodes that prove themselves are talked to. NULL: $KV_IDENTITY; else, if the cluster is
+    const char *transport;    /* "direct" or "zeromq"; NULL: $KV_TRANSPORT, else direct */
+    /* A key file (docs/operations/security.md); with one, only nodes that prove themselves are talked to. NULL: $KV_IDENTITY; else, if the cluster is
      * closed, the key beside cluster_path, $KV_CLUSTER or ./kv-cluster, or in ~/.config/kv. What is wrong with it shows as KV_REFUSED. */
     const char *identity;
     const char *cluster_path; /* a cluster file or its directory; may be NULL */
@@ -176,7 +175,7 @@ typedef enum kv_op_code {
     KV_OP_TTL,
     /* As SCAN, without values. The result number counts the keys of the whole store, and may include some that have just ended. */
     KV_OP_KEYS,
-    /* Run the procedure `expect` on the tag `key`, with the argument `value` (docs/procedures.md). It may wait for `number` ms, which are added
+    /* Run the procedure `expect` on the tag `key`, with the argument `value` (docs/use/procedures.md). It may wait for `number` ms, which are added
  * to the client's timeout. `keys` may name its rows; the last `limit` of them it only looks at. Row 0: its answer, or why it is DECLINED. */
     KV_OP_CALL,
     KV_OP_SCAN_REVERSE, /* as SCAN, from the end; the next page has the last key as `to` */
@@ -196,7 +195,7 @@ typedef enum kv_step_code {
     KV_STEP_CAS = 5,           /* expect, value; KV_MISMATCH and KV_NOT_FOUND end the transaction */
     KV_STEP_INCR = 6,          /* number; row: the sum as text */
     KV_STEP_APPEND = 7,        /* value */
-    /* These four, and KV_GUARD_VERSION, wait for feature level 5 (docs/compatibility.md). */
+    /* These four, and KV_GUARD_VERSION, wait for feature level 5 (docs/reference/compatibility.md). */
     KV_STEP_STAT = 8,     /* row: for kv_result_version and kv_result_end; or that it is absent */
     KV_STEP_END = 9,      /* number: Unix ms from which on it is gone, 0: never; KV_NOT_FOUND */
     KV_STEP_LAST = 10,    /* the same, number: ms from now. Both replace a ttl or session */
@@ -455,7 +454,7 @@ uint32_t kv_cluster_status_nodes(const kv_cluster_status *status);
 kv_node_status kv_cluster_status_node(const kv_cluster_status *status, uint32_t i);
 uint32_t kv_cluster_status_members(const kv_cluster_status *status);
 kv_member_status kv_cluster_status_member(const kv_cluster_status *status, uint32_t i);
-/* The cluster's random id (0: it has none yet), and the feature level in force (docs/compatibility.md). */
+/* The cluster's random id (0: it has none yet), and the feature level in force (docs/reference/compatibility.md). */
 uint64_t kv_cluster_status_id(const kv_cluster_status *status);
 uint32_t kv_cluster_status_level(const kv_cluster_status *status);
 /* Of node i: the level to which it lets the cluster rise (0: not reachable); what a person has to look at, or "". */
@@ -573,7 +572,7 @@ bool kv_client_is_orphaned(const kv_client *client);
 
 void kv_watch_close(kv_watch **watch);
 
-/* ---- Snapshots (docs/transactions.md): these block, for the client's timeout at most ----
+/* ---- Snapshots (docs/use/transactions.md): these block, for the client's timeout at most ----
  *
  * A snapshot shows a range of keys, on all partitions, as it was at one moment during kv_snapshot_open. It holds no writer up, but
  * opening it pauses the writers of a busy range briefly. It lasts while it is read at least once a minute. Its parts are in the memory
@@ -602,7 +601,7 @@ kv_status kv_snapshot_attach(kv_client *client, const char *name, kv_snapshot **
 void kv_snapshot_close(kv_snapshot **snapshot);
 void kv_snapshot_detach(kv_snapshot **snapshot);
 
-/* ---- Interactive transactions (docs/transactions.md): these block ----
+/* ---- Interactive transactions (docs/use/transactions.md): these block ----
  *
  * A transaction reads, decides and writes, and is strictly serializable. Its reads see its own writes and are always consistent with
  * each other. It holds nothing in the cluster; instead a read or the commit returns KV_CONFLICT if something that it read has changed.
@@ -656,7 +655,7 @@ kv_status kv_cursor_status(const kv_cursor *cursor);
 /* NULL inside is fine; sets it to NULL. */
 void kv_cursor_close(kv_cursor **cursor);
 
-/* ---- Users (docs/security.md): for admins. These block, for the client's timeout at most ---- */
+/* ---- Users (docs/operations/security.md): for admins. These block, for the client's timeout at most ---- */
 
 typedef struct kv_user {
     const char *name;

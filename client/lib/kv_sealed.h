@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_sealed: stands between the client core and a service whose replicas may be Byzantine [C1, C3
- * of docs/protocol/bft.md].
+ * of docs/internals/protocol/bft.md].
  *
  * The core sees one correct node with one partition. What it sends in a turn is signed as one
  * packet, and only answers that f+1 replicas have attested come back to it. So nothing that one

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_shared: operations that join the work of unrelated callers. For the programs of this tree; no
- * part of libkv's interface. [docs/protocol/waiting.md, SK6] */
+ * part of libkv's interface. [docs/internals/protocol/waiting.md, SK6] */
 #ifndef CLIENT_LIB_KV_SHARED_H
 #define CLIENT_LIB_KV_SHARED_H
 

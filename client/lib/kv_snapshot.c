@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_snapshot: opens a snapshot by asking all partitions until nothing has changed between two
- * rounds, and reads its views. [docs/protocol/snapshots.md, SN6 to SN10] */
+ * rounds, and reads its views. [docs/internals/protocol/snapshots.md, SN6 to SN10] */
 #include "client/lib/kv_internal.h"
 #include "multicast/base/little_endian.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_tx: optimistic transactions. Writes are buffered, each read is checked against all earlier
  * ones, and the commit is one TXN that is guarded by what was read.
- * [docs/protocol/snapshots.md, SN12 to SN14, SN19]
+ * [docs/internals/protocol/snapshots.md, SN12 to SN14, SN19]
  *
  * All work runs inside of kv_try, so whatever it allocates hangs on the transaction. */
 #include "client/lib/kv_internal.h"

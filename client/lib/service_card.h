@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* service_card: NAME.kvs, all that a client knows of a service (docs/services.md): lines of "word:
- * value".
+/* service_card: NAME.kvs, all that a client knows of a service (docs/operations/services.md): lines
+ * of "word: value".
  *
  * Values; for any thread. It allocates nothing, since it runs in other people's programs. */
 #ifndef KV_LIB_SERVICE_CARD_H

@@ -93,7 +93,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has the problem {{ $labels.kind }}"
-          description: "kvctl status says what to do; problems.md lists the kinds."
+          description: "kvctl status says what to do; reference/problems.md lists the kinds."
       - alert: KvAccessRefused
         expr: rate(kv_access_refused_total[5m]) > 0
         for: 15m

@@ -84,5 +84,5 @@ kvctl put greeting hello
 kvctl                        # a prompt with completion; 'kvctl --help' lists the commands
 kvctl cluster destroy
 
-docs/kvctl.md has the command line, docs/client.md the C library, docs/operations.md real machines.
+docs/clients/kvctl.md has the command line, docs/clients/c.md the C library, docs/operations/ real machines.
 NEXT

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The procedures of docs/procedures.md: a transfer, a queue whose takers wait, and a rate limit. */
+/* The procedures of docs/use/procedures.md: a transfer, a queue whose takers wait, and a rate
+ * limit. */
 #include "kv_procedure.h"
 
 /* "FROM TO MONEY"; answers what FROM has left. */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* api_calls: the messages of a service that runs on threads. [docs/protocol/calls.md, G1-G3]
+/* api_calls: the messages of a service that runs on threads. [docs/internals/protocol/calls.md,
+ * G1-G3]
  *
  * Delivered messages stand open until the leader's CLOSE makes a batch of them. Batches run one
  * after the other, off the node's thread; between two of them the state rests, and may be read.

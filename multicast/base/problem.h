@@ -2,7 +2,8 @@
 /* problem: everything that can be wrong with a cluster, as one table. Pure.
  *
  * The exit codes of `kvctl status` and `kvctl doctor`, the metrics, /readyz and the status page all
- * follow from these columns. docs/problems.md shows the table, and a test compares the two. */
+ * follow from these columns. docs/reference/problems.md shows the table, and a test compares the
+ * two. */
 #ifndef MULTICAST_BASE_PROBLEM_H
 #define MULTICAST_BASE_PROBLEM_H
 

@@ -26,7 +26,7 @@
 /* Members of a group unless the file says otherwise: survives one crash. */
 #define NODE_CONFIG_MEMBERS_DEFAULT 3
 
-/* Whom nodes talk to (docs/security.md): everybody in plain; those, and others by TLS; only those with a key. */
+/* Whom nodes talk to (docs/operations/security.md): everybody in plain; those, and others by TLS; only those with a key. */
 enum node_security {
     NODE_SECURITY_UNSAID,
     NODE_SECURITY_NONE,

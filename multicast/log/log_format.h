@@ -5,14 +5,14 @@
  * of the header} and end with a checksum in every format version, so that a damaged file can be
  * told from one of another version. Batch checksums are seeded with the log id, a random number
  * made with the directory and kept in META: bytes of another log, and a client's value that was
- * made to look like a batch, have a wrong checksum. docs/log.md has the tables. */
+ * made to look like a batch, have a wrong checksum. docs/internals/log.md has the tables. */
 #ifndef KV_LOG_LOG_FORMAT_H
 #define KV_LOG_LOG_FORMAT_H
 
 #include "multicast/log/log.h"
 
 /* Unit of placement: every batch begins at a multiple of it, so that no write touches a block that
- * holds durable bytes (docs/decisions/0005-log-batches.md). Also the bytes that a segment's header
+ * holds durable bytes (docs/internals/decisions/0005-log-batches.md). Also the bytes that a segment's header
  * occupies. */
 #define LOG_BLOCK_BYTES 4096u
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* keys: who somebody is, and the file that proves it (docs/security.md).
+/* keys: who somebody is, and the file that proves it (docs/operations/security.md).
  *
  * A key file is PEM: a private key, its certificate, and those of the trusted authorities, in any
  * order. The subject of a certificate is O=<cluster>, OU=node or user, CN=<id or name>. A

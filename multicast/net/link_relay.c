@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* link_relay: a client reaches one node through another. [docs/links.md]
+/* link_relay: a client reaches one node through another. [docs/internals/transports.md]
  *
  * 1. The client begins with a preface that names the node. The relay repeats it once it has
  *    connected, and then only copies bytes, so TLS is end to end. It refuses by closing.

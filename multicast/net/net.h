@@ -4,7 +4,7 @@
  * Model.      A server listens on one port, where everything arrives, and connects to each peer to
  *             send to it. Answers to a client go back the way its frame came. A client connects to
  *             each node. Connections are made, and made anew, without being asked. The bytes are
- *             ZeroMQ's under both transports, so each process chooses for itself (docs/links.md).
+ *             ZeroMQ's under both transports, so each process chooses for itself (docs/internals/transports.md).
  * Errors.     Sending never blocks: what finds no room, or dies with its connection, is lost, and
  *             all protocols above resend. Whatever strangers send costs at most their connection.
  * Threads.    One thread at a time per object, and no use after fork. With the direct transport
@@ -101,7 +101,7 @@ bool net_server_reached_at(struct net_server *server, struct names_endpoint *ret
 KV_MUST_CHECK enum status net_server_connect(struct net_server *server, kv_node_id peer,
                                              const char *endpoint);
 
-/* From now on, relay the connections of clients to connected peers (docs/links.md). Call it at most
+/* From now on, relay the connections of clients to connected peers (docs/internals/transports.md). Call it at most
  * once. Not under libzmq. */
 void net_server_relay(struct net_server *server, kv_node_id self);
 

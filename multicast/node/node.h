@@ -2,7 +2,7 @@
 /* node: the driver of one kvd process: the only code with clocks, sockets and files around the pure cores.
  *
  * Hosts one member of each group assigned to the node, one write-ahead log and one endpoint for all of them. One thread
- * does everything, in turns (docs/architecture.md):
+ * does everything, in turns (docs/internals/architecture.md):
  *   1. receive what has arrived, feed it to the cores; tick those whose time has come; flush;
  *   2. carry out effects: append records to the log, send what may leave at once, execute deliveries, answer;
  *   3. sync the log once for all members, tell the cores, carry out what follows, send what waited for the sync;
@@ -27,7 +27,7 @@
 /* Exit status of a process whose disk failed (log.h, Failure). */
 #define KV_EXIT_DISK 74
 
-/* Whether this node's leaders log offers (docs/protocol/isolation.md, I2). */
+/* Whether this node's leaders log offers (docs/internals/protocol/isolation.md, I2). */
 enum node_isolation {
     NODE_ISOLATION_OFF,
     NODE_ISOLATION_AUTO, /* unless all groups have the same voters, and so fail together */

@@ -2,7 +2,7 @@
 /* order: genuine atomic multicast among replicated groups: Skeen timestamps on Raft logs, with reach. A pure core.
  *
  * One member of one group. Owns the group's raft core; turns its log, and what other groups tell, into a sequence of delivered
- * messages with final timestamps. Numbered steps, diagrams and latencies: docs/protocol/multicast.md. "Rule n" below and in
+ * messages with final timestamps. Numbered steps, diagrams and latencies: docs/internals/protocol/multicast.md. "Rule n" below and in
  * the code is rule n of that page.
  *
  * Model.      order_step(event) -> effects. Every raft event passes through here. One thread.
@@ -18,7 +18,7 @@
  *             O8  DONE settles only committed votes; a message is proposed only with its body. (rules 44, 45)
  *             O9  An offer is delivered only after a committed entry has placed it.             (I4)
  *             O10 A message passes another only at a settled position of the log.              (I12)
- *             Rules I1 to I17 are in docs/protocol/isolation.md.
+ *             Rules I1 to I17 are in docs/internals/protocol/isolation.md.
  *             Asserted in order_deliver.c, order_pass.c, order_facts.c and order_invariants.c; O5-O7 in tests/sim/check_order.c.
  * Ownership.  Inputs are borrowed until the call returns; effects are appended to the caller's struct and valid until
  *             order_effects_clear. */

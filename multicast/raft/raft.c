@@ -4,7 +4,7 @@
  * 1. raft_restore rebuilds log, vote and configuration from the records of an earlier life; commit
  *    begins at the snapshot.
  * 2. raft_step runs one handler, writes term and vote if they changed, and checks the invariants.
- * 3. What a message does stands in raft_on_<message>.c; docs/protocol/raft.md numbers the steps. */
+ * 3. What a message does stands in raft_on_<message>.c; docs/internals/protocol/raft.md numbers the steps. */
 #include "multicast/raft/raft.h"
 
 #include <stdio.h>

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* raft_catch_up: replicas that are behind. [docs/protocol/raft.md, rules 22 to 25 and 31 to 34]
+/* raft_catch_up: replicas that are behind. [docs/internals/protocol/raft.md, rules 22 to 25 and 31
+ * to 34]
  *
  * 1. Entries at or below the snapshot index are no longer in memory. The driver may keep them on
  *    disk, and reads them when the leader asks. Otherwise the replica gets a snapshot.

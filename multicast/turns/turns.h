@@ -2,7 +2,7 @@
 /* turns: which call has which lock, so that threads come to the same result on every machine. A
  * pure core.
  *
- * Rules U1-U7 of docs/protocol/calls.md. [Hauck, Habiger, Domaschka: UDS, SRDS 2016]
+ * Rules U1-U7 of docs/internals/protocol/calls.md. [Hauck, Habiger, Domaschka: UDS, SRDS 2016]
  *
  * Model.      turns_step(event); its effects are the calls that go on, which turns_take_resumed
  *             gives. What a call asks for is kept until it has the turn, and done in whichever step

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* turns_choice: mode, width and size of the next batch, from what the last ones took. A leader's
- * own; whatever it says is right, only slower or faster. Pure. [docs/protocol/calls.md, A1-A3] */
+ * own; whatever it says is right, only slower or faster. Pure. [docs/internals/protocol/calls.md,
+ * A1-A3] */
 #ifndef MULTICAST_TURNS_TURNS_CHOICE_H
 #define MULTICAST_TURNS_TURNS_CHOICE_H
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* directory: which nodes and groups a cluster has, and where its buckets are at home
- * (docs/protocol/elastic.md). Pure.
+ * (docs/internals/protocol/elastic.md). Pure.
  *
  * The oracle has the directory; nodes and clients have copies, which may be old. No rule of safety
  * trusts a copy. It has three parts, and each has an age of its own:

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* level: the one feature level of a cluster, which is also the version of its frames
- * (docs/compatibility.md).
+ * (docs/reference/compatibility.md).
  *
  * A message, entry or saved field is used from its level on and never before. The level in force
  * only rises, by LEVEL: an ordered message of the oracle's leader to all groups. Pure. */
@@ -28,7 +28,7 @@ enum {
     WIRE_LEVEL_ELASTIC = 7,
     /* Tags, calls and their batches; procedures in the directory. */
     WIRE_LEVEL_CALLS = 8,
-    /* What version 0.3 adds: docs/compatibility.md lists it. */
+    /* What version 0.3 adds: docs/reference/compatibility.md lists it. */
     WIRE_LEVEL_TRUST = 9,
     /* Cheaper commands on several partitions: VOTES entries, SOFTs without a body, votes without a
      * payload, and stamps for MGET. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* message: everything that nodes and clients say to each other, as checked structs.
  *
- * The table below is the protocol; docs/protocol/messages.md has what is around it.
+ * The table below is the protocol; docs/internals/protocol/messages.md has what is around it.
  * Slices and entries inside of a message borrow from whoever made it: see wire/codec.h for decoded ones. */
 #ifndef KV_WIRE_MESSAGE_H
 #define KV_WIRE_MESSAGE_H

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* message_link: the messages by which nodes measure their links and bypass a broken one
- * (docs/protocol/mesh.md). Both are sent from WIRE_LEVEL_ZONES on. */
+ * (docs/internals/protocol/mesh.md). Both are sent from WIRE_LEVEL_ZONES on. */
 #ifndef MULTICAST_WIRE_MESSAGE_LINK_H
 #define MULTICAST_WIRE_MESSAGE_LINK_H
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* message_order: what the members of different groups say to each other about messages to several groups: for their order
  * (order.h) and, last, for their execution (engine.h). Part of wire/message.h, which has the table; "rule n" is rule n of
- * docs/protocol/multicast.md. */
+ * docs/internals/protocol/multicast.md. */
 #ifndef KV_WIRE_MESSAGE_ORDER_H
 #define KV_WIRE_MESSAGE_ORDER_H
 
@@ -86,7 +86,7 @@ struct wire_tell {
     bool unresolved;
 };
 
-/* [docs/protocol/placement.md, S1-S6] The vote of a group on a message, from its turn there; repeated until it is acknowledged.
+/* [docs/internals/protocol/placement.md, S1-S6] The vote of a group on a message, from its turn there; repeated until it is acknowledged.
  * The S-SMR paper's word, because Raft has votes of its own. */
 struct wire_signal {
     struct wire_speaker speaker;
@@ -118,9 +118,9 @@ struct wire_signal_ack {
     kv_message_id id;
 };
 
-/* [docs/protocol/locks.md, K6] What has the oracle among its destinations enters the order there (decision 0006), so a group that
+/* [docs/internals/protocol/locks.md, K6] What has the oracle among its destinations enters the order there (decision 0006), so a group that
  * wants it asks the oracle's leader; repeated until it is delivered. With an id without a session it is an errand
- * (docs/protocol/elastic.md, B12): said once, to any group, whose leader gives it an id. */
+ * (docs/internals/protocol/elastic.md, B12): said once, to any group, whose leader gives it an id. */
 struct wire_forward {
     struct wire_speaker speaker;
     kv_message_id id; /* a group's own */

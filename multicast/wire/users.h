@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* users: whom a store lets in, and as what (docs/security.md). The oracle keeps the table, and
- * every node a copy. Pure.
+/* users: whom a store lets in, and as what (docs/operations/security.md). The oracle keeps the
+ * table, and every node a copy. Pure.
  *
  * A user keeps its number for ever, also when it is removed: so its old certificates stay dead if
  * it is added again.

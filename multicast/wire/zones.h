@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* zones: what the cluster map says about places: the zone and machine of each node, and where the
- * operator wants the leaders. [docs/protocol/elastic.md, N9, N10] Pure; inputs are borrowed.
+ * operator wants the leaders. [docs/internals/protocol/elastic.md, N9, N10] Pure; inputs are
+ * borrowed.
  *
  * A preference is a list of choices, best first, with spaces between them. A choice names zones and
  * node ids of equal rank, with commas between them: "a,b 7" is zone a or b, and else node 7. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* oracle_directory: the commands that change the directory. [docs/protocol/elastic.md, N2, B4, B5,
- * B8]
+/* oracle_directory: the commands that change the directory. [docs/internals/protocol/elastic.md,
+ * N2, B4, B5, B8]
  *
  * Members finish commands in different orders, so each part has its own guard. What is wanted
  * changes at the delivery of DIRECTORY, and no vote depends on it but through a decision in the

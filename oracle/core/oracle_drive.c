@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* oracle_drive: the MOVEs that the oracle's leader sends of its own accord: keys of retired
  * partitions go home, and keys that are used together go where the planner says. They are MOVEs
- * like any other, judged at their turn. [docs/protocol/elastic.md, B6, B11, W1-W5] */
+ * like any other, judged at their turn. [docs/internals/protocol/elastic.md, B6, B11, W1-W5] */
 #include <stdlib.h>
 
 #include "multicast/wire/reader.h"

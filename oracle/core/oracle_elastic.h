@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* oracle_elastic: the directory, and the MOVEs of the oracle's own, for the files of the oracle
- * machine. [docs/protocol/elastic.md] */
+ * machine. [docs/internals/protocol/elastic.md] */
 #ifndef ORACLE_ORACLE_ELASTIC_H
 #define ORACLE_ORACLE_ELASTIC_H
 

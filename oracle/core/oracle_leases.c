@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* oracle_leases: locks, how long they last, and ordered time. [docs/protocol/locks.md]
+/* oracle_leases: locks, how long they last, and ordered time. [docs/internals/protocol/locks.md]
  *
  * 1. A lease begins when its LOCK has executed here, and ends with the REVOKE that this oracle has ordered among the commands of its
  *    holder. All commands about one token stand in one line (its variable), so whether a renewal or a revoke came first is a

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* oracle_leases: locks and sessions as the oracle knows them, and ordered time. [docs/protocol/locks.md, T1-T9, K1, K2] */
+/* oracle_leases: locks and sessions as the oracle knows them, and ordered time. [docs/internals/protocol/locks.md, T1-T9, K1, K2] */
 #ifndef KV_ORACLE_ORACLE_LEASES_H
 #define KV_ORACLE_ORACLE_LEASES_H
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* oracle_line: the requests that wait for locks. [docs/protocol/lock-waits.md]
+/* oracle_line: the requests that wait for locks. [docs/internals/protocol/lock-waits.md]
  *
  * A partition refuses a command that meets a held lock. The oracle then keeps it as a *waiter*,
  * which is in no queue anywhere, and dispatches it again in its client's name.

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* oracle_machine: the machine of the oracle group: sessions, the bucket map, the map of placed keys, and commands that it runs for
- * clients who came too late too often (docs/protocol/placement.md, "The oracle").
+ * clients who came too late too often (docs/internals/protocol/placement.md, "The oracle").
  *
  * SESSION_OPEN registers a session: its id is the final timestamp of that message, which the reply
  * carries. The nonce (the message's sequence) is remembered while the session is open, and a resend

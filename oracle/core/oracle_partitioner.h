@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* oracle_partitioner: divides a graph of keys among partitions, so that few pairs are cut, few keys
  * move and the load stays balanced. It is pure, and works in slices of bounded length.
- * [docs/protocol/elastic.md, W2 and W4]
+ * [docs/internals/protocol/elastic.md, W2 and W4]
  *
  * Invariants. The last slice asserts them of the result.
  *   G1 A key either stays with its owner, or is movable and goes to a serving partition.

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* oracle_planner: counts which keys are used together, and plans where they should be. It is pure,
  * and not part of the replicated state: a wrong plan costs speed, but never changes an answer.
- * [docs/protocol/elastic.md, W1-W4; after DynaStar]
+ * [docs/internals/protocol/elastic.md, W1-W4; after DynaStar]
  *
  * The caller repeats a cycle: it begins a plan, calls oracle_planner_work until the plan is
  * complete, reports samples for the length of a trial, and moves the keys if the plan is ready. */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* oracle_tags: the oracle's part in TAGS; and behind it, no key leaves the home of its tag.
- * Whatever would bring a key away from home comes by here. [docs/protocol/calls.md, Q1] */
+ * Whatever would bring a key away from home comes by here. [docs/internals/protocol/calls.md,
+ * Q1] */
 #include "oracle/core/oracle_internal.h"
 
 enum wire_verdict oracle_tags_vote(const struct oracle_machine *machine)

@@ -247,11 +247,12 @@ static const struct row table[] = {
      NUMBER(restore_clock, RESTORE_CLOCK_MAX, 1)},
     {"backup-key", "FILE", "with restore and salvage: the key of encrypted backups",
      TEXT(backup_key)},
-    {"transport", "NAME", "direct (default) or zeromq; or $KV_TRANSPORT (docs/links.md)",
+    {"transport", "NAME",
+     "direct (default), zeromq; or $KV_TRANSPORT (docs/internals/transports.md)",
      TEXT(transport_name)},
     {"identity", "FILE", "the node's identity file (keys/node-N.pem beside the cluster file)",
      TEXT(identity)},
-    {"security", "WORD", "none, both or keys; overrides the cluster file (docs/security.md)",
+    {"security", "WORD", "none, both or keys; overrides the file (docs/operations/security.md)",
      BY(set_security)},
     {"monitor", "HOST:PORT",
      "serves the status page, /metrics, /livez, /readyz (a free local "
@@ -262,7 +263,7 @@ static const struct row table[] = {
      BY(set_log_level)},
     {"slow-ms", "N", "record commands slower than N ms in the slow log (100)",
      NUMBER(monitor.slow_ms, MONITOR_SLOW_MS_MAX, 1)},
-    {"procedures", "DIR", "directory of procedure files; or $KVD_PROCEDURES (docs/procedures.md)",
+    {"procedures", "DIR", "procedure files; or $KVD_PROCEDURES (docs/use/procedures.md)",
      TEXT(calls.directory)},
     {"procedures-seconds", "N", "exit with status 70 if a batch of calls runs for N seconds (60)",
      BY(set_patience)},
@@ -271,7 +272,7 @@ static const struct row table[] = {
     {"trace", NULL, "log the decisions of the protocol cores", BY(set_log_level)},
     {"unsafe-no-sync", NULL, "acknowledge writes before they are durable; for benchmarks only",
      FLAG(unsafe_no_sync)},
-    {"failpoints", NULL, "list the failpoints for $KV_FAILPOINTS (docs/log.md)",
+    {"failpoints", NULL, "list the failpoints for $KV_FAILPOINTS (docs/internals/log.md)",
      BY(print_and_exit)},
     {"version", NULL, "print the version", BY(print_and_exit)},
     {"help", NULL, "print this help", BY(print_and_exit)},
@@ -311,16 +312,17 @@ static void print_help(FILE *to)
                        table[i].argument == NULL ? "" : table[i].argument);
         fprintf(to, "  --%-21s %s\n", form, table[i].help);
     }
-    fputs("\n"
-          "$KVD_OPTIONS holds further options; the command line overrides them\n"
-          "$KV_LEVEL_MAX=N keeps the feature level from rising above N (docs/compatibility.md)\n"
-          "$KVD_NEW_CLUSTER=1 lets an empty node bootstrap without waiting for an older cluster\n"
-          "\n"
-          "exit status: 0 stopped on request; 1 failed; 2 usage; 65 files corrupt, foreign or "
-          "too new;\n"
-          "             69 directory or port in use; 70 a procedure timed out; 74 disk failure;\n"
-          "             78 invalid cluster file or certificate\n",
-          to);
+    fputs(
+        "\n"
+        "$KVD_OPTIONS holds further options; the command line overrides them\n"
+        "$KV_LEVEL_MAX=N keeps the feature level at N or below (docs/reference/compatibility.md)\n"
+        "$KVD_NEW_CLUSTER=1 lets an empty node bootstrap without waiting for an older cluster\n"
+        "\n"
+        "exit status: 0 stopped on request; 1 failed; 2 usage; 65 files corrupt, foreign or "
+        "too new;\n"
+        "             69 directory or port in use; 70 a procedure timed out; 74 disk failure;\n"
+        "             78 invalid cluster file or certificate\n",
+        to);
 }
 
 /* ---- Reading ---- */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* bft_fact: what a signed reply proves about one key, and the text of a threshold receipt for it
- * [rule 40 of docs/protocol/bft.md]. Slices borrow from the inputs. Any thread. */
+ * [rule 40 of docs/internals/protocol/bft.md]. Slices borrow from the inputs. Any thread. */
 #ifndef KV_BFT_BFT_FACT_H
 #define KV_BFT_BFT_FACT_H
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* bft_image: reads and verifies the snapshot of a BFT replica in memory, without an engine
- * [rule 35 of docs/protocol/bft.md]. oracle/kvd/replica/state_image.h has the format.
+ * [rule 35 of docs/internals/protocol/bft.md]. oracle/kvd/replica/state_image.h has the format.
  *
  * Errors.     The bytes may be anything. Ownership: all slices borrow from them. Any thread. */
 #ifndef KV_BFT_BFT_IMAGE_H

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* bft_mark: what a checkpoint of a BFT replica holds beside the engine, and the digest of it all
- * [rules 12, 13, 22 of docs/protocol/bft.md]. For replicas, and for whoever verifies a backup.
+ * [rules 12, 13, 22 of docs/internals/protocol/bft.md]. For replicas, and for whoever verifies a
+ * backup.
  *
  * Ownership.  A mark owns its buffers. One thread at a time for each. */
 #ifndef KV_BFT_BFT_MARK_H

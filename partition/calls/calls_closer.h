@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* calls_closer: when a leader closes a batch, and with which plan. No part of the state: a CLOSE
- * too many does nothing, and one that is lost is ordered again. Pure. [docs/protocol/calls.md, G3,
- * A1-A3] */
+ * too many does nothing, and one that is lost is ordered again. Pure.
+ * [docs/internals/protocol/calls.md, G3, A1-A3] */
 #ifndef PARTITION_CALLS_CALLS_CLOSER_H
 #define PARTITION_CALLS_CALLS_CLOSER_H
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* calls_host: where the batches of a node run: never on its own thread, which a procedure could
- * keep. [docs/protocol/calls.md, Q3, Q7, Q8]
+ * keep. [docs/internals/protocol/calls.md, Q3, Q7, Q8]
  *
  *     calls_seat_add -> queued -> running -> done -> calls_seat_take
  *                          \-> held: its file is missing, or it is set aside; looked at again now

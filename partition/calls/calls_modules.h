@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* calls_modules: the files of procedures that a node has. [docs/protocol/calls.md, Q7]
+/* calls_modules: the files of procedures that a node has. [docs/internals/protocol/calls.md, Q7]
  *
  * Each NAME.so of the operator's directory is copied into the node's own, as HASH.so, and loaded
  * from there. So it may be overwritten at any time, and a log finds the file that it was written

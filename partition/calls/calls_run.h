@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* calls_run: runs the procedures of a batch, on the calling thread and on as many others as its
- * plan says. [docs/protocol/calls.md, Q3-Q6] */
+ * plan says. [docs/internals/protocol/calls.md, Q3-Q6] */
 #ifndef PARTITION_CALLS_CALLS_RUN_H
 #define PARTITION_CALLS_CALLS_RUN_H
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* calls_strikes: how often the process has ended while a batch ran. [docs/protocol/calls.md, Q8]
+/* calls_strikes: how often the process has ended while a batch ran.
+ * [docs/internals/protocol/calls.md, Q8]
  *
  * A batch is noted in a file before it runs, and struck out behind it. That is not synced: it has
  * to outlive the process, not the power.

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* calls_table: the calls of a partition that are open or parked, tag by tag. Replicated state, but
- * for what is marked as a leader's. Pure. [docs/protocol/calls.md, G1, Q5] */
+ * for what is marked as a leader's. Pure. [docs/internals/protocol/calls.md, G1, Q5] */
 #ifndef PARTITION_CALLS_CALLS_TABLE_H
 #define PARTITION_CALLS_CALLS_TABLE_H
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_procedure: C functions that run in the store, atomically, on the keys of one tag
- * (docs/procedures.md).
+ * (docs/use/procedures.md).
  *
  *     static void hello(kv_call *call) { kv_call_answer(call, kv_call_argument(call)); }
  *     KV_PROCEDURES({"hello", hello});

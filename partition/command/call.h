@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* call: tags, and what the commands about procedures say. Pure; slices borrow.
- * [docs/protocol/calls.md]
+ * [docs/internals/protocol/calls.md]
  *
  *     CALL    key: the tag; values: procedure, argument, names; number: ms that it may wait
  *     CLOSE   keys: the tag, then those that it spares, ascending; one value: the plan

@@ -63,7 +63,7 @@ enum { WIRE_CLOSE_CONFIRMED = 1 };
 enum wire_branch { WIRE_BRANCH_THEN, WIRE_BRANCH_ELSE };
 #define WIRE_BRANCHES 2
 
-/* How a command on keys of several partitions is executed (docs/protocol/placement.md). */
+/* How a command on keys of several partitions is executed (docs/internals/protocol/placement.md). */
 enum wire_policy {
     WIRE_POLICY_EXCHANGE = 0, /* [S-SMR] every owner executes its part */
     WIRE_POLICY_MOVE = 1,     /* [DS-SMR] the keys move to `target`, in the same ordered message */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* footprint: which groups a command goes to, and what each of them has to do with each of its keys. Pure functions of the
- * command and the number of partitions that the store was founded with, the same at clients, oracle and partitions. Rules: docs/protocol/placement.md.
+ * command and the number of partitions that the store was founded with, the same at clients, oracle and partitions. Rules: docs/internals/protocol/placement.md.
  *
  * A key has an owner (the partition that the command believes it to be in), a home (by the bucket map), perhaps a target
  * (where the command brings it), and the oracle, which knows the keys that are away from home. Home is the authority on

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* range: ranges of keys, their digests, and the ranges of a TXN. Pure.
- * Rules: docs/protocol/snapshots.md. */
+ * Rules: docs/internals/protocol/snapshots.md. */
 #ifndef PARTITION_COMMAND_RANGE_H
 #define PARTITION_COMMAND_RANGE_H
 

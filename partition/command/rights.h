@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* rights: which commands a user may give (docs/security.md). Pure; asked by the node that takes a
- * request, before it is ordered. */
+/* rights: which commands a user may give (docs/operations/security.md). Pure; asked by the node
+ * that takes a request, before it is ordered. */
 #ifndef KV_COMMAND_RIGHTS_H
 #define KV_COMMAND_RIGHTS_H
 

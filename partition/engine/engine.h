@@ -5,7 +5,7 @@
  * Sessions. A message belongs to a session (kv_session_id: final timestamp of its registration at
  * the oracle) and has a sequence number in it. For each session the engine keeps the floor (all
  * sequences up to it have been answered at the client) and a record {sequence, attempt, verdict,
- * answer} of every message above it (docs/execution.md, X3-X10). A group accepts an
+ * answer} of every message above it (docs/internals/execution.md, X3-X10). A group accepts an
  * unknown session if its id is above the session floor: the largest id that was ever dropped from
  * the table. When the table holds KV_SESSIONS_MAX, the session whose last delivery is oldest is
  * dropped. All of it is replicated, deterministic state.
@@ -15,7 +15,7 @@
  *
  * Turns. A message takes a place in the queue of each variable that it touches here, at its delivery. When it is first in all of
  * them (readers share), it has its turn: a message to one group is executed, one to several groups votes, and is executed when
- * the votes that it needs are in (docs/protocol/placement.md, V1-V4). Nothing blocks: who waits is parked as data. Most
+ * the votes that it needs are in (docs/internals/protocol/placement.md, V1-V4). Nothing blocks: who waits is parked as data. Most
  * messages meet no queue and are executed at once.
  *
  * Jobs. What a command computes may leave the step as a job, for another thread, and come back at any time; meanwhile it holds its

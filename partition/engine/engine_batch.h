@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine_batch: batches of calls, for the files of the engine. [docs/protocol/calls.md, Q2, Q3,
- * J1-J6]
+/* engine_batch: batches of calls, for the files of the engine. [docs/internals/protocol/calls.md,
+ * Q2, Q3, J1-J6]
  *
  * engine_tag.c says who waits for whom, engine_batch.c what a batch does at its turn,
  * engine_verify.c how members agree on its outcome. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine_errand: what a leader's machine wants to have ordered, here or by another group.
- * [docs/protocol/elastic.md, B12]
+ * [docs/internals/protocol/elastic.md, B12]
  *
  * The leader that orders an errand names it, by its own cursor. Once it is delivered the cursor is
  * another one, so no id is ever ordered twice, and no group needs to know another one's clock. An

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine_fence: commands that take a whole bucket, and that a leader may give up.
- * [docs/protocol/elastic.md, B3, B4]
+ * [docs/internals/protocol/elastic.md, B3, B4]
  *
  * A fence waits for all in front of it that have a place for a key of its bucket, and all such
  * behind it wait for the fence. And it waits for its decision: a REMOTE entry of the group itself,

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine_forecast: votes ahead of their turn (docs/protocol/multicast.md, rule 42).
+/* engine_forecast: votes ahead of their turn (docs/internals/protocol/multicast.md, rule 42).
  *
  * A forecast is no vote until its message is delivered with the timestamp that it names. Until then
  * it stands here and nowhere else: it is neither saved, logged nor acknowledged, and when it is

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine_jobs: what a command computes leaves the engine as a job and comes back as a result. [docs/execution.md, Workers]
+/* engine_jobs: what a command computes leaves the engine as a job and comes back as a result. [docs/internals/execution.md, Workers]
  *
  *   GRANTED, votes in -> take -> WORKING (job is out) -> WORKED -> apply -> answer, record, reply -> FINISHED
  *

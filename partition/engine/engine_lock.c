@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine_lock: a lock is a command that keeps its places. [docs/protocol/locks.md]
+/* engine_lock: a lock is a command that keeps its places. [docs/internals/protocol/locks.md]
  *
  * 1. From its delivery a command that holds has a line of those inside of it: commands that carry its token, which take no places
  *    elsewhere, and those that would not wait for it. Each stands there in the order of delivery, and has its turn when it is

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine_release: frees recorded answers that nobody will ask for, or that take too much room.
- * [docs/execution.md, X13, X14] It also frees the keys of lock waiters that hold up a scan in
- * another partition, or whose callers have gone. [docs/protocol/locks.md, L11, L12]
+ * [docs/internals/execution.md, X13, X14] It also frees the keys of lock waiters that hold up a
+ * scan in another partition, or whose callers have gone. [docs/internals/protocol/locks.md, L11,
+ * L12]
  *
  * Records are replicated state, so a leader frees nothing by itself. From feature level 9 on it
  * orders a RELEASE: a message of its group to itself, which the engine executes at its delivery.

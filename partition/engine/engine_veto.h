@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine_veto: messages that this group has vetoed. [docs/protocol/isolation.md, I8, I9]
+/* engine_veto: messages that this group has vetoed. [docs/internals/protocol/isolation.md, I8, I9]
  *
  * Such a message is rejected at once, whatever the other groups do. They get the rejection only
  * when the message's final timestamp is known: a group whose cursor has passed the timestamp in a

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* machine_calls: the part of a machine that runs calls in batches; see machine.h.
- * [docs/protocol/calls.md]
+ * [docs/internals/protocol/calls.md]
  *
  *     open -> take -> the driver runs the batch -> outcome -> execute, with the outcome as this
  *     group's own vote -> answered ...

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kv_calls: tags and calls, for the files of the KV machine. [docs/protocol/calls.md] */
+/* kv_calls: tags and calls, for the files of the KV machine. [docs/internals/protocol/calls.md] */
 #ifndef PARTITION_KV_KV_CALLS_H
 #define PARTITION_KV_KV_CALLS_H
 

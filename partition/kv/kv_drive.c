@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_drive: what the leader of a partition does so that the directory comes true.
- * [docs/protocol/elastic.md, B7, B8, F2, F4, W1]
+ * [docs/internals/protocol/elastic.md, B7, B8, F2, F4, W1]
  *
  * All of it is in memory, and the next leader begins anew. One errand at a time, the first of these
  * that there is:

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_elastic: buckets that leave a partition and come to it, for the files of the KV machine.
- * [docs/protocol/elastic.md] */
+ * [docs/internals/protocol/elastic.md] */
 #ifndef PARTITION_KV_KV_ELASTIC_H
 #define PARTITION_KV_KV_ELASTIC_H
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_handover: a bucket changes its home, from P to Q; and a partition is born.
- * [docs/protocol/elastic.md, B5, B8, F1-F7]
+ * [docs/internals/protocol/elastic.md, B5, B8, F1-F7]
  *
  *   P's decision     for each key of the bucket: key, partition; if that is P also: version, bond,
  *                    value or nil

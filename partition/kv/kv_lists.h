@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_lists: the keys of buckets that are to leave, at a leader. No part of the state.
- * [docs/protocol/elastic.md, B7]
+ * [docs/internals/protocol/elastic.md, B7]
  *
  * A store is in the order of keys, not of buckets. So the lists are made by one walk through rows
  * and stubs, some at a time, and whatever is put meanwhile and afterwards is added. A list may have

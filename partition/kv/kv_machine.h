@@ -3,7 +3,7 @@
  * are elsewhere.
  *
  * A version is the final timestamp of the command that wrote the value. The machine runs the commands of wire/command.h that
- * concern keys, alone or together with other groups (docs/protocol/placement.md); others are UNSUPPORTED. A command on a key that is not
+ * concern keys, alone or together with other groups (docs/internals/protocol/placement.md); others are UNSUPPORTED. A command on a key that is not
  * here is answered STALE with a hint, SCAN excepted: it gives this partition's rows. A number is canonical decimal text: no blanks,
  * plus, leading zeros or "-0". The digest is made of sums of hashes over all rows and stubs, modulo 2^64, so a change costs
  * O(1). */

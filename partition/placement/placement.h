@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* placement: what oracle and partitions have in common when they decide about a command together: what a vote says, and what all
- * votes together mean. Rules: docs/protocol/placement.md.
+ * votes together mean. Rules: docs/internals/protocol/placement.md.
  *
  * A vote says of the voter's own keys which of them are not as the command says, whether the guards on them hold, and of each branch
  * whether its steps on them can be done and how large their results are. Some receivers get more: values to execute on, rows to

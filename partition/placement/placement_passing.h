@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* placement_passing: which commands of a partition may be delivered out of timestamp order.
- * [docs/protocol/isolation.md, I13]
+ * [docs/internals/protocol/isolation.md, I13]
  *
  * The result decides the delivered sequence of stored logs. Any change needs a feature level.
  * Pure. */

@@ -4,7 +4,7 @@
  * 1. store_lmdb.c opens and closes environments, store_lmdb_head.c is the head.
  * 2. store_lmdb_view.c reads rows and blobs, store_lmdb_walk.c all of them, store_lmdb_write.c writes.
  * 3. store_lmdb_file.c knows the file: whether it is whole, has room, and what of it nobody needs.
- * 4. store_lmdb_record.c and store_lmdb_key.c are the form of a record. docs/storage.md has the layout. */
+ * 4. store_lmdb_record.c and store_lmdb_key.c are the form of a record. docs/internals/storage.md has the layout. */
 #ifndef KV_STORE_STORE_LMDB_INTERNAL_H
 #define KV_STORE_STORE_LMDB_INTERNAL_H
 

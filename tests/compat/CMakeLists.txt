@@ -1,4 +1,4 @@
-# The two promises of docs/compatibility.md, checked with the programs of each released version.
+# The two promises of docs/reference/compatibility.md, checked with the programs of each released version.
 # These are built from the repository's history. Without it, the tests are skipped.
 function(kv_compat version labels)
   set(released ${PROJECT_BINARY_DIR}/released-${version})

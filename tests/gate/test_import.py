@@ -169,7 +169,7 @@ class Import(Case):
         shell(f"printf '\\377\\0' | etcdctl put /binary && etcdctl put /empty '' && etcdctl put /leased up --lease {lease}").check_returncode()
         expected = {b"/binary": (b"\xff\0", False), b"/empty": (b"", False), b"/leased": (b"up", False)}
         get = "etcdctl get --prefix '' -w json"
-        pages = [kvctl("help", "import"), (pathlib.Path(__file__).parents[2] / "docs/import.md").read_text()]
+        pages = [kvctl("help", "import"), (pathlib.Path(__file__).parents[2] / "docs/use/import.md").read_text()]
         documented = [line for page in pages for line in page.splitlines() if line.strip().startswith("etcdctl ")]
         self.assertEqual(len(documented), 2)
         filtered = [f"{get} | jq {shlex.quote(path)} | kvctl import - --lease-ttl 1h {option}" for path, option in

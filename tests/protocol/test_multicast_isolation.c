@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Offers, vetoes and passing (docs/protocol/isolation.md), each rule as a short script.
+/* Offers, vetoes and passing (docs/internals/protocol/isolation.md), each rule as a short script.
  *
  * Nodes 11, 12, 13 are group 1, and so on; 11, 21, 31 lead. Times are in message delays. */
 #include <setjmp.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* How long a message takes, in message delays and syncs, and that docs/protocol/multicast.md says the same.
+/* How long a message takes, in message delays and syncs, and that docs/internals/protocol/multicast.md says the same.
  *
  * 1. Without load each case runs with two sync times; the difference tells how many syncs are on the way, the rest how many delays.
  * 2. Under load the mean and the worst of many messages are taken, with a short sync.
@@ -19,7 +19,7 @@
 #include "multicast/base/bytes.h"
 #include "tests/protocol/order_cluster.h"
 
-#define PAGE          KV_SOURCE_DIR "/docs/protocol/multicast.md"
+#define PAGE          KV_SOURCE_DIR "/docs/internals/protocol/multicast.md"
 #define PAGE_MARKER   "<!-- table: latency -->\n"
 
 #define SYNC_SHORT_US 10u

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Atomic multicast without crashes: each test is one phase of docs/protocol/multicast.md, told by a trace.
+/* Atomic multicast without crashes: each test is one phase of docs/internals/protocol/multicast.md, told by a trace.
  *
  * Nodes 11, 12, 13 are group 1, and so on; 11, 21, 31 lead. One delay is 1000 of clock, and a message that a client sends at time 0
  * meets clock 11000 at a leader. A line is: time, node, what it does. Where the load or the timers would fill pages, a test shows less. */

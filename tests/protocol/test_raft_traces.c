@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Golden traces: each phase of the protocol, told by the members themselves. docs/protocol/raft.md
+/* Golden traces: each phase of the protocol, told by the members themselves. docs/internals/protocol/raft.md
  * numbers the steps.
  *
  * A line is "[time in us] group/node role+term function: facts -> decision"; roles: f follower,

@@ -2,7 +2,7 @@
 /* reference: a whole cluster in the plainest form: one map of keys, commands one after the other in the order of final
  * timestamps. What it answers is what every correct execution answers.
  *
- * Written from docs/protocol/placement.md and docs/execution.md, without the engine, the machines or wire/footprint.h, so that an
+ * Written from docs/internals/protocol/placement.md and docs/internals/execution.md, without the engine, the machines or wire/footprint.h, so that an
  * error there does not hide here. Values must be small: limits of size are not modelled. */
 #ifndef KV_TESTS_REFERENCE_H
 #define KV_TESTS_REFERENCE_H

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* reference_sessions: the rules of docs/execution.md with lists that are searched from the beginning. */
+/* reference_sessions: the rules of docs/internals/execution.md with lists that are searched from the beginning. */
 #include "multicast/base/assert.h"
 #include "tests/reference/reference.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* check_lives: what clients saw of keys that do not last, against what is promised (docs/protocol/locks.md, K1-K7). Each of these keys is
+/* check_lives: what clients saw of keys that do not last, against what is promised (docs/internals/protocol/locks.md, K1-K7). Each of these keys is
  * set once, and nobody deletes it.
  *
  * We check, at the end of a run:

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* check_locks: what clients were told about locks, against what locks promise (docs/protocol/locks.md).
+/* check_locks: what clients were told about locks, against what locks promise (docs/internals/protocol/locks.md).
  *
  * We check, at the end of a run:
  *   1. No change under a token that was asked for behind the grant of a larger token that excludes it has taken effect.

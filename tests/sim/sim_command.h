@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* sim_command: the command line that all simulators share (docs/simulator.md).
+/* sim_command: the command line that all simulators share (docs/internals/simulator.md).
  *
  * A simulator describes its profiles, its planted bugs and its own options in a struct sim_syntax.
  * Ownership.  The syntax and the words of the command line outlive the command. */

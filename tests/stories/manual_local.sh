@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The commands of docs/quickstart.md, docs/security.md and the drill in docs/operations/recovery.md
+# The commands of docs/quickstart.md, docs/operations/security.md and the drill in docs/operations/recovery.md
 # work as written, and print what those pages show.
 . "$(dirname "$0")/../system/lib.sh"
 . "$(dirname "$0")/../operate/manual.sh"
@@ -27,7 +27,7 @@ for step in restore compare end; do manual "drill-$step"; done
 if [ "${KV_TRANSPORT:-}" != zeromq ]; then
     for step in start user; do manual "secure-$step"; done
     expect 7 kvctl --identity kv-cluster/keys/user-ann.pem put other 1
-    has "the refusal" "$(sed -n 's/^    \(kvctl: put other: .*\); \.\.\.$/\1/p' "$docs/security.md")" "$err"
+    has "the refusal" "$(sed -n 's/^    \(kvctl: put other: .*\); \.\.\.$/\1/p' "$docs/operations/security.md")" "$err"
     same "advice about versions" "" "$(grep -E 'release|version' <<<"$err")"
 fi
 done_

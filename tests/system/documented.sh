@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# What docs/kvctl.md shows of placement, transactions and policies is what kvctl prints: every example of these sections is run,
+# What docs/clients/kvctl.md shows of placement, transactions and policies is what kvctl prints: every example of these sections is run,
 # in its order, on a cluster of four partitions. Timestamps and leaders may differ; what is behind # is a comment, and of it exit
 # codes are checked.
 source "$(dirname "$0")/lib.sh"
-page="$(realpath "$(dirname "$0")/../../docs/kvctl.md")"
+page="$(realpath "$(dirname "$0")/../../docs/clients/kvctl.md")"
 start --nodes 3 --partitions 4
 
 # The sections as "command", "more of it", "output" lines, each with its mark: $ > or nothing.

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Procedures as docs/procedures.md tells of them, through every door, with their limits, beside locks, and through a backup.
+# Procedures as docs/use/procedures.md tells of them, through every door, with their limits, beside locks, and through a backup.
 . "$(dirname "$0")/lib.sh"
 call() { kvctl call --timeout 60s "$@"; }
 # calls TAG PROCEDURE: one for each line, all at once; prints how they have ended.

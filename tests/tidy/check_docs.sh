@@ -2,12 +2,12 @@
 # The documentation keeps up with the code:
 #   1. every relative link in a *.md file leads to something;
 #   2. every numbered invariant in a header ("Invariants. R1 ..." and the lines below it) has a row in
-#      docs/invariants.md, under the heading that links to that header, and every row is still in its header.
+#      docs/internals/invariants.md, under the heading that links to that header, and every row is still in its header.
 # usage: check_docs.sh [ROOT]
 set -euo pipefail
 . "$(dirname "$0")/files.sh"
 cd "${1:-$(dirname "$0")/../..}"
-invariants=docs/invariants.md
+invariants=docs/internals/invariants.md
 status=0
 complain() { echo "check_docs: $*"; status=1; }
 
@@ -44,7 +44,7 @@ declared() {
 
 # The same out of the table.
 documented() {
-    awk '/^## / { header = match($0, /\]\(\.\.\/[^)]*\)/) ? substr($0, RSTART + 5, RLENGTH - 6) : "" }
+    awk '/^## / { header = match($0, /\]\(\.\.\/\.\.\/[^)]*\)/) ? substr($0, RSTART + 8, RLENGTH - 9) : "" }
          header != "" && match($0, /^\| [A-Z][0-9]+ \|/) { split($0, words, " "); print header, words[2] }' "$invariants" | sort -u
 }
 

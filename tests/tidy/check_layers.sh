@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# The includes of the source follow the dependency order in docs/architecture.md, that page describes
+# The includes of the source follow the dependency order in docs/internals/architecture.md, that page describes
 # every source folder, and no such folder has more than 50 files or declares a test.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 . tests/tidy/files.sh
-page=docs/architecture.md
+page=docs/internals/architecture.md
 status=0
 complain() { echo "check_layers: $*"; status=1; }
 mapfile -t files < <(project_files '*.c' '*.h' | grep -vE '^(tests|docs)/')

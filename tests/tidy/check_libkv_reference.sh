@@ -30,7 +30,7 @@ for name in $mentioned; do
     grep -qw "$name" <<<"$header" || complain "the reference names $name, which kv.h does not declare"
 done
 for name in $statuses; do
-    grep -q "^| .*\`KV_$name\`" docs/client.md || complain "docs/client.md has no row for KV_$name"
+    grep -q "^| .*\`KV_$name\`" docs/clients/c.md || complain "docs/clients/c.md has no row for KV_$name"
 done
 
 [ "$status" = 0 ] && echo "check_libkv_reference: ok, $(wc -w <<<"$functions") functions"

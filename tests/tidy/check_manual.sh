@@ -7,9 +7,7 @@ cd "$(dirname "$0")/../../docs"
 status=0
 complain() { echo "check_manual: $*"; status=1; }
 
-for page in ../{README,CONTRIBUTING}.md {README,quickstart,concepts,guarantees,limits}.md \
-    {kvctl,client,gate,gate-redis,gate-http,redis-apps,procedures,operations,security,services,problems,compatibility,bench,catch-up}.md \
-    {rebalancing,isolation}.md {bench,operations,reference}/*.md; do
+for page in ../{README,CONTRIBUTING}.md ./*.md {use,clients,operations,reference,bench}/*.md; do
     words="$(wc -w <"$page")"
     [ "$words" -le 2500 ] || complain "$page has $words words; a page for users has at most 2500"
 done
@@ -18,7 +16,7 @@ while IFS=':#' read -r page target heading; do
     target="${target#](}"
     [ -z "$target" ] && file="$page" || file="$(dirname "$page")/$target"
     sed -n 's/^#\+ //p; s/^<a id="\(.*\)"><\/a>$/\1/p' "$file" | tr 'A-Z ' 'a-z-' | tr -cd 'a-z0-9_\n-' | grep -x "$heading" >/dev/null || complain "$page: $file has no #$heading"
-done < <(grep -oE '\]\(([a-zA-Z0-9./-]+\.md)?#[^)]+' ../{README,CONTRIBUTING,CHANGELOG}.md ./*.md ./*/*.md)
+done < <(grep -oE '\]\(([a-zA-Z0-9./-]+\.md)?#[^)]+' ../{README,CONTRIBUTING,CHANGELOG}.md ./*.md ./*/*.md ./*/*/*.md)
 
 while read -r version; do
     complain "CHANGELOG.md: $version must begin with one to ten highlights"

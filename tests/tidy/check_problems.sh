@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The table of docs/problems.md has the rows of multicast/base/problem.h, in their order.
+# The table of docs/reference/problems.md has the rows of multicast/base/problem.h, in their order.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -10,7 +10,7 @@ coded() {
 PROBLEM_MAP(X)
 C
 }
-documented() { sed -n '/^| kind /,$p' docs/problems.md | tail -n +3 | cut -d '|' -f 1-5 | sed 's/ *$//'; }
+documented() { sed -n '/^| kind /,$p' docs/reference/problems.md | tail -n +3 | cut -d '|' -f 1-5 | sed 's/ *$//'; }
 
 diff --ignore-case <(coded) <(documented)
 echo "check_problems: ok, $(documented | wc -l) kinds"

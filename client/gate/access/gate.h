@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* gate: what the listeners of kvgate share (docs/gate.md). It keeps nothing that a kill could lose.
+/* gate: what the listeners of kvgate share (docs/operations/gateway.md). It keeps nothing that a
+ * kill could lose.
  *
   *   redis/   the Redis protocol, on the main thread
  *   http/    HTTP, with a thread for each connection

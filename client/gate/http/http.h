@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* http: the server for HTTP and JSON (docs/gate-http.md, openapi.json), on threads of its own. */
+/* http: the server for HTTP and JSON (docs/clients/http.md, openapi.json), on threads of its
+ * own. */
 #ifndef CLIENT_GATE_HTTP_HTTP_H
 #define CLIENT_GATE_HTTP_HTTP_H
 

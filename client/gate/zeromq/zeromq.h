@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* zeromq: the server for ZeroMQ programs (docs/gate-http.md): a ROUTER whose messages are the JSON
- * lines of kvctl pipe, on a thread of its own. */
+/* zeromq: the server for ZeroMQ programs (docs/clients/http.md): a ROUTER whose messages are the
+ * JSON lines of kvctl pipe, on a thread of its own. */
 #ifndef CLIENT_GATE_ZEROMQ_H
 #define CLIENT_GATE_ZEROMQ_H
 

@@ -10,7 +10,7 @@ static const struct kvctl_command commands[] = {
     {"status", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(WATCH), KVCTL_WITH(INTERVAL)), 0,
      kvctl_run_status, "show the nodes, groups and replicas",
      "Shows each replica's role, term, log positions and state digest. The exit code is 0 only "
-     "if no data is unavailable or at risk; docs/problems.md lists each problem with its code.\n"
+     "if no data is unavailable or at risk; docs/reference/problems.md lists the problems.\n"
      "\n"
      "  kvctl status\n"
      "  kvctl status -w --interval 500ms\n"
@@ -141,7 +141,7 @@ static const struct kvctl_command commands[] = {
     {"procedures mode", "TAG MODE", 2, 2, KVCTL_SET(KVCTL_WITH_CLIENT),
      KVCTL_ELASTIC_PROCEDURES_MODE, kvctl_run_elastic, "choose how the calls of a tag run",
      "MODE is auto, order, declared, turns or verify (a majority must compute the same "
-     "result). See docs/procedures.md.\n"
+     "result). See docs/use/procedures.md.\n"
      "\n"
      "  kvctl procedures mode '{bank}' verify\n"},
     {"procedures skip", "TAG", 1, 1, KVCTL_SET(KVCTL_WITH_CLIENT), KVCTL_ELASTIC_PROCEDURES_SKIP,

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* elastic: the commands that change a running cluster (docs/operations.md).
+/* elastic: the commands that change a running cluster (docs/operations/README.md).
  *
  * Each changes what the directory wants, and then only watches. So it may be interrupted at any
  * time, and the same command goes on watching. A function that returns an exit code has reported

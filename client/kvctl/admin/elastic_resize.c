@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* elastic_resize: node resize and node shrink. [docs/protocol/elastic.md, N11] */
+/* elastic_resize: node resize and node shrink. [docs/internals/protocol/elastic.md, N11] */
 #include <string.h>
 
 #include "client/kvctl/admin/elastic.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* elastic_zones: node label and leader prefer. [docs/protocol/elastic.md, N9, N10] */
+/* elastic_zones: node label and leader prefer. [docs/internals/protocol/elastic.md, N9, N10] */
 #include <string.h>
 
 #include "client/kvctl/admin/elastic.h"

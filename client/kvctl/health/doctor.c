@@ -336,7 +336,7 @@ static void check_answers(struct doctor *doctor)
 static void check_health(struct doctor *doctor, const struct node_config *config,
                          int64_t key_ends_s)
 {
-    static const char advice[] = "see 'kvctl status', and docs/problems.md";
+    static const char advice[] = "see 'kvctl status', and docs/reference/problems.md";
     struct health health;
     health_of(doctor->survey->status, config, &health);
     health_judge_certificate(&health, "this user", key_ends_s);

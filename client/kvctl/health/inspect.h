@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* inspect: the commands that ask the monitors of the nodes (docs/operations.md). On a closed
+/* inspect: the commands that ask the monitors of the nodes (docs/operations/README.md). On a closed
  * cluster they are for admins.
  *
  * A function that returns an exit code has reported its failure. Inputs are borrowed. */

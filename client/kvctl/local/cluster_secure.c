@@ -60,7 +60,7 @@ static enum kvctl_exit say(struct kvctl_cluster *cluster, enum node_security sec
     struct kv_buffer before = {0};
     struct kv_buffer after = {0};
     struct file_error error = {
-        "cannot add a 'security:' line to it; see docs/security.md for the manual steps"};
+        "cannot add a 'security:' line to it; see docs/operations/security.md for the steps"};
     struct node_config_error unread;
     bool done = file_load(NULL, path.text, FILE_BYTES_MAX, &before, &error) == STATUS_OK &&
                 kvctl_input_whole(&before) == NULL;
@@ -113,8 +113,8 @@ static bool have_all(const kv_cluster_status *status, enum node_security securit
                 : has == NODE_SECURITY_UNSAID ? "its kvd does not support TLS; upgrade it"
                 : trouble[0] != '\0'          ? trouble
                 : has < security
-                    ? "it does not read this cluster file; see docs/security.md for nodes on "
-                      "other machines"
+                    ? "it does not read this cluster file; see docs/operations/security.md "
+                      "for nodes on other machines"
                     : "it cannot reach the oracle");
             return false;
         }

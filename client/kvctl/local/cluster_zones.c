@@ -2,8 +2,9 @@
 /* cluster_zones: the zones of a local cluster, and the simulated delays between them.
  *
  * The cluster's file `delays` keeps the text of --delay. From it each node gets a file `links`, in
- * the form of $KV_LINK_FAULTS (docs/links.md). A node delays its frames to a peer by half of the
- * round trip, and its answers to clients by all of it, because clients delay nothing. */
+ * the form of $KV_LINK_FAULTS (docs/internals/transports.md). A node delays its frames to a peer by
+ * half of the round trip, and its answers to clients by all of it, because clients delay
+ * nothing. */
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* service: what `kvctl service` knows of a service: the plan in its file, and what it observes
- * (docs/services.md, D1 to D6).
+ * (docs/operations/services.md, D1 to D6).
  *
  * The directory NAME.service beside the file holds keys and hints. The membership is always read
  * from the service itself, so a command may be killed at any point.

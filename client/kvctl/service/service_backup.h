@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* service_backup: backups of a BFT service [rules 35, 36 of docs/protocol/bft.md].
+/* service_backup: backups of a BFT service [rules 35, 36 of docs/internals/protocol/bft.md].
  *
  *   "KVSBKUP1"  name  service key  u64 creation, microseconds since 1970  u64 index
  *   snapshot (bft_image.h)  signature of all before, by the service key

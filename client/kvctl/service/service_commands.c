@@ -238,7 +238,7 @@ static const struct kvctl_command commands[] = {
      "show where replicas would run, and which faults the service tolerates",
      "Changes nothing. Other settings: renew, away, security, units, clients, partitions, "
      "procedures, mode, threads, delay; per place (host): zone, dir, monitor. See "
-     "docs/services.md.\n"
+     "docs/operations/services.md.\n"
      "\n"
      "  service: vault\n"
      "  kind: process      # the fault model: crash, process or machine\n"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* service_crash: a service of kind crash is a cluster with all groups on all of its nodes. A
  * replica is replaced through the cluster map: one node is added, and then one is removed [D6;
- * docs/protocol/elastic.md]. */
+ * docs/internals/protocol/elastic.md]. */
 #include "client/lib/kv_directory.h"
 #include "client/kvctl/service/service.h"
 #include "client/survey/recovery.h"

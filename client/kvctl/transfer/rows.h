@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* rows: reads the rows of a file for 'kvctl import', in constant memory: JSON lines, a JSON array,
  * a JSON object, the JSON of etcd and Consul, CSV, TSV, .env and .properties, each also in a gzip
- * file. docs/import.md describes the formats.
+ * file. docs/use/import.md describes the formats.
  *
  * A fault of one row leaves the others readable. A fault of the file ends the reading. */
 #ifndef CLIENT_KVCTL_TRANSFER_ROWS_H

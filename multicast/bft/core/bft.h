@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* bft: a replicated log whose replicas may be Byzantine. A pure core; the numbered rules are
- * those of docs/protocol/bft.md.
+ * those of docs/internals/protocol/bft.md.
  *
  * Model.      bft_step(event) -> effects; one thread; time is an input. A message only adds to
  *             what a replica knows, and FLUSH takes the next action that follows. Messages that may

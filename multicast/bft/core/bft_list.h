@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* bft_list: who the replicas of an epoch are, and what several of them have signed
- * (docs/protocol/bft.md). Values; pure. */
+ * (docs/internals/protocol/bft.md). Values; pure. */
 #ifndef KV_BFT_LIST_H
 #define KV_BFT_LIST_H
 

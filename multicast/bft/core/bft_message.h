@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* bft_message: all that replicas of a BFT service and their clients say, as checked structs
- * (docs/protocol/bft.md).
+ * (docs/internals/protocol/bft.md).
  *
  * A frame is "KVS1", the number of one message, and its fields (coder.h). It names no sender: a
  * message is believed for its attestations.

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* bft_pace: whether a follower finds its leader too slow [rules 26, 27 of
- * docs/protocol/bft.md]. Safety never depends on it. Pure; zero-initialise it. */
+ * docs/internals/protocol/bft.md]. Safety never depends on it. Pure; zero-initialise it. */
 #ifndef KV_BFT_PACE_H
 #define KV_BFT_PACE_H
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* bft_packet: what a client signs, and what it believes [rules 1, C1, C3 of docs/protocol/bft.md].
+/* bft_packet: what a client signs, and what it believes [rules 1, C1, C3 of
+ * docs/internals/protocol/bft.md].
  *
  * A packet has all requests that a client sends in one turn, under one signature; their answers are
  * one leaf of the entry's tree.

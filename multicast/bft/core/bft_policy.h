@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* bft_policy: the operator's settings and the replicated clock, which replicas keep beside the
- * application's data [rules 22, 23, 28, 29 of docs/protocol/bft.md]. Values; pure. */
+ * application's data [rules 22, 23, 28, 29 of docs/internals/protocol/bft.md]. Values; pure. */
 #ifndef KV_BFT_POLICY_H
 #define KV_BFT_POLICY_H
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* counter: holds a replica's only signing key, and attests each position of the log once
- * (docs/protocol/bft.md).
+ * (docs/internals/protocol/bft.md).
  *
  * A Byzantine replica may say anything, but not two things for one position. This is the pure part:
  * the rules, and the attestations that they allow. counter_file.h keeps the state, counter_socket.h

@@ -26,7 +26,7 @@ static const char usage[] =
     "key\n"
     "       kvcounter run FILE SOCKET         sign for the replica that connects to SOCKET\n"
     "\n"
-    "'kvctl service' runs both for you (docs/services.md).\n"
+    "'kvctl service' runs both for you (docs/operations/services.md).\n"
     "exit status: 2 usage; 65 FILE is missing, damaged or foreign; 69 in use; 74 disk failure\n";
 
 static enum status init(const char *path, bft_public_key service, struct file_error *error)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* frost: threshold signatures that verify as plain Ed25519: FROST(Ed25519, SHA-512) of RFC 9591,
- * with a trusted dealer [rules 37 to 40 of docs/protocol/bft.md].
+ * with a trusted dealer [rules 37 to 40 of docs/internals/protocol/bft.md].
  *
  * Signers are numbered from 1. Points are bft_public_keys. Scalars are little endian.
  * Ownership.  All types are values; the caller erases those that are secret. Any thread. */

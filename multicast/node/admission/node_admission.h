@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* node_admission: which requests a node begins now, which wait, and which it refuses
- * (docs/protocol/admission.md).
+ * (docs/internals/protocol/admission.md).
  *
  * A write waits before it is ordered, while its group's window is full (node_window.h). A read
  * waits while the turn has done its share of reads. Both wait in one queue (node_queue.h). To the

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_queue: requests that wait at a node, and whose turn it is (docs/protocol/admission.md).
- * Pure.
+/* node_queue: requests that wait at a node, and whose turn it is
+ * (docs/internals/protocol/admission.md). Pure.
  *
  * A request waits in a *lane*: that of its group's writes, or that of all reads. Within a lane
  * users take turns, and then each user's connections, by deficit round robin. The cost of a request

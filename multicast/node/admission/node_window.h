@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* node_window: how much work a leader has ordered that is not committed yet, and how much that may
- * be (docs/protocol/admission.md). Pure.
+ * be (docs/internals/protocol/admission.md). Pure.
  *
  * Too small a window starves a distant or slow group. Too large a one makes a queue in the log,
  * where nothing can be refused or overtaken. So it follows the time that commits take.

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_door: who may talk to a node, and what they may ask (docs/security.md). Nothing reaches a
- * core before it has passed here.
+/* node_door: who may talk to a node, and what they may ask (docs/operations/security.md). Nothing
+ * reaches a core before it has passed here.
  *
  * 1. node_door.c: the node's key, and whether it is open or closed. Both follow their files while
  *    it runs.

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* node_directory: a node's copy of the directory, and the members that follow from it.
- * [docs/protocol/elastic.md, N3, N5-N7]
+ * [docs/internals/protocol/elastic.md, N3, N5-N7]
  *
  * 1. It learns from the oracle's member here, from the leaders here, and from the NEWS of other
  *    nodes; and tells them what it has learnt.

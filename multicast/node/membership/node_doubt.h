@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_doubt: suspended replicas (docs/storage.md). A replica is suspended if it cannot go on from
- * its files, has forgotten promises, or has what the leader has lost.
+/* node_doubt: suspended replicas (docs/internals/storage.md). A replica is suspended if it cannot
+ * go on from its files, has forgotten promises, or has what the leader has lost.
  *
  *   TRUSTED -> suspended  [node_recover, node_doubt_directory, node_doubt_contradicted]
  *   suspended -> blank    [node_doubts_tick]  its checkpoint is quarantined, and its log is voided

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_level: the feature level at a node, and who raises it (wire/level.h, docs/compatibility.md).
+/* node_level: the feature level at a node, and who raises it (wire/level.h,
+ * docs/reference/compatibility.md).
  *
  * 1. A node that knows more than is in force says so to the oracle's members, again and again, by
  *    HELLO.

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* node_links: where a node listens, where its peers are, and what its members hear of the links to
- * them (docs/links.md).
+ * them (docs/internals/transports.md).
  *
  * The cluster file is read again when it changes: an endpoint that differs from the version before
  * takes effect at once.

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_members: members come and go while the node runs. [docs/protocol/elastic.md, N6, N7]
+/* node_members: members come and go while the node runs. [docs/internals/protocol/elastic.md, N6,
+ * N7]
  *
  * The file DIRECTORY says which groups have a member here. What is on disk of any other group is
  * void: it is removed when the member goes, and again before one comes, so a kill in between leaves

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_mesh: what one node knows about the links between the nodes. [docs/protocol/mesh.md]
+/* node_mesh: what one node knows about the links between the nodes.
+ * [docs/internals/protocol/mesh.md]
  *
  * Each node sends a PING to every peer twice a second. A PING echoes the last one in the other
  * direction, which shows that the link works both ways, and how long a round trip takes. It also

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_peers: whom a node believes, and whether it may be believed itself (docs/storage.md).
+/* node_peers: whom a node believes, and whether it may be believed itself
+ * (docs/internals/storage.md).
  *
  * 1. Frames of another epoch are dropped. A node ends when most nodes of its cluster file are of
  *    another one.

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* node_sites: finds the groups whose replicas would fail together, and gives other advice on the
- * cluster map. [docs/protocol/elastic.md, N1, N9, N10] */
+ * cluster map. [docs/internals/protocol/elastic.md, N1, N9, N10] */
 #include <stdio.h>
 #include <string.h>
 

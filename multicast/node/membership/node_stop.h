@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_stop: whether a group can spare a node that has been told to stop. [docs/protocol/mesh.md]
+/* node_stop: whether a group can spare a node that has been told to stop.
+ * [docs/internals/protocol/mesh.md]
  *
  * The node announces its stop in its PINGs, and counts only peers that have echoed one of those. So
  * of two nodes that stop together, at least one knows of the other. Pure. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* node_witness: what a node remembers of itself and of the others, so that one that runs on an
- * older copy of its directory is noticed (docs/storage.md). Pure; node_peers.c keeps it in the file
- * PEERS.
+ * older copy of its directory is noticed (docs/internals/storage.md). Pure; node_peers.c keeps it
+ * in the file PEERS.
  *
  * Every promise of a node (a vote, an acknowledgement) is in its log before it leaves, in a frame
  * whose stamp says how far the log is synced and in which start of the node. Peers remember the

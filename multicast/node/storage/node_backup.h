@@ -5,7 +5,7 @@
  * 2. The application of a leader says that the mark is reached: its rows are those of the cut, and stay so until it is told to go on.
  *    Between two turns its state is frozen as for any checkpoint, and commands go on. What is behind the mark is in that checkpoint as
  *    what waits, and can be left out by whoever begins with it.
- *    It first waits for every group's DONE, and then has its leadership confirmed (docs/protocol/backups.md).
+ *    It first waits for every group's DONE, and then has its leadership confirmed (docs/internals/protocol/backups.md).
  * 3. The checkpoint is written, and then an image of it into DIR/state/GROUP.backup. No other checkpoint of the member comes between.
  * 4. The finished image is handed to node_backup_files.h, where the client reads it.
  *

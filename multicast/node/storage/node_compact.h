@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_compact: when a replica's checkpoint file is rewritten into a packed one (docs/storage.md).
+/* node_compact: when a replica's checkpoint file is rewritten into a packed one
+ * (docs/internals/storage.md).
  *
  * The writer thread copies the last checkpoint while the replica serves. The content does not
  * change, so neither Raft nor any other replica is involved.

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* bft_calls: what a client's call does to the store [rule 1 of docs/protocol/bft.md].
+/* bft_calls: what a client's call does to the store [rule 1 of docs/internals/protocol/bft.md].
  *
  * A Byzantine leader may have put anything into the log. A command that would wait in a queue of
  * the engine is refused before it gets there. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* monitor: what kvd shows of itself: metrics, health and the status page over HTTP, its log, slow
- * commands, traces (docs/operations.md).
+ * commands, traces (docs/operations/README.md).
  *
  * Model. The node's thread counts into atomic words, and copies its facts out a few times a second
  * if nobody reads them just then. Threads of HTTP read only those two. So the node never waits for

@@ -237,7 +237,8 @@ static bool is_alarmed(const struct node_facts *facts)
 
 static void write_problems(const struct node_facts *facts, FILE *out)
 {
-    write_head(out, "kv_problem", "gauge", "1 if this node has the problem; see problems.md.");
+    write_head(out, "kv_problem", "gauge",
+               "1 if this node has the problem; see reference/problems.md.");
     for (enum problem kind = 0; kind < PROBLEMS; kind++) {
         const struct problem_row *row = &problem_table[kind];
         if (row->source == PROBLEM_BY_NODE) {

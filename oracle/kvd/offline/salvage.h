@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* salvage: a backup from what is left of a cluster that has lost a quorum for good.
- * [docs/protocol/elastic.md, "Salvage"] */
+ * [docs/internals/protocol/elastic.md, "Salvage"] */
 #ifndef ORACLE_KVD_SALVAGE_H
 #define ORACLE_KVD_SALVAGE_H
 

@@ -2,7 +2,7 @@
 /* application: where the driver (bytes, messages) meets the engine (commands, sessions).
  *
  * 1. A request's body is checked here, before it is ordered: what is in a log can be executed.
- * 2. A message that has the oracle among its destinations is taken at the oracle only (docs/decisions/0006-oracle-first.md).
+ * 2. A message that has the oracle among its destinations is taken at the oracle only (docs/internals/decisions/0006-oracle-first.md).
  * 3. What a step of the engine asks for is carried out before the next one. */
 #include "oracle/kvd/replica/application.h"
 

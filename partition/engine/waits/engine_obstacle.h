@@ -3,7 +3,7 @@
  *
  * A leader tries each move again and again. It remembers the first obstacle that it meets until
  * that is gone, so that an operator can be told. This is no part of the replicated state. Pure;
- * called on the engine's thread. [docs/protocol/elastic.md, B4] */
+ * called on the engine's thread. [docs/internals/protocol/elastic.md, B4] */
 #ifndef PARTITION_ENGINE_WAITS_ENGINE_OBSTACLE_H
 #define PARTITION_ENGINE_WAITS_ENGINE_OBSTACLE_H
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine_stuck: the keys that cannot become free before a failed group returns.
- * [docs/protocol/waiting.md, SK1 to SK5]
+ * [docs/internals/protocol/waiting.md, SK1 to SK5]
  *
  * A command that queues for such a key would hold its other keys just as long, so the leader keeps
  * it out. Only the leader judges this, and only while a group has failed. A wrong judgement costs

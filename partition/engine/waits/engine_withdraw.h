@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine_withdraw: a command whose caller has gone stops waiting for locks, so that its other keys
- * become free. [docs/protocol/locks.md, L12]
+ * become free. [docs/internals/protocol/locks.md, L12]
  *
  * A leader guesses that a caller has gone, and orders a RELEASE that names the command. Only the
  * delivery of that changes anything. After a wrong guess the client gets DEFERRED and sends the

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* planted: the bugs that planted.cmake puts into copies of the sources, for kvsim-bft-planted.
- * Each removes one rule of docs/protocol/bft.md. */
+ * Each removes one rule of docs/internals/protocol/bft.md. */
 #ifndef KV_SIM_BFT_PLANTED_H
 #define KV_SIM_BFT_PLANTED_H
 

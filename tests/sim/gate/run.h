@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* run: the profile --gateways of kvsim-node (docs/simulator.md). Redis clients work on five keys
- * through two gateways, while keys move, are locked, and are exported and imported. */
+/* run: the profile --gateways of kvsim-node (docs/internals/simulator.md). Redis clients work on
+ * five keys through two gateways, while keys move, are locked, and are exported and imported. */
 #ifndef KV_SIM_GATE_RUN_H
 #define KV_SIM_GATE_RUN_H
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* mutants: bugs that can be planted in copies of the cores (mutants.cmake), to see that the checkers find them.
  *
- * Each breaks one rule of docs/protocol/multicast.md. Those that no run of the default profile is likely to meet have a
+ * Each breaks one rule of docs/internals/protocol/multicast.md. Those that no run of the default profile is likely to meet have a
  * profile of their own, and those that need many seeds are LONG: ctest runs them only on demand. */
 #ifndef KV_MULTICAST_MUTANTS_H
 #define KV_MULTICAST_MUTANTS_H

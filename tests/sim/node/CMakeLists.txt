@@ -1,4 +1,4 @@
-# kvsim-node: the product's own objects on a simulated operating system (docs/simulator.md).
+# kvsim-node: the product's own objects on a simulated operating system (docs/internals/simulator.md).
 set(sources ${KV_SIM_OS} procedures.c world.c hosts.c check_nodes.c faults.c
   record.c workload.c clients.c operator.c operator_nodes.c operator_backups.c operator_return.c
   operator_isolation.c operator_planner.c operator_zones.c outage.c expiry.c large.c limits.c serial.c transactions.c)

@@ -2,7 +2,7 @@
 /* bft: the profile in which each host runs the real BFT replica and its trusted counter.
  *
  * All replicas are correct here; Byzantine ones are the subject of kvsim-bft. The rules are those
- * of docs/protocol/bft.md. Besides the history of the clients, we check that
+ * of docs/internals/protocol/bft.md. Besides the history of the clients, we check that
  *   1. replicas execute the same entry at each index [rule 5];
  *   2. a restarted replica has the entries and the evidence for what its counter has attested
  *      [rules 4, 8];

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kvsim-node: runs the real kvd, kvctl and client library on a simulated operating system, one
- * forked process for each seed (docs/simulator.md). */
+ * forked process for each seed (docs/internals/simulator.md). */
 #include <inttypes.h>
 #include <malloc.h>
 #include <stdlib.h>

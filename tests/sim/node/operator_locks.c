@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* operator_locks: lets requests wait for locks, and checks docs/protocol/lock-waits.md:
+/* operator_locks: lets requests wait for locks, and checks docs/internals/protocol/lock-waits.md:
  *
  * 1. A waiting request delays nothing but later locks on its keys.
  * 2. Locks are granted in the order of their requests, also across restarts and upgrades.

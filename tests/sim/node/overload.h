@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* overload: in some worlds nodes admit one request at a time, and clients send floods with short
- * deadlines (docs/protocol/admission.md). It is checked that
+ * deadlines (docs/internals/protocol/admission.md). It is checked that
  *
  * 1. no request is begun after its caller's deadline;
  * 2. a flood gets ahead of another connection's write only by a bounded amount of work;

@@ -44,7 +44,7 @@ mutate(multicast/node/storage/node_keep.c
   "node_retention_first(&member->retention, PLANTED(PRUNE_AHEAD) ? member->cut.point.index :
      PLANTED(PRUNE_KEPT) ? raft_snapshot_index(order_raft(member->order)) : member->keep.entries.floor);")
 
-# Catching up (docs/catch-up.md). Both Raft and the driver check a chunk's offset.
+# Catching up (docs/operations/catch-up.md). Both Raft and the driver check a chunk's offset.
 mutate(multicast/raft/raft_on_snapshot_chunk.c
   "if (chunk->offset != raft->incoming.received) {"
   "if (chunk->offset != raft->incoming.received && !PLANTED(CHUNK_OUT_OF_ORDER)) {")
@@ -65,7 +65,7 @@ mutate(multicast/node/membership/node_origin.c
   "if (!joins && own->backup != theirs->backup) {"
   "if (!joins && own->backup != theirs->backup && !PLANTED(MIXED_RESTORES)) {")
 
-# Failures that all replicas share (docs/storage.md).
+# Failures that all replicas share (docs/internals/storage.md).
 mutate(multicast/node/membership/node_doubt.c
   "doubt->led_at.us > doubt->since.us + timeouts"
   "(PLANTED(VOID_WITHOUT_LEADER) ? node->now.us : doubt->led_at.us) > doubt->since.us + timeouts")
@@ -114,7 +114,7 @@ mutate(partition/kv/kv_save.c
   "kv_le_write_timestamp(ret, left[g]);"
   "kv_le_write_timestamp(ret, PLANTED(CHECKPOINT_FORGETS_MOVES) ? (kv_timestamp){0} : left[g]);")
 
-# ---- Snapshots and transactions (docs/protocol/snapshots.md) ----
+# ---- Snapshots and transactions (docs/internals/protocol/snapshots.md) ----
 
 mutate(partition/kv/kv_views.c
   "if (kv_map_get(kept, row->key, &had)) {"
@@ -272,7 +272,7 @@ mutate(client/core/client_gather.c
   "gather->round == ROUND_VALUES && !client_is_alone(operation)"
   "gather->round == ROUND_VALUES && !client_is_alone(operation) && !PLANTED(READ_ONCE)")
 
-# Backups (docs/protocol/backups.md)
+# Backups (docs/internals/protocol/backups.md)
 mutate(multicast/node/storage/node_backup_files.c
   "file->expires_at = kv_instant_add(node->now, node->settings.backup_lease_us);"
   "if (size > 0 || !PLANTED(LEASE_NOT_RENEWED)) { @OLD@ }")
@@ -280,7 +280,7 @@ mutate(multicast/node/storage/node_backup.c
   "order_awaits_done(member->order, mark.timestamp)"
   "(@OLD@ && !PLANTED(CUT_AWAITS_NO_DONE))")
 
-# The BFT replica and its counter (docs/protocol/bft.md).
+# The BFT replica and its counter (docs/internals/protocol/bft.md).
 # The assertions of B1 and B2 would find the first and third at once, and hide whether the checks do.
 mutate(multicast/bft/replica/replica.c
   "!log_has_unsynced(replica->log)"
@@ -327,7 +327,7 @@ mutate(partition/kv/kv_places.c
    if (PLANTED(WATCH_MISSES_CREATION) && store_count(machine->rows) > rows) { return; }
    if (PLANTED(WATCH_CUTS_VALUE) && value.size > 16) { value.size = 16; }")
 
-# ---- Overload (docs/protocol/admission.md) ----
+# ---- Overload (docs/internals/protocol/admission.md) ----
 
 mutate(multicast/node/admission/node_admission_turn.c
   "const struct node_fate fate = offer_write(node, member, queued); node->meter.was_aside = false;"
@@ -347,7 +347,7 @@ mutate(multicast/node/admission/node_queue.c
   "if (share->place == SHARE_NEW &&"
   "@OLD@ !PLANTED(BACKLOG_GOES_FIRST) &&")
 
-# ---- Waiting for locks (docs/protocol/lock-waits.md) ----
+# ---- Waiting for locks (docs/internals/protocol/lock-waits.md) ----
 
 mutate(partition/engine/engine_deliver.c
   "run->lined && engine_lock_is_awaited(run)"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* shared: failures that all replicas meet at once. They may stop a group, but the final reads must
- * find every acknowledged write (docs/storage.md). */
+ * find every acknowledged write (docs/internals/storage.md). */
 #include <lmdb.h>
 #include <stdlib.h>
 #include <string.h>

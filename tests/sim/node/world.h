@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* world: one run of kvsim-node: what the seed has drawn, the machines, and the four actors on them:
- * the daemons (hosts.c), the clients, the faults and the operator. docs/simulator.md describes it.
+ * the daemons (hosts.c), the clients, the faults and the operator. docs/internals/simulator.md
+ * describes it.
  *
  * Every function here is called by a fiber, and a violation ends the run by os_fail. */
 #ifndef KV_SIM_NODE_WORLD_H

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* No call stays open for want of a CLOSE. [docs/protocol/calls.md, G3] */
+/* No call stays open for want of a CLOSE. [docs/internals/protocol/calls.md, G3] */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* model: the session rules of docs/execution.md in the plainest form: flat arrays, no pruning but
+/* model: the session rules of docs/internals/execution.md in the plainest form: flat arrays, no pruning but
  * by asking the floor.
  *
  * It remembers every message that ever ran, so it also notices one that runs twice (E1). */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Versions and ends of keys (docs/protocol/gate.md, R17-R20), on the engines of a whole cluster.
- * Time is what timestamps say. */
+/* Versions and ends of keys (docs/internals/protocol/gate.md, R17-R20), on the engines of a whole
+ * cluster. Time is what timestamps say. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Exactly once: the rules of docs/execution.md, one by one. A counter is incremented by every
+/* Exactly once: the rules of docs/internals/execution.md, one by one. A counter is incremented by every
  * command that runs, so that its value tells how often something was executed. */
 #include <setjmp.h>
 #include <stdarg.h>

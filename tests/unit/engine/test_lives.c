@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Keys that do not last for ever, and sessions, rule by rule (docs/protocol/locks.md, K1-K7), on the engines of a whole cluster. */
+/* Keys that do not last for ever, and sessions, rule by rule (docs/internals/protocol/locks.md, K1-K7), on the engines of a whole cluster. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Locks, rule by rule (docs/protocol/locks.md), on the engines of a whole cluster: grants, tokens, leases, and at random. */
+/* Locks, rule by rule (docs/internals/protocol/locks.md), on the engines of a whole cluster: grants, tokens, leases, and at random. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Reads and watches while commands wait for a lock and later ones overtake them.
- * [docs/protocol/placement.md, R2, R3; docs/protocol/locks.md, L8, L9] */
+ * [docs/internals/protocol/placement.md, R2, R3; docs/internals/protocol/locks.md, L8, L9] */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -387,7 +387,8 @@ static void step_any(struct together *together, struct kv_prng *prng)
     }
 }
 
-/* As docs/client.md says: the last change of each partition, and of those the greatest version. */
+/* As docs/clients/c.md says: the last change of each partition, and of those the greatest
+ * version. */
 static struct wire_change latest_change(const struct together *together)
 {
     struct wire_change latest = {0};

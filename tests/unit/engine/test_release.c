@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Recorded answers are freed when their client closes, and large ones have one budget for the whole
- * group; no message runs twice because of that. [docs/execution.md, X13, X14] */
+ * group; no message runs twice because of that. [docs/internals/execution.md, X13, X14] */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* measure_log DIRECTORY: what a sync costs, for docs/bench.md and docs/decisions/0005-log-batches.md.
+/* measure_log DIRECTORY: what a sync costs, for docs/bench/README.md and docs/internals/decisions/0005-log-batches.md.
  * Not a test.
  *
  * Each round writes and syncs the same batches in each of the ways below, one way after the other,

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* An answer that depends on a vote which came after the read is sent only if the member still led
- * then. [docs/protocol/placement.md, R4] */
+ * then. [docs/internals/protocol/placement.md, R4] */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -105,7 +105,7 @@ static bool tells(struct node *node, struct node_member *member)
     return node->outbox.route_count > before;
 }
 
-/* Its successor may be holding the write back for a scan. [docs/protocol/mesh.md, M7] */
+/* Its successor may be holding the write back for a scan. [docs/internals/protocol/mesh.md, M7] */
 static void a_former_leader_tells_of_no_write_while_another_may_lead(void **state)
 {
     struct node_rig rig;
