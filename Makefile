@@ -6,20 +6,51 @@ SEEDS ?= 2000
 FUZZ_SECONDS ?= 60
 BANK_SECONDS ?= 600
 
-.PHONY: everything check test-slow test-zeromq deb first-week calls
-.PHONY: elastic redis-suite all help deps deps-checks demo test test-long sim fuzz lint format bank bench scaling compare install clean asan tsan coverage
+##@ Build and install
+.PHONY: all demo install deb image everything clean help deps deps-checks deps-ci deps-all
 
 all: ## build the programs into build/bin, and the library
 	@cmake/install-dependencies.sh --demo
 	@cmake --preset release >/dev/null
 	@cmake --build $(BUILD) -j $(JOBS) --target kv_installed
 
+demo: all ## a real 3-node cluster: commands over partitions, a YCSB load, a node killed
+	@docs/examples/demo.sh $(BUILD)/bin
+
+install: ## install programs, library, manual and units into PREFIX=/usr/local
+	@cmake/install-dependencies.sh --programs
+	@cmake --preset release >/dev/null
+	@cmake --build $(BUILD) -j $(JOBS) --target kv_installed
+	@cmake --install $(BUILD) --prefix $(or $(PREFIX),/usr/local)
+
+deb: ## Debian packages in build/deb
+	@cmake/install-dependencies.sh --packages
+	@cmake --preset release >/dev/null
+	@cmake --build $(BUILD) -j $(JOBS) --target kv_installed
+	@cmake/packaging/build.sh $(BUILD) $(BUILD)/deb
+
+# The packages need the libraries of the Debian release that they are built on.
+IMAGE := kv
+BASE = docker.io/library/debian:$(shell . /etc/os-release && echo $$VERSION_ID)-slim
+# Docker and Podman may be only clients of an engine that does not run.
+BUILDER = $(shell for name in docker podman; do timeout 20 $$name info >/dev/null 2>&1 && echo $$name && exit; done; command -v buildah)
+
+# The default image format of Podman and buildah has no HEALTHCHECK.
+image: ## the container image IMAGE=kv; BASE, BUILDER and BUILDER_OPTIONS say how to build it
+	$(if $(BUILDER),,$(error there is no image builder that works; start Docker's engine and check that 'docker info' succeeds, or install Podman or buildah))
+	@$(MAKE) --no-print-directory deb
+	@BUILDAH_FORMAT=docker $(BUILDER) build $(BUILDER_OPTIONS) --build-arg BASE=$(BASE) -t $(IMAGE) -f cmake/packaging/container/Containerfile $(BUILD)/deb
+
 everything: deps ## also build the tests, simulators and microbenchmarks
 	@cmake --preset release >/dev/null
 	@cmake --build $(BUILD) -j $(JOBS)
 
+clean: ## remove build/
+	@rm -rf $(BUILD)
+
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-16s %s\n", $$1, $$2}' Makefile
+	@awk -F ':.*## ' '/^##@ /{printf "%s%s\n", groups++ ? "\n" : "", substr($$0, 5)} \
+		/^[a-z0-9-]+:.*## /{printf "  make %-21s %s\n", $$1, $$2}' Makefile
 
 deps:
 	@cmake/install-dependencies.sh
@@ -27,14 +58,17 @@ deps:
 deps-checks:
 	@cmake/install-dependencies.sh --checks
 
-demo: all ## a real 3-node cluster: commands over partitions, a YCSB load, a node killed
-	@docs/examples/demo.sh $(BUILD)/bin
+deps-ci:
+	@cmake/install-dependencies.sh --ci
+
+deps-all:
+	@cmake/install-dependencies.sh --all
+
+##@ Test
+.PHONY: check test test-slow test-long test-zeromq release-check
 
 check: deps-checks ## the quick tests: unit, protocol, tidy, and a few seeds and real clusters
 	@tests/run.sh $(BUILD) -L '^(check|unit|protocol|tidy)$$' -LE '^(slow|long)$$'
-
-test-zeromq: deps-checks ## all system tests that apply to it, with libzmq as every process's transport
-	@KV_TRANSPORT=zeromq tests/run.sh $(BUILD) -L '^(system|story)$$' -LE '^(direct|long)$$'
 
 # ALSO="slow share-3" adds the tests with those labels.
 ALSO :=
@@ -48,16 +82,19 @@ test: $(if $(ALSO),deps-all,deps-checks) ## all tests but the slow and long ones
 test-slow: deps-ci ## what CI adds for every commit: planted bugs, clang-tidy, older releases, sanitizers, Debian 13
 	@tests/run.sh $(BUILD) -L '^slow$$'
 
-.PHONY: deps-all release-check durations
-deps-all:
-	@cmake/install-dependencies.sh --all
+test-long: deps-all ## the long tests, of which CI runs a tenth; SHARE=3 runs only that tenth
+	@tests/run.sh $(BUILD) -L '^$(if $(SHARE),share-$(SHARE),long)$$'
+
+test-zeromq: deps-checks ## all system tests that apply to it, with libzmq as every process's transport
+	@KV_TRANSPORT=zeromq tests/run.sh $(BUILD) -L '^(system|story)$$' -LE '^(direct|long)$$'
 
 release-check: ## every test: those of CI, all ten shares of the long ones, and Kubernetes (root)
 	@KV_WERROR=ON $(MAKE) --no-print-directory test ALSO="slow $(SHARES)"
 	@$(MAKE) --no-print-directory kubernetes
 
-durations: ## record how long the tests took here, so that a new clone starts the longest first
-	@awk '$$3 >= 5 { printf "%s 1 %d\n", $$1, $$3 }' $(BUILD)/Testing/Temporary/CTestCostData.txt | sort >tests/ci/durations.txt
+##@ Simulators, fuzzers and sanitizers
+.PHONY: sim sim-cores sim-bft bank build-fuzz fuzz asan build-asan asan-quick tsan build-tsan
+.PHONY: tsan-quick
 
 sim: everything ## SEEDS=2000 fresh seeds of the node and core simulators, ten times as many of the multicast one
 	@$(BUILD)/bin/kvsim-node --seeds $(SEEDS) --jobs $(JOBS)
@@ -71,119 +108,23 @@ sim: everything ## SEEDS=2000 fresh seeds of the node and core simulators, ten t
 	@$(BUILD)/bin/kvsim --seeds $(SEEDS) --first $$(date +%s) --jobs $(JOBS)
 	@$(BUILD)/bin/kvsim multicast --seeds $(SEEDS)0 --first $$(date +%s) --jobs $(JOBS)
 
-.PHONY: sim-cores
 sim-cores: everything ## which planted bugs of the core simulator the node simulator finds; 15 minutes
 	@$(BUILD)/bin/kvsim-node-mutants --all-planted --first 1 --jobs $(JOBS) || test $$? = 1
 
-.PHONY: sim-bft services service-pace
-service-pace: everything ## 21 minutes: a slow BFT leader is replaced, and a healthy one is not
-	@KV_BIN=$(abspath $(BUILD))/bin bash tests/service/pace.sh
-
-.PHONY: sim-sealed
-sim-sealed: sim-bft # its name in versions 0.2 and 0.3
-
 sim-bft: everything ## 100,000 fresh seeds with Byzantine replicas, for each kind of service
 	@for kind in process machine; do $(BUILD)/bin/kvsim-bft --$$kind --seeds 100000 --jobs $(JOBS) || exit 1; done
-
-services: everything ## benchmark BFT services against a crash-tolerant one
-	@bench/scripts/services.sh $(BUILD)/bin
-
-test-long: deps-all ## the long tests, of which CI runs a tenth; SHARE=3 runs only that tenth
-	@tests/run.sh $(BUILD) -L '^$(if $(SHARE),share-$(SHARE),long)$$'
-
-.PHONY: build-fuzz build-asan build-tsan tsan-quick
-build-fuzz: deps-ci
-	@cmake --preset fuzz >/dev/null
-	@cmake --build $(BUILD)/fuzz -j $(JOBS) --target kv_fuzzers
-
-fuzz: build-fuzz ## every fuzzer for FUZZ_SECONDS=60
-	@tests/fuzz/run.sh $(BUILD)/fuzz/fuzz $(FUZZ_SECONDS)
-
-.PHONY: deps-ci clang asan-quick fresh-debian-12 fresh-debian-13
-deps-ci:
-	@cmake/install-dependencies.sh --ci
-
-clang: deps-ci ## compile everything with clang, the fuzzers too; a warning is an error
-	@cmake --preset clang >/dev/null
-	@cmake --build $(BUILD)/clang -j $(JOBS)
-
-fresh-debian-12: deps-ci ## make demo, make install and the README's program on a minimal Debian 12 (root); then THEN="test deb"
-	@tests/operate/fresh_debian.sh bookworm $(THEN)
-
-fresh-debian-13: deps-ci ## the same on Debian 13
-	@tests/operate/fresh_debian.sh trixie $(THEN)
-
-lint: clang ## formatting, tidy rules, a build with clang, and clang-tidy
-	@for check in format size docs; do tests/tidy/check_$$check.sh || [ $$? = 77 ] || exit 1; done
-	@ANALYZER_NODES=225000 tests/tidy/check_clang_tidy.sh $(BUILD)/clang || [ $$? = 77 ]
-
-.PHONY: reference
-reference: all ## regenerate the tables in docs/reference from the code
-	@KV_BIN=$(abspath $(BUILD))/bin bash tests/stories/reference_pages.sh --write
-
-format: ## format all code in place
-	@git ls-files '*.c' '*.h' | xargs clang-format -i
 
 bank: everything ## BANK_SECONDS=600 of transfers while keys move and nodes die; then while nodes and partitions change
 	@KV_BIN=$(BUILD)/bin KV_BANK_SECONDS=$(BANK_SECONDS) bash tests/system/bank.sh
 	@KV_BIN=$(BUILD)/bin KV_BANK_SECONDS=30 bash tests/system/elastic_bank.sh
 	@for bank in procedure service; do KV_BIN=$(abspath $(BUILD))/bin KV_BANK_SECONDS=120 bash tests/system/$${bank}_bank.sh || exit 1; done
 
-bench: everything ## gets, puts and wide commands on 3 nodes, interleaved with version 0.2 and a bare program
-	@bash tests/compat/build_released.sh 0.2 $(BUILD)/released "-O2 -g" || [ $$? = 77 ]
-	@bench/scripts/run.sh $(BUILD)/bin
-	@bench/scripts/cross.sh $(BUILD)/bin
-	@bench/scripts/partitions.sh $(BUILD)/bin
+build-fuzz: deps-ci
+	@cmake --preset fuzz >/dev/null
+	@cmake --build $(BUILD)/fuzz -j $(JOBS) --target kv_fuzzers
 
-calls: everything ## benchmark procedures in each mode, in isolation and on 3 nodes
-	@bench/scripts/calls.sh $(BUILD)/bin
-
-elastic: everything ## throughput while partitions are added and retired, a node is replaced and keys are rebalanced
-	@bench/scripts/elastic.sh $(BUILD)/bin
-
-.PHONY: catch-up
-catch-up: all ## what it costs when a node comes back, also over a link of 140 ms (root)
-	@bench/scripts/catch_up.sh $(BUILD)/bin
-
-.PHONY: bench-backup
-bench-backup: all ## back up, check and restore 400 MB and 4 GB; what increments of 1 GB transfer
-	@bench/scripts/backup.py $(BUILD)/bin
-
-.PHONY: regions
-regions: all ## a cluster across three regions, beside etcd, and with broken links (root)
-	@bench/scripts/regions.sh $(BUILD)/bin
-
-scaling: everything ## throughput on 1 to 8 partitions, every node under the same CPU quota (root)
-	@bench/scripts/scaling.sh $(BUILD)/bin
-
-.PHONY: scaling-curves
-scaling-curves: ## plot simulated throughput and latency on 1 to 16 partitions, into build/scaling.svg
-	@cmake/install-dependencies.sh --scaling-curves
-	@cmake --preset release >/dev/null
-	@cmake --build $(BUILD) -j $(JOBS) --target kvsim-scale
-	@bench/scripts/scaling_curves.sh $(BUILD)/bin $(BUILD)/scaling.svg
-
-.PHONY: bench-overload
-bench-overload: everything ## plot goodput against offered load, beside etcd, into build/overload.svg (root)
-	@cmake/install-dependencies.sh --scaling-curves
-	@bench/scripts/overload.sh $(BUILD)/bin $(BUILD)/overload.svg
-
-.PHONY: bench-locks
-bench-locks: everything ## waiting for locks; OTHER_KVD=FILE adds a column for another version
-	@bench/scripts/locks.sh $(BUILD)/bin 5 $(OTHER_KVD)
-
-redis-suite: everything ## Redis' own tests against kvgate (needs tcl, and fetches Debian's source of Redis)
-	@KV_BIN=$(abspath $(BUILD))/bin tests/gate/redis_suite.sh
-
-.PHONY: redis-apps
-redis-apps: all ## Redis libraries for Python, Ruby, PHP and Node.js against kvgate (fetches from npm and Debian 13); 100,000 jobs through failovers
-	@cmake/install-dependencies.sh --redis-apps
-	@tests/gate/fetch_apps.sh $(BUILD)/redis-apps
-	@cd tests/gate && KV_GEMS=$(abspath $(BUILD))/redis-apps/gems KV_BIN=$(abspath $(BUILD))/bin NODE_PATH=$(abspath $(BUILD))/redis-apps/node_modules KV_JOBS=100000 \
-		/usr/bin/python3 -B -W ignore -m unittest -v test_apps test_large_apps test_balancer test_failover test_job_costs
-
-compare: everything ## benchmark against Debian's etcd, ZooKeeper and Redis, in interleaved rounds (root)
-	@bench/scripts/compare.sh $(BUILD)/bin
+fuzz: build-fuzz ## every fuzzer for FUZZ_SECONDS=60
+	@tests/fuzz/run.sh $(BUILD)/fuzz/fuzz $(FUZZ_SECONDS)
 
 asan: deps-checks ## the tests under AddressSanitizer and UndefinedBehaviorSanitizer
 	@cmake --preset asan-ubsan >/dev/null
@@ -210,38 +151,18 @@ build-tsan: deps-checks
 tsan-quick: build-tsan ## the same for three scripts: the thread pool, backups, and the HTTP gateway
 	@tests/ci/without_races.sh ctest --test-dir $(BUILD)/tsan --output-on-failure --no-tests=error -R '^system\.(workers|backup|gate_http)$$'
 
-coverage: deps-checks ## line coverage of the tests
-	@cmake --preset coverage >/dev/null
-	@cmake --build $(BUILD)/coverage -j $(JOBS)
-	@ctest --test-dir $(BUILD)/coverage -j $(JOBS) -LE long >/dev/null || true
-	@tests/coverage.sh $(BUILD)/coverage
+##@ Test with other software
+.PHONY: redis-suite redis-apps kubernetes first-week fresh-debian-12 fresh-debian-13
 
-install: ## install programs, library, manual and units into PREFIX=/usr/local
-	@cmake/install-dependencies.sh --programs
-	@cmake --preset release >/dev/null
-	@cmake --build $(BUILD) -j $(JOBS) --target kv_installed
-	@cmake --install $(BUILD) --prefix $(or $(PREFIX),/usr/local)
+redis-suite: everything ## Redis' own tests against kvgate (needs tcl, and fetches Debian's source of Redis)
+	@KV_BIN=$(abspath $(BUILD))/bin tests/gate/redis_suite.sh
 
-deb: ## Debian packages in build/deb
-	@cmake/install-dependencies.sh --packages
-	@cmake --preset release >/dev/null
-	@cmake --build $(BUILD) -j $(JOBS) --target kv_installed
-	@cmake/packaging/build.sh $(BUILD) $(BUILD)/deb
+redis-apps: all ## Redis libraries for Python, Ruby, PHP and Node.js against kvgate (fetches from npm and Debian 13); 100,000 jobs through failovers
+	@cmake/install-dependencies.sh --redis-apps
+	@tests/gate/fetch_apps.sh $(BUILD)/redis-apps
+	@cd tests/gate && KV_GEMS=$(abspath $(BUILD))/redis-apps/gems KV_BIN=$(abspath $(BUILD))/bin NODE_PATH=$(abspath $(BUILD))/redis-apps/node_modules KV_JOBS=100000 \
+		/usr/bin/python3 -B -W ignore -m unittest -v test_apps test_large_apps test_balancer test_failover test_job_costs
 
-# The packages need the libraries of the Debian release that they are built on.
-IMAGE := kv
-BASE = docker.io/library/debian:$(shell . /etc/os-release && echo $$VERSION_ID)-slim
-# Docker and Podman may be only clients of an engine that does not run.
-BUILDER = $(shell for name in docker podman; do timeout 20 $$name info >/dev/null 2>&1 && echo $$name && exit; done; command -v buildah)
-
-# The default image format of Podman and buildah has no HEALTHCHECK.
-.PHONY: image
-image: ## the container image IMAGE=kv; BASE, BUILDER and BUILDER_OPTIONS say how to build it
-	$(if $(BUILDER),,$(error there is no image builder that works; start Docker's engine and check that 'docker info' succeeds, or install Podman or buildah))
-	@$(MAKE) --no-print-directory deb
-	@BUILDAH_FORMAT=docker $(BUILDER) build $(BUILDER_OPTIONS) --build-arg BASE=$(BASE) -t $(IMAGE) -f cmake/packaging/container/Containerfile $(BUILD)/deb
-
-.PHONY: kubernetes
 kubernetes: ## test the image and the Helm chart against a real control plane (root); or only SCENARIOS="..."
 	@tests/operate/kubernetes/run.sh $(BUILD) $(SCENARIOS) || test $$? = 77
 
@@ -249,5 +170,91 @@ first-week: everything ## the manual's commands on three fresh Debian systems; l
 	@cmake/install-dependencies.sh --first-week
 	@ctest --test-dir $(BUILD) --output-on-failure -L operate -L long
 
-clean: ## remove build/
-	@rm -rf $(BUILD)
+fresh-debian-12: deps-ci ## make demo, make install and the README's program on a minimal Debian 12 (root); then THEN="test deb"
+	@tests/operate/fresh_debian.sh bookworm $(THEN)
+
+fresh-debian-13: deps-ci ## the same on Debian 13
+	@tests/operate/fresh_debian.sh trixie $(THEN)
+
+##@ Maintain the source
+.PHONY: format lint clang coverage reference durations
+
+format: ## format all code in place
+	@git ls-files '*.c' '*.h' | xargs clang-format -i
+
+lint: clang ## formatting, tidy rules, a build with clang, and clang-tidy
+	@for check in format size docs; do tests/tidy/check_$$check.sh || [ $$? = 77 ] || exit 1; done
+	@ANALYZER_NODES=225000 tests/tidy/check_clang_tidy.sh $(BUILD)/clang || [ $$? = 77 ]
+
+clang: deps-ci ## compile everything with clang, the fuzzers too; a warning is an error
+	@cmake --preset clang >/dev/null
+	@cmake --build $(BUILD)/clang -j $(JOBS)
+
+coverage: deps-checks ## line coverage of the tests
+	@cmake --preset coverage >/dev/null
+	@cmake --build $(BUILD)/coverage -j $(JOBS)
+	@ctest --test-dir $(BUILD)/coverage -j $(JOBS) -LE long >/dev/null || true
+	@tests/coverage.sh $(BUILD)/coverage
+
+reference: all ## regenerate the tables in docs/reference from the code
+	@KV_BIN=$(abspath $(BUILD))/bin bash tests/stories/reference_pages.sh --write
+
+durations: ## record how long the tests took here, so that a new clone starts the longest first
+	@awk '$$3 >= 5 { printf "%s 1 %d\n", $$1, $$3 }' $(BUILD)/Testing/Temporary/CTestCostData.txt | sort >tests/ci/durations.txt
+
+##@ Benchmark
+.PHONY: bench bench-compare bench-scaling bench-scaling-curves bench-overload bench-locks
+.PHONY: bench-calls bench-elastic bench-backup bench-catch-up bench-regions bench-services
+.PHONY: bench-service-pace
+
+bench: everything ## gets, puts and wide commands on 3 nodes, interleaved with version 0.2 and a bare program
+	@bash tests/compat/build_released.sh 0.2 $(BUILD)/released "-O2 -g" || [ $$? = 77 ]
+	@bench/scripts/run.sh $(BUILD)/bin
+	@bench/scripts/cross.sh $(BUILD)/bin
+	@bench/scripts/partitions.sh $(BUILD)/bin
+
+bench-compare: everything ## benchmark against Debian's etcd, ZooKeeper and Redis, in interleaved rounds (root)
+	@bench/scripts/compare.sh $(BUILD)/bin
+
+bench-scaling: everything ## throughput on 1 to 8 partitions, every node under the same CPU quota (root)
+	@bench/scripts/scaling.sh $(BUILD)/bin
+
+bench-scaling-curves: ## plot simulated throughput and latency on 1 to 16 partitions, into build/scaling.svg
+	@cmake/install-dependencies.sh --scaling-curves
+	@cmake --preset release >/dev/null
+	@cmake --build $(BUILD) -j $(JOBS) --target kvsim-scale
+	@bench/scripts/scaling_curves.sh $(BUILD)/bin $(BUILD)/scaling.svg
+
+bench-overload: everything ## plot goodput against offered load, beside etcd, into build/overload.svg (root)
+	@cmake/install-dependencies.sh --scaling-curves
+	@bench/scripts/overload.sh $(BUILD)/bin $(BUILD)/overload.svg
+
+bench-locks: everything ## waiting for locks; OTHER_KVD=FILE adds a column for another version
+	@bench/scripts/locks.sh $(BUILD)/bin 5 $(OTHER_KVD)
+
+bench-calls: everything ## benchmark procedures in each mode, in isolation and on 3 nodes
+	@bench/scripts/calls.sh $(BUILD)/bin
+
+bench-elastic: everything ## throughput while partitions are added and retired, a node is replaced and keys are rebalanced
+	@bench/scripts/elastic.sh $(BUILD)/bin
+
+bench-backup: all ## back up, check and restore 400 MB and 4 GB; what increments of 1 GB transfer
+	@bench/scripts/backup.py $(BUILD)/bin
+
+bench-catch-up: all ## what it costs when a node comes back, also over a link of 140 ms (root)
+	@bench/scripts/catch_up.sh $(BUILD)/bin
+
+bench-regions: all ## a cluster across three regions, beside etcd, and with broken links (root)
+	@bench/scripts/regions.sh $(BUILD)/bin
+
+bench-services: everything ## benchmark BFT services against a crash-tolerant one
+	@bench/scripts/services.sh $(BUILD)/bin
+
+bench-service-pace: everything ## 21 minutes: a slow BFT leader is replaced, and a healthy one is not
+	@KV_BIN=$(abspath $(BUILD))/bin bash tests/service/pace.sh
+
+# The names of earlier versions.
+RENAMED := services service-pace calls elastic catch-up regions scaling scaling-curves compare
+.PHONY: $(RENAMED) sim-sealed
+$(RENAMED): %: bench-%
+sim-sealed: sim-bft

@@ -1,0 +1,25 @@
+#!/usr/bin/env bash
+# `make help` lists every described target under a heading, benchmarks are named bench-*, and the
+# names of earlier releases run the same commands as the present ones.
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+unset MAKEFLAGS MAKELEVEL
+status=0
+complain() { echo "check_makefile: $*"; status=1; }
+
+help="$(make help)"
+[[ "$help" != " "* ]] || complain "make help begins without a heading"
+[ "$(grep -c '^  make ' <<<"$help")" = "$(grep -c '^[^#[:space:]].*: .*## ' Makefile)" ] || complain "make help omits a target"
+
+while read -r _ target _; do
+    [[ "$target" = bench || "$target" = bench-* ]] || complain "the benchmark $target is not named bench-*"
+done < <(sed -n '/^Benchmark$/,/^$/p' <<<"$help" | grep '^  make ')
+
+same_commands() { [ "$(make -n "$1")" = "$(make -n "$2")" ] || complain "make $1 differs from make $2"; }
+for old in calls catch-up compare elastic regions scaling scaling-curves service-pace services; do
+    same_commands "$old" "bench-$old"
+done
+same_commands sim-sealed sim-bft
+
+[ "$status" = 0 ] && echo "check_makefile: ok"
+exit "$status"
