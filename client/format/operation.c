@@ -413,7 +413,7 @@ static bool life_parse(struct kvctl_operation *operation)
     if (session != NULL &&
         (!json_is_string(session) ||
          !kvctl_token_parse(json_string_value(session), &operation->op.session))) {
-        return REFUSE(operation, "\"session\" must be a session id such as \"1732700000000.0\"");
+        return REFUSE(operation, "\"session\" must be a lease id such as \"1732700000000.0\"");
     }
     if (!integer_parse(operation, "ttl_ms", 1, KVCTL_TTL_MS_MAX, &ttl_ms)) {
         return REFUSE(operation, "\"ttl_ms\" must be an integer from 1 to %u (49 days)",

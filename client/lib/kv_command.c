@@ -568,15 +568,15 @@ static bool kv_read_life(kv_client *client, const kv_op *op)
     }
     const bool has_session = op->session.clock != 0;
     if (has_session && op->ttl_ms != 0) {
-        kv_set_error(client, "a key can have a ttl or a session, not both");
+        kv_set_error(client, "a key can have a ttl or a lease, not both");
         return false;
     }
     if (has_session && op->token.clock != 0) {
-        kv_set_error(client, "keys cannot be bound to a session while writing under a lock");
+        kv_set_error(client, "keys cannot be bound to a lease while writing under a lock");
         return false;
     }
     if (op->session.group >= KV_GROUPS_MAX || (op->session.group != 0 && !has_session)) {
-        kv_set_error(client, "no such session");
+        kv_set_error(client, "no such lease");
         return false;
     }
     command->ttl_ms = op->ttl_ms;

@@ -15,7 +15,7 @@
 
 #define KV_SEALED_UNSUPPORTED                                                                      \
     "a BFT service supports no locks, watches, moves, users, snapshots, range guards, atomic "     \
-    "range deletes, or reverse scans; ttl, lease sessions and procedures need "                    \
+    "range deletes, or reverse scans; ttl, leases and procedures need "                            \
     "replicas of version 0.3, and a client that has connected since their upgrade"
 
 struct kv_sealed;

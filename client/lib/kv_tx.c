@@ -437,7 +437,7 @@ static kv_status write_keys(kv_tx *tx, const kv_op *op)
     kv_status status = KV_OK;
     if (puts && tx->has_life &&
         (op->ttl_ms != tx->ttl_ms || op->session.clock != tx->session.clock)) {
-        kv_set_error(tx->client, "all puts of a transaction must have the same ttl or session");
+        kv_set_error(tx->client, "all puts of a transaction must have the same ttl or lease");
         return KV_INVALID;
     }
     if (puts) {

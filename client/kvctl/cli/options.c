@@ -14,6 +14,9 @@
 /* getopt_long answers a long option with this plus its place in the table; letters are below. */
 #define OPTION_BASE 256
 
+/* --lease is not in the table, because its meaning depends on the command; see set_lease. */
+#define OPTION_LEASE (OPTION_BASE + KVCTL_OPTIONS)
+
 static const struct kvctl_option_text option_texts[KVCTL_OPTIONS] = {
 #define X(name, text, letter, argument, value, help) {text, letter, argument, help},
     KVCTL_OPTION_MAP(X)
@@ -124,6 +127,7 @@ static const struct option abbreviations[] = {
     {"le", no_argument, NULL, OPTION_BASE + KVCTL_OPTION_LEAST_LOADED},
     {"lea", no_argument, NULL, OPTION_BASE + KVCTL_OPTION_LEAST_LOADED},
     {"leas", no_argument, NULL, OPTION_BASE + KVCTL_OPTION_LEAST_LOADED},
+    {"lease", required_argument, NULL, OPTION_LEASE},
     {"g", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_GATEWAY},
     {"ga", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_GATEWAY},
     {"gat", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_GATEWAY},
@@ -196,6 +200,19 @@ static const char *guess_option(const char *word)
         }                                                                                          \
     } while (0)
 
+/* --lease is another name for --session. Only for import, which binds no key to a lease, it stays
+ * the abbreviation of --lease-ttl that released scripts may use. */
+static void set_lease(struct kvctl_options *options, const char *text, char *error,
+                      size_t error_size)
+{
+    const bool imports =
+        options->argument_count > 0 && strcmp(options->arguments[0], "import") == 0;
+    struct value value = {.text = text};
+    if (!set_option(options, imports ? KVCTL_OPTION_LEASE_TTL : KVCTL_OPTION_SESSION, &value)) {
+        REPORT("--lease takes %s, not '%s'", value.form, text);
+    }
+}
+
 /* shadow is argv with negative numbers hidden from getopt; what it reports is looked up in argv. */
 static void parse(struct kvctl_options *options, int argc, char *const *argv, char **shadow,
                   char *error, size_t error_size)
@@ -205,6 +222,7 @@ static void parse(struct kvctl_options *options, int argc, char *const *argv, ch
     make_tables(longs, letters);
     opterr = 0;
     optind = 0; /* makes glibc start anew */
+    const char *lease = NULL;
     int code;
     while ((code = getopt_long(argc, shadow, letters, longs, NULL)) != -1) {
         const char *last = argv[optind - 1];
@@ -219,6 +237,8 @@ static void parse(struct kvctl_options *options, int argc, char *const *argv, ch
                    last);
         } else if (code == ':') {
             REPORT("option '%s' needs an argument", last);
+        } else if (code == OPTION_LEASE) {
+            lease = value.text;
         } else if (!set_option(options, (enum kvctl_option)option_of(code), &value)) {
             REPORT("--%s takes %s, not '%s'", option_texts[option_of(code)].name, value.form,
                    value.text);
@@ -227,6 +247,9 @@ static void parse(struct kvctl_options *options, int argc, char *const *argv, ch
     options->behind = options->argument_count;
     for (int i = optind; i < argc; i++) {
         options->arguments[options->argument_count++] = argv[i];
+    }
+    if (lease != NULL) {
+        set_lease(options, lease, error, error_size);
     }
 }
 

@@ -110,8 +110,8 @@
       "time to live of a key (default: unlimited), or of a lock or lease that is not renewed "     \
       "(default: 10s); such as 500ms, 10s, 5m, 12h or 7d")                                         \
     X(SESSION, "session", 0, "TOKEN",                                                              \
-      PARSED(kvctl_token_parse, session, "a session id, such as 1732700000000.1"),                 \
-      "the key expires with this lease session")                                                   \
+      PARSED(kvctl_token_parse, session, "a lease id, such as 1732700000000.1"),                   \
+      "the key expires with this lease; also spelled --lease")                                     \
     X(SHARED, "shared", 0, NULL, SWITCH, "take a shared (read) lock")                              \
     X(NO_WAIT, "no-wait", 0, NULL, SWITCH, "exit with code 4 instead of waiting for a lock")       \
     X(TOKEN, "token", 0, "TOKEN",                                                                  \

@@ -47,7 +47,7 @@ static const struct kvctl_command commands[] = {
      "  kvctl put -- -key -value                   both begin with '-'\n"
      "  kvctl put --encoding hex 00ff 0a           key and value in hex\n"
      "  kvctl put code:7 3141 --ttl 5m             expires in five minutes\n"
-     "  kvctl put node:7 here --session $KV_SESSION    expires with its lease\n"},
+     "  kvctl put node:7 here --lease $KV_SESSION      expires with its lease\n"},
     {"put-if-absent", "KEY VALUE", 2, 2, KVCTL_SET(KVCTL_WITH_WRITE), KV_OP_PUT_IF_ABSENT,
      kvctl_run_data, "set a key only if it does not exist",
      "Exit code 4 if the key exists; its current value is shown if it is small.\n"
@@ -323,15 +323,15 @@ static const struct kvctl_command commands[] = {
     {"session open", "[-- COMMAND...]", 0, KVCTL_ARGUMENTS_MAX,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(TTL)), 0, kvctl_run_session_open,
      "hold a lease while a command runs",
-     "Keys written with --session expire with the lease: when COMMAND exits, or after --ttl if "
+     "Keys written with --lease expire with the lease: when COMMAND exits, or after --ttl if "
      "kvctl dies. COMMAND gets the lease in $KV_SESSION. Signals and exit codes work as in "
      "'kvctl lock'. Without COMMAND, prints the lease; it then lasts until --ttl passes or you "
      "run 'kvctl session end'.\n"
      "\n"
-     "  kvctl session open --ttl 5s -- sh -c 'kvctl put node:7 up --session $KV_SESSION; "
+     "  kvctl session open --ttl 5s -- sh -c 'kvctl put node:7 up --lease $KV_SESSION; "
      "./serve'\n"},
     {"session list", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(LIMIT)), KV_OP_SESSIONS,
-     kvctl_run_session_list, "list lease sessions and client sessions",
+     kvctl_run_session_list, "list leases and client sessions",
      "Lists the leases first, with owner, age and remaining time, then the client sessions, "
      "which provide exactly-once execution. A client that was killed stays listed until 65536 "
      "newer clients have registered.\n"
@@ -339,9 +339,9 @@ static const struct kvctl_command commands[] = {
      "  kvctl session list\n"
      "  kvctl session list -o json\n"},
     {"session end", "ID", 1, 1, KVCTL_SET(KVCTL_WITH_CLIENT), 0, kvctl_run_session_end,
-     "end a lease session or a client session",
+     "end a lease or a client session",
      "Ending a lease deletes its keys immediately. After a client session ends, no partition "
-     "executes further commands from it. Exit code 4 if there is no such session.\n"
+     "executes further commands from it. Exit code 4 if the id names neither.\n"
      "\n"
      "  kvctl session end 1732700000000.0\n"},
     {"call", "TAG PROCEDURE [ARGUMENT]", 2, 3,

@@ -74,7 +74,7 @@ enum kvctl_exit kvctl_run_session_end(const struct kvctl_command *command,
     kv_token token;
     if (!kvctl_token_parse(kvctl_arguments_of(command, options).words[0], &token)) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
-                          "expected a session id such as 1732700000000.1");
+                          "expected the id of a lease or client, such as 1732700000000.1");
     }
     enum kvctl_exit code = kvctl_connect_any(options, &client);
     if (code == KVCTL_EXIT_OK) {

@@ -125,7 +125,7 @@ void obstacle_note_silence(const struct engine *engine, kv_group_id group,
 kv_slice obstacle_why_stuck(const struct engine *engine, kv_slice key, struct kv_buffer *room)
 {
     char shown[KEY_TEXT_BYTES];
-    char subject[CLAUSE_BYTES] = "a key range or lease session of this command";
+    char subject[CLAUSE_BYTES] = "a key range or lease of this command";
     char failed[CLAUSE_BYTES];
     char text[3 * CLAUSE_BYTES];
     if (key.size > 0) {
