@@ -10,7 +10,7 @@ import redis
 
 from rig import Case, Gate, client, place, until
 
-MANUAL = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../docs/operations/gateways.md")
+MANUAL = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../docs/operations/proxies.md")
 
 
 class Balancer(Case):

@@ -2,6 +2,7 @@
 import json
 import os
 import pathlib
+import re
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
@@ -138,6 +139,14 @@ class FailureCase(WebCase):
 
 
 class Failures(FailureCase):
+    def test_the_manual_has_these_statuses(self):
+        page = (pathlib.Path(__file__).parents[2] / "docs/use/retries.md").read_text()
+        rows = re.findall(r"^\| ([a-z ]+), (get|put) \| (.*) \|$", page.replace("`", ""), re.M)
+        self.assertGreaterEqual(len(rows), 7)
+        for failure, op, cells in rows:
+            statuses = dict(zip(FRONTS, TABLE[failure, op][1:]))
+            self.assertEqual(cells.split(" | "), [statuses[front].split()[0] for front in ("kvctl", "http_key", "http_txn", "zeromq", "redis")])
+
     def test_a_locked_key(self):
         keys = self.take(1)
         self.lock(keys)

@@ -18,7 +18,7 @@ kv_program(guest guest.c LIBS kv_client)
 # Scripts that run real processes on the loopback network.
 foreach(test addresses backup backup_leases
     bank bench checkpoints cli_exit_codes cluster_lifecycle company copies damaged_state dev_store
-    directories disk_full documented emptied_disk failpoints flipped_bytes full_disks hostile_input keys link_faults lives locks
+    directories disk_full emptied_disk failpoints flipped_bytes full_disks hostile_input keys link_faults lives locks
     nodes_down oracle_away own_directory pipe_shapes placement ranges slow_links survive_kills timeline typed_input users watch workers)
   kv_script(system ${test} ${test}.sh)
 endforeach()
@@ -48,13 +48,20 @@ kv_script(system failpoints_long failpoints.sh TIMEOUT 3600 ENV
 nospace@1 nospace@30:lead abort@3 delay:300@1 delay:1500@20+:lead")
 
 # Some of the above once more: with libzmq in every process, and with mutual TLS.
-foreach(test dev_store documented link_faults)
+foreach(test dev_store link_faults)
   kv_script(system zeromq.${test} ${test}.sh ENV KV_TRANSPORT=zeromq)
 endforeach()
-foreach(test documented placement ranges oracle_away workers link_faults bank)
+foreach(test placement ranges oracle_away workers link_faults bank)
   kv_script(system secure.${test} ${test}.sh ENV KV_SECURE=1)
   kv_label(direct system.secure.${test})
 endforeach()
+
+# The manual's examples, of which those in C link against the library.
+set(library KV_LIBRARY=$<TARGET_FILE:kv_shared> KV_SANITIZE=${KV_SANITIZE})
+kv_script(system documented documented.sh ENV ${library})
+kv_script(system zeromq.documented documented.sh ENV ${library} KV_TRANSPORT=zeromq)
+kv_script(system secure.documented documented.sh ENV ${library} KV_SECURE=1)
+kv_label(direct system.secure.documented)
 
 kv_long(4 system.failpoints_long)
 kv_long(5 system.elastic_bank)

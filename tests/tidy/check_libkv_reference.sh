@@ -4,7 +4,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 export LC_ALL=C
-pages=(docs/reference/libkv*.md)
+pages=(docs/reference/libkv*.md docs/reference/errors.md)
 status=0
 complain() { echo "check_libkv_reference: $*"; status=1; }
 

@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# Each page of the manual stays short, each link to a heading finds it, each version in the
-# changelog has highlights, and the table of docs/limits.md says what the compiler makes of the
-# sources.
+# The manual stays short and ordered, and describes this version. Each link to a heading finds it,
+# each version in the changelog has highlights, and the table of docs/limits.md says what the
+# compiler makes of the sources.
 set -euo pipefail
+. "$(dirname "$0")/files.sh"
 cd "$(dirname "$0")/../../docs"
 status=0
 complain() { echo "check_manual: $*"; status=1; }
@@ -11,6 +12,27 @@ for page in ../{README,CONTRIBUTING}.md ./*.md {use,clients,operations,reference
     words="$(wc -w <"$page")"
     [ "$words" -le 2500 ] || complain "$page has $words words; a page for users has at most 2500"
 done
+
+loose=() pages=()
+for page in *.md; do is_short_page "$page" || loose+=("$page"); done
+[ "${#loose[@]}" -le 10 ] || complain "docs/ has ${#loose[@]} loose pages; put some into its folders"
+
+# The total is that of the pages which tell a user what to do, so not of the glossary or benchmarks.
+for page in "${loose[@]}" {use,clients,operations,reference}/*.md; do
+    [ "$page" = glossary.md ] || pages+=("$page")
+    [ "$page" = README.md ] || grep -qF "]($page)" README.md || complain "the index has no link to $page"
+done
+total="$(cat "${pages[@]}" | wc -w)"
+[ "$total" -le 50000 ] || complain "the pages for users have $total words; they have at most 50000"
+
+# A numbered feature level, or an earlier release. The text of a link may stand before the number.
+mentions="$(for page in ../README.md "${pages[@]}"; do
+    [ "$page" = reference/compatibility.md ] || tr '\n' ' ' <"$page" | sed 's/]([^)]*)//g' |
+        grep -oiP '\blevels? +(is +)?(below +)?\d+|\b(versions?|releases?|libkv|kvctl`?|of|before) +0\.[1-5]\b(?![.\d]*\d| *(s|ms|%|MiB)\b)' |
+        sed "s,^,$page: ," || true
+done)"
+[ "$(grep -c . <<<"$mentions")" -le 10 ] ||
+    complain "more than ten mentions of levels and releases stand outside reference/compatibility.md:"$'\n'"$mentions"
 
 while IFS=':#' read -r page target heading; do
     target="${target#](}"
@@ -39,5 +61,5 @@ for file in "${!claims[@]}"; do
     { echo '#include <stdint.h>'; [[ $file == *.h ]] && echo "#include \"$PWD/$file\"" || grep -E '^#define \w+ +[0-9]+$' "$file"; echo "${claims[$file]}"; } |
         cc -D_GNU_SOURCE -I.. -fsyntax-only -x c - || complain "limits.md differs from $file"
 done
-[ "$status" = 0 ] && echo "check_manual: ok"
+[ "$status" = 0 ] && echo "check_manual: ok, ${#loose[@]} loose pages, $total words, $(grep -c . <<<"$mentions") mentions of levels and releases"
 exit "$status"

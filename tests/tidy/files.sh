@@ -7,3 +7,6 @@ project_files() {
         find .ci bench client cmake docs multicast oracle partition tests -type f -name "$pattern" ! -path '*/corpus/*' ! -name '*.pyc'
     done | sort
 }
+
+# is_short_page FILE: whether it only says where a page of the manual has moved.
+is_short_page() { grep -q '^This page is now ' "$1"; }
