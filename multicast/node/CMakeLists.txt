@@ -2,7 +2,7 @@ kv_core(kv_node_mesh membership/node_mesh.c LIBS kv_wire)
 kv_core(kv_node_witness membership/node_witness.c LIBS kv_wire)
 kv_core(kv_node_queue admission/node_queue.c admission/node_window.c LIBS kv_wire)
 kv_library(kv_node
-  node.c node_base.c node_crew.c node_effects.c node_meter.c node_observer.c node_outbox.c node_pace.c node_port.c node_problems.c node_reads.c
+  node.c node_base.c node_crew.c node_effects.c node_fetch.c node_meter.c node_observer.c node_outbox.c node_pace.c node_port.c node_problems.c node_reads.c
   node_load.c node_requests.c node_status.c node_sync.c node_turn.c node_waiters.c node_watch.c
   admission/node_admission.c admission/node_admission_turn.c
   auth/node_audit.c auth/node_leases.c auth/node_door.c auth/node_door_files.c auth/node_guard.c auth/node_users.c

@@ -101,6 +101,15 @@ static uint64_t buffer_within(uint64_t limit_bytes)
     return fitting < limit_bytes / 4 ? fitting : limit_bytes / 4;
 }
 
+/* An entry takes about as much again in changed rows, so these fill half of the limit. */
+static uint64_t entries_within(const struct node_settings *settings, uint64_t limit_bytes)
+{
+    const uint64_t part = limit_bytes / 4;
+    const uint64_t fitting = part > settings->memory_bytes ? part : settings->memory_bytes;
+    return limit_bytes != 0 && fitting < settings->log_bytes_max ? fitting
+                                                                 : settings->log_bytes_max;
+}
+
 static void report_resources(struct node *node)
 {
     char limit[sizeof "18446744073709551615 MiB"] = "none";
@@ -151,6 +160,7 @@ enum status node_open(const struct node_settings *settings, struct node **ret,
             node->settings.memory_bytes = fitting;
         }
     }
+    node->entry_bytes_max = entries_within(&node->settings, resources_memory_bytes());
     if (node->settings.checkpoint_us == 0) {
         node->settings.checkpoint_us = NODE_CHECKPOINT_US;
     }

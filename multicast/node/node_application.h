@@ -7,6 +7,7 @@
 #ifndef KV_NODE_NODE_APPLICATION_H
 #define KV_NODE_NODE_APPLICATION_H
 
+#include "multicast/base/fetch.h"
 #include "multicast/node/auth/node_permit.h"
 #include "multicast/node/node_port.h"
 #include "multicast/order/order.h"
@@ -102,6 +103,11 @@ struct node_application_ops {
     /* What this group logs of an admitted request: its body, or a shorter one that is valid until
      * the next call (multicast rule 47). NULL: always its body. */
     kv_slice (*trim)(void *state, const struct wire_request *request);
+    /* Both or neither (node_fetch.h). The first says whether to begin the rounds for a body. The
+     * second adds what it will read to a round; progress->done is not KV_FETCH_DONE yet. */
+    bool (*wants_fetch)(void *state, kv_slice body);
+    void (*fetch)(void *state, kv_slice body, struct kv_fetch_progress *progress,
+                  struct kv_fetch *fetch);
     /* Whether a user may ask this. Needed with a key_path. */
     void (*permit)(void *state, struct node_permit *permit);
     /* Likewise, for the audit: why the command of this answer was refused, as a fixed text, or
@@ -196,8 +202,9 @@ struct node_checkpoint_ops {
      * has changed. After OK the node calls use_packed, between two turns, and then sweep. */
     enum status (*pack)(struct state *state);
     void (*use_packed)(struct state *state);
-    /* [as write] Read all of the last checkpoint and compare it with its checksums. */
-    enum status (*scrub)(struct state *state);
+    /* [as write] Compare about so many more bytes of the last checkpoint with their checksums. OK:
+     * there are more. END: all have been read, and the next call begins again. */
+    enum status (*scrub)(struct state *state, uint64_t bytes);
 
     /* State transfer (node_transfer.c). */
 
@@ -209,7 +216,7 @@ struct node_checkpoint_ops {
      * one. STATUS_CORRUPT: they are no whole image of this group. */
     enum status (*prepare)(struct state *state, const char *path, uint64_t offset, uint64_t digest);
     /* The state becomes that of the checkpoint that was prepared, durably; append its mark.
-     * Whatever else was there is gone. */
+     * Whatever else was there is gone; the node then calls sweep. */
     enum status (*adopt)(struct state *state, struct kv_buffer *ret_mark);
 };
 

@@ -32,6 +32,7 @@ static void note_record(struct node *node, struct node_member *member,
         node->entry_bytes += bytes;
         member->held_bytes += bytes;
         member->cut.log_bytes += bytes;
+        node_fetch_entry(&member->application, persist->entry);
         if (wire_entry_is_proposal(persist->entry->kind)) {
             node->load.proposals++;
             node_sync_expect_more(node);
@@ -113,8 +114,12 @@ static void execute_deliveries(struct node *node, struct node_member *member,
     const struct node_port port = node_port_of(node, member);
     const struct node_application_ops *ops = member->application.ops;
     hand_over_votes(member, &port, effects, true);
-    for (uint32_t i = 0; i < effects->delivery_count; i++) {
+    for (uint32_t i = 0, fetched = 0; i < effects->delivery_count; i++) {
         const struct order_delivery *delivery = &effects->deliveries[i];
+        if (i == fetched) {
+            fetched +=
+                node_fetch_deliveries(&member->application, delivery, effects->delivery_count - i);
+        }
         member->commands++;
         member->executed = delivery->entry->index;
         member->coming = delivery + 1;

@@ -16,6 +16,7 @@
 #include "multicast/node/storage/node_compact.h"
 #include "multicast/node/membership/node_compare.h"
 #include "multicast/node/node_crew.h"
+#include "multicast/node/node_fetch.h"
 #include "multicast/node/node_requests.h"
 #include "multicast/node/admission/node_admission.h"
 #include "multicast/node/auth/node_door.h"
@@ -155,6 +156,7 @@ struct node {
     kv_instant hold_until;      /* no checkpoint begins before: a mark is about to come */
     kv_instant hold_next;       /* when that may be asked for again */
     uint64_t entry_bytes;       /* that the members' rafts hold */
+    uint64_t entry_bytes_max;   /* while checkpoints wait for a long job */
     uint64_t frames_dropped;
     enum status failure; /* of the log; the node ends */
     struct file_error failure_text;

@@ -120,7 +120,9 @@ static bool leads(const struct node_member *member)
 void node_read_begin(struct node *node, struct node_member *member, const struct net_route *route,
                      const struct wire_request *request)
 {
-    if (node_admission_holds_reads(&node->admission) && leads(member)) {
+    const bool waits = node_admission_holds_reads(&node->admission) ||
+                       node_fetch_is_cold(&member->application, request->body);
+    if (waits && leads(member)) {
         node_admission_add(node, member, route, request, node->now)->arrival.round =
             member->rounds_begun + 1;
     } else {

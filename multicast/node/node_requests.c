@@ -311,7 +311,8 @@ static void on_request(struct node *node, const struct net_route *route, kv_grou
         node_read_begin(node, member, route, request);
         return;
     case WIRE_REQUEST_STALE:
-        if (node_admission_holds_reads(&node->admission)) {
+        if (node_admission_holds_reads(&node->admission) ||
+            node_fetch_is_cold(&member->application, request->body)) {
             (void)node_admission_add(node, member, route, request, node->now);
         } else {
             node_on_stale_read(node, member, route, request, node->now);

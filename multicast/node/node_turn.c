@@ -522,6 +522,9 @@ bool node_turn(struct node *node)
     node_peers_turn(node);
     node_admission_begin_writes(node);
     settle(node, false);
+    if (node->admission.disk_pages > 0) {
+        node_admission_poll_disk(node);
+    }
     if (node->admission.counts->waiting[NODE_LANE_READS] > 0) {
         node_outbox_send(&node->outbox, false); /* nothing waits for the backlog of reads */
         node_admission_run_reads(node);

@@ -4,6 +4,7 @@
  * A registration has no session to be recorded in, so its exactly-once rule is here: while a
  * session is open, its nonce is known, and a resend of its registration gets the same id again. */
 #include "oracle/core/oracle_internal.h"
+#include "partition/store/store_fetch.h"
 
 static void oracle_machine_open_session(struct oracle_machine *machine, struct wire_answer *ret)
 {
@@ -272,6 +273,12 @@ static uint32_t oracle_machine_stores(void *state, struct machine_store ret[MACH
     return 1;
 }
 
+static void oracle_machine_fetch_key(void *state, struct machine_variable key,
+                                     struct kv_fetch *fetch)
+{
+    store_fetch_key(((struct oracle_machine *)state)->places.placed, key.key, fetch);
+}
+
 static void oracle_machine_save(const void *state, bool rows, struct kv_buffer *ret)
 {
     oracle_save(state, rows, ret);
@@ -340,6 +347,7 @@ static const struct machine_ops oracle_machine_ops = {
     .digest = oracle_machine_digest,
     .keys = oracle_machine_keys,
     .stores = oracle_machine_stores,
+    .fetch_key = oracle_machine_fetch_key,
     .save = oracle_machine_save,
     .load = oracle_machine_load,
     .renew = oracle_machine_renew,

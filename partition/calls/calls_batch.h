@@ -10,6 +10,7 @@
 #ifndef PARTITION_CALLS_CALLS_BATCH_H
 #define PARTITION_CALLS_CALLS_BATCH_H
 
+#include "multicast/base/fetch.h"
 #include "multicast/wire/reader.h"
 #include "partition/command/call.h"
 
@@ -34,9 +35,11 @@ struct calls_batch {
     } calls[TURNS_CALLS_MAX];
     struct kv_buffer bytes; /* of tag and calls */
 
-    /* These three only while the machine is not being stepped. The value of a key, valid for as
+    /* These four only while the machine is not being stepped. The value of a key, valid for as
      * long; false: it has none. */
     bool (*read)(const struct calls_batch *batch, kv_slice key, kv_slice *ret);
+    /* Add the pages that `read` needs to a round. NULL: it needs none. */
+    void (*fetch)(const struct calls_batch *batch, kv_slice key, struct kv_fetch *fetch);
     void *machine;
     bool cancelled; /* then nothing is read any more */
 

@@ -108,6 +108,23 @@ static struct calls_touch *touch_of(struct calls_task *task, const char *name, b
     return touch;
 }
 
+/* The node's thread needs the latch too, so it is released while the disk reads. */
+static void await_stored(const struct calls_task *task, kv_slice key)
+{
+    const struct calls_batch *batch = task->attempt->batch;
+    for (uint32_t round = 0;
+         round < KV_FETCH_WAIT_ROUNDS_MAX && batch->fetch != NULL && !batch->cancelled; round++) {
+        struct kv_fetch fetch = {.pages_max = KV_FETCH_WAIT_PAGES_MAX};
+        batch->fetch(batch, key, &fetch);
+        if (fetch.missing == 0) {
+            return;
+        }
+        pthread_mutex_unlock(task->attempt->setting->latch);
+        (void)kv_fetch_wait(&fetch);
+        pthread_mutex_lock(task->attempt->setting->latch);
+    }
+}
+
 /* [Q3] */
 static kv_text read_stored(struct calls_task *task, const struct calls_row *row)
 {
@@ -115,8 +132,10 @@ static kv_text read_stored(struct calls_task *task, const struct calls_row *row)
     kv_text value = {0};
     kv_slice stored;
     pthread_mutex_lock(task->attempt->setting->latch);
+    const kv_slice key = kv_slice_of(row->key, row->hh.keylen);
+    await_stored(task, key);
     const bool cancelled = batch->cancelled;
-    if (!cancelled && batch->read(batch, kv_slice_of(row->key, row->hh.keylen), &stored)) {
+    if (!cancelled && batch->read(batch, key, &stored)) {
         value = copy_of(task, stored);
     }
     pthread_mutex_unlock(task->attempt->setting->latch);

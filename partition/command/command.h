@@ -208,7 +208,10 @@ KV_MUST_CHECK enum status wire_command_decode(kv_slice bytes, struct wire_comman
 /* For bytes that wire_command_decode has accepted. It saves the costly checks. */
 void wire_command_decode_again(kv_slice bytes, struct wire_command *ret);
 
-/* The same for an answer: at most KV_BODY_BYTES_MAX (asserted), so a machine answers TOO_LARGE before it comes to that. */
+/* How many keys a command has, without decoding it. 0: it may read ranges, or is no command. */
+uint32_t wire_command_peek_keys(kv_slice bytes);
+
+/* Encode and decode an answer: at most KV_BODY_BYTES_MAX (asserted), so a machine answers TOO_LARGE before it comes to that. */
 void wire_answer_encode(const struct wire_answer *answer, struct kv_buffer *ret);
 KV_MUST_CHECK enum status wire_answer_decode(kv_slice bytes, struct wire_answer *ret);
 

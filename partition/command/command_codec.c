@@ -586,6 +586,15 @@ void wire_command_decode_again(kv_slice bytes, struct wire_command *ret)
     KV_ASSERT(status == STATUS_OK);
 }
 
+uint32_t wire_command_peek_keys(kv_slice bytes)
+{
+    struct wire_reader reader = wire_reader_of(bytes);
+    const uint32_t fields = wire_read_array(&reader, COMMAND_FIELDS_MORE);
+    const uint64_t op = wire_read_uint(&reader, UINT8_MAX);
+    const uint32_t keys = wire_read_array(&reader, KV_COMMAND_KEYS_MAX);
+    return fields == COMMAND_FIELDS_MORE || op == WIRE_OP_SCAN ? 0 : keys;
+}
+
 /* ---- Answers ---- */
 
 static void pack_places(struct kv_buffer *packer, const struct wire_answer *answer)

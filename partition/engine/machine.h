@@ -267,6 +267,10 @@ struct machine_ops {
     /* Drop views that nobody reads; returns whether any is left. NULL: it has none. */
     bool (*sweep)(void *state);
 
+    /* As store_fetch, for a command's key or range. They open no command, and may be NULL. */
+    void (*fetch_key)(void *state, struct machine_variable key, struct kv_fetch *fetch);
+    void (*fetch_range)(void *state, const struct store_need *need, struct kv_fetch *fetch);
+
     /* Digest of the whole content; equal for equal contents however they came about; O(1). */
     uint64_t (*digest)(const void *state);
     /* Number of keys, for status. */

@@ -12,6 +12,7 @@
 #include "multicast/base/limits.h"
 #include "multicast/base/little_endian.h"
 #include "partition/kv/kv_bonds.h"
+#include "partition/store/store_fetch.h"
 
 enum kind { KIND_ALIVE = 'A', KIND_SESSION = 'S', KIND_TIME = 'T', KIND_END = 'U' };
 
@@ -179,6 +180,21 @@ void kv_bond_set(struct kv_bonds *bonds, kv_slice key, kv_timestamp version,
     }
     if (!kv_bond_is_none(bond)) {
         put_bond(bonds, key, version, bond);
+    }
+}
+
+void kv_bond_fetch(struct kv_bonds *bonds, kv_slice key, bool sets, struct kv_fetch *fetch)
+{
+    const uint32_t missing = fetch->missing;
+    struct kv_map_row row;
+    if (store_count(bonds->of_keys) == 0 || kv_fetch_is_full(fetch)) {
+        return;
+    }
+    store_fetch_key(bonds->of_keys, key, fetch);
+    if (sets && fetch->missing == missing && store_get(bonds->of_keys, key, &row)) {
+        const struct kv_bond before = bond_in(row.value);
+        const struct kv_bond_place name = name_of_bond(&before, key, row.version);
+        store_fetch_key(bonds->ends, slice_of(&name), fetch);
     }
 }
 

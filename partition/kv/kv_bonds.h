@@ -63,6 +63,9 @@ struct kv_bond kv_bond_kept(const struct kv_bonds *bonds, const struct store_kep
 void kv_bond_set(struct kv_bonds *bonds, kv_slice key, kv_timestamp version,
                  const struct kv_bond *bond);
 
+/* Add to a round the pages that reading the key's bond needs, or setting it. */
+void kv_bond_fetch(struct kv_bonds *bonds, kv_slice key, bool sets, struct kv_fetch *fetch);
+
 bool kv_session_is_alive(const struct kv_bonds *bonds, kv_timestamp session);
 void kv_session_begin(struct kv_bonds *bonds, kv_timestamp session);
 void kv_session_end(struct kv_bonds *bonds, kv_timestamp session);

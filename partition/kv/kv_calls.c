@@ -2,6 +2,7 @@
 /* kv_calls: CALL and CLOSE stand in the queue of their tag, so a batch finds the same calls open at
  * every member. [G1, G2, Q5, Q6] */
 #include "partition/engine/engine.h"
+#include "partition/kv/kv_fetch.h"
 #include "partition/kv/kv_internal.h"
 
 bool kv_calls_open(struct kv_machine *machine, struct machine_footprint *ret)
@@ -85,6 +86,16 @@ static void open_call(struct kv_machine *machine)
         until_us);
 }
 
+static void await_rows(struct kv_machine *machine, struct wire_reader rows)
+{
+    struct kv_awaited awaited = {.machine = machine};
+    struct wire_row row;
+    while (calls_outcome_next_row(&rows, &row)) {
+        kv_await_key(&awaited, row.key);
+    }
+    kv_await_end(&awaited);
+}
+
 static void apply(struct kv_machine *machine, struct calls_tag *tag, kv_slice bytes)
 {
     static const struct calls_end failed = {.verdict = WIRE_VERDICT_FAILED};
@@ -93,6 +104,9 @@ static void apply(struct kv_machine *machine, struct calls_tag *tag, kv_slice by
     struct wire_row row;
     const uint32_t count = calls_table_oldest(tag, machine->calls.plan.count, entries);
     const bool sound = count > 0 && calls_outcome_open(bytes, calls_tag_name(tag), count, &outcome);
+    if (sound) {
+        await_rows(machine, outcome.rows);
+    }
     while (sound && calls_outcome_next_row(&outcome.rows, &row)) {
         if (row.present) {
             kv_put_row(machine, row.key, row.value, machine->context.timestamp, &KV_BOND_NONE);
@@ -160,6 +174,11 @@ static bool read_row(const struct calls_batch *batch, kv_slice key, kv_slice *re
     return true;
 }
 
+static void fetch_row(const struct calls_batch *batch, kv_slice key, struct kv_fetch *fetch)
+{
+    kv_fetch_key(batch->machine, (struct machine_variable){key, /* write */ false}, fetch);
+}
+
 /* There is room, so nothing moves. */
 static kv_slice copy_into(struct kv_buffer *room, kv_slice bytes)
 {
@@ -185,6 +204,7 @@ static struct calls_batch *take(void *state, bool in_order)
                                   .in_order = in_order,
                                   .spared = wire_spared_copy(&calls->footprint.spared),
                                   .read = read_row,
+                                  .fetch = fetch_row,
                                   .machine = machine};
     batch->plan.count = count;
     for (uint32_t i = 0; i < count; i++) {

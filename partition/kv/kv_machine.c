@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_machine: the slots of machine.h. */
+#include "partition/kv/kv_fetch.h"
 #include "partition/kv/kv_internal.h"
 
 /* A read that is not ordered touches this partition only, whatever else it could mean. */
@@ -321,6 +322,8 @@ static const struct machine_ops kv_machine_ops = {
     .tick = kv_machine_tick,
     .decide = kv_machine_decide,
     .sweep = kv_machine_sweep,
+    .fetch_key = kv_fetch_key,
+    .fetch_range = kv_fetch_range,
     .drive = kv_drive,
     .receipt = kv_drive_receipt,
     .digest = kv_machine_digest,

@@ -12,6 +12,9 @@
 
 #include "partition/engine/machine.h"
 
+/* Rows that one answer counts: a few milliseconds of the event loop. */
+#define KV_COUNT_ROWS_MAX 16384
+
 /* An empty machine of partition `group` of a store that was founded with `partitions` (both from 1). */
 struct machine kv_machine_new(kv_group_id group, uint32_t partitions);
 

@@ -7,9 +7,6 @@
 #include <endian.h>
 #include <string.h>
 
-/* Rows that one answer counts: a few milliseconds of the event loop. */
-#define COUNT_ROWS_MAX 16384
-
 _Static_assert(KV_SCAN_BYTES_MAX + KV_VALUE_BYTES_MAX + KV_KEY_BYTES_MAX +
                        KV_SCAN_ROWS_MAX * (KV_ANSWER_ROW_OVERHEAD_MAX + WIRE_ROW_STAT_BYTES) +
                        KV_ANSWER_OVERHEAD_MAX <=
@@ -82,7 +79,7 @@ static void read_count(struct kv_machine *machine, const struct source *source,
     uint64_t read = 0;
     for (uint32_t seen = 0; !ret->more && store_walk_next(walk, &row); seen++) {
         read += row.value.size;
-        ret->more = seen == COUNT_ROWS_MAX || (read > machine->read_bytes && seen > 0);
+        ret->more = seen == KV_COUNT_ROWS_MAX || (read > machine->read_bytes && seen > 0);
         if (!ret->more && state_of(machine, source, &row, &state)) {
             kv_digest_row(&digest, &row);
         }

@@ -32,6 +32,7 @@
 #ifndef KV_STORE_STORE_H
 #define KV_STORE_STORE_H
 
+#include "multicast/base/fetch.h"
 #include "multicast/base/status.h"
 #include "partition/store/kv_map.h"
 
@@ -51,6 +52,18 @@ static inline bool store_sum_equal(struct store_sum a, struct store_sum b)
 /* Bytes of values that a read takes from a store in one step, whether it returns them or not. */
 #define STORE_STEP_BYTES (UINT32_C(4) * 1024 * 1024)
 
+/* Rows that a cursor or a walk reads beyond those that it gives. */
+#define STORE_ROWS_BEYOND 3
+
+/* Rows that are about to be read. They end at `to`, after `rows`, or with the one whose value exceeds
+ * `bytes` in all. */
+struct store_need {
+    kv_slice from, to; /* empty: no bound */
+    uint32_t rows, bytes;
+    bool backward;   /* they are below `from`, and `to` is their lower bound */
+    bool overwrites; /* the values are not read */
+};
+
 /* The slots of a base. They may block on the disk. What they give is checked: key and value have legal sizes, `hash` is
  * kv_map_row_hash of the row, and it is no tombstone. Rows are valid as long as the base. Any other status than those named
  * says that it is damaged or cannot be read. */
@@ -62,6 +75,9 @@ struct store_base_ops {
 
     /* The last row whose key is below `to`, or the last of all if that is empty: OK or END. */
     enum status (*before)(void *state, kv_slice to, struct kv_map_row *ret);
+
+    /* As store_fetch; it never blocks. NULL: the base is in memory. */
+    void (*fetch)(void *state, const struct store_need *need, struct kv_fetch *fetch);
 };
 
 /* A content that does not change. */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* store_cursor: the rows of all layers in key order. The next row of each layer is at hand; the smallest key goes first, and of
  * equal keys the upper layer's, while those below it are passed over. */
+#include "multicast/base/limits.h"
 #include "partition/store/store_internal.h"
 
 /* So many tombstones in a row are worth a span. */
@@ -144,11 +145,11 @@ static bool layers_before(struct store *store, kv_slice to, struct kv_map_row *r
 
 bool store_before(struct store *store, kv_slice to, struct kv_map_row *ret)
 {
-    struct store_span passed = {0}, known;
+    struct store_span passed = {.high = to.size <= KV_KEY_BYTES_MAX ? to : (kv_slice){0}}, known;
     uint32_t tombstones = 0;
     bool found = layers_before(store, to, ret);
     while (found && ret->tombstone) {
-        passed.high = tombstones == 0 ? ret->key : passed.high;
+        passed.high = passed.high.size == 0 ? ret->key : passed.high;
         passed.low = ret->key;
         if (store_span_below(store, passed.low, &known)) {
             passed.low = known.low;

@@ -359,34 +359,46 @@ int store_lmdb_begin_read(struct store_lmdb *lmdb, MDB_txn **ret)
     return code;
 }
 
-static void count_pages(void *context, const size_t *pages, size_t count)
+int store_lmdb_count_pages(MDB_txn *txn, MDB_dbi table, uint64_t *pages)
 {
-    (void)pages;
-    *(uint64_t *)context += count;
+    MDB_stat stat = {0};
+    const int code = mdb_stat(txn, table, &stat);
+    *pages += stat.ms_branch_pages + stat.ms_leaf_pages + stat.ms_overflow_pages;
+    return code;
 }
 
+/* The file's first pages, which name its last two generations. */
+#define META_PAGES 2
+
+/* The event loop asks, so this does not read the list of free pages, which grows with the file. */
 enum status store_lmdb_sizes(struct store_lmdb *lmdb, struct store_lmdb_sizes *ret)
 {
     MDB_envinfo info;
     MDB_stat stat;
     MDB_txn *txn;
-    uint64_t pages = 0;
+    uint64_t used = META_PAGES;
     int code = mdb_env_info(lmdb->env, &info);
     code = code != 0 ? code : mdb_env_stat(lmdb->env, &stat);
     code = code != 0 ? code : store_lmdb_begin_read(lmdb, &txn);
     if (code != 0) {
         return store_lmdb_status(code);
     }
-    const enum status status =
-        store_lmdb_status(store_lmdb_free_pages(txn, UINT64_MAX, count_pages, &pages));
-    mdb_txn_abort(txn);
-    if (status == STATUS_OK) {
-        *ret = (struct store_lmdb_sizes){
-            .map_bytes = info.me_mapsize > lmdb->options.map_bytes ? info.me_mapsize
-                                                                   : lmdb->options.map_bytes,
-            .file_bytes = (uint64_t)(info.me_last_pgno + 1) * stat.ms_psize,
-            .free_bytes = pages * stat.ms_psize,
-        };
+    code = store_lmdb_count_pages(txn, STORE_LMDB_FREE_PAGES, &used);
+    code = code != 0 ? code : store_lmdb_count_pages(txn, STORE_LMDB_TABLES, &used);
+    code = code != 0 ? code : store_lmdb_count_pages(txn, lmdb->handles.head, &used);
+    for (uint32_t t = 0; t <= lmdb->options.table_count && code == 0; t++) {
+        code = store_lmdb_count_pages(txn, lmdb->handles.tables[t], &used);
     }
-    return status;
+    mdb_txn_abort(txn);
+    if (code != 0) {
+        return store_lmdb_status(code);
+    }
+    const uint64_t pages = (uint64_t)info.me_last_pgno + 1;
+    *ret = (struct store_lmdb_sizes){
+        .map_bytes =
+            info.me_mapsize > lmdb->options.map_bytes ? info.me_mapsize : lmdb->options.map_bytes,
+        .file_bytes = pages * stat.ms_psize,
+        .free_bytes = pages > used ? (pages - used) * stat.ms_psize : 0,
+    };
+    return STATUS_OK;
 }

@@ -23,6 +23,8 @@
  *             Z5 LMDB can split every page of a table whose keys are padded (store_lmdb_key.c).
  *             Z6 Only a read reports CORRUPT. That LMDB refuses a write proves nothing about the file.
  *             Z7 A write that is committed does not fail with a status that invites a second try.
+ *             Z8 Fetching reads no byte outside the file, whatever the file holds.
+ *             Z9 A scrub's sum is that of the last generation's rows up to its last key.
  * Ownership.  Views and writes end before their environment is closed. What a view's base gives is valid until the view is
  *             destroyed.
  * Threads.    Environment: any. A view: one at a time. A write: the thread that began it; there is one at a time, others wait. */
@@ -95,8 +97,13 @@ void store_lmdb_view_destroy(struct store_lmdb_view **view);
 uint64_t store_lmdb_view_generation(const struct store_lmdb_view *view);
 bool store_lmdb_view_is_padded(const struct store_lmdb_view *view);
 
-/* All rows will be read, so read the file in large extents instead of a page at a time. */
+/* All rows will be read, so wait for many pages at once instead of one after another. */
 void store_lmdb_view_read_ahead(struct store_lmdb_view *view);
+
+/* Wait until a table's pages for the next STORE_LMDB_AWAITED_ROWS keys of a layer are in memory. */
+#define STORE_LMDB_AWAITED_ROWS 256
+void store_lmdb_view_await_layer(struct store_lmdb_view *view, uint32_t table,
+                                 struct kv_map_cursor next, bool overwrites);
 
 /* A table, by its number in the options, as the base of a store; valid as long as the view. */
 struct store_base store_lmdb_view_base(struct store_lmdb_view *view, uint32_t table);
@@ -121,6 +128,16 @@ struct store_lmdb_walk {
 /* Read everything and compare it with its checksums and with the head. OK, CORRUPT, IO. *ret is always set. */
 KV_MUST_CHECK enum status store_lmdb_view_walk(struct store_lmdb_view *view,
                                                struct store_lmdb_walk *ret);
+
+struct store_lmdb_scrub {
+    bool finished;   /* the next slice begins a new scrub */
+    bool read_again; /* a table's sum was wrong, so all of it was read in this slice */
+};
+
+/* The same walk in slices of about `bytes`, between which generations may be written. Each slice
+ * goes on where the last one has ended. OK, CORRUPT, IO, FULL. *ret is always set. */
+KV_MUST_CHECK enum status store_lmdb_scrub(struct store_lmdb *lmdb, uint64_t bytes,
+                                           struct store_lmdb_scrub *ret);
 
 /* ---- Writing: a failure is remembered, and commit tells it; what follows it does nothing ---- */
 

@@ -20,9 +20,6 @@
 #include "multicast/file/file.h"
 #include "partition/store/store_lmdb_internal.h"
 
-/* LMDB's table of tables is the unnamed one, and 0 the one of its free pages. */
-#define STORE_LMDB_FREE_PAGES 0
-
 /* Room that a disk must have so that it was not full a moment ago: more than LMDB writes at
  * once. */
 #define FILE_ROOM_BYTES (INT64_C(4) * 1024 * 1024)
@@ -43,9 +40,10 @@ const char *store_lmdb_unknown_library(void)
     return version >= LMDB_KNOWN_FROM && version <= LMDB_KNOWN_TO ? NULL : name;
 }
 
-int store_lmdb_free_pages(MDB_txn *txn, uint64_t last,
-                          void (*visit)(void *context, const size_t *pages, size_t count),
-                          void *context)
+/* Call `visit` with the free pages of each transaction up to `last`. */
+static int visit_free_pages(MDB_txn *txn, uint64_t last,
+                            void (*visit)(void *context, const size_t *pages, size_t count),
+                            void *context)
 {
     MDB_cursor *cursor;
     MDB_val key, value;
@@ -104,7 +102,7 @@ static int look_at_free_pages(const struct store_lmdb *lmdb, size_t has, size_t 
         mdb_txn_begin(env, NULL, MDB_RDONLY, &txn) != 0) {
         return LOOK_FAILED;
     }
-    const int code = store_lmdb_free_pages(txn, UINT64_MAX, count_missing, &missing);
+    const int code = visit_free_pages(txn, UINT64_MAX, count_missing, &missing);
     if (code != 0 && store_lmdb_status(code) != STATUS_CORRUPT) {
         return LOOK_FAILED;
     }
@@ -243,7 +241,7 @@ enum status store_lmdb_trim(struct store_lmdb *lmdb)
         return store_lmdb_status(code);
     }
     holes.page_bytes = stat.ms_psize;
-    code = store_lmdb_free_pages(txn, (uint64_t)mdb_txn_id(txn) - 1, punch, &holes);
+    code = visit_free_pages(txn, (uint64_t)mdb_txn_id(txn) - 1, punch, &holes);
     mdb_txn_abort(txn);
     if (code != 0) {
         return store_lmdb_status(code);

@@ -53,11 +53,6 @@ static size_t head_size(const struct store_lmdb *lmdb)
            sizeof(uint64_t);
 }
 
-static const char *head_table_name(const struct store_lmdb *lmdb, uint32_t table)
-{
-    return table < lmdb->options.table_count ? lmdb->names[table] : "blobs";
-}
-
 enum status store_lmdb_head_put(const struct store_lmdb *lmdb, MDB_txn *txn, MDB_dbi table,
                                 const struct store_lmdb_head *head)
 {
@@ -73,7 +68,7 @@ enum status store_lmdb_head_put(const struct store_lmdb *lmdb, MDB_txn *txn, MDB
     };
     memcpy(bytes.fixed.magic, HEAD_MAGIC, sizeof bytes.fixed.magic);
     for (uint32_t t = 0; t <= options->table_count; t++) {
-        strcpy(bytes.tables[t].name, head_table_name(lmdb, t));
+        strcpy(bytes.tables[t].name, store_lmdb_table_name(lmdb, t));
         bytes.tables[t].count = htole64(head->sums[t].count);
         bytes.tables[t].digest = htole64(head->sums[t].digest);
     }
@@ -122,7 +117,7 @@ static enum status head_decode(const struct store_lmdb *lmdb, kv_slice record,
     }
     memcpy(bytes, record.data, size);
     for (uint32_t t = 0; t <= lmdb->options.table_count; t++) {
-        if (strncmp(bytes->tables[t].name, head_table_name(lmdb, t), HEAD_NAME_BYTES) != 0) {
+        if (strncmp(bytes->tables[t].name, store_lmdb_table_name(lmdb, t), HEAD_NAME_BYTES) != 0) {
             return STATUS_VERSION;
         }
     }

@@ -4,7 +4,8 @@
  * 1. store_lmdb.c opens and closes environments, store_lmdb_head.c is the head.
  * 2. store_lmdb_view.c reads rows and blobs, store_lmdb_walk.c all of them, store_lmdb_write.c writes.
  * 3. store_lmdb_file.c knows the file: whether it is whole, has room, and what of it nobody needs.
- * 4. store_lmdb_record.c and store_lmdb_key.c are the form of a record. docs/internals/storage.md has the layout. */
+ * 4. store_lmdb_record.c and store_lmdb_key.c are the form of a record. docs/internals/storage.md has the layout.
+ * 5. store_lmdb_fetch.c has pages read before they are needed. */
 #ifndef KV_STORE_STORE_LMDB_INTERNAL_H
 #define KV_STORE_STORE_LMDB_INTERNAL_H
 
@@ -34,6 +35,21 @@ _Static_assert(STORE_LMDB_PIECE_BYTES <= KV_VALUE_BYTES_MAX, "a piece is a value
 /* Views at a time: the machine's, a walk, a transfer to each of a group's other members, and some that end late. */
 #define STORE_LMDB_VIEWS_MAX 64
 
+/* LMDB's own tables: that of its free pages, and the unnamed one that lists all others. */
+#define STORE_LMDB_FREE_PAGES 0
+#define STORE_LMDB_TABLES     1
+
+/* Pages that a view remembers to have been in memory: the upper levels of its trees, and more. */
+#define STORE_LMDB_SEEN_PAGES 1024
+
+/* How far a walk has come in one table. */
+struct store_lmdb_walked {
+    uint8_t last[KV_KEY_BYTES_MAX];
+    size_t last_size; /* 0: it has read no row */
+    struct store_sum sum;
+    uint64_t value_bytes;
+};
+
 /* LMDB's handles of tables, which belong to one opening of the file. */
 struct store_lmdb_handles {
     MDB_dbi tables[STORE_LMDB_SUMS_MAX]; /* the last one, table_count, is that of blobs */
@@ -59,6 +75,8 @@ struct store_lmdb {
     struct store_lmdb_handles handles;
     pthread_mutex_t writing; /* held by a write as long as it lasts */
     bool was_full;           /* under `writing`: a write has failed with FULL */
+    uint32_t scrub_table;    /* under `writing`, like the next one */
+    struct store_lmdb_walked scrubbed;
     pthread_mutex_t
         reading; /* views below; and no reader may begin while a commit changes the page that he reads first */
     uint64_t
@@ -77,6 +95,11 @@ struct store_lmdb_table {
     MDB_cursor *probe; /* for lookups */
     MDB_cursor *scan;
     kv_slice at; /* the key on which `scan` stands; empty: nowhere */
+    uint64_t root;
+    uint32_t levels;     /* 0: nothing is fetched */
+    uint32_t leaf_rows;  /* on average */
+    uint32_t ahead_rows; /* that have been read ahead, and the bytes of their values */
+    int64_t ahead_bytes;
 };
 
 struct store_lmdb_view {
@@ -85,9 +108,12 @@ struct store_lmdb_view {
     uint32_t place; /* in views of the environment, from 1; 0: none */
     struct store_lmdb_head head;
     struct store_lmdb_table tables[STORE_LMDB_SUMS_MAX];
-    bool *prefetched; /* for each extent of the map; NULL: this view does not read ahead */
-    size_t extent_count;
-    uintptr_t last_extent; /* of the last record */
+    bool reads_ahead;
+    const uint8_t *map; /* NULL: not known, so nothing is fetched */
+    uint64_t pages;     /* that are in both the map and the file */
+    uint32_t page_bytes;
+    uint64_t seen[STORE_LMDB_SEEN_PAGES]; /* numbers of pages that were in memory; 0: none */
+    uint64_t seen_us;                     /* when that was last cleared */
 };
 
 struct store_lmdb_write {
@@ -100,10 +126,19 @@ struct store_lmdb_write {
     uint32_t page_bytes;
     uint64_t portion_bytes;     /* of rows since the last commit */
     uint64_t used_bytes_before; /* by the tables of the last generation */
+    struct store_sum scrubbed;  /* the scrub's, once this is committed */
     struct store_lmdb_head head;
 };
 
+static inline const char *store_lmdb_table_name(const struct store_lmdb *lmdb, uint32_t table)
+{
+    return table < lmdb->options.table_count ? lmdb->names[table] : "blobs";
+}
+
 /* ---- store_lmdb.c ---- */
+
+/* Add the pages that a table uses to *pages. Returns LMDB's code. */
+int store_lmdb_count_pages(MDB_txn *txn, MDB_dbi table, uint64_t *pages);
 
 /* Pass a failpoint: OK, NO_SPACE or IO. */
 enum status store_lmdb_failpoint(enum failpoint point);
@@ -144,15 +179,28 @@ enum status store_lmdb_file_check(const struct store_lmdb *lmdb);
 /* As store_lmdb_status, of a write: LMDB says EIO when the disk takes only a part. */
 enum status store_lmdb_file_status(const struct store_lmdb *lmdb, MDB_env *env, int code);
 
-/* Pages of the list of free ones, by who freed them: call `visit` for each list up to that of transaction `last`. */
-int store_lmdb_free_pages(MDB_txn *txn, uint64_t last,
-                          void (*visit)(void *context, const size_t *pages, size_t count),
-                          void *context);
+/* ---- store_lmdb_view.c ---- */
+
+/* The slot `next` of a table's base. */
+enum status store_lmdb_next(void *state, kv_slice from, bool behind, struct kv_map_row *ret);
+
+/* ---- store_lmdb_fetch.c ---- */
+
+/* Find the view's map and roots. If that fails, it fetches nothing. */
+void store_lmdb_fetch_open(struct store_lmdb_view *view);
+
+/* The slot `fetch` of a table's base; and the same in rounds, until the pages are in memory. */
+void store_lmdb_fetch(void *state, const struct store_need *need, struct kv_fetch *fetch);
+void store_lmdb_await(struct store_lmdb_table *table, const struct store_need *need);
 
 /* ---- store_lmdb_walk.c ---- */
 
-/* Ask the kernel for the pages around a record, if the view reads ahead. */
-void store_lmdb_prefetch(struct store_lmdb_view *view, MDB_val record);
+/* A view that reads ahead has just read this row. */
+void store_lmdb_read_ahead(struct store_lmdb_table *table, const struct kv_map_row *row);
+
+/* [Z9] The write is about to put this row or tombstone. */
+void store_lmdb_scrub_correct(struct store_lmdb_write *write, uint32_t table,
+                              const struct kv_map_row *row);
 
 /* ---- store_lmdb_write.c ---- */
 
@@ -191,6 +239,9 @@ void store_lmdb_record_encode(uint64_t hash, kv_timestamp version, kv_slice valu
 
 /* A record as a row, which borrows from it. CORRUPT: it is not what was written. */
 enum status store_lmdb_record_decode(kv_slice key, kv_slice record, struct kv_map_row *ret);
+
+/* The hash that a record of at least STORE_LMDB_RECORD_OVERHEAD bytes claims. */
+uint64_t store_lmdb_record_hash(kv_slice record);
 
 /* The key of piece `number` of a blob: its name, a zero byte, the number, most significant byte first. */
 struct store_lmdb_blob_key {

@@ -6,7 +6,12 @@
 #include <string.h>
 
 #include "multicast/base/little_endian.h"
+#include "multicast/file/file_pages.h"
 #include "partition/store/store_lmdb_internal.h"
+
+/* A large record is requested as a whole, in case nobody has fetched it. Otherwise the hash would wait
+ * for one page after another. From this size on that costs little beside the hash. */
+#define REQUESTED_BYTES_MIN ((size_t)32 * 1024)
 
 enum { CLOCK_AT = 8, GROUP_AT = 16 };
 _Static_assert(GROUP_AT + sizeof(uint16_t) == STORE_LMDB_RECORD_OVERHEAD, "as the limit says");
@@ -21,11 +26,19 @@ void store_lmdb_record_encode(uint64_t hash, kv_timestamp version, kv_slice valu
     }
 }
 
+uint64_t store_lmdb_record_hash(kv_slice record)
+{
+    return kv_le_get_u64(record.data);
+}
+
 enum status store_lmdb_record_decode(kv_slice key, kv_slice record, struct kv_map_row *ret)
 {
     if (key.size == 0 || key.size > KV_KEY_BYTES_MAX || record.size < STORE_LMDB_RECORD_OVERHEAD ||
         record.size - STORE_LMDB_RECORD_OVERHEAD > KV_VALUE_BYTES_MAX) {
         return STATUS_CORRUPT;
+    }
+    if (record.size >= REQUESTED_BYTES_MIN) {
+        file_pages_request(record.data, record.size);
     }
     *ret = (struct kv_map_row){
         .key = key,
@@ -33,7 +46,7 @@ enum status store_lmdb_record_decode(kv_slice key, kv_slice record, struct kv_ma
                              record.size - STORE_LMDB_RECORD_OVERHEAD),
         .version = {{kv_le_get_u64(record.data + CLOCK_AT)},
                     {kv_le_get_u16(record.data + GROUP_AT)}},
-        .hash = kv_le_get_u64(record.data),
+        .hash = store_lmdb_record_hash(record),
     };
     return kv_map_row_hash(ret->key, ret->value, ret->version) == ret->hash ? STATUS_OK
                                                                             : STATUS_CORRUPT;

@@ -82,7 +82,7 @@ static int step(struct store_lmdb_table *table, kv_slice from, bool behind, MDB_
     return code;
 }
 
-static enum status view_next(void *state, kv_slice from, bool behind, struct kv_map_row *ret)
+enum status store_lmdb_next(void *state, kv_slice from, bool behind, struct kv_map_row *ret)
 {
     struct store_lmdb_table *table = state;
     MDB_val key, value;
@@ -96,8 +96,11 @@ static enum status view_next(void *state, kv_slice from, bool behind, struct kv_
         return STATUS_CORRUPT;
     }
     table->at = store_lmdb_slice(key);
-    store_lmdb_prefetch(table->view, value);
-    return store_lmdb_record_decode(table->at, store_lmdb_slice(value), ret);
+    const enum status status = store_lmdb_record_decode(table->at, store_lmdb_slice(value), ret);
+    if (table->view->reads_ahead && status == STATUS_OK) {
+        store_lmdb_read_ahead(table, ret);
+    }
+    return status;
 }
 
 static enum status view_before(void *state, kv_slice to, struct kv_map_row *ret)
@@ -125,7 +128,7 @@ static enum status view_before(void *state, kv_slice to, struct kv_map_row *ret)
 }
 
 static const struct store_base_ops view_ops = {
-    .get = view_get, .next = view_next, .before = view_before};
+    .get = view_get, .next = store_lmdb_next, .before = view_before, .fetch = store_lmdb_fetch};
 
 struct store_base store_lmdb_view_base(struct store_lmdb_view *view, uint32_t table)
 {
@@ -185,6 +188,7 @@ enum status store_lmdb_view_new(struct store_lmdb *lmdb, struct store_lmdb_view 
         store_lmdb_view_destroy(&view);
         return status;
     }
+    store_lmdb_fetch_open(view);
     *ret = view;
     return STATUS_OK;
 }
@@ -204,7 +208,6 @@ void store_lmdb_view_destroy(struct store_lmdb_view **view)
         (*view)->lmdb->views[(*view)->place - 1] = 0;
         pthread_mutex_unlock(&(*view)->lmdb->reading);
     }
-    kv_free((*view)->prefetched);
     kv_free(*view);
     *view = NULL;
 }

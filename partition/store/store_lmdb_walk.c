@@ -1,66 +1,70 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* store_lmdb_walk: every record of a view against its checksum, every table against the head. */
-#include <sys/mman.h>
+/* store_lmdb_walk: every record of a view against its checksum, every table against the head.
+ *
+ * A scrub does the same in slices, each on the generation of its time. It keeps the last key that it
+ * has read, and the sum of that table's rows up to there. A write corrects that sum for the rows
+ * that it changes (Z9). */
+#include <string.h>
 
 #include "partition/store/store_lmdb_internal.h"
 
-#define EXTENT_BYTES ((uintptr_t)512 * 1024)
-
-/* Beyond a record, so that the disk works while the rows before are used. */
-#define EXTENTS_AHEAD 4
+/* What a view that reads ahead requests at a time: 256 pages or a few more. */
+#define AHEAD_ROWS  8192
+#define AHEAD_BYTES (1024 * 1024)
 
 void store_lmdb_view_read_ahead(struct store_lmdb_view *view)
 {
-    MDB_envinfo info;
-    if (view->prefetched == NULL && mdb_env_info(mdb_txn_env(view->txn), &info) == 0) {
-        view->extent_count = info.me_mapsize / EXTENT_BYTES + EXTENTS_AHEAD + 2;
-        view->prefetched = kv_alloc_zero(view->extent_count, sizeof *view->prefetched);
-    }
+    view->reads_ahead = true;
 }
 
-/* Each extent is requested once. Scattered pages that exceed memory thus cost at most one more pass
- * over the file. The advice is harmless for addresses outside the map. */
-void store_lmdb_prefetch(struct store_lmdb_view *view, MDB_val record)
+/* It follows the tree, because the leaves of a file that grew by random puts are scattered. */
+void store_lmdb_read_ahead(struct store_lmdb_table *table, const struct kv_map_row *row)
 {
-    const uintptr_t first = (uintptr_t)record.mv_data / EXTENT_BYTES;
-    if (view->prefetched == NULL || first == view->last_extent) {
-        return;
+    if (table->ahead_rows == 0 || table->ahead_bytes < (int64_t)row->value.size) {
+        table->ahead_rows = AHEAD_ROWS;
+        table->ahead_bytes = AHEAD_BYTES + (int64_t)row->value.size;
+        store_lmdb_await(table, &(struct store_need){.from = row->key,
+                                                     .rows = AHEAD_ROWS + 1,
+                                                     .bytes = (uint32_t)table->ahead_bytes});
     }
-    view->last_extent = first;
-    for (uintptr_t extent = first; extent <= first + EXTENTS_AHEAD; extent++) {
-        bool *prefetched = &view->prefetched[extent % view->extent_count];
-        if (!*prefetched) {
-            *prefetched = true;
-            (void)madvise((void *)(extent * EXTENT_BYTES), EXTENT_BYTES, MADV_WILLNEED);
-        }
-    }
+    table->ahead_rows--;
+    table->ahead_bytes -= (int64_t)row->value.size;
 }
 
-/* The sum of a table; *ret_bytes: of its values. */
-static enum status walk_table(struct store_lmdb_view *view, uint32_t t, struct store_sum *ret,
-                              uint64_t *ret_bytes)
+/* Add the rows after `walked->last`, while *bytes is positive. Each takes its size from it. OK:
+ * there may be more. END: there are none. */
+static enum status walk_rows(struct store_lmdb_table *table, struct store_lmdb_walked *walked,
+                             int64_t *bytes)
 {
-    MDB_cursor *cursor = view->tables[t].probe;
-    MDB_val key, value;
     struct kv_map_row row;
-    kv_slice before = {NULL, 0};
-    int code;
-    *ret = (struct store_sum){0};
-    *ret_bytes = 0;
-    for (code = store_lmdb_cursor_get(view, cursor, &key, &value, MDB_FIRST); code == 0;
-         code = store_lmdb_cursor_get(view, cursor, &key, &value, MDB_NEXT)) {
-        store_lmdb_prefetch(view, value);
-        const enum status status =
-            store_lmdb_record_decode(store_lmdb_slice(key), store_lmdb_slice(value), &row);
-        if (status != STATUS_OK || kv_slice_compare(before, row.key) >= 0) {
-            return STATUS_CORRUPT;
+    kv_slice last = kv_slice_of(walked->last, walked->last_size);
+    while (*bytes > 0) {
+        const enum status status = store_lmdb_next(table, last, /* behind */ true, &row);
+        if (status != STATUS_OK) {
+            return status;
         }
-        before = row.key;
-        ret->count++;
-        ret->digest += row.hash;
-        *ret_bytes += row.value.size;
+        last = row.key;
+        walked->sum.count++;
+        walked->sum.digest += row.hash;
+        walked->value_bytes += row.value.size;
+        *bytes -= (int64_t)(STORE_LMDB_RECORD_OVERHEAD + row.key.size + row.value.size);
     }
-    return code == MDB_NOTFOUND ? STATUS_OK : store_lmdb_status(code);
+    memmove(walked->last, last.data, last.size);
+    walked->last_size = last.size;
+    return STATUS_OK;
+}
+
+/* *ret_bytes: of its values. */
+static enum status walk_table(struct store_lmdb_view *view, uint32_t t, uint64_t *ret_bytes)
+{
+    struct store_lmdb_walked walked = {0};
+    int64_t bytes = INT64_MAX;
+    const enum status status = walk_rows(&view->tables[t], &walked, &bytes);
+    *ret_bytes = walked.value_bytes;
+    if (status != STATUS_END) {
+        return status;
+    }
+    return store_sum_equal(walked.sum, view->head.sums[t]) ? STATUS_OK : STATUS_CORRUPT;
 }
 
 enum status store_lmdb_view_walk(struct store_lmdb_view *view, struct store_lmdb_walk *ret)
@@ -69,18 +73,79 @@ enum status store_lmdb_view_walk(struct store_lmdb_view *view, struct store_lmdb
     *ret = (struct store_lmdb_walk){0};
     store_lmdb_view_read_ahead(view);
     for (uint32_t t = 0; t <= blobs; t++) {
-        struct store_sum sum;
-        uint64_t bytes;
-        enum status status = walk_table(view, t, &sum, &bytes);
-        if (status == STATUS_OK && !store_sum_equal(sum, view->head.sums[t])) {
-            status = STATUS_CORRUPT;
-        }
+        uint64_t bytes = 0;
+        const enum status status = walk_table(view, t, &bytes);
         if (status != STATUS_OK) {
-            ret->damaged = t < blobs ? view->lmdb->names[t] : "blobs";
+            ret->damaged = store_lmdb_table_name(view->lmdb, t);
             return status;
         }
-        ret->rows += t < blobs ? sum.count : 0;
+        ret->rows += t < blobs ? view->head.sums[t].count : 0;
         ret->blob_bytes += t < blobs ? 0 : bytes;
     }
     return STATUS_OK;
+}
+
+/* ---- Scrubbing ---- */
+
+static enum status scrub_slice(struct store_lmdb_view *view, int64_t bytes,
+                               struct store_lmdb_scrub *ret)
+{
+    struct store_lmdb *lmdb = view->lmdb;
+    uint64_t unused = 0;
+    store_lmdb_view_read_ahead(view);
+    for (; lmdb->scrub_table < lmdb->options.table_count; lmdb->scrub_table++) {
+        const uint32_t t = lmdb->scrub_table;
+        enum status status = walk_rows(&view->tables[t], &lmdb->scrubbed, &bytes);
+        if (status != STATUS_END) {
+            return status;
+        }
+        /* [Z6] The sum was computed here, and a fault in that would condemn all replicas at once. */
+        if (!store_sum_equal(lmdb->scrubbed.sum, view->head.sums[t])) {
+            ret->read_again = true;
+            status = walk_table(view, t, &unused);
+            if (status != STATUS_OK) {
+                return status;
+            }
+        }
+        lmdb->scrubbed = (struct store_lmdb_walked){0};
+    }
+    lmdb->scrub_table = 0;
+    ret->finished = true;
+    return walk_table(view, lmdb->options.table_count, &unused); /* each write replaces the blobs */
+}
+
+enum status store_lmdb_scrub(struct store_lmdb *lmdb, uint64_t bytes, struct store_lmdb_scrub *ret)
+{
+    struct store_lmdb_view *view = NULL;
+    KV_ASSERT(bytes > 0 && bytes <= INT64_MAX);
+    *ret = (struct store_lmdb_scrub){0};
+    pthread_mutex_lock(&lmdb->writing);
+    enum status status = store_lmdb_view_new(lmdb, &view);
+    if (status == STATUS_OK) {
+        status = scrub_slice(view, (int64_t)bytes, ret);
+    }
+    store_lmdb_view_destroy(&view);
+    pthread_mutex_unlock(&lmdb->writing);
+    return status;
+}
+
+/* The old record's hash is not verified. If it is damaged, the table is only read again. */
+void store_lmdb_scrub_correct(struct store_lmdb_write *write, uint32_t table,
+                              const struct kv_map_row *row)
+{
+    const struct store_lmdb_walked *scrubbed = &write->lmdb->scrubbed;
+    struct store_lmdb_key room;
+    MDB_val record;
+    if (table != write->lmdb->scrub_table ||
+        kv_slice_compare(row->key, kv_slice_of(scrubbed->last, scrubbed->last_size)) > 0) {
+        return;
+    }
+    MDB_val key = store_lmdb_key(&write->head, row->key, &room);
+    if (mdb_get(write->txn, write->handles.tables[table], &key, &record) == 0 &&
+        record.mv_size >= STORE_LMDB_RECORD_OVERHEAD) {
+        write->scrubbed.count--;
+        write->scrubbed.digest -= store_lmdb_record_hash(store_lmdb_slice(record));
+    }
+    write->scrubbed.count += row->tombstone ? 0 : 1;
+    write->scrubbed.digest += row->hash;
 }

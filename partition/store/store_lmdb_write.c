@@ -50,16 +50,13 @@ bool store_lmdb_is_in_the_way(struct store_lmdb *lmdb, uint64_t transaction)
 /* Bytes of the pages that the tables use, as the write sees them. */
 static uint64_t write_used_bytes(struct store_lmdb_write *write)
 {
-    uint64_t bytes = 0;
+    uint64_t pages = 0;
     for (uint32_t t = 0; t <= write->lmdb->options.table_count && write->failure == STATUS_OK;
          t++) {
-        MDB_stat stat = {0};
-        write_fail(write,
-                   write_status(write, mdb_stat(write->txn, write->handles.tables[t], &stat)));
-        bytes +=
-            (stat.ms_branch_pages + stat.ms_leaf_pages + stat.ms_overflow_pages) * stat.ms_psize;
+        const int code = store_lmdb_count_pages(write->txn, write->handles.tables[t], &pages);
+        write_fail(write, write_status(write, code));
     }
-    return bytes;
+    return pages * write->page_bytes;
 }
 
 static enum status write_begin(struct store_lmdb_write *write)
@@ -105,6 +102,7 @@ enum status store_lmdb_write_new(struct store_lmdb *lmdb, struct store_lmdb_writ
         return status;
     }
     write->used_bytes_before = write_used_bytes(write);
+    write->scrubbed = lmdb->scrubbed.sum;
     store_trickle_begin(lmdb->directory);
     *ret = write;
     return STATUS_OK;
@@ -151,6 +149,7 @@ static int write_record(struct store_lmdb_write *write, uint32_t table, kv_slice
 static enum status write_row(struct store_lmdb_write *write, uint32_t table,
                              const struct store_layer *layer, const struct kv_map_row *row)
 {
+    store_lmdb_scrub_correct(write, table, row);
     if (row->tombstone) {
         struct store_lmdb_key room;
         MDB_val key = store_lmdb_key(&write->head, row->key, &room);
@@ -161,11 +160,31 @@ static enum status write_row(struct store_lmdb_write *write, uint32_t table,
                                             row->value, layer->whole ? MDB_APPEND : 0));
 }
 
+/* LMDB reads each page before it changes it. The last generation tells which ones those are. */
+static void write_rows(struct store_lmdb_write *write, uint32_t table,
+                       const struct store_layer *layer)
+{
+    struct store_lmdb_view *last = NULL;
+    struct kv_map_cursor cursor;
+    struct kv_map_row row;
+    const bool fetches = !layer->whole && kv_map_entries(layer->rows) > 0 &&
+                         store_lmdb_view_new(write->lmdb, &last) == STATUS_OK;
+    kv_map_seek(layer->rows, kv_slice_of(NULL, 0), &cursor);
+    for (uint64_t i = 0; write->failure == STATUS_OK; i++) {
+        if (fetches && i % STORE_LMDB_AWAITED_ROWS == 0) {
+            store_lmdb_view_await_layer(last, table, cursor, /* overwrites */ true);
+        }
+        if (!kv_map_next(&cursor, &row)) {
+            break;
+        }
+        write_fail(write, write_row(write, table, layer, &row));
+    }
+    store_lmdb_view_destroy(&last);
+}
+
 void store_lmdb_write_layer(struct store_lmdb_write *write, uint32_t table,
                             const struct store_layer *layer)
 {
-    struct kv_map_cursor cursor;
-    struct kv_map_row row;
     MDB_stat stat = {0};
     KV_ASSERT(table < write->lmdb->options.table_count);
     const MDB_dbi dbi = write->handles.tables[table];
@@ -173,10 +192,7 @@ void store_lmdb_write_layer(struct store_lmdb_write *write, uint32_t table,
     if (write->failure == STATUS_OK && layer->whole) {
         write_fail(write, write_status(write, mdb_drop(write->txn, dbi, /* delete it */ 0)));
     }
-    kv_map_seek(layer->rows, kv_slice_of(NULL, 0), &cursor);
-    while (write->failure == STATUS_OK && kv_map_next(&cursor, &row)) {
-        write_fail(write, write_row(write, table, layer, &row));
-    }
+    write_rows(write, table, layer);
     if (write->failure == STATUS_OK) {
         write_fail(write, write_status(write, mdb_stat(write->txn, dbi, &stat)));
     }
@@ -253,23 +269,19 @@ static bool append_changes(struct store_lmdb_write *write, uint32_t table, struc
     return order == 0;
 }
 
-/* It verifies the view's table as a walk does; appending checks the order. */
+/* It verifies the view's table as a walk does. */
 static void copy_table(struct store_lmdb_write *write, struct store_lmdb_view *view, uint32_t table,
                        struct changes *changes)
 {
-    MDB_cursor *cursor = view->tables[table].probe;
-    MDB_val key, value;
+    struct kv_map_row row = {0};
     struct store_sum sum = {0};
     store_lmdb_view_read_ahead(view);
-    int code = store_lmdb_cursor_get(view, cursor, &key, &value, MDB_FIRST);
-    for (; code == 0 && write->failure == STATUS_OK;
-         code = store_lmdb_cursor_get(view, cursor, &key, &value, MDB_NEXT)) {
-        struct kv_map_row row;
-        store_lmdb_prefetch(view, value);
-        write_fail(write,
-                   store_lmdb_record_decode(store_lmdb_slice(key), store_lmdb_slice(value), &row));
-        if (write->failure != STATUS_OK) {
-            return;
+    while (write->failure == STATUS_OK) {
+        const enum status status =
+            store_lmdb_next(&view->tables[table], row.key, /* behind */ true, &row);
+        if (status != STATUS_OK) {
+            write_fail(write, status == STATUS_END ? STATUS_OK : status);
+            break;
         }
         sum.count++;
         sum.digest += row.hash;
@@ -277,7 +289,6 @@ static void copy_table(struct store_lmdb_write *write, struct store_lmdb_view *v
             append_row(write, table, &row);
         }
     }
-    write_fail(write, code == MDB_NOTFOUND ? STATUS_OK : store_lmdb_status(code));
     if (!store_sum_equal(sum, view->head.sums[table])) {
         write_fail(write, STATUS_CORRUPT);
     }
@@ -415,6 +426,9 @@ static enum status write_end(struct store_lmdb_write **write)
     const bool in_doubt =
         code != 0 && (mdb_env_info(this->env, &info) != 0 || info.me_last_txnid == transaction);
     const enum status status = in_doubt ? STATUS_IO : write_status(this, code);
+    if (status == STATUS_OK) {
+        this->lmdb->scrubbed.sum = this->scrubbed;
+    }
     write_fail(this, status);
     write_close(write);
     return status;

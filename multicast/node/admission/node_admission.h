@@ -3,8 +3,8 @@
  * (docs/internals/protocol/admission.md).
  *
  * A write waits before it is ordered, while its group's window is full (node_window.h). A read
- * waits while the turn has done its share of reads. Both wait in one queue (node_queue.h). To the
- * protocols that is a delay of the network.
+ * waits while the turn has done its share of reads, or for the disk. Both wait in one queue
+ * (node_queue.h). To the protocols that is a delay of the network.
  *
  * Work is counted in units of about the time that one byte of a request takes.
  *
@@ -44,8 +44,10 @@ struct node_backlog {
     uint64_t bytes_max;                     /* of the queue, and the most of a window */
     uint64_t read_work, read_work_max;      /* of this turn */
     bool reads_left;                        /* the last turn has done its share */
-    bool reads_rest;                        /* some wait for their client to take its answers */
-    uint64_t *named; /* hashes of commands that other groups have begun; NULL: none yet */
+    bool reads_rest;     /* some wait for their client to take its answers, or for a busy disk */
+    uint32_t disk_pages; /* that the reads which are aside wait for */
+    kv_instant disk_at;  /* when those reads are looked at again */
+    uint64_t *named;     /* hashes of commands that other groups have begun; NULL: none yet */
 
     uint64_t refusals;           /* copies, since the node was opened */
     uint64_t longest_wait_us[2]; /* in this second, and in the last */
@@ -107,6 +109,9 @@ void node_admission_on_proposal(struct node *node, struct node_member *member, k
 void node_admission_begin_writes(struct node *node);
 void node_admission_run_reads(struct node *node);
 void node_admission_end_turn(struct node *node);
+
+/* Before the reads are run, if disk_pages is not 0. */
+void node_admission_poll_disk(struct node *node);
 
 struct node_queue_facts node_admission_facts(const struct node *node);
 

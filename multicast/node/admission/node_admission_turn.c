@@ -11,6 +11,15 @@
 
 #define SECOND_US 1000000
 
+/* Reads that wait for the disk: how often they are looked at, and for how many pages one and all of
+ * them may wait. After a second's rounds without progress, a read takes its page faults. */
+#define DISK_POLL_US        250
+#define DISK_READ_PAGES_MAX 128
+#define DISK_PAGES_MAX      512
+#define DISK_ROUNDS_MAX     (SECOND_US / DISK_POLL_US)
+#define DISK_PAGE_WORK      4096
+#define CAUSE_DISK          1
+
 static bool leads(const struct node_member *member)
 {
     return raft_role(order_raft(member->order)) == RAFT_LEADER;
@@ -204,6 +213,54 @@ void node_admission_begin_writes(struct node *node)
 
 /* ---- Reads ---- */
 
+static void rest(struct node_backlog *admission, struct node_queued *queued)
+{
+    node_queue_rest(admission->queue, queued);
+    admission->reads_rest = true;
+}
+
+/* [A19] Returns whether the read has to wait. While the disk is busy, its connection rests, so that
+ * connections take turns at the disk too. */
+static bool maybe_await_disk(struct node *node, const struct node_member *member,
+                             struct node_queued *queued)
+{
+    struct node_backlog *admission = &node->admission;
+    struct kv_fetch_progress *progress = &queued->fetched;
+    const kv_slice body = queued->arrival.request.body;
+    if (progress->rounds >= DISK_ROUNDS_MAX ||
+        (!queued->was_aside && !node_fetch_is_due(&member->application, body))) {
+        return false;
+    }
+    const bool has_room = admission->disk_pages < DISK_PAGES_MAX;
+    const uint32_t missing =
+        node_fetch_round(&member->application, body, progress, has_room ? DISK_READ_PAGES_MAX : 0);
+    if (missing == 0) {
+        return false;
+    }
+    admission->read_work += NODE_READ_WORK + body.size;
+    if (!has_room) {
+        rest(admission, queued);
+        return true;
+    }
+    if (admission->disk_pages == 0) {
+        admission->disk_at = kv_instant_add(node->now, DISK_POLL_US);
+    }
+    admission->disk_pages += missing;
+    note_wait(node, queued);
+    node_queue_charge(queued, (uint64_t)missing * DISK_PAGE_WORK);
+    node_queue_step_aside(admission->queue, queued, CAUSE_DISK);
+    return true;
+}
+
+void node_admission_poll_disk(struct node *node)
+{
+    struct node_backlog *admission = &node->admission;
+    if (kv_instant_reached(admission->disk_at, node->now)) {
+        admission->disk_pages = 0;
+        node_queue_resume(admission->queue, NODE_LANE_READS, CAUSE_DISK);
+    }
+}
+
 static void run_read(struct node *node, struct node_queued *queued)
 {
     struct node_backlog *admission = &node->admission;
@@ -214,8 +271,10 @@ static void run_read(struct node *node, struct node_queued *queued)
     }
     /* Its answer would only take memory. */
     if (net_server_is_backed_up(node->net, &arrival->route)) {
-        node_queue_rest(admission->queue, queued);
-        admission->reads_rest = true;
+        rest(admission, queued);
+        return;
+    }
+    if (maybe_await_disk(node, member, queued)) {
         return;
     }
     const uint64_t before = admission->read_work;
@@ -321,6 +380,9 @@ kv_instant node_admission_deadline(const struct node *node)
             (counts->aside[member->group.value] > 0 && may_resume(node, member))) {
             return node->now;
         }
+    }
+    if (admission->disk_pages > 0) {
+        return admission->disk_at;
     }
     return kv_instant_add(node->now, admission->reads_rest ? REST_US : NODE_QUEUE_TICK_US);
 }

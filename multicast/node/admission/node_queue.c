@@ -345,13 +345,18 @@ struct node_queued *node_queue_next(struct node_queue *queue, uint32_t lane)
     return NULL;
 }
 
-void node_queue_finish(struct node_queue *queue, struct node_queued *queued, uint64_t work)
+void node_queue_charge(struct node_queued *queued, uint64_t work)
 {
     if (queued->share->parent != NULL) {
         KV_ASSERT(queued->share->place == SHARE_IN_ROUND);
         queued->share->credit -= (int64_t)work;
         queued->share->parent->credit -= (int64_t)work;
     }
+}
+
+void node_queue_finish(struct node_queue *queue, struct node_queued *queued, uint64_t work)
+{
+    node_queue_charge(queued, work);
     node_queue_remove(queue, queued);
 }
 

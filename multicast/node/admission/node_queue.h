@@ -24,6 +24,7 @@
 
 #include <sys/queue.h>
 
+#include "multicast/base/fetch.h"
 #include "multicast/base/hash_table.h"
 #include "multicast/net/net.h"
 #include "multicast/wire/message.h"
@@ -65,6 +66,7 @@ struct node_queued {
     struct node_arrival arrival; /* the request's body is `body` */
     uint32_t copies;             /* that have had no answer; 0: it is kept */
     bool was_aside;              /* so its wait is no sign of load */
+    struct kv_fetch_progress fetched;
 
     struct node_share *share;
     TAILQ_ENTRY(node_queued) in_share;
@@ -94,7 +96,8 @@ struct node_queued *node_queue_find_write(const struct node_queue *queue, kv_gro
  * not aside or resting. */
 struct node_queued *node_queue_next(struct node_queue *queue, uint32_t lane);
 
-/* End what `next` has given, and charge its work to its connection and user. */
+/* Charge work of what `next` has given to its connection and user. `finish` also ends it. */
+void node_queue_charge(struct node_queued *queued, uint64_t work);
 void node_queue_finish(struct node_queue *queue, struct node_queued *queued, uint64_t work);
 void node_queue_remove(struct node_queue *queue, struct node_queued *queued);
 

@@ -74,22 +74,28 @@ bool node_mark_decode(kv_slice mark, struct raft_snapshot_point *ret_point, kv_s
 #define ENTRIES_DUE_EIGHTHS 2
 #define ENTRIES_MAX_EIGHTHS 3
 
+/* From so many scattered rows on, that part is a quarter. */
+#define SHORT_ROWS  20000
+#define SHORT_PARTS 4
+
 static bool exceeds(const struct node *node, uint64_t bytes, uint64_t eighths)
 {
     return bytes >= node->settings.memory_bytes / 8 * eighths;
 }
 
-/* Each changed row may be on a page of its own, as long as there are so many. */
+/* Each changed row may be on a page of its own, as long as there are so many. Writes wait while
+ * such a checkpoint falls behind, so a large buffer lets it take only a part. */
 static bool has_many_pages(const struct node *node, const struct node_member *member)
 {
     const struct node_application *application = &member->application;
     const struct node_compact *file = &member->compact;
-    return exceeds(node, file->file_bytes - file->free_bytes + member->cut.log_bytes,
-                   PAGES_EIGHTHS) &&
-           application->checkpoint_ops != NULL &&
-           exceeds(node,
-                   application->checkpoint_ops->changed_rows(application->checkpoints) * PAGE_BYTES,
-                   PAGES_EIGHTHS);
+    if (application->checkpoint_ops == NULL ||
+        !exceeds(node, file->file_bytes - file->free_bytes + member->cut.log_bytes,
+                 PAGES_EIGHTHS)) {
+        return false;
+    }
+    const uint64_t rows = application->checkpoint_ops->changed_rows(application->checkpoints);
+    return exceeds(node, rows * PAGE_BYTES * (rows < SHORT_ROWS ? 1 : SHORT_PARTS), PAGES_EIGHTHS);
 }
 
 /* Of the entries, only a replica with at least half the average share is to blame. */
@@ -100,11 +106,18 @@ static bool holds_much(const struct node *node, const struct node_member *member
             2 * member->held_bytes * node->member_count >= node->entry_bytes);
 }
 
-/* The oracle always takes requests, because leases expire if they are not renewed. */
+/* The oracle always takes entries, because leases expire if they are not renewed. */
+bool node_checkpoint_is_full(const struct node *node, kv_group_id group)
+{
+    return node->entry_bytes > node->entry_bytes_max && !kv_group_equal(group, KV_GROUP_ORACLE) &&
+           node_writer_holds_checkpoints(node);
+}
+
 bool node_checkpoint_is_behind(const struct node *node, const struct node_member *member)
 {
-    return !kv_group_equal(member->group, KV_GROUP_ORACLE) &&
-           holds_much(node, member, ENTRIES_MAX_EIGHTHS) && node_writer_is_checkpointing(node);
+    return node_checkpoint_is_full(node, member->group) ||
+           (!kv_group_equal(member->group, KV_GROUP_ORACLE) &&
+            holds_much(node, member, ENTRIES_MAX_EIGHTHS) && node_writer_is_checkpointing(node));
 }
 
 bool node_checkpoint_refuses_writes(const struct node *node, const struct node_member *member)
@@ -218,7 +231,6 @@ void node_checkpoint_begin_due(struct node *node, struct node_member *member)
         node_writer_start(node, member, NODE_JOB_SHRINK);
     } else if (member->application.checkpoint_ops != NULL && !node_backup_holds(node, member) &&
                kv_instant_reached(cut->scrub_at, node->now)) {
-        cut->scrub_at = kv_instant_add(node->now, node->settings.scrub_us);
         node_writer_start(node, member, NODE_JOB_SCRUB);
     }
 }
@@ -242,7 +254,9 @@ void node_checkpoint_fail(struct node *node, const struct node_member *member, e
 
 void node_checkpoint_on_scrubbed(struct node *node, struct node_member *member, enum status result)
 {
-    if (result != STATUS_OK) {
+    if (result == STATUS_END) {
+        member->cut.scrub_at = kv_instant_add(node->now, node->settings.scrub_us);
+    } else if (result != STATUS_OK) {
         node_checkpoint_fail(node, member, result);
     }
 }

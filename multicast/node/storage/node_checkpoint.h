@@ -24,7 +24,7 @@ struct node_cut {
     struct raft_snapshot_point point; /* of the one that is under way, or was last */
     kv_instant not_before;            /* the last one failed */
     enum status failed;               /* why; STATUS_OK: it did not */
-    kv_instant scrub_at;              /* when it is read through next */
+    kv_instant scrub_at;              /* when the next scrub begins; past: one is under way */
     bool shrinks;                     /* the disk is to get back what the last one does not need */
     uint64_t count;                   /* written since the node was opened */
 };
@@ -45,7 +45,11 @@ void node_checkpoint_freeze(struct node *node, struct node_member *member);
 /* Begin one, if it is due and the writer is free. */
 void node_checkpoint_begin_due(struct node *node, struct node_member *member);
 
-/* Whether new writes have to wait for the running checkpoint, to bound memory. */
+/* Whether the node holds so many entries that a replica of this group takes no more, even as a
+ * follower, until a backup, snapshot, compaction or checkpoint has ended. */
+bool node_checkpoint_is_full(const struct node *node, kv_group_id group);
+
+/* Whether a leader's new writes have to wait, for that or for the running checkpoint. */
 bool node_checkpoint_is_behind(const struct node *node, const struct node_member *member);
 
 /* Whether the last checkpoint has failed and the write buffer is full: waiting would not help. */
@@ -61,7 +65,7 @@ void node_checkpoint_fail(struct node *node, const struct node_member *member, e
 /* It has been written, or not. */
 void node_checkpoint_on_written(struct node *node, struct node_member *member, enum status result);
 
-/* It has been read through. */
+/* A slice of it has been verified. */
 void node_checkpoint_on_scrubbed(struct node *node, struct node_member *member, enum status result);
 
 /* The disk has got back what it does not need, or there was no room even for that. */

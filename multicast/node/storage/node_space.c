@@ -87,6 +87,9 @@ static uint64_t bytes_to_log(const struct wire_message *message)
 
 bool node_space_takes_message(struct node *node, struct wire_message *message)
 {
+    if (message->kind == WIRE_MESSAGE_APPEND && node_checkpoint_is_full(node, message->group)) {
+        message->as.append.count = 0;
+    }
     const uint64_t bytes = bytes_to_log(message);
     if (bytes == 0 || keeps_room(node, bytes + LOG_ROOM_PEERS_BYTES + node->space.accepted_bytes)) {
         node->space.accepted_bytes += bytes;

@@ -388,6 +388,7 @@ void node_transfer_on_prepared(struct node *node, struct node_member *member, en
     node_checkpoint_moved(node, member, &point);
     node_report(node, "group %u: installed a snapshot at index %llu", (unsigned)member->group.value,
                 (unsigned long long)point.index.value);
+    node_writer_start(node, member, NODE_JOB_SWEEP);
 }
 
 void node_transfer_begin_due(struct node *node, struct node_member *member)

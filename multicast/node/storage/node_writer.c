@@ -37,6 +37,9 @@
 /* Spare segments are kept only while the disk has so much above its reserve. */
 #define SPARES_FREE_BYTES_MIN (UINT64_C(4) * LOG_SPARES_MAX * LOG_SEGMENT_BYTES)
 
+/* A scrub reads this part of the write buffer's size at a time. Checkpoints wait only so long. */
+#define SCRUB_BUFFER_PART 8
+
 enum writer_state { WRITER_FREE, WRITER_RUNNING, WRITER_DONE, WRITER_END };
 
 struct node_writer {
@@ -50,6 +53,7 @@ struct node_writer {
     enum status result; /* DONE */
     struct log *log;
     int released_file; /* of NODE_JOB_RELEASE */
+    uint64_t scrub_bytes;
     kv_instant trim_at;
 };
 
@@ -96,7 +100,7 @@ static enum status run_job(struct node_writer *writer)
         keep_free_memory();
         return application->checkpoint_ops->write(application->checkpoints);
     case NODE_JOB_SCRUB:
-        return application->checkpoint_ops->scrub(application->checkpoints);
+        return application->checkpoint_ops->scrub(application->checkpoints, writer->scrub_bytes);
     case NODE_JOB_SWEEP:
         application->checkpoint_ops->sweep(application->checkpoints);
         return STATUS_OK;
@@ -182,6 +186,7 @@ void node_writer_open(struct node *node)
     }
     node->writer = kv_alloc_zero(1, sizeof *node->writer);
     node->writer->log = node->log;
+    node->writer->scrub_bytes = 1 + node->settings.memory_bytes / SCRUB_BUFFER_PART;
     node->writer->trim_at = KV_INSTANT_NEVER;
     pthread_mutex_init(&node->writer->mutex, NULL);
     pthread_cond_init(&node->writer->changed, NULL);
@@ -225,6 +230,12 @@ bool node_writer_is_checkpointing(const struct node *node)
     const enum node_job job =
         node->writer == NULL || node_writer_is_free(node) ? NODE_JOB_NONE : node->writer->job;
     return job == NODE_JOB_WRITE || job == NODE_JOB_SWEEP || job == NODE_JOB_PRUNE;
+}
+
+bool node_writer_holds_checkpoints(const struct node *node)
+{
+    return node->writer != NULL && !node_writer_is_free(node) &&
+           node->writer->job != NODE_JOB_SCRUB;
 }
 
 void node_writer_start(struct node *node, struct node_member *member, enum node_job job)

@@ -19,7 +19,7 @@ enum node_job {
     NODE_JOB_TRIM,    /* free memory goes back to the system; of no member */
     NODE_JOB_RELEASE, /* a backup's snapshot is freed; of no member */
     NODE_JOB_WRITE,   /* a checkpoint                                  node_checkpoint.c */
-    NODE_JOB_SCRUB,   /* read it through */
+    NODE_JOB_SCRUB,   /* verify a slice of it */
     NODE_JOB_SWEEP,   /* what the checkpoint before has left */
     NODE_JOB_SHRINK,  /* room that the last one does not need */
     NODE_JOB_PACK,    /* a packed copy of it                           node_compact.c */
@@ -42,6 +42,9 @@ bool node_writer_has(const struct node *node, const struct node_member *member);
 
 /* It is writing a checkpoint, or clearing up after one. */
 bool node_writer_is_checkpointing(const struct node *node);
+
+/* The next checkpoint has to wait for a job that may take long. */
+bool node_writer_holds_checkpoints(const struct node *node);
 
 void node_writer_start(struct node *node, struct node_member *member, enum node_job job);
 

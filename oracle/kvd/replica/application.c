@@ -14,6 +14,7 @@
 #include "multicast/base/problem.h"
 #include "partition/command/command.h"
 #include "multicast/wire/codec.h"
+#include "oracle/kvd/replica/fetcher.h"
 #include "oracle/kvd/replica/obstacle.h"
 #include "oracle/kvd/replica/permit.h"
 #include "oracle/kvd/replica/state.h"
@@ -39,6 +40,7 @@ struct application {
     struct calls_seat seat;
     struct kv_barriers barriers;
     struct kv_pause pause;
+    struct fetcher fetcher;
     struct state *checkpoints;
     bool in_outage;              /* another group had failed at the last step */
     enum status health;          /* OK, or the damage on disk that was met */
@@ -269,6 +271,20 @@ static kv_slice application_trim(void *state, const struct wire_request *request
     return wire_command_trim(&trim, &application->command, &application->trimmed)
                ? kv_buffer_slice(&application->trimmed)
                : request->body;
+}
+
+static bool application_wants_fetch(void *state, kv_slice body)
+{
+    return fetcher_is_due(&((struct application *)state)->fetcher, body);
+}
+
+static void application_fetch(void *state, kv_slice body, struct kv_fetch_progress *progress,
+                              struct kv_fetch *fetch)
+{
+    struct application *application = state;
+    calls_seat_enter(&application->seat);
+    fetcher_round(&application->fetcher, body, progress, fetch);
+    calls_seat_leave(&application->seat);
 }
 
 static void carry_out(struct application *application, const struct node_port *port)
@@ -699,6 +715,8 @@ static const struct node_application_ops application_ops = {
     .vetoes = application_vetoes,
     .pauses = application_pauses,
     .trim = application_trim,
+    .wants_fetch = application_wants_fetch,
+    .fetch = application_fetch,
     .permit = application_permit,
     .refusal = permit_refusal,
     .recall = application_recall,
@@ -746,6 +764,8 @@ struct node_application application_new(kv_group_id group, void *context)
             &machine, getrandom(&seed, sizeof seed, 0) == sizeof seed ? seed : kv_unix_us());
     }
     application->group = group;
+    application->fetcher =
+        (struct fetcher){.machine = machine, .group = group, .command = &application->command};
     application->pause.cap_us = given->pause_us;
     calls_seat_open(&application->seat, given->calls);
     application->oracle = is_oracle ? machine : (struct machine){0};

@@ -134,18 +134,23 @@ static void bases_of(const struct state *state, struct store_lmdb_view *view,
     }
 }
 
-static enum status walk(struct store_lmdb_view *view)
-{
-    struct store_lmdb_walk found;
-    return store_lmdb_view_walk(view, &found);
-}
-
-/* If it is not too large for a start. */
-static enum status walk_small(const struct state *state)
+/* Verify the last generation, unless its file has more than `bytes_max`. It takes a view of its own,
+ * because one that has read ahead would make the event loop wait. */
+static enum status read_back(struct store_lmdb *lmdb, uint64_t bytes_max)
 {
     struct store_lmdb_sizes sizes;
-    const enum status status = store_lmdb_sizes(state->lmdb, &sizes);
-    return status != STATUS_OK || sizes.file_bytes > STATE_WALK_BYTES ? status : walk(state->view);
+    struct store_lmdb_view *view = NULL;
+    struct store_lmdb_walk found;
+    enum status status = store_lmdb_sizes(lmdb, &sizes);
+    if (status != STATUS_OK || sizes.file_bytes > bytes_max) {
+        return status;
+    }
+    status = store_lmdb_view_new(lmdb, &view);
+    if (status == STATUS_OK) {
+        status = store_lmdb_view_walk(view, &found);
+    }
+    store_lmdb_view_destroy(&view);
+    return status;
 }
 
 /* Go on from a generation that has been written before. */
@@ -153,10 +158,7 @@ static enum status load(struct state *state, struct kv_buffer *ret_mark)
 {
     struct store_base bases[MACHINE_STORES_MAX];
     struct kv_buffer head = {0};
-    enum status status = walk_small(state);
-    if (status == STATUS_OK) {
-        status = store_lmdb_view_blob(state->view, BLOB_ENGINE, &head);
-    }
+    enum status status = store_lmdb_view_blob(state->view, BLOB_ENGINE, &head);
     if (status == STATUS_OK) {
         status = store_lmdb_view_blob(state->view, BLOB_MARK, ret_mark);
     }
@@ -201,7 +203,8 @@ enum status state_open(struct state *state, const char *directory, struct kv_buf
         state->pads = true; /* so the cluster has reached that level */
     }
     if (status == STATUS_OK && store_lmdb_view_generation(state->view) > 0) {
-        status = load(state, ret_mark);
+        status = read_back(state->lmdb, STATE_WALK_BYTES);
+        status = status != STATUS_OK ? status : load(state, ret_mark);
     } else if (status == STATUS_OK) {
         store_lmdb_view_destroy(
             &state->view); /* there is nothing in it: the stores stand on nothing */
@@ -260,14 +263,21 @@ static bool is_blob(struct store_lmdb_view *view, const char *name, const struct
 }
 
 /* Each row of a layer is in its table as it was written, each tombstone's is not. */
-static bool has_layer(const struct store_base *base, const struct kv_map *rows)
+static bool has_layer(struct store_lmdb_view *view, uint32_t table, const struct kv_map *rows)
 {
+    const struct store_base base = store_lmdb_view_base(view, table);
     struct kv_map_cursor cursor;
     struct kv_map_row row, found;
     bool same = true;
     kv_map_seek(rows, kv_slice_of(NULL, 0), &cursor);
-    while (same && kv_map_next(&cursor, &row)) {
-        const enum status status = base->ops->get(base->state, row.key, &found);
+    for (uint64_t i = 0; same; i++) {
+        if (i % STORE_LMDB_AWAITED_ROWS == 0) { /* a checkpoint may be larger than the cache */
+            store_lmdb_view_await_layer(view, table, cursor, /* overwrites */ false);
+        }
+        if (!kv_map_next(&cursor, &row)) {
+            break;
+        }
+        const enum status status = base.ops->get(base.state, row.key, &found);
         same = row.tombstone ? status == STATUS_NOT_FOUND
                              : status == STATUS_OK && kv_slice_equal(row.value, found.value) &&
                                    kv_timestamp_compare(row.version, found.version) == 0;
@@ -278,13 +288,11 @@ static bool has_layer(const struct store_base *base, const struct kv_map *rows)
 /* Read back what was written. */
 static bool is_written(const struct state *state)
 {
-    struct store_base bases[MACHINE_STORES_MAX];
     struct kv_buffer scratch = {0};
     bool same = is_blob(state->written, BLOB_ENGINE, &state->head, &scratch) &&
                 is_blob(state->written, BLOB_MARK, &state->mark, &scratch);
-    bases_of(state, state->written, bases);
     for (uint32_t i = 0; same && i < state->count; i++) {
-        same = has_layer(&bases[i], state->layers[i].rows);
+        same = has_layer(state->written, i, state->layers[i].rows);
     }
     kv_buffer_close(&scratch);
     return same;
@@ -373,20 +381,11 @@ enum status state_thaw(struct state *state, bool written)
     return status;
 }
 
-static enum status read_back(struct store_lmdb *lmdb)
+enum status state_scrub(struct state *state, uint64_t bytes)
 {
-    struct store_lmdb_view *view = NULL;
-    enum status status = store_lmdb_view_new(lmdb, &view);
-    if (status == STATUS_OK) {
-        status = walk(view);
-    }
-    store_lmdb_view_destroy(&view);
-    return status;
-}
-
-enum status state_scrub(struct state *state)
-{
-    return read_back(state->lmdb);
+    struct store_lmdb_scrub scrub;
+    const enum status status = store_lmdb_scrub(state->lmdb, bytes, &scrub);
+    return status == STATUS_OK && scrub.finished ? STATUS_END : status;
 }
 
 enum status state_shrink(struct state *state)
@@ -500,8 +499,8 @@ static enum status make_next(const struct state *state, const struct state_image
     if (status == STATUS_OK) {
         status = store_lmdb_write_commit(&write, &generation);
     }
-    if (status == STATUS_OK && source == NULL) {
-        status = of_new_file(read_back(lmdb));
+    if (status == STATUS_OK) {
+        status = of_new_file(read_back(lmdb, source == NULL ? UINT64_MAX : STATE_WALK_BYTES));
     }
     if (status == STATUS_OK) {
         status = file_sync_directory(NULL, next, NULL);
@@ -537,36 +536,40 @@ static enum status swap_directories(const struct state *state)
     return status;
 }
 
-static enum status adopt(struct state *state, struct kv_buffer *ret_mark)
+static enum status swap_and_load(struct state *state, struct kv_buffer *ret_mark)
 {
-    struct store_lmdb *old_lmdb = state->lmdb;
-    struct store_lmdb_view *old_view = state->view;
     state_sweep(state); /* what it would take with the old environment */
     enum status status = swap_directories(state);
     if (status != STATUS_OK) {
         return status;
     }
+    state->old_lmdb = state->lmdb;
+    state->old_view = state->view;
     state->lmdb = NULL;
     state->view = NULL;
     status = open_environment(state, state->directory, &state->lmdb);
     if (status == STATUS_OK) {
         status = store_lmdb_view_new(state->lmdb, &state->view);
     }
-    if (status == STATUS_OK) {
-        status = load(state, ret_mark); /* no store stands on the old view any more */
-    }
-    if (status == STATUS_OK) {
-        store_lmdb_view_destroy(&old_view);
-        store_lmdb_close(&old_lmdb);
-    }
-    return status; /* or the process ends, with both of them open */
+    return status != STATUS_OK ? status : load(state, ret_mark);
+}
+
+/* It leaves the old file to the sweep, because closing it frees all its blocks and cached pages.
+ * After a failure the stores may still stand on it. */
+static enum status adopt(struct state *state, struct kv_buffer *ret_mark)
+{
+    lock_stores(state);
+    const enum status status = swap_and_load(state, ret_mark);
+    unlock_stores(state);
+    return status;
 }
 
 enum status state_adopt(struct state *state, struct kv_buffer *ret_mark)
 {
-    lock_stores(state);
     const enum status status = adopt(state, ret_mark);
-    unlock_stores(state);
+    if (status == STATUS_OK) {
+        state_sweep(state);
+    }
     return status;
 }
 
@@ -674,5 +677,5 @@ const struct node_checkpoint_ops state_ops = {
     .scrub = state_scrub,
     .dump = state_dump,
     .prepare = prepare_rest_of_file,
-    .adopt = state_adopt,
+    .adopt = adopt,
 };

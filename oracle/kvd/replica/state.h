@@ -49,7 +49,7 @@ void state_freeze(struct state *state, kv_slice mark);
 enum status state_write(struct state *state);
 enum status state_thaw(struct state *state, bool written);
 void state_sweep(struct state *state);
-enum status state_scrub(struct state *state);
+enum status state_scrub(struct state *state, uint64_t bytes);
 enum status state_shrink(struct state *state);
 void state_sizes(const struct state *state, uint64_t *ret_bytes, uint64_t *ret_free_bytes);
 uint64_t state_changed_rows(const struct state *state);
@@ -58,7 +58,7 @@ void state_use_packed(struct state *state);
 enum status state_dump(struct state *state, const char *path, uint64_t *ret_bytes,
                        uint64_t *ret_digest);
 enum status state_prepare(struct state *state, const struct state_image_source *source);
-enum status state_adopt(struct state *state, struct kv_buffer *ret_mark);
+enum status state_adopt(struct state *state, struct kv_buffer *ret_mark); /* and sweep */
 
 /* Append to the mark of the frozen state, before it is written. */
 void state_extend_mark(struct state *state, kv_slice more);

@@ -24,6 +24,7 @@ enum count_scope {
     X(MINORITY_READS, CLUSTER, "stale reads that a minority has answered")                         \
     X(REFUSED_WRITES, BOTH, "checkpoints that LMDB has refused")                                   \
     X(SHORT_OF_MEMORY, CLUSTER, "checkpoints that had no memory to read back")                     \
+    X(MISSING_PAGES, CLUSTER, "pages of a checkpoint that had to be fetched")                      \
     X(SUSPENDED_TURNS, CLUSTER, "iterations of a node with a suspended replica")                   \
     X(SERIAL, CLUSTER, "operations in histories that were found strictly serializable")            \
     X(LEASED, BOTH, "keys bound to lease sessions")                                                \

@@ -5,11 +5,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "multicast/file/file_pages.h"
 #include "multicast/node/node_internal.h"
 #include "partition/store/store_lmdb.h"
 #include "tests/sim/node/operator.h"
 
-#define STATE WORLD_DATA "/state"
+#define STATE       WORLD_DATA "/state"
+
+#define PAGE_US_MAX 1000
 
 /* ---- Faults ---- */
 
@@ -40,6 +43,25 @@ OS_WRAP(store_lmdb_view_new, enum status, (struct store_lmdb * lmdb, struct stor
         return STATUS_FULL;
     }
     return __real_store_lmdb_view_new(lmdb, ret);
+}
+
+/* ---- The page cache ---- */
+
+/* The real cache would make seeds differ. So each answer is drawn; no result may depend on it. */
+OS_WRAP(file_pages_missing, const void *, (const void *at, size_t bytes), (at, bytes))
+{
+    (void)bytes;
+    if (world.cold_one_in == 0 || !os_one_in(world.cold_one_in)) {
+        return NULL;
+    }
+    os_count(COUNT_MISSING_PAGES);
+    return at;
+}
+
+OS_WRAP(file_page_wait, void, (const void *at), (at))
+{
+    (void)at;
+    os_sleep(os_between(1, PAGE_US_MAX));
 }
 
 /* ---- Missing checkpoints ---- */

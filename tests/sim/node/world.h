@@ -88,6 +88,7 @@ extern struct world {
     bool mistaken;
     /* Failures of all replicas (shared.c). Faults of one kind may overlap, so they are counted. */
     uint32_t lmdb_refuses, memory_is_short;
+    uint32_t cold_one_in;   /* of pages that are looked for, which are missing; 0: none */
     bool lacks_checkpoints; /* alarms are in order */
     bool transactions;      /* the profile of transactions.h */
     bool backups;           /* that of backups.h, which includes it */

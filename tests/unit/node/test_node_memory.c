@@ -39,10 +39,10 @@ static enum status open_empty(struct state *state, const char *path, struct kv_b
     return STATUS_OK;
 }
 
-static enum status succeed(struct state *state)
+static enum status scrub(struct state *state, uint64_t bytes)
 {
-    (void)state;
-    return STATUS_OK;
+    (void)state, (void)bytes;
+    return STATUS_END;
 }
 
 static uint64_t changed_rows(const struct state *state)
@@ -68,7 +68,7 @@ static void freeze(struct state *state, kv_slice mark)
     state->changed_rows = 0;
 }
 
-static enum status write_slowly(struct state *state)
+static enum status take_long(struct state *state)
 {
     (void)state;
     return sem_wait(&may_finish) == 0 ? STATUS_OK : STATUS_IO;
@@ -90,13 +90,13 @@ static struct node_application application_new(kv_group_id group, void *context)
     static const struct node_checkpoint_ops checkpoint_ops = {.open = open_empty,
                                                               .permit = permit,
                                                               .freeze = freeze,
-                                                              .write = write_slowly,
+                                                              .write = take_long,
                                                               .thaw = thaw,
                                                               .sweep = sweep,
-                                                              .shrink = succeed,
+                                                              .shrink = take_long,
                                                               .sizes = sizes,
                                                               .changed_rows = changed_rows,
-                                                              .scrub = succeed};
+                                                              .scrub = scrub};
     static struct node_application_ops ops;
     (void)group, (void)context;
     ops = node_rig_ops();
@@ -123,10 +123,11 @@ static bool takes_write(struct node *node, const struct node_member *member)
     return raft_last(order_raft(member->order)).value > before;
 }
 
-static void writes_wait_for_a_checkpoint_that_falls_behind(void **state)
+static struct node_rig rig;
+
+/* Returns the partition's replica, which leads. */
+static struct node_member *open_node(void)
 {
-    struct node_rig rig;
-    (void)state;
     assert_int_equal(sem_init(&may_finish, 0, 0), 0);
     node_rig_open(&rig, 1,
                   (struct node_settings){.application = application_new,
@@ -136,13 +137,21 @@ static void writes_wait_for_a_checkpoint_that_falls_behind(void **state)
                                          .checkpoint_us = UINT64_C(3600000000)});
     struct node *node = rig.node;
     struct node_member *member = node_member_of(node, (kv_group_id){1});
-    uint64_t *rows = &member->application.checkpoints->changed_rows;
     for (uint32_t i = 0; i < node->member_count; i++) {
         node->members[i].cut.scrub_at = KV_INSTANT_NEVER; /* keeps the writer free */
     }
     while (!raft_can_serve(order_raft(member->order))) {
         (void)node_turn(node);
     }
+    return member;
+}
+
+static void writes_wait_for_a_checkpoint_that_falls_behind(void **state)
+{
+    const struct node_member *member = open_node();
+    struct node *node = rig.node;
+    uint64_t *rows = &member->application.checkpoints->changed_rows;
+    (void)state;
     *rows = MANY_ROWS;
     assert_true(takes_write(node, member));
     assert_int_equal(*rows, 0); /* frozen */
@@ -159,10 +168,44 @@ static void writes_wait_for_a_checkpoint_that_falls_behind(void **state)
     node_rig_close(&rig);
 }
 
+/* Whether the node would log an entry from the leader of this group. */
+static bool takes_entry(struct node *node, kv_group_id group)
+{
+    struct wire_entry *entry = wire_entry_new(WIRE_ENTRY_CMD, kv_slice_of_text("write"));
+    struct wire_message message = {
+        .kind = WIRE_MESSAGE_APPEND, .group = group, .as.append = {.count = 1, .entries = &entry}};
+    assert_true(node_space_takes_message(node, &message)); /* at least as a heartbeat */
+    wire_entry_drop(&entry);
+    return message.as.append.count == 1;
+}
+
+static void entries_are_bounded_while_another_job_keeps_checkpoints_waiting(void **state)
+{
+    struct node_member *member = open_node();
+    struct node *node = rig.node;
+    (void)state;
+    node_writer_start(node, member, NODE_JOB_SHRINK);
+    node->entry_bytes_max = node->entry_bytes;
+    assert_true(takes_entry(node, member->group));
+    assert_true(takes_write(node, member));
+
+    assert_false(takes_write(node, member));
+    assert_false(takes_entry(node, member->group));
+    assert_true(takes_entry(node, KV_GROUP_ORACLE));
+    assert_int_equal(sem_post(&may_finish), 0);
+    while (!node_writer_is_free(node)) {
+        (void)node_turn(node);
+    }
+    assert_true(takes_entry(node, member->group));
+    assert_true(takes_write(node, member));
+    node_rig_close(&rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(writes_wait_for_a_checkpoint_that_falls_behind),
+        cmocka_unit_test(entries_are_bounded_while_another_job_keeps_checkpoints_waiting),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,197 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A read whose pages are missing waits in the queue, and holds back no other client (A19). */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "multicast/node/node_internal.h"
+#include "tests/unit/node/node_rig.h"
+
+/* A read's body is its number, and it needs one page of its own. */
+#define READS 4000
+
+static enum { ABSENT, REQUESTED, CACHED, SERVED } reads[READS];
+static uint32_t served;
+static struct node_rig rig;
+
+static void ignore(const char *line, void *context)
+{
+    (void)line, (void)context;
+}
+
+/* The clients have no sockets. */
+bool __wrap_net_server_has_lost(const struct net_server *server, const struct net_route *route);
+bool __wrap_net_server_has_lost(const struct net_server *server, const struct net_route *route)
+{
+    (void)server, (void)route;
+    return false;
+}
+
+static uint32_t number_of(kv_slice body)
+{
+    uint32_t number = 0;
+    memcpy(&number, body.data, sizeof number);
+    return number;
+}
+
+static bool wants_fetch(void *state, kv_slice body)
+{
+    (void)state;
+    return body.size == sizeof(uint32_t);
+}
+
+static void fetch(void *state, kv_slice body, struct kv_fetch_progress *progress,
+                  struct kv_fetch *round)
+{
+    const uint32_t number = number_of(body);
+    (void)state;
+    if (reads[number] == CACHED) {
+        progress->done = KV_FETCH_DONE;
+        return;
+    }
+    round->missing++;
+    if (round->pages_max > 0) {
+        progress->rounds++;
+        reads[number] = REQUESTED;
+    }
+}
+
+static void read_now(void *state, const struct node_port *port, uint64_t token, kv_slice body)
+{
+    (void)state;
+    assert_int_not_equal(reads[number_of(body)], SERVED);
+    reads[number_of(body)] = SERVED;
+    served++;
+    node_port_answer_read(port, &(struct node_read_answer){.token = token});
+}
+
+static struct node_application application_new(kv_group_id group, void *context)
+{
+    static struct node_application_ops ops;
+    (void)group, (void)context;
+    ops = node_rig_ops();
+    ops.wants_fetch = wants_fetch;
+    ops.fetch = fetch;
+    ops.read = read_now;
+    return (struct node_application){.ops = &ops, .state = kv_alloc(1)};
+}
+
+static int setup(void **state)
+{
+    (void)state;
+    memset(reads, 0, sizeof reads);
+    served = 0;
+    node_rig_open(&rig, 1,
+                  (struct node_settings){.application = application_new,
+                                         .report = ignore,
+                                         .election_timeout_us = 10000});
+    while (!raft_can_serve(order_raft(node_member_of(rig.node, (kv_group_id){1})->order))) {
+        (void)node_turn(rig.node);
+    }
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    (void)state;
+    node_rig_close(&rig);
+    return 0;
+}
+
+static void ask(uint8_t client, uint32_t number)
+{
+    const struct wire_message message = {
+        .kind = WIRE_MESSAGE_REQUEST,
+        .group = {1},
+        .as.request = {.mode = WIRE_REQUEST_READ,
+                       .id.sequence = 1 + number,
+                       .body = kv_slice_of(&number, sizeof number)}};
+    node_on_client(rig.node,
+                   &(struct net_route){.size = 1, .bytes = {client}, .version = WIRE_VERSION},
+                   &message);
+}
+
+/* As if the time between two looks at the disk had passed. */
+static void turn(void)
+{
+    rig.node->admission.disk_at = (kv_instant){0};
+    (void)node_turn(rig.node);
+    node_queue_check(rig.node->admission.queue);
+}
+
+/* The disk completes what has been requested. Returns how many pages that was. */
+static uint32_t complete(void)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < READS; i++) {
+        count += reads[i] == REQUESTED;
+        reads[i] = reads[i] == REQUESTED ? CACHED : reads[i];
+    }
+    return count;
+}
+
+static void a_cached_read_passes_those_that_wait_for_the_disk(void **state)
+{
+    enum { COLD = 64 };
+    (void)state;
+    reads[COLD] = CACHED;
+    for (uint32_t i = 0; i <= COLD; i++) {
+        ask(1, i);
+    }
+    turn();
+    assert_int_equal(reads[COLD], SERVED);
+    assert_int_equal(served, 1);
+    assert_true(node_deadline(rig.node).us < rig.node->now.us + 1000);
+    assert_int_equal(complete(), COLD); /* all at once */
+    turn();
+    assert_int_equal(served, COLD + 1);
+}
+
+static void clients_take_turns_at_a_busy_disk(void **state)
+{
+    uint32_t of_second = 0;
+    (void)state;
+    for (uint32_t i = 0; i < READS; i++) {
+        ask(i < READS / 2 ? 1 : 2, i);
+        if (i + 1 == READS / 2) {
+            turn(); /* the first client has the disk to itself */
+        }
+    }
+    while (served < READS / 2) {
+        assert_in_range(complete(), 1, READS / 4);
+        turn();
+    }
+    for (uint32_t i = READS / 2; i < READS; i++) {
+        of_second += reads[i] == SERVED;
+    }
+    assert_in_range(of_second, served / 4, served / 2);
+    while (served < READS) {
+        (void)complete();
+        turn();
+    }
+}
+
+static void a_read_is_served_although_its_pages_never_come(void **state)
+{
+    (void)state;
+    ask(1, 0);
+    for (uint32_t turns = 0; served == 0; turns++) {
+        assert_in_range(turns, 0, 10000);
+        turn();
+    }
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(a_cached_read_passes_those_that_wait_for_the_disk),
+        TEST(clients_take_turns_at_a_busy_disk),
+        TEST(a_read_is_served_although_its_pages_never_come),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
