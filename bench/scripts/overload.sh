@@ -8,7 +8,7 @@ work="$(mktemp -d)"
 trap 'rm -rf "$work"' EXIT
 
 KEEP="$work" SYSTEMS="kv etcd" CASES=overload WARM=3 RECORDS=1000 \
-    "$(dirname "$0")/compare.sh" "$1" "${3:-3}" "${4:-8}" | head -1
+    "$(dirname "$0")/compare.sh" "$1" "${3:-3}" "${4:-8}" | sed -n 1p
 
 # points SYSTEM: offered load, then the median, least and most goodput, all relative to the capacity
 # in the same round; and the median capacity.
