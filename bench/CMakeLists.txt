@@ -78,6 +78,7 @@ install(TARGETS kvbench RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
 kv_program(kvbare micro/bare.c)
 kv_program(kvsnapshots micro/snapshots.c LIBS kv_client Threads::Threads)
 kv_program(kvlocks micro/locks.c LIBS kv_client Threads::Threads)
+kv_program(kvsize micro/size.c LIBS kv_client kv_base)
 
 # The cores and codecs of a put or a get, for counting instructions (budget.sh).
 kv_program(kvbudget micro/budget.c LIBS kv_client_core kv_node kv_machine)
