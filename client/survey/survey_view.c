@@ -259,6 +259,15 @@ static json_t *view_of(const struct survey *now, const struct survey *before, kv
         "tables", tables, "last_backup_us", health_backup_json(now->status));
 }
 
+/* A gateway looks for abandoned pages all the time, in ranges whose bounds are its prefix and one
+ * letter (names.h). Under a light load those would hide the users' keys. */
+static bool is_housekeeping(const json_t *row)
+{
+    static const char prefix[] = "\\x00kvgate\\x00";
+    const char *key = json_string_value(json_object_get(row, "key"));
+    return key != NULL && strlen(key) == sizeof prefix && strncmp(key, prefix, strlen(prefix)) == 0;
+}
+
 /* The heaviest rows of all nodes. Replicas that serve stale reads have rows of their own. */
 static void add_heavy(const struct survey *survey, json_t *tables, const char *name)
 {
@@ -266,6 +275,9 @@ static void add_heavy(const struct survey *survey, json_t *tables, const char *n
     for (uint32_t node = 1; node <= KV_NODES_MAX; node++) {
         const json_t *given = json_object_get(survey->answers[node], name);
         for (size_t i = 0; i < json_array_size(given); i++) {
+            if (is_housekeeping(json_array_get(given, i))) {
+                continue;
+            }
             json_t *row = json_copy(json_array_get(given, i));
             size_t at = 0;
             while (at < json_array_size(rows) &&

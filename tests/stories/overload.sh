@@ -14,6 +14,12 @@ for user in ann bob; do expect 0 kvctl user add $user --role writer; done
 ann="$(kvctl keygen user ann)" bob="$(kvctl keygen user bob)"
 monitor="$(kvctl status -o json | jq -r '.nodes[0].monitor')"
 
+say "the gateway's own background work is no hot key"
+has_work() { kvctl top -o json | jq -e '.tables.heavy_users != []'; }
+await 60 has_work
+expect 0 kvctl top -o json
+same "its keys among the hot ones" 0 "$(jq -c .tables.heavy_keys <<<"$out" | grep -c kvgate)"
+
 say "a key with half of the work is first, even if it is not the first key of its commands"
 for i in $(seq 300); do
     echo "{\"op\":\"mget\",\"keys\":[\"other$i\",\"secret-counter\"]}"
