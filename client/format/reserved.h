@@ -5,8 +5,8 @@
  * sorts before all text, but after some binary keys. A range that begins below it therefore has
  * three parts: the keys below, the reserved keys, and the keys above. kvctl and kvgate list, count
  * and delete only the outer two. Pure; ranges borrow their bounds. */
-#ifndef CLIENT_REQUEST_RESERVED_H
-#define CLIENT_REQUEST_RESERVED_H
+#ifndef CLIENT_FORMAT_RESERVED_H
+#define CLIENT_FORMAT_RESERVED_H
 
 #include "client/format/encoding.h"
 #include "partition/command/range.h"

@@ -401,7 +401,8 @@ kv_status kv_snapshot_attach(kv_client *client, const char *name, kv_snapshot **
     }
     if (!read_name(*ret, name)) {
         kv_snapshot_detach(ret);
-        kv_set_error(client, "that is not the name of a snapshot; copy the whole name");
+        kv_set_error(client, "that is not the name of a snapshot; copy the whole name. To read at "
+                             "an earlier time, restore a backup");
         return KV_INVALID;
     }
     make_name(*ret);

@@ -50,7 +50,7 @@
     X(AFTER, "after", 0, "KEY", TEXT(after), "only keys after KEY, to continue a scan")            \
     X(SNAPSHOT, "snapshot", 0, NULL, SWITCH, "read all rows as they are at one moment")            \
     X(AT, "at", 0, "SNAPSHOT|TIME", TEXT(at),                                                      \
-      "read from this snapshot (see 'kvctl snapshot open'), or restore to this time")              \
+      "read from this snapshot ('kvctl snapshot open'); restore: the last backup up to this time") \
     X(REVERSE, "reverse", 0, NULL, SWITCH, "list the last key first")                              \
     X(COUNT_ONLY, "count-only", 0, NULL, SWITCH, "print only the number of keys")                  \
     X(KEYS_ONLY, "keys-only", 0, NULL, SWITCH, "leave out the values")                             \
