@@ -6,6 +6,7 @@
 #include <stdatomic.h>
 #include <stdint.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -13,7 +14,7 @@
 #define ASKED_PAGES_MAX 256
 
 /* The kernel cuts a request to the disk's read-ahead size, which is at least this by default. */
-#define REQUEST_BYTES_MAX ((uintptr_t)128 * 1024)
+#define REQUEST_BYTES_MAX ((size_t)128 * 1024)
 
 /* About one read of a fast disk. */
 #define MOMENT_NS 200000
@@ -27,42 +28,42 @@ static uintptr_t page_bytes(void)
     return atomic_load_explicit(&known, memory_order_relaxed);
 }
 
-static uintptr_t page_of(const void *at)
+static char *page_of(const void *at)
 {
-    return (uintptr_t)at & ~(page_bytes() - 1);
+    return (char *)at - ((uintptr_t)at & (page_bytes() - 1));
 }
 
 const void *file_pages_missing(const void *at, size_t bytes)
 {
-    const uintptr_t size = page_bytes();
-    const uintptr_t end = (uintptr_t)at + bytes;
+    const size_t size = page_bytes();
+    char *first = page_of(at);
+    const size_t end = (size_t)((const char *)at - first) + bytes;
     unsigned char cached[ASKED_PAGES_MAX];
-    uintptr_t last = 0;
-    for (uintptr_t from = page_of(at); from < end; from += ASKED_PAGES_MAX * size) {
-        const uintptr_t asked =
-            end - from < ASKED_PAGES_MAX * size ? end - from : ASKED_PAGES_MAX * size;
-        if (mincore((void *)from, asked, cached) != 0) {
+    const void *last = NULL;
+    for (size_t from = 0; from < end; from += ASKED_PAGES_MAX * size) {
+        const size_t asked = MIN(end - from, ASKED_PAGES_MAX * size);
+        if (mincore(first + from, asked, cached) != 0) {
             return NULL;
         }
-        for (uintptr_t i = 0; i * size < asked; i++) {
-            last = (cached[i] & 1) == 0 ? from + i * size : last;
+        for (size_t i = 0; i * size < asked; i++) {
+            last = (cached[i] & 1) == 0 ? first + from + i * size : last;
         }
     }
-    return (const void *)last;
+    return last;
 }
 
 void file_pages_request(const void *at, size_t bytes)
 {
-    const uintptr_t end = (uintptr_t)at + bytes;
-    for (uintptr_t from = page_of(at); from < end; from += REQUEST_BYTES_MAX) {
-        const uintptr_t asked = end - from < REQUEST_BYTES_MAX ? end - from : REQUEST_BYTES_MAX;
-        (void)madvise((void *)from, asked, MADV_WILLNEED);
+    char *first = page_of(at);
+    const size_t end = (size_t)((const char *)at - first) + bytes;
+    for (size_t from = 0; from < end; from += REQUEST_BYTES_MAX) {
+        (void)madvise(first + from, MIN(end - from, REQUEST_BYTES_MAX), MADV_WILLNEED);
     }
 }
 
 void file_page_wait(const void *at)
 {
-    if (madvise((void *)page_of(at), 1, MADV_POPULATE_READ) != 0 && errno == EINVAL) {
+    if (madvise(page_of(at), 1, MADV_POPULATE_READ) != 0 && errno == EINVAL) {
         (void)nanosleep(&(struct timespec){.tv_nsec = MOMENT_NS}, NULL);
     }
 }
