@@ -205,7 +205,7 @@ durations: ## record how long the tests took here, so that a new clone starts th
 ##@ Benchmark
 .PHONY: bench bench-compare bench-scaling bench-scaling-curves bench-overload bench-locks
 .PHONY: bench-calls bench-elastic bench-backup bench-catch-up bench-regions bench-services
-.PHONY: bench-service-pace
+.PHONY: bench-service-pace bench-size
 
 bench: everything ## gets, puts and wide commands on 3 nodes, interleaved with version 0.2 and a bare program
 	@bash tests/compat/build_released.sh 0.2 $(BUILD)/released "-O2 -g" || [ $$? = 77 ]
@@ -231,6 +231,9 @@ bench-overload: everything ## plot goodput against offered load, beside etcd, in
 
 bench-locks: everything ## waiting for locks; OTHER_KVD=FILE adds a column for another version
 	@bench/scripts/locks.sh $(BUILD)/bin 5 $(OTHER_KVD)
+
+bench-size: everything ## KEYS=3000000 keys, of which a tenth is cached; OTHER_KVD=FILE adds a column for an older version (root)
+	@bench/scripts/size.py $(BUILD)/bin $(or $(KEYS),3000000) $(or $(ROUNDS),3) $(OTHER_KVD) $(abspath $(BUILD))/bin/kvd
 
 bench-calls: everything ## benchmark procedures in each mode, in isolation and on 3 nodes
 	@bench/scripts/calls.sh $(BUILD)/bin

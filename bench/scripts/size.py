@@ -3,7 +3,7 @@
 node cache a tenth of its file, and prints a table with a column for each KVD. Name the oldest first: it
 fills the cluster, and each gets a copy. It needs root, to take pages away from a running process.
 
-usage: size.py BIN KEYS ROUNDS KVD...
+usage: [MEASURES=NAME,...] size.py BIN KEYS ROUNDS KVD...
 """
 import collections
 import contextlib
@@ -32,6 +32,10 @@ WIDE_KEYS = 5000
 COUNTED_KEYS = 100000
 DELETES = 70000
 FULL_RATE_PUTS = 400000
+SCRUBBED_PUTS = 50000
+SCRUBBED_VALUE_BYTES = 10000
+ADD_SECONDS_MAX = 120
+IDLE_CPU_SECONDS = 0.05
 LONG = "--timeout=1h"
 SYS_PROCESS_MADVISE = 440
 MADV_PAGEOUT = 21
@@ -86,7 +90,19 @@ class Cluster:
     def load(self, operation: str, commands: int, batch: int = 1, clients: int = 1, keys: int = 0) -> Result:
         return finish(self.begin(operation, commands, batch, clients, keys))
 
+    def cpu_seconds(self) -> float:
+        stats = (pathlib.Path(f"/proc/{pid}/stat").read_text().split() for pid in self.files())
+        return sum(int(stat[13]) + int(stat[14]) for stat in stats) / os.sysconf("SC_CLK_TCK")
+
+    def settle(self) -> None:
+        """Waits for the checkpoints of the last measure, and for the scrub that follows each start."""
+        before = -1.0
+        while self.cpu_seconds() - before > IDLE_CPU_SECONDS:
+            before = self.cpu_seconds()
+            time.sleep(1)
+
     def terms(self) -> int:
+        self.settle()  # status fails while a group has no leader
         return sum(max(member.get("term") or 0 for member in group["members"])
                    for group in json.loads(self.kvctl("status", "-o", "json"))["groups"])
 
@@ -180,7 +196,42 @@ def queue(cluster: Cluster) -> dict[str, float]:
     return {"first key after deletes, relative to before": cluster.load("first", 1000).seconds / before}
 
 
-MEASURES: list[Callable[[Cluster], dict[str, float]]] = [gets, wide_commands, puts, restart, full_rate, queue]
+def scrub(cluster: Cluster) -> dict[str, float]:
+    cluster.kvctl("checkpoint", LONG)
+    cluster.kvctl("cluster", "stop")
+    os.environ["KVD_OPTIONS"] = "--write-buffer-mib 64 --scrub-seconds 1"
+    cluster.start()
+    del os.environ["KVD_OPTIONS"]
+    peak = 0
+    with cluster.cold():
+        words = ["run", "-w", "put", "--no-load", "--closed", "--clients", 16, "--timeout", "600s", "--cluster", cluster.directory,
+                 "--value-bytes", SCRUBBED_VALUE_BYTES, "--operations", SCRUBBED_PUTS]
+        process = subprocess.Popen([cluster.programs + "/kvbench", *map(str, words)], stdout=subprocess.DEVNULL)
+        while process.poll() is None:
+            peak = max(peak, *(proc_number(pid, "status", "RssAnon") for pid in cluster.files()))
+            time.sleep(0.05)
+    if process.returncode != 0:
+        sys.exit("size.py: kvbench has failed; see the message above")
+    cluster.kvctl("cluster", "stop")
+    cluster.start()
+    return {"memory during a scrub, MiB": peak / 1024}
+
+
+def add(cluster: Cluster) -> dict[str, float]:
+    def has_moved() -> bool:
+        return any(row["buckets"] for row in json.loads(cluster.kvctl("partition", "list", "-o", "json", LONG))["result"][1:])
+
+    before, began = cluster.cpu_seconds(), time.monotonic()
+    process = subprocess.Popen([cluster.programs + "/kvctl", "partition", "add", "-q", "-y", LONG, "--cluster", cluster.directory])
+    while not has_moved() and time.monotonic() < began + ADD_SECONDS_MAX:
+        time.sleep(0.2)
+    found = {"CPU seconds until a new partition has a bucket": cluster.cpu_seconds() - before, "it has one by then": float(has_moved())}
+    process.kill()
+    process.wait()
+    return found
+
+
+MEASURES: list[Callable[[Cluster], dict[str, float]]] = [gets, wide_commands, puts, restart, full_rate, queue, scrub, add]
 
 
 def measure(work: pathlib.Path, programs: str, keys: int, rounds: int, servers: list[str]) -> None:
@@ -199,7 +250,8 @@ def measure(work: pathlib.Path, programs: str, keys: int, rounds: int, servers: 
         os.sync()
         try:
             cluster.start()
-            for step in MEASURES:
+            for step in (step for step in MEASURES if step.__name__ in os.environ.get("MEASURES", step.__name__).split(",")):
+                cluster.settle()
                 for name, figure in step(cluster).items():
                     print(f"-- {kvd}: {name}: {figure:.4g}", file=sys.stderr)
                     figures[name][kvd].append(figure)
