@@ -204,14 +204,16 @@ static bool is_newcomer(const struct node *node)
 }
 
 /* Peers that differ, and the last of them. That holds after they have exited, until they return. */
-static uint32_t count_different(const struct node *node, kv_node_id *ret_last)
+static uint32_t count_different(const struct node *node, bool only_layouts, kv_node_id *ret_last)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < node->config->node_count; i++) {
         const struct node_origin_peer *peer = peer_at(node, i);
-        const bool current = !has_id(node) || !peer->has_id ||
-                             (is_newcomer(node) && difference_of(node, peer) == OTHER_LAYOUT);
-        if (is_peer(node, i) && current && difference_of(node, peer) != SAME) {
+        const enum difference difference = difference_of(node, peer);
+        const bool current =
+            !has_id(node) || !peer->has_id || (is_newcomer(node) && difference == OTHER_LAYOUT);
+        const bool counts = only_layouts ? difference == OTHER_LAYOUT : difference != SAME;
+        if (is_peer(node, i) && current && counts) {
             *ret_last = node->config->nodes[i].node;
             count++;
         }
@@ -445,13 +447,15 @@ static void settle_borrowed(struct node *node)
     }
 }
 
-/* It could serve only what the others contradict. */
+/* It could serve only what the others contradict. A newcomer's cluster may come from the very
+ * restore that peers without its id still name, so only their layout counts against it. */
 static void maybe_leave(struct node *node)
 {
     struct node_origin *origin = &node->origin;
     kv_node_id other = KV_NODE_NONE;
-    const bool outnumbered = (is_newcomer(node) || (!has_id(node) && is_restored(node))) &&
-                             2 * count_different(node, &other) >= node->config->node_count;
+    const bool outnumbered =
+        (is_newcomer(node) || (!has_id(node) && is_restored(node))) &&
+        2 * count_different(node, is_newcomer(node), &other) >= node->config->node_count;
     origin->leave_at = outnumbered
                            ? kv_instant_min(origin->leave_at, kv_instant_add(node->now, LEAVE_US))
                            : KV_INSTANT_NEVER;
@@ -535,7 +539,7 @@ void node_origin_problems(const struct node *node, struct kv_buffer *ret)
     if (node->settings.level_max == 0) {
         return;
     }
-    if (count_different(node, &other) > 0) {
+    if (count_different(node, /* only_layouts */ false, &other) > 0) {
         node_problem(ret, PROBLEM_ORIGIN_DIFFERS, "%s", explain(node, other).of);
     } else if (may_be_new(node) && !has_history(node)) {
         note_waiting(node, ret);
