@@ -9,14 +9,18 @@
  * 2. A COPY without rows, to itself, for copies of a bucket that is not wanted here any more.
  * 3. For the next listed bucket: COPY as long as one gets full, then HANDOVER. A bucket that stays
  *    has its turn in the next round. */
+#include <sys/param.h>
+
 #include "multicast/wire/fields.h"
 #include "partition/kv/kv_internal.h"
 
 /* Between two stretches of a walk, while clients are served. */
 #define WALK_PAUSE_US 1000
 
-/* Behind a round in which no bucket could go. */
-#define ROUND_PAUSE_US 500000
+/* After a round in which no bucket could go. If it needs another walk, the pause is also so many
+ * times as long as the last walk took: a bucket that is too large must not keep the disk busy. */
+#define ROUND_PAUSE_US  500000
+#define WALK_REST_TIMES 10
 
 /* A hint is sent so often, of so many commands and bytes at most. */
 #define HINT_US          200000
@@ -47,7 +51,7 @@ void kv_drive_handed(struct kv_machine *machine, enum wire_verdict verdict)
     if (drive->lists != NULL && verdict == WIRE_VERDICT_OK) {
         drive->moved = true;
         kv_lists_drop(drive->lists, bucket);
-    } else if (drive->lists != NULL && kv_list_overflows(&drive->lists->of[bucket])) {
+    } else if (drive->lists != NULL && drive->lists->of[bucket].overflows) {
         kv_lists_drop(drive->lists, bucket); /* the next round counts again: keys may have gone */
     } else if (drive->lists != NULL && verdict == WIRE_VERDICT_NOT_FOUND) {
         for (struct kv_listed *listed = drive->lists->of[bucket].keys; listed != NULL;
@@ -112,10 +116,30 @@ static bool is_to_leave(const struct kv_machine *machine, const struct wire_dire
            directory->wanted.homes.of[bucket] != machine->group.value;
 }
 
-/* Lists are made anew if a bucket lacks one. */
-static void begin_round(struct kv_machine *machine, const struct wire_directory *directory)
+/* The walk favours the buckets that the one before had no room for, so that those which cannot go
+ * do not keep the others from their turn. */
+static void begin_walk(struct kv_machine *machine, const struct wire_directory *directory,
+                       uint32_t first)
 {
     struct kv_drive *drive = &machine->drive;
+    struct kv_lists *lists = kv_lists_new(&machine->homes, machine->moves.limits);
+    for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
+        if (is_to_leave(machine, directory, bucket)) {
+            kv_lists_keep(lists, bucket);
+        }
+    }
+    drive->leaving_max = MAX(drive->leaving_max, lists->count);
+    lists->count_min = (drive->leaving_max + KV_LISTS_WALKS_MAX - 1) / KV_LISTS_WALKS_MAX;
+    lists->last = first;
+    drive->lists = lists;
+    drive->walked_us = 0;
+}
+
+/* Lists are made anew if a bucket lacks one. Returns whether they are. */
+static bool begin_round(struct kv_machine *machine, const struct wire_directory *directory)
+{
+    struct kv_drive *drive = &machine->drive;
+    const uint32_t first = drive->lists == NULL ? 0 : drive->lists->last;
     bool lacks = false;
     drive->rests = true;
     drive->bucket = 0;
@@ -129,13 +153,35 @@ static void begin_round(struct kv_machine *machine, const struct wire_directory 
     if (lacks || drive->rests) {
         kv_lists_destroy(&drive->lists);
     }
+    drive->leaving_max = drive->rests ? 0 : drive->leaving_max;
     if (lacks) {
-        drive->lists = kv_alloc_zero(1, sizeof *drive->lists);
-        drive->lists->homes = &machine->homes;
-        for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
-            drive->lists->of[bucket].kept = is_to_leave(machine, directory, bucket);
-        }
+        begin_walk(machine, directory, first);
     }
+    return lacks;
+}
+
+static void end_round(struct kv_machine *machine, const struct wire_directory *directory,
+                      kv_instant now)
+{
+    struct kv_drive *drive = &machine->drive;
+    const uint64_t rest_us = WALK_REST_TIMES * drive->walked_us;
+    drive->pace.until = kv_instant_add(now, drive->moved ? 0 : ROUND_PAUSE_US);
+    const bool in_vain = !drive->moved;
+    if (begin_round(machine, directory) && in_vain && rest_us > ROUND_PAUSE_US) {
+        drive->pace.until = kv_instant_add(now, rest_us);
+        drive->spares_disk = true;
+    }
+}
+
+static void walk(struct kv_machine *machine, kv_instant now)
+{
+    struct kv_drive *drive = &machine->drive;
+    if (drive->lists->stage == KV_LISTS_ROWS && drive->lists->next.size == 0) {
+        drive->walk_began = now;
+    }
+    machine->moves.work.visited += kv_lists_walk(drive->lists, machine->rows, machine->stubs);
+    drive->walked_us = now.us - drive->walk_began.us;
+    drive->pace.until = kv_instant_add(now, drive->in_use ? WALK_PAUSE_US : 1);
 }
 
 static void send_next(struct kv_machine *machine, const struct wire_directory *directory,
@@ -152,7 +198,8 @@ static void send_next(struct kv_machine *machine, const struct wire_directory *d
             continue;
         }
         wire_command_begin_passage(&machine->dispatch, WIRE_OP_COPY, passage);
-        if (kv_list_overflows(list) || !fill_copy(machine, list, &versions)) {
+        if (list->overflows ||
+            !fill_copy(machine, kv_lists_open(drive->lists, passage.bucket), &versions)) {
             wire_command_begin_passage(&machine->dispatch, WIRE_OP_HANDOVER, passage);
             drive->bucket++;
         }
@@ -160,8 +207,7 @@ static void send_next(struct kv_machine *machine, const struct wire_directory *d
         kv_buffer_close(&versions);
         return;
     }
-    drive->pace.until = kv_instant_add(now, drive->moved ? 0 : ROUND_PAUSE_US);
-    begin_round(machine, directory);
+    end_round(machine, directory, now);
 }
 
 static uint32_t stray_copies(const struct kv_machine *machine,
@@ -180,6 +226,7 @@ static void go_on(struct kv_machine *machine, const struct wire_directory *direc
     struct kv_drive *drive = &machine->drive;
     const uint32_t stray = drive->lists == NULL ? stray_copies(machine, directory) : KV_BUCKETS;
     drive->pace = (struct placement_pace){.until = now};
+    drive->spares_disk = false;
     if (machine->group.value == directory->partitions + 1 &&
         machine->group.value < directory->wanted.group_count) {
         wire_command_begin_passage(&machine->dispatch, WIRE_OP_BIRTH,
@@ -190,10 +237,9 @@ static void go_on(struct kv_machine *machine, const struct wire_directory *direc
                                    (struct wire_passage){.bucket = stray, .to = machine->group});
         begin_errand(machine, now, ret);
     } else if (drive->lists == NULL) {
-        begin_round(machine, directory);
+        (void)begin_round(machine, directory);
     } else if (drive->lists->stage != KV_LISTS_WHOLE) {
-        kv_lists_walk(drive->lists, machine->rows, machine->stubs);
-        drive->pace.until = kv_instant_add(now, drive->in_use ? WALK_PAUSE_US : 1);
+        walk(machine, now);
     } else {
         send_next(machine, directory, now, ret);
         drive->rests = false; /* not before copies have been looked for */
@@ -245,6 +291,9 @@ kv_instant kv_drive(void *state, const struct wire_directory *directory, kv_inst
     }
     const uint64_t version = directory->wanted.version + directory->partitions;
     drive->rests = drive->rests && drive->version == version;
+    if (drive->spares_disk && drive->version != version) {
+        drive->pace.until = now; /* the operator may have removed the obstacle */
+    }
     drive->version = version;
     if (drive->moves != directory->moves) {
         drive->moves = directory->moves;

@@ -7,6 +7,7 @@
 #include "partition/engine/machine.h"
 #include "partition/kv/kv_left.h"
 #include "partition/kv/kv_lists.h"
+#include "partition/kv/kv_machine.h"
 #include "partition/placement/placement_pace.h"
 
 struct kv_machine;
@@ -24,11 +25,21 @@ struct kv_drive {
     struct kv_lists *lists; /* NULL: none */
     uint32_t bucket;        /* whose turn it is */
     bool moved;             /* a bucket, in this round over the lists */
+    uint32_t leaving_max;   /* the most buckets that were to leave since it last rested */
+    kv_instant walk_began;
+    uint64_t walked_us; /* how long the walk for these lists has taken */
+    bool spares_disk;   /* the pace is a long pause after a walk in vain */
     struct placement_pace pace;
     struct kv_buffer body;
     uint32_t samples_left; /* commands that may still go into: */
     struct kv_buffer hint;
     kv_instant hint_at;
+};
+
+/* What a machine has about migration whether it leads or not. */
+struct kv_moves {
+    struct kv_list_limits limits;
+    struct kv_machine_migration work;
 };
 
 /* kv_handover.c: slots of machine.h for HANDOVER, COPY and BIRTH. */

@@ -171,7 +171,7 @@ enum wire_verdict kv_handover_decide(void *state, struct kv_buffer *ret)
 {
     struct kv_machine *machine = state;
     const struct wire_passage passage = wire_command_passage(&machine->command);
-    const struct kv_lists *lists = machine->drive.lists;
+    struct kv_lists *lists = machine->drive.lists;
     size_t values = 0;
     if (machine->command.op == WIRE_OP_TAGS || kv_group_equal(passage.to, machine->group)) {
         return WIRE_VERDICT_OK;
@@ -180,12 +180,15 @@ enum wire_verdict kv_handover_decide(void *state, struct kv_buffer *ret)
         return WIRE_VERDICT_STALE;
     }
     KV_ASSERT(machine->homes.of[passage.bucket] == machine->group.value); /* else it has no list */
-    const struct kv_list *list = &lists->of[passage.bucket];
+    if (lists->of[passage.bucket].overflows) {
+        const kv_slice key = kv_list_example(&lists->of[passage.bucket]);
+        kv_buffer_append(ret, key.data, key.size);
+        return WIRE_VERDICT_TOO_LARGE;
+    }
+    const struct kv_list *list = kv_lists_open(lists, passage.bucket);
     for (const struct kv_listed *listed = list->keys; listed != NULL; listed = listed->hh.next) {
-        const bool overflows = kv_list_overflows(list);
-        values += overflows ? 0 : pack_item(machine, listed, ret);
-        if ((overflows && listed->hh.next == NULL) || values > DECISION_VALUE_BYTES_MAX ||
-            ret->size > (size_t)KV_SIGNAL_BYTES_MAX) {
+        values += pack_item(machine, listed, ret);
+        if (values > DECISION_VALUE_BYTES_MAX || ret->size > lists->limits.whole_bytes) {
             kv_buffer_clear(ret);
             kv_buffer_append(ret, listed->key, listed->hh.keylen);
             return values > DECISION_VALUE_BYTES_MAX ? WIRE_VERDICT_DEFERRED
@@ -234,6 +237,7 @@ static void give_bucket(struct kv_machine *machine, struct wire_passage passage,
         if (!kv_drop_row(machine, item.key)) {
             kv_drop_stub(machine, item.key);
         }
+        machine->moves.work.given++;
     }
     kv_note_removal(machine);
     kv_left_note(&machine->left, (kv_slice){0}, passage.to, machine->context.timestamp);

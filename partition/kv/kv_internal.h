@@ -73,6 +73,7 @@ struct kv_machine {
     uint64_t homes_digest; /* 0: those of the founding */
     struct kv_left left;
     struct kv_drive drive;
+    struct kv_moves moves;
     struct kv_calls calls;
     uint32_t copy_rows;  /* that make a COPY full */
     uint64_t read_bytes; /* of values, after which a page or a count ends */

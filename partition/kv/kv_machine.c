@@ -354,6 +354,8 @@ struct machine kv_machine_new(kv_group_id group, uint32_t partitions)
     machine->partitions = partitions;
     machine->copy_rows = WIRE_COPY_ROWS_MAX;
     machine->read_bytes = STORE_STEP_BYTES;
+    machine->moves.limits = (struct kv_list_limits){.whole_bytes = (size_t)KV_SIGNAL_BYTES_MAX,
+                                                    .lists_bytes = KV_LISTS_BYTES_MAX};
     wire_homes_found(&machine->homes, partitions);
     return (struct machine){.ops = &kv_machine_ops, .state = machine};
 }
@@ -384,6 +386,12 @@ struct kv_machine_views kv_machine_views(const struct machine *machine)
                                      .bytes = views->bytes,
                                      .idle_drops = views->idle_drops,
                                      .limit_drops = views->limit_drops};
+}
+
+struct kv_machine_migration kv_machine_migration(const struct machine *machine)
+{
+    KV_ASSERT(machine->ops == &kv_machine_ops);
+    return ((const struct kv_machine *)machine->state)->moves.work;
 }
 
 void kv_machine_revoke_calls(const struct machine *machine, const struct wire_users *before,

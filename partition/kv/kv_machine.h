@@ -28,6 +28,13 @@ struct kv_machine_views {
 };
 struct kv_machine_views kv_machine_views(const struct machine *machine);
 
+/* Counted since the machine was made. */
+struct kv_machine_migration {
+    uint64_t visited; /* rows and stubs that this replica has walked over, as a leader */
+    uint64_t given;   /* rows and stubs that have left with their buckets */
+};
+struct kv_machine_migration kv_machine_migration(const struct machine *machine);
+
 /* [calls.md, Q9] The table of users has changed. Mark the calls of those who have lost the right to
  * make them. The marks are not replicated; the tables are borrowed until the call returns. */
 struct wire_users;

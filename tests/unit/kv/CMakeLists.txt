@@ -1,6 +1,5 @@
-foreach(test number operations kv_model views)
+foreach(test number operations kv_model views lists)
   kv_test(unit kv_${test} test_${test}.c script.c LIBS kv_support kv_machine)
 endforeach()
 kv_test(unit kv_changes test_changes.c LIBS kv_machine)
 kv_test(unit kv_barriers test_barriers.c LIBS kv_machine)
-kv_test(unit kv_lists test_lists.c LIBS kv_machine)

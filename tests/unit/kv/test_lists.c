@@ -1,38 +1,231 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The lists of keys that a partition keeps for buckets that leave. */
+/* The lists of keys that a partition keeps for buckets that leave, and the walks that make them.
+ * The test plays the oracle and the receiving partition. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
 
 #include <cmocka.h>
+#include <string.h>
 
-#include "partition/command/footprint.h"
-#include "partition/kv/kv_lists.h"
+#include "partition/kv/kv_internal.h"
+#include "tests/unit/kv/script.h"
+
+#define SMALL_LISTS_BYTES 1000
+#define STEPS_MAX         1000000
+
+/* Partition 1 is the home of all buckets, and none is wanted there. */
+struct retirement {
+    struct script *script;
+    struct kv_machine *machine;
+    struct wire_directory directory;
+    kv_instant now;
+    uint64_t errands;
+    uint32_t locked_below; /* buckets whose HANDOVER is rejected */
+    size_t packed_bytes_max;
+};
+
+static int setup(void **state)
+{
+    struct retirement *test = kv_alloc_zero(1, sizeof *test);
+    test->script = script_new(1, 1);
+    test->machine = test->script->machine.state;
+    wire_directory_found(&test->directory, 1);
+    test->directory.partitions = 2;
+    test->directory.wanted.version = 1;
+    memset(test->directory.wanted.homes.of, 2, KV_BUCKETS);
+    *state = test;
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    struct retirement *test = *state;
+    script_destroy(&test->script);
+    kv_free(test);
+    return 0;
+}
+
+static void put(struct retirement *test, uint64_t key)
+{
+    script_command(test->script, WIRE_OP_PUT);
+    script_key(test->script, kv_slice_of(&key, sizeof key));
+    script_value(test->script, kv_slice_of_text("v"));
+    assert_int_equal(script_execute(test->script), WIRE_VERDICT_OK);
+}
+
+static void put_many(struct retirement *test, uint64_t count)
+{
+    for (uint64_t key = 0; key < count; key++) {
+        put(test, key);
+    }
+}
+
+static void put_into_bucket_0(struct retirement *test, uint32_t count)
+{
+    for (uint64_t key = 0; count > 0; key++) {
+        if (wire_bucket_of(kv_slice_of(&key, sizeof key)) == 0) {
+            put(test, key);
+            count--;
+        }
+    }
+}
+
+static void run_errand(struct retirement *test, const struct machine_errand *errand)
+{
+    struct script *script = test->script;
+    const struct machine_ops *ops = script->machine.ops;
+    const struct machine_context context = {
+        .group = script->group,
+        .destinations = errand->destinations,
+        .timestamp = {{++script->clock}, script->group},
+        .id = {.session = {{{1}, {0}}}, .sequence = errand->number, .attempt = KV_ATTEMPT_OWN}};
+    struct kv_buffer decision = {0};
+    if (!kv_group_set_has(errand->destinations, script->group)) {
+        ops->receipt(test->machine, errand->number);
+        return;
+    }
+    assert_true(ops->open(test->machine, &context, errand->body, &script->footprint));
+    struct machine_vote vote = {.group = script->group, .verdict = WIRE_VERDICT_LOCKED};
+    if (wire_command_passage(&test->machine->command).bucket >= test->locked_below) {
+        vote.verdict = ops->decide(test->machine, &decision);
+        vote.payload = kv_buffer_slice(&decision);
+    }
+    wire_answer_begin(&script->answer, WIRE_VERDICT_OK);
+    (void)ops->execute(test->machine, &vote, 1, &script->answer);
+    kv_buffer_close(&decision);
+}
+
+/* False: the leader has nothing left to do. */
+static bool step(struct retirement *test)
+{
+    struct machine_errand errand = {.number = ++test->errands};
+    assert_true(test->errands < STEPS_MAX);
+    const kv_instant next = kv_drive(test->machine, &test->directory, test->now, &errand);
+    const struct kv_lists *lists = test->machine->drive.lists;
+    if (lists != NULL && lists->packed_bytes > test->packed_bytes_max) {
+        kv_lists_check(lists);
+        test->packed_bytes_max = lists->packed_bytes;
+    }
+    if (errand.body.size > 0) {
+        run_errand(test, &errand);
+    } else if (next.us != KV_INSTANT_NEVER.us) {
+        test->now = next;
+    }
+    return next.us != KV_INSTANT_NEVER.us;
+}
+
+static void walk(struct retirement *test)
+{
+    while (test->machine->drive.lists == NULL ||
+           test->machine->drive.lists->stage != KV_LISTS_WHOLE) {
+        assert_true(step(test));
+    }
+}
 
 static void the_keys_of_one_bucket_do_not_share_a_hash_chain(void **state)
 {
     enum { KEYS = 2000, CHAIN_MAX = 40 };
-    struct wire_homes homes;
-    struct kv_lists *lists = kv_alloc_zero(1, sizeof *lists);
-    (void)state;
-    wire_homes_found(&homes, 1);
-    lists->homes = &homes;
-    lists->of[0].kept = true;
-    for (uint64_t key = 0; HASH_COUNT(lists->of[0].keys) < KEYS; key++) {
-        kv_lists_add(lists, kv_slice_of(&key, sizeof key));
-    }
-    const UT_hash_table *table = lists->of[0].keys->hh.tbl;
+    struct retirement *test = *state;
+    put_into_bucket_0(test, KEYS);
+    walk(test);
+    const UT_hash_table *table = kv_lists_open(test->machine->drive.lists, 0)->keys->hh.tbl;
+    assert_int_equal(table->num_items, KEYS);
     for (unsigned i = 0; i < table->num_buckets; i++) {
         assert_in_range(table->buckets[i].count, 0, CHAIN_MAX);
     }
-    kv_lists_destroy(&lists);
 }
+
+static void a_retiring_partition_visits_20_rows_a_key_with_a_small_share_in_memory(void **state)
+{
+    enum { KEYS = 100000, VISITS_MAX = 20, PACKED_KEY_BYTES = 10, SHARE = 25 };
+    struct retirement *test = *state;
+    test->machine->moves.limits.lists_bytes = SMALL_LISTS_BYTES;
+    put_many(test, KEYS);
+    while (step(test)) {
+    }
+    assert_int_equal(store_count(test->machine->rows), 0);
+    assert_int_equal(test->machine->moves.work.given, KEYS);
+    assert_in_range(test->machine->moves.work.visited, KEYS, VISITS_MAX * KEYS);
+    assert_in_range(test->packed_bytes_max, 1, KEYS * PACKED_KEY_BYTES / SHARE);
+}
+
+static void lists_that_fit_in_memory_take_one_walk(void **state)
+{
+    enum { KEYS = 10000 };
+    struct retirement *test = *state;
+    put_many(test, KEYS);
+    while (step(test)) {
+    }
+    assert_int_equal(test->machine->moves.work.visited, KEYS);
+}
+
+static void keys_that_are_written_again_do_not_fill_a_list(void **state)
+{
+    enum { KEYS = 20, TIMES = 10 };
+    struct retirement *test = *state;
+    put_into_bucket_0(test, KEYS);
+    walk(test);
+    const struct kv_list *list = &test->machine->drive.lists->of[0];
+    const size_t size = list->packed.size;
+    for (uint32_t i = 0; i < TIMES; i++) {
+        put_into_bucket_0(test, KEYS);
+        assert_in_range(list->packed.size, size, size + size / 4);
+    }
+}
+
+static void keys_that_are_created_after_the_walk_leave_too(void **state)
+{
+    enum { KEYS = 20000 };
+    struct retirement *test = *state;
+    test->machine->moves.limits.lists_bytes = SMALL_LISTS_BYTES;
+    walk(test);
+    put_many(test, KEYS);
+    kv_lists_check(test->machine->drive.lists);
+    while (step(test)) {
+    }
+    assert_int_equal(store_count(test->machine->rows), 0);
+}
+
+static void locked_buckets_do_not_keep_the_others_from_being_listed(void **state)
+{
+    enum { KEYS = 10000, LOCKED = 2 * KV_BUCKETS / KV_LISTS_WALKS_MAX };
+    struct retirement *test = *state;
+    test->machine->moves.limits.lists_bytes = SMALL_LISTS_BYTES;
+    test->locked_below = LOCKED;
+    put_many(test, KEYS);
+    while (wire_homes_count(&test->machine->homes, test->script->group) > LOCKED) {
+        assert_true(step(test));
+    }
+}
+
+static void a_bucket_that_is_too_large_keeps_the_leader_walking_a_tenth_of_the_time(void **state)
+{
+    enum { KEYS = 100000, WALKS = 4, STRETCH_ROWS = 256, STRETCH_US = 1000 };
+    struct retirement *test = *state;
+    put_many(test, KEYS);
+    memset(test->directory.wanted.homes.of + 1, 1, KV_BUCKETS - 1);
+    test->machine->moves.limits.whole_bytes = 1;
+    while (test->machine->moves.work.visited <= (uint64_t)WALKS * KEYS) {
+        test->machine->drive.in_use = true;
+        assert_true(step(test));
+    }
+    assert_true(test->now.us >= (uint64_t)10 * WALKS * (KEYS / STRETCH_ROWS) * STRETCH_US);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_keys_of_one_bucket_do_not_share_a_hash_chain),
+        TEST(the_keys_of_one_bucket_do_not_share_a_hash_chain),
+        TEST(a_retiring_partition_visits_20_rows_a_key_with_a_small_share_in_memory),
+        TEST(lists_that_fit_in_memory_take_one_walk),
+        TEST(keys_that_are_written_again_do_not_fill_a_list),
+        TEST(keys_that_are_created_after_the_walk_leave_too),
+        TEST(locked_buckets_do_not_keep_the_others_from_being_listed),
+        TEST(a_bucket_that_is_too_large_keeps_the_leader_walking_a_tenth_of_the_time),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
