@@ -41,6 +41,7 @@ retire=$!
 await 120 buckets_are 1
 await 30 is_named "tag '$large'" "delete some"
 await 30 grep -qF "tag '$large'" "$work/progress"
+await 30 grep -qF "left to move: 99 % done" "$work/progress"
 kill $retire
 touch "$work/over"
 for caller in "${callers[@]}"; do expect 0 wait "$caller"; done

@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include "client/kvctl/admin/elastic.h"
+#include "client/kvctl/cli/progress.h"
 #include "client/survey/health.h"
 #include "partition/command/call.h"
 
@@ -159,6 +160,7 @@ static enum kvctl_exit watch_buckets(struct kvctl_elastic *elastic)
     enum kvctl_exit code = KVCTL_EXIT_OK;
     uint64_t before = 0;
     uint64_t moved_us = kv_now_us();
+    struct kvctl_countdown countdown = {0};
     struct told told = {.texts = json_object(), .asked_us = moved_us};
     while (code == KVCTL_EXIT_OK && directory->partitions + 1 < directory->wanted.group_count) {
         tell_obstacles(elastic, &told, moved_us);
@@ -184,8 +186,12 @@ static enum kvctl_exit watch_buckets(struct kvctl_elastic *elastic)
             break;
         }
         tell_obstacles(elastic, &told, moved_us);
-        code = kvctl_elastic_wait(elastic, "%u buckets and %llu placed keys left to move", buckets,
-                                  (unsigned long long)keys);
+        /* Placed keys move beside the buckets, and far faster. */
+        kvctl_countdown_note(&countdown, buckets, kv_now_us());
+        const struct backup_text progress = kvctl_countdown_text(&countdown, kv_now_us());
+        code = kvctl_elastic_wait(elastic, "%u buckets and %llu placed keys left to move%s%s",
+                                  buckets, (unsigned long long)keys, buckets > 0 ? ": " : "",
+                                  buckets > 0 ? progress.text : "");
     }
     json_decref(told.texts);
     return code;
