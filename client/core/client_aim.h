@@ -17,7 +17,7 @@ struct client_aim {
     const struct client_view *views;
     uint32_t view_count;
 
-    /* Any other read goes to this group: to its leader, or as a stale read to `node` alone. */
+    /* Any other command goes to this group: to its leader, or as a stale read to `node` alone. */
     kv_group_id group;
     kv_node_id node;
 };

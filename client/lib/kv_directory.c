@@ -60,5 +60,6 @@ kv_status kv_directory_skip(kv_client *client, kv_slice tag, kv_timestamp batch)
     command->keys[command->key_count++] = tag;
     command->values[command->value_count++] = (kv_slice){0};
     command->token = batch;
-    return kv_execute_command(client, (struct kv_sending){0}, NULL);
+    const struct client_aim aim = {.group = batch.group};
+    return kv_execute_command(client, (struct kv_sending){.aim = &aim}, NULL);
 }

@@ -22,7 +22,7 @@ uint32_t kv_directory_added(const kv_client *client, uint32_t partitions);
  * in use. */
 kv_status kv_directory_tags(kv_client *client);
 /* Have the calls of a batch fail. Members may differ afterwards, unless all of them have set it
- * aside. */
+ * aside. The command goes to `batch.group`. */
 kv_status kv_directory_skip(kv_client *client, kv_slice tag, kv_timestamp batch);
 
 #endif

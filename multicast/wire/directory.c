@@ -3,8 +3,9 @@
  *
  *   moves  founded  partitions  homes  version  name  retired  rebalance  wanted homes
  *   [[id, state, endpoint, machine, zone] ...]  [[founders, voters, members, index] ...]
- *     tags  [name, hash ...]  [tag, mode ...]        unless that and the next line are zero
- *     [group, leader preference ...]                 if there ever was one
+ *     tags  [name, hash ...]  [tag, mode ...]        unless that and the next lines are zero
+ *     [group, leader preference ...]                 if there ever was one; else nil, or nothing
+ *     splits                                         if it was ever set
  *
  * A node's empty labels are left out from the end. Homes are a byte for each bucket; none if they
  * are those of the founding. A configuration is nil where it is not known. */
@@ -60,7 +61,9 @@ void wire_directory_renew(struct wire_directory *directory)
     const struct wire_procedures procedures = directory->wanted.procedures;
     const struct wire_preferences preferences = directory->wanted.preferences;
     const bool rebalances = directory->wanted.rebalance == WIRE_REBALANCE_ON;
+    const enum wire_splits splits = directory->wanted.splits;
     memset(&directory->wanted, 0, sizeof directory->wanted);
+    directory->wanted.splits = splits;
     directory->wanted.rebalance = rebalances ? WIRE_REBALANCE_ON : WIRE_REBALANCE_OFF;
     directory->moves += rebalances; /* makes it newer than the copies from a cluster file */
     directory->wanted.procedures = procedures;
@@ -95,6 +98,7 @@ static bool merge_facts(struct wire_directory *directory, const struct wire_dire
         want_what_is(directory);
         directory->wanted.procedures = other->wanted.procedures; /* of a backup */
         directory->wanted.rebalance = other->wanted.rebalance;
+        directory->wanted.splits = other->wanted.splits;
         directory->wanted.preferences = other->wanted.preferences;
     }
     return true;
@@ -270,12 +274,18 @@ void wire_directory_encode(const struct wire_directory *directory, struct kv_buf
         pack_members(ret, &directory->members[g].config);
         wire_pack_uint(ret, directory->members[g].index.value);
     }
-    if (directory->homes.tags || wanted->preferences.present ||
+    const bool has_splits = wanted->splits != WIRE_SPLITS_UNSET;
+    if (directory->homes.tags || wanted->preferences.present || has_splits ||
         wanted->procedures.module_count + wanted->procedures.mode_count > 0) {
         pack_procedures(ret, directory->homes.tags, &wanted->procedures);
     }
     if (wanted->preferences.present) {
         pack_preferences(ret, &wanted->preferences);
+    } else if (has_splits) {
+        wire_pack_nil(ret);
+    }
+    if (has_splits) {
+        wire_pack_uint(ret, wanted->splits);
     }
 }
 
@@ -391,8 +401,12 @@ enum status wire_directory_decode(kv_slice bytes, struct wire_directory *ret)
         ret->homes.tags = wire_read_bool(&reader);
         read_procedures(&reader, &wanted->procedures);
     }
-    if (wire_reader_rest(&reader) > 0) {
+    const bool is_skipped = wire_reader_rest(&reader) > 0 && wire_read_nil(&reader);
+    if (!is_skipped && wire_reader_rest(&reader) > 0) {
         read_preferences(&reader, &wanted->preferences);
+    }
+    if (is_skipped || wire_reader_rest(&reader) > 0) {
+        wanted->splits = wire_read_choice(&reader, WIRE_SPLITS_OFF, WIRE_SPLITS_ON);
     }
     const bool sound = wire_reader_finish(&reader) == STATUS_OK &&
                        ret->partitions < wanted->group_count &&

@@ -26,6 +26,10 @@ enum wire_node_state {
 
 enum wire_rebalance { WIRE_REBALANCE_OFF, WIRE_REBALANCE_DRY, WIRE_REBALANCE_ON };
 
+/* Whether a bucket that is too large may migrate in parts [splits.md, SP6]. A map in which it is
+ * unset leaves the oracle's setting as it is. */
+enum wire_splits { WIRE_SPLITS_UNSET, WIRE_SPLITS_OFF, WIRE_SPLITS_ON };
+
 /* A partition for each bucket. */
 struct wire_homes {
     uint8_t of[KV_BUCKETS];
@@ -82,6 +86,7 @@ struct wire_wanted {
     kv_group_set retired;
     struct wire_homes homes;
     enum wire_rebalance rebalance;
+    enum wire_splits splits;
     struct wire_procedures procedures;
     struct wire_preferences preferences;
 };

@@ -62,11 +62,13 @@ enum {
     WIRE_LEVEL_CONFIRMED = WIRE_LEVEL_LINE,
     /* A GET can ask for the version, and a LOCKS for a later page or one token. */
     WIRE_LEVEL_READS = WIRE_LEVEL_LINE,
+    /* The cluster map may allow splits; edges in decisions, reports and saved states. */
+    WIRE_LEVEL_SPLITS = 22,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_LINE
+#define WIRE_VERSION     WIRE_LEVEL_SPLITS
 
 /* A level, and the cluster that has it. */
 struct wire_level {

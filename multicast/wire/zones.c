@@ -63,6 +63,9 @@ uint16_t wire_wanted_level(const struct wire_wanted *wanted)
 {
     bool machines = false;
     bool zones = wanted->preferences.present;
+    if (wanted->splits != WIRE_SPLITS_UNSET) {
+        return WIRE_LEVEL_SPLITS;
+    }
     for (uint32_t id = 1; id <= KV_NODES_MAX; id++) {
         if (wanted->nodes[id].state == WIRE_NODE_PARKED) {
             return WIRE_LEVEL_PARKING;
@@ -78,6 +81,9 @@ uint16_t wire_wanted_level(const struct wire_wanted *wanted)
 
 void wire_wanted_limit(struct wire_wanted *wanted, uint16_t level)
 {
+    if (level < WIRE_LEVEL_SPLITS) {
+        wanted->splits = WIRE_SPLITS_UNSET;
+    }
     for (uint32_t id = 1; id <= KV_NODES_MAX && level < WIRE_LEVEL_PARKING; id++) {
         if (wanted->nodes[id].state == WIRE_NODE_PARKED) {
             wanted->nodes[id].state = WIRE_NODE_OUT;
@@ -111,6 +117,9 @@ void wire_wanted_inherit(struct wire_wanted *next, const struct wire_wanted *wan
     }
     if (!next->preferences.present) {
         next->preferences = wanted->preferences;
+    }
+    if (next->splits == WIRE_SPLITS_UNSET) {
+        next->splits = wanted->splits;
     }
 }
 

@@ -64,8 +64,10 @@ enum wire_verdict oracle_passage_decide(void *state, struct kv_buffer *ret)
             return WIRE_VERDICT_PINNED;
         }
     }
-    return directory->homes.of[passage.bucket] == passage.from.value &&
-                   directory->wanted.homes.of[passage.bucket] == passage.to.value &&
+    const struct placement_split *split = machine->splits.of[passage.bucket];
+    const uint16_t to = split != NULL ? split->passage.to.value /* [splits.md, SP5] */
+                                      : directory->wanted.homes.of[passage.bucket];
+    return directory->homes.of[passage.bucket] == passage.from.value && to == passage.to.value &&
                    passage.to.value <= directory->partitions
                ? WIRE_VERDICT_OK
                : WIRE_VERDICT_STALE;
@@ -101,13 +103,21 @@ enum wire_verdict oracle_passage_execute(struct oracle_machine *machine,
     if (!placement_all_agree(votes, count, passage.to, &report)) {
         return WIRE_VERDICT_PINNED;
     }
-    machine->directory.moves++;
     if (machine->command.op == WIRE_OP_BIRTH) {
+        machine->directory.moves++;
         machine->directory.partitions++;
         return WIRE_VERDICT_OK;
     }
-    machine->directory.homes.of[passage.bucket] = (uint8_t)passage.to.value;
-    for (struct wire_reader reader = wire_reader_of(report); wire_reader_rest(&reader) > 0;) {
+    struct wire_reader reader = wire_reader_of(report);
+    const kv_slice edge = placement_read_edge(&reader);
+    if (edge.size == 0 || machine->splits.of[passage.bucket] == NULL) {
+        machine->directory.moves++; /* [splits.md, SP14] */
+    }
+    if (edge.size == 0) {
+        machine->directory.homes.of[passage.bucket] = (uint8_t)passage.to.value;
+    }
+    placement_splits_set(&machine->splits, passage, edge);
+    while (wire_reader_rest(&reader) > 0) {
         const kv_slice key = wire_read_bytes(&reader, KV_KEY_BYTES_MAX);
         if (key.size > 0 && store_remove(machine->places.placed, key)) {
             machine->places.counts[passage.to.value]--; /* its home has come to it */
@@ -124,5 +134,5 @@ uint64_t oracle_directory_digest(const struct oracle_machine *machine)
     }
     const uint64_t parts[] = {directory->wanted.version, directory->moves, directory->partitions,
                               oracle_hash(directory->homes.of, sizeof directory->homes.of)};
-    return oracle_hash(parts, sizeof parts);
+    return oracle_hash(parts, sizeof parts) + machine->splits.digest;
 }

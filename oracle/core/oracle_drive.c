@@ -62,7 +62,7 @@ static kv_instant send_move(struct oracle_machine *machine, struct machine_erran
     move->number = WIRE_MOVE_OWN;
     move->no_wait = true;
     qsort(move->keys, move->key_count, sizeof move->keys[0], compare_keys);
-    wire_command_name_homes(move, &machine->directory.homes, machine->partitions);
+    placement_name_homes(move, &machine->splits, &machine->directory.homes, machine->partitions);
     kv_buffer_clear(&drive->body);
     wire_command_encode(move, &drive->body);
     ret->body = kv_buffer_slice(&drive->body);

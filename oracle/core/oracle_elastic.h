@@ -7,6 +7,7 @@
 #include "oracle/core/oracle_machine.h"
 #include "oracle/core/oracle_planner.h"
 #include "partition/placement/placement_pace.h"
+#include "partition/placement/placement_splits.h"
 
 struct oracle_machine;
 

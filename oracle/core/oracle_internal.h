@@ -133,6 +133,7 @@ struct oracle_machine {
     struct wire_directory directory;
     kv_timestamp
         elastic_since; /* its first change; {0,0}: none, and the state has the form of before there was one */
+    struct placement_splits splits;
     struct oracle_drive drive;
     uint8_t bucket_variable[MACHINE_ELASTIC_VARIABLE_BYTES];
     struct oracle_leases leases;
@@ -159,8 +160,7 @@ static inline bool oracle_is_elastic(const struct oracle_machine *machine)
 
 static inline kv_group_id oracle_home_of(const struct oracle_machine *machine, kv_slice key)
 {
-    return (kv_group_id){
-        machine->directory.homes.of[wire_bucket_in(&machine->directory.homes, key)]};
+    return placement_home_of(&machine->splits, &machine->directory.homes, key);
 }
 
 /* The partition in the entry of a placed key. */

@@ -292,6 +292,7 @@ static void oracle_machine_clear(struct oracle_machine *machine)
     oracle_leases_clear(machine);
     oracle_places_clear(&machine->places);
     oracle_drive_clear(&machine->drive);
+    placement_splits_clear(&machine->splits);
     wire_directory_found(&machine->directory, machine->partitions);
     machine->elastic_since = (kv_timestamp){0};
     machine->line.is_saved = false;
@@ -388,6 +389,11 @@ uint32_t oracle_machine_waiters(const struct machine *machine)
 uint32_t oracle_machine_sessions(const struct machine *machine)
 {
     return ((const struct oracle_machine *)machine->state)->sessions.count;
+}
+
+const struct placement_splits *oracle_machine_splits(const struct machine *machine)
+{
+    return &((const struct oracle_machine *)machine->state)->splits;
 }
 
 const struct wire_directory *oracle_machine_directory(const struct machine *machine)

@@ -50,6 +50,10 @@ uint32_t oracle_machine_sessions(const struct machine *machine);
 /* Borrowed; it changes with the machine. */
 const struct wire_directory *oracle_machine_directory(const struct machine *machine);
 
+/* Likewise, the buckets that are migrating in parts. */
+struct placement_splits;
+const struct placement_splits *oracle_machine_splits(const struct machine *machine);
+
 /* What the planner has done since this member leads. */
 struct oracle_rebalance {
     uint64_t trials, moved, moved_again;

@@ -131,7 +131,8 @@ kv_group_set oracle_address(struct oracle_machine *machine, struct wire_command 
         command->owners[i] = (uint8_t)owner.value;
     }
     if (!addressed) {
-        wire_command_name_homes(command, &machine->directory.homes, machine->partitions);
+        placement_name_homes(command, &machine->splits, &machine->directory.homes,
+                             machine->partitions);
     }
     return (kv_group_set){wire_command_destinations(command, machine->partitions).bits |
                           kv_group_set_of(KV_GROUP_ORACLE).bits};

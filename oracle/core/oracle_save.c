@@ -2,6 +2,7 @@
 /* oracle_save: registry, places and pins as bytes, and back.
  *
  *   u8 form (4)  u32 partitions;  once the directory has changed the forms are 6 and 7, and go on: u64+u16 first change  u32 bytes  directory
+ *   if the form has PLACEMENT_SPLITS_FORM added: the splits (placement_splits.c)
  *   u32 sessions, then for each in the order of opening: u64+u16 id  u64 nonce
  *   u64 placed keys, then for each by ascending key: u16 bytes of key  key  u64+u16 version  u8 partition
  *     or, where a checkpoint keeps them elsewhere (form 5): u64 placed keys  u64 digest, then for each partition: u64 its placed keys
@@ -104,11 +105,13 @@ static void oracle_save_pins(const struct oracle_pins *pins, struct kv_buffer *r
 void oracle_save(const struct oracle_machine *machine, bool rows, struct kv_buffer *ret)
 {
     kv_le_write_u8(ret, (uint8_t)((rows ? ORACLE_SAVE_FORM : ORACLE_SAVE_FORM_HEAD) +
-                                  (oracle_is_elastic(machine) ? ORACLE_SAVE_FORM_ELASTIC : 0)));
+                                  (oracle_is_elastic(machine) ? ORACLE_SAVE_FORM_ELASTIC : 0) +
+                                  (machine->splits.count > 0 ? PLACEMENT_SPLITS_FORM : 0)));
     kv_le_write_u32(ret, machine->partitions);
     if (oracle_is_elastic(machine)) {
         oracle_save_directory(machine, ret);
     }
+    placement_splits_save(&machine->splits, ret);
     kv_le_write_u32(ret, machine->sessions.count);
     for (const struct oracle_session *session = machine->sessions.by_id; session != NULL;
          session = session->by_id.next) {
@@ -174,6 +177,18 @@ static kv_slice oracle_load_key(struct kv_le_reader *reader)
 static bool oracle_is_partition(const struct oracle_machine *machine, uint16_t number)
 {
     return number >= 1 && number <= oracle_last_partition(machine);
+}
+
+static bool oracle_load_splits(struct oracle_machine *machine, struct kv_le_reader *reader)
+{
+    bool sound = oracle_is_elastic(machine) && placement_splits_load(&machine->splits, reader);
+    for (uint32_t bucket = 0; bucket < KV_BUCKETS && sound; bucket++) {
+        const struct placement_split *split = machine->splits.of[bucket];
+        sound =
+            split == NULL || (split->passage.from.value == machine->directory.homes.of[bucket] &&
+                              oracle_is_partition(machine, split->passage.to.value));
+    }
+    return sound;
 }
 
 static bool oracle_load_placed(struct oracle_machine *machine, struct kv_le_reader *reader)
@@ -271,14 +286,16 @@ static bool oracle_load_backup(struct oracle_machine *machine, struct kv_le_read
 bool oracle_load(struct oracle_machine *machine, kv_slice bytes, const struct store_base *base)
 {
     struct kv_le_reader reader = {bytes, false};
+    const uint8_t form = kv_le_read_u8(&reader);
     const int more =
-        kv_le_read_u8(&reader) - (base == NULL ? ORACLE_SAVE_FORM : ORACLE_SAVE_FORM_HEAD);
+        (form & ~PLACEMENT_SPLITS_FORM) - (base == NULL ? ORACLE_SAVE_FORM : ORACLE_SAVE_FORM_HEAD);
     if (kv_le_read_u32(&reader) != machine->partitions ||
         (more != 0 &&
          (more != ORACLE_SAVE_FORM_ELASTIC || !oracle_load_directory(machine, &reader)))) {
         return false;
     }
-    return oracle_load_sessions(machine, &reader) &&
+    return ((form & PLACEMENT_SPLITS_FORM) == 0 || oracle_load_splits(machine, &reader)) &&
+           oracle_load_sessions(machine, &reader) &&
            (base == NULL ? oracle_load_placed(machine, &reader)
                          : oracle_load_counts(machine, base, &reader)) &&
            oracle_load_history(machine, &reader) && oracle_load_pins(machine, &reader) &&

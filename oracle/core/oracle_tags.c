@@ -12,6 +12,9 @@ enum wire_verdict oracle_tags_vote(const struct oracle_machine *machine)
         kv_timestamp_compare(machine->elastic_since, machine->context.timestamp) > 0) {
         return WIRE_VERDICT_UNSUPPORTED;
     }
+    if (machine->splits.count > 0 && !machine->directory.homes.tags) {
+        return WIRE_VERDICT_PINNED; /* [splits.md, SP11] its client tries again */
+    }
     for (const struct oracle_pinned *pinned = machine->pins.by_key; pinned != NULL;
          pinned = pinned->hh.next) {
         if (wire_has_tag(kv_slice_of(pinned->key, pinned->size))) {

@@ -181,11 +181,13 @@ static void drop_tag(struct calls_table *table, struct calls_tag *tag)
     calls_table_tidy(table, tag);
 }
 
-void calls_table_drop_bucket(struct calls_table *table, uint32_t bucket)
+void calls_table_drop_bucket(struct calls_table *table, uint32_t bucket, kv_slice below)
 {
     for (struct calls_tag *tag = table->tags, *next; tag != NULL; tag = next) {
         next = tag->hh.next;
-        if (wire_bucket_of(calls_tag_name(tag)) == bucket) {
+        const kv_slice name = calls_tag_name(tag);
+        if (wire_bucket_of(name) == bucket &&
+            (below.size == 0 || kv_slice_compare(name, below) < 0)) {
             drop_tag(table, tag);
         }
     }

@@ -80,8 +80,8 @@ void calls_table_time_out(struct calls_table *table, struct calls_tag *tag, uint
 struct wire_users;
 void calls_table_revoke(struct calls_table *table, const struct wire_users *before,
                         const struct wire_users *now);
-/* All calls of a bucket are STALE. */
-void calls_table_drop_bucket(struct calls_table *table, uint32_t bucket);
+/* The calls of a bucket are STALE, if their tags are below `below` or that is empty. */
+void calls_table_drop_bucket(struct calls_table *table, uint32_t bucket, kv_slice below);
 /* The next one that has ended, valid until the next question; NULL: none. */
 const struct calls_entry *calls_table_next_ended(struct calls_table *table);
 

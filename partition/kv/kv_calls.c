@@ -65,8 +65,14 @@ bool kv_calls_full(const void *state)
 /* The home first: a group that is not born yet does not know whether tags count. */
 static enum wire_verdict judge_call(const struct kv_machine *machine)
 {
-    if (!kv_group_equal(kv_home_of(machine, machine->command.keys[0]), machine->group)) {
+    const kv_slice tag = machine->command.keys[0];
+    const struct placement_split *split =
+        placement_split_of(&machine->moves.splits, &machine->homes, tag);
+    if (!kv_group_equal(kv_home_of(machine, tag), machine->group)) {
         return WIRE_VERDICT_STALE;
+    }
+    if (split != NULL && kv_slice_equal(placement_divided_tag(&machine->homes, split->edge), tag)) {
+        return WIRE_VERDICT_STALE; /* [splits.md, SP10] */
     }
     return machine->homes.tags ? WIRE_VERDICT_OK : WIRE_VERDICT_UNSUPPORTED;
 }

@@ -8,7 +8,7 @@
  * 1. BIRTH, if the group is the next to be born.
  * 2. A COPY without rows, to itself, for copies of a bucket that is not wanted here any more.
  * 3. For the next listed bucket: COPY as long as one gets full, then HANDOVER. A bucket that stays
- *    has its turn in the next round. */
+ *    has its turn in the next round. One that moves in parts goes on until its list is used up. */
 #include <sys/param.h>
 
 #include "multicast/wire/fields.h"
@@ -43,12 +43,38 @@ void kv_drive_receipt(void *state, uint64_t number)
     placement_pace_end(&((struct kv_machine *)state)->drive.pace, number);
 }
 
-void kv_drive_handed(struct kv_machine *machine, enum wire_verdict verdict)
+/* [SP9] The calls of a divided tag wait, so the next walk is for that tag, and begins now. */
+static void on_part_moved(struct kv_machine *machine, uint32_t bucket, kv_slice edge)
+{
+    struct kv_drive *drive = &machine->drive;
+    drive->moved = true;
+    if (kv_lists_advance(drive->lists, bucket, edge)) {
+        drive->bucket = bucket;
+    } else if (placement_divided_tag(&machine->homes, edge).size > 0) {
+        drive->bucket = KV_BUCKETS;
+    }
+}
+
+bool kv_drive_shrink(struct kv_machine *machine)
+{
+    struct kv_drive *drive = &machine->drive;
+    const uint32_t bucket = wire_command_passage(&machine->command).bucket;
+    if (!drive->lists->may_split && !drive->lists->of[bucket].parted) {
+        return false;
+    }
+    kv_lists_part(drive->lists, bucket);
+    drive->bucket = bucket; /* the next round might begin with new lists, which would not know */
+    return true;
+}
+
+void kv_drive_handed(struct kv_machine *machine, enum wire_verdict verdict, kv_slice edge)
 {
     struct kv_drive *drive = &machine->drive;
     const uint32_t bucket = wire_command_passage(&machine->command).bucket;
     placement_pace_end(&drive->pace, machine->context.id.sequence);
-    if (drive->lists != NULL && verdict == WIRE_VERDICT_OK) {
+    if (drive->lists != NULL && verdict == WIRE_VERDICT_OK && edge.size > 0) {
+        on_part_moved(machine, bucket, edge);
+    } else if (drive->lists != NULL && verdict == WIRE_VERDICT_OK) {
         drive->moved = true;
         kv_lists_drop(drive->lists, bucket);
     } else if (drive->lists != NULL && drive->lists->of[bucket].overflows) {
@@ -109,26 +135,57 @@ static bool fill_copy(struct kv_machine *machine, struct kv_list *list, struct k
     return false;
 }
 
+/* [SP5] A split goes on whatever the directory wants. */
+static kv_group_id target_of(const struct kv_machine *machine,
+                             const struct wire_directory *directory, uint32_t bucket)
+{
+    const struct placement_split *split = machine->moves.splits.of[bucket];
+    return split != NULL ? split->passage.to : (kv_group_id){directory->wanted.homes.of[bucket]};
+}
+
 static bool is_to_leave(const struct kv_machine *machine, const struct wire_directory *directory,
                         uint32_t bucket)
 {
     return machine->homes.of[bucket] == machine->group.value &&
-           directory->wanted.homes.of[bucket] != machine->group.value;
+           !kv_group_equal(target_of(machine, directory, bucket), machine->group);
 }
 
-/* The walk favours the buckets that the one before had no room for, so that those which cannot go
- * do not keep the others from their turn. */
+/* [SP7, SP9] */
+enum urgency { URGENCY_WHOLE, URGENCY_SPLIT, URGENCY_DIVIDED_TAG };
+
+static enum urgency urgency_of(const struct kv_machine *machine, uint32_t bucket)
+{
+    const struct placement_split *split = machine->moves.splits.of[bucket];
+    if (split == NULL || !kv_group_equal(split->passage.from, machine->group)) {
+        return URGENCY_WHOLE;
+    }
+    return placement_divided_tag(&machine->homes, split->edge).size > 0 ? URGENCY_DIVIDED_TAG
+                                                                        : URGENCY_SPLIT;
+}
+
+/* The walk is for the most urgent buckets, unless `all`. It favours those from `first` on, for
+ * which the one before had no room. So buckets that cannot go do not keep others from their turn. */
 static void begin_walk(struct kv_machine *machine, const struct wire_directory *directory,
-                       uint32_t first)
+                       uint32_t first, bool all)
 {
     struct kv_drive *drive = &machine->drive;
-    struct kv_lists *lists = kv_lists_new(&machine->homes, machine->moves.limits);
+    struct kv_lists *lists =
+        kv_lists_new(&machine->homes, &machine->moves.splits, machine->moves.limits);
+    enum urgency urgency = URGENCY_WHOLE;
+    uint32_t leaving = 0;
+    for (uint32_t bucket = 0; bucket < KV_BUCKETS && !all; bucket++) {
+        urgency = MAX(urgency, urgency_of(machine, bucket));
+    }
     for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
-        if (is_to_leave(machine, directory, bucket)) {
+        const bool leaves = is_to_leave(machine, directory, bucket);
+        leaving += leaves;
+        if (leaves && urgency_of(machine, bucket) >= urgency) {
             kv_lists_keep(lists, bucket);
         }
     }
-    drive->leaving_max = MAX(drive->leaving_max, lists->count);
+    lists->may_split = drive->splits == WIRE_SPLITS_ON;
+    drive->is_narrow = lists->count < leaving;
+    drive->leaving_max = MAX(drive->leaving_max, leaving);
     lists->count_min = (drive->leaving_max + KV_LISTS_WALKS_MAX - 1) / KV_LISTS_WALKS_MAX;
     lists->last = first;
     drive->lists = lists;
@@ -140,8 +197,10 @@ static bool begin_round(struct kv_machine *machine, const struct wire_directory 
 {
     struct kv_drive *drive = &machine->drive;
     const uint32_t first = drive->lists == NULL ? 0 : drive->lists->last;
+    const bool in_vain = drive->lists != NULL && !drive->moved;
     bool lacks = false;
     drive->rests = true;
+    drive->is_narrow = false;
     drive->bucket = 0;
     drive->moved = false;
     for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
@@ -155,7 +214,7 @@ static bool begin_round(struct kv_machine *machine, const struct wire_directory 
     }
     drive->leaving_max = drive->rests ? 0 : drive->leaving_max;
     if (lacks) {
-        begin_walk(machine, directory, first);
+        begin_walk(machine, directory, first, /* all */ in_vain);
     }
     return lacks;
 }
@@ -165,8 +224,8 @@ static void end_round(struct kv_machine *machine, const struct wire_directory *d
 {
     struct kv_drive *drive = &machine->drive;
     const uint64_t rest_us = WALK_REST_TIMES * drive->walked_us;
-    drive->pace.until = kv_instant_add(now, drive->moved ? 0 : ROUND_PAUSE_US);
-    const bool in_vain = !drive->moved;
+    const bool in_vain = !drive->moved && !drive->is_narrow;
+    drive->pace.until = kv_instant_add(now, in_vain ? ROUND_PAUSE_US : 0);
     if (begin_round(machine, directory) && in_vain && rest_us > ROUND_PAUSE_US) {
         drive->pace.until = kv_instant_add(now, rest_us);
         drive->spares_disk = true;
@@ -189,8 +248,8 @@ static void send_next(struct kv_machine *machine, const struct wire_directory *d
 {
     struct kv_drive *drive = &machine->drive;
     for (; drive->bucket < KV_BUCKETS; drive->bucket++) {
-        const struct wire_passage passage = {
-            drive->bucket, machine->group, {directory->wanted.homes.of[drive->bucket]}};
+        const struct wire_passage passage = {drive->bucket, machine->group,
+                                             target_of(machine, directory, drive->bucket)};
         struct kv_list *list = &drive->lists->of[passage.bucket];
         struct kv_buffer versions = {0};
         if (!list->kept || !is_to_leave(machine, directory, passage.bucket) ||
@@ -199,7 +258,8 @@ static void send_next(struct kv_machine *machine, const struct wire_directory *d
         }
         wire_command_begin_passage(&machine->dispatch, WIRE_OP_COPY, passage);
         if (list->overflows ||
-            !fill_copy(machine, kv_lists_open(drive->lists, passage.bucket), &versions)) {
+            !fill_copy(machine, kv_lists_open(drive->lists, passage.bucket, machine->rows),
+                       &versions)) {
             wire_command_begin_passage(&machine->dispatch, WIRE_OP_HANDOVER, passage);
             drive->bucket++;
         }
@@ -214,7 +274,8 @@ static uint32_t stray_copies(const struct kv_machine *machine,
                              const struct wire_directory *directory)
 {
     uint32_t bucket = kv_handover_next_copied(machine, 0);
-    while (bucket < KV_BUCKETS && directory->wanted.homes.of[bucket] == machine->group.value) {
+    while (bucket < KV_BUCKETS &&
+           kv_group_equal(target_of(machine, directory, bucket), machine->group)) {
         bucket = kv_handover_next_copied(machine, bucket + 1);
     }
     return bucket;
@@ -280,6 +341,22 @@ static void send_hint(struct kv_drive *drive, kv_instant now, struct machine_err
     ret->body = kv_buffer_slice(&drive->body);
 }
 
+static void learn(struct kv_drive *drive, const struct wire_directory *directory)
+{
+    if (drive->moves != directory->moves) {
+        for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
+            const bool stays = drive->homes.of[bucket] == directory->homes.of[bucket];
+            drive->hinted[bucket] = stays ? drive->hinted[bucket] : 0;
+        }
+        drive->moves = directory->moves;
+        drive->homes = directory->homes;
+    }
+    if (drive->splits != directory->wanted.splits) {
+        drive->splits = directory->wanted.splits;
+        kv_lists_destroy(&drive->lists); /* they were made for the other setting */
+    }
+}
+
 kv_instant kv_drive(void *state, const struct wire_directory *directory, kv_instant now,
                     struct machine_errand *ret)
 {
@@ -295,10 +372,7 @@ kv_instant kv_drive(void *state, const struct wire_directory *directory, kv_inst
         drive->pace.until = now; /* the operator may have removed the obstacle */
     }
     drive->version = version;
-    if (drive->moves != directory->moves) {
-        drive->moves = directory->moves;
-        drive->homes = directory->homes;
-    }
+    learn(drive, directory);
     if (!drive->rests && !placement_pace_waits(&drive->pace, now, drive->in_use)) {
         go_on(machine, directory, now, ret);
     } else if (directory->wanted.rebalance != WIRE_REBALANCE_OFF &&

@@ -20,12 +20,16 @@ struct kv_drive {
     uint64_t version; /* of the directory that it works by */
     uint64_t moves;   /* of the same; 0: `homes` are not set */
     struct wire_homes homes;
-    bool rests;             /* there is nothing to do until that or a home changes */
-    bool in_use;            /* clients have been served since the last errand began */
-    struct kv_lists *lists; /* NULL: none */
-    uint32_t bucket;        /* whose turn it is */
-    bool moved;             /* a bucket, in this round over the lists */
-    uint32_t leaving_max;   /* the most buckets that were to leave since it last rested */
+    /* [SP15] The home that the rejection of an EXPIRE has named since `homes` changed; 0: none. */
+    uint8_t hinted[KV_BUCKETS];
+    enum wire_splits splits; /* of the same directory */
+    bool rests;              /* there is nothing to do until that or a home changes */
+    bool in_use;             /* clients have been served since the last errand began */
+    struct kv_lists *lists;  /* NULL: none */
+    uint32_t bucket;         /* whose turn it is */
+    bool moved;              /* a bucket, in this round over the lists */
+    uint32_t leaving_max;    /* the most buckets that were to leave since it last rested */
+    bool is_narrow;          /* the lists leave out departing buckets, to serve split ones first */
     kv_instant walk_began;
     uint64_t walked_us; /* how long the walk for these lists has taken */
     bool spares_disk;   /* the pace is a long pause after a walk in vain */
@@ -38,6 +42,7 @@ struct kv_drive {
 
 /* What a machine has about migration whether it leads or not. */
 struct kv_moves {
+    struct placement_splits splits; /* of which it is P or Q; part of the state */
     struct kv_list_limits limits;
     struct kv_machine_migration work;
 };
@@ -59,8 +64,11 @@ kv_instant kv_drive(void *state, const struct wire_directory *directory, kv_inst
 void kv_drive_receipt(void *state, uint64_t number);
 void kv_drive_clear(struct kv_drive *drive);
 
-/* The HANDOVER that is open has executed, here where the bucket was. */
-void kv_drive_handed(struct kv_machine *machine, enum wire_verdict verdict);
+/* The HANDOVER that is open has executed, here where the bucket was. `edge`: of its decision. */
+void kv_drive_handed(struct kv_machine *machine, enum wire_verdict verdict, kv_slice edge);
+
+/* Its decision would be too large. Returns whether the leader tries a smaller part next. */
+bool kv_drive_shrink(struct kv_machine *machine);
 
 /* The command that is open may go into a hint [W1]. */
 void kv_drive_sample(struct kv_machine *machine);

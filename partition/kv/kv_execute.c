@@ -399,6 +399,9 @@ void kv_execute_shared(struct kv_machine *machine, const struct machine_vote *vo
         } else {
             placement_answer_no(&machine->tally, machine->tally.verdict, ret);
         }
+        if (command->op == WIRE_OP_EXPIRE && machine->tally.keys[0].has_hint) {
+            kv_expires_hear(machine, machine->tally.keys[0].hint);
+        }
         if (command->op == WIRE_OP_EXPIRE) {
             kv_expires_done(machine);
         }

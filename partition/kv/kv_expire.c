@@ -127,6 +127,31 @@ static void give_id(const struct kv_machine *machine, struct kv_expire *expire,
                                  .attempt = KV_ATTEMPT_OWN};
 }
 
+/* A partition hears of a hand-over between two others by the directory alone, and of the edge of
+ * their split only by hints [splits.md, SP15]. */
+static void name_home(const struct kv_machine *machine, struct wire_command *command, bool away)
+{
+    const struct kv_drive *drive = &machine->drive;
+    const uint32_t bucket = wire_bucket_in(&drive->homes, command->keys[0]);
+    const bool told = away && drive->moves > 0 && drive->homes.of[bucket] != machine->group.value;
+    placement_name_homes(command, &machine->moves.splits, told ? &drive->homes : &machine->homes,
+                         machine->partitions);
+    if (told && drive->hinted[bucket] != 0 && machine->moves.splits.of[bucket] == NULL) {
+        command->homes[0] = drive->hinted[bucket];
+        command->home_count = 1;
+    }
+}
+
+void kv_expires_hear(struct kv_machine *machine, struct wire_place hint)
+{
+    struct kv_drive *drive = &machine->drive;
+    if (drive->splits != WIRE_SPLITS_UNSET && hint.version.clock.value == 0) {
+        const bool is_other = !kv_group_equal(hint.group, machine->group);
+        drive->hinted[wire_bucket_in(&drive->homes, machine->command.keys[0])] =
+            is_other ? (uint8_t)hint.group.value : 0;
+    }
+}
+
 static void add(struct kv_machine *machine, const struct kv_due *due, uint64_t hash, bool away,
                 const struct machine_moment *now)
 {
@@ -142,12 +167,7 @@ static void add(struct kv_machine *machine, const struct kv_due *due, uint64_t h
         command->owner_count = 1;
         command->owners[0] = (uint8_t)machine->group.value;
     }
-    /* A partition hears of a hand-over between two others by the directory alone. */
-    const bool told = away && machine->drive.moves > 0 &&
-                      machine->drive.homes.of[wire_bucket_in(&machine->drive.homes, due->key)] !=
-                          machine->group.value;
-    wire_command_name_homes(command, told ? &machine->drive.homes : &machine->homes,
-                            machine->partitions);
+    name_home(machine, command, away);
     expire->number = ++expires->numbered;
     expire->key_hash = hash;
     expire->version = due->version;

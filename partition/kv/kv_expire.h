@@ -77,6 +77,9 @@ void kv_expires_ended(struct kv_expires *expires, kv_timestamp session);
 /* The EXPIRE that is open has been executed. */
 void kv_expires_done(struct kv_machine *machine);
 
+/* The EXPIRE that is open was rejected with this hint. */
+void kv_expires_hear(struct kv_machine *machine, struct wire_place hint);
+
 /* Whether it has to be told how time passes. */
 bool kv_expires_wait(const struct kv_expires *expires);
 

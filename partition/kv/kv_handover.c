@@ -5,6 +5,7 @@
  *   P's decision     for each key of the bucket: key, partition; if that is P also: version, bond,
  *                    value or nil
  *   Q's report       to the oracle: the keys that were away from home at Q
+ *                    both begin with the new edge, if a part is to follow [splits.md, SP3]
  *   oracle's vote    on a BIRTH: nil, if tags count; the sessions that are alive
  *
  * all as msgpack, one behind the other. Copies are rows of the store `ends`: 'C', bucket, XXH3-128
@@ -185,14 +186,18 @@ enum wire_verdict kv_handover_decide(void *state, struct kv_buffer *ret)
         kv_buffer_append(ret, key.data, key.size);
         return WIRE_VERDICT_TOO_LARGE;
     }
-    const struct kv_list *list = kv_lists_open(lists, passage.bucket);
+    const struct kv_list *list = kv_lists_open(lists, passage.bucket, machine->rows);
+    const size_t bytes_max = list->parted ? (size_t)KV_SIGNAL_BYTES_MAX : lists->limits.whole_bytes;
+    placement_pack_edge(ret, kv_buffer_slice(&list->part_end));
     for (const struct kv_listed *listed = list->keys; listed != NULL; listed = listed->hh.next) {
         values += pack_item(machine, listed, ret);
-        if (values > DECISION_VALUE_BYTES_MAX || ret->size > lists->limits.whole_bytes) {
+        if (values > DECISION_VALUE_BYTES_MAX || ret->size > bytes_max) {
             kv_buffer_clear(ret);
             kv_buffer_append(ret, listed->key, listed->hh.keylen);
-            return values > DECISION_VALUE_BYTES_MAX ? WIRE_VERDICT_DEFERRED
-                                                     : WIRE_VERDICT_TOO_LARGE;
+            if (values > DECISION_VALUE_BYTES_MAX) {
+                return WIRE_VERDICT_DEFERRED;
+            }
+            return kv_drive_shrink(machine) ? WIRE_VERDICT_STALE : WIRE_VERDICT_TOO_LARGE;
         }
     }
     return WIRE_VERDICT_OK;
@@ -201,9 +206,8 @@ enum wire_verdict kv_handover_decide(void *state, struct kv_buffer *ret)
 /* ---- Execution ---- */
 
 static bool has_all_rows(const struct kv_machine *machine, struct wire_passage passage,
-                         kv_slice list)
+                         struct wire_reader reader)
 {
-    struct wire_reader reader = wire_reader_of(list);
     struct item item;
     while (read_item(&reader, passage, &item)) {
         wire_reader_require(&reader, find_value(machine, passage.bucket, &item));
@@ -211,9 +215,9 @@ static bool has_all_rows(const struct kv_machine *machine, struct wire_passage p
     return reader.status == STATUS_OK;
 }
 
-static void take_bucket(struct kv_machine *machine, struct wire_passage passage, kv_slice list)
+static void take_bucket(struct kv_machine *machine, struct wire_passage passage,
+                        struct wire_reader reader)
 {
-    struct wire_reader reader = wire_reader_of(list);
     struct item item;
     while (read_item(&reader, passage, &item) && find_value(machine, passage.bucket, &item)) {
         if (kv_group_equal(item.owner, passage.from)) {
@@ -229,9 +233,9 @@ static void take_bucket(struct kv_machine *machine, struct wire_passage passage,
     drop_copies(machine, passage.bucket);
 }
 
-static void give_bucket(struct kv_machine *machine, struct wire_passage passage, kv_slice list)
+static void give_bucket(struct kv_machine *machine, struct wire_passage passage,
+                        struct wire_reader reader, kv_slice edge)
 {
-    struct wire_reader reader = wire_reader_of(list);
     struct item item;
     while (read_item(&reader, passage, &item)) {
         if (!kv_drop_row(machine, item.key)) {
@@ -241,7 +245,7 @@ static void give_bucket(struct kv_machine *machine, struct wire_passage passage,
     }
     kv_note_removal(machine);
     kv_left_note(&machine->left, (kv_slice){0}, passage.to, machine->context.timestamp);
-    calls_table_drop_bucket(&machine->calls.table, passage.bucket);
+    calls_table_drop_bucket(&machine->calls.table, passage.bucket, edge);
     kv_moved_clear(&machine->moved); /* it would hide the new home */
 }
 
@@ -253,23 +257,30 @@ static enum wire_verdict hand_over(struct kv_machine *machine, const struct mach
     enum wire_verdict verdict = placement_all_agree(votes, count, passage.from, &list)
                                     ? WIRE_VERDICT_OK
                                     : WIRE_VERDICT_PINNED;
+    struct wire_reader items = wire_reader_of(verdict == WIRE_VERDICT_OK ? list : (kv_slice){0});
+    const kv_slice edge = placement_read_edge(&items);
     if (kv_group_equal(passage.from, machine->group)) {
         for (uint32_t i = 0; i < count; i++) {
             verdict = votes[i].verdict == WIRE_VERDICT_NOT_FOUND ? WIRE_VERDICT_NOT_FOUND : verdict;
         }
-        kv_drive_handed(machine, verdict);
+        kv_drive_handed(machine, verdict, edge);
     }
     if (verdict != WIRE_VERDICT_OK) {
         return verdict;
     }
-    if (kv_group_equal(passage.from, machine->group)) {
-        give_bucket(machine, passage, list);
-    } else if (has_all_rows(machine, passage, list)) {
-        take_bucket(machine, passage, list);
-    } else {
+    const bool gives = kv_group_equal(passage.from, machine->group);
+    if (!gives && !has_all_rows(machine, passage, items)) {
         return WIRE_VERDICT_NOT_FOUND;
     }
-    kv_set_home(machine, passage.bucket, passage.to);
+    /* First, so that the rows which leave are outside the bucket's list. */
+    placement_splits_set(&machine->moves.splits, passage, edge);
+    kv_set_home(machine, passage.bucket, edge.size > 0 ? passage.from : passage.to);
+    if (gives) {
+        give_bucket(machine, passage, items, edge);
+    } else {
+        placement_pack_edge(&machine->report, edge);
+        take_bucket(machine, passage, items);
+    }
     return WIRE_VERDICT_OK;
 }
 

@@ -7,9 +7,11 @@
  * 2. A list is *packed* until its bucket has its turn: two bytes and the name for each key. Then it
  *    is *opened* into a hash table, which also knows the versions that were copied.
  * 3. Lists that do not fit in memory are dropped, and their buckets wait for another walk.
+ * 4. The list of a bucket that moves in parts has only the keys from its edge up to an end. Only
+ *    the next part of it is opened. [splits.md, SP7, SP8]
  *
- * Invariants. BL1 Once the walk is over, a list that is kept and does not overflow lacks no key. It
- *                 may have keys that are gone.
+ * Invariants. BL1 Once the walk is over, a list that is kept and does not overflow lacks no key
+ *                 between its edge and its end. It may have keys that are gone.
  *             BL2 No list is dropped for memory unless `count_min` remain.
  *             BL3 The packed lists take at most `lists_bytes`, or are at most `count_min`.
  *             kv_lists_check asserts BL3.
@@ -19,7 +21,8 @@
 
 #include "multicast/base/hash_table.h"
 #include "multicast/base/limits.h"
-#include "partition/store/store.h"
+#include "partition/kv/kv_parts.h"
+#include "partition/placement/placement_splits.h"
 
 /* Of all packed lists, unless BL2 needs more. Open lists get half as much again. */
 #define KV_LISTS_BYTES_MAX ((size_t)64 * 1024 * 1024)
@@ -32,7 +35,13 @@
 struct kv_list_limits {
     size_t whole_bytes; /* of one decision */
     size_t lists_bytes; /* KV_LISTS_BYTES_MAX */
+    /* Weights (kv_parts.h) in a bucket that moves in parts, in ascending order. */
+    size_t part_bytes; /* of a part */
+    size_t tag_bytes;  /* of a part that is one tag */
+    size_t list_bytes; /* of its list, after that was shortened */
 };
+
+struct kv_list_limits kv_list_limits_default(void);
 
 struct kv_listed {
     UT_hash_handle hh;
@@ -43,18 +52,25 @@ struct kv_listed {
 struct kv_list {
     bool kept;
     bool open;
-    bool overflows;           /* it has too many keys for a decision; `packed` has one of them */
-    struct kv_buffer packed;  /* for each key: u16 size, bytes. Keys may be repeated. */
-    size_t walked_bytes;      /* that the keys from the walk take in a decision, at least */
-    size_t put_bytes;         /* of `packed` that may be repetitions */
-    size_t open_bytes;        /* that `keys` would take if they were packed */
-    struct kv_listed *keys;   /* uthash */
-    struct kv_listed *behind; /* the last one that was looked at for a COPY; NULL: none */
+    bool overflows;            /* it has too many keys for a decision; `packed` has one of them */
+    struct kv_buffer packed;   /* for each key: u16 size, bytes. Keys may be repeated. */
+    size_t packed_count;       /* of those */
+    bool parted;               /* its bucket is split, or is to be */
+    struct kv_buffer end;      /* it has no key from this one on; empty: it has no end */
+    struct kv_buffer part_end; /* likewise for `keys`, while it is open */
+    size_t walked_bytes;       /* that the keys from the walk take in a decision, at least */
+    size_t put_bytes;          /* of `packed` that may be repetitions */
+    size_t open_bytes;         /* that `keys` would take if they were packed */
+    struct kv_listed *keys;    /* uthash */
+    struct kv_listed *behind;  /* the last one that was looked at for a COPY; NULL: none */
 };
 
 struct kv_lists {
-    const struct wire_homes *homes; /* the machine's */
+    const struct wire_homes *homes;        /* the machine's */
+    const struct placement_splits *splits; /* likewise */
     struct kv_list_limits limits;
+    bool may_split;            /* a list that would overflow is parted instead */
+    uint32_t taker;            /* a bucket whose list took keys when the walk last looked */
     uint32_t count, count_min; /* of lists that are kept */
     uint32_t last;    /* lists are dropped for memory from the bucket before this one, downwards */
     uint32_t current; /* the bucket that was opened last */
@@ -69,8 +85,9 @@ static inline kv_slice kv_listed_key(const struct kv_listed *listed)
     return kv_slice_of(listed->key, listed->hh.keylen);
 }
 
-/* Without any list. `homes` must outlive the result. */
-struct kv_lists *kv_lists_new(const struct wire_homes *homes, struct kv_list_limits limits);
+/* Without any list. `homes` and `splits` must outlive the result. */
+struct kv_lists *kv_lists_new(const struct wire_homes *homes, const struct placement_splits *splits,
+                              struct kv_list_limits limits);
 
 /* NULL inside is fine. */
 void kv_lists_destroy(struct kv_lists **lists);
@@ -85,9 +102,16 @@ void kv_lists_add(struct kv_lists *lists, kv_slice key);
 /* Go on for a fraction of a millisecond. Returns the rows and stubs that were visited. */
 uint32_t kv_lists_walk(struct kv_lists *lists, struct store *rows, struct store *stubs);
 
-/* After the walk: put the keys of a list that is kept and does not overflow into `keys`. This may
- * pack the list that was opened before, which then forgets what was copied. */
-struct kv_list *kv_lists_open(struct kv_lists *lists, uint32_t bucket);
+/* After the walk: put the keys of a list that is kept and does not overflow into `keys`; of a
+ * parted one, those of its next part. This may pack the list that was opened before, which then
+ * forgets what was copied. */
+struct kv_list *kv_lists_open(struct kv_lists *lists, uint32_t bucket, struct store *rows);
+
+/* The open keys of a list are too many: it is parted, and packed for a new choice of its part. */
+void kv_lists_part(struct kv_lists *lists, uint32_t bucket);
+
+/* The keys below `edge` have left. Returns whether the list has more; if not, it is dropped. */
+bool kv_lists_advance(struct kv_lists *lists, uint32_t bucket, kv_slice edge);
 
 /* A key of a list that overflows; valid until the lists change. */
 kv_slice kv_list_example(const struct kv_list *list);

@@ -193,7 +193,8 @@ static uint64_t kv_machine_digest(const void *state)
 {
     const struct kv_machine *machine = state;
     /* An odd factor: a stub and a row with the same hash must not look alike. */
-    return machine->homes_digest + machine->calls.table.digest + store_digest(machine->rows) +
+    return machine->homes_digest + machine->moves.splits.digest + machine->calls.table.digest +
+           store_digest(machine->rows) +
            store_digest(machine->stubs) * UINT64_C(0x9e3779b97f4a7c15) +
            store_digest(machine->bonds.of_keys) * UINT64_C(0xd6e8feb86659fd93) +
            store_digest(machine->bonds.ends) * UINT64_C(0xa0761d6478bd642f);
@@ -239,6 +240,7 @@ static void kv_machine_clear(struct kv_machine *machine)
     kv_left_clear(&machine->left);
     calls_table_clear(&machine->calls.table);
     kv_drive_clear(&machine->drive);
+    placement_splits_clear(&machine->moves.splits);
     wire_homes_found(&machine->homes, machine->partitions);
     machine->homes_digest = 0;
     machine->removed_unknown = true;
@@ -354,8 +356,7 @@ struct machine kv_machine_new(kv_group_id group, uint32_t partitions)
     machine->partitions = partitions;
     machine->copy_rows = WIRE_COPY_ROWS_MAX;
     machine->read_bytes = STORE_STEP_BYTES;
-    machine->moves.limits = (struct kv_list_limits){.whole_bytes = (size_t)KV_SIGNAL_BYTES_MAX,
-                                                    .lists_bytes = KV_LISTS_BYTES_MAX};
+    machine->moves.limits = kv_list_limits_default();
     wire_homes_found(&machine->homes, partitions);
     return (struct machine){.ops = &kv_machine_ops, .state = machine};
 }
@@ -364,6 +365,19 @@ void kv_machine_set_copy_rows(const struct machine *machine, uint32_t rows)
 {
     KV_ASSERT(machine->ops == &kv_machine_ops && rows >= 1 && rows <= WIRE_COPY_ROWS_MAX);
     ((struct kv_machine *)machine->state)->copy_rows = rows;
+}
+
+void kv_machine_set_part_keys(const struct machine *machine, uint32_t keys)
+{
+    enum { NAME_BYTES = 16, PARTS_OF_A_TAG = 2, PARTS_OF_A_LIST = 3 };
+    const size_t part_bytes = (size_t)keys * (NAME_BYTES + KV_PART_KEY_BYTES);
+    KV_ASSERT(machine->ops == &kv_machine_ops && keys >= 1);
+    ((struct kv_machine *)machine->state)->moves.limits =
+        (struct kv_list_limits){.whole_bytes = part_bytes / 2,
+                                .lists_bytes = part_bytes,
+                                .part_bytes = part_bytes,
+                                .tag_bytes = PARTS_OF_A_TAG * part_bytes,
+                                .list_bytes = PARTS_OF_A_LIST * part_bytes};
 }
 
 void kv_machine_set_read_bytes(const struct machine *machine, uint64_t bytes)
@@ -391,7 +405,10 @@ struct kv_machine_views kv_machine_views(const struct machine *machine)
 struct kv_machine_migration kv_machine_migration(const struct machine *machine)
 {
     KV_ASSERT(machine->ops == &kv_machine_ops);
-    return ((const struct kv_machine *)machine->state)->moves.work;
+    const struct kv_moves *moves = &((const struct kv_machine *)machine->state)->moves;
+    struct kv_machine_migration migration = moves->work;
+    migration.splits = moves->splits.count;
+    return migration;
 }
 
 void kv_machine_revoke_calls(const struct machine *machine, const struct wire_users *before,

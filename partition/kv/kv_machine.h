@@ -32,6 +32,7 @@ struct kv_machine_views kv_machine_views(const struct machine *machine);
 struct kv_machine_migration {
     uint64_t visited; /* rows and stubs that this replica has walked over, as a leader */
     uint64_t given;   /* rows and stubs that have left with their buckets */
+    uint64_t splits;  /* buckets that are leaving or arriving in parts now */
 };
 struct kv_machine_migration kv_machine_migration(const struct machine *machine);
 
@@ -43,6 +44,10 @@ void kv_machine_revoke_calls(const struct machine *machine, const struct wire_us
 
 /* So many rows of a bucket go ahead together. For tests, whose buckets are small. */
 void kv_machine_set_copy_rows(const struct machine *machine, uint32_t rows);
+
+/* A part of a split bucket has so many short keys, and the other limits of migration are as small.
+ * For tests. */
+void kv_machine_set_part_keys(const struct machine *machine, uint32_t keys);
 
 /* A page or a count ends once it has read more bytes of values than this, instead of
  * STORE_STEP_BYTES. */

@@ -6,13 +6,28 @@
 
 kv_group_id kv_home_of(const struct kv_machine *machine, kv_slice key)
 {
-    return (kv_group_id){machine->homes.of[wire_bucket_in(&machine->homes, key)]};
+    return placement_home_of(&machine->moves.splits, &machine->homes, key);
+}
+
+/* [splits.md, SP13] The open command cannot go to the oracle, and the key's bucket is split. */
+static bool must_cache_home(const struct kv_machine *machine, kv_slice key)
+{
+    return machine->command.ranges.count > 0 &&
+           placement_split_of(&machine->moves.splits, &machine->homes, key) != NULL;
+}
+
+static struct wire_place hint_of_home(const struct kv_machine *machine, kv_slice key)
+{
+    return (struct wire_place){.verdict = WIRE_VERDICT_STALE,
+                               .group = kv_home_of(machine, key),
+                               .version = {.clock = {must_cache_home(machine, key) ? 1 : 0}}};
 }
 
 bool kv_is_false_home(const struct kv_machine *machine, uint32_t i, struct wire_place *ret)
 {
     const struct wire_command *command = &machine->command;
-    if (machine->homes_digest == 0 && command->home_count == 0) {
+    if (machine->homes_digest == 0 && command->home_count == 0 &&
+        machine->moves.splits.count == 0) {
         return false;
     }
     const kv_group_id home = kv_home_of(machine, command->keys[i]);
@@ -22,9 +37,14 @@ bool kv_is_false_home(const struct kv_machine *machine, uint32_t i, struct wire_
     if (!kv_group_equal(named, machine->group) || kv_group_equal(home, machine->group)) {
         return false;
     }
+    if (must_cache_home(machine, command->keys[i]) && command->target.value == 0 &&
+        kv_group_equal(wire_command_owner(command, i, machine->context.destinations), home)) {
+        return false; /* [splits.md, SP13] a key at its true home has no stub to drop */
+    }
     const unsigned duties = wire_command_duties(command, i, machine->group,
                                                 machine->context.destinations, machine->partitions);
-    *ret = (struct wire_place){.key = i, .verdict = WIRE_VERDICT_STALE, .group = home};
+    *ret = hint_of_home(machine, command->keys[i]);
+    ret->key = i;
     const bool removes = (wire_command_use(command, i) & WIRE_USE_REMOVE) != 0;
     return (duties & WIRE_DUTY_HOME) != 0 || removes;
 }
@@ -88,7 +108,7 @@ bool kv_is_hidden(const struct kv_machine *machine, kv_slice key)
 
 struct wire_place kv_place_of(const struct kv_machine *machine, kv_slice key)
 {
-    struct wire_place place = {.verdict = WIRE_VERDICT_STALE, .group = kv_home_of(machine, key)};
+    struct wire_place place = hint_of_home(machine, key);
     struct kv_map_row row;
     if (store_get(machine->stubs, key, &row)) {
         place.group.value = row.value.data[0];

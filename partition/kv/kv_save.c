@@ -17,6 +17,9 @@
  *
  * Once tags count they are 8 and 9, and behind that stand the calls (calls_table.c).
  *
+ * While buckets are split, the form has PLACEMENT_SPLITS_FORM added, and the splits
+ * (placement_splits.c) precede the stores.
+ *
  * The engine wraps it in a checksum; the checks here hold against bytes that were made to harm. */
 #include "multicast/base/little_endian.h"
 #include "partition/kv/kv_internal.h"
@@ -87,12 +90,26 @@ static bool kv_load_elastic(struct kv_machine *machine, struct kv_le_reader *rea
     return true;
 }
 
+/* This partition gives or takes each of them, and its own map names the giver. */
+static bool kv_load_splits(struct kv_machine *machine, struct kv_le_reader *reader)
+{
+    bool sound = placement_splits_load(&machine->moves.splits, reader);
+    for (uint32_t bucket = 0; bucket < KV_BUCKETS && sound; bucket++) {
+        const struct placement_split *split = machine->moves.splits.of[bucket];
+        sound = split == NULL || (split->passage.from.value == machine->homes.of[bucket] &&
+                                  (kv_group_equal(split->passage.from, machine->group) ||
+                                   kv_group_equal(split->passage.to, machine->group)));
+    }
+    return sound;
+}
+
 void kv_save(const struct kv_machine *machine, bool rows, struct kv_buffer *ret)
 {
     kv_timestamp left[KV_GROUPS_MAX];
     const bool elastic = kv_left_last(&machine->left, (kv_slice){0}, (kv_slice){0}, left) ||
                          machine->homes_digest != 0;
-    kv_le_write_u8(ret, (uint8_t)((rows ? KV_SAVE_FORM : KV_SAVE_FORM_HEAD) +
+    const int splits = machine->moves.splits.count > 0 ? PLACEMENT_SPLITS_FORM : 0;
+    kv_le_write_u8(ret, (uint8_t)((rows ? KV_SAVE_FORM : KV_SAVE_FORM_HEAD) + splits +
                                   (machine->homes.tags ? KV_SAVE_FORM_TAGS
                                    : elastic           ? KV_SAVE_FORM_ELASTIC
                                                        : 0)));
@@ -104,6 +121,7 @@ void kv_save(const struct kv_machine *machine, bool rows, struct kv_buffer *ret)
     if (machine->homes.tags) {
         calls_table_save(&machine->calls.table, ret);
     }
+    placement_splits_save(&machine->moves.splits, ret);
     if (rows) {
         kv_save_store(machine->rows, ret);
         kv_save_store(machine->stubs, ret);
@@ -174,7 +192,8 @@ bool kv_load(struct kv_machine *machine, kv_slice bytes, const struct store_base
 {
     struct kv_le_reader reader = {bytes, false};
     const uint8_t form = bases == NULL ? KV_SAVE_FORM : KV_SAVE_FORM_HEAD;
-    const uint8_t found = kv_le_read_u8(&reader);
+    const uint8_t first = kv_le_read_u8(&reader);
+    const int found = first & ~PLACEMENT_SPLITS_FORM;
     const bool tags = found == form + KV_SAVE_FORM_TAGS;
     if (tags) {
         kv_tags_begin(machine);
@@ -183,7 +202,8 @@ bool kv_load(struct kv_machine *machine, kv_slice bytes, const struct store_base
     if ((found != form && !elastic) || kv_le_read_u16(&reader) != machine->group.value ||
         kv_le_read_u32(&reader) != machine->partitions ||
         (elastic && !kv_load_elastic(machine, &reader)) ||
-        (tags && !calls_table_load(&machine->calls.table, &reader))) {
+        (tags && !calls_table_load(&machine->calls.table, &reader)) ||
+        (first != found && !kv_load_splits(machine, &reader))) {
         return false;
     }
     const bool loaded = bases == NULL

@@ -28,7 +28,9 @@ static bool vote_false_home(struct kv_machine *machine, uint32_t i)
     if (!kv_is_false_home(machine, i, &home)) {
         return false;
     }
-    placement_vote_item(&machine->own, i, WIRE_VERDICT_STALE)->group = home.group;
+    struct placement_item *item = placement_vote_item(&machine->own, i, WIRE_VERDICT_STALE);
+    item->group = home.group;
+    item->version = home.version;
     return true;
 }
 

@@ -78,11 +78,9 @@ bool reference_places_agree(const struct reference *reference, struct engine *co
     return agree;
 }
 
-bool reference_place_is_one(kv_slice key, const struct wire_homes *homes,
-                            struct engine *const *engines, uint32_t partitions,
-                            char text[REFERENCE_TEXT_BYTES])
+bool reference_place_is_one(kv_slice key, kv_group_id home, struct engine *const *engines,
+                            uint32_t partitions, char text[REFERENCE_TEXT_BYTES])
 {
-    const kv_group_id home = {homes->of[wire_bucket_in(homes, key)]};
     struct reference_key found = {.key = key, .group = home};
     struct kv_buffer value = {0};
     for (uint32_t g = 1; g <= partitions && !found.present; g++) {

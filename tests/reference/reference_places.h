@@ -14,8 +14,7 @@ bool reference_places_agree(const struct reference *reference, struct engine *co
                             uint32_t partitions, char text[REFERENCE_TEXT_BYTES]);
 
 /* The same of one key without a reference: whoever has it is right. */
-bool reference_place_is_one(kv_slice key, const struct wire_homes *homes,
-                            struct engine *const *engines, uint32_t partitions,
-                            char text[REFERENCE_TEXT_BYTES]);
+bool reference_place_is_one(kv_slice key, kv_group_id home, struct engine *const *engines,
+                            uint32_t partitions, char text[REFERENCE_TEXT_BYTES]);
 
 #endif

@@ -5,6 +5,7 @@
 #include "multicast/base/assert.h"
 #include "oracle/core/oracle_machine.h"
 #include "partition/kv/kv_machine.h"
+#include "partition/placement/placement_splits.h"
 #include "tests/reference/reference_places.h"
 
 static const struct check_cut_state *find(const struct check_cut *check, kv_timestamp timestamp,
@@ -50,6 +51,7 @@ static struct engine *engine_of(struct check_cut *check, const struct check_cut_
     }
     if (kv_group_equal(state->group, KV_GROUP_ORACLE)) {
         check->homes = oracle_machine_directory(&machine)->homes;
+        check->splits = oracle_machine_splits(&machine);
     }
     return engine;
 }
@@ -104,7 +106,8 @@ void check_cut_places(struct check_cut *check, const kv_slice *keys, uint32_t ke
             continue;
         }
         for (uint32_t k = 0; k < key_count && !report->failed; k++) {
-            if (!reference_place_is_one(keys[k], &check->homes, engines, groups - 1, text)) {
+            const kv_group_id home = placement_home_of(check->splits, &check->homes, keys[k]);
+            if (!reference_place_is_one(keys[k], home, engines, groups - 1, text)) {
                 sim_report_fail(report, "cut", "at the mark: %s", text);
             }
         }

@@ -16,8 +16,9 @@
 struct engine;
 
 struct check_cut {
-    uint32_t added;          /* of the partitions, since the store began */
-    struct wire_homes homes; /* at the cut that is being checked */
+    uint32_t added;                        /* of the partitions, since the store began */
+    struct wire_homes homes;               /* at the cut that is being checked */
+    const struct placement_splits *splits; /* likewise; borrowed from its oracle */
 
     struct check_cut_state {
         kv_timestamp timestamp;

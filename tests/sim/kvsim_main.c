@@ -326,6 +326,7 @@ static int run_mutants(struct command_line *line)
                                 : strncmp(mutants[i].name, "cross_", 6) == 0  ? SIM_PROFILE_CROSS
                                 : strncmp(mutants[i].name, "gather_", 7) == 0 ? SIM_PROFILE_GATHER
                                 : strncmp(mutants[i].name, "offer_", 6) == 0 ? SIM_PROFILE_ISOLATION
+                                : strncmp(mutants[i].name, "split_", 6) == 0 ? SIM_PROFILE_SPLIT
                                 : strncmp(mutants[i].name, "calls_", 6) == 0 ? SIM_PROFILE_CALLS
                                 : strncmp(mutants[i].name, "elastic_", 8) == 0 ? SIM_PROFILE_ELASTIC
                                                                                : profile;

@@ -11,6 +11,7 @@
 
 #include "oracle/core/oracle_machine.h"
 #include "partition/command/footprint.h"
+#include "partition/placement/placement_splits.h"
 #include "tests/sim/check_lives.h"
 #include "tests/sim/sim.h"
 
@@ -99,6 +100,7 @@ static void change(struct sim *sim, struct sim_node *node, struct sim_member *or
                              (kv_group_id){wanted->homes.of[0]});
     sim_calls_want(sim, &wanted->procedures);
     wanted->rebalance = WIRE_REBALANCE_ON;
+    wanted->splits = sim->parameters.part_keys > 0 ? WIRE_SPLITS_ON : WIRE_SPLITS_UNSET;
     wire_command_begin_directory(command, &next, &sim->directory);
     wire_command_encode(command, &body);
     const struct wire_message errand = {
@@ -174,6 +176,7 @@ bool sim_elastic_is_settled(const struct sim *sim)
     }
     const struct wire_wanted *wanted = &directory->wanted;
     bool settled = directory->partitions + 1 == wanted->group_count &&
+                   oracle_machine_splits(&leader_of(sim, 0)->machine)->count == 0 &&
                    memcmp(directory->homes.of, wanted->homes.of, sizeof wanted->homes.of) == 0;
     for (uint32_t g = 0; g < wanted->group_count; g++) {
         const struct sim_member *leader = leader_of(sim, g);

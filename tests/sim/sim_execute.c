@@ -23,6 +23,9 @@ struct machine sim_machine_new(const struct sim *sim, kv_group_id group)
     if (sim->parameters.copy_rows > 0) {
         kv_machine_set_copy_rows(&machine, (uint32_t)sim->parameters.copy_rows);
     }
+    if (sim->parameters.part_keys > 0) {
+        kv_machine_set_part_keys(&machine, (uint32_t)sim->parameters.part_keys);
+    }
     return sim->parameters.jobs_max > 0 ? sim_slow_new(machine) : machine;
 }
 

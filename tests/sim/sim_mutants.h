@@ -209,6 +209,14 @@
     X(CALLS_STAY_BEHIND, calls_stay_behind, CORE, "Q1: calls stay when their bucket goes")         \
     X(CALLS_TAGS_UNASKED, calls_tags_unasked, CORE, "Q1: tags count though a key is elsewhere")    \
     X(CALLS_KEY_LEAVES, calls_key_leaves, CORE, "Q1: a key may leave its tag")                     \
+    X(SPLIT_EDGE_UNSAVED, split_edge_unsaved, CORE, "SP2: a partition does not save its edges")    \
+    X(SPLIT_FALSE_HOME, split_false_home, CORE, "SP2: P takes the bucket map for the home")        \
+    X(SPLIT_ENDS_EARLY, split_ends_early, CORE, "SP3: the first part counts as the last")          \
+    X(SPLIT_OTHER_TARGET, split_other_target, CORE, "SP5: parts go wherever the map wants")        \
+    X(SPLIT_ABANDONED, split_abandoned, CORE, "SP5: P stops a split that is not wanted")           \
+    X(SPLIT_UNLISTED, split_unlisted, CORE, "SP7: a list takes no new key beyond its part")        \
+    X(SPLIT_END_FORGOTTEN, split_end_forgotten, CORE, "SP7: a shortened list has no end")          \
+    X(SPLIT_DIVIDED_RUNS, split_divided_runs, CORE, "SP10: Q runs calls of a divided tag")         \
     X(LOCK_TOKEN_UNCHECKED, lock_token_unchecked, CORE, "owners do not look at tokens")            \
     X(LOCK_RENEWAL_IGNORED, lock_renewal_ignored, CORE,                                            \
       "a lock ends whether it has been renewed or not")                                            \

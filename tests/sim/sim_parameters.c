@@ -149,12 +149,24 @@ static void draw_calls(struct kv_prng *prng, struct sim_parameters *p)
     p->job_us_max = kv_prng_between(prng, 0, 60) * MILLISECOND;
 }
 
+static void draw_split(struct kv_prng *prng, struct sim_parameters *p)
+{
+    if (kv_prng_chance(prng, 1, 2)) {
+        draw_calls(prng, p);
+    } else {
+        draw_elastic(prng, p);
+    }
+    p->part_keys = kv_prng_between(prng, 1, 3);
+    p->raise_us = 1;
+}
+
 static void apply_profile(enum sim_profile profile, struct sim_parameters *p)
 {
     switch (profile) {
     case SIM_PROFILE_ALL:
     case SIM_PROFILE_ELASTIC:
     case SIM_PROFILE_CALLS:
+    case SIM_PROFILE_SPLIT:
     case SIM_PROFILE_WIDE:
         return;
     case SIM_PROFILE_CALM:
@@ -279,6 +291,8 @@ void sim_parameters_draw(uint64_t seed, enum sim_profile profile, struct sim_par
         draw_elastic(&prng, ret);
     } else if (profile == SIM_PROFILE_CALLS) {
         draw_calls(&prng, ret);
+    } else if (profile == SIM_PROFILE_SPLIT) {
+        draw_split(&prng, ret);
     }
     if (profile == SIM_PROFILE_LOCKS && kv_prng_chance(&prng, 1, 3)) {
         draw_healthy(&prng, ret);

@@ -16,6 +16,7 @@
     X(added, "partitions more, which are born during the run")                                     \
     X(calls_percent, "of the commands that a procedure could do; 0: keys have no tags")            \
     X(tags_us, "when clients begin to want tags to count")                                         \
+    X(part_keys, "of a part of a split bucket; 0: buckets move whole")                             \
     X(elastic_us, "mean time between changes of the directory; 0: it has none")                    \
     X(copy_rows, "rows that make a COPY full")                                                     \
     X(members, "nodes of each group at the start")                                                 \
@@ -117,7 +118,8 @@ struct sim_parameters {
     X(LIVES, lives, "every fault, and keys that do not last")                                      \
     X(GATHER, gather, "every fault, and MGETs of a few keys that keep coming and going")           \
     X(ISOLATION, isolation, "every fault, and offers that are passed, and often vetoed")           \
-    X(WIDE, wide, "no faults, and every command on all partitions: for counting what they cost")
+    X(WIDE, wide, "no faults, and every command on all partitions: for counting what they cost")   \
+    X(SPLIT, split, "as elastic or calls, while buckets move in parts of a few keys")
 
 enum sim_profile {
 #define X(NAME, name, meaning) SIM_PROFILE_##NAME,

@@ -446,7 +446,8 @@ static void check_places(struct sim *sim, struct engine **engines)
     sim->counters.handovers = directory->moves;
     sim->cuts.added = (uint32_t)sim->parameters.added;
     for (uint32_t k = 0; k < count && !sim->report.failed; k++) {
-        if (!reference_place_is_one(keys[k], &directory->homes, engines, partitions, text)) {
+        const kv_group_id home = {directory->homes.of[wire_bucket_in(&directory->homes, keys[k])]};
+        if (!reference_place_is_one(keys[k], home, engines, partitions, text)) {
             sim_report_fail(&sim->report, "places", "%s", text);
         }
     }

@@ -27,6 +27,7 @@
     X(EXPORT, cluster_export)                                                                      \
     X(PARTITION_ADD, partition_add)                                                                \
     X(PARTITION_RETIRE, partition_retire)                                                          \
+    X(PARTITION_SPLIT, partition_split)                                                            \
     X(PROCEDURES_TAGS, procedures_tags)                                                            \
     X(PROCEDURES_USE, procedures_use)                                                              \
     X(PROCEDURES_DROP, procedures_drop)                                                            \

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* elastic_partitions: partition add, retire and even. */
+/* elastic_partitions: partition add, retire, even and split. */
+#include <string.h>
 #include <unistd.h>
 
 #include "client/kvctl/admin/elastic.h"
 #include "client/kvctl/cli/progress.h"
 #include "client/survey/health.h"
+#include "multicast/wire/level.h"
 #include "partition/command/call.h"
 
 /* When nothing has moved for so long, locks are looked for: longer than a round of a leader over
@@ -339,6 +341,35 @@ static enum kvctl_exit edit_retire(struct kvctl_elastic *elastic, struct wire_wa
 enum kvctl_exit kvctl_partition_retire(struct kvctl_elastic *elastic)
 {
     return change_and_watch(elastic, edit_retire);
+}
+
+/* ---- partition split ---- */
+
+static enum kvctl_exit edit_split(struct kvctl_elastic *elastic, struct wire_wanted *wanted)
+{
+    wanted->splits = (enum wire_splits)elastic->subject;
+    return KVCTL_EXIT_OK;
+}
+
+enum kvctl_exit kvctl_partition_split(struct kvctl_elastic *elastic)
+{
+    const char *word = elastic->arguments.words[0];
+    if (strcmp(word, "on") != 0 && strcmp(word, "off") != 0) {
+        return kvctl_fail(elastic->options, KVCTL_EXIT_USAGE,
+                          "partition split: '%s' is no setting; use 'on' or 'off'", word);
+    }
+    kvctl_elastic_ask(elastic);
+    if (elastic->status == NULL || kv_cluster_status_level(elastic->status) < WIRE_LEVEL_SPLITS) {
+        return kvctl_fail(elastic->options, KVCTL_EXIT_CONDITION,
+                          "partition split: this requires feature level %d; upgrade all nodes",
+                          WIRE_LEVEL_SPLITS);
+    }
+    elastic->subject = strcmp(word, "on") == 0 ? WIRE_SPLITS_ON : WIRE_SPLITS_OFF;
+    const enum kvctl_exit code = kvctl_elastic_change(elastic, edit_split);
+    if (code == KVCTL_EXIT_OK) {
+        kvctl_elastic_result(elastic, json_pack("{ss}", "split", word), "split: %s", word);
+    }
+    return code;
 }
 
 /* ---- restore --partitions ---- */

@@ -328,11 +328,26 @@ static uint64_t aside_at(const struct kvctl_elastic *elastic, kv_node_id node, k
     return clock;
 }
 
+/* The map does not name the home of a tag below the edge of a split bucket. */
+static kv_group_id home_of_tag(const struct kvctl_elastic *elastic, kv_slice tag)
+{
+    const struct wire_directory *directory = &elastic->directory;
+    const kv_op where = {.code = KV_OP_WHERE, .key = kv_bytes_of(tag.data, tag.size)};
+    kv_result *result = NULL;
+    if (directory->wanted.splits != WIRE_SPLITS_UNSET && wire_is_tag(tag)) {
+        (void)kv_execute(elastic->client, &where, &result);
+    }
+    const uint32_t told = kv_result_place(result, 0).partition;
+    kv_result_free(result);
+    const bool is_known = told != 0 && told <= directory->partitions;
+    return (kv_group_id){is_known ? (uint16_t)told : directory->homes.of[wire_bucket_of(tag)]};
+}
+
 /* [Q8] A member that has not set it aside may have answered its calls. */
 enum kvctl_exit kvctl_procedures_skip(struct kvctl_elastic *elastic)
 {
     const kv_slice tag = kv_slice_of_text(elastic->arguments.words[0]);
-    const kv_group_id home = {elastic->directory.homes.of[wire_bucket_of(tag)]};
+    const kv_group_id home = home_of_tag(elastic, tag);
     const struct wire_config *members = &elastic->directory.members[home.value].config;
     const uint64_t clock = aside_at(elastic, members->members[0].node, tag);
     enum kvctl_exit code = check_tag(elastic);

@@ -42,6 +42,7 @@ static void encode(const struct wire_directory *directory, struct kv_buffer *ret
     if (told->wanted.version == 0) {
         wire_wanted_limit(&told->wanted, WIRE_LEVEL_FIRST);
         told->wanted.preferences = directory->wanted.preferences; /* a restore has kept them */
+        told->wanted.splits = directory->wanted.splits;
     }
     wire_directory_encode(told, ret);
     kv_free(told);

@@ -106,6 +106,12 @@ static kv_group_set drop_the_rest(struct salvage *salvage)
     return groups;
 }
 
+/* Whether partition g gets the bucket, or its side of the bucket's edge, without the keys. */
+static bool is_unowned(const struct salvage *salvage, uint32_t bucket, uint32_t g)
+{
+    return salvage->unowned[bucket] == g || salvage->unowned_below[bucket] == g;
+}
+
 /* Returns the partitions that get buckets without their keys. */
 static kv_group_set tell_unowned(const struct salvage *salvage)
 {
@@ -113,7 +119,7 @@ static kv_group_set tell_unowned(const struct salvage *salvage)
     for (uint32_t g = 1; g <= salvage->partitions; g++) {
         uint32_t count = 0;
         for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
-            count += salvage->unowned[bucket] == g;
+            count += is_unowned(salvage, bucket, g);
         }
         if (count == 0) {
             continue;
@@ -129,7 +135,7 @@ static kv_group_set tell_unowned(const struct salvage *salvage)
                "Buckets:",
                g, count);
         for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
-            if (salvage->unowned[bucket] == g) {
+            if (is_unowned(salvage, bucket, g)) {
                 printf(" %u", bucket);
             }
         }

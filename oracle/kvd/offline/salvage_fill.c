@@ -137,7 +137,9 @@ enum status salvage_fill_groups(struct salvage *salvage, const char *scratch)
 static uint32_t heir_of(const struct salvage *salvage, kv_slice key)
 {
     const struct oracle_machine *oracle = salvage->members[0].machine.state;
-    uint32_t heir = salvage->unowned[wire_bucket_in(&oracle->directory.homes, key)];
+    const uint32_t bucket = wire_bucket_in(&oracle->directory.homes, key);
+    const bool is_below = oracle_home_of(oracle, key).value != oracle->directory.homes.of[bucket];
+    uint32_t heir = is_below ? salvage->unowned_below[bucket] : salvage->unowned[bucket];
     struct kv_map_row row;
     if (heir == 0 && store_get(salvage_partition(salvage, oracle_home_of(oracle, key).value)->stubs,
                                key, &row)) {

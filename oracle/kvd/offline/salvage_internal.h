@@ -47,6 +47,8 @@ struct salvage {
     kv_timestamp cut;            /* behind everything */
     uint64_t doubled, vanished;  /* keys: in two partitions; known to be in one, and not there */
     uint8_t unowned[KV_BUCKETS]; /* of a bucket that no survivor owns: its new home; else 0 */
+    /* The same for the keys below the edge of a split bucket; `unowned` is then for the others. */
+    uint8_t unowned_below[KV_BUCKETS];
     struct wire_command command; /* scratch of the members' orders */
     struct node_error error;
     struct backup_key *key; /* of both backups; may be NULL */

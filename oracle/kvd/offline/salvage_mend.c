@@ -38,6 +38,59 @@ static bool is_owned(const struct salvage *salvage, uint32_t bucket)
     return owned;
 }
 
+static bool is_from(const struct placement_split *split, kv_group_id home, uint32_t partitions)
+{
+    return split != NULL && kv_group_equal(split->passage.from, home) &&
+           split->passage.to.value <= partitions;
+}
+
+/* [splits.md, SP16] The split that a bucket with this home keeps, or NULL. Sets unowned_below. */
+static const struct placement_split *choose_split(struct salvage *salvage, uint32_t bucket,
+                                                  kv_group_id home)
+{
+    const struct oracle_machine *oracle = salvage->members[0].machine.state;
+    const struct placement_split *said = oracle->splits.of[bucket];
+    const struct placement_split *best = NULL;
+    bool is_taken = false; /* the partition that takes the bucket has all keys below that edge */
+    for (uint32_t g = 1; g <= salvage->partitions; g++) {
+        const struct placement_split *split =
+            salvage_partition(salvage, g)->moves.splits.of[bucket];
+        if (!salvage_has_survivor(salvage, g) || !is_from(split, home, salvage->partitions)) {
+            continue;
+        }
+        const int order = best == NULL ? 1 : kv_slice_compare(split->edge, best->edge);
+        if (order > 0 || (order == 0 && split->passage.to.value == g)) {
+            best = split;
+            is_taken = split->passage.to.value == g;
+        }
+    }
+    if (!is_taken && is_from(said, home, salvage->partitions) &&
+        (best == NULL || kv_slice_compare(said->edge, best->edge) > 0)) {
+        best = said;
+    }
+    is_taken = is_taken || (best != NULL && owns(salvage, best->passage.to.value, bucket));
+    salvage->unowned_below[bucket] = best == NULL || is_taken ? 0 : (uint8_t)best->passage.to.value;
+    return best;
+}
+
+/* Returns whether the oracle's split has changed. */
+static bool mend_split(struct salvage *salvage, uint32_t bucket, kv_group_id home)
+{
+    struct oracle_machine *oracle = salvage->members[0].machine.state;
+    const uint64_t digest = oracle->splits.digest;
+    const struct placement_split none = {.passage = {.bucket = bucket}};
+    const struct placement_split *split = choose_split(salvage, bucket, home);
+    split = split == NULL ? &none : split;
+    placement_splits_set(&oracle->splits, split->passage, split->edge);
+    split = oracle->splits.of[bucket] == NULL ? &none : oracle->splits.of[bucket];
+    for (uint32_t g = 1; g <= salvage->partitions; g++) {
+        const bool takes_part = g == split->passage.from.value || g == split->passage.to.value;
+        placement_splits_set(&salvage_partition(salvage, g)->moves.splits, split->passage,
+                             takes_part ? split->edge : none.edge);
+    }
+    return oracle->splits.digest != digest;
+}
+
 void salvage_mend_homes(struct salvage *salvage)
 {
     struct oracle_machine *oracle = salvage->members[0].machine.state;
@@ -62,6 +115,7 @@ void salvage_mend_homes(struct salvage *salvage)
         changed = changed || home.value != directory->homes.of[bucket];
         salvage->unowned[bucket] = is_owned(salvage, bucket) ? 0 : (uint8_t)home.value;
         directory->homes.of[bucket] = (uint8_t)home.value;
+        changed = mend_split(salvage, bucket, home) || changed;
         for (uint32_t g = 1; g <= salvage->partitions; g++) {
             kv_set_home(salvage_partition(salvage, g), bucket, home);
         }

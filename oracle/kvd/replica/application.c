@@ -635,8 +635,8 @@ static void application_notes(void *state, const struct order_silence *silence,
             node_note(ret, "pause.%u=%" PRIu64 " %" PRIu64, (unsigned)application->group.value,
                       pauses.median_us, pauses.longest_us);
             const struct kv_machine_migration work = kv_machine_migration(&application->partition);
-            node_note(ret, "walk.%u=%" PRIu64 " %" PRIu64, (unsigned)application->group.value,
-                      work.visited, work.given);
+            node_note(ret, "walk.%u=%" PRIu64 " %" PRIu64 " %" PRIu64,
+                      (unsigned)application->group.value, work.visited, work.given, work.splits);
         }
         return;
     }

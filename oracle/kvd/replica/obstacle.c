@@ -32,8 +32,9 @@ static const struct {
     [ENGINE_OBSTACLE_PIN] = {"the oracle has pinned",
                              " for a command that waits for a lock, or for a partition that is "
                              "down; see 'kvctl locks' and 'kvctl status'"},
-    [ENGINE_OBSTACLE_KEYS] = {"it has too many keys (their names may take 3 MiB), such as those of",
-                              "; delete some, or give them several tags"},
+    [ENGINE_OBSTACLE_KEYS] =
+        {"it has too many keys (their names may take 3 MiB), such as those of",
+         "; run 'kvctl partition split on' to move it in parts, or delete some"},
     [ENGINE_OBSTACLE_VALUES] = {"its large values change faster than they are copied, such as",
                                 "; pause their writers for a moment"},
 };

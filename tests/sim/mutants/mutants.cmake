@@ -623,6 +623,49 @@ mutate(oracle/core/oracle_directory.c
   "if (key.size > 0"
   "if (!PLANTED(ELASTIC_ENTRY_STAYS) && key.size > 0")
 
+# split_edge_unsaved
+mutate(partition/kv/kv_save.c
+  "sound = placement_splits_load(&machine->moves.splits, reader);"
+  "@OLD@ if (PLANTED(SPLIT_EDGE_UNSAVED)) { placement_splits_clear(&machine->moves.splits); }")
+
+# split_false_home
+mutate(partition/kv/kv_places.c
+  "return placement_home_of(&machine->moves.splits, &machine->homes, key);"
+  "if (PLANTED(SPLIT_FALSE_HOME) && machine->homes.of[wire_bucket_in(&machine->homes, key)] == machine->group.value) {
+       return machine->group;
+   } @OLD@")
+
+# split_ends_early
+mutate(partition/kv/kv_handover.c
+  "placement_pack_edge(ret, kv_buffer_slice(&list->part_end));"
+  "if (!PLANTED(SPLIT_ENDS_EARLY)) { @OLD@ }")
+
+# split_other_target, split_abandoned
+mutate(oracle/core/oracle_directory.c
+  "to = split != NULL ?"
+  "to = split != NULL && !PLANTED(SPLIT_OTHER_TARGET) ?")
+mutate(partition/kv/kv_drive.c
+  "return split != NULL ?"
+  "return split != NULL && !PLANTED(SPLIT_OTHER_TARGET) && !PLANTED(SPLIT_ABANDONED) ?")
+
+# split_unlisted
+mutate(partition/kv/kv_lists.c
+  "    struct kv_list *list = &lists->of[bucket];
+    if (list->open && is_below(key, &list->part_end)) {"
+  "    struct kv_list *list = &lists->of[bucket];
+    if (PLANTED(SPLIT_UNLISTED) && !(list->open && is_below(key, &list->part_end))) { return; }
+    if (list->open && is_below(key, &list->part_end)) {")
+
+# split_end_forgotten
+mutate(partition/kv/kv_lists.c
+  "kv_buffer_append(&list->end, cut.key.data, cut.key.size);"
+  "if (!PLANTED(SPLIT_END_FORGOTTEN)) { @OLD@ }")
+
+# split_divided_runs
+mutate(partition/kv/kv_calls.c
+  "if (split != NULL &&"
+  "if (!PLANTED(SPLIT_DIVIDED_RUNS) && split != NULL &&")
+
 # calls_own_is_enough
 mutate(partition/engine/engine_verify.c
   "if (2 * alike > tally->voters) {"
@@ -690,8 +733,8 @@ mutate(partition/engine/engine_tag.c
 
 # calls_stay_behind
 mutate(partition/kv/kv_handover.c
-  "calls_table_drop_bucket(&machine->calls.table, passage.bucket);"
-  "if (!PLANTED(CALLS_STAY_BEHIND)) { calls_table_drop_bucket(&machine->calls.table, passage.bucket); }")
+  "calls_table_drop_bucket(&machine->calls.table, passage.bucket, edge);"
+  "if (!PLANTED(CALLS_STAY_BEHIND)) { @OLD@ }")
 
 # calls_tags_unasked
 mutate(partition/kv/kv_tags.c

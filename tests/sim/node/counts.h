@@ -9,7 +9,8 @@ enum count_scope {
     COUNT_IN_BOTH,
     COUNT_IN_GATEWAYS,
     COUNT_IN_BACKUPS,
-    COUNT_IN_CATCH_UP
+    COUNT_IN_CATCH_UP,
+    COUNT_IN_SPLITS
 };
 
 /* X(NAME, SCOPE, "what is counted") */
@@ -58,6 +59,8 @@ enum count_scope {
     X(BACKUPS, BACKUPS, "backups that were checked as atomic reads")                               \
     X(SLOW_BACKUPS, BACKUPS, "backups whose output blocked for longer than a lease")               \
     X(WAITERS_LOADED, BACKUPS, "loads of a checkpoint from between a marker and a rejection")      \
+    X(PARTS, SPLITS, "parts of split buckets that a replica has applied")                          \
+    X(SPLITS_LOADED, SPLITS, "saved states with a split bucket that were loaded")                  \
     X(GATE_ORDERED, GATEWAYS, "histories of Redis clients that were found strictly serializable")  \
     X(GATE_DOUBTS, GATEWAYS, "Redis commands in doubt")                                            \
     X(GATE_WATCH_HELD, GATEWAYS, "EXECs that ran after a WATCH")                                   \

@@ -36,10 +36,11 @@ enum profile {
     PROFILE_BFT,
     PROFILE_GATEWAYS,
     PROFILE_BACKUPS,
-    PROFILE_CATCH_UP
+    PROFILE_CATCH_UP,
+    PROFILE_SPLITS
 };
-static const char *const profiles[] = {"cluster", "transactions", "bft", "gateways",
-                                       "backups", "catch-up",     NULL};
+static const char *const profiles[] = {"cluster", "transactions", "bft",    "gateways",
+                                       "backups", "catch-up",     "splits", NULL};
 
 #ifdef PLANTED_IN_CORES
 
@@ -83,6 +84,9 @@ static const struct sim_bug bugs[PLANTED_COUNT] = {{0},
 #undef X
 #define X(NAME, name, seeds) {name, NULL, PROFILE_BACKUPS, seeds},
                                                                    PLANTED_BACKUPS_MAP(X)
+#undef X
+#define X(NAME, name, seeds) {name, NULL, PROFILE_SPLITS, seeds},
+                                                                       PLANTED_SPLITS_MAP(X)
 #undef X
 };
 
@@ -153,7 +157,8 @@ static void start(struct job *job)
     }
     (void)mallopt(M_MMAP_THRESHOLD, LAZY_BYTES);
     world.backups = options.profile == PROFILE_BACKUPS;
-    world.transactions = options.profile == PROFILE_TRANSACTIONS || world.backups;
+    world.splits = options.profile == PROFILE_SPLITS;
+    world.transactions = options.profile == PROFILE_TRANSACTIONS || world.backups || world.splits;
     world.bft = options.profile == PROFILE_BFT;
     world.gateways = options.profile == PROFILE_GATEWAYS;
     world.catch_up = options.profile == PROFILE_CATCH_UP;
@@ -232,7 +237,8 @@ static bool is_counted(enum count count)
     static const enum count_scope own[] = {
         [PROFILE_CLUSTER] = COUNT_IN_CLUSTER, [PROFILE_TRANSACTIONS] = COUNT_IN_CLUSTER,
         [PROFILE_BFT] = COUNT_IN_BFT,         [PROFILE_GATEWAYS] = COUNT_IN_GATEWAYS,
-        [PROFILE_BACKUPS] = COUNT_IN_BACKUPS, [PROFILE_CATCH_UP] = COUNT_IN_CATCH_UP};
+        [PROFILE_BACKUPS] = COUNT_IN_BACKUPS, [PROFILE_CATCH_UP] = COUNT_IN_CATCH_UP,
+        [PROFILE_SPLITS] = COUNT_IN_SPLITS};
     const enum count_scope scope = own[options.profile];
     return scopes[count] == scope ||
            (scopes[count] == COUNT_IN_BOTH && (scope == COUNT_IN_CLUSTER || scope == COUNT_IN_BFT));

@@ -364,3 +364,10 @@ mutate(oracle/core/oracle_line_turns.c
 mutate(oracle/core/oracle_line_turns.c
   "(waiter->silent_at <= now || waiter->deadline <= now)"
   "@OLD@ && !PLANTED(LW5_GONE_CALLER_STAYS)")
+
+# ---- Split buckets (docs/internals/protocol/splits.md) ----
+
+# SP13: a TXN with ranges removes a placed key without its true home.
+mutate(partition/kv/kv_places.c
+  "kv_group_equal(wire_command_owner(command, i, machine->context.destinations), home)"
+  "(PLANTED(SPLIT_ANY_OWNER) || @OLD@)")

@@ -137,11 +137,14 @@
     X(LEASE_NOT_RENEWED, "lease_not_renewed", 100)                                                 \
     X(CUT_AWAITS_NO_DONE, "cut_awaits_no_done", 100)
 
+/* The same for the profile of splits.h. */
+#define PLANTED_SPLITS_MAP(X) X(SPLIT_ANY_OWNER, "split_any_owner", 1000)
+
 enum planted {
     PLANTED_NONE,
 #define X(NAME, name, seeds) PLANTED_##NAME,
     PLANTED_MAP(X) PLANTED_TRANSACTIONS_MAP(X) PLANTED_BFT_MAP(X) PLANTED_GATEWAYS_MAP(X)
-        PLANTED_BACKUPS_MAP(X)
+        PLANTED_BACKUPS_MAP(X) PLANTED_SPLITS_MAP(X)
 #undef X
             PLANTED_COUNT
 };

@@ -10,6 +10,7 @@
 #include "tests/sim/node/operator.h"
 #include "tests/sim/node/record.h"
 #include "tests/sim/node/serial.h"
+#include "tests/sim/node/splits.h"
 #include "tests/sim/node/watched.h"
 #include "tests/sim/node/world.h"
 
@@ -30,7 +31,7 @@
 
 #define WATCHES_MAX      64
 
-static const char names[SERIAL_KEYS + 1][3] = {"t0", "t1", "t2", "t3", "t4", "t5", "t6"};
+static char names[SERIAL_KEYS + 1][SPLITS_NAME_BYTES] = {"t0", "t1", "t2", "t3", "t4", "t5", "t6"};
 
 static struct {
     bool over;
@@ -54,7 +55,7 @@ struct span {
 
 static kv_bytes key_of(uint32_t key)
 {
-    return kv_bytes_of(names[key], 2);
+    return kv_bytes_of(names[key], strlen(names[key]));
 }
 
 static uint32_t any_key(void)
@@ -417,7 +418,7 @@ static void run_scan(kv_client *client)
     for (uint32_t key = 0; key < SERIAL_KEYS; key++) {
         const bool at_home = map->wanted.version == 0 && (run.moved >> key & 1) == 0;
         parts[key] = at_home
-                         ? map->homes.of[wire_bucket_in(&map->homes, kv_slice_of(names[key], 2))]
+                         ? map->homes.of[wire_bucket_in(&map->homes, kv_slice_of_text(names[key]))]
                          : KV_GROUPS_MAX + key;
     }
     for (unsigned left = (1u << SERIAL_KEYS) - 1; left != 0;) {
@@ -703,7 +704,7 @@ void transactions_read_engine(struct engine *engine, struct serial_operation *op
     for (uint32_t key = 0; key < SERIAL_KEYS; key++) {
         struct kv_buffer body = {0};
         wire_command_begin(&command, WIRE_OP_GET);
-        command.keys[command.key_count++] = kv_slice_of(names[key], 2);
+        command.keys[command.key_count++] = kv_slice_of_text(names[key]);
         wire_command_encode(&command, &body);
         if (wire_answer_decode(engine_read(engine, kv_buffer_slice(&body)), &answer) == STATUS_OK &&
             answer.verdict == WIRE_VERDICT_OK) {
@@ -746,6 +747,7 @@ void transactions_run(void)
         run.watches[0].count[key] = 1; /* absent */
     }
     operator_settle();
+    splits_begin(names, SERIAL_KEYS);
     /* A watch keeps a key's order only once its client has heard of feature level 9. */
     os_sleep(2 * OS_SECOND);
     struct os_process *watcher = spawn(CLIENTS_MAX, watch_all, &stop);
@@ -760,6 +762,7 @@ void transactions_run(void)
     const uint64_t until = os.now + 20 * OS_SECOND;
     for (bool grown = !grows; serial_size() < operations && os.now < until;) {
         os_sleep(os_spread(write_us, 40 * write_us));
+        splits_maybe_move();
         if (!grown && os_one_in(4)) {
             grown = operator_add_partition();
         } else if (os_one_in(12)) {
@@ -772,6 +775,7 @@ void transactions_run(void)
     for (uint32_t i = 0; i < count; i++) {
         (void)os_join(clients[i]);
     }
+    splits_end();
     read_at_the_end();
     if (world.backups) {
         backups_end();
@@ -787,6 +791,6 @@ void transactions_run(void)
 void transactions_mark_buckets(const struct wire_homes *homes, bool ret[KV_BUCKETS])
 {
     for (uint32_t key = 0; key < SERIAL_KEYS; key++) {
-        ret[wire_bucket_in(homes, kv_slice_of(names[key], 2))] = true;
+        ret[wire_bucket_in(homes, kv_slice_of_text(names[key]))] = true;
     }
 }

@@ -228,6 +228,10 @@ void world_run(void)
         world.level_held = 0;
         world.procedures = false;
     }
+    if (world.splits) {
+        world.partitions = 3;
+        world.backups = os_one_in(3);
+    }
     if (world.bft) {
         world.nodes = world.replicas = os_one_in(4) ? (uint32_t)os_between(4, 5) : 3;
         world.partitions = 1;
@@ -259,7 +263,8 @@ void world_run(void)
     sizes_bft_bytes = small ? world.chunk_bytes : SIZES_BFT_BYTES_REAL;
     draw_machines();
     overload_draw();
-    world.old_waits = !world.bft && world.level_held == 0 && os_one_in(world.transactions ? 2 : 4);
+    world.old_waits = !world.bft && !world.splits && world.level_held == 0 &&
+                      os_one_in(world.transactions ? 2 : 4);
     world.cold_one_in = os_one_in(3) ? (uint32_t)os_between(2, 8) : 0;
     os_run(&world.machines[0], begin, NULL);
 }

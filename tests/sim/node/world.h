@@ -92,6 +92,7 @@ extern struct world {
     bool lacks_checkpoints; /* alarms are in order */
     bool transactions;      /* the profile of transactions.h */
     bool backups;           /* that of backups.h, which includes it */
+    bool splits;            /* that of splits.h, which includes it too */
     bool bft;               /* the profile of bft.h */
     bool gateways;          /* the profile of ../gate/run.h */
     bool catch_up;          /* the profile in which every task lets a node come back */

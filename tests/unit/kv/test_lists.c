@@ -7,7 +7,9 @@
 #include <stdint.h>
 
 #include <cmocka.h>
+#include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "partition/kv/kv_internal.h"
 #include "tests/unit/kv/script.h"
@@ -24,6 +26,8 @@ struct retirement {
     uint64_t errands;
     uint32_t locked_below; /* buckets whose HANDOVER is rejected */
     size_t packed_bytes_max;
+    uint64_t given_max; /* keys of one HANDOVER */
+    kv_slice value;
 };
 
 static int setup(void **state)
@@ -35,6 +39,7 @@ static int setup(void **state)
     test->directory.partitions = 2;
     test->directory.wanted.version = 1;
     memset(test->directory.wanted.homes.of, 2, KV_BUCKETS);
+    test->value = kv_slice_of_text("v");
     *state = test;
     return 0;
 }
@@ -51,7 +56,7 @@ static void put(struct retirement *test, uint64_t key)
 {
     script_command(test->script, WIRE_OP_PUT);
     script_key(test->script, kv_slice_of(&key, sizeof key));
-    script_value(test->script, kv_slice_of_text("v"));
+    script_value(test->script, test->value);
     assert_int_equal(script_execute(test->script), WIRE_VERDICT_OK);
 }
 
@@ -93,7 +98,9 @@ static void run_errand(struct retirement *test, const struct machine_errand *err
         vote.payload = kv_buffer_slice(&decision);
     }
     wire_answer_begin(&script->answer, WIRE_VERDICT_OK);
+    const uint64_t given = test->machine->moves.work.given;
     (void)ops->execute(test->machine, &vote, 1, &script->answer);
+    test->given_max = MAX(test->given_max, test->machine->moves.work.given - given);
     kv_buffer_close(&decision);
 }
 
@@ -130,7 +137,7 @@ static void the_keys_of_one_bucket_do_not_share_a_hash_chain(void **state)
     struct retirement *test = *state;
     put_into_bucket_0(test, KEYS);
     walk(test);
-    const UT_hash_table *table = kv_lists_open(test->machine->drive.lists, 0)->keys->hh.tbl;
+    const UT_hash_table *table = kv_lists_open(test->machine->drive.lists, 0, NULL)->keys->hh.tbl;
     assert_int_equal(table->num_items, KEYS);
     for (unsigned i = 0; i < table->num_buckets; i++) {
         assert_in_range(table->buckets[i].count, 0, CHAIN_MAX);
@@ -214,6 +221,64 @@ static void a_bucket_that_is_too_large_keeps_the_leader_walking_a_tenth_of_the_t
     assert_true(test->now.us >= (uint64_t)10 * WALKS * (KEYS / STRETCH_ROWS) * STRETCH_US);
 }
 
+/* Bucket 0 counts as too large, and may be split. */
+static void retire_in_parts(struct retirement *test)
+{
+    test->machine->moves.limits.whole_bytes = 1;
+    test->directory.wanted.splits = WIRE_SPLITS_ON;
+    while (step(test)) {
+    }
+    assert_int_equal(store_count(test->machine->rows), 0);
+}
+
+static void a_part_has_at_most_4096_keys_and_a_walk_reads_only_its_stretch(void **state)
+{
+    enum { KEYS = 20000, LISTS = 5 };
+    struct retirement *test = *state;
+    struct kv_list_limits *limits = &test->machine->moves.limits;
+    limits->list_bytes = (size_t)KEYS / LISTS * (sizeof(uint64_t) + KV_PART_KEY_BYTES);
+    put_into_bucket_0(test, KEYS);
+    memset(test->directory.wanted.homes.of + 1, 1, KV_BUCKETS - 1);
+    retire_in_parts(test);
+    assert_in_range(test->given_max, 2048, 4096);
+    assert_in_range(test->packed_bytes_max, 1, limits->list_bytes);
+    assert_in_range(test->machine->moves.work.visited, KEYS, 3 * KEYS / 2);
+}
+
+static void a_part_ends_after_4_mib_of_values(void **state)
+{
+    static const uint8_t value[KV_VALUE_BYTES_MAX];
+    struct retirement *test = *state;
+    test->value = kv_slice_of(value, sizeof value);
+    put_into_bucket_0(test, 12);
+    retire_in_parts(test);
+    assert_in_range(test->given_max, 4, 5);
+}
+
+static void open_calls_end_with_the_part_that_takes_their_tag(void **state)
+{
+    struct retirement *test = *state;
+    struct kv_machine *machine = test->machine;
+    struct calls_table *calls = &machine->calls.table;
+    char name[sizeof "{4294967295}"] = "{0}";
+    for (unsigned n = 0; wire_bucket_of(kv_slice_of_text(name)) != 0; n++) {
+        (void)snprintf(name, sizeof name, "{%u}", n);
+    }
+    const kv_slice tag = kv_slice_of_text(name);
+    kv_machine_set_part_keys(&test->script->machine, 1);
+    kv_tags_begin(machine);
+    put_into_bucket_0(test, 20);
+    (void)calls_table_add(calls, calls_table_tag(calls, tag), (kv_message_id){.sequence = 1},
+                          (struct calls_call){0}, 0);
+    test->directory.wanted.splits = WIRE_SPLITS_ON;
+    while (kv_group_equal(kv_home_of(machine, tag), machine->group)) {
+        assert_int_equal(calls->count, 1);
+        assert_true(step(test));
+    }
+    assert_non_null(machine->moves.splits.of[0]);
+    assert_int_equal(calls->count, 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -226,6 +291,9 @@ int main(void)
         TEST(keys_that_are_created_after_the_walk_leave_too),
         TEST(locked_buckets_do_not_keep_the_others_from_being_listed),
         TEST(a_bucket_that_is_too_large_keeps_the_leader_walking_a_tenth_of_the_time),
+        TEST(a_part_has_at_most_4096_keys_and_a_walk_reads_only_its_stretch),
+        TEST(a_part_ends_after_4_mib_of_values),
+        TEST(open_calls_end_with_the_part_that_takes_their_tag),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

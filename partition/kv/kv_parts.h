@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* kv_parts: where a sorted run of a bucket's keys is cut, to make a part or to shorten a list.
+ * [docs/internals/protocol/splits.md, SP7 to SP9]
+ *
+ * Pure functions. The keys are borrowed, ascending and distinct. */
+#ifndef PARTITION_KV_KV_PARTS_H
+#define PARTITION_KV_KV_PARTS_H
+
+#include "multicast/wire/directory.h"
+#include "partition/store/store.h"
+
+/* The most that a decision has for a key besides its name and value. The *weight* of a key is the
+ * size of its name plus this. */
+#define KV_PART_KEY_BYTES 48
+
+struct kv_run {
+    const kv_slice *keys;
+    size_t count;
+    bool tags; /* they count */
+};
+
+/* In bytes. */
+struct kv_cut_limits {
+    size_t weight;      /* of the keys before the cut */
+    size_t tag_weight;  /* up to which a tag that begins the run is taken whole */
+    struct store *rows; /* NULL: values do not count */
+    size_t value_bytes; /* of those rows, beyond which no key is added */
+};
+
+struct kv_cut {
+    size_t count; /* of keys before it; at least 1, unless the run is empty */
+    kv_slice key; /* above those, and at most the next; borrows from it. Empty: there is no next. */
+};
+
+struct kv_cut kv_run_cut(struct kv_run run, struct kv_cut_limits limits);
+
+#endif
