@@ -106,11 +106,13 @@ static bool fill_copy(struct kv_machine *machine, struct kv_list *list, struct k
     struct kv_listed *taken[WIRE_COPY_ROWS_MAX];
     uint32_t count = 0;
     size_t bytes = 0;
+    size_t number = 0;
     kv_buffer_reserve(versions,
                       (size_t)WIRE_COPY_ROWS_MAX * VERSION_BYTES_MAX); /* so it does not move */
     for (struct kv_listed *listed = list->behind == NULL ? list->keys : list->behind->hh.next;
          listed != NULL; listed = listed->hh.next) {
         struct kv_map_row row;
+        kv_listed_await(machine, listed, number++);
         if (!store_get(machine->rows, kv_listed_key(listed), &row) ||
             kv_timestamp_compare(row.version, listed->copied) == 0) {
             continue;
@@ -164,7 +166,7 @@ static enum urgency urgency_of(const struct kv_machine *machine, uint32_t bucket
 }
 
 /* The walk is for the most urgent buckets, unless `all`. It favours those from `first` on, for
- * which the one before had no room. So buckets that cannot go do not keep others from their turn. */
+ * which the one before had no room. So buckets that cannot go do not hold back the others. */
 static void begin_walk(struct kv_machine *machine, const struct wire_directory *directory,
                        uint32_t first, bool all)
 {
@@ -258,8 +260,7 @@ static void send_next(struct kv_machine *machine, const struct wire_directory *d
         }
         wire_command_begin_passage(&machine->dispatch, WIRE_OP_COPY, passage);
         if (list->overflows ||
-            !fill_copy(machine, kv_lists_open(drive->lists, passage.bucket, machine->rows),
-                       &versions)) {
+            !fill_copy(machine, kv_lists_open(drive->lists, passage.bucket, machine), &versions)) {
             wire_command_begin_passage(&machine->dispatch, WIRE_OP_HANDOVER, passage);
             drive->bucket++;
         }

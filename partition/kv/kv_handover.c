@@ -14,6 +14,7 @@
 #include <xxhash.h>
 
 #include "multicast/wire/fields.h"
+#include "partition/kv/kv_fetch.h"
 #include "partition/kv/kv_internal.h"
 
 /* Of values in a decision: what no COPY was full for, and one row that has changed since its
@@ -174,6 +175,7 @@ enum wire_verdict kv_handover_decide(void *state, struct kv_buffer *ret)
     const struct wire_passage passage = wire_command_passage(&machine->command);
     struct kv_lists *lists = machine->drive.lists;
     size_t values = 0;
+    size_t number = 0;
     if (machine->command.op == WIRE_OP_TAGS || kv_group_equal(passage.to, machine->group)) {
         return WIRE_VERDICT_OK;
     }
@@ -186,10 +188,11 @@ enum wire_verdict kv_handover_decide(void *state, struct kv_buffer *ret)
         kv_buffer_append(ret, key.data, key.size);
         return WIRE_VERDICT_TOO_LARGE;
     }
-    const struct kv_list *list = kv_lists_open(lists, passage.bucket, machine->rows);
+    const struct kv_list *list = kv_lists_open(lists, passage.bucket, machine);
     const size_t bytes_max = list->parted ? (size_t)KV_SIGNAL_BYTES_MAX : lists->limits.whole_bytes;
     placement_pack_edge(ret, kv_buffer_slice(&list->part_end));
     for (const struct kv_listed *listed = list->keys; listed != NULL; listed = listed->hh.next) {
+        kv_listed_await(machine, listed, number++);
         values += pack_item(machine, listed, ret);
         if (values > DECISION_VALUE_BYTES_MAX || ret->size > bytes_max) {
             kv_buffer_clear(ret);
@@ -205,6 +208,22 @@ enum wire_verdict kv_handover_decide(void *state, struct kv_buffer *ret)
 
 /* ---- Execution ---- */
 
+/* read_item for a loop that writes the keys. `number` counts its items from 0. */
+static bool await_item(struct kv_machine *machine, struct wire_reader *reader,
+                       struct wire_passage passage, size_t number, struct item *ret)
+{
+    if (number % KV_AWAITED_KEYS == 0) {
+        struct kv_awaited awaited = {.machine = machine};
+        struct wire_reader ahead = *reader;
+        struct item item;
+        for (uint32_t i = 0; i < KV_AWAITED_KEYS && read_item(&ahead, passage, &item); i++) {
+            kv_await_key(&awaited, item.key);
+        }
+        kv_await_end(&awaited);
+    }
+    return read_item(reader, passage, ret);
+}
+
 static bool has_all_rows(const struct kv_machine *machine, struct wire_passage passage,
                          struct wire_reader reader)
 {
@@ -219,7 +238,9 @@ static void take_bucket(struct kv_machine *machine, struct wire_passage passage,
                         struct wire_reader reader)
 {
     struct item item;
-    while (read_item(&reader, passage, &item) && find_value(machine, passage.bucket, &item)) {
+    for (size_t i = 0; await_item(machine, &reader, passage, i, &item) &&
+                       find_value(machine, passage.bucket, &item);
+         i++) {
         if (kv_group_equal(item.owner, passage.from)) {
             const struct kv_bond bond = kv_bond_received(machine, &item.bond);
             store_put(machine->rows, item.key, item.value, item.version);
@@ -237,7 +258,7 @@ static void give_bucket(struct kv_machine *machine, struct wire_passage passage,
                         struct wire_reader reader, kv_slice edge)
 {
     struct item item;
-    while (read_item(&reader, passage, &item)) {
+    for (size_t i = 0; await_item(machine, &reader, passage, i, &item); i++) {
         if (!kv_drop_row(machine, item.key)) {
             kv_drop_stub(machine, item.key);
         }

@@ -7,6 +7,8 @@
 
 #include "multicast/base/little_endian.h"
 #include "partition/command/footprint.h"
+#include "partition/kv/kv_fetch.h"
+#include "partition/store/store_fetch.h"
 
 #define WALK_ROWS_MAX 256
 
@@ -199,13 +201,13 @@ static void maybe_shorten(struct kv_lists *lists, struct kv_list *list)
 }
 
 /* [SP8] */
-static void open_part(struct kv_lists *lists, struct kv_list *list, struct store *rows)
+static void open_part(struct kv_lists *lists, struct kv_list *list, struct kv_machine *machine)
 {
     struct sorted sorted = take_sorted(lists, list);
     const struct kv_cut cut =
         kv_run_cut(sorted.run, (struct kv_cut_limits){.weight = lists->limits.part_bytes,
                                                       .tag_weight = lists->limits.tag_bytes,
-                                                      .rows = rows,
+                                                      .machine = machine,
                                                       .value_bytes = PART_VALUE_BYTES});
     const kv_slice end = cut.key.size > 0 ? cut.key : kv_buffer_slice(&list->end);
     for (size_t i = 0; i < sorted.run.count; i++) {
@@ -362,8 +364,13 @@ uint32_t kv_lists_walk(struct kv_lists *lists, struct store *rows, struct store 
         lists->stage++;
         return count;
     }
-    store_seek(lists->stage == KV_LISTS_ROWS ? rows : stubs, kv_buffer_slice(&lists->next),
-               &cursor);
+    struct store *store = lists->stage == KV_LISTS_ROWS ? rows : stubs;
+    const struct store_need need = {.from = kv_buffer_slice(&lists->next),
+                                    .rows = WALK_ROWS_MAX +
+                                            2, /* the next key, and the cursor reads one more */
+                                    .bytes = STORE_STEP_BYTES};
+    store_await(store, &need);
+    store_seek(store, need.from, &cursor);
     kv_buffer_clear(&lists->next);
     for (size_t bytes = 0; store_next(&cursor, &row); count++) {
         if (count == WALK_ROWS_MAX || bytes >= STORE_STEP_BYTES) {
@@ -379,7 +386,7 @@ uint32_t kv_lists_walk(struct kv_lists *lists, struct store *rows, struct store 
 
 /* ---- The lists as a whole ---- */
 
-struct kv_list *kv_lists_open(struct kv_lists *lists, uint32_t bucket, struct store *rows)
+struct kv_list *kv_lists_open(struct kv_lists *lists, uint32_t bucket, struct kv_machine *machine)
 {
     struct kv_list *list = &lists->of[bucket];
     const uint32_t before = lists->current;
@@ -389,7 +396,7 @@ struct kv_list *kv_lists_open(struct kv_lists *lists, uint32_t bucket, struct st
         maybe_pack(lists, before);
     }
     if (!list->open && list->parted) {
-        open_part(lists, list, rows);
+        open_part(lists, list, machine);
     } else if (!list->open) {
         unpack(lists, list);
     }
@@ -418,6 +425,18 @@ bool kv_lists_advance(struct kv_lists *lists, uint32_t bucket, kv_slice edge)
         kv_lists_drop(lists, bucket);
     }
     return has_more;
+}
+
+void kv_listed_await(struct kv_machine *machine, const struct kv_listed *listed, size_t number)
+{
+    if (number % KV_AWAITED_KEYS != 0) {
+        return;
+    }
+    struct kv_awaited awaited = {.machine = machine};
+    for (uint32_t i = 0; i < KV_AWAITED_KEYS && listed != NULL; i++, listed = listed->hh.next) {
+        kv_await_key(&awaited, kv_listed_key(listed));
+    }
+    kv_await_end(&awaited);
 }
 
 kv_slice kv_list_example(const struct kv_list *list)

@@ -105,7 +105,11 @@ uint32_t kv_lists_walk(struct kv_lists *lists, struct store *rows, struct store 
 /* After the walk: put the keys of a list that is kept and does not overflow into `keys`; of a
  * parted one, those of its next part. This may pack the list that was opened before, which then
  * forgets what was copied. */
-struct kv_list *kv_lists_open(struct kv_lists *lists, uint32_t bucket, struct store *rows);
+struct kv_list *kv_lists_open(struct kv_lists *lists, uint32_t bucket, struct kv_machine *machine);
+
+/* Call it before reading each open key, with the `number` of keys that the loop has passed. It
+ * waits for the pages of many keys at a time. */
+void kv_listed_await(struct kv_machine *machine, const struct kv_listed *listed, size_t number);
 
 /* The open keys of a list are too many: it is parted, and packed for a new choice of its part. */
 void kv_lists_part(struct kv_lists *lists, uint32_t bucket);

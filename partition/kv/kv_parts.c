@@ -4,6 +4,8 @@
 
 #include "multicast/base/assert.h"
 #include "partition/command/call.h"
+#include "partition/kv/kv_fetch.h"
+#include "partition/kv/kv_internal.h"
 
 /* Whether keys i - 1 and i have the same tag. */
 static bool is_inside_tag(struct kv_run run, size_t i)
@@ -12,18 +14,29 @@ static bool is_inside_tag(struct kv_run run, size_t i)
            kv_slice_equal(wire_tag_of(run.keys[i]), wire_tag_of(run.keys[i - 1]));
 }
 
+/* Of the value of key i. The caller asks for the keys in order. */
+static size_t value_bytes_of(struct kv_machine *machine, struct kv_run run, size_t i)
+{
+    struct kv_map_row row;
+    if (i % KV_AWAITED_KEYS == 0) {
+        struct kv_awaited awaited = {.machine = machine};
+        for (size_t ahead = i; ahead < i + KV_AWAITED_KEYS && ahead < run.count; ahead++) {
+            kv_await_key(&awaited, run.keys[ahead]);
+        }
+        kv_await_end(&awaited);
+    }
+    return store_get(machine->rows, run.keys[i], &row) ? row.value.size : 0;
+}
+
 static size_t count_within(struct kv_run run, struct kv_cut_limits limits)
 {
     size_t count = 0;
     for (size_t weight = 0, values = 0; count < run.count; count++) {
-        struct kv_map_row row;
         weight += run.keys[count].size + KV_PART_KEY_BYTES;
         if (count > 0 && (weight > limits.weight || values > limits.value_bytes)) {
             break;
         }
-        if (limits.rows != NULL && store_get(limits.rows, run.keys[count], &row)) {
-            values += row.value.size;
-        }
+        values += limits.machine == NULL ? 0 : value_bytes_of(limits.machine, run, count);
     }
     return count;
 }

@@ -2,7 +2,7 @@
 /* kv_parts: where a sorted run of a bucket's keys is cut, to make a part or to shorten a list.
  * [docs/internals/protocol/splits.md, SP7 to SP9]
  *
- * Pure functions. The keys are borrowed, ascending and distinct. */
+ * Nothing is changed. The keys are borrowed, ascending and distinct. */
 #ifndef PARTITION_KV_KV_PARTS_H
 #define PARTITION_KV_KV_PARTS_H
 
@@ -13,6 +13,8 @@
  * size of its name plus this. */
 #define KV_PART_KEY_BYTES 48
 
+struct kv_machine;
+
 struct kv_run {
     const kv_slice *keys;
     size_t count;
@@ -21,10 +23,10 @@ struct kv_run {
 
 /* In bytes. */
 struct kv_cut_limits {
-    size_t weight;      /* of the keys before the cut */
-    size_t tag_weight;  /* up to which a tag that begins the run is taken whole */
-    struct store *rows; /* NULL: values do not count */
-    size_t value_bytes; /* of those rows, beyond which no key is added */
+    size_t weight;              /* of the keys before the cut */
+    size_t tag_weight;          /* up to which a tag that begins the run is taken whole */
+    struct kv_machine *machine; /* NULL: values do not count */
+    size_t value_bytes;         /* of its rows, beyond which no key is added */
 };
 
 struct kv_cut {

@@ -14,6 +14,7 @@
 
 #include "multicast/file/file_pages.h"
 #include "oracle/kvd/replica/fetcher.h"
+#include "partition/kv/kv_internal.h"
 #include "partition/store/store_lmdb_internal.h"
 #include "tests/support/lmdb_fixture.h"
 #include "tests/unit/kv/script.h"
@@ -245,6 +246,41 @@ static void scans_meet_no_missing_page(void **state)
     }
 }
 
+static void a_bucket_leaves_without_meeting_a_missing_page(void **state)
+{
+    struct kv_machine *machine = script->machine.state;
+    const struct machine_ops *ops = script->machine.ops;
+    const struct wire_passage passage = {wire_bucket_of(key_of(0, 0)), {1}, {2}};
+    struct kv_lists *lists = machine->drive.lists =
+        kv_lists_new(&machine->homes, &machine->moves.splits, machine->moves.limits);
+    struct kv_buffer decision = {0};
+    (void)state;
+    kv_lists_keep(lists, passage.bucket);
+    while (lists->stage != KV_LISTS_WHOLE) {
+        cache_nothing();
+        (void)kv_lists_walk(lists, machine->rows, machine->stubs);
+    }
+    kv_lists_open(lists, passage.bucket, machine);
+    kv_lists_part(lists, passage.bucket);
+    cache_nothing();
+    kv_lists_open(lists, passage.bucket, machine);
+
+    wire_command_begin_passage(&script->command, WIRE_OP_HANDOVER, passage);
+    const struct machine_context context = {
+        .group = script->group,
+        .destinations = wire_command_destinations(&script->command, 1),
+        .timestamp = {{++script->clock}, script->group},
+        .id = {.session = {{{1}, {0}}}, .sequence = 1, .attempt = KV_ATTEMPT_OWN}};
+    assert_true(ops->open(machine, &context, body_of_script(), &script->footprint));
+    cache_nothing();
+    struct machine_vote vote = {.group = script->group, .verdict = ops->decide(machine, &decision)};
+    vote.payload = kv_buffer_slice(&decision);
+    cache_nothing();
+    (void)ops->execute(machine, &vote, 1, &script->answer);
+    assert_in_range(machine->moves.work.given, 1, KEYS);
+    kv_buffer_close(&decision);
+}
+
 /* Returns whether the kernel was asked. */
 static bool offer_get(void)
 {
@@ -309,6 +345,7 @@ int main(void)
         TEST(commands_on_keys_meet_no_missing_page, &plain),
         TEST(scans_meet_no_missing_page, &padded),
         TEST(scans_meet_no_missing_page, &plain),
+        TEST(a_bucket_leaves_without_meeting_a_missing_page, &padded),
         TEST(only_a_sample_is_looked_for_until_a_page_is_missing, &padded),
         TEST(damage_only_ends_the_rounds, &padded),
     };
