@@ -8,15 +8,19 @@
  * 1. BIRTH, if the group is the next to be born.
  * 2. A COPY without rows, to itself, for copies of a bucket that is not wanted here any more.
  * 3. For the next listed bucket: COPY as long as one gets full, then HANDOVER. A bucket that stays
- *    has its turn in the next round. */
+ *    has its turn in the next round. One that moves in parts goes on until its list is used up. */
+#include <sys/param.h>
+
 #include "multicast/wire/fields.h"
 #include "partition/kv/kv_internal.h"
 
 /* Between two stretches of a walk, while clients are served. */
 #define WALK_PAUSE_US 1000
 
-/* Behind a round in which no bucket could go. */
-#define ROUND_PAUSE_US 500000
+/* After a round in which no bucket could go. If it needs another walk, the pause is also so many
+ * times as long as the last walk took: a bucket that is too large must not keep the disk busy. */
+#define ROUND_PAUSE_US  500000
+#define WALK_REST_TIMES 10
 
 /* A hint is sent so often, of so many commands and bytes at most. */
 #define HINT_US          200000
@@ -39,15 +43,41 @@ void kv_drive_receipt(void *state, uint64_t number)
     placement_pace_end(&((struct kv_machine *)state)->drive.pace, number);
 }
 
-void kv_drive_handed(struct kv_machine *machine, enum wire_verdict verdict)
+/* [SP9] The calls of a divided tag wait, so the next walk is for that tag, and begins now. */
+static void on_part_moved(struct kv_machine *machine, uint32_t bucket, kv_slice edge)
+{
+    struct kv_drive *drive = &machine->drive;
+    drive->moved = true;
+    if (kv_lists_advance(drive->lists, bucket, edge)) {
+        drive->bucket = bucket;
+    } else if (placement_divided_tag(&machine->homes, edge).size > 0) {
+        drive->bucket = KV_BUCKETS;
+    }
+}
+
+bool kv_drive_shrink(struct kv_machine *machine)
+{
+    struct kv_drive *drive = &machine->drive;
+    const uint32_t bucket = wire_command_passage(&machine->command).bucket;
+    if (!drive->lists->may_split && !drive->lists->of[bucket].parted) {
+        return false;
+    }
+    kv_lists_part(drive->lists, bucket);
+    drive->bucket = bucket; /* the next round might begin with new lists, which would not know */
+    return true;
+}
+
+void kv_drive_handed(struct kv_machine *machine, enum wire_verdict verdict, kv_slice edge)
 {
     struct kv_drive *drive = &machine->drive;
     const uint32_t bucket = wire_command_passage(&machine->command).bucket;
     placement_pace_end(&drive->pace, machine->context.id.sequence);
-    if (drive->lists != NULL && verdict == WIRE_VERDICT_OK) {
+    if (drive->lists != NULL && verdict == WIRE_VERDICT_OK && edge.size > 0) {
+        on_part_moved(machine, bucket, edge);
+    } else if (drive->lists != NULL && verdict == WIRE_VERDICT_OK) {
         drive->moved = true;
         kv_lists_drop(drive->lists, bucket);
-    } else if (drive->lists != NULL && kv_list_overflows(&drive->lists->of[bucket])) {
+    } else if (drive->lists != NULL && drive->lists->of[bucket].overflows) {
         kv_lists_drop(drive->lists, bucket); /* the next round counts again: keys may have gone */
     } else if (drive->lists != NULL && verdict == WIRE_VERDICT_NOT_FOUND) {
         for (struct kv_listed *listed = drive->lists->of[bucket].keys; listed != NULL;
@@ -76,11 +106,13 @@ static bool fill_copy(struct kv_machine *machine, struct kv_list *list, struct k
     struct kv_listed *taken[WIRE_COPY_ROWS_MAX];
     uint32_t count = 0;
     size_t bytes = 0;
+    size_t number = 0;
     kv_buffer_reserve(versions,
                       (size_t)WIRE_COPY_ROWS_MAX * VERSION_BYTES_MAX); /* so it does not move */
     for (struct kv_listed *listed = list->behind == NULL ? list->keys : list->behind->hh.next;
          listed != NULL; listed = listed->hh.next) {
         struct kv_map_row row;
+        kv_listed_await(machine, listed, number++);
         if (!store_get(machine->rows, kv_listed_key(listed), &row) ||
             kv_timestamp_compare(row.version, listed->copied) == 0) {
             continue;
@@ -105,19 +137,72 @@ static bool fill_copy(struct kv_machine *machine, struct kv_list *list, struct k
     return false;
 }
 
+/* [SP5] A split goes on whatever the directory wants. */
+static kv_group_id target_of(const struct kv_machine *machine,
+                             const struct wire_directory *directory, uint32_t bucket)
+{
+    const struct placement_split *split = machine->moves.splits.of[bucket];
+    return split != NULL ? split->passage.to : (kv_group_id){directory->wanted.homes.of[bucket]};
+}
+
 static bool is_to_leave(const struct kv_machine *machine, const struct wire_directory *directory,
                         uint32_t bucket)
 {
     return machine->homes.of[bucket] == machine->group.value &&
-           directory->wanted.homes.of[bucket] != machine->group.value;
+           !kv_group_equal(target_of(machine, directory, bucket), machine->group);
 }
 
-/* Lists are made anew if a bucket lacks one. */
-static void begin_round(struct kv_machine *machine, const struct wire_directory *directory)
+/* [SP7, SP9] */
+enum urgency { URGENCY_WHOLE, URGENCY_SPLIT, URGENCY_DIVIDED_TAG };
+
+static enum urgency urgency_of(const struct kv_machine *machine, uint32_t bucket)
+{
+    const struct placement_split *split = machine->moves.splits.of[bucket];
+    if (split == NULL || !kv_group_equal(split->passage.from, machine->group)) {
+        return URGENCY_WHOLE;
+    }
+    return placement_divided_tag(&machine->homes, split->edge).size > 0 ? URGENCY_DIVIDED_TAG
+                                                                        : URGENCY_SPLIT;
+}
+
+/* The walk is for the most urgent buckets, unless `all`. It favours those from `first` on, for
+ * which the one before had no room. So buckets that cannot go do not hold back the others. */
+static void begin_walk(struct kv_machine *machine, const struct wire_directory *directory,
+                       uint32_t first, bool all)
 {
     struct kv_drive *drive = &machine->drive;
+    struct kv_lists *lists =
+        kv_lists_new(&machine->homes, &machine->moves.splits, machine->moves.limits);
+    enum urgency urgency = URGENCY_WHOLE;
+    uint32_t leaving = 0;
+    for (uint32_t bucket = 0; bucket < KV_BUCKETS && !all; bucket++) {
+        urgency = MAX(urgency, urgency_of(machine, bucket));
+    }
+    for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
+        const bool leaves = is_to_leave(machine, directory, bucket);
+        leaving += leaves;
+        if (leaves && urgency_of(machine, bucket) >= urgency) {
+            kv_lists_keep(lists, bucket);
+        }
+    }
+    lists->may_split = drive->splits == WIRE_SPLITS_ON;
+    drive->is_narrow = lists->count < leaving;
+    drive->leaving_max = MAX(drive->leaving_max, leaving);
+    lists->count_min = (drive->leaving_max + KV_LISTS_WALKS_MAX - 1) / KV_LISTS_WALKS_MAX;
+    lists->last = first;
+    drive->lists = lists;
+    drive->walked_us = 0;
+}
+
+/* Lists are made anew if a bucket lacks one. Returns whether they are. */
+static bool begin_round(struct kv_machine *machine, const struct wire_directory *directory)
+{
+    struct kv_drive *drive = &machine->drive;
+    const uint32_t first = drive->lists == NULL ? 0 : drive->lists->last;
+    const bool in_vain = drive->lists != NULL && !drive->moved;
     bool lacks = false;
     drive->rests = true;
+    drive->is_narrow = false;
     drive->bucket = 0;
     drive->moved = false;
     for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
@@ -129,13 +214,35 @@ static void begin_round(struct kv_machine *machine, const struct wire_directory 
     if (lacks || drive->rests) {
         kv_lists_destroy(&drive->lists);
     }
+    drive->leaving_max = drive->rests ? 0 : drive->leaving_max;
     if (lacks) {
-        drive->lists = kv_alloc_zero(1, sizeof *drive->lists);
-        drive->lists->homes = &machine->homes;
-        for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
-            drive->lists->of[bucket].kept = is_to_leave(machine, directory, bucket);
-        }
+        begin_walk(machine, directory, first, /* all */ in_vain);
     }
+    return lacks;
+}
+
+static void end_round(struct kv_machine *machine, const struct wire_directory *directory,
+                      kv_instant now)
+{
+    struct kv_drive *drive = &machine->drive;
+    const uint64_t rest_us = WALK_REST_TIMES * drive->walked_us;
+    const bool in_vain = !drive->moved && !drive->is_narrow;
+    drive->pace.until = kv_instant_add(now, in_vain ? ROUND_PAUSE_US : 0);
+    if (begin_round(machine, directory) && in_vain && rest_us > ROUND_PAUSE_US) {
+        drive->pace.until = kv_instant_add(now, rest_us);
+        drive->spares_disk = true;
+    }
+}
+
+static void walk(struct kv_machine *machine, kv_instant now)
+{
+    struct kv_drive *drive = &machine->drive;
+    if (drive->lists->stage == KV_LISTS_ROWS && drive->lists->next.size == 0) {
+        drive->walk_began = now;
+    }
+    machine->moves.work.visited += kv_lists_walk(drive->lists, machine->rows, machine->stubs);
+    drive->walked_us = now.us - drive->walk_began.us;
+    drive->pace.until = kv_instant_add(now, drive->in_use ? WALK_PAUSE_US : 1);
 }
 
 static void send_next(struct kv_machine *machine, const struct wire_directory *directory,
@@ -143,8 +250,8 @@ static void send_next(struct kv_machine *machine, const struct wire_directory *d
 {
     struct kv_drive *drive = &machine->drive;
     for (; drive->bucket < KV_BUCKETS; drive->bucket++) {
-        const struct wire_passage passage = {
-            drive->bucket, machine->group, {directory->wanted.homes.of[drive->bucket]}};
+        const struct wire_passage passage = {drive->bucket, machine->group,
+                                             target_of(machine, directory, drive->bucket)};
         struct kv_list *list = &drive->lists->of[passage.bucket];
         struct kv_buffer versions = {0};
         if (!list->kept || !is_to_leave(machine, directory, passage.bucket) ||
@@ -152,7 +259,8 @@ static void send_next(struct kv_machine *machine, const struct wire_directory *d
             continue;
         }
         wire_command_begin_passage(&machine->dispatch, WIRE_OP_COPY, passage);
-        if (kv_list_overflows(list) || !fill_copy(machine, list, &versions)) {
+        if (list->overflows ||
+            !fill_copy(machine, kv_lists_open(drive->lists, passage.bucket, machine), &versions)) {
             wire_command_begin_passage(&machine->dispatch, WIRE_OP_HANDOVER, passage);
             drive->bucket++;
         }
@@ -160,15 +268,15 @@ static void send_next(struct kv_machine *machine, const struct wire_directory *d
         kv_buffer_close(&versions);
         return;
     }
-    drive->pace.until = kv_instant_add(now, drive->moved ? 0 : ROUND_PAUSE_US);
-    begin_round(machine, directory);
+    end_round(machine, directory, now);
 }
 
 static uint32_t stray_copies(const struct kv_machine *machine,
                              const struct wire_directory *directory)
 {
     uint32_t bucket = kv_handover_next_copied(machine, 0);
-    while (bucket < KV_BUCKETS && directory->wanted.homes.of[bucket] == machine->group.value) {
+    while (bucket < KV_BUCKETS &&
+           kv_group_equal(target_of(machine, directory, bucket), machine->group)) {
         bucket = kv_handover_next_copied(machine, bucket + 1);
     }
     return bucket;
@@ -180,6 +288,7 @@ static void go_on(struct kv_machine *machine, const struct wire_directory *direc
     struct kv_drive *drive = &machine->drive;
     const uint32_t stray = drive->lists == NULL ? stray_copies(machine, directory) : KV_BUCKETS;
     drive->pace = (struct placement_pace){.until = now};
+    drive->spares_disk = false;
     if (machine->group.value == directory->partitions + 1 &&
         machine->group.value < directory->wanted.group_count) {
         wire_command_begin_passage(&machine->dispatch, WIRE_OP_BIRTH,
@@ -190,10 +299,9 @@ static void go_on(struct kv_machine *machine, const struct wire_directory *direc
                                    (struct wire_passage){.bucket = stray, .to = machine->group});
         begin_errand(machine, now, ret);
     } else if (drive->lists == NULL) {
-        begin_round(machine, directory);
+        (void)begin_round(machine, directory);
     } else if (drive->lists->stage != KV_LISTS_WHOLE) {
-        kv_lists_walk(drive->lists, machine->rows, machine->stubs);
-        drive->pace.until = kv_instant_add(now, drive->in_use ? WALK_PAUSE_US : 1);
+        walk(machine, now);
     } else {
         send_next(machine, directory, now, ret);
         drive->rests = false; /* not before copies have been looked for */
@@ -234,6 +342,22 @@ static void send_hint(struct kv_drive *drive, kv_instant now, struct machine_err
     ret->body = kv_buffer_slice(&drive->body);
 }
 
+static void learn(struct kv_drive *drive, const struct wire_directory *directory)
+{
+    if (drive->moves != directory->moves) {
+        for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
+            const bool stays = drive->homes.of[bucket] == directory->homes.of[bucket];
+            drive->hinted[bucket] = stays ? drive->hinted[bucket] : 0;
+        }
+        drive->moves = directory->moves;
+        drive->homes = directory->homes;
+    }
+    if (drive->splits != directory->wanted.splits) {
+        drive->splits = directory->wanted.splits;
+        kv_lists_destroy(&drive->lists); /* they were made for the other setting */
+    }
+}
+
 kv_instant kv_drive(void *state, const struct wire_directory *directory, kv_instant now,
                     struct machine_errand *ret)
 {
@@ -245,11 +369,11 @@ kv_instant kv_drive(void *state, const struct wire_directory *directory, kv_inst
     }
     const uint64_t version = directory->wanted.version + directory->partitions;
     drive->rests = drive->rests && drive->version == version;
-    drive->version = version;
-    if (drive->moves != directory->moves) {
-        drive->moves = directory->moves;
-        drive->homes = directory->homes;
+    if (drive->spares_disk && drive->version != version) {
+        drive->pace.until = now; /* the operator may have removed the obstacle */
     }
+    drive->version = version;
+    learn(drive, directory);
     if (!drive->rests && !placement_pace_waits(&drive->pace, now, drive->in_use)) {
         go_on(machine, directory, now, ret);
     } else if (directory->wanted.rebalance != WIRE_REBALANCE_OFF &&

@@ -5,6 +5,7 @@
  *   P's decision     for each key of the bucket: key, partition; if that is P also: version, bond,
  *                    value or nil
  *   Q's report       to the oracle: the keys that were away from home at Q
+ *                    both begin with the new edge, if a part is to follow [splits.md, SP3]
  *   oracle's vote    on a BIRTH: nil, if tags count; the sessions that are alive
  *
  * all as msgpack, one behind the other. Copies are rows of the store `ends`: 'C', bucket, XXH3-128
@@ -13,6 +14,7 @@
 #include <xxhash.h>
 
 #include "multicast/wire/fields.h"
+#include "partition/kv/kv_fetch.h"
 #include "partition/kv/kv_internal.h"
 
 /* Of values in a decision: what no COPY was full for, and one row that has changed since its
@@ -171,8 +173,9 @@ enum wire_verdict kv_handover_decide(void *state, struct kv_buffer *ret)
 {
     struct kv_machine *machine = state;
     const struct wire_passage passage = wire_command_passage(&machine->command);
-    const struct kv_lists *lists = machine->drive.lists;
+    struct kv_lists *lists = machine->drive.lists;
     size_t values = 0;
+    size_t number = 0;
     if (machine->command.op == WIRE_OP_TAGS || kv_group_equal(passage.to, machine->group)) {
         return WIRE_VERDICT_OK;
     }
@@ -180,16 +183,24 @@ enum wire_verdict kv_handover_decide(void *state, struct kv_buffer *ret)
         return WIRE_VERDICT_STALE;
     }
     KV_ASSERT(machine->homes.of[passage.bucket] == machine->group.value); /* else it has no list */
-    const struct kv_list *list = &lists->of[passage.bucket];
+    if (lists->of[passage.bucket].overflows) {
+        const kv_slice key = kv_list_example(&lists->of[passage.bucket]);
+        kv_buffer_append(ret, key.data, key.size);
+        return WIRE_VERDICT_TOO_LARGE;
+    }
+    const struct kv_list *list = kv_lists_open(lists, passage.bucket, machine);
+    const size_t bytes_max = list->parted ? (size_t)KV_SIGNAL_BYTES_MAX : lists->limits.whole_bytes;
+    placement_pack_edge(ret, kv_buffer_slice(&list->part_end));
     for (const struct kv_listed *listed = list->keys; listed != NULL; listed = listed->hh.next) {
-        const bool overflows = kv_list_overflows(list);
-        values += overflows ? 0 : pack_item(machine, listed, ret);
-        if ((overflows && listed->hh.next == NULL) || values > DECISION_VALUE_BYTES_MAX ||
-            ret->size > (size_t)KV_SIGNAL_BYTES_MAX) {
+        kv_listed_await(machine, listed, number++);
+        values += pack_item(machine, listed, ret);
+        if (values > DECISION_VALUE_BYTES_MAX || ret->size > bytes_max) {
             kv_buffer_clear(ret);
             kv_buffer_append(ret, listed->key, listed->hh.keylen);
-            return values > DECISION_VALUE_BYTES_MAX ? WIRE_VERDICT_DEFERRED
-                                                     : WIRE_VERDICT_TOO_LARGE;
+            if (values > DECISION_VALUE_BYTES_MAX) {
+                return WIRE_VERDICT_DEFERRED;
+            }
+            return kv_drive_shrink(machine) ? WIRE_VERDICT_STALE : WIRE_VERDICT_TOO_LARGE;
         }
     }
     return WIRE_VERDICT_OK;
@@ -197,10 +208,25 @@ enum wire_verdict kv_handover_decide(void *state, struct kv_buffer *ret)
 
 /* ---- Execution ---- */
 
-static bool has_all_rows(const struct kv_machine *machine, struct wire_passage passage,
-                         kv_slice list)
+/* read_item for a loop that writes the keys. `number` counts its items from 0. */
+static bool await_item(struct kv_machine *machine, struct wire_reader *reader,
+                       struct wire_passage passage, size_t number, struct item *ret)
 {
-    struct wire_reader reader = wire_reader_of(list);
+    if (number % KV_AWAITED_KEYS == 0) {
+        struct kv_awaited awaited = {.machine = machine};
+        struct wire_reader ahead = *reader;
+        struct item item;
+        for (uint32_t i = 0; i < KV_AWAITED_KEYS && read_item(&ahead, passage, &item); i++) {
+            kv_await_key(&awaited, item.key);
+        }
+        kv_await_end(&awaited);
+    }
+    return read_item(reader, passage, ret);
+}
+
+static bool has_all_rows(const struct kv_machine *machine, struct wire_passage passage,
+                         struct wire_reader reader)
+{
     struct item item;
     while (read_item(&reader, passage, &item)) {
         wire_reader_require(&reader, find_value(machine, passage.bucket, &item));
@@ -208,11 +234,13 @@ static bool has_all_rows(const struct kv_machine *machine, struct wire_passage p
     return reader.status == STATUS_OK;
 }
 
-static void take_bucket(struct kv_machine *machine, struct wire_passage passage, kv_slice list)
+static void take_bucket(struct kv_machine *machine, struct wire_passage passage,
+                        struct wire_reader reader)
 {
-    struct wire_reader reader = wire_reader_of(list);
     struct item item;
-    while (read_item(&reader, passage, &item) && find_value(machine, passage.bucket, &item)) {
+    for (size_t i = 0; await_item(machine, &reader, passage, i, &item) &&
+                       find_value(machine, passage.bucket, &item);
+         i++) {
         if (kv_group_equal(item.owner, passage.from)) {
             const struct kv_bond bond = kv_bond_received(machine, &item.bond);
             store_put(machine->rows, item.key, item.value, item.version);
@@ -226,18 +254,19 @@ static void take_bucket(struct kv_machine *machine, struct wire_passage passage,
     drop_copies(machine, passage.bucket);
 }
 
-static void give_bucket(struct kv_machine *machine, struct wire_passage passage, kv_slice list)
+static void give_bucket(struct kv_machine *machine, struct wire_passage passage,
+                        struct wire_reader reader, kv_slice edge)
 {
-    struct wire_reader reader = wire_reader_of(list);
     struct item item;
-    while (read_item(&reader, passage, &item)) {
+    for (size_t i = 0; await_item(machine, &reader, passage, i, &item); i++) {
         if (!kv_drop_row(machine, item.key)) {
             kv_drop_stub(machine, item.key);
         }
+        machine->moves.work.given++;
     }
     kv_note_removal(machine);
     kv_left_note(&machine->left, (kv_slice){0}, passage.to, machine->context.timestamp);
-    calls_table_drop_bucket(&machine->calls.table, passage.bucket);
+    calls_table_drop_bucket(&machine->calls.table, passage.bucket, edge);
     kv_moved_clear(&machine->moved); /* it would hide the new home */
 }
 
@@ -249,23 +278,30 @@ static enum wire_verdict hand_over(struct kv_machine *machine, const struct mach
     enum wire_verdict verdict = placement_all_agree(votes, count, passage.from, &list)
                                     ? WIRE_VERDICT_OK
                                     : WIRE_VERDICT_PINNED;
+    struct wire_reader items = wire_reader_of(verdict == WIRE_VERDICT_OK ? list : (kv_slice){0});
+    const kv_slice edge = placement_read_edge(&items);
     if (kv_group_equal(passage.from, machine->group)) {
         for (uint32_t i = 0; i < count; i++) {
             verdict = votes[i].verdict == WIRE_VERDICT_NOT_FOUND ? WIRE_VERDICT_NOT_FOUND : verdict;
         }
-        kv_drive_handed(machine, verdict);
+        kv_drive_handed(machine, verdict, edge);
     }
     if (verdict != WIRE_VERDICT_OK) {
         return verdict;
     }
-    if (kv_group_equal(passage.from, machine->group)) {
-        give_bucket(machine, passage, list);
-    } else if (has_all_rows(machine, passage, list)) {
-        take_bucket(machine, passage, list);
-    } else {
+    const bool gives = kv_group_equal(passage.from, machine->group);
+    if (!gives && !has_all_rows(machine, passage, items)) {
         return WIRE_VERDICT_NOT_FOUND;
     }
-    kv_set_home(machine, passage.bucket, passage.to);
+    /* First, so that the rows which leave are outside the bucket's list. */
+    placement_splits_set(&machine->moves.splits, passage, edge);
+    kv_set_home(machine, passage.bucket, edge.size > 0 ? passage.from : passage.to);
+    if (gives) {
+        give_bucket(machine, passage, items, edge);
+    } else {
+        placement_pack_edge(&machine->report, edge);
+        take_bucket(machine, passage, items);
+    }
     return WIRE_VERDICT_OK;
 }
 
