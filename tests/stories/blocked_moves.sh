@@ -59,6 +59,7 @@ expect 0 kvctl move "$placed" --to 1
 declare -A tokens
 for key in "$locked" "$far" "$placed"; do tokens[$key]="$(kvctl lock "$key" --ttl 1h)"; done
 echo "{\"op\":\"mput\",\"pairs\":{\"$waiting\":\"2\",\"$far\":\"2\"}}" | kvctl pipe --timeout 200s >/dev/null &
+writer=$!
 await 30 a_write_waits
 kvctl partition retire 1 --timeout 200s >/dev/null 2>&1 &
 # One obstacle is named at a time. Each sentence leads to the lock that is to end.
@@ -70,4 +71,6 @@ remove_next() {
 }
 await 120 remove_next
 await 30 nothing_is_named
+kvctl unlock -q "${tokens[$far]}" || true # it is still held if the waiting write was no obstacle
+expect 0 wait "$writer"
 done_

@@ -31,7 +31,11 @@ await 30 kvctl put again 1
 load b 100 &
 cat /dev/zero >"$KV_CLUSTER/filler" 2>/dev/null
 wait $!
-await 30 exits 8 kvctl put full 1 --timeout 500ms
+stays_full() { # the nodes may have given room back since
+    cat /dev/zero >>"$KV_CLUSTER/filler" 2>/dev/null
+    exits 8 kvctl put full 1 --timeout 500ms
+}
+await 30 stays_full
 await 30 all_up
 
 say "and an election needs no more room than the log has kept"

@@ -316,7 +316,8 @@ static void the_help_of_txn_tells_every_guard_and_step(void **state)
         assert_non_null(strstr(got.out, line));
     }
     const struct captured completion = run("completion", "bash");
-    assert_non_null(strstr(completion.out, "partition) list=' list history add retire even'"));
+    assert_non_null(
+        strstr(completion.out, "partition) list=' list history add retire even split'"));
     assert_non_null(strstr(completion.out, "--policy) list='exchange move borrow'"));
 }
 
