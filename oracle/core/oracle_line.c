@@ -217,9 +217,10 @@ bool oracle_line_is_full(const struct oracle_machine *machine)
 void oracle_line_footprint(const struct oracle_machine *machine, struct machine_footprint *ret)
 {
     const struct wire_command *lock = &machine->command;
+    /* [LN4] Shared keys would let a dispatch overtake the message that made its waiter. */
+    const bool writes = !lock->shared || kv_message_id_is_execution(machine->context.id);
     for (ret->count = 0; ret->count < lock->key_count; ret->count++) {
-        ret->variables[ret->count] =
-            (struct machine_variable){lock->keys[ret->count], !lock->shared};
+        ret->variables[ret->count] = (struct machine_variable){lock->keys[ret->count], writes};
     }
     ret->keeps = true;
 }

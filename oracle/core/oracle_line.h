@@ -12,6 +12,7 @@
  *                 ticket.
  *             LN2 A key has an entry if and only if a lease or a waiter names it.
  *             LN3 A waiter is dispatched to be executed only while its caller is known to wait.
+ *             LN4 All replicas execute the messages of one waiter in the order of their delivery.
  * Threads.    Pure; one thread at a time. */
 #ifndef ORACLE_CORE_ORACLE_LINE_H
 #define ORACLE_CORE_ORACLE_LINE_H

@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "multicast/wire/level.h"
+#include "oracle/core/oracle_machine.h"
 #include "partition/engine/waits/engine_withdraw.h"
 #include "tests/unit/engine/commands.h"
 
@@ -294,6 +295,33 @@ static void replicas_agree_whenever_votes_arrive_and_wherever_they_restart(void 
     assert_true(deferred[false] > RUNS && deferred[true] > RUNS);
 }
 
+/* Whether the oracle takes the key of a shared LOCK with this attempt exclusively. */
+static bool shared_lock_writes(struct together *together, uint32_t attempt)
+{
+    static struct machine_footprint footprint;
+    const struct machine oracle = oracle_machine_new(TOGETHER_PARTITIONS, 0);
+    const struct machine_context context = {
+        .destinations = {kv_group_set_of(KV_GROUP_ORACLE).bits | kv_group_set_of(group_of(1)).bits},
+        .id = command_id(1, attempt),
+        .lined = true};
+    struct kv_buffer body = {0};
+    struct wire_command *lock = lock_begin(together, KEY_A, 1);
+    lock->shared = true;
+    wire_command_encode(lock, &body);
+    assert_true(oracle.ops->open(oracle.state, &context, kv_buffer_slice(&body), &footprint));
+    assert_true(kv_slice_equal(footprint.variables[0].key, KEY_A));
+    oracle.ops->destroy(oracle.state);
+    kv_buffer_close(&body);
+    return footprint.variables[0].write;
+}
+
+/* [LN4] Otherwise a replica that gets the dispatch's votes first would keep the waiter for ever. */
+static void the_dispatch_of_a_shared_lock_waits_for_its_first_try(void **state)
+{
+    assert_false(shared_lock_writes(*state, 0));
+    assert_true(shared_lock_writes(*state, UINT32_C(1) << KV_ATTEMPT_DISPATCH_SHIFT));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, command_setup, command_teardown)
@@ -308,6 +336,7 @@ int main(void)
         TEST(below_its_level_a_withdrawn_lock_keeps_its_place),
         TEST(a_write_stops_waiting_at_the_first_deadline_of_its_resends),
         TEST(a_lock_keeps_its_place_for_as_long_as_its_client_resends),
+        TEST(the_dispatch_of_a_shared_lock_waits_for_its_first_try),
         cmocka_unit_test(replicas_agree_whenever_votes_arrive_and_wherever_they_restart),
     };
 #undef TEST
