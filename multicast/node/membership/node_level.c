@@ -116,6 +116,9 @@ void node_level_maybe_raise(struct node *node)
     if (oracle == NULL || raft_role(order_raft(oracle->order)) != RAFT_LEADER) {
         return;
     }
+    if (level->in_force.epoch.value != 0 && !oracle->has_caught_up) {
+        return; /* its log may have the LEVEL, and a second one would wait for every partition */
+    }
     /* Each must have said it again since the last one did: else one may have gone back while
      * another came forward. */
     struct wire_level wanted = wire_level_raised(
