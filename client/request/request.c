@@ -117,7 +117,7 @@ json_t *request_outcome_json(const struct kvctl_operation *operation,
                              const struct request_reason *reason)
 {
     json_t *answer = request_failure_json(operation, outcome->status, reason);
-    if (json_object_del(answer, "rows") == 0) {
+    if (operation->op.code == KV_OP_TXN && outcome->status == KV_OK) {
         json_object_set_new(answer, "guards_held", json_boolean(outcome->state.met));
     }
     return answer;

@@ -43,6 +43,15 @@ class Once(OnceCase):
         self.assertEqual(self.twice(200, 2, "POST", "/v1/txn", PAY)["rows"], [["bounced", "1"]])
         self.assertEqual(client(self.gate.redis).mget("from", "to", "bounced"), [b"5", b"10", b"1"])
 
+    def test_a_repeat_names_the_branch_although_the_results_were_not_kept(self):
+        kvctl("put", "large", "x" * 100000)
+        for guard, held in ("exists", True), ("absent", False):
+            steps = [["get", "large"], ["incr", "asked"]]
+            txn = {"guards": [[guard, "large"]], "ops": steps, "else": steps}
+            self.assertEqual(self.ask(guard, "POST", "/v1/txn", txn)[2]["guards_held"], held)
+            status, repeated, answer, *_ = self.ask(guard, "POST", "/v1/txn", txn)
+            self.assertEqual((status, repeated, answer["guards_held"], "rows" in answer), (200, True, held, False))
+
     def test_a_repeat_gets_the_first_outcome_whatever_has_happened_since(self):
         def change():
             kvctl("put", "k", "changed")
