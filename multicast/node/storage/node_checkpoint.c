@@ -74,17 +74,12 @@ bool node_mark_decode(kv_slice mark, struct raft_snapshot_point *ret_point, kv_s
 #define ENTRIES_DUE_EIGHTHS 2
 #define ENTRIES_MAX_EIGHTHS 3
 
-/* From so many scattered rows on, that part is a quarter. */
-#define SHORT_ROWS  20000
-#define SHORT_PARTS 4
-
 static bool exceeds(const struct node *node, uint64_t bytes, uint64_t eighths)
 {
     return bytes >= node->settings.memory_bytes / 8 * eighths;
 }
 
-/* Each changed row may be on a page of its own, as long as there are so many. Writes wait while
- * such a checkpoint falls behind, so a large buffer lets it take only a part. */
+/* Each changed row may be on a page of its own, as long as there are so many. */
 static bool has_many_pages(const struct node *node, const struct node_member *member)
 {
     const struct node_application *application = &member->application;
@@ -95,7 +90,7 @@ static bool has_many_pages(const struct node *node, const struct node_member *me
         return false;
     }
     const uint64_t rows = application->checkpoint_ops->changed_rows(application->checkpoints);
-    return exceeds(node, rows * PAGE_BYTES * (rows < SHORT_ROWS ? 1 : SHORT_PARTS), PAGES_EIGHTHS);
+    return exceeds(node, rows * PAGE_BYTES, PAGES_EIGHTHS);
 }
 
 /* Of the entries, only a replica with at least half the average share is to blame. */
