@@ -9,6 +9,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "multicast/file/file_mapped.h"
+
 /* More than the text, a file name, a procedure name and a tag; below PIPE_BUF. */
 #define LINE_BYTES 1024
 
@@ -79,8 +81,10 @@ static void report(const char *cause)
     write_line(parts, sizeof parts / sizeof parts[0]);
 }
 
-static void on_signal(int number)
+static void on_signal(int number, siginfo_t *signal, void *context)
 {
+    (void)context;
+    file_mapped_on_signal(signal); /* a damaged checkpoint is not the procedure's fault */
     for (size_t i = 0; i < FATAL_COUNT; i++) {
         if (fatal[i].number == number) {
             report(fatal[i].cause);
@@ -97,7 +101,8 @@ static void on_exit_called(void)
 
 static void install(void)
 {
-    const struct sigaction action = {.sa_handler = on_signal, .sa_flags = SA_ONSTACK};
+    const struct sigaction action = {.sa_sigaction = on_signal,
+                                     .sa_flags = SA_SIGINFO | SA_ONSTACK};
     for (size_t i = 0; i < FATAL_COUNT; i++) {
         (void)sigaction(fatal[i].number, &action, &former[i]);
     }

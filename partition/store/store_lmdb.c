@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "multicast/file/file.h"
+#include "multicast/file/file_mapped.h"
 #include "partition/store/store_lmdb_internal.h"
 
 enum status store_lmdb_status(int code)
@@ -67,6 +68,29 @@ static void copy_options(struct store_lmdb *lmdb, const struct store_lmdb_option
     }
 }
 
+/* If this returns, LMDB aborts the process. */
+static void on_failed_assertion(MDB_env *env, const char *message)
+{
+    (void)env;
+    (void)message;
+    file_mapped_abandon();
+}
+
+struct mapping {
+    MDB_env *env;
+    const char *path;
+    unsigned flags;
+    int code;
+};
+
+/* [Z10] LMDB divides by the page size that the file names. */
+static enum status map_file(void *context)
+{
+    struct mapping *mapping = context;
+    mapping->code = mdb_env_open(mapping->env, mapping->path, mapping->flags, 0600);
+    return STATUS_OK;
+}
+
 /* LMDB raises map_bytes to the size of the file. Returns its code. */
 static int open_mapped(const struct store_lmdb_options *options, const char *path, unsigned flags,
                        uint64_t map_bytes, MDB_env **ret)
@@ -78,9 +102,13 @@ static int open_mapped(const struct store_lmdb_options *options, const char *pat
     if (code != 0) {
         return code;
     }
-    code = mdb_env_set_mapsize(env, map_bytes);
+    code = mdb_env_set_assert(env, on_failed_assertion);
+    code = code != 0 ? code : mdb_env_set_mapsize(env, map_bytes);
     code = code != 0 ? code : mdb_env_set_maxdbs(env, STORE_LMDB_SUMS_MAX + 1);
-    code = code != 0 ? code : mdb_env_open(env, path, flags, 0600);
+    if (code == 0) {
+        struct mapping mapping = {.env = env, .path = path, .flags = flags, .code = MDB_INVALID};
+        code = file_mapped_read(map_file, &mapping) == STATUS_IO ? EIO : mapping.code;
+    }
     if (code != 0) {
         mdb_env_close(env);
         return code;
@@ -158,9 +186,16 @@ static enum status make_generation(struct store_lmdb *lmdb, MDB_txn *txn)
     return status != STATUS_OK ? status : store_lmdb_head_put(lmdb, txn, lmdb->handles.head, &head);
 }
 
+struct opening {
+    struct store_lmdb *lmdb;
+    MDB_txn *txn;
+};
+
 /* The head first: it says whether the tables are those that are expected. */
-static enum status find_generation(struct store_lmdb *lmdb, MDB_txn *txn)
+static enum status find_generation(void *context)
 {
+    struct store_lmdb *lmdb = ((struct opening *)context)->lmdb;
+    MDB_txn *txn = ((struct opening *)context)->txn;
     struct store_lmdb_handles *handles = &lmdb->handles;
     struct store_lmdb_head head;
     enum status status = open_table(txn, "head", 0, &handles->head);
@@ -209,7 +244,8 @@ static enum status open_generation(struct store_lmdb *lmdb)
     }
     enum status status = is_new ? store_lmdb_failpoint(FAILPOINT_STATE_BEFORE_MAKE) : STATUS_OK;
     if (status == STATUS_OK) {
-        status = is_new ? make_generation(lmdb, txn) : find_generation(lmdb, txn);
+        status = is_new ? make_generation(lmdb, txn)
+                        : file_mapped_read(find_generation, &(struct opening){lmdb, txn});
     }
     if (status != STATUS_OK) {
         mdb_txn_abort(txn);
@@ -270,6 +306,8 @@ static enum status open_file(struct store_lmdb *lmdb)
 
 enum status store_lmdb_open(const struct store_lmdb_options *options, struct store_lmdb **ret)
 {
+    static pthread_once_t watching = PTHREAD_ONCE_INIT;
+    (void)pthread_once(&watching, file_mapped_watch);
     struct store_lmdb *lmdb = kv_alloc_zero(1, sizeof(*lmdb));
     copy_options(lmdb, options);
     lmdb->directory = kv_alloc(strlen(options->directory) + 1);

@@ -25,6 +25,7 @@
  *             Z7 A write that is committed does not fail with a status that invites a second try.
  *             Z8 Fetching reads no byte outside the file, whatever the file holds.
  *             Z9 A scrub's sum is that of the last generation's rows up to its last key.
+ *             Z10 A damaged page does not crash the process that opens the file or reads a row.
  * Ownership.  Views and writes end before their environment is closed. What a view's base gives is valid until the view is
  *             destroyed.
  * Threads.    Environment: any. A view: one at a time. A write: the thread that began it; there is one at a time, others wait. */

@@ -3,7 +3,17 @@
  *
  * A lookup that does not find its key looks at the records on both sides, which must be whole and lie on either side of it. Else a damaged
  * inner page has led to a wrong place, or a neighbour is the wanted record under a damaged key. */
+#include "multicast/file/file_mapped.h"
 #include "partition/store/store_lmdb_internal.h"
+
+/* [Z10] The arguments of a read, which runs in file_mapped_read. Its checksum touches every byte of
+ * the row, so the caller cannot fault on it later. */
+struct lookup {
+    struct store_lmdb_table *table;
+    kv_slice key;
+    bool behind;
+    struct kv_map_row *ret;
+};
 
 /* A neighbour of a key that was not found: whole, and below or above it. */
 static bool is_neighbour(MDB_val key, MDB_val value, kv_slice wanted, bool below)
@@ -41,9 +51,11 @@ static int seek(const struct store_lmdb_view *view, MDB_cursor *cursor, kv_slice
     return is_neighbour(before, before_value, from, /* below */ true) ? found : MDB_CORRUPTED;
 }
 
-static enum status view_get(void *state, kv_slice key, struct kv_map_row *ret)
+static enum status read_row(void *context)
 {
-    const struct store_lmdb_table *table = state;
+    const struct lookup *lookup = context;
+    const struct store_lmdb_table *table = lookup->table;
+    const kv_slice key = lookup->key;
     MDB_val found, value;
     const int code = seek(table->view, table->probe, key, &found, &value);
     if (code == MDB_NOTFOUND) {
@@ -55,7 +67,12 @@ static enum status view_get(void *state, kv_slice key, struct kv_map_row *ret)
     if (!kv_slice_equal(store_lmdb_slice(found), key)) {
         return STATUS_NOT_FOUND;
     }
-    return store_lmdb_record_decode(store_lmdb_slice(found), store_lmdb_slice(value), ret);
+    return store_lmdb_record_decode(store_lmdb_slice(found), store_lmdb_slice(value), lookup->ret);
+}
+
+static enum status view_get(void *state, kv_slice key, struct kv_map_row *ret)
+{
+    return file_mapped_read(read_row, &(struct lookup){.table = state, .key = key, .ret = ret});
 }
 
 /* Step `scan` to the wanted key. */
@@ -82,30 +99,40 @@ static int step(struct store_lmdb_table *table, kv_slice from, bool behind, MDB_
     return code;
 }
 
-enum status store_lmdb_next(void *state, kv_slice from, bool behind, struct kv_map_row *ret)
+static enum status read_next(void *context)
 {
-    struct store_lmdb_table *table = state;
+    const struct lookup *lookup = context;
+    struct store_lmdb_table *table = lookup->table;
     MDB_val key, value;
-    const int code = step(table, from, behind, &key, &value);
+    const int code = step(table, lookup->key, lookup->behind, &key, &value);
     table->at = (kv_slice){NULL, 0};
     if (code != 0) {
         return code == MDB_NOTFOUND ? STATUS_END : store_lmdb_status(code);
     }
-    const int order = kv_slice_compare(store_lmdb_slice(key), from);
-    if (order < 0 || (behind && order == 0)) {
+    const int order = kv_slice_compare(store_lmdb_slice(key), lookup->key);
+    if (order < 0 || (lookup->behind && order == 0)) {
         return STATUS_CORRUPT;
     }
     table->at = store_lmdb_slice(key);
-    const enum status status = store_lmdb_record_decode(table->at, store_lmdb_slice(value), ret);
+    return store_lmdb_record_decode(table->at, store_lmdb_slice(value), lookup->ret);
+}
+
+enum status store_lmdb_next(void *state, kv_slice from, bool behind, struct kv_map_row *ret)
+{
+    struct store_lmdb_table *table = state;
+    struct lookup lookup = {.table = table, .key = from, .behind = behind, .ret = ret};
+    const enum status status = file_mapped_read(read_next, &lookup);
     if (table->view->reads_ahead && status == STATUS_OK) {
         store_lmdb_read_ahead(table, ret);
     }
     return status;
 }
 
-static enum status view_before(void *state, kv_slice to, struct kv_map_row *ret)
+static enum status read_before(void *context)
 {
-    const struct store_lmdb_table *table = state;
+    const struct lookup *lookup = context;
+    const struct store_lmdb_table *table = lookup->table;
+    const kv_slice to = lookup->key;
     MDB_val key = store_lmdb_val(to), value;
     int code = to.size == 0
                    ? MDB_NOTFOUND
@@ -124,7 +151,12 @@ static enum status view_before(void *state, kv_slice to, struct kv_map_row *ret)
     if (to.size > 0 && kv_slice_compare(store_lmdb_slice(key), to) >= 0) {
         return STATUS_CORRUPT;
     }
-    return store_lmdb_record_decode(store_lmdb_slice(key), store_lmdb_slice(value), ret);
+    return store_lmdb_record_decode(store_lmdb_slice(key), store_lmdb_slice(value), lookup->ret);
+}
+
+static enum status view_before(void *state, kv_slice to, struct kv_map_row *ret)
+{
+    return file_mapped_read(read_before, &(struct lookup){.table = state, .key = to, .ret = ret});
 }
 
 static const struct store_base_ops view_ops = {

@@ -47,6 +47,8 @@ places_of() {
     for ((block = 0; block * 4096 < size; block++)); do
         [ -n "$(dd if="$1" bs=4096 skip="$block" count=1 status=none | tr -d '\0' | head -c 1)" ] && echo "$block"
     done >"$work/blocks"
+    # In a page of LMDB, this is the high byte of the first offset. It then leads past the end of the file.
+    [[ "$1" != *.mdb ]] || tail -n 4 "$work/blocks" | awk '{ print $1 * 4096 + 17 }'
     shuf -n "$places" --random-source=<(yes) "$work/blocks" | awk '{ print $1 * 4096 + 17 + ($1 * 977) % 3900 }'
 }
 

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Bits of the data file are flipped: never is a wrong value read, and never is anything missing unseen.
+/* Bits of the data file are flipped. No read returns a wrong value or crashes (Z2, Z10), and no row
+ * is lost unnoticed.
  *
- * Each flip is made in a copy of the file, which a child of its own reads, since LMDB may crash on damaged pages. A crash is found damage: the
- * process has said nothing. So is a generation other than the last one, since whoever refers to a checkpoint knows its generation. */
+ * Each flip is made in a copy of the file, which a child process reads. An older generation counts
+ * as detected damage, because whoever refers to a checkpoint knows its generation. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -18,6 +19,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "multicast/base/little_endian.h"
+#include "multicast/file/file_mapped.h"
 #include "tests/support/lmdb_fixture.h"
 
 #define MAP_BYTES (UINT64_C(1) << 26)
@@ -28,6 +31,9 @@
 #define FLIPS_ANYWHERE 150
 #define FLIPS_META     80
 #define FLIPS_PAGES    150
+
+/* Those from which an offset of 32 KiB leads past the end. */
+#define LAST_PAGES 8
 
 /* A child that goes round in circles on damaged pages is killed. */
 #define CHILD_SECONDS 10
@@ -145,6 +151,8 @@ static void count_outcome(struct tally *tally, int status, uint64_t position, un
                     bit);
         tally->wrong++;
     } else {
+        print_error("byte %llu bit %u ends the process with wait status %d\n",
+                    (unsigned long long)position, bit, status);
         tally->crashed++;
     }
 }
@@ -158,14 +166,14 @@ static void be_a_child(void)
     for (size_t i = 0; i < sizeof(signals) / sizeof(signals[0]); i++) {
         (void)signal(signals[i], SIG_DFL);
     }
+    file_mapped_watch();
     (void)setrlimit(RLIMIT_CORE, &none);
     (void)dup2(quiet, STDERR_FILENO);
     alarm(CHILD_SECONDS);
 }
 
-static void flip(struct damage *damage, uint64_t position)
+static void flip_bit(struct damage *damage, uint64_t position, unsigned bit)
 {
-    const unsigned bit = (unsigned)kv_prng_below(&damage->fixture->prng, 8);
     struct store_lmdb_options options = damage->fixture->options;
     options.directory = damage->directory;
     damage->file.data[position] ^= (uint8_t)(1u << bit);
@@ -179,6 +187,11 @@ static void flip(struct damage *damage, uint64_t position)
     int status = 0;
     assert_int_equal(waitpid(child, &status, 0), child);
     count_outcome(&damage->tally, status, position, bit);
+}
+
+static void flip(struct damage *damage, uint64_t position)
+{
+    flip_bit(damage, position, (unsigned)kv_prng_below(&damage->fixture->prng, 8));
 }
 
 static void read_file(const struct lmdb_fixture *fixture, struct kv_buffer *ret)
@@ -233,6 +246,7 @@ static void tell(const char *where, const struct tally *tally)
     print_message("%s: %u right, %u detected, %u detected late, %u crashed, %u wrong\n", where,
                   (unsigned)tally->right, (unsigned)tally->detected, (unsigned)tally->late,
                   (unsigned)tally->crashed, (unsigned)tally->wrong);
+    assert_int_equal(tally->crashed, 0);
 }
 
 static void the_file_as_it_is_reads_right(void **state)
@@ -287,6 +301,26 @@ static void a_flipped_bit_in_the_directory_of_a_page_is_found_or_harmless(void *
     assert_true(damage->tally.detected > 10);
 }
 
+/* The page size becomes zero. In the last pages, a page changes its kind, and its first node lies
+ * past the end of the file or claims to have duplicates. */
+static void a_flipped_bit_that_crashes_lmdb_is_found(void **state)
+{
+    enum { PAGE_SIZE_AT = 40, PAGE_FLAGS_AT = 10, OFFSETS_AT = 16, NODE_FLAGS_AT = 4 };
+    struct damage *damage = *state;
+    flip_bit(damage, PAGE_SIZE_AT + 1, 4);
+    flip_bit(damage, PAGE + PAGE_SIZE_AT + 1, 4);
+    for (uint64_t back = 1; back <= LAST_PAGES; back++) {
+        const uint64_t page = damage->file.size - back * PAGE;
+        const uint64_t node = kv_le_get_u16(damage->file.data + page + OFFSETS_AT) % (PAGE - 8);
+        flip_bit(damage, page + PAGE_FLAGS_AT, 0);
+        flip_bit(damage, page + OFFSETS_AT + 1, 7);
+        flip_bit(damage, page + node + NODE_FLAGS_AT, 2);
+    }
+    tell("last pages", &damage->tally);
+    assert_int_equal(damage->tally.wrong, 0);
+    assert_true(damage->tally.detected > 2);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -295,6 +329,7 @@ int main(void)
         TEST(a_flipped_bit_anywhere_is_found_or_harmless),
         TEST(a_flipped_bit_in_a_meta_page_is_found_or_harmless),
         TEST(a_flipped_bit_in_the_directory_of_a_page_is_found_or_harmless),
+        TEST(a_flipped_bit_that_crashes_lmdb_is_found),
 #undef TEST
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
