@@ -35,11 +35,6 @@ void store_clear(struct store *store, const struct store_base *base)
     store->damage = STATUS_OK;
 }
 
-enum status store_status(const struct store *store)
-{
-    return store->damage;
-}
-
 /* ---- Rows ---- */
 
 /* Whether the base has the key. */

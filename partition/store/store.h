@@ -100,8 +100,12 @@ void store_destroy(struct store **store);
 /* Replace the content by that of a base; NULL: by nothing. Forgets damage. Nobody reads a frozen layer any more: it goes, too. */
 void store_clear(struct store *store, const struct store_base *base);
 
-/* OK, or the first damage that was met. */
-enum status store_status(const struct store *store);
+/* OK, or the first damage that was met. It is asked after every step, so it is inline: a store
+ * begins with that status. */
+static inline enum status store_status(const struct store *store)
+{
+    return *(const enum status *)(const void *)store;
+}
 
 /* Look a key up; false: absent, *ret is untouched. */
 bool store_get(struct store *store, kv_slice key, struct kv_map_row *ret);

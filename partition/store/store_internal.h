@@ -6,6 +6,7 @@
 #include "partition/store/store.h"
 
 struct store {
+    enum status damage;
     struct kv_map *live;
     struct kv_map *frozen; /* NULL: none */
     struct store_base base;
@@ -13,10 +14,10 @@ struct store {
     struct store_sum frozen_sum; /* of the content at the freeze */
     struct kv_map *spans;        /* store_spans.c; NULL: none */
     uint64_t walked_bytes;
-    enum status damage;
     store_observer *see; /* NULL: nobody looks */
     void *see_context;
 };
+_Static_assert(offsetof(struct store, damage) == 0, "store_status reads it there");
 
 static inline bool store_has_below(const struct store *store)
 {

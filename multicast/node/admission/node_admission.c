@@ -74,12 +74,19 @@ bool node_admission_is_named(const struct node *node, const struct node_member *
     return named[hash % NAMED_MAX] == hash;
 }
 
+bool node_admission_has_room(const struct node *node, const struct node_member *member)
+{
+    const bool is_paced = member->cut.expected_us != 0; /* this saves most writes a call */
+    return !node_window_is_full(&member->window) &&
+           !(is_paced && node_checkpoint_slows_writes(node, member));
+}
+
 /* It decodes nothing, so that refusing a request costs little beside executing it. */
 bool node_admission_holds_write(const struct node *node, const struct node_member *member,
                                 const struct wire_request *request)
 {
     if (node->admission.counts->waiting[member->group.value] == 0 &&
-        !node_window_is_full(&member->window)) {
+        node_admission_has_room(node, member)) {
         return false;
     }
     return !kv_group_equal(member->group, KV_GROUP_ORACLE) &&

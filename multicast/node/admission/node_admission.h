@@ -61,7 +61,10 @@ void node_admission_open(struct node *node);
 void node_admission_close(struct node_backlog *admission);
 void node_admission_open_member(const struct node *node, struct node_member *member);
 
-/* Whether a write has to wait for its group's window (AD3). */
+/* Whether the group's window and its running checkpoint allow another write now. */
+bool node_admission_has_room(const struct node *node, const struct node_member *member);
+
+/* Whether a write has to wait for that (AD3). */
 bool node_admission_holds_write(const struct node *node, const struct node_member *member,
                                 const struct wire_request *request);
 

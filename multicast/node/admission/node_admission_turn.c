@@ -151,9 +151,9 @@ void node_admission_on_proposal(struct node *node, struct node_member *member, k
 }
 
 /* A replica that does not lead lets all of its requests go, to be told so. */
-static bool has_room(const struct node_member *member)
+static bool has_room(const struct node *node, const struct node_member *member)
 {
-    return member == NULL || !leads(member) || !node_window_is_full(&member->window);
+    return member == NULL || !leads(member) || node_admission_has_room(node, member);
 }
 
 /* Whether requests that are aside go on, although the application has not said so. */
@@ -191,7 +191,7 @@ static void drain_lane(struct node *node, kv_group_id group)
     if (member != NULL) {
         follow_commits(node, member);
     }
-    while (admission->counts->waiting[group.value] > 0 && has_room(member) &&
+    while (admission->counts->waiting[group.value] > 0 && has_room(node, member) &&
            node->failure == STATUS_OK) {
         begin_write(node, node_queue_next(admission->queue, group.value));
     }
@@ -376,7 +376,7 @@ kv_instant node_admission_deadline(const struct node *node)
     }
     for (uint32_t i = 0; i < node->member_count; i++) {
         const struct node_member *member = &node->members[i];
-        if ((counts->waiting[member->group.value] > 0 && has_room(member)) ||
+        if ((counts->waiting[member->group.value] > 0 && has_room(node, member)) ||
             (counts->aside[member->group.value] > 0 && may_resume(node, member))) {
             return node->now;
         }

@@ -74,23 +74,37 @@ bool node_mark_decode(kv_slice mark, struct raft_snapshot_point *ret_point, kv_s
 #define ENTRIES_DUE_EIGHTHS 2
 #define ENTRIES_MAX_EIGHTHS 3
 
+/* A checkpoint with so many pages is large. It is expected to take as long as the last large one,
+ * and the first one PAGE_US for each page. */
+#define LARGE_EIGHTHS 1
+#define PAGE_US       50
+
+/* Pacing costs throughput, so a checkpoint does it only if writes could otherwise stall for long.
+ * Half of the paced pages are released after that part of the expected time. */
+#define PACED_US_MIN      1000000
+#define HALF_RELEASED_AGE 0.25
+
 static bool exceeds(const struct node *node, uint64_t bytes, uint64_t eighths)
 {
     return bytes >= node->settings.memory_bytes / 8 * eighths;
 }
 
 /* Each changed row may be on a page of its own, as long as there are so many. */
-static bool has_many_pages(const struct node *node, const struct node_member *member)
+static uint64_t changed_page_bytes(const struct node *node, const struct node_member *member)
 {
     const struct node_application *application = &member->application;
     const struct node_compact *file = &member->compact;
     if (application->checkpoint_ops == NULL ||
         !exceeds(node, file->file_bytes - file->free_bytes + member->cut.log_bytes,
                  PAGES_EIGHTHS)) {
-        return false;
+        return 0;
     }
-    const uint64_t rows = application->checkpoint_ops->changed_rows(application->checkpoints);
-    return exceeds(node, rows * PAGE_BYTES, PAGES_EIGHTHS);
+    return application->checkpoint_ops->changed_rows(application->checkpoints) * PAGE_BYTES;
+}
+
+static bool has_many_pages(const struct node *node, const struct node_member *member)
+{
+    return exceeds(node, changed_page_bytes(node, member), PAGES_EIGHTHS);
 }
 
 /* Of the entries, only a replica with at least half the average share is to blame. */
@@ -113,6 +127,32 @@ bool node_checkpoint_is_behind(const struct node *node, const struct node_member
     return node_checkpoint_is_full(node, member->group) ||
            (!kv_group_equal(member->group, KV_GROUP_ORACLE) &&
             holds_much(node, member, ENTRIES_MAX_EIGHTHS) && node_writer_is_checkpointing(node));
+}
+
+/* Half of the pages are free at once. The other half is released ever more slowly, so that some are
+ * left however long the checkpoint takes: after the expected time, a tenth of all. Once a large
+ * write has passed the limit, waiting for a moment no longer helps. */
+bool node_checkpoint_slows_writes(const struct node *node, const struct node_member *member)
+{
+    const struct node_cut *cut = &member->cut;
+    if (cut->expected_us < PACED_US_MIN) {
+        return false;
+    }
+    const double most = (double)node->settings.memory_bytes / 8 * PAGES_EIGHTHS;
+    const double used = (double)changed_page_bytes(node, member) / most;
+    const double age = (double)(node->now.us - cut->at.us) / (double)cut->expected_us;
+    const double released = (1 + age / (age + HALF_RELEASED_AGE)) / 2;
+    return used > released && used < 1 && node_writer_is_checkpointing(node);
+}
+
+/* Of a checkpoint that begins now; 0 if it is not large. */
+static uint64_t expected_us_of(const struct node *node, const struct node_member *member)
+{
+    const uint64_t bytes = changed_page_bytes(node, member);
+    if (!exceeds(node, bytes, LARGE_EIGHTHS)) {
+        return 0;
+    }
+    return member->cut.large_us != 0 ? member->cut.large_us : bytes / PAGE_BYTES * PAGE_US;
 }
 
 bool node_checkpoint_refuses_writes(const struct node *node, const struct node_member *member)
@@ -195,6 +235,7 @@ void node_checkpoint_freeze(struct node *node, struct node_member *member)
 {
     struct node_cut *cut = &member->cut;
     struct kv_buffer order = {0}, mark = {0};
+    cut->expected_us = expected_us_of(node, member);
     cut->point =
         raft_snapshot_point_at(order_raft(member->order), order_delivered_index(member->order));
     order_save(member->order, &order);
@@ -282,6 +323,10 @@ void node_checkpoint_on_written(struct node *node, struct node_member *member, e
 {
     struct node_cut *cut = &member->cut;
     const bool written = result == STATUS_OK;
+    if (cut->expected_us != 0 && written) {
+        cut->large_us = node->now.us - cut->at.us;
+    }
+    cut->expected_us = 0;
     if (!written && setback_of(result) == NULL) {
         node_checkpoint_fail(node, member, result);
         return;

@@ -27,6 +27,8 @@ struct node_cut {
     kv_instant scrub_at;              /* when the next scrub begins; past: one is under way */
     bool shrinks;                     /* the disk is to get back what the last one does not need */
     uint64_t count;                   /* written since the node was opened */
+    uint64_t expected_us;             /* of the one under way, if it has many pages; else 0 */
+    uint64_t large_us;                /* how long the last such one took; 0: there was none */
 };
 
 /* The mark of a checkpoint: bytes that hold the point and what order_save gave. */
@@ -51,6 +53,9 @@ bool node_checkpoint_is_full(const struct node *node, kv_group_id group);
 
 /* Whether a leader's new writes have to wait, for that or for the running checkpoint. */
 bool node_checkpoint_is_behind(const struct node *node, const struct node_member *member);
+
+/* Whether they have to wait for a moment, so that the buffer lasts until that checkpoint ends. */
+bool node_checkpoint_slows_writes(const struct node *node, const struct node_member *member);
 
 /* Whether the last checkpoint has failed and the write buffer is full: waiting would not help. */
 bool node_checkpoint_refuses_writes(const struct node *node, const struct node_member *member);

@@ -16,6 +16,14 @@
 
 static sem_t may_finish;
 
+/* The clients have no sockets. */
+bool __wrap_net_server_has_lost(const struct net_server *server, const struct net_route *route);
+bool __wrap_net_server_has_lost(const struct net_server *server, const struct net_route *route)
+{
+    (void)server, (void)route;
+    return false;
+}
+
 static void ignore(const char *line, void *context)
 {
     (void)line, (void)context;
@@ -157,6 +165,8 @@ static void writes_wait_for_a_checkpoint_that_falls_behind(void **state)
     assert_int_equal(*rows, 0); /* frozen */
     assert_true(takes_write(node, member));
 
+    *rows = MANY_ROWS / 2;
+    assert_true(takes_write(node, member)); /* so small a checkpoint does not pace writes */
     *rows = MANY_ROWS;
     assert_false(takes_write(node, member));
     assert_int_equal(sem_post(&may_finish), 0);
@@ -164,6 +174,43 @@ static void writes_wait_for_a_checkpoint_that_falls_behind(void **state)
         (void)node_turn(node);
     }
     assert_true(takes_write(node, member));
+    assert_int_equal(sem_post(&may_finish), 0);
+    node_rig_close(&rig);
+}
+
+/* The clock is set by hand. */
+static void a_long_checkpoint_releases_the_buffer_gradually(void **state)
+{
+    struct node_member *member = open_node();
+    struct node *node = rig.node;
+    uint64_t *rows = &member->application.checkpoints->changed_rows;
+    const uint64_t most = MANY_ROWS / 8 * 5;
+    (void)state;
+    member->cut.large_us = UINT64_C(3600000000);
+    *rows = most - 1;
+    assert_true(takes_write(node, member)); /* no checkpoint runs */
+    *rows = most;
+    assert_true(takes_write(node, member));
+
+    uint64_t allowed = most / 2 - 1;
+    for (uint64_t age_us = 0; age_us < 10 * member->cut.large_us; age_us = 2 * age_us + 60000000) {
+        node->now = kv_instant_add(member->cut.at, age_us);
+        *rows = allowed + 1;
+        assert_true(node_admission_has_room(node, member)); /* there is always some more */
+        while (node_admission_has_room(node, member) && *rows < most) {
+            allowed = (*rows)++;
+        }
+        assert_true(*rows < most);
+    }
+    assert_true(allowed > most * 9 / 10);
+
+    const uint64_t last = raft_last(order_raft(member->order)).value;
+    assert_false(takes_write(node, member));
+    assert_int_equal(sem_post(&may_finish), 0);
+    while (node->admission.counts->waiting[member->group.value] > 0) {
+        (void)node_turn(node);
+    }
+    assert_int_equal(raft_last(order_raft(member->order)).value, last + 1); /* it was not refused */
     assert_int_equal(sem_post(&may_finish), 0);
     node_rig_close(&rig);
 }
@@ -205,6 +252,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(writes_wait_for_a_checkpoint_that_falls_behind),
+        cmocka_unit_test(a_long_checkpoint_releases_the_buffer_gradually),
         cmocka_unit_test(entries_are_bounded_while_another_job_keeps_checkpoints_waiting),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
