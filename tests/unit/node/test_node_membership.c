@@ -1,0 +1,101 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A node draws no conclusion from what it has not caught up with yet. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "multicast/node/node_internal.h"
+#include "tests/unit/node/node_rig.h"
+
+static struct node_rig rig;
+
+static void ignore(const char *line, void *context)
+{
+    (void)line, (void)context;
+}
+
+/* It never learns a level, like an oracle whose checkpoint is older than the last LEVEL. */
+static struct node_application application_new(kv_group_id group, void *context)
+{
+    static struct node_application_ops ops;
+    (void)group, (void)context;
+    ops = node_rig_ops();
+    return (struct node_application){.ops = &ops};
+}
+
+/* A node that leads the oracle, and knows a cluster id. */
+static int setup(void **state)
+{
+    node_rig_open(&rig, 1,
+                  (struct node_settings){.application = application_new,
+                                         .report = ignore,
+                                         .election_timeout_us = 10000});
+    while (!node_member_of(rig.node, KV_GROUP_ORACLE)->has_caught_up) {
+        (void)node_turn(rig.node);
+    }
+    rig.node->settings.level_max = WIRE_VERSION;
+    rig.node->level.in_force = (struct wire_level){.number = WIRE_VERSION, .epoch = {7}};
+    *state = rig.node;
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    (void)state;
+    node_rig_close(&rig);
+    return 0;
+}
+
+static void an_oracle_orders_no_level_before_it_has_replayed_its_log(void **state)
+{
+    struct node *node = *state;
+    struct node_member *oracle = node_member_of(node, KV_GROUP_ORACLE);
+    oracle->has_caught_up = false;
+    node_level_maybe_raise(node);
+    assert_int_equal(node->level.wanted.number, 0);
+
+    oracle->has_caught_up = true;
+    node_level_maybe_raise(node);
+    assert_int_equal(node->level.wanted.number, WIRE_VERSION);
+}
+
+/* Whether a node that has joined with an empty disk prepares to exit, if its only peer has been
+ * restored and does not know the cluster id yet. */
+static bool leaves_beside(struct node *node, uint64_t layout)
+{
+    static struct node_config config;
+    const struct node_config *alone = node->config;
+    config = *alone;
+    config.nodes[config.node_count++].node = (kv_node_id){2};
+    node->config = &config;
+    node->peers.was_empty = true;
+    node->origin.ask_at = KV_INSTANT_NEVER;
+    node->origin.of[2] = (struct node_origin_peer){
+        .told = true, .said = {.restore = {.backup = 1, .clock_us = 1}, .layout = layout}};
+    node_origin_tick(node);
+    node->config = alone;
+    return node->origin.leave_at.us != KV_INSTANT_NEVER.us;
+}
+
+static void a_newcomer_leaves_for_another_layout_but_not_for_a_restore(void **state)
+{
+    struct node *node = *state;
+    const uint64_t layout = node_origin_layout(node->config);
+    assert_false(leaves_beside(node, layout));
+    node->origin.restore = (struct wire_restore){.backup = 1, .clock_us = 1};
+    assert_true(leaves_beside(node, layout + 2));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(an_oracle_orders_no_level_before_it_has_replayed_its_log,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(a_newcomer_leaves_for_another_layout_but_not_for_a_restore,
+                                        setup, teardown),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
