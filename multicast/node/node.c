@@ -15,7 +15,7 @@
 
 #include "multicast/file/resources.h"
 #include "multicast/node/membership/node_identity.h"
-#include "multicast/node/node_internal.h"
+#include "multicast/node/base/node_internal.h"
 #include "multicast/wire/codec.h"
 
 /* Longest time that a stopping node waits for others to take its leaderships over. */
@@ -33,7 +33,7 @@ static void keep_identity(struct node *node)
     enum status status = node_identity_read(node->settings.directory, &found, &error);
     if (status == STATUS_OK) {
         node->level.written = found.level;
-        node->origin.restore = found.restore;
+        node->bootstrap.restore = found.restore;
     } else if (status == STATUS_NOT_FOUND) {
         node_identity_of(node->config, node->self, &made);
         status = node_identity_write(node->settings.directory, &made, &error);
@@ -70,9 +70,9 @@ static enum status open_log(struct node *node, struct node_error *error)
 
 static enum status open_net(struct node *node, struct node_error *error)
 {
-    enum status status = node_door_decide(node, error);
+    enum status status = node_auth_decide(node, error);
     status = status == STATUS_OK ? node_links_open(node, error) : status;
-    status = status == STATUS_OK ? node_door_open(node, error) : status;
+    status = status == STATUS_OK ? node_auth_open(node, error) : status;
     if (status == STATUS_OK) {
         node_outbox_open(&node->outbox, node->net, node->cluster, node->self);
         node->outbox.patience_us = 2 * node->settings.company_us;
@@ -205,7 +205,7 @@ enum status node_open(const struct node_settings *settings, struct node **ret,
                 (unsigned long long)(node_clock().us - node->started.us) / 1000);
     for (uint32_t i = 0; i < node->member_count; i++) {
         if (raft_is_blank(order_raft(node->members[i].order)) &&
-            !node_is_suspended(&node->members[i].doubt)) {
+            !node_is_suspended(&node->members[i].suspension)) {
             node_report(node,
                         "group %u: no local data; asking peers whether to bootstrap or rejoin",
                         (unsigned)node->members[i].group.value);
@@ -368,7 +368,7 @@ void node_close(struct node **node)
     kv_buffer_close(&closed->record);
     kv_buffer_close(&closed->piece);
     net_server_close(&closed->net);
-    node_door_close(&closed->door);
+    node_auth_close(&closed->auth);
     log_browser_destroy(&closed->replay.browser);
     log_close(&closed->log);
     kv_free(closed);

@@ -20,7 +20,7 @@
 #include "multicast/base/trace.h"
 #include "multicast/net/net.h"
 #include "multicast/config/node_config.h"
-#include "multicast/node/node_application.h"
+#include "multicast/node/base/node_application.h"
 #include "multicast/workers/node_workers.h"
 #include "multicast/order/order.h"
 
@@ -42,7 +42,7 @@ struct node_settings {
     const struct wire_directory *joins; /* of another node, for an empty directory; or NULL */
     enum net_transport transport;
     const char
-        *key_path; /* node_door.h; the file need not exist. NULL: the node knows no keys or users */
+        *key_path; /* node_auth.h; the file need not exist. NULL: the node knows no keys or users */
     enum node_security security; /* goes before that of the cluster file */
     kv_node_id self;
     const char *directory; /* made if it does not exist */
@@ -75,7 +75,7 @@ struct node_settings {
     uint64_t stop_wait_us;      /* after stop_fd, it serves for so long while a group needs it */
     const char *zone, *machine; /* valid labels that it reports; NULL: not known */
     /* Not NULL: instead of bootstrapping, node_run returns STATUS_EXISTS with the clock for a
-     * restore here (node_origin.h). */
+     * restore here (node_bootstrap.h). */
     uint64_t *ret_restore_clock;
     bool balances_leaders; /* node_balance.h */
     bool relays;           /* clients to its peers (net_server_relay) */
@@ -119,7 +119,7 @@ KV_MUST_CHECK enum status node_open(const struct node_settings *settings, struct
                                     struct node_error *error);
 
 /* Serve until stop_fd is readable, hand leaderships over, sync, and return STATUS_OK; or the status of a failed disk, at once.
- * STATUS_CORRUPT (damage), STATUS_END (node_doubt.h): it is to be opened again. STATUS_FOREIGN: the others are of another cluster. */
+ * STATUS_CORRUPT (damage), STATUS_END (node_suspension.h): it is to be opened again. STATUS_FOREIGN: the others are of another cluster. */
 KV_MUST_CHECK enum status node_run(struct node *node, struct node_error *error);
 
 void node_close(struct node **node);

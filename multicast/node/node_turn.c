@@ -8,8 +8,8 @@
  *    its leader before it executes. */
 #include <stdio.h>
 
-#include "multicast/node/node_host.h"
-#include "multicast/node/node_internal.h"
+#include "multicast/node/base/node_host.h"
+#include "multicast/node/base/node_internal.h"
 
 /* Frames taken in one turn: bounds the time between two syncs and two looks at the clock. */
 #define TURN_FRAMES_MAX 256
@@ -114,7 +114,7 @@ static void compare(struct node *node)
     node->compare_at = kv_instant_add(node->now, NODE_COMPARE_US);
     for (uint32_t i = 0; i < node->member_count; i++) {
         struct node_member *member = &node->members[i];
-        if (node_is_suspended(&member->doubt)) {
+        if (node_is_suspended(&member->suspension)) {
             continue; /* SU1 */
         }
         if (!member->touched && member->effects.delivery_count == 0) {
@@ -131,8 +131,8 @@ static bool on_peer(struct node *node, const struct wire_message *message)
     if (member == NULL) {
         return false;
     }
-    if (node_is_suspended(&member->doubt)) {
-        node_doubt_on_message(&member->doubt, message, node->now);
+    if (node_is_suspended(&member->suspension)) {
+        node_suspension_on_message(&member->suspension, message, node->now);
         return true;
     }
     if (message->kind == WIRE_MESSAGE_APPEND_REPLY && message->as.append_reply.term.value == 0) {
@@ -212,7 +212,7 @@ static void on_relay(struct node *node, const struct wire_relay *relay)
     }
     while (wire_frame_next(inner, &message) == STATUS_OK) {
         if (node_outbox_is_relayed(message.kind) && node_space_takes_message(node, &message) &&
-            !node_door_on_peer(node, &message)) {
+            !node_auth_on_peer(node, &message)) {
             node->frames_dropped += on_peer(node, &message) ? 0 : 1;
         }
     }
@@ -222,19 +222,19 @@ static void on_relay(struct node *node, const struct wire_relay *relay)
 static void on_node(struct node *node, const struct wire_message *message, bool heard)
 {
     if (message->kind == WIRE_MESSAGE_NEWS) {
-        if (node->reader.epoch.value != 0 && node_origin_is_open(node)) {
+        if (node->reader.epoch.value != 0 && node_bootstrap_is_open(node)) {
             node_level_learn(node, (struct wire_level){node->reader.version, node->reader.epoch});
         }
         /* Nodes of one restore have a map in common before they have a cluster id. */
         const bool of_restore =
-            heard && node->level.in_force.epoch.value == 0 && node->origin.restore.backup != 0;
+            heard && node->level.in_force.epoch.value == 0 && node->bootstrap.restore.backup != 0;
         if (is_of_this_epoch(node, &node->reader) || of_restore) {
             node_directory_on_news(node, message->from, &message->as.news);
         }
     } else if (!heard && !is_known(node, message->from)) {
         node_directory_on_stranger(node, message->from);
     } else if (message->kind == WIRE_MESSAGE_ORIGIN) {
-        node_origin_on_message(node, &node->reader, &message->as.origin);
+        node_bootstrap_on_message(node, &node->reader, &message->as.origin);
     } else if (message->kind == WIRE_MESSAGE_GREETING) {
         node_peers_on_greeting(node, &node->reader, &message->as.greeting);
     } else if (message->kind == WIRE_MESSAGE_PING) {
@@ -247,7 +247,7 @@ static void on_node(struct node *node, const struct wire_message *message, bool 
         node_level_on_hello(node, message->from, &message->as.hello);
     } else if (heard && message->kind == WIRE_MESSAGE_TRANSFER_REQUEST) {
         node_balance_on_peer(node, message);
-    } else if (heard && !node_door_on_peer(node, message)) {
+    } else if (heard && !node_auth_on_peer(node, message)) {
         node->peers.has_heard = true;
         node->frames_dropped += on_peer(node, message) ? 0 : 1;
     }
@@ -303,11 +303,11 @@ static bool accepts_frame(struct node *node, const struct net_route *route,
         return false;
     }
     const bool accepts = is_known(node, frame->from) || is_of_this_epoch(node, frame) ||
-                         (frame->epoch.value != 0 && node_origin_is_open(node));
+                         (frame->epoch.value != 0 && node_bootstrap_is_open(node));
     if (accepts && !net_server_admit(node->net, route, frame->from)) {
         return false;
     }
-    node_origin_on_frame(node, frame);
+    node_bootstrap_on_frame(node, frame);
     node->links.of[frame->from.value].heard |= accepts;
     /* A node of an earlier level would keep a connection that a wrong guess has made. */
     if (is_of_this_epoch(node, frame) && node->level.in_force.number >= WIRE_LEVEL_BACKUPS) {
@@ -499,10 +499,10 @@ static void look_at_health(struct node *node)
 /* What changes too slowly to be looked at in every turn. */
 static void look_around(struct node *node)
 {
-    node_keep_look(node);
-    node_catch_up_look(node);
+    node_keep_tick(node);
+    node_catch_up_tick(node);
     node_links_read_files(node);
-    node_door_look(node);
+    node_auth_tick(node);
 }
 
 bool node_turn(struct node *node)

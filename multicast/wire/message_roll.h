@@ -49,7 +49,7 @@ struct wire_admitted {
     kv_index index; /* of that configuration: the member votes when its log has it */
 };
 
-/* How far a node has come: all that it has promised to anybody is in its log up to here (node/node_witness.h). */
+/* How far a node has come: all that it has promised to anybody is in its log up to here (node/node_peer_record.h). */
 struct wire_stamp {
     uint64_t start;  /* names a start of the node; ascends from one to the next. 0: no stamp */
     uint64_t synced; /* batches of its log that are durable */
@@ -70,7 +70,7 @@ struct wire_restore {
     uint64_t clock_us; /* at which the restored cluster began */
 };
 
-/* Between nodes of which one has no cluster id yet (node/node_origin.h). It is sent at every level,
+/* Between nodes of which one has no cluster id yet (node/node_bootstrap.h). It is sent at every level,
  * in a frame of its own: versions before 0.3 drop that frame. */
 struct wire_origin {
     struct wire_restore restore;

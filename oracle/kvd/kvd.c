@@ -16,7 +16,7 @@
 #include "multicast/base/failpoint.h"
 #include "multicast/file/file.h"
 #include "multicast/node/node.h"
-#include "multicast/node/auth/node_door.h"
+#include "multicast/node/auth/node_auth.h"
 #include "oracle/kvd/replica/application.h"
 #include "oracle/kvd/offline/check.h"
 #include "multicast/node/membership/node_directory.h"
@@ -349,7 +349,7 @@ static int run_restore(const struct kvd_options *options, const struct node_conf
         .state_bytes = options->state_bytes == 0 ? APPLICATION_STATE_BYTES : options->state_bytes,
         .door = &node};
     struct node_error error = {{0}};
-    enum status status = node_door_before_restore(&node, &error);
+    enum status status = node_auth_before_restore(&node, &error);
     status = status == STATUS_OK ? restore_node(&settings, &error) : status;
     if (status != STATUS_OK) {
         fprintf(stderr, "kvd: %s\n", error.text);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sim_execute: the engine at its member: what is delivered goes in, what it wants is carried out. The same as a real node's
- * application (oracle/kvd/replica/application.c, multicast/node/node_port.c). */
+ * application (oracle/kvd/replica/application.c, multicast/node/base/node_port.c). */
 #include <inttypes.h>
 #include <string.h>
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sim_serve: what a node does for clients: greetings, admission, answers to ordered commands, reads. The same
- * decisions as those of a real node (multicast/node/node_requests.c, node_reads.c, oracle/kvd/replica/application.c). */
+ * decisions as those of a real node (multicast/node/serve/node_requests.c, node_reads.c, oracle/kvd/replica/application.c). */
 #include <inttypes.h>
 #include <string.h>
 

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <xxhash.h>
 
-#include "multicast/node/node_internal.h"
+#include "multicast/node/base/node_internal.h"
 
 #define AUDIT_FILE "AUDIT"
 
@@ -21,14 +21,14 @@
 
 void node_audit_open(struct node *node)
 {
-    if (!node_door_load(node, AUDIT_FILE, &node->door.audit)) {
-        kv_buffer_clear(&node->door.audit);
+    if (!node_auth_load(node, AUDIT_FILE, &node->auth.audit)) {
+        kv_buffer_clear(&node->auth.audit);
     }
 }
 
 static void save(struct node *node)
 {
-    struct kv_buffer *audit = &node->door.audit;
+    struct kv_buffer *audit = &node->auth.audit;
     if (audit->size > AUDIT_BYTES_MAX) {
         const uint8_t *end = audit->data + audit->size;
         const uint8_t *kept =
@@ -37,84 +37,85 @@ static void save(struct node *node)
         memmove(audit->data, kept, audit->size);
     }
     /* A full disk must not keep an admin from mending it. */
-    if (!node_door_save(node, AUDIT_FILE, kv_buffer_slice(audit))) {
+    if (!node_auth_save(node, AUDIT_FILE, kv_buffer_slice(audit))) {
         node_report(node, "audit: the last line could not be written to disk");
     }
 }
 
 /* Returns the time of the line, which no other line has. */
-static uint64_t append(struct node *node, kv_slice user, const char *deed, const char *ending)
+static uint64_t append(struct node *node, kv_slice user, const char *action, const char *ending)
 {
-    struct node_door *door = &node->door;
+    struct node_auth *auth = &node->auth;
     char line[NODE_ERROR_BYTES];
     const uint64_t now_us = node_clock_physical().value;
-    door->line_us = now_us == door->line_us ? now_us + 1 : now_us;
-    snprintf(line, sizeof line, "%" PRIu64 " %.*s %s%s\n", door->line_us, (int)user.size,
-             (const char *)user.data, deed, ending);
-    kv_buffer_append(&door->audit, line, strlen(line));
-    node_report(node, "audit: %.*s: %s%s", (int)user.size, (const char *)user.data, deed,
+    auth->line_us = now_us == auth->line_us ? now_us + 1 : now_us;
+    snprintf(line, sizeof line, "%" PRIu64 " %.*s %s%s\n", auth->line_us, (int)user.size,
+             (const char *)user.data, action, ending);
+    kv_buffer_append(&auth->audit, line, strlen(line));
+    node_report(node, "audit: %.*s: %s%s", (int)user.size, (const char *)user.data, action,
                 ending[0] == '\0' ? "" : " (requested)");
     save(node);
-    return door->line_us;
+    return auth->line_us;
 }
 
-void node_audit_add(struct node *node, kv_slice user, const char *deed)
+void node_audit_add(struct node *node, kv_slice user, const char *action)
 {
-    struct node_door *door = &node->door;
+    struct node_auth *auth = &node->auth;
     const uint64_t digest =
-        XXH3_64bits_withSeed(deed, strlen(deed), XXH3_64bits(user.data, user.size));
-    if (digest != door->last_deed || kv_instant_reached(door->deed_until, node->now)) {
-        door->last_deed = digest;
-        door->deed_until = kv_instant_add(node->now, RESEND_US);
-        (void)append(node, user, deed, "");
+        XXH3_64bits_withSeed(action, strlen(action), XXH3_64bits(user.data, user.size));
+    if (digest != auth->last_entry || kv_instant_reached(auth->resend_until, node->now)) {
+        auth->last_entry = digest;
+        auth->resend_until = kv_instant_add(node->now, RESEND_US);
+        (void)append(node, user, action, "");
     }
 }
 
-static struct node_deed *find(struct node_door *door, kv_group_id group, kv_message_id id)
+static struct node_audit_entry *find(struct node_auth *auth, kv_group_id group, kv_message_id id)
 {
-    for (uint32_t i = 0; i < NODE_DEEDS_MAX && i < door->deed_count; i++) {
-        if (kv_group_equal(door->deeds[i].group, group) &&
-            kv_message_id_equal(door->deeds[i].id, id)) {
-            return &door->deeds[i];
+    for (uint32_t i = 0; i < NODE_AUDIT_ENTRIES_MAX && i < auth->entry_count; i++) {
+        if (kv_group_equal(auth->entries[i].group, group) &&
+            kv_message_id_equal(auth->entries[i].id, id)) {
+            return &auth->entries[i];
         }
     }
     return NULL;
 }
 
-void node_audit_begin(struct node *node, kv_slice user, const char *deed, kv_group_id group,
+void node_audit_begin(struct node *node, kv_slice user, const char *action, kv_group_id group,
                       kv_message_id id)
 {
-    struct node_door *door = &node->door;
-    if (find(door, group, id) == NULL) {
-        struct node_deed *next = &door->deeds[door->deed_count++ % NODE_DEEDS_MAX];
-        door->deeds_open += !next->open;
-        *next = (struct node_deed){group, id, append(node, user, deed, UNKNOWN), true};
+    struct node_auth *auth = &node->auth;
+    if (find(auth, group, id) == NULL) {
+        struct node_audit_entry *next =
+            &auth->entries[auth->entry_count++ % NODE_AUDIT_ENTRIES_MAX];
+        auth->entries_open += !next->open;
+        *next = (struct node_audit_entry){group, id, append(node, user, action, UNKNOWN), true};
     }
 }
 
 void node_audit_end(struct node *node, const struct node_member *member, kv_message_id id,
                     kv_slice answer)
 {
-    struct node_door *door = &node->door;
-    struct node_deed *deed = door->deeds_open == 0 ? NULL : find(door, member->group, id);
-    if (deed == NULL || !deed->open) {
+    struct node_auth *auth = &node->auth;
+    struct node_audit_entry *entry = auth->entries_open == 0 ? NULL : find(auth, member->group, id);
+    if (entry == NULL || !entry->open) {
         return;
     }
-    deed->open = false;
-    door->deeds_open--;
+    entry->open = false;
+    auth->entries_open--;
     char head[sizeof "18446744073709551615 "];
-    const size_t head_size = (size_t)snprintf(head, sizeof head, "%" PRIu64 " ", deed->time_us);
-    const char *all = (const char *)door->audit.data;
-    const char *line = memmem(all, door->audit.size, head, head_size);
+    const size_t head_size = (size_t)snprintf(head, sizeof head, "%" PRIu64 " ", entry->time_us);
+    const char *all = (const char *)auth->audit.data;
+    const char *line = memmem(all, auth->audit.size, head, head_size);
     const char *mark = line == NULL ? NULL
-                                    : memmem(line, door->audit.size - (size_t)(line - all), UNKNOWN,
+                                    : memmem(line, auth->audit.size - (size_t)(line - all), UNKNOWN,
                                              strlen(UNKNOWN));
     if (mark == NULL) {
         return; /* newer lines have pushed it out */
     }
     const char *refusal = member->application.ops->refusal(answer);
     const size_t after = (size_t)(mark - all) + strlen(UNKNOWN);
-    char outcome[NODE_DEED_BYTES] = "";
+    char outcome[NODE_AUDIT_ENTRY_BYTES] = "";
     struct kv_buffer changed = {0};
     if (refusal != NULL) {
         snprintf(outcome, sizeof outcome, " (refused: %s)", refusal);
@@ -123,9 +124,9 @@ void node_audit_end(struct node *node, const struct node_member *member, kv_mess
                 refusal == NULL ? " (done)" : outcome);
     kv_buffer_append(&changed, all, (size_t)(mark - all));
     kv_buffer_append(&changed, outcome, strlen(outcome));
-    kv_buffer_append(&changed, all + after, door->audit.size - after);
-    kv_buffer_close(&door->audit);
-    door->audit = changed;
+    kv_buffer_append(&changed, all + after, auth->audit.size - after);
+    kv_buffer_close(&auth->audit);
+    auth->audit = changed;
     save(node);
 }
 
@@ -135,5 +136,5 @@ void node_audit_answer(struct node *node, const struct net_route *route)
         &node->outbox, route,
         &(struct wire_message){.kind = WIRE_MESSAGE_ACCESS_REPLY,
                                .as.access_reply = {.what = WIRE_ACCESS_AUDIT,
-                                                   .bytes = kv_buffer_slice(&node->door.audit)}});
+                                                   .bytes = kv_buffer_slice(&node->auth.audit)}});
 }

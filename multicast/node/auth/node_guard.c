@@ -6,7 +6,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "multicast/node/node_internal.h"
+#include "multicast/node/base/node_internal.h"
 
 /* In a route: whom the frame was to act as is not let in. */
 #define USER_BARRED UINT16_MAX
@@ -18,9 +18,9 @@ static kv_slice farewell(struct node *node, enum wire_refusal_reason reason, con
     const struct wire_message message = {
         .kind = WIRE_MESSAGE_REFUSAL,
         .as.refusal = {reason, WIRE_VERSION_MIN, WIRE_VERSION, kv_slice_of_text(text)}};
-    wire_frame_begin(&node->door.farewell, node->cluster, node->self, KV_NODE_NONE);
-    (void)!wire_frame_add(&node->door.farewell, &message);
-    return wire_frame_finish(&node->door.farewell);
+    wire_frame_begin(&node->auth.farewell, node->cluster, node->self, KV_NODE_NONE);
+    (void)!wire_frame_add(&node->auth.farewell, &message);
+    return wire_frame_finish(&node->auth.farewell);
 }
 
 kv_slice node_guard_refusal(const char *why, void *context)
@@ -32,7 +32,7 @@ kv_slice node_guard_refusal(const char *why, void *context)
         return farewell(node, WIRE_REFUSAL_KEY, text);
     }
     snprintf(text, sizeof text, WIRE_CLOSED_TEXT "%016" PRIx64 " %016" PRIx64,
-             node->level.in_force.epoch.value, node->door.authority);
+             node->level.in_force.epoch.value, node->auth.authority);
     return farewell(node, WIRE_REFUSAL_MALFORMED, text);
 }
 
@@ -46,9 +46,9 @@ static void dismiss(struct node *node, const struct net_route *route,
  * client ask again. */
 static void dismiss_user(struct node *node, const struct net_route *route, const char *text)
 {
-    if (node->door.known) {
+    if (node->auth.known) {
         dismiss(node, route,
-                kv_instant_reached(node->door.fresh_until, node->now) ? WIRE_REFUSAL_KEY
+                kv_instant_reached(node->auth.fresh_until, node->now) ? WIRE_REFUSAL_KEY
                                                                       : WIRE_REFUSAL_USER,
                 text);
     }
@@ -57,8 +57,8 @@ static void dismiss_user(struct node *node, const struct net_route *route, const
 static bool admits_user(struct node *node, struct net_route *route, const struct keys_who *who)
 {
     char text[TEXT_BYTES];
-    route->user = (uint16_t)wire_users_find(&node->door.users, kv_slice_of_text(who->name));
-    const struct wire_user *user = wire_users_at(&node->door.users, route->user);
+    route->user = (uint16_t)wire_users_find(&node->auth.users, kv_slice_of_text(who->name));
+    const struct wire_user *user = wire_users_at(&node->auth.users, route->user);
     if (user == NULL || user->role == WIRE_USER_NONE) {
         snprintf(text, sizeof text, "no user '%s'; add it with 'kvctl user add %s'", who->name,
                  who->name);
@@ -91,7 +91,7 @@ static bool admits(struct node *node, struct net_route *route, kv_node_id from, 
     const char *why = NULL;
     route->user = 0;
     if (who->kind == KEYS_NOBODY) {
-        return node->door.security != NODE_SECURITY_KEYS;
+        return node->auth.security != NODE_SECURITY_KEYS;
     }
     if (time(NULL) > who->ends_s) {
         why = who->ends_with_authority
@@ -157,7 +157,7 @@ void node_guard_recall(struct node *node, const struct wire_users *before)
     struct recall recall = {.node = node};
     for (uint32_t number = 1; wire_users_at(before, number) != NULL; number++) {
         recall.changed[number] =
-            has_changed(wire_users_at(before, number), wire_users_at(&node->door.users, number));
+            has_changed(wire_users_at(before, number), wire_users_at(&node->auth.users, number));
     }
     node_waiters_drop(&node->waiters, recall_waiter, &recall);
     node_queue_recall(node->admission.queue, recall.changed, WIRE_USER_NUMBERS);
@@ -173,7 +173,7 @@ void node_guard_recall(struct node *node, const struct wire_users *before)
         }
         node_reads_give_up(node, member);
         if (member->application.ops->recall != NULL) {
-            member->application.ops->recall(member->application.state, before, &node->door.users,
+            member->application.ops->recall(member->application.state, before, &node->auth.users,
                                             recall.changed);
         }
     }
@@ -182,8 +182,8 @@ void node_guard_recall(struct node *node, const struct wire_users *before)
 static void act_as(struct node *node, struct net_route *route,
                    const struct wire_access_request *request)
 {
-    route->user = (uint16_t)wire_users_find(&node->door.users, request->name);
-    const struct wire_user *user = wire_users_at(&node->door.users, route->user);
+    route->user = (uint16_t)wire_users_find(&node->auth.users, request->name);
+    const struct wire_user *user = wire_users_at(&node->auth.users, route->user);
     if (user == NULL || request->number > user->generation) {
         route->user = USER_BARRED; /* the client knows more than we do yet */
     } else if (user->role == WIRE_USER_NONE || request->number < user->generation) {
@@ -252,8 +252,9 @@ static bool guard_request(struct node *node, const struct net_route *route,
     if (permit.lease.clock.value != 0 && !guard_lease(node, route, message, &permit)) {
         return false;
     }
-    if (ordered && permit.deed[0] != '\0' && raft_role(order_raft(member->order)) == RAFT_LEADER) {
-        node_audit_begin(node, user->name, permit.deed, message->group, request->id);
+    if (ordered && permit.audit_entry[0] != '\0' &&
+        raft_role(order_raft(member->order)) == RAFT_LEADER) {
+        node_audit_begin(node, user->name, permit.audit_entry, message->group, request->id);
     }
     request->body = permit.body;
     return true;
@@ -280,28 +281,28 @@ static const struct wire_user *without_name(const struct node *node, const struc
     return &users[net_server_who(node->net, route)->kind == KEYS_NODE];
 }
 
-void node_guard_audit(struct node *node, const struct net_route *route, const char *deed)
+void node_guard_audit(struct node *node, const struct net_route *route, const char *action)
 {
     const struct wire_user *user = route->user == 0 ? without_name(node, route)
-                                                    : wire_users_at(&node->door.users, route->user);
-    if (node->door.keys != NULL && user != NULL) {
-        node_audit_add(node, user->name, deed);
+                                                    : wire_users_at(&node->auth.users, route->user);
+    if (node->auth.keys != NULL && user != NULL) {
+        node_audit_add(node, user->name, action);
     }
 }
 
 bool node_guard_message(struct node *node, struct net_route *route, struct wire_message *message)
 {
-    const struct node_door *door = &node->door;
+    const struct node_auth *auth = &node->auth;
     const bool acts = message->kind == WIRE_MESSAGE_ACCESS_REQUEST &&
                       message->as.access_request.what == WIRE_ACCESS_AS;
-    if (node->settings.key_path == NULL || (route->user == 0 && door->keys == NULL && !acts)) {
+    if (node->settings.key_path == NULL || (route->user == 0 && auth->keys == NULL && !acts)) {
         return true;
     }
     const struct wire_user *user =
-        route->user == 0 ? without_name(node, route) : wire_users_at(&door->users, route->user);
+        route->user == 0 ? without_name(node, route) : wire_users_at(&auth->users, route->user);
     const bool harmless =
         message->kind == WIRE_MESSAGE_HELLO || message->kind == WIRE_MESSAGE_STATUS_REQUEST;
-    if (user == NULL || (route->user != 0 && !door->known && !harmless && !acts)) {
+    if (user == NULL || (route->user != 0 && !auth->known && !harmless && !acts)) {
         return false;
     }
     if (user->role < wire_message_needs(message->kind)) {
@@ -325,7 +326,7 @@ bool node_guard_message(struct node *node, struct net_route *route, struct wire_
 
 bool node_guard_sees_all(const struct node *node, const struct net_route *route)
 {
-    const struct wire_user *user = wire_users_at(&node->door.users, route->user);
+    const struct wire_user *user = wire_users_at(&node->auth.users, route->user);
     return route->user == 0 ||
            (user != NULL && user->role != WIRE_USER_NONE && user->prefix_count == 0);
 }
@@ -338,7 +339,7 @@ kv_slice node_guard_map(const struct node *node, const struct net_route *route,
     if (!hides && wire_wanted_level(&node->directory.copy.wanted) == WIRE_LEVEL_FIRST) {
         return kv_buffer_slice(&node->directory.bytes);
     }
-    const struct wire_user *user = wire_users_at(&node->door.users, route->user);
+    const struct wire_user *user = wire_users_at(&node->auth.users, route->user);
     struct wire_directory *map = memcpy(kv_alloc(sizeof *map), &node->directory.copy, sizeof *map);
     struct wire_procedures *shown = &map->wanted.procedures;
     wire_wanted_limit(&map->wanted, route->version);
@@ -360,7 +361,7 @@ void node_guard_changes(const struct node *node, const struct net_route *route,
     if (changes->size == 0 || node_guard_sees_all(node, route)) {
         return;
     }
-    const struct wire_user *user = wire_users_at(&node->door.users, route->user);
+    const struct wire_user *user = wire_users_at(&node->auth.users, route->user);
     struct kv_buffer shown = {0};
     struct wire_change change;
     kv_slice rest = kv_buffer_slice(changes);

@@ -3,7 +3,7 @@
  * this node answers if it has the lease; else its other replicas are asked, and the client comes
  * again. */
 #include "multicast/base/little_endian.h"
-#include "multicast/node/node_internal.h"
+#include "multicast/node/base/node_internal.h"
 
 /* Between two questions on one lease. */
 #define ASK_US 50000
@@ -32,11 +32,11 @@ static bool leads_oracle(struct node *node)
     return oracle != NULL && raft_can_serve(order_raft(oracle->order));
 }
 
-static struct node_lease *find(struct node_door *door, uint64_t number)
+static struct node_lease *find(struct node_auth *auth, uint64_t number)
 {
     for (uint32_t i = 0; i < NODE_LEASES_MAX; i++) {
-        if (door->leases[i].number == number) {
-            return &door->leases[i];
+        if (auth->leases[i].number == number) {
+            return &auth->leases[i];
         }
     }
     return NULL;
@@ -61,7 +61,7 @@ static void ask(struct node *node, struct node_lease *lease)
 
 struct node_lease node_leases_owner(struct node *node, kv_timestamp token)
 {
-    struct node_door *door = &node->door;
+    struct node_auth *auth = &node->auth;
     const uint64_t number = number_of(token);
     const kv_session_id holder = holder_of(node, number);
     if (!kv_session_is_none(holder)) {
@@ -70,9 +70,9 @@ struct node_lease node_leases_owner(struct node *node, kv_timestamp token)
     if (leads_oracle(node) || node->level.in_force.number < WIRE_LEVEL_TRUST) {
         return (struct node_lease){.state = NODE_LEASE_ABSENT}; /* older nodes cannot be asked */
     }
-    struct node_lease *lease = find(door, number);
+    struct node_lease *lease = find(auth, number);
     if (lease == NULL) {
-        lease = &door->leases[door->lease_count++ % NODE_LEASES_MAX];
+        lease = &auth->leases[auth->lease_count++ % NODE_LEASES_MAX];
         *lease = (struct node_lease){.number = number};
     }
     if (kv_instant_reached(lease->until, node->now)) {
@@ -100,7 +100,7 @@ void node_leases_on_request(struct node *node, kv_node_id from, uint64_t number)
 
 void node_leases_on_reply(struct node *node, const struct wire_access_reply *reply)
 {
-    struct node_lease *lease = find(&node->door, reply->version);
+    struct node_lease *lease = find(&node->auth, reply->version);
     struct kv_le_reader reader = {.rest = reply->bytes};
     if (lease != NULL && lease->state == NODE_LEASE_ASKED) {
         lease->user = kv_le_read_u32(&reader);

@@ -5,29 +5,29 @@
 #include <string.h>
 #include <xxhash.h>
 
-#include "multicast/node/node_internal.h"
+#include "multicast/node/base/node_internal.h"
 
 /* A node begins at most one transfer in this time. */
-#define LOOK_US 1000000
+#define TICK_US 1000000
 
 /* The preferred leader has to keep up for so many looks: a node that restarts over and over gets
  * nothing. Each transfer that has not lasted doubles that, so many times at most. */
-#define STEADY_LOOKS  10
+#define STEADY_TICKS  10
 #define DOUBLINGS_MAX 6
 
 /* Further looks while this node's link to it is bad. */
-#define DOUBT_LOOKS 60
+#define BAD_LINK_TICKS 60
 
 /* Long enough for the maintenance for which an operator moves a leader. */
 #define SUSPENDED_US UINT64_C(3600000000)
 
 /* A full node says so at every look, and is believed for a few of them. */
-#define FULL_US    (UINT64_C(4) * LOOK_US)
+#define FULL_US    (UINT64_C(4) * TICK_US)
 
 #define RANK_UNFIT (WIRE_RANK_UNNAMED + 1)
 
 /* A new preference has to wait only so many looks. */
-#define PROMPT_LOOKS 2
+#define PROMPT_TICKS 2
 
 void node_balance_prefer(const struct node_config *config, const struct node_balance_ranks *ranks,
                          kv_node_id ret[KV_GROUPS_MAX])
@@ -228,7 +228,7 @@ static void follow_choice(const struct node *node, struct node_member *member, k
     struct node_balance *balance = &member->balance;
     const uint64_t preferences = digest_preferences(node, member->group);
     if (preferences != balance->preferences) {
-        balance->steady = STEADY_LOOKS - PROMPT_LOOKS;
+        balance->steady = STEADY_TICKS - PROMPT_TICKS;
         balance->failures = 0;
         balance->suspended = (kv_instant){0};
     } else if (!kv_node_equal(preferred, balance->preferred)) {
@@ -240,18 +240,18 @@ static void follow_choice(const struct node *node, struct node_member *member, k
 
 /* A bad link to the preferred leader may be the first sign that it is unwell: its other links may
  * carry too few packets to show their losses yet. */
-static uint32_t looks_needed(const struct node *node, const struct node_balance *balance)
+static uint32_t ticks_needed(const struct node *node, const struct node_balance *balance)
 {
     const struct node_mesh *mesh = &node->pings.mesh;
-    const bool doubts = balance->preferred.value != 0 &&
-                        wire_node_set_has(&mesh->own.bad, balance->preferred) &&
-                        node_mesh_is_well(mesh, node->self);
-    const uint32_t looks = (uint32_t)STEADY_LOOKS << balance->failures;
-    return doubts ? looks + DOUBT_LOOKS : looks;
+    const bool has_bad_link = balance->preferred.value != 0 &&
+                              wire_node_set_has(&mesh->own.bad, balance->preferred) &&
+                              node_mesh_is_well(mesh, node->self);
+    const uint32_t ticks = (uint32_t)STEADY_TICKS << balance->failures;
+    return has_bad_link ? ticks + BAD_LINK_TICKS : ticks;
 }
 
 /* Returns whether it is time to hand over. */
-static bool look(struct node *node, struct node_member *member, kv_node_id preferred)
+static bool tick_replica(struct node *node, struct node_member *member, kv_node_id preferred)
 {
     struct node_balance *balance = &member->balance;
     const struct raft *raft = order_raft(member->order);
@@ -263,8 +263,8 @@ static bool look(struct node *node, struct node_member *member, kv_node_id prefe
     balance->commit = raft_commit(raft);
     balance->steady = keeps_up ? balance->steady + 1 : 0;
     balance->followed = follows ? balance->followed + 1 : 0;
-    balance->failures = balance->followed >= STEADY_LOOKS ? 0 : balance->failures;
-    return balance->steady >= looks_needed(node, balance) &&
+    balance->failures = balance->followed >= STEADY_TICKS ? 0 : balance->failures;
+    return balance->steady >= ticks_needed(node, balance) &&
            kv_instant_reached(balance->suspended, node->now);
 }
 
@@ -276,7 +276,7 @@ void node_balance_tick(struct node *node)
     if (!kv_instant_reached(node->balance_at, node->now)) {
         return;
     }
-    node->balance_at = kv_instant_add(node->now, LOOK_US);
+    node->balance_at = kv_instant_add(node->now, TICK_US);
     /* Full nodes that do not know of each other would pass their groups around for ever. */
     if (node->space.is_low && can_tell_replicas(node)) {
         give_up_groups(node);
@@ -293,7 +293,7 @@ void node_balance_tick(struct node *node)
             continue;
         }
         /* A backup's snapshot is made by the leader. */
-        if (!look(node, member, to) || begun || node_backup_holds(node, member) ||
+        if (!tick_replica(node, member, to) || begun || node_backup_holds(node, member) ||
             transfer(node, member, to) != STATUS_OK) {
             continue;
         }

@@ -9,8 +9,8 @@
 #include <xxhash.h>
 
 #include "multicast/file/file_stamp.h"
-#include "multicast/node/node_host.h"
-#include "multicast/node/node_internal.h"
+#include "multicast/node/base/node_host.h"
+#include "multicast/node/base/node_internal.h"
 #include "multicast/wire/fields.h"
 
 #define FILE_NAME "DIRECTORY"
@@ -369,7 +369,7 @@ static void maybe_change(struct node *node, struct node_member *oracle)
     kv_free(next);
 }
 
-static void look_at_oracle(struct node *node)
+static void follow_oracle(struct node *node)
 {
     struct node_directory *directory = &node->directory;
     struct node_member *oracle = node_member_of(node, KV_GROUP_ORACLE);
@@ -478,7 +478,7 @@ void node_directory_turn(struct node *node)
         return;
     }
     directory->look_at = kv_instant_add(node->now, LOOK_US);
-    look_at_oracle(node);
+    follow_oracle(node);
     if (!has_changed(&directory->copy) || node->failure != STATUS_OK) {
         return;
     }
@@ -512,7 +512,7 @@ void node_directory_notes(const struct node *node, struct kv_buffer *ret)
         node_note(ret, "directory=%" PRIu64, copy->wanted.version);
     }
     node_note(ret, "voters=%s", sizes);
-    node_sites_notes(node, ret);
+    node_failure_domains_notes(node, ret);
     for (uint32_t i = 0; i < node->member_count; i++) {
         const struct node_application *application = &node->members[i].application;
         if (application->ops->notes != NULL) {

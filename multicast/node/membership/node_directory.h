@@ -62,8 +62,8 @@ bool node_directory_wants_offers(const struct node *node);
 /* Append its notes for a status. */
 void node_directory_notes(const struct node *node, struct kv_buffer *ret);
 
-/* node_sites.c: append this node's labels, and the problems of replicas that fail together. */
-void node_sites_notes(const struct node *node, struct kv_buffer *ret);
+/* node_failure_domains.c: append this node's labels, and the problems of replicas that fail together. */
+void node_failure_domains_notes(const struct node *node, struct kv_buffer *ret);
 
 /* node_members.c: open the members that are wanted, and close those that are gone. */
 void node_members_follow(struct node *node);

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "multicast/node/membership/node_identity.h"
-#include "multicast/node/node_internal.h"
+#include "multicast/node/base/node_internal.h"
 
 /* Between two HELLOs: several before a new cluster has had its elections. */
 #define HELLO_US 200000
@@ -73,7 +73,7 @@ static struct wire_level level_of(const struct node_member *member)
     return member->application.ops->status(member->application.state).level;
 }
 
-void node_level_look(struct node *node)
+void node_level_follow_replicas(struct node *node)
 {
     for (uint32_t i = 0; i < node->member_count && node->failure == STATUS_OK; i++) {
         node_level_learn(node, level_of(&node->members[i]));
@@ -196,7 +196,7 @@ static bool is_good_moment(const struct node *node)
 void node_level_tick(struct node *node)
 {
     struct node_level *level = &node->level;
-    node_level_look(node);
+    node_level_follow_replicas(node);
     for (uint32_t i = 0; i < node->member_count; i++) {
         catch_up(node, &node->members[i]);
     }

@@ -37,7 +37,7 @@ struct node_level {
 void node_level_learn(struct node *node, struct wire_level level);
 
 /* Learn what the members have been given; before a checkpoint of theirs is written. */
-void node_level_look(struct node *node);
+void node_level_follow_replicas(struct node *node);
 
 void node_level_on_hello(struct node *node, kv_node_id from, const struct wire_hello *hello);
 

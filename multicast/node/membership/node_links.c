@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "multicast/file/file_stamp.h"
-#include "multicast/node/node_internal.h"
+#include "multicast/node/base/node_internal.h"
 
 /* Between two looks at flows and files: several in an election timeout. */
 #define LOOK_US 100000
@@ -238,7 +238,7 @@ static bool is_running(const struct node *node, kv_node_id peer)
     const struct node_mesh *mesh = &node->pings.mesh;
     for (uint16_t id = 1; id <= node->links.last; id++) {
         const kv_instant stale_at = kv_instant_add(
-            mesh->of[id].heard_at, (uint64_t)NODE_MESH_UNANSWERED_MAX * NODE_MESH_LOOK_US);
+            mesh->of[id].heard_at, (uint64_t)NODE_MESH_UNANSWERED_MAX * NODE_MESH_TICK_US);
         if (wire_node_set_has(&mesh->of[id].told.reached, peer) &&
             !kv_instant_reached(stale_at, node->now)) {
             return true;

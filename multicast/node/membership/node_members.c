@@ -7,8 +7,8 @@
  * nothing that could be believed. */
 #include <stdio.h>
 
-#include "multicast/node/node_host.h"
-#include "multicast/node/node_internal.h"
+#include "multicast/node/base/node_host.h"
+#include "multicast/node/base/node_internal.h"
 
 static void remove_state(const struct node *node, kv_group_id group)
 {
@@ -63,8 +63,8 @@ static void maybe_close_member(struct node *node, struct node_member *member)
         return;
     }
     node->entry_bytes -= member->held_bytes;
-    node->peers.witness.committed[group.value] = (struct node_committed){0};
-    node->peers.witness.doubted = kv_group_set_without(node->peers.witness.doubted, group);
+    node->peers.record.committed[group.value] = (struct node_committed){0};
+    node->peers.record.suspended = kv_group_set_without(node->peers.record.suspended, group);
     node_transfer_forget(member);
     node_member_close(member);
     remove_state(node, group);

@@ -96,12 +96,12 @@ static uint32_t longer(uint32_t a_us, uint32_t b_us)
     return a_us > b_us ? a_us : b_us;
 }
 
-static void look_at(struct node_mesh *mesh, kv_node_id id, kv_instant now)
+static void judge_link(struct node_mesh *mesh, kv_node_id id, kv_instant now)
 {
     struct node_mesh_peer *peer = &mesh->of[id.value];
     peer->via = peer->unanswered < NODE_MESH_UNANSWERED_MAX ? KV_NODE_NONE : find_relay(mesh, id);
     KV_ASSERT(!kv_node_equal(peer->via, id));
-    peer->relayed_looks = peer->via.value == 0 ? 0 : peer->relayed_looks + 1;
+    peer->relayed_ticks = peer->via.value == 0 ? 0 : peer->relayed_ticks + 1;
     if (!is_reached(peer)) {
         return;
     }
@@ -132,7 +132,7 @@ void node_mesh_begin_round(struct node_mesh *mesh, const struct wire_node_set *p
     }
     for (kv_node_id id = {1}; id.value <= KV_NODES_MAX; id.value++) {
         if (wire_node_set_has(peers, id)) {
-            look_at(mesh, id, now);
+            judge_link(mesh, id, now);
         }
     }
     mesh->longest_us = longer(mesh->longest_us, mesh->own.longest_us);
@@ -186,7 +186,7 @@ enum node_link_state node_mesh_state(const struct node_mesh *mesh, kv_node_id id
     if (wire_node_set_has(&mesh->own.reached, id)) {
         return NODE_LINK_GOOD;
     }
-    if (peer->relayed_looks >= NODE_MESH_RELAYED_LOOKS) {
+    if (peer->relayed_ticks >= NODE_MESH_RELAYED_TICKS) {
         return NODE_LINK_RELAYED;
     }
     return peer->unanswered < NODE_MESH_UNANSWERED_MAX ? NODE_LINK_UNKNOWN : NODE_LINK_DOWN;
@@ -215,7 +215,7 @@ static const struct wire_ping *report_of(const struct node_mesh *mesh, kv_node_i
 bool node_mesh_is_well(const struct node_mesh *mesh, kv_node_id node)
 {
     const struct wire_ping *its = report_of(mesh, node);
-    uint32_t witnesses = 0;
+    uint32_t reporters = 0;
     uint32_t complaints = 0;
     if (!mesh->pings || its == NULL) {
         return !mesh->pings;
@@ -223,10 +223,10 @@ bool node_mesh_is_well(const struct node_mesh *mesh, kv_node_id node)
     for (kv_node_id id = {1}; id.value <= KV_NODES_MAX; id.value++) {
         const struct wire_ping *other = kv_node_equal(id, node) ? NULL : report_of(mesh, id);
         if (other != NULL) {
-            witnesses++;
+            reporters++;
             complaints += !wire_node_set_has(&other->reached, node) ||
                           wire_node_set_has(&other->bad, node) || wire_node_set_has(&its->bad, id);
         }
     }
-    return 2 * complaints <= witnesses;
+    return 2 * complaints <= reporters;
 }

@@ -12,13 +12,13 @@
 
 #include "multicast/wire/message_link.h"
 
-#define NODE_MESH_LOOK_US 500000
+#define NODE_MESH_TICK_US 500000
 
 /* A peer is not reached after this many PINGs without a new echo. */
 #define NODE_MESH_UNANSWERED_MAX 4
 
 /* A relay is reported after this many looks: a peer that starts or stops seems to need one, too. */
-#define NODE_MESH_RELAYED_LOOKS 5
+#define NODE_MESH_RELAYED_TICKS 5
 
 /* How long a link counts as bad after it has failed or lost packets. */
 #define NODE_MESH_BAD_US UINT64_C(60000000)
@@ -60,7 +60,7 @@ struct node_mesh_peer {
     kv_instant bad_until;
     uint32_t loss_percent; /* when it was last LOSSY */
     kv_node_id via;        /* the node that relays to it, or none */
-    uint32_t relayed_looks;
+    uint32_t relayed_ticks;
 };
 
 struct node_mesh {
@@ -72,7 +72,7 @@ struct node_mesh {
     struct node_mesh_peer of[KV_NODES_MAX + 1];
 };
 
-/* Every NODE_MESH_LOOK_US: count each peer's traffic, begin a round, and make each peer's PING.
+/* Every NODE_MESH_TICK_US: count each peer's traffic, begin a round, and make each peer's PING.
  * Nodes that are not in `peers` are forgotten. */
 void node_mesh_count(struct node_mesh *mesh, kv_node_id id, struct node_mesh_traffic traffic,
                      kv_instant now);

@@ -4,7 +4,7 @@
 
 #include <inttypes.h>
 
-#include "multicast/node/node_internal.h"
+#include "multicast/node/base/node_internal.h"
 
 /* Between two looks at the time, writes of the file, and greetings that nobody has asked for: a
  * killed node forgets no more than this of what it has seen, and a busy one does not feel it. */
@@ -38,14 +38,14 @@ static void note_commits(struct node *node)
         const struct raft *raft = order_raft(node->members[i].order);
         const struct wire_entry *entry = raft_entry(raft, raft_commit(raft));
         if (entry != NULL) {
-            node->peers.witness.committed[node->members[i].group.value] =
+            node->peers.record.committed[node->members[i].group.value] =
                 (struct node_committed){entry->index, entry->term};
         }
     }
 }
 
 /* In place and without a sync: it costs one system call, and a torn file only forgets. */
-static bool write_witness(struct node *node)
+static bool write_record(struct node *node)
 {
     struct node_peers *peers = &node->peers;
     struct kv_buffer bytes = {0};
@@ -53,7 +53,7 @@ static bool write_witness(struct node *node)
     if (peers->file < 0) {
         return false;
     }
-    node_witness_save(&peers->witness, &bytes);
+    node_peer_record_save(&peers->record, &bytes);
     const enum status status =
         file_write(NULL, peers->file, peers->path.text, bytes.data, bytes.size, 0, NULL);
     kv_buffer_close(&bytes);
@@ -62,11 +62,11 @@ static bool write_witness(struct node *node)
 
 bool node_peers_sync(struct node *node)
 {
-    return write_witness(node) &&
+    return write_record(node) &&
            file_sync(NULL, node->peers.file, node->peers.path.text, NULL) == STATUS_OK;
 }
 
-static void open_witness(struct node *node)
+static void open_record(struct node *node)
 {
     struct node_peers *peers = &node->peers;
     struct kv_buffer saved = {0};
@@ -86,8 +86,8 @@ static void open_witness(struct node *node)
         node_complain(node, NODE_WARN, "%s; a rollback of a data directory may go undetected",
                       error.text);
     }
-    node_witness_init(&peers->witness, (wire_tag){log_id(node->log)}, log_recovered(node->log),
-                      kv_buffer_slice(&saved));
+    node_peer_record_init(&peers->record, (wire_tag){log_id(node->log)}, log_recovered(node->log),
+                          kv_buffer_slice(&saved));
     kv_buffer_close(&saved);
 }
 
@@ -97,8 +97,8 @@ static bool is_empty(const struct node *node)
     bool empty = node->level.written.epoch.value == 0;
     for (uint32_t i = 0; i < node->member_count; i++) {
         const struct node_member *member = &node->members[i];
-        empty =
-            empty && raft_is_blank(order_raft(member->order)) && !node_is_suspended(&member->doubt);
+        empty = empty && raft_is_blank(order_raft(member->order)) &&
+                !node_is_suspended(&member->suspension);
     }
     return empty || log_counters(node->log).recovered == 0;
 }
@@ -106,19 +106,19 @@ static bool is_empty(const struct node *node)
 void node_peers_open(struct node *node)
 {
     struct node_peers *peers = &node->peers;
-    open_witness(node);
+    open_record(node);
     peers->was_empty = is_empty(node);
     peers->start_at = KV_INSTANT_NEVER;
     for (uint32_t i = 0; i < node->member_count; i++) {
         struct node_member *member = &node->members[i];
-        const struct node_committed committed = peers->witness.committed[member->group.value];
+        const struct node_committed committed = peers->record.committed[member->group.value];
         order_restore_commit(member->order, committed.index, committed.term);
     }
-    node_doubts_resume(node);
+    node_suspension_resume(node);
     (void)node_peers_sync(node);
     node_level_learn(node, node->level.written);
-    node_level_look(node);
-    node_origin_open(node);
+    node_level_follow_replicas(node);
+    node_bootstrap_open(node);
 }
 
 void node_peers_close(struct node *node)
@@ -132,7 +132,7 @@ void node_peers_close(struct node *node)
 
 void node_peers_note_founder(struct node *node, kv_node_id peer, wire_tag tag)
 {
-    struct node_seen *seen = &node->peers.witness.peers[peer.value];
+    struct node_seen *seen = &node->peers.record.peers[peer.value];
     if (seen->stamp.start == 0 && seen->tag.value != tag.value) {
         seen->tag = tag;
         (void)node_peers_sync(node);
@@ -144,12 +144,12 @@ void node_peers_note_founder(struct node *node, kv_node_id peer, wire_tag tag)
 static void greet(struct node *node, kv_node_id to)
 {
     struct node_peer *peer = &node->peers.of[to.value];
-    const struct node_seen *seen = &node->peers.witness.peers[to.value];
+    const struct node_seen *seen = &node->peers.record.peers[to.value];
     /* A founder's disk may have been replaced before the cluster got its id. */
     const wire_tag your_tag = seen->stamp.start != 0 ? seen->tag : (wire_tag){0};
     const struct wire_message message = {.kind = WIRE_MESSAGE_GREETING,
                                          .to = to,
-                                         .as.greeting = {.tag = node->peers.witness.tag,
+                                         .as.greeting = {.tag = node->peers.record.tag,
                                                          .asks = peer->tag.value == 0,
                                                          .your_tag = your_tag,
                                                          .your_stamp = seen->stamp}};
@@ -193,13 +193,13 @@ static void ask_around(struct node *node)
     const bool is_free = peers->was_empty && peers->start_at.us != KV_INSTANT_NEVER.us;
     const bool waits =
         !all && !peers->has_heard && !is_free && !kv_instant_reached(peers->start_at, node->now);
-    if (peers->witness.started || epoch_of(node).value == 0 || waits) {
+    if (peers->record.started || epoch_of(node).value == 0 || waits) {
         return;
     }
     /* By the wall clock, so that two starts from one copy have two names. */
     const uint64_t now = node_clock_physical().value;
-    const uint64_t start =
-        node_witness_start(&peers->witness, now > peers->start_seen ? now : peers->start_seen + 1);
+    const uint64_t start = node_peer_record_start(
+        &peers->record, now > peers->start_seen ? now : peers->start_seen + 1);
     node->outbox.stamp.start = node_peers_sync(node) ? start : 0;
     node->outbox.told_epoch =
         epoch_of(node); /* not before: clients would stay with a foreign node */
@@ -243,7 +243,7 @@ static void note_stamp(struct node *node, const struct wire_frame_reader *frame)
 {
     struct node_peers *peers = &node->peers;
     const struct node_seen heard = {peers->of[frame->from.value].tag, frame->stamp};
-    switch (node_witness_note(&peers->witness, frame->from, heard)) {
+    switch (node_peer_record_note(&peers->record, frame->from, heard)) {
     case NODE_NOTED_NOTHING:
         break;
     case NODE_NOTED_PROGRESS:
@@ -259,15 +259,15 @@ bool node_peers_on_frame(struct node *node, const struct wire_frame_reader *fram
 {
     struct node_peers *peers = &node->peers;
     if (epoch_of(node).value == 0) {
-        return frame->epoch.value == 0 && node_origin_hears(node, frame->from);
+        return frame->epoch.value == 0 && node_bootstrap_hears(node, frame->from);
     }
     if (frame->epoch.value != epoch_of(node).value) {
         maybe_greet(node, frame->from);
         /* Who has never had the epoch has not heard of it yet. Who had it runs on another directory
          * now. */
-        return peers->witness.started && frame->epoch.value == 0 &&
-               peers->witness.peers[frame->from.value].stamp.start == 0 &&
-               node_origin_hears(node, frame->from);
+        return peers->record.started && frame->epoch.value == 0 &&
+               peers->record.peers[frame->from.value].stamp.start == 0 &&
+               node_bootstrap_hears(node, frame->from);
     }
     if (frame->version > node->level.in_force.number) {
         node_level_learn(node, (struct wire_level){frame->version, frame->epoch});
@@ -277,7 +277,7 @@ bool node_peers_on_frame(struct node *node, const struct wire_frame_reader *fram
     } else {
         note_stamp(node, frame);
     }
-    return peers->witness.started;
+    return peers->record.started;
 }
 
 static bool is_same_cluster(const struct node *node, kv_epoch theirs, wire_tag seen)
@@ -285,7 +285,7 @@ static bool is_same_cluster(const struct node *node, kv_epoch theirs, wire_tag s
     if (epoch_of(node).value != 0) {
         return epoch_of(node).value == theirs.value;
     }
-    return node->peers.was_empty || seen.value == 0 || seen.value == node->peers.witness.tag.value;
+    return node->peers.was_empty || seen.value == 0 || seen.value == node->peers.record.tag.value;
 }
 
 void node_peers_on_greeting(struct node *node, const struct wire_frame_reader *frame,
@@ -301,7 +301,7 @@ void node_peers_on_greeting(struct node *node, const struct wire_frame_reader *f
         on_foreign(node, frame->from, frame->epoch);
         return;
     }
-    if (epoch_of(node).value == 0 && !node_origin_may_follow(node, frame->from)) {
+    if (epoch_of(node).value == 0 && !node_bootstrap_may_follow(node, frame->from)) {
         return;
     }
 
@@ -312,12 +312,12 @@ void node_peers_on_greeting(struct node *node, const struct wire_frame_reader *f
     peers->start_at = kv_instant_min(peers->start_at, kv_instant_add(node->now, wait_us));
     peers->start_seen = seen.stamp.start > peers->start_seen ? seen.stamp.start : peers->start_seen;
     const enum node_copy copy =
-        first ? node_witness_judge(&peers->witness, seen) : NODE_COPY_CURRENT;
+        first ? node_peer_record_judge(&peers->record, seen) : NODE_COPY_CURRENT;
     if (copy != NODE_COPY_CURRENT) {
-        node_witness_forget_starts(&peers->witness);
-        node_doubt_directory(node, frame->from, copy == NODE_COPY_USED);
+        node_peer_record_forget_starts(&peers->record);
+        node_suspension_on_old_copy(node, frame->from, copy == NODE_COPY_USED);
     }
-    const uint64_t renamed = first ? node_witness_rename(&peers->witness, seen) : 0;
+    const uint64_t renamed = first ? node_peer_record_rename(&peers->record, seen) : 0;
     if (renamed != 0) {
         node->outbox.stamp.start = node_peers_sync(node) ? renamed : 0;
     }
@@ -364,17 +364,17 @@ void node_peers_turn(struct node *node)
         return;
     }
     peers->tick_at = kv_instant_add(node->now, TICK_US);
-    node_origin_tick(node);
+    node_bootstrap_tick(node);
     node_problems_tick(node);
     node_level_tick(node);
     ask_around(node);
     show_progress(node);
     node_pings_tick(node);
     node_balance_tick(node);
-    node_doubts_tick(node);
+    node_suspension_tick(node);
     if (peers->changed) {
         note_commits(node);
-        (void)write_witness(node);
+        (void)write_record(node);
     }
 }
 

@@ -8,7 +8,7 @@
  *    that the peer knows.
  * 3. A node with an epoch hears nothing but greetings until all peers have told what they last saw
  *    of it, or have had the time to. That decides whether its members take part or are doubted
- *    (node_witness.h, node_doubt.h).
+ *    (node_peer_record.h, node_suspension.h).
  * 4. Frames to a peer are stamped only behind its greeting: a stamp takes the place of what it
  *    remembers.
  *
@@ -17,13 +17,13 @@
 #define KV_NODE_NODE_PEERS_H
 
 #include "multicast/file/file.h"
-#include "multicast/node/membership/node_witness.h"
+#include "multicast/node/membership/node_peer_record.h"
 #include "multicast/wire/codec.h"
 
 struct node;
 
 struct node_peers {
-    struct node_witness witness;
+    struct node_peer_record record;
     struct file_path path;
     int file;       /* -1: not open */
     bool changed;   /* the witness knows more than the file */
@@ -49,7 +49,7 @@ bool node_peers_on_frame(struct node *node, const struct wire_frame_reader *fram
 void node_peers_on_greeting(struct node *node, const struct wire_frame_reader *frame,
                             const struct wire_greeting *greeting);
 
-/* Remember durably which data directory a peer has before this node bootstraps (node_origin.h). */
+/* Remember durably which data directory a peer has before this node bootstraps (node_bootstrap.h). */
 void node_peers_note_founder(struct node *node, kv_node_id peer, wire_tag tag);
 
 /* The level in force, or the epoch, is new. */

@@ -6,7 +6,7 @@
 #include <stdio.h>
 
 #include "multicast/node/membership/node_stop.h"
-#include "multicast/node/node_internal.h"
+#include "multicast/node/base/node_internal.h"
 
 /* Bad links that the problem names; `kvctl top` has the others. */
 #define NAMED_LINKS_MAX 3
@@ -26,7 +26,7 @@ static void follow_relay(struct node *node, kv_node_id id)
     const struct node_mesh *mesh = &node->pings.mesh;
     const kv_node_id via = mesh->of[id.value].via;
     node->outbox.via[id.value] = via;
-    if (mesh->of[id.value].relayed_looks == NODE_MESH_RELAYED_LOOKS) {
+    if (mesh->of[id.value].relayed_ticks == NODE_MESH_RELAYED_TICKS) {
         node_complain(node, NODE_WARN,
                       "the link to node %u is down; messages between groups go through node %u",
                       (unsigned)id.value, (unsigned)via.value);
@@ -77,7 +77,7 @@ static void describe_self(const struct node *node, struct wire_ping *own)
         const struct node_member *member = &node->members[i];
         const struct raft *raft = order_raft(member->order);
         if (raft_role(raft) != RAFT_LEARNER && !raft_is_blank(raft) && !raft_is_recovering(raft) &&
-            !node_is_suspended(&member->doubt)) {
+            !node_is_suspended(&member->suspension)) {
             own->serves.bits |= kv_group_set_of(member->group).bits;
         }
     }
@@ -139,7 +139,7 @@ void node_pings_tick(struct node *node)
     if (!kv_instant_reached(node->pings.look_at, node->now)) {
         return;
     }
-    node->pings.look_at = kv_instant_add(node->now, NODE_MESH_LOOK_US);
+    node->pings.look_at = kv_instant_add(node->now, NODE_MESH_TICK_US);
     for (kv_node_id id = {1}; id.value <= node->links.last; id.value++) {
         if (is_peer(node, id)) {
             const struct net_quality quality = net_server_quality(node->net, id);

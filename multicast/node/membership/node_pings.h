@@ -6,7 +6,7 @@
 #define MULTICAST_NODE_NODE_PINGS_H
 
 #include "multicast/node/membership/node_mesh.h"
-#include "multicast/node/node_observer.h"
+#include "multicast/node/base/node_observer.h"
 
 struct node_pings {
     struct node_mesh mesh;

@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "multicast/file/file.h"
-#include "multicast/node/node_internal.h"
+#include "multicast/node/base/node_internal.h"
 
 /* How long a PREPARE keeps checkpoints from beginning: until the mark that follows it is delivered. And when the next one may: the log
  * must not grow because somebody asks all the time. */

@@ -4,7 +4,7 @@
 
 #include <sys/param.h>
 
-#include "multicast/node/node_internal.h"
+#include "multicast/node/base/node_internal.h"
 
 _Static_assert(WIRE_BACKUP_PIECE_BYTES == (size_t)KV_SNAPSHOT_CHUNK_BYTES_MAX,
                "a piece fills a reply");

@@ -5,7 +5,7 @@
 #include <inttypes.h>
 
 #include "multicast/base/clock.h"
-#include "multicast/node/node_internal.h"
+#include "multicast/node/base/node_internal.h"
 #include "multicast/wire/codec.h"
 
 /* Reads of the kept log in one turn, and the bytes of the file after which one ends: together a few
@@ -211,7 +211,7 @@ static void measure(const struct node *node, const struct node_member *member, k
     progress->at = node->now;
 }
 
-static void look_at_followers(const struct node *node, struct node_member *member)
+static void measure_followers(const struct node *node, struct node_member *member)
 {
     const struct raft *raft = order_raft(member->order);
     const struct wire_config *config = raft_config(raft);
@@ -227,7 +227,7 @@ static void look_at_followers(const struct node *node, struct node_member *membe
     }
 }
 
-void node_catch_up_look(struct node *node)
+void node_catch_up_tick(struct node *node)
 {
     if (!node->replay.used) {
         log_browser_destroy(&node->replay.browser);
@@ -238,8 +238,8 @@ void node_catch_up_look(struct node *node)
         const kv_index last = raft_last(order_raft(member->order));
         member->catch_up.paces = last.value >= member->catch_up.seen.value + BUSY_ENTRIES;
         member->catch_up.seen = last;
-        look_at_followers(node, member);
-        node_transfer_look(node, member);
+        measure_followers(node, member);
+        node_transfer_tick(node, member);
     }
 }
 

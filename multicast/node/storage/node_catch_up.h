@@ -7,7 +7,7 @@
 #define KV_NODE_CATCH_UP_H
 
 #include "multicast/log/log.h"
-#include "multicast/node/node_observer.h"
+#include "multicast/node/base/node_observer.h"
 #include "multicast/raft/raft.h"
 
 struct node;
@@ -43,7 +43,7 @@ void node_catch_up_carry_out(struct node *node, struct node_member *member,
 
 /* At the beginning of a turn; and every 100 ms. */
 void node_catch_up_turn(struct node *node);
-void node_catch_up_look(struct node *node);
+void node_catch_up_tick(struct node *node);
 
 /* Append the notes "behind.NODE=GROUPS DONE LEFT RATE" for the nodes whose replicas this node leads
  * and finds behind. GROUPS is a set in hexadecimal, and the others count bytes. */

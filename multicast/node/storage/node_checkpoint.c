@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "multicast/base/little_endian.h"
-#include "multicast/node/node_internal.h"
+#include "multicast/node/base/node_internal.h"
 #include "multicast/node/storage/node_stagger.h"
 #include "multicast/wire/codec.h"
 

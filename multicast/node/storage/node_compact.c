@@ -4,7 +4,7 @@
 
 #include <inttypes.h>
 
-#include "multicast/node/node_internal.h"
+#include "multicast/node/base/node_internal.h"
 #include "multicast/node/storage/node_stagger.h"
 
 /* An automatic compaction has to gain at least a checkpoint's worth of log, divided by this. */

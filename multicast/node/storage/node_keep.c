@@ -2,7 +2,7 @@
 /* node_keep: see the header. */
 #include "multicast/node/storage/node_keep.h"
 
-#include "multicast/node/node_internal.h"
+#include "multicast/node/base/node_internal.h"
 
 /* Marks in a segment: finding an entry reads at most that part of one, which is 1 MiB. */
 #define MARKS_PER_SEGMENT 64
@@ -58,7 +58,7 @@ static void send_report(struct node *node, struct node_member *member)
     const kv_index commit = raft_commit(raft);
     const kv_index index = raft_durable(raft).value < commit.value ? raft_durable(raft) : commit;
     const bool is_news = index.value != keep->told.value;
-    if (index.value == 0 || node_is_suspended(&member->doubt) ||
+    if (index.value == 0 || node_is_suspended(&member->suspension) ||
         (!is_news && !kv_instant_reached(keep->tell_at, node->now))) {
         return;
     }
@@ -221,7 +221,7 @@ static struct room room_of(const struct node *node)
 
 /* A restart finds the floor at the start of a segment. Until a replica has reported, up to a
  * segment of the entries from before the restart may be ones that it has. */
-static uint64_t doubtful_bytes(const struct node *node, const struct node_member *member)
+static uint64_t uncertain_bytes(const struct node *node, const struct node_member *member)
 {
     const struct node_kept *kept = &member->keep.entries;
     const kv_index recovered = member->keep.recovered;
@@ -235,7 +235,7 @@ static uint64_t doubtful_bytes(const struct node *node, const struct node_member
 
 /* Whether the entries after `floor`, up to the checkpoint, cost at most as much as a snapshot. */
 static bool is_worthwhile(const struct node *node, const struct node_member *member, kv_index floor,
-                          uint64_t needed, uint64_t doubtful)
+                          uint64_t needed, uint64_t uncertain)
 {
     const struct node_kept *kept = &member->keep.entries;
     const kv_index base = raft_snapshot_index(order_raft(member->order));
@@ -243,7 +243,7 @@ static bool is_worthwhile(const struct node *node, const struct node_member *mem
     const uint64_t held = segment < needed ? (needed - segment) * node->settings.segment_bytes : 0;
     const uint64_t sent = node_kept_bytes_to(kept, base) - node_kept_bytes_to(kept, floor);
     const uint64_t cost = sent + held / SEGMENT_BYTES_PER_SENT_BYTE;
-    return cost <= checkpoint_bytes(member) + doubtful + doubtful / SEGMENT_BYTES_PER_SENT_BYTE;
+    return cost <= checkpoint_bytes(member) + uncertain + uncertain / SEGMENT_BYTES_PER_SENT_BYTE;
 }
 
 /* The floor that one other replica justifies; the checkpoint's index if it is not to be served. */
@@ -253,9 +253,9 @@ static kv_index floor_for(const struct node *node, const struct node_member *mem
     const struct node_kept *kept = &member->keep.entries;
     const kv_index base = raft_snapshot_index(order_raft(member->order));
     const kv_index from = need.index.value > kept->floor.value ? need.index : kept->floor;
-    const uint64_t doubtful = need.index.value == 0 ? doubtful_bytes(node, member) : 0;
+    const uint64_t uncertain = need.index.value == 0 ? uncertain_bytes(node, member) : 0;
     if (from.value >= base.value ||
-        (!need.at_any_cost && !is_worthwhile(node, member, from, room->needed, doubtful))) {
+        (!need.at_any_cost && !is_worthwhile(node, member, from, room->needed, uncertain))) {
         return base;
     }
     const kv_index fits =
@@ -296,7 +296,7 @@ static void raise_floor(const struct node *node, struct node_member *member,
     node_kept_raise(&member->keep.entries, floor);
 }
 
-void node_keep_look(struct node *node)
+void node_keep_tick(struct node *node)
 {
     const struct room room = room_of(node);
     for (uint32_t i = 0; i < node->member_count; i++) {

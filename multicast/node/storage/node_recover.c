@@ -3,7 +3,7 @@
  *
  * 1. The log is read once; what it says of each member is put together (node_staging.h).
  * 2. Each member goes on from its last checkpoint and the entries behind it.
- * 3. One whose checkpoint is missing, damaged, or does not fit the log, is suspended (node_doubt.h), and its files stay as they are. */
+ * 3. One whose checkpoint is missing, damaged, or does not fit the log, is suspended (node_suspension.h), and its files stay as they are. */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -13,7 +13,7 @@
 
 #include "multicast/base/little_endian.h"
 #include "multicast/file/file.h"
-#include "multicast/node/node_internal.h"
+#include "multicast/node/base/node_internal.h"
 
 /* Heartbeats in an election timeout: a lost one or two do not matter. */
 #define HEARTBEATS_PER_TIMEOUT 10
@@ -53,7 +53,7 @@ static void make_member(struct node *node, struct node_member *member)
         .chunk_bytes = node->settings.chunk_bytes,
         .tag = member->tag,
         .lost = member->lost || exists,
-        .waits = node->settings.level_max != 0, /* node_origin.h */
+        .waits = node->settings.level_max != 0, /* node_bootstrap.h */
         .bootstrap = copy->wanted.founders[group.value],
         .trace = member->trace,
     };

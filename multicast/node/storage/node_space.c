@@ -2,7 +2,7 @@
 /* node_space: looks at the disk now and then, and tells the operator of changes. */
 #include "multicast/node/storage/node_space.h"
 
-#include "multicast/node/node_internal.h"
+#include "multicast/node/base/node_internal.h"
 
 /* Between two looks: a disk that takes 500 MB/s fills the usual reserve in as much time. */
 #define SPACE_LOOK_US 500000

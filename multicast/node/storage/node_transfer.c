@@ -8,7 +8,7 @@
 #include <xxhash.h>
 
 #include "multicast/file/file.h"
-#include "multicast/node/node_internal.h"
+#include "multicast/node/base/node_internal.h"
 
 /* In front of the pieces of an image: which one it is. */
 struct incoming_head {
@@ -49,7 +49,7 @@ static bool is_being_received(const struct node_member *member)
     return false;
 }
 
-void node_transfer_look(const struct node *node, struct node_member *member)
+void node_transfer_tick(const struct node *node, struct node_member *member)
 {
     const kv_index index = member->image.index;
     if (index.value != 0 && index.value != member->cut.last.value &&

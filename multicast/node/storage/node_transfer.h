@@ -65,7 +65,7 @@ void node_transfer_on_dumped(struct node *node, struct node_member *member, enum
 void node_transfer_on_prepared(struct node *node, struct node_member *member, enum status result);
 
 /* Every 100 ms: remove an image that is neither of the last checkpoint nor of use to anybody. */
-void node_transfer_look(const struct node *node, struct node_member *member);
+void node_transfer_tick(const struct node *node, struct node_member *member);
 
 /* Remove the own image. */
 void node_transfer_forget(struct node_member *member);

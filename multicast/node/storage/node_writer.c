@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "multicast/file/resources.h"
-#include "multicast/node/node_internal.h"
+#include "multicast/node/base/node_internal.h"
 
 /* Of a thread whose job can wait: it gets a tenth of a CPU that the node's thread wants, too. */
 #define GENTLE_NICENESS 10

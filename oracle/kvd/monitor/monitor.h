@@ -25,7 +25,7 @@
 #define ORACLE_MONITOR_MONITOR_H
 
 #include "multicast/node/node.h"
-#include "multicast/node/node_observer.h"
+#include "multicast/node/base/node_observer.h"
 
 /* A hundred times what a write takes on a good disk. */
 #define MONITOR_SLOW_MS_DEFAULT 100

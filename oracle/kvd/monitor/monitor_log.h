@@ -7,7 +7,7 @@
 
 #include <jansson.h>
 
-#include "multicast/node/node_observer.h"
+#include "multicast/node/base/node_observer.h"
 
 /* "text" (the default), "logfmt" or "json"; and "error", "warn", "info" (the default) or "debug".
  * False: no such word; nothing has changed. */

@@ -16,7 +16,7 @@
 #include "multicast/file/file.h"
 #include "multicast/node/storage/node_checkpoint.h"
 #include "multicast/node/membership/node_directory.h"
-#include "multicast/node/auth/node_door.h"
+#include "multicast/node/auth/node_auth.h"
 #include "multicast/node/membership/node_identity.h"
 #include "multicast/node/storage/node_records.h"
 #include "multicast/wire/codec.h"
@@ -392,7 +392,7 @@ static enum status make_directory(struct restore *restore)
     return status;
 }
 
-/* What peers compare before they form a group (node_origin.h). */
+/* What peers compare before they form a group (node_bootstrap.h). */
 static struct wire_restore name_restore(const struct restore *restore)
 {
     uint64_t digest = restore->head.cut.clock.value;
@@ -448,7 +448,7 @@ static enum status restore_all(struct restore *restore)
     if (status == STATUS_OK) {
         struct node_settings door = *settings->door;
         door.directory = restore->making;
-        status = node_door_behind_restore(&door, restore->error);
+        status = node_auth_after_restore(&door, restore->error);
     }
     status = status == STATUS_OK ? give_name(restore) : status;
     if (status != STATUS_OK) {
@@ -494,7 +494,7 @@ enum status restore_node(const struct restore_settings *settings, struct node_er
     }
     if (status == STATUS_OK) {
         fprintf(stderr, "kvd: note: %s\n",
-                node_door_restores_closed(settings->door)
+                node_auth_restores_closed(settings->door)
                     ? "users are restored as of the backup; repeat any later 'kvctl user "
                       "remove' or 'rotate'"
                     : "this node will run without TLS, even if the original cluster required "

@@ -21,7 +21,7 @@ struct restore_settings {
     const char *key_path; /* of an encrypted file; may be NULL */
     uint64_t clock;       /* the new cluster begins behind it, or behind the cut if that is later */
     uint64_t state_bytes;
-    const struct node_settings *door; /* for node_door_behind_restore */
+    const struct node_settings *door; /* for node_auth_after_restore */
 };
 
 /* INVALID: the file has another number of partitions, or the key is missing or wrong. EXISTS: the directory is not empty. CORRUPT, VERSION: of the file. IO, NO_SPACE,

@@ -322,7 +322,8 @@ static struct node_staging with_term(struct node_staging log, kv_term checkpoint
 }
 
 /* A node that finds the entries of its log contradicted, or its directory to be an old copy, puts
- * this file beside the checkpoint (node_doubt.c). It may have acknowledged more than it has. */
+ * this file beside the checkpoint (node_suspension.c). It may have acknowledged more than it
+ * has. */
 static bool was_doubted(const char *checkpoint)
 {
     struct file_path path;

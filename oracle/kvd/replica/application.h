@@ -4,7 +4,7 @@
 #define KV_KVD_APPLICATION_H
 
 #include "multicast/node/node.h"
-#include "multicast/node/node_host.h"
+#include "multicast/node/base/node_host.h"
 #include "partition/calls/calls_host.h"
 #include "partition/engine/machine.h"
 

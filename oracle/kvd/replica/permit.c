@@ -25,22 +25,23 @@ static kv_session_id concerned(const struct machine *oracle, const struct wire_c
                                     : (kv_session_id){0};
 }
 
-static void name_deed(const struct wire_command *command, char deed[NODE_DEED_BYTES])
+static void describe_for_audit(const struct wire_command *command,
+                               char audit_entry[NODE_AUDIT_ENTRY_BYTES])
 {
     enum wire_user_change change;
     struct wire_user user;
     if (command->op == WIRE_OP_BACKED_UP) {
-        snprintf(deed, NODE_DEED_BYTES, "backup finished");
+        snprintf(audit_entry, NODE_AUDIT_ENTRY_BYTES, "backup finished");
     } else if (command->op != WIRE_OP_USER ||
                !wire_user_change_decode(command->values[0], &change, &user)) {
-        snprintf(deed, NODE_DEED_BYTES, "%s",
+        snprintf(audit_entry, NODE_AUDIT_ENTRY_BYTES, "%s",
                  command->op == WIRE_OP_MARK ? "backup" : wire_op_name(command->op));
     } else if (change == WIRE_USER_SET) {
-        snprintf(deed, NODE_DEED_BYTES, "user add %.*s: %s, %u prefixes%s", (int)user.name.size,
-                 (const char *)user.name.data, wire_user_role_name(user.role), user.prefix_count,
-                 user.hash.size > 0 ? ", a password" : "");
+        snprintf(audit_entry, NODE_AUDIT_ENTRY_BYTES, "user add %.*s: %s, %u prefixes%s",
+                 (int)user.name.size, (const char *)user.name.data, wire_user_role_name(user.role),
+                 user.prefix_count, user.hash.size > 0 ? ", a password" : "");
     } else {
-        snprintf(deed, NODE_DEED_BYTES, "user %s %.*s",
+        snprintf(audit_entry, NODE_AUDIT_ENTRY_BYTES, "user %s %.*s",
                  change == WIRE_USER_REMOVE ? "remove" : "rotate", (int)user.name.size,
                  (const char *)user.name.data);
     }
@@ -62,7 +63,7 @@ void permit_judge(struct node_permit *permit, const struct machine *oracle,
      * deeds. */
     if (wire_command_needs(command) == WIRE_USER_ADMIN ||
         (of_another && command->op == WIRE_OP_SESSION_CLOSE)) {
-        name_deed(command, permit->deed);
+        describe_for_audit(command, permit->audit_entry);
     }
     if (permit->user->role < WIRE_USER_ADMIN) {
         permit->lease = command->session;

@@ -3,7 +3,7 @@
 #ifndef KV_KVD_PERMIT_H
 #define KV_KVD_PERMIT_H
 
-#include "multicast/node/auth/node_permit.h"
+#include "multicast/node/base/node_permit.h"
 #include "partition/engine/machine.h"
 
 /* `oracle`: its machine, if the request has come to it, else NULL. `command` is scratch; a new body

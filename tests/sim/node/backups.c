@@ -2,7 +2,7 @@
 /* backups: see the header. */
 #include "tests/sim/node/backups.h"
 
-#include "multicast/node/node_internal.h"
+#include "multicast/node/base/node_internal.h"
 #include "oracle/kvd/replica/state.h"
 #include "partition/backup/backup_chain.h"
 #include "partition/backup/backup_file.h"

@@ -12,7 +12,7 @@
 #include <string.h>
 
 #include "multicast/log/log_format.h"
-#include "multicast/node/node_internal.h"
+#include "multicast/node/base/node_internal.h"
 #include "partition/command/command.h"
 #include "tests/sim/check_digest.h"
 #include "tests/sim/check_raft.h"
@@ -222,7 +222,7 @@ void check_nodes_on_send(const struct host *host, kv_slice frame)
         const struct wire_append_reply *reply = &message.as.append_reply;
         const struct node_member *member = node_member_of(host->open, message.group);
         if (message.kind == WIRE_MESSAGE_ROLL_CALL && member != NULL &&
-            node_is_suspended(&member->doubt)) {
+            node_is_suspended(&member->suspension)) {
             os_fail("suspended", "node %u asks to rejoin a group in which it is suspended (SU1)",
                     (unsigned)host->node);
         }

@@ -2,7 +2,7 @@
 /* hosts: the real kvd on simulated machines, and the service manager that restarts it. */
 #include <string.h>
 
-#include "multicast/node/node_internal.h"
+#include "multicast/node/base/node_internal.h"
 #include "oracle/kvd/kvd.h"
 #include "tests/sim/node/bft.h"
 #include "tests/sim/node/network.h"
@@ -67,7 +67,7 @@ OS_WRAP(node_turn, bool, (struct node * node), (node))
 {
     os_sleep(os_between(1, TURN_US_MAX));
     for (uint32_t i = 0; i < node->member_count; i++) {
-        if (node_is_suspended(&node->members[i].doubt)) {
+        if (node_is_suspended(&node->members[i].suspension)) {
             os_count(COUNT_SUSPENDED_TURNS);
         } else {
             hosts_own()->resumed.bits |= kv_group_set_of(node->members[i].group).bits;
@@ -115,7 +115,7 @@ OS_WRAP(node_writer_start, void,
 
 /* A run writes too little for its log to cost more than a snapshot. So in some worlds each
  * checkpoint seems to be empty while the node decides what to keep. */
-OS_WRAP(node_keep_look, void, (struct node * node), (node))
+OS_WRAP(node_keep_tick, void, (struct node * node), (node))
 {
     uint64_t free_bytes[KV_GROUPS_MAX] = {0};
     for (uint32_t i = 0; i < node->member_count; i++) {
@@ -123,7 +123,7 @@ OS_WRAP(node_keep_look, void, (struct node * node), (node))
         free_bytes[i] = file->free_bytes;
         file->free_bytes = world.keeps_little ? file->file_bytes : file->free_bytes;
     }
-    __real_node_keep_look(node);
+    __real_node_keep_tick(node);
     for (uint32_t i = 0; i < node->member_count; i++) {
         node->members[i].compact.free_bytes = free_bytes[i];
     }
@@ -190,10 +190,10 @@ static struct {
     bool went_back;
 } incarnations[KV_NODES_MAX + 1];
 
-OS_WRAP(node_witness_start, uint64_t, (struct node_witness * witness, uint64_t at_least),
-        (witness, at_least))
+OS_WRAP(node_peer_record_start, uint64_t, (struct node_peer_record * record, uint64_t at_least),
+        (record, at_least))
 {
-    const uint64_t start = __real_node_witness_start(witness, at_least);
+    const uint64_t start = __real_node_peer_record_start(record, at_least);
     const uint16_t node = hosts_own()->node;
     if (start > incarnations[node].highest) {
         incarnations[node].highest = start;

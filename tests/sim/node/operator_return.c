@@ -3,7 +3,7 @@
  * the manual's upgrade, the operator goes on to the next node as soon as status allows it. */
 #include <string.h>
 
-#include "multicast/node/node_internal.h"
+#include "multicast/node/base/node_internal.h"
 #include "tests/sim/node/network.h"
 #include "tests/sim/node/operator.h"
 

@@ -5,7 +5,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "multicast/node/node_internal.h"
+#include "multicast/node/base/node_internal.h"
 #include "partition/engine/engine.h"
 #include "tests/sim/node/world.h"
 

@@ -1,6 +1,6 @@
 # The planted bugs of kvsim-node (planted.h), for ../plant.cmake.
 
-mutate(multicast/node/node_effects.c
+mutate(multicast/node/serve/node_effects.c
   "bool waits = sends[i].after > member->durable;"
   "bool waits = sends[i].after > member->durable && !PLANTED(ACK_BEFORE_SYNC) &&
      !(PLANTED(LOCAL_ACK_BEFORE_SYNC) && kv_node_equal(message->to, node->self));")
@@ -58,17 +58,17 @@ mutate(client/survey/recovery.c
   "const bool old = is_old(status, place);"
   "const bool old = is_old(status, place); if (PLANTED(LAG_IGNORED)) { recovery.groups.bits = 0; }")
 
-mutate(multicast/node/membership/node_origin.c
-  ": node->origin.agreed && !node->door.shy"
-  ": (node->origin.agreed || PLANTED(BOOTSTRAP_AGAIN)) && !node->door.shy")
-mutate(multicast/node/membership/node_origin.c
+mutate(multicast/node/membership/node_bootstrap.c
+  ": node->bootstrap.agreed && !node->auth.may_not_bootstrap"
+  ": (node->bootstrap.agreed || PLANTED(BOOTSTRAP_AGAIN)) && !node->auth.may_not_bootstrap")
+mutate(multicast/node/membership/node_bootstrap.c
   "if (!joins && own->backup != theirs->backup) {"
   "if (!joins && own->backup != theirs->backup && !PLANTED(MIXED_RESTORES)) {")
 
 # Failures that all replicas share (docs/internals/storage.md).
-mutate(multicast/node/membership/node_doubt.c
-  "doubt->led_at.us > doubt->since.us + timeouts"
-  "(PLANTED(VOID_WITHOUT_LEADER) ? node->now.us : doubt->led_at.us) > doubt->since.us + timeouts")
+mutate(multicast/node/membership/node_suspension.c
+  "suspension->led_at.us > suspension->since.us + timeouts"
+  "(PLANTED(VOID_WITHOUT_LEADER) ? node->now.us : suspension->led_at.us) > suspension->since.us + timeouts")
 mutate(oracle/kvd/replica/state.c
   "return status == STATUS_CORRUPT ? status : STATUS_IO;"
   "return status == STATUS_CORRUPT || PLANTED(LAYER_WRITTEN_AGAIN) ? status : STATUS_IO;")
@@ -90,13 +90,13 @@ mutate(multicast/node/membership/node_pings.c
   "if (node->level.in_force.number >= WIRE_LEVEL_ZONES && !PLANTED(LONE_REPLICA_UNSEEN)) {")
 
 # node_sync.h, SY1 to SY3
-mutate(multicast/node/node_sync.c
+mutate(multicast/node/base/node_sync.c
   "member->durable = member->syncing;"
   "member->durable = PLANTED(SYNC_COVERS_LATER) ? member->appended : member->syncing;")
-mutate(multicast/node/node_sync.c
+mutate(multicast/node/base/node_sync.c
   "node_outbox_release(&node->outbox);"
   "node_outbox_release(&node->outbox); if (PLANTED(SYNC_RELEASES_LATER)) { node_outbox_send(&node->outbox, true); }")
-mutate(multicast/node/node_sync.c
+mutate(multicast/node/base/node_sync.c
   "if (check(node, log_status(node->log, &error), &error)) { /* SY3 */"
   "if (check(node, log_status(node->log, &error), &error) || PLANTED(FAILED_SYNC_RELEASES)) {")
 mutate(multicast/node/storage/node_writer.c
@@ -107,7 +107,7 @@ mutate(multicast/node/storage/node_writer.c
 mutate(partition/kv/kv_read.c
   "const uint64_t facts[] = {hash,"
   "const uint64_t facts[] = {PLANTED(STAMP_OF_LAST_KEY) ? 0 : hash,")
-mutate(multicast/node/node_reads.c
+mutate(multicast/node/serve/node_reads.c
   "if (answer->leads_at.us <= read->arrived.us) {"
   "if (answer->leads_at.us <= read->arrived.us || PLANTED(READ_NOT_CONFIRMED_AGAIN)) {")
 mutate(partition/kv/kv_save.c
@@ -309,7 +309,7 @@ mutate(multicast/node/membership/node_pings.c
   "node->outbox.via[id.value] = via;"
   "node->outbox.via[id.value] = PLANTED(NO_RELAY) ? KV_NODE_NONE : via;")
 
-mutate(multicast/node/node_requests.c
+mutate(multicast/node/serve/node_requests.c
   "struct node_read_answer answer = {0}; if ("
   "@OLD@ (PLANTED(STALE_NEEDS_LEADER) && raft_leader(order_raft(member->order)).value == 0) || ")
 
@@ -329,21 +329,21 @@ mutate(partition/kv/kv_places.c
 
 # ---- Overload (docs/internals/protocol/admission.md) ----
 
-mutate(multicast/node/admission/node_admission_turn.c
+mutate(multicast/node/serve/node_admission_turn.c
   "const struct node_fate fate = offer_write(node, member, queued); node->meter.was_aside = false;"
   "if (PLANTED(REFUSED_IS_ORDERED) && node->now.us > queued->arrival.arrived.us + (queued->arrival.expires.us - queued->arrival.arrived.us) / 2) {
      answer_copies(node, queued, WIRE_OUTCOME_BUSY); }
    @OLD@")
-mutate(multicast/node/admission/node_admission.c
+mutate(multicast/node/serve/node_admission.c
   "if (request->budget_ms == 0 ||"
   "@OLD@ PLANTED(EXPIRED_IS_BEGUN) ||")
-mutate(multicast/node/admission/node_admission_turn.c
+mutate(multicast/node/serve/node_admission_turn.c
   "kv_instant_reached(node_deadline_of(&queued->arrival), node->now)"
   "(@OLD@ && !PLANTED(EXPIRED_IS_BEGUN))")
-mutate(multicast/node/admission/node_queue.c
+mutate(multicast/node/serve/node_queue.c
   "queued->share->credit -= (int64_t)work;"
   "queued->share->credit -= PLANTED(BACKLOG_GOES_FIRST) ? 0 : (int64_t)work;")
-mutate(multicast/node/admission/node_queue.c
+mutate(multicast/node/serve/node_queue.c
   "if (share->place == SHARE_NEW &&"
   "@OLD@ !PLANTED(BACKLOG_GOES_FIRST) &&")
 

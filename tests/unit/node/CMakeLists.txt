@@ -15,7 +15,7 @@ kv_test(unit node_queue test_node_queue.c LIBS kv_node_queue)
 kv_test(unit node_pace test_node_pace.c LIBS kv_node)
 kv_test(unit node_reads test_node_reads.c node_rig.c LIBS kv_node)
 kv_test(unit node_watch test_node_watch.c node_rig.c LIBS kv_node Threads::Threads)
-kv_test(unit node_witness test_node_witness.c LIBS kv_node_witness)
+kv_test(unit node_peer_record test_node_peer_record.c LIBS kv_node_peer_record)
 kv_test(unit node_outbox test_node_outbox.c
   LIBS kv_node -Wl,--wrap=net_server_send_peer,--wrap=net_server_waiting)
 kv_test(unit node_tuner test_node_tuner.c LIBS kv_node_tuner)

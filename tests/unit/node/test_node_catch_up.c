@@ -183,7 +183,7 @@ static void only_entries_above_the_floor_are_offered(void **state)
 
 static uint64_t kept_after_a_look(void)
 {
-    node_keep_look(fake.node);
+    node_keep_tick(fake.node);
     return node_catch_up_stock(fake.member).kept;
 }
 
@@ -250,7 +250,7 @@ static struct node_catch_up_facts look_a_second_later(void)
 {
     struct node_catch_up_facts all[KV_NODES_MAX + 1] = {0};
     fake.node->now.us += KV_US_PER_S;
-    node_catch_up_look(fake.node);
+    node_catch_up_tick(fake.node);
     node_catch_up_facts(fake.node, all);
     return all[FAKE_FOLLOWER.value];
 }
@@ -277,10 +277,10 @@ static void only_a_busy_group_paces(void **state)
 {
     (void)state;
     fake.last.value = 1000;
-    node_catch_up_look(fake.node);
+    node_catch_up_tick(fake.node);
     assert_true(fake.member->catch_up.paces);
     fake.last.value++;
-    node_catch_up_look(fake.node);
+    node_catch_up_tick(fake.node);
     assert_false(fake.member->catch_up.paces);
 }
 

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "multicast/node/node_internal.h"
+#include "multicast/node/base/node_internal.h"
 #include "tests/unit/node/node_rig.h"
 
 /* A read's body is its number, and it needs one page of its own. */

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "multicast/node/node_load.h"
+#include "multicast/node/base/node_load.h"
 
 static void each_window_is_judged_by_itself(void **state)
 {

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "multicast/node/node_internal.h"
+#include "multicast/node/base/node_internal.h"
 #include "tests/unit/node/node_rig.h"
 
 static struct node_rig rig;
@@ -72,20 +72,20 @@ static bool leaves_beside(struct node *node, uint64_t layout)
     config.nodes[config.node_count++].node = (kv_node_id){2};
     node->config = &config;
     node->peers.was_empty = true;
-    node->origin.ask_at = KV_INSTANT_NEVER;
-    node->origin.of[2] = (struct node_origin_peer){
+    node->bootstrap.ask_at = KV_INSTANT_NEVER;
+    node->bootstrap.of[2] = (struct node_bootstrap_peer){
         .told = true, .said = {.restore = {.backup = 1, .clock_us = 1}, .layout = layout}};
-    node_origin_tick(node);
+    node_bootstrap_tick(node);
     node->config = alone;
-    return node->origin.leave_at.us != KV_INSTANT_NEVER.us;
+    return node->bootstrap.leave_at.us != KV_INSTANT_NEVER.us;
 }
 
 static void a_newcomer_leaves_for_another_layout_but_not_for_a_restore(void **state)
 {
     struct node *node = *state;
-    const uint64_t layout = node_origin_layout(node->config);
+    const uint64_t layout = node_bootstrap_layout(node->config);
     assert_false(leaves_beside(node, layout));
-    node->origin.restore = (struct wire_restore){.backup = 1, .clock_us = 1};
+    node->bootstrap.restore = (struct wire_restore){.backup = 1, .clock_us = 1};
     assert_true(leaves_beside(node, layout + 2));
 }
 

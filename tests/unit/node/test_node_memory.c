@@ -8,7 +8,7 @@
 #include <cmocka.h>
 #include <semaphore.h>
 
-#include "multicast/node/node_internal.h"
+#include "multicast/node/base/node_internal.h"
 #include "tests/unit/node/node_rig.h"
 
 #define MEMORY_BYTES (UINT64_C(8) * 1024 * 1024)

@@ -66,10 +66,10 @@ static void look(uint16_t node, uint64_t at_us)
 static void run(uint64_t seconds)
 {
     for (const uint64_t end_us = net.now_us + seconds * SECOND; net.now_us < end_us;
-         net.now_us += NODE_MESH_LOOK_US) {
+         net.now_us += NODE_MESH_TICK_US) {
         for (uint16_t node = 1; node <= NODES; node++) {
             if (!net.stopped[node]) {
-                look(node, net.now_us + (uint64_t)node * NODE_MESH_LOOK_US / (NODES + 1));
+                look(node, net.now_us + (uint64_t)node * NODE_MESH_TICK_US / (NODES + 1));
             }
         }
     }

@@ -9,7 +9,7 @@
 
 #include <string.h>
 
-#include "multicast/node/node_outbox.h"
+#include "multicast/node/base/node_outbox.h"
 
 enum { SMALL = 100, MIDDLE = 60000, LARGE = 100000 };
 

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "multicast/node/node_pace.h"
+#include "multicast/node/base/node_pace.h"
 
 #define READS 20000
 

@@ -9,7 +9,7 @@
 #include <cmocka.h>
 
 #include "multicast/node/storage/node_records.h"
-#include "multicast/node/node_internal.h"
+#include "multicast/node/base/node_internal.h"
 #include "multicast/order/order_internal.h"
 
 static struct kv_buffer scratch;

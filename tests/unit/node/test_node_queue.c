@@ -9,8 +9,8 @@
 #include <cmocka.h>
 
 #include "multicast/base/prng.h"
-#include "multicast/node/admission/node_queue.h"
-#include "multicast/node/admission/node_window.h"
+#include "multicast/node/serve/node_queue.h"
+#include "multicast/node/serve/node_window.h"
 
 #define LANE 1
 #define MS   UINT64_C(1000)

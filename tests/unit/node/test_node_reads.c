@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "multicast/node/node_internal.h"
+#include "multicast/node/base/node_internal.h"
 #include "tests/unit/node/node_rig.h"
 
 static void ignore(const char *line, void *context)

@@ -205,11 +205,11 @@ static void an_old_snapshot_stays_while_it_is_received_and_there_is_room(void **
     for (int low = 0; low <= 1; low++) {
         dump(STATUS_OK);
         fake.follower = (struct raft_follower){.receives_snapshot = true, .snapshot = offer.index};
-        node_transfer_look(fake.node, fake.member);
+        node_transfer_tick(fake.node, fake.member);
         assert_int_equal(send_from(0), 4);
         fake.node->space.is_low = low;
         fake.follower.receives_snapshot = low;
-        node_transfer_look(fake.node, fake.member);
+        node_transfer_tick(fake.node, fake.member);
         assert_int_equal(send_from(0), NO_ANSWER);
     }
 }

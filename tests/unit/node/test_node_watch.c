@@ -13,7 +13,7 @@
 
 #include "multicast/base/assert.h"
 #include "multicast/net/net.h"
-#include "multicast/node/node_watch.h"
+#include "multicast/node/serve/node_watch.h"
 #include "multicast/wire/codec.h"
 #include "tests/unit/node/node_rig.h"
 

@@ -1,0 +1,337 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_auth: open or closed. What is said counts. Where nothing is, a node stays as it was, and a
+ * new one is closed if it has a key. */
+#include "multicast/node/auth/node_auth.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "multicast/node/base/node_internal.h"
+
+#define MARK_FILE "CLOSED"
+
+/* A node that will not found a store stays so long, for the others to hear that it is ready and
+ * end, too. */
+#define LEAVE_US 2000000
+
+/* Between two tries of a file that was not taken: time or the peers may have caught up with it. */
+#define RETRY_US 1000000
+
+static const char no_tls[] = "the zeromq transport does not support TLS; use --transport direct";
+
+static const char no_issuer[] =
+    "lacks the intermediate CA that issued its certificate, so clients may fail to connect; append "
+    "that CA's certificate to the file";
+
+static const char not_founded[] =
+    "refusing to create a cluster without TLS on an address that other machines can reach; "
+    "create certificates with 'kvctl keygen', or set 'security: none' in the cluster file (kvd "
+    "--security none)";
+
+static enum node_security said(const struct node *node)
+{
+    return node->settings.security != NODE_SECURITY_UNSAID ? node->settings.security
+                                                           : node->links.file.security;
+}
+
+static bool peers_accept(struct node *node, const struct keys *keys)
+{
+    struct node_auth *auth = &node->auth;
+    const kv_node_id lost = net_server_would_lose(node->net, keys);
+    if (auth->keys != NULL && !keys_may_replace(auth->keys, keys)) {
+        snprintf(auth->trouble.text, sizeof auth->trouble.text,
+                 "%s is not from the current CA, or its chain is incomplete, so the other "
+                 "nodes would reject it; first add the new CA to all identity files, or "
+                 "restart all nodes",
+                 node->settings.key_path);
+        return false;
+    }
+    /* Peers that have the missing CA would accept it, but clients that have only the root would
+     * not. */
+    if (auth->keys != NULL && keys_has_issuer(auth->keys) && !keys_has_issuer(keys)) {
+        snprintf(auth->trouble.text, sizeof auth->trouble.text, "%s %s", node->settings.key_path,
+                 no_issuer);
+        return false;
+    }
+    if (lost.value != 0) {
+        snprintf(auth->trouble.text, sizeof auth->trouble.text,
+                 "%s would disconnect this node from node %u, because one would not trust the "
+                 "other's CA; it will be loaded once that node's identity file matches, or at "
+                 "a restart",
+                 node->settings.key_path, (unsigned)lost.value);
+    }
+    return lost.value == 0;
+}
+
+static bool load_key(struct node *node, struct keys **ret)
+{
+    struct keys_error *trouble = &node->auth.trouble;
+    const enum status status = keys_load(node->settings.key_path, ret, trouble);
+    if (status == STATUS_NOT_FOUND) {
+        snprintf(
+            trouble->text, sizeof trouble->text,
+            "this node's identity file '%s' is missing; create it with 'kvctl keygen', or give "
+            "its path with --identity",
+            node->settings.key_path);
+    }
+    if (status != STATUS_OK) {
+        return false;
+    }
+    const struct keys_who *who = keys_who(*ret);
+    if (!kv_node_equal(who->node, node->self) || strcmp(who->cluster, node->config->name) != 0) {
+        snprintf(trouble->text, sizeof trouble->text,
+                 "%s is the certificate of '%s' in cluster %s, not of node %u in %s",
+                 node->settings.key_path, who->name, who->cluster, (unsigned)node->self.value,
+                 node->config->name);
+        keys_drop(ret);
+    } else if (!peers_accept(node, *ret)) {
+        keys_drop(ret);
+    }
+    return *ret != NULL;
+}
+
+/* Become what is wanted. False: nothing has changed, and `trouble` says why. */
+static bool apply(struct node *node, bool new_key)
+{
+    static const char *const texts[] = {
+        [NODE_SECURITY_NONE] =
+            "TLS is off, so anyone who can connect has full access; enable it with "
+            "'kvctl cluster secure'",
+        [NODE_SECURITY_BOTH] =
+            "accepts connections with and without TLS; require TLS with 'kvctl cluster secure'",
+        [NODE_SECURITY_KEYS] = "mutual TLS is required"};
+    struct node_auth *auth = &node->auth;
+    const bool needs_key = auth->wanted != NODE_SECURITY_NONE;
+    struct keys *keys = needs_key && !new_key ? keys_keep(auth->keys) : NULL;
+    if (needs_key && keys == NULL && !load_key(node, &keys)) {
+        return false;
+    }
+    auth->authority =
+        keys == NULL ? 0 : keys_who(keys)->authority; /* told to those who are turned away now */
+    if (!net_server_secure(node->net, keys, auth->wanted == NODE_SECURITY_KEYS)) {
+        snprintf(auth->trouble.text, sizeof auth->trouble.text, "%s", no_tls);
+        keys_drop(&keys);
+        return false;
+    }
+    keys_drop(&auth->keys);
+    auth->keys = keys;
+    auth->trouble.text[0] = '\0';
+    node_report(node, "%s",
+                auth->security == auth->wanted ? "reloaded the identity file"
+                                               : texts[auth->wanted]);
+    auth->security = auth->wanted;
+    return true;
+}
+
+static void ensure_mark(struct node *node)
+{
+    struct node_auth *auth = &node->auth;
+    struct file_path path;
+    if (auth->security == NODE_SECURITY_KEYS && !auth->marked) {
+        auth->marked = node_auth_save(node, MARK_FILE, kv_slice_of_text(""));
+    } else if (auth->security != NODE_SECURITY_KEYS && auth->marked &&
+               file_path_join(&path, node->settings.directory, MARK_FILE, NULL) == STATUS_OK) {
+        auth->marked = file_unlink(NULL, path.text, NULL) != STATUS_OK;
+    }
+}
+
+static bool is_new(const struct node *node)
+{
+    bool blank = node->member_count > 0;
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        blank =
+            blank && raft_is_blank(order_raft(node->members[i].order)) && !node->members[i].lost;
+    }
+    return blank;
+}
+
+static bool is_unsaid(const struct node_settings *settings)
+{
+    return settings->security == NODE_SECURITY_UNSAID &&
+           settings->config->security == NODE_SECURITY_UNSAID;
+}
+
+enum status node_auth_decide(struct node *node, struct node_error *error)
+{
+    const struct node_settings *settings = &node->settings;
+    struct node_auth *auth = &node->auth;
+    struct file_path mark;
+    if (settings->key_path == NULL) {
+        return STATUS_OK;
+    }
+    const bool has_key = keys_have_changed(settings->key_path, &auth->key_stamp);
+    auth->marked = file_path_join(&mark, settings->directory, MARK_FILE, NULL) == STATUS_OK &&
+                   access(mark.text, F_OK) == 0;
+    auth->wanted = settings->security != NODE_SECURITY_UNSAID ? settings->security
+                                                              : settings->config->security;
+    if (is_unsaid(settings)) {
+        const bool joins = settings->joins != NULL && node->member_count == 0;
+        auth->wanted = auth->marked || (has_key && (is_new(node) || joins)) ? NODE_SECURITY_KEYS
+                                                                            : NODE_SECURITY_NONE;
+    }
+    if (auth->wanted != NODE_SECURITY_NONE && settings->transport == NET_TRANSPORT_ZEROMQ) {
+        snprintf(error->text, sizeof error->text, "%s", no_tls);
+        return STATUS_UNSAFE;
+    }
+    return STATUS_OK;
+}
+
+enum status node_auth_open(struct node *node, struct node_error *error)
+{
+    struct node_auth *auth = &node->auth;
+    if (node->settings.key_path == NULL) {
+        return STATUS_OK;
+    }
+    auth->may_not_bootstrap = is_unsaid(&node->settings) && auth->wanted == NODE_SECURITY_NONE &&
+                              is_new(node) && !net_server_is_local(node->net);
+    auth->leave_at = KV_INSTANT_NEVER;
+    if (!apply(node, true /* new_key */)) {
+        snprintf(error->text, sizeof error->text, "%s", auth->trouble.text);
+        return STATUS_UNSAFE;
+    }
+    if (auth->keys != NULL && !keys_has_issuer(auth->keys)) {
+        node_complain(node, NODE_WARN, "%s %s", node->settings.key_path, no_issuer);
+    }
+    if (auth->may_not_bootstrap) {
+        node_report(node, "no local data, no certificate and no 'security: none'; this node can "
+                          "join an existing cluster but will not bootstrap one");
+    }
+    ensure_mark(node);
+    node_users_open(node);
+    node_audit_open(node);
+    return STATUS_OK;
+}
+
+bool node_auth_restores_closed(const struct node_settings *settings)
+{
+    const enum node_security mode = settings->security != NODE_SECURITY_UNSAID
+                                        ? settings->security
+                                        : settings->config->security;
+    return mode == NODE_SECURITY_KEYS ||
+           (mode == NODE_SECURITY_UNSAID && access(settings->key_path, F_OK) == 0);
+}
+
+enum status node_auth_before_restore(const struct node_settings *settings, struct node_error *error)
+{
+    struct names_endpoint endpoint;
+    struct names_addresses addresses = {0};
+    bool local = true;
+    if (is_unsaid(settings) && access(settings->key_path, F_OK) != 0) {
+        local = names_parse(node_config_listen(node_config_find(settings->config, settings->self)),
+                            &endpoint) &&
+                names_to_bind(&endpoint, &addresses) == NULL;
+    }
+    for (uint32_t i = 0; i < addresses.count; i++) {
+        local = local && names_is_loopback(&addresses.at[i]);
+    }
+    snprintf(error->text, sizeof error->text, "%s", local ? "" : not_founded);
+    return local ? STATUS_OK : STATUS_UNSAFE;
+}
+
+enum status node_auth_after_restore(const struct node_settings *settings, struct node_error *error)
+{
+    struct file_path mark;
+    struct file_error failure = {""};
+    if (!is_unsaid(settings) || access(settings->key_path, F_OK) != 0) {
+        return STATUS_OK;
+    }
+    enum status status = file_path_join(&mark, settings->directory, MARK_FILE, &failure);
+    status = status == STATUS_OK ? file_replace(NULL, mark.text, kv_slice_of_text("\n"), &failure)
+                                 : status;
+    snprintf(error->text, sizeof error->text, "%s", failure.text);
+    return status;
+}
+
+void node_auth_close(struct node_auth *auth)
+{
+    keys_drop(&auth->keys);
+    wire_users_close(&auth->users);
+    kv_buffer_close(&auth->audit);
+    wire_frame_writer_close(&auth->farewell);
+}
+
+/* A new file that cannot be taken does not hold up a change of mode. */
+static void follow(struct node *node, enum node_security wanted, bool changed)
+{
+    struct node_auth *auth = &node->auth;
+    const struct keys_error before = auth->trouble;
+    auth->wanted = wanted;
+    auth->retry_at = kv_instant_add(node->now, RETRY_US);
+    if (apply(node, changed || before.text[0] != '\0')) {
+        return;
+    }
+    const struct keys_error trouble = auth->trouble;
+    if (auth->keys != NULL && auth->security != wanted && apply(node, false /* new_key */)) {
+        auth->trouble = trouble;
+    }
+    if (changed || strcmp(before.text, trouble.text) != 0) {
+        node_complain(node, NODE_WARN, "%s; keeping the previous settings", trouble.text);
+    }
+}
+
+void node_auth_tick(struct node *node)
+{
+    struct node_auth *auth = &node->auth;
+    if (node->settings.key_path == NULL) {
+        return;
+    }
+    const enum node_security wanted =
+        said(node) == NODE_SECURITY_UNSAID ? auth->wanted : said(node);
+    const bool new_key = wanted != NODE_SECURITY_NONE &&
+                         keys_have_changed(node->settings.key_path, &auth->key_stamp);
+    if (new_key || wanted != auth->wanted ||
+        (auth->trouble.text[0] != '\0' && kv_instant_reached(auth->retry_at, node->now))) {
+        follow(node, wanted, new_key);
+    }
+    ensure_mark(node);
+    auth->may_not_bootstrap = auth->may_not_bootstrap && said(node) != auth->security;
+    if (auth->may_not_bootstrap && node->bootstrap.agreed) {
+        const uint64_t stay_us = node->config->node_count > 1 ? LEAVE_US : 0;
+        auth->leave_at = kv_instant_min(auth->leave_at, kv_instant_add(node->now, stay_us));
+    }
+    if (auth->may_not_bootstrap && kv_instant_reached(auth->leave_at, node->now)) {
+        node->failure = file_fail(&node->failure_text, STATUS_UNSAFE, "%s", not_founded);
+    }
+    node_users_tick(node);
+    if (auth->swept_map != node->directory.copy.wanted.version && auth->keys != NULL) {
+        auth->swept_map = node->directory.copy.wanted.version;
+        node_guard_sweep(node); /* a node may have been removed */
+    }
+}
+
+bool node_auth_on_peer(struct node *node, const struct wire_message *message)
+{
+    struct node_auth *auth = &node->auth;
+    if (message->kind == WIRE_MESSAGE_ACCESS_REQUEST ||
+        message->kind == WIRE_MESSAGE_ACCESS_REPLY) {
+        node_users_on_peer(node, message);
+        return true;
+    }
+    if (!auth->may_not_bootstrap) {
+        return false;
+    }
+    /* Only a store that exists says anything else. */
+    auth->may_not_bootstrap = message->kind == WIRE_MESSAGE_ROLL_CALL ||
+                              (message->kind == WIRE_MESSAGE_ROLL_REPLY &&
+                               message->as.roll_reply.state == WIRE_ROLL_BLANK);
+    return auth->may_not_bootstrap;
+}
+
+void node_auth_notes(const struct node *node, struct kv_buffer *ret)
+{
+    const struct node_auth *auth = &node->auth;
+    node_note(ret, "security=%s", node_security_name(auth->security));
+    node_note(ret, "refused=%" PRIu64, net_server_refused(node->net));
+    node_note(ret, "trouble=%s", auth->trouble.text);
+    if (auth->known) {
+        node_note(ret, "users=%" PRIu64, auth->users.version);
+    }
+    if (auth->keys != NULL) {
+        node_note(ret, "key_ends=%" PRId64, keys_who(auth->keys)->ends_s);
+    }
+    if (auth->keys != NULL && keys_who(auth->keys)->ends_with_authority) {
+        node_note(ret, "key_ends_with=authority");
+    }
+}

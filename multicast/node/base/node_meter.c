@@ -1,0 +1,123 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_meter: see the header. */
+#include "multicast/node/base/node_meter.h"
+
+#include "multicast/node/base/node_internal.h"
+
+void node_meter_take(struct node *node, struct node_timing *timing, kv_slice body,
+                     kv_instant arrived)
+{
+    if (node->settings.observer != NULL && timing->taken.us == 0) {
+        timing->taken = arrived;
+        timing->aside_us = node->meter.was_aside ? node->now.us - arrived.us : 0;
+        timing->sync_us = node->meter.sync_us;
+        node->settings.observer->label(body, &timing->label);
+    }
+}
+
+void node_meter_work(struct node *node, const struct node_begun *request)
+{
+    struct node_meter *meter = &node->meter;
+    meter->work += request->work;
+    if (meter->work > meter->sample_after && node->settings.observer != NULL) {
+        struct node_begun sample = *request;
+        sample.work = meter->work;
+        meter->work = 0;
+        meter->sample_after = node->settings.observer->sampled(node->settings.observer, &sample);
+    }
+}
+
+void node_meter_step(struct node *node)
+{
+    if (node->settings.observer != NULL) {
+        node->meter.step_began = node_clock();
+    }
+}
+
+void node_meter_deliver(struct node *node, struct node_timing *timing)
+{
+    if (timing->delivered.us == 0) {
+        timing->delivered = node->meter.step_began;
+        timing->sync_us = node->meter.sync_us - timing->sync_us;
+    }
+}
+
+void node_meter_deliver_entry(struct node *node, kv_group_id group, const struct wire_entry *entry)
+{
+    if (node->settings.observer == NULL) {
+        return;
+    }
+    struct node_timing *timing = node_waiters_timing(&node->waiters, group, entry->id);
+    if (timing != NULL) {
+        node_meter_step(node);
+        node_meter_deliver(node, timing);
+    }
+    node_meter_pass(node, &(struct node_passage){
+                              .station = NODE_STATION_DELIVERED, .group = group, .id = entry->id});
+}
+
+static uint64_t less(uint64_t whole, uint64_t part)
+{
+    return whole > part ? whole - part : 0;
+}
+
+void node_meter_answer(struct node *node, kv_group_id group, kv_message_id id,
+                       const struct node_timing *timing)
+{
+    struct node_observer *observer = node->settings.observer;
+    if (observer == NULL || timing->taken.us == 0) {
+        return;
+    }
+    /* One that came again behind its delivery has only waited. */
+    const bool ordered = timing->delivered.us != 0;
+    const uint64_t delivered_us = ordered ? timing->delivered.us : timing->taken.us;
+    /* A sync on the log's thread may have begun before the request came. */
+    const uint64_t until_us = less(delivered_us, timing->taken.us + timing->aside_us);
+    const uint64_t sync_us = timing->sync_us < until_us ? timing->sync_us : until_us;
+    const uint64_t phases_us[NODE_PHASES] = {
+        [NODE_PHASE_ORDERING] = until_us - sync_us,
+        [NODE_PHASE_SYNC] = sync_us,
+        [NODE_PHASE_WAITING] =
+            less(node->meter.step_began.us, delivered_us) + (ordered ? timing->aside_us : 0),
+        [NODE_PHASE_EXECUTION] = less(node_clock().us, node->meter.step_began.us),
+    };
+    observer->answered(observer, group, &timing->label, phases_us);
+    node_meter_pass(
+        node, &(struct node_passage){.station = NODE_STATION_ANSWERED, .group = group, .id = id});
+}
+
+void node_meter_turn_away(struct node *node, kv_group_id group, kv_message_id id,
+                          enum wire_outcome outcome)
+{
+    if (node->settings.observer != NULL) {
+        node->settings.observer->turned_away(node->settings.observer, outcome);
+    }
+    node_meter_pass(node, &(struct node_passage){
+                              .station = NODE_STATION_TURNED_AWAY, .group = group, .id = id});
+}
+
+void node_meter_pass(struct node *node, const struct node_passage *passage)
+{
+    struct node_observer *observer = node->settings.observer;
+    if (observer != NULL && observer->traces) {
+        observer->passed(observer, passage);
+    }
+}
+
+void node_meter_vote(struct node *node, enum node_station station, kv_group_id group,
+                     const struct wire_message *message)
+{
+    if (message->kind == WIRE_MESSAGE_SIGNAL || message->kind == WIRE_MESSAGE_FORECAST) {
+        const kv_message_id id =
+            message->kind == WIRE_MESSAGE_SIGNAL ? message->as.signal.id : message->as.forecast.id;
+        node_meter_pass(node, &(struct node_passage){.station = station, .group = group, .id = id});
+    }
+}
+
+void node_meter_sync(struct node *node, uint64_t took_us)
+{
+    node->meter.sync_us += took_us;
+    if (node->settings.observer != NULL) {
+        node->settings.observer->synced(node->settings.observer, took_us);
+    }
+}

@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_pace: see the header. */
+#include "multicast/node/base/node_pace.h"
+
+#include <xxhash.h>
+
+void node_pace_on_reads(struct node_pace *pace, const struct net_route *route)
+{
+    pace->connections |= UINT64_C(1) << (XXH3_64bits(route->bytes, route->size) % 64);
+    pace->frames++;
+}
+
+kv_instant node_pace_pause(struct node_pace *pace, kv_instant turn_began)
+{
+    if (kv_instant_reached(pace->window_ends, turn_began)) {
+        const bool crowded = pace->frames >= NODE_PACE_FRAMES &&
+                             __builtin_popcountll(pace->connections) >= NODE_PACE_BITS;
+        *pace = (struct node_pace){.window_ends = kv_instant_add(turn_began, NODE_PACE_WINDOW_US),
+                                   .turn_us = crowded ? NODE_PACE_TURN_US : 0};
+    }
+    return kv_instant_add(turn_began, pace->turn_us);
+}

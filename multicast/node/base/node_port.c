@@ -1,0 +1,145 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_port: what an application says through its member. */
+#include "multicast/node/base/node_internal.h"
+
+struct node_port node_port_of(struct node *node, struct node_member *member)
+{
+    const uint64_t measured_us = node->pings.mesh.longest_us;
+    const bool leads = raft_role(order_raft(member->order)) == RAFT_LEADER;
+    node_meter_step(node);
+    return (struct node_port){
+        .round_trip_us =
+            measured_us < NODE_PORT_ROUND_TRIP_US_MAX ? measured_us : NODE_PORT_ROUND_TRIP_US_MAX,
+        .node = node,
+        .member = member,
+        .now = node->now,
+        .position = member->position,
+        .directory = &node->directory.copy,
+        .members = raft_config(order_raft(member->order)),
+        .silent = order_silent_groups(member->order),
+        .failed = leads ? member->failed : (kv_group_set){0},
+        .leads = leads,
+    };
+}
+
+void node_tick_application(struct node *node, struct node_member *member)
+{
+    const struct node_port port = node_port_of(node, member);
+    if (member->application.ops->tick != NULL) {
+        member->application.ops->tick(member->application.state, &port);
+    }
+}
+
+void node_port_answer(const struct node_port *port, const struct node_answer *answer)
+{
+    struct net_route route;
+    struct node_member *member = port->member;
+    node_audit_end(port->node, member, answer->id, answer->body);
+    const struct node_timing *timing =
+        node_waiters_take(&port->node->waiters, member->group, answer->id, &route);
+    /* A former leader cannot say NOT_LEADER, which means "not executed". Its client resends. */
+    if (timing == NULL || node_defers_to_leader(port->node, member)) {
+        return;
+    }
+    node_meter_answer(port->node, member->group, answer->id, timing);
+    struct wire_message reply = {.kind = WIRE_MESSAGE_REPLY, .group = member->group};
+    reply.as.reply = (struct wire_reply){
+        .id = answer->id,
+        .outcome = WIRE_OUTCOME_ANSWERED,
+        .leader = raft_leader(order_raft(member->order)),
+        .timestamp = answer->timestamp,
+        .index = answer->index,
+        .body = answer->body,
+    };
+    node_outbox_answer(&port->node->outbox, &route, &reply);
+}
+
+void node_port_dismiss(const struct node_port *port, kv_message_id id)
+{
+    struct net_route route;
+    (void)node_waiters_take(&port->node->waiters, port->member->group, id, &route);
+}
+
+uint64_t node_port_read_round_trip_us(const struct node_port *port, uint64_t token)
+{
+    KV_ASSERT(token < port->member->read_capacity);
+    const struct node *node = port->node;
+    const uint64_t client_us =
+        net_server_round_trip_us(node->net, &port->member->reads[token].route);
+    return client_us > node->pings.mesh.longest_us ? client_us : node->pings.mesh.longest_us;
+}
+
+static void send_to(const struct node_port *port, struct wire_message *message, kv_node_id to)
+{
+    if (node_is_suspended(&port->member->suspension)) {
+        return; /* SU1 */
+    }
+    message->to = to;
+    port->member->messages++;
+    /* No room in a frame to this node itself: lost, like any other may be. */
+    (void)!node_outbox_add(&port->node->outbox, message, false);
+}
+
+void node_port_send(const struct node_port *port, const struct wire_message *message, bool everyone)
+{
+    const struct order *order = port->member->order;
+    struct wire_message sent = *message;
+    KV_ASSERT(message->kind == WIRE_MESSAGE_SIGNAL ||
+              message->kind == WIRE_MESSAGE_SIGNAL_REQUEST ||
+              message->kind == WIRE_MESSAGE_SIGNAL_ACK || message->kind == WIRE_MESSAGE_FORWARD ||
+              message->kind == WIRE_MESSAGE_FORECAST);
+    node_meter_vote(port->node, NODE_STATION_VOTE_SENT, port->member->group, message);
+    sent.from = port->node->self;
+    sent.as.signal.speaker = order_speaker(order); /* first in all of them (wire/message.h) */
+    if (message->to.value != 0) {
+        send_to(port, &sent, message->to);
+        return;
+    }
+    kv_node_id to[KV_MEMBERS_MAX];
+    const uint32_t count = order_receivers(order, message->group, everyone, to);
+    for (uint32_t i = 0; i < count; i++) {
+        send_to(port, &sent, to[i]);
+    }
+}
+
+/* What cannot be done now (another member leads, a queue is full) is tried again by the application. */
+static void step(const struct node_port *port, struct order_event *event)
+{
+    event->raft.now = port->node->now;
+    event->physical = node_clock_physical();
+    port->member->touched = true;
+    (void)!order_step(port->member->order, event, &port->member->effects);
+}
+
+void node_port_append(const struct node_port *port, const struct order_remote *remote)
+{
+    struct order_event event = {.kind = ORDER_EVENT_REMOTE, .remote = *remote};
+    step(port, &event);
+}
+
+static bool is_among(const struct order_delivery *deliveries, uint32_t count, kv_message_id id)
+{
+    bool found = false;
+    for (uint32_t i = 0; i < count && !found; i++) {
+        found = kv_message_id_equal(deliveries[i].entry->id, id);
+    }
+    return found;
+}
+
+void node_port_submit(const struct node_port *port, const struct order_submit *submit)
+{
+    const struct node_member *member = port->member;
+    /* The order may have delivered and forgotten it before the application has heard of that. A
+     * second copy would be delivered only by the replicas that have forgotten the first. */
+    if (is_among(member->coming, member->coming_count, submit->id) ||
+        is_among(member->effects.deliveries, member->effects.delivery_count, submit->id)) {
+        return;
+    }
+    struct order_event event = {.kind = ORDER_EVENT_SUBMIT, .submit = *submit};
+    step(port, &event);
+}
+
+void node_port_announce(const struct node_port *port)
+{
+    step(port, &(struct order_event){.kind = ORDER_EVENT_RAFT, .raft.kind = RAFT_EVENT_ANNOUNCE});
+}

@@ -1,0 +1,77 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_bootstrap: how a node that has no cluster id yet makes sure that a group gets one history only
+ * (docs/internals/decisions/0009-roll-call.md). Such nodes exchange ORIGIN; any node answers it.
+ *
+ * 1. Bootstrap has two phases. An empty node is *ready* when every other node of its file has
+ *    answered without a cluster id, and with the same layout of groups. It bootstraps its groups
+ *    when all of them are ready. A cluster gets its id only after all its groups exist, so a node
+ *    that knows an id never bootstraps one of the first groups. A node that has served a client
+ *    still consents to a *founder*: a data directory that it knew before it bootstrapped.
+ * 2. Until it is ready, an empty node joins the cluster of any node that reaches it, even one that
+ *    its file does not name. The second phase ensures that no other node bootstraps meanwhile.
+ * 3. A restored node exchanges nothing else with a peer until that has shown the same restore.
+ * 4. An added partition is bootstrapped only after a majority of the oracle's replicas has sent its
+ *    cluster map: an old map would not show that the partition exists already.
+ * 5. A node with --restore proposes a clock, as the `cut_us` of a restore without a backup. Such
+ *    nodes consent only to each other. Where they would bootstrap, they end and restore with the
+ *    highest clock. A node that has lost its disk later finds no such agreement, and rejoins.
+ *
+ * Threads. The node's own. */
+#ifndef MULTICAST_NODE_NODE_BOOTSTRAP_H
+#define MULTICAST_NODE_NODE_BOOTSTRAP_H
+
+#include "multicast/config/node_config.h"
+#include "multicast/wire/codec.h"
+
+struct node;
+
+struct node_bootstrap_check {
+    struct wire_restore restore; /* that this node's data come from; zero: none */
+    bool borrowed;               /* from a peer, by an empty node; not in its IDENTITY yet */
+    bool ready, agreed;          /* this node is ready; and so are all others */
+    uint64_t proposed_us;        /* the clock for a restore; 0: it wants none */
+    kv_instant restore_at;       /* when it ends for that; NEVER until all have agreed */
+    kv_instant ask_at;
+    kv_instant leave_at; /* most nodes differ from this new one, which exits then */
+    struct node_bootstrap_peer {
+        bool early;          /* has sent a frame while this node had no cluster id */
+        kv_instant first_at; /* when that began */
+        bool told;           /* has sent ORIGIN */
+        bool has_id;         /* at that time, or since */
+        struct wire_origin said;
+    } of[KV_NODES_MAX + 1];
+    struct node_rival { /* the last frame of another cluster with this name */
+        kv_node_id node;
+        kv_epoch epoch;
+        kv_instant at;
+    } rival;
+};
+
+/* A digest of the partitions and of the set of replicas of each group. Not 0. */
+uint64_t node_bootstrap_layout(const struct node_config *config);
+
+/* After recovery, when the cluster id is known if the directory has one. */
+void node_bootstrap_open(struct node *node);
+
+/* Every few milliseconds. May set node->failure. */
+void node_bootstrap_tick(struct node *node);
+
+/* Any frame of a node with this cluster name that is addressed to this one. */
+void node_bootstrap_on_frame(struct node *node, const struct wire_frame_reader *frame);
+void node_bootstrap_on_message(struct node *node, const struct wire_frame_reader *frame,
+                               const struct wire_origin *said);
+
+/* Whether the frames of a peer that has no cluster id are heard. */
+bool node_bootstrap_hears(const struct node *node, kv_node_id peer);
+
+/* Whether this node, which has no cluster id, may take that of a peer; or that of any node. */
+bool node_bootstrap_may_follow(const struct node *node, kv_node_id peer);
+bool node_bootstrap_is_open(const struct node *node);
+
+/* Whether the level in force is that of the cluster, and not just where an empty node begins. */
+bool node_bootstrap_knows_level(const struct node *node);
+
+/* Append its problems to the notes of a status. */
+void node_bootstrap_problems(const struct node *node, struct kv_buffer *ret);
+
+#endif

@@ -1,0 +1,153 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_admission: what happens when a request arrives. */
+#include "multicast/node/serve/node_admission.h"
+
+#include "multicast/node/base/node_internal.h"
+
+/* The queue may take this part of the write buffer. */
+#define BUFFER_PART 4
+
+/* What is left to a request when it is refused, besides the time until a delivery: a tenth of its
+ * budget, and at least the last part in which no client resends. But it may always wait for
+ * half. */
+#define MARGIN_PART 10
+#define MARGIN_US   200000
+
+/* A request that the application holds is refused only when its caller has gone. An earlier refusal
+ * would look like overload, and the cause may end at the last moment. */
+#define HELD_AFTER_US 500000
+
+/* Commands of other groups that are remembered: a tenth of a second at full speed. One that is
+ * forgotten waits like any other, until its group sends it again with its body. */
+#define NAMED_MAX 8192
+
+static uint64_t least_window(const struct node *node)
+{
+    return node->settings.window_work != 0 ? node->settings.window_work : NODE_WINDOW_WORK;
+}
+
+void node_admission_open(struct node *node)
+{
+    struct node_backlog *admission = &node->admission;
+    const uint64_t part = node->settings.memory_bytes / BUFFER_PART;
+    admission->queue = node_queue_new();
+    admission->counts = node_queue_counts(admission->queue);
+    admission->bytes_max = part > NODE_QUEUE_BYTES_MIN ? part : NODE_QUEUE_BYTES_MIN;
+    admission->read_work_max = NODE_TURN_READ_TIMES * least_window(node);
+}
+
+void node_admission_close(struct node_backlog *admission)
+{
+    node_queue_destroy(&admission->queue);
+    kv_free(admission->named);
+}
+
+void node_admission_open_member(const struct node *node, struct node_member *member)
+{
+    node_window_init(&member->window, least_window(node), node->admission.bytes_max);
+    member->aside = node->admission.counts->aside;
+}
+
+static uint64_t hash_of(kv_group_id group, kv_message_id id)
+{
+    const struct kv_message_key key = kv_message_key_of(id);
+    return XXH3_64bits_withSeed(&key, sizeof key, group.value);
+}
+
+void node_admission_name(struct node_backlog *admission, kv_group_id group, kv_message_id id)
+{
+    const uint64_t hash = hash_of(group, id);
+    if (admission->named == NULL) {
+        admission->named = kv_alloc_zero(NAMED_MAX, sizeof *admission->named);
+    }
+    admission->named[hash % NAMED_MAX] = hash;
+}
+
+bool node_admission_is_named(const struct node *node, const struct node_member *member,
+                             const struct wire_request *request)
+{
+    const uint64_t *named = node->admission.named;
+    if (named == NULL || request->destinations.bits == kv_group_set_of(member->group).bits) {
+        return false;
+    }
+    const uint64_t hash = hash_of(member->group, request->id);
+    return named[hash % NAMED_MAX] == hash;
+}
+
+bool node_admission_has_room(const struct node *node, const struct node_member *member)
+{
+    const bool is_paced = member->cut.expected_us != 0; /* this saves most writes a call */
+    return !node_window_is_full(&member->window) &&
+           !(is_paced && node_checkpoint_slows_writes(node, member));
+}
+
+/* It decodes nothing, so that refusing a request costs little beside executing it. */
+bool node_admission_holds_write(const struct node *node, const struct node_member *member,
+                                const struct wire_request *request)
+{
+    if (node->admission.counts->waiting[member->group.value] == 0 &&
+        node_admission_has_room(node, member)) {
+        return false;
+    }
+    return !kv_group_equal(member->group, KV_GROUP_ORACLE) &&
+           raft_role(order_raft(member->order)) == RAFT_LEADER &&
+           !order_has_seen(member->order, request->id) &&
+           !node_admission_is_named(node, member, request);
+}
+
+void node_admission_mark(const struct node *node, struct node_member *member)
+{
+    node_window_mark(&member->window, raft_last(order_raft(member->order)),
+                     (struct node_window_time){node->now, node->load.slept_us});
+}
+
+uint64_t node_admission_take(struct node *node, struct node_member *member,
+                             const struct wire_request *request, uint64_t work)
+{
+    work += (uint64_t)(kv_group_set_count(request->destinations) - 1) * NODE_PARTNER_WORK;
+    if (!node_admission_is_named(node, member, request)) {
+        node_window_take(&member->window, work);
+    }
+    if (node_window_wants_mark(&member->window)) {
+        node_admission_mark(node, member);
+    }
+    return work;
+}
+
+/* A request is refused as late as its client still learns of that in time. Any earlier refusal
+ * would let later requests overtake it, and a deep pipeline that is merely slow would fail. */
+static kv_instant expiry_of(const struct node_member *member, const struct wire_request *request,
+                            kv_instant arrived)
+{
+    if (request->budget_ms == 0 || request->budget_ms == UINT32_MAX) {
+        return KV_INSTANT_NEVER;
+    }
+    const uint64_t budget_us = UINT64_C(1000) * request->budget_ms;
+    const uint64_t part_us = budget_us / MARGIN_PART;
+    const uint64_t margin_us = (part_us > MARGIN_US ? part_us : MARGIN_US) + member->window.lag_us;
+    return kv_instant_add(arrived,
+                          margin_us < budget_us / 2 ? budget_us - margin_us : budget_us / 2);
+}
+
+struct node_queued *node_admission_add(struct node *node, const struct node_member *member,
+                                       const struct net_route *route,
+                                       const struct wire_request *request, kv_instant arrived)
+{
+    return node_queue_add(node->admission.queue,
+                          &(struct node_arrival){.route = *route,
+                                                 .group = member->group,
+                                                 .request = *request,
+                                                 .arrived = arrived,
+                                                 .expires = expiry_of(member, request, arrived)});
+}
+
+void node_admission_set_aside(struct node *node, struct node_queued *queued, uint64_t cause)
+{
+    const struct node_arrival *arrival = &queued->arrival;
+    node_queue_step_aside(node->admission.queue, queued, cause);
+    if (cause != NODE_CAUSE_PAUSE && arrival->expires.us != 0 &&
+        arrival->expires.us != KV_INSTANT_NEVER.us) {
+        node_queue_postpone(node->admission.queue, queued,
+                            kv_instant_add(node_deadline_of(arrival), HELD_AFTER_US));
+    }
+}

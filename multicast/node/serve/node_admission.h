@@ -1,0 +1,124 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_admission: which requests a node begins now, which wait, and which it refuses
+ * (docs/internals/protocol/admission.md).
+ *
+ * A write waits before it is ordered, while its group's window is full (node_window.h). A read
+ * waits while the turn has done its share of reads, or for the disk. Both wait in one queue
+ * (node_queue.h). To the protocols that is a delay of the network.
+ *
+ * Work is counted in units of about the time that one byte of a request takes.
+ *
+ * Invariants. AD1 A copy that is refused is never ordered, and every copy gets its own refusal.
+ *             AD2 A request is not begun after it has expired, or after its connection has closed.
+ *             AD3 Only new work waits: not a resend of what is ordered, not a command that another
+ *                 group has begun, and no write to the oracle unless it is paused.
+ * Threads.    The node's own. */
+#ifndef KV_NODE_NODE_ADMISSION_H
+#define KV_NODE_NODE_ADMISSION_H
+
+#include "multicast/node/serve/node_queue.h"
+#include "multicast/node/serve/node_window.h"
+#include "multicast/node/base/node_observer.h"
+
+/* Besides a request's bytes and what its application adds: */
+#define NODE_REQUEST_WORK 1024 /* of a write */
+#define NODE_PARTNER_WORK 3072 /* for each other group of a write */
+#define NODE_READ_WORK    256
+
+/* The least window. A turn does so many times that of reads, a few milliseconds' worth. */
+#define NODE_WINDOW_WORK     (UINT64_C(256) * 1024)
+#define NODE_TURN_READ_TIMES 2
+
+/* The least limit of the queue: a few of the largest requests. */
+#define NODE_QUEUE_BYTES_MIN (UINT64_C(4) * KV_BODY_BYTES_MAX)
+
+/* A queue counts as lasting while some request waits so long in every second. */
+#define NODE_QUEUE_SLOW_US 100000
+
+struct node;
+struct node_member;
+
+struct node_backlog {
+    struct node_queue *queue;
+    const struct node_queue_counts *counts; /* the queue's */
+    uint64_t bytes_max;                     /* of the queue, and the most of a window */
+    uint64_t read_work, read_work_max;      /* of this turn */
+    bool reads_left;                        /* the last turn has done its share */
+    bool reads_rest;     /* some wait for their client to take its answers, or for a busy disk */
+    uint32_t disk_pages; /* that the reads which are aside wait for */
+    kv_instant disk_at;  /* when those reads are looked at again */
+    uint64_t *named;     /* hashes of commands that other groups have begun; NULL: none yet */
+
+    uint64_t refusals;           /* copies, since the node was opened */
+    uint64_t longest_wait_us[2]; /* in this second, and in the last */
+    kv_instant second_ends;
+    kv_instant slow_since; /* 0: the queue is not lasting */
+};
+
+/* ---- node_admission.c: arrivals ---- */
+
+void node_admission_open(struct node *node);
+void node_admission_close(struct node_backlog *admission);
+void node_admission_open_member(const struct node *node, struct node_member *member);
+
+/* Whether the group's window and its running checkpoint allow another write now. */
+bool node_admission_has_room(const struct node *node, const struct node_member *member);
+
+/* Whether a write has to wait for that (AD3). */
+bool node_admission_holds_write(const struct node *node, const struct node_member *member,
+                                const struct wire_request *request);
+
+/* A write has been ordered. Returns its work, which counts against the window unless another group
+ * has admitted it. `work` is its node_work_of. */
+uint64_t node_admission_take(struct node *node, struct node_member *member,
+                             const struct wire_request *request, uint64_t work);
+void node_admission_mark(const struct node *node, struct node_member *member);
+
+static inline bool node_admission_holds_reads(const struct node_backlog *admission)
+{
+    return admission->counts->waiting[NODE_LANE_READS] > 0 ||
+           admission->read_work >= admission->read_work_max;
+}
+
+/* Let a request wait. */
+struct node_queued *node_admission_add(struct node *node, const struct node_member *member,
+                                       const struct net_route *route,
+                                       const struct wire_request *request, kv_instant arrived);
+
+/* Why a request is aside: a snapshot's pause, or else the clock of the timestamp of NODE_HELD. */
+#define NODE_CAUSE_PAUSE UINT64_MAX
+
+void node_admission_set_aside(struct node *node, struct node_queued *queued, uint64_t cause);
+
+static inline kv_instant node_deadline_of(const struct node_arrival *arrival)
+{
+    const uint32_t ms = arrival->request.budget_ms;
+    return ms == 0 || ms == UINT32_MAX ? KV_INSTANT_NEVER
+                                       : kv_instant_add(arrival->arrived, UINT64_C(1000) * ms);
+}
+
+/* Another group has begun this command, and delivers nothing until this one has ordered it too. The
+ * second function tells whether that was noted lately. */
+void node_admission_name(struct node_backlog *admission, kv_group_id group, kv_message_id id);
+bool node_admission_is_named(const struct node *node, const struct node_member *member,
+                             const struct wire_request *request);
+
+/* ---- node_admission_turn.c: what leaves the queue ---- */
+
+/* A SOFT or FIX names a command: order it now, if it waits here or when it comes. */
+void node_admission_on_proposal(struct node *node, struct node_member *member, kv_message_id id);
+
+/* The three steps of a turn: after receiving, after reads have been confirmed, and at its end. */
+void node_admission_begin_writes(struct node *node);
+void node_admission_run_reads(struct node *node);
+void node_admission_end_turn(struct node *node);
+
+/* Before the reads are run, if disk_pages is not 0. */
+void node_admission_poll_disk(struct node *node);
+
+struct node_queue_facts node_admission_facts(const struct node *node);
+
+/* When the next turn is due for it; may be now. */
+kv_instant node_admission_deadline(const struct node *node);
+
+#endif

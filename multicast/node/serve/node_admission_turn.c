@@ -1,0 +1,388 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_admission_turn: requests leave the queue: they are begun, or refused. */
+#include "multicast/node/base/node_internal.h"
+
+/* How soon a client that has not taken its answers is looked at again. */
+#define REST_US 1000
+
+/* How long a refused command on several groups is kept: another group may have begun it just
+ * then. */
+#define KEPT_US   500000
+
+#define SECOND_US 1000000
+
+/* Reads that wait for the disk: how often they are looked at, and for how many pages one and all of
+ * them may wait. After a second's rounds without progress, a read takes its page faults. */
+#define DISK_POLL_US        250
+#define DISK_READ_PAGES_MAX 128
+#define DISK_PAGES_MAX      512
+#define DISK_ROUNDS_MAX     (SECOND_US / DISK_POLL_US)
+#define DISK_PAGE_WORK      4096
+#define CAUSE_DISK          1
+
+static bool leads(const struct node_member *member)
+{
+    return raft_role(order_raft(member->order)) == RAFT_LEADER;
+}
+
+static void note_wait(struct node *node, const struct node_queued *queued)
+{
+    const uint64_t waited_us = queued->was_aside ? 0 : node->now.us - queued->arrival.arrived.us;
+    uint64_t *longest_us = &node->admission.longest_wait_us[0];
+    *longest_us = waited_us > *longest_us ? waited_us : *longest_us;
+}
+
+/* [AD1] A client counts refusals, to prove that a write was not executed. */
+static void answer_copies(struct node *node, const struct node_queued *queued,
+                          enum wire_outcome outcome)
+{
+    const struct node_arrival *arrival = &queued->arrival;
+    for (uint32_t i = 0; i < queued->copies; i++) {
+        node_answer_outcome(node, &arrival->route, arrival->group, arrival->request.id, outcome);
+    }
+    node->admission.refusals +=
+        outcome == WIRE_OUTCOME_BUSY && !queued->was_aside ? queued->copies : 0;
+    if (queued->copies > 0) {
+        note_wait(node, queued);
+    }
+}
+
+static void refuse(struct node *node, struct node_queued *queued, enum wire_outcome outcome)
+{
+    answer_copies(node, queued, outcome);
+    node_queue_remove(node->admission.queue, queued);
+}
+
+static bool is_recalled(const struct node_queued *queued)
+{
+    return queued->arrival.expires.us == 0;
+}
+
+/* Without the body, a group that has begun the command would stall until the client resends. */
+static void give_up(struct node *node, struct node_queued *queued)
+{
+    if (queued->copies == 0 || is_recalled(queued) ||
+        kv_group_set_count(queued->arrival.request.destinations) < 2) {
+        refuse(node, queued, WIRE_OUTCOME_BUSY);
+        return;
+    }
+    answer_copies(node, queued, WIRE_OUTCOME_BUSY);
+    node_queue_keep(node->admission.queue, queued, kv_instant_add(node->now, KEPT_US));
+}
+
+/* [AD2] Returns the replica that is to serve it; NULL: the request has been refused. */
+static struct node_member *member_for(struct node *node, struct node_queued *queued)
+{
+    struct node_member *member = node_member_of(node, queued->arrival.group);
+    if (member == NULL) {
+        refuse(node, queued, WIRE_OUTCOME_WRONG_GROUP);
+    } else if (kv_instant_reached(queued->arrival.expires, node->now) ||
+               kv_instant_reached(node_deadline_of(&queued->arrival), node->now) ||
+               net_server_has_lost(node->net, &queued->arrival.route)) {
+        give_up(node, queued);
+        return NULL;
+    }
+    return member;
+}
+
+/* ---- Writes ---- */
+
+/* The copies arrive now, one after the other, until one is taken. */
+static struct node_fate offer_write(struct node *node, struct node_member *member,
+                                    struct node_queued *queued)
+{
+    const struct node_arrival *arrival = &queued->arrival;
+    struct node_fate fate;
+    do {
+        fate = node_on_ordered(node, member, &arrival->route, &arrival->request, arrival->arrived);
+    } while (fate.kind == NODE_FATE_REFUSED && --queued->copies > 0);
+    return fate;
+}
+
+static void begin_write(struct node *node, struct node_queued *queued)
+{
+    struct node_member *member = member_for(node, queued);
+    if (member == NULL) {
+        return;
+    }
+    node->meter.was_aside = queued->was_aside;
+    const struct node_fate fate = offer_write(node, member, queued);
+    node->meter.was_aside = false;
+    if (fate.kind == NODE_FATE_PAUSED) {
+        node_admission_set_aside(node, queued, fate.cause);
+        return;
+    }
+    note_wait(node, queued);
+    node_queue_finish(node->admission.queue, queued, fate.work);
+}
+
+/* [AD1] This is no copy of the client's, but what the other group's SOFT would bring. So it gets no
+ * further refusal. */
+static struct node_fate offer_kept(struct node *node, struct node_member *member,
+                                   const struct node_arrival *arrival)
+{
+    const struct net_route nowhere = {.version = arrival->route.version,
+                                      .user = arrival->route.user};
+    const struct node_fate fate =
+        node_on_ordered(node, member, &nowhere, &arrival->request, arrival->arrived);
+    if (order_has_seen(member->order, arrival->request.id)) {
+        (void)node_waiters_add(&node->waiters, member->group, arrival->request.id, &arrival->route);
+    }
+    return fate;
+}
+
+void node_admission_on_proposal(struct node *node, struct node_member *member, kv_message_id id)
+{
+    struct node_backlog *admission = &node->admission;
+    if (!leads(member) || order_has_seen(member->order, id)) {
+        return;
+    }
+    node_admission_name(admission, member->group, id);
+    struct node_queued *queued = node_queue_find_write(admission->queue, member->group, id);
+    /* It is begun whether or not its caller waits, unless its user has changed. */
+    if (queued != NULL && !is_recalled(queued) &&
+        node_admission_is_named(node, member, &queued->arrival.request)) {
+        const struct node_fate fate = queued->copies == 0
+                                          ? offer_kept(node, member, &queued->arrival)
+                                          : offer_write(node, member, queued);
+        KV_ASSERT(fate.kind != NODE_FATE_PAUSED); /* AD3 */
+        node_queue_remove(admission->queue, queued);
+    }
+}
+
+/* A replica that does not lead lets all of its requests go, to be told so. */
+static bool has_room(const struct node *node, const struct node_member *member)
+{
+    return member == NULL || !leads(member) || node_admission_has_room(node, member);
+}
+
+/* Whether requests that are aside go on, although the application has not said so. */
+static bool may_resume(const struct node *node, const struct node_member *member)
+{
+    const struct node_application *application = &member->application;
+    return !leads(member) ||
+           (node_queue_has_aside(node->admission.queue, member->group.value, NODE_CAUSE_PAUSE) &&
+            !application->ops->pauses(application->state));
+}
+
+static void follow_commits(const struct node *node, struct node_member *member)
+{
+    if (member->window.open == 0) {
+        return;
+    }
+    const kv_index commit = raft_commit(order_raft(member->order));
+    if (!leads(member)) {
+        node_window_forget(&member->window);
+    } else if (node_window_awaits(&member->window, commit)) {
+        node_window_commit(&member->window, commit,
+                           (struct node_window_time){node_clock(), node->load.slept_us});
+    }
+}
+
+static void drain_lane(struct node *node, kv_group_id group)
+{
+    struct node_backlog *admission = &node->admission;
+    struct node_member *member = node_member_of(node, group);
+    if (admission->counts->aside[group.value] > 0 && (member == NULL || !leads(member))) {
+        node_queue_resume_all(admission->queue, group.value);
+    } else if (admission->counts->aside[group.value] > 0 && may_resume(node, member)) {
+        node_queue_resume(admission->queue, group.value, NODE_CAUSE_PAUSE);
+    }
+    if (member != NULL) {
+        follow_commits(node, member);
+    }
+    while (admission->counts->waiting[group.value] > 0 && has_room(node, member) &&
+           node->failure == STATUS_OK) {
+        begin_write(node, node_queue_next(admission->queue, group.value));
+    }
+}
+
+void node_port_resume(const struct node_port *port, kv_timestamp cause)
+{
+    node_queue_resume(port->node->admission.queue, port->member->group.value, cause.clock.value);
+}
+
+void node_admission_begin_writes(struct node *node)
+{
+    for (uint16_t g = 0; node->admission.counts->bytes > 0 && g < KV_GROUPS_MAX; g++) {
+        if (node->admission.counts->waiting[g] > 0 || node->admission.counts->aside[g] > 0) {
+            drain_lane(node, (kv_group_id){g});
+        }
+    }
+}
+
+/* ---- Reads ---- */
+
+static void rest(struct node_backlog *admission, struct node_queued *queued)
+{
+    node_queue_rest(admission->queue, queued);
+    admission->reads_rest = true;
+}
+
+/* [A19] Returns whether the read has to wait. While the disk is busy, its connection rests, so that
+ * connections take turns at the disk too. */
+static bool maybe_await_disk(struct node *node, const struct node_member *member,
+                             struct node_queued *queued)
+{
+    struct node_backlog *admission = &node->admission;
+    struct kv_fetch_progress *progress = &queued->fetched;
+    const kv_slice body = queued->arrival.request.body;
+    if (progress->rounds >= DISK_ROUNDS_MAX ||
+        (!queued->was_aside && !node_fetch_is_due(&member->application, body))) {
+        return false;
+    }
+    const bool has_room = admission->disk_pages < DISK_PAGES_MAX;
+    const uint32_t missing =
+        node_fetch_round(&member->application, body, progress, has_room ? DISK_READ_PAGES_MAX : 0);
+    if (missing == 0) {
+        return false;
+    }
+    admission->read_work += NODE_READ_WORK + body.size;
+    if (!has_room) {
+        rest(admission, queued);
+        return true;
+    }
+    if (admission->disk_pages == 0) {
+        admission->disk_at = kv_instant_add(node->now, DISK_POLL_US);
+    }
+    admission->disk_pages += missing;
+    note_wait(node, queued);
+    node_queue_charge(queued, (uint64_t)missing * DISK_PAGE_WORK);
+    node_queue_step_aside(admission->queue, queued, CAUSE_DISK);
+    return true;
+}
+
+void node_admission_poll_disk(struct node *node)
+{
+    struct node_backlog *admission = &node->admission;
+    if (kv_instant_reached(admission->disk_at, node->now)) {
+        admission->disk_pages = 0;
+        node_queue_resume(admission->queue, NODE_LANE_READS, CAUSE_DISK);
+    }
+}
+
+static void run_read(struct node *node, struct node_queued *queued)
+{
+    struct node_backlog *admission = &node->admission;
+    const struct node_arrival *arrival = &queued->arrival;
+    struct node_member *member = member_for(node, queued);
+    if (member == NULL) {
+        return;
+    }
+    /* Its answer would only take memory. */
+    if (net_server_is_backed_up(node->net, &arrival->route)) {
+        rest(admission, queued);
+        return;
+    }
+    if (maybe_await_disk(node, member, queued)) {
+        return;
+    }
+    const uint64_t before = admission->read_work;
+    if (arrival->request.mode == WIRE_REQUEST_STALE) {
+        node_on_stale_read(node, member, &arrival->route, &arrival->request, arrival->arrived);
+    } else {
+        node_read_resume(node, member, arrival);
+    }
+    note_wait(node, queued);
+    node_queue_finish(admission->queue, queued, admission->read_work - before);
+}
+
+void node_admission_run_reads(struct node *node)
+{
+    struct node_backlog *admission = &node->admission;
+    if (admission->reads_rest) {
+        node_queue_wake(admission->queue);
+        admission->reads_rest = false;
+    }
+    while (admission->counts->waiting[NODE_LANE_READS] > 0 &&
+           admission->read_work < admission->read_work_max && node->failure == STATUS_OK) {
+        struct node_queued *queued = node_queue_next(admission->queue, NODE_LANE_READS);
+        if (queued == NULL) {
+            return;
+        }
+        run_read(node, queued);
+    }
+}
+
+/* ---- The end of a turn ---- */
+
+static void shed(struct node *node)
+{
+    struct node_backlog *admission = &node->admission;
+    struct node_queued *queued;
+    while ((queued = node_queue_expired(admission->queue, node->now)) != NULL) {
+        give_up(node, queued);
+    }
+    while (admission->counts->bytes > admission->bytes_max) {
+        refuse(node, node_queue_heaviest(admission->queue), WIRE_OUTCOME_BUSY);
+    }
+}
+
+static void end_second(struct node_backlog *admission, kv_instant now)
+{
+    if (admission->longest_wait_us[0] < NODE_QUEUE_SLOW_US) {
+        admission->slow_since = (kv_instant){0};
+    } else if (admission->slow_since.us == 0) {
+        admission->slow_since = now;
+    }
+    admission->longest_wait_us[1] = admission->longest_wait_us[0];
+    admission->longest_wait_us[0] = 0;
+    admission->second_ends = kv_instant_add(now, SECOND_US);
+}
+
+void node_admission_end_turn(struct node *node)
+{
+    struct node_backlog *admission = &node->admission;
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        struct node_member *member = &node->members[i];
+        if (member->window.unmarked > 0) {
+            node_admission_mark(node, member);
+        }
+        follow_commits(node, member);
+        if (member->window.probe.value != 0 &&
+            order_has_delivered(member->order, member->window.probe)) {
+            node_window_deliver(&member->window, node->now);
+        }
+    }
+    if (admission->counts->bytes > 0) {
+        shed(node);
+    }
+    if (kv_instant_reached(admission->second_ends, node->now)) {
+        end_second(admission, node->now);
+    }
+    admission->reads_left = admission->read_work >= admission->read_work_max;
+    admission->read_work = 0;
+}
+
+struct node_queue_facts node_admission_facts(const struct node *node)
+{
+    const struct node_backlog *admission = &node->admission;
+    return (struct node_queue_facts){
+        .bytes = admission->counts->bytes,
+        .refusals = admission->refusals,
+        .delay_us = admission->longest_wait_us[1],
+        .lasted_us = admission->slow_since.us == 0 ? 0 : node->now.us - admission->slow_since.us};
+}
+
+kv_instant node_admission_deadline(const struct node *node)
+{
+    const struct node_backlog *admission = &node->admission;
+    const struct node_queue_counts *counts = admission->counts;
+    if (counts->bytes == 0) {
+        return KV_INSTANT_NEVER;
+    }
+    if (counts->waiting[NODE_LANE_READS] > 0 && (admission->reads_left || !admission->reads_rest)) {
+        return node->now;
+    }
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        const struct node_member *member = &node->members[i];
+        if ((counts->waiting[member->group.value] > 0 && has_room(node, member)) ||
+            (counts->aside[member->group.value] > 0 && may_resume(node, member))) {
+            return node->now;
+        }
+    }
+    if (admission->disk_pages > 0) {
+        return admission->disk_at;
+    }
+    return kv_instant_add(node->now, admission->reads_rest ? REST_US : NODE_QUEUE_TICK_US);
+}

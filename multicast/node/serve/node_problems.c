@@ -1,0 +1,244 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_problems: the problems that a node finds itself, as notes of its status (base/problem.h). */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "multicast/node/base/node_internal.h"
+
+/* Election timeouts without a leader after which a replica is isolated: an election takes two. */
+#define ISOLATED_TIMEOUTS 5
+
+void node_problems_tick(struct node *node)
+{
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        struct node_member *member = &node->members[i];
+        const struct raft *raft = order_raft(member->order);
+        if (member->led_at.us == 0 || raft_leader(raft).value != 0 ||
+            raft_role(raft) == RAFT_LEARNER || node_is_suspended(&member->suspension)) {
+            member->led_at = node->now;
+        }
+    }
+}
+
+static uint64_t leaderless_us(const struct node *node, const struct node_member *member)
+{
+    return member->led_at.us == 0 ? 0 : node->now.us - member->led_at.us;
+}
+
+static bool is_isolated(const struct node *node, const struct node_member *member)
+{
+    return leaderless_us(node, member) > ISOLATED_TIMEOUTS * node->settings.election_timeout_us;
+}
+
+/* The note "recovering" has the groups as a set in hexadecimal. */
+static void note_recovering(const struct node *node, struct kv_buffer *ret)
+{
+    kv_group_set groups = {0};
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        const struct node_member *member = &node->members[i];
+        if (raft_is_recovering(order_raft(member->order)) && !is_isolated(node, member)) {
+            groups.bits |= kv_group_set_of(member->group).bits;
+        }
+    }
+    if (groups.bits != 0) {
+        node_problem(ret, PROBLEM_CATCHING_UP,
+                     "it is still recovering its data; do not stop another node yet");
+        node_note(ret, "recovering=%" PRIx64, groups.bits);
+    }
+}
+
+/* One note for all groups, because a status shows one of each kind. A replica that is contradicted
+ * has an alarm of its own. */
+static void note_suspended(const struct node *node, struct kv_buffer *ret)
+{
+    char list[NODE_ERROR_BYTES]; /* enough for all groups and causes */
+    int size = 0;
+    for (enum node_suspension cause = NODE_SUSPENDED_MISSING; cause <= NODE_SUSPENDED_UNFIT;
+         cause++) {
+        const int before = size;
+        for (uint32_t i = 0; i < node->member_count; i++) {
+            const struct node_member *member = &node->members[i];
+            if (member->suspension.cause == cause &&
+                node_suspension_is_stuck(node, &member->suspension)) {
+                size += snprintf(list + size, sizeof list - (size_t)size, "%s %u",
+                                 size == before ? "the checkpoint of group" : ",",
+                                 (unsigned)member->group.value);
+            }
+        }
+        if (size > before) {
+            size += snprintf(list + size, sizeof list - (size_t)size, " %s; ",
+                             node_suspensions[cause].text);
+        }
+    }
+    KV_ASSERT((size_t)size < sizeof list);
+    if (size > 0) {
+        node_problem(ret, PROBLEM_REPLICA_SUSPENDED,
+                     "it has suspended replicas, and no leader rebuilds them: in %.200s/state, "
+                     "%sdelete nothing; put the files back and restart the node, or use 'kvctl "
+                     "salvage'",
+                     node->settings.directory, list);
+    }
+}
+
+static void note_member(const struct node *node, const struct node_member *member,
+                        struct kv_buffer *ret)
+{
+    const unsigned group = member->group.value;
+    uint64_t position = 0;
+    const kv_node_id other =
+        node_compare_dissenter(&member->compare, raft_config(order_raft(member->order)), &position);
+    if (other.value != 0) {
+        node_problem(ret, PROBLEM_REPLICAS_DIFFER,
+                     "its replica of group %u and that of node %u have different states at "
+                     "position %" PRIu64 "; start all replicas, so that a majority decides, or "
+                     "start the wrong one with an empty data directory",
+                     group, (unsigned)other.value, position);
+    }
+    if (is_isolated(node, member)) {
+        node_problem(ret, PROBLEM_REPLICA_ISOLATED,
+                     "its replica of group %u has had no contact with a leader for %" PRIu64 " "
+                     "s; check that the other nodes are running and can reach it",
+                     group, leaderless_us(node, member) / 1000000);
+    }
+    if (member->cut.failed != STATUS_OK) {
+        char why[NODE_CHECKPOINT_WHY_BYTES];
+        node_checkpoint_explain(member, why);
+        node_problem(ret, PROBLEM_CHECKPOINT_FAILS, "%s, because there is %s",
+                     node_checkpoint_refuses_writes(node, member) ? "it rejects writes"
+                                                                  : "its log grows",
+                     why);
+    }
+    if (node_transfer_lacks_room(node, member)) {
+        node_problem(ret, PROBLEM_SNAPSHOT_FAILS,
+                     "a replica of group %u cannot catch up, because this node cannot store the "
+                     "snapshot; free twice the size of the group above the disk's reserve",
+                     group);
+    }
+}
+
+/* It is a problem only if that node answers clients; else the node is simply down. */
+static void note_unheard(const struct node *node, kv_node_id peer, struct kv_buffer *ret)
+{
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        if (raft_silence_us(order_raft(node->members[i].order), peer) >
+            ISOLATED_TIMEOUTS * node->settings.election_timeout_us) {
+            node_note(ret, "unheard.%u=%u", (unsigned)peer.value,
+                      (unsigned)node->members[i].group.value);
+            return;
+        }
+    }
+}
+
+void node_problems_notes(const struct node *node, struct kv_buffer *ret)
+{
+    node_bootstrap_problems(node, ret);
+    if (node->settings.unsafe_no_sync) {
+        node_problem(ret, PROBLEM_NO_SYNC,
+                     "it does not sync, so a power cut loses acknowledged writes; restart it "
+                     "without --unsafe-no-sync");
+    }
+    if (node->entry_bytes > node->settings.log_bytes_max) {
+        node_problem(ret, PROBLEM_LOG_FULL,
+                     "its log exceeds --log-mib-max, so it rejects writes until checkpoints "
+                     "catch up; check its disk, or raise the limit");
+    }
+    if (node->directory.copy.wanted.nodes[node->self.value].state == WIRE_NODE_OUT) {
+        node_problem(ret, PROBLEM_NODE_REMOVED, "it has been removed from the cluster; stop it");
+    }
+    note_suspended(node, ret);
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        note_member(node, &node->members[i], ret);
+    }
+    for (uint32_t i = 0; i < node->config->node_count; i++) {
+        note_unheard(node, node->config->nodes[i].node, ret);
+    }
+    note_recovering(node, ret);
+    const kv_node_id awaited = node_links_awaited(node);
+    if (awaited.value != 0) {
+        node_problem(ret, PROBLEM_NOT_YET_REACHED,
+                     "node %u has not reached it since it started; do not stop another node yet, "
+                     "and if this lasts, check that node's name server and network",
+                     (unsigned)awaited.value);
+    }
+    node_pings_problems(node, ret);
+    node_directory_notes(node, ret);
+}
+
+static bool is_named(kv_slice line, const char *name)
+{
+    const size_t size = strlen(name);
+    return line.size > size && memcmp(line.data, name, size) == 0 && line.data[size] == '=';
+}
+
+/* PROBLEMS: the line reports none. */
+static enum problem kind_of(kv_slice line)
+{
+    enum problem kind = 0;
+    while (kind < PROBLEMS && !is_named(line, problem_table[kind].note)) {
+        kind++;
+    }
+    return is_named(line, "calls_alarm") ? PROBLEM_CALLS_STUCK : kind;
+}
+
+/* Takes the first line, with its line feed, from notes that are not empty. */
+static kv_slice take_line(kv_slice *notes)
+{
+    const uint8_t *end = memchr(notes->data, '\n', notes->size);
+    const kv_slice line = {notes->data, (size_t)(end - notes->data) + 1};
+    *notes = (kv_slice){end + 1, notes->size - line.size};
+    return line;
+}
+
+static bool is_on_loopback(const struct node *node)
+{
+    bool all = true;
+    for (uint32_t i = 0; i < node->config->node_count; i++) {
+        all = all && names_is_loopback_endpoint(node->config->nodes[i].endpoint);
+    }
+    return all;
+}
+
+void node_problems_find(const struct node *node, bool ret[PROBLEMS])
+{
+    struct kv_buffer text = {0};
+    node_suspension_alarm(node, &text);
+    ret[PROBLEM_DATA_SUSPECT] = text.size > 0;
+    ret[PROBLEM_DISK_FULL] = node->space.is_low;
+    kv_buffer_clear(&text);
+    node_problems_notes(node, &text);
+    for (kv_slice rest = kv_buffer_slice(&text); rest.size > 0;) {
+        const enum problem kind = kind_of(take_line(&rest));
+        if (kind != PROBLEMS) {
+            ret[kind] = true;
+        }
+    }
+    if (ret[PROBLEM_NO_SYNC] && is_on_loopback(node)) {
+        ret[PROBLEM_NO_SYNC] = false;
+        ret[PROBLEM_NO_SYNC_LOCAL] = true;
+    }
+    kv_buffer_close(&text);
+}
+
+/* It has the hash of a tag, by which a guess could be checked. */
+static bool is_about_tag(kv_slice line)
+{
+    return line.size > strlen("aside.") && memcmp(line.data, "aside.", strlen("aside.")) == 0;
+}
+
+void node_problems_hide_keys(struct kv_buffer *notes)
+{
+    struct kv_buffer shown = {0};
+    for (kv_slice rest = kv_buffer_slice(notes); rest.size > 0;) {
+        const kv_slice line = take_line(&rest);
+        const enum problem kind = kind_of(line);
+        if (kind != PROBLEMS && problem_table[kind].flag == PROBLEM_PRIVATE) {
+            node_problem(&shown, kind, "%s; details require the admin role",
+                         problem_table[kind].summary);
+        } else if (!is_about_tag(line)) {
+            node_note(&shown, "%.*s", (int)line.size - 1, (const char *)line.data);
+        }
+    }
+    kv_buffer_close(notes);
+    *notes = shown;
+}

@@ -1,0 +1,320 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_reads: linearizable reads that do not touch the log.
+ *
+ * [Raft thesis 6.4] The leader notes its commit index, confirms with a majority that it still leads (one round for all reads
+ * of a turn), and answers from its state once everything up to that index is delivered: a deposed leader may have answered a
+ * command that this one has committed but, because it waits for another group, not yet delivered. Deliveries of a turn are
+ * handed over before its reads are looked at; a read that must wait for more is parked. The application may park it again,
+ * behind a delivered message that waits for other groups.
+ *
+ * [placement.md, R4] Votes of other groups arrive outside of the log. A leader that was deposed
+ * after it confirmed a read can still execute a command on them, while it lacks an earlier write
+ * that its successor has acknowledged. An answer that may show this waits for one more round.
+ *
+ * [admission.md] A confirmation serves every read that had arrived when it was asked for. So reads
+ * that wait in the queue need none of their own, once a later one has had its. */
+#include "multicast/node/base/node_internal.h"
+
+#define READS_FIRST 64
+
+/* Bytes of a body buffer that a free slot keeps: most reads name a key or a few. */
+#define READ_BODY_KEPT_MAX 1024
+
+static struct node_read *slot_take(struct node_member *member, uint64_t *ret_token)
+{
+    if (member->read_free == 0) {
+        uint32_t old = member->read_capacity;
+        if (old >= NODE_READS_MAX) {
+            return NULL;
+        }
+        uint32_t capacity = old == 0 ? READS_FIRST : old * 2;
+        member->reads = kv_realloc(member->reads, capacity * sizeof *member->reads);
+        member->read_capacity = capacity;
+        for (uint32_t i = capacity; i > old; i--) {
+            member->reads[i - 1] = (struct node_read){.next_free = member->read_free};
+            member->read_free = i;
+        }
+    }
+    *ret_token = member->read_free - 1;
+    struct node_read *read = &member->reads[*ret_token];
+    member->read_free = read->next_free;
+    read->used = true;
+    read->runs = false;
+    read->recalled = false;
+    read->index = (kv_index){0};
+    read->reply.outcome = 0;
+    return read;
+}
+
+static void slot_give(struct node_member *member, struct node_read *read)
+{
+    if (read->body.capacity > READ_BODY_KEPT_MAX) {
+        kv_buffer_close(&read->body);
+    }
+    read->used = false;
+    read->next_free = member->read_free;
+    member->read_free = (uint32_t)(read - member->reads) + 1;
+}
+
+/* Have leadership confirmed for the read in this slot. False: it is refused, and the slot free. */
+static bool confirm(struct node *node, struct node_member *member, struct node_read *read)
+{
+    const enum status status = node_step_raft(
+        node, member,
+        (struct raft_event){.kind = RAFT_EVENT_READ, .token = (uint64_t)(read - member->reads)});
+    if (status != STATUS_OK) {
+        node_answer_outcome(node, &read->route, member->group, read->id,
+                            status == STATUS_FULL ? WIRE_OUTCOME_BUSY : WIRE_OUTCOME_NOT_LEADER);
+        slot_give(member, read);
+    }
+    return status == STATUS_OK;
+}
+
+/* NULL: there is no slot, and the read is refused. */
+static inline struct node_read *take_read(struct node *node, struct node_member *member,
+                                          const struct net_route *route,
+                                          const struct wire_request *request)
+{
+    uint64_t token = 0;
+    struct node_read *read = slot_take(member, &token);
+    if (read == NULL) {
+        node_answer_outcome(node, route, member->group, request->id, WIRE_OUTCOME_BUSY);
+        return NULL;
+    }
+    read->route = *route;
+    read->id = request->id;
+    return read;
+}
+
+static inline void keep_request(struct node *node, struct node_read *read,
+                                const struct wire_request *request, kv_instant arrived)
+{
+    const uint64_t budget_us = UINT64_C(1000) * request->budget_ms;
+    const kv_instant latest = kv_instant_add(node->now, NODE_READ_WAIT_US);
+    read->give_up =
+        budget_us > 0 ? kv_instant_min(kv_instant_add(arrived, budget_us), latest) : latest;
+    read->arrived = arrived;
+    read->budget_ms = request->budget_ms;
+    read->timing = (struct node_timing){0};
+    node_meter_take(node, &read->timing, request->body, arrived);
+    kv_buffer_clear(&read->body);
+    kv_buffer_append(&read->body, request->body.data, request->body.size);
+}
+
+static inline void begin_round(struct node *node, struct node_member *member,
+                               const struct net_route *route, const struct wire_request *request,
+                               kv_instant arrived)
+{
+    struct node_read *read = take_read(node, member, route, request);
+    if (read != NULL && confirm(node, member, read)) {
+        read->round = ++member->rounds_begun;
+        keep_request(node, read, request, arrived);
+    }
+}
+
+static bool leads(const struct node_member *member)
+{
+    return raft_role(order_raft(member->order)) == RAFT_LEADER;
+}
+
+void node_read_begin(struct node *node, struct node_member *member, const struct net_route *route,
+                     const struct wire_request *request)
+{
+    const bool waits = node_admission_holds_reads(&node->admission) ||
+                       node_fetch_is_cold(&member->application, request->body);
+    if (waits && leads(member)) {
+        node_admission_add(node, member, route, request, node->now)->arrival.round =
+            member->rounds_begun + 1;
+    } else {
+        begin_round(node, member, route, request, node->now);
+    }
+}
+
+static struct node_read *running_read(struct node_member *member, uint64_t token)
+{
+    KV_ASSERT(token < member->read_capacity);
+    struct node_read *read = &member->reads[token];
+    KV_ASSERT(read->used && read->runs);
+    return read;
+}
+
+static void end_read(struct node_member *member, struct node_read *read)
+{
+    member->reads_running--;
+    slot_give(member, read);
+}
+
+static void send_answer(struct node *node, struct node_member *member, struct node_read *read,
+                        kv_slice body)
+{
+    struct wire_message reply = {.kind = WIRE_MESSAGE_REPLY, .group = member->group};
+    if (read->recalled) {
+        node_answer_outcome(node, &read->route, member->group, read->id, WIRE_OUTCOME_BUSY);
+        slot_give(member, read);
+        return;
+    }
+    reply.as.reply = read->reply;
+    reply.as.reply.body = body;
+    node_outbox_answer(&node->outbox, &read->route, &reply);
+    member->reads_served++;
+    node_meter_answer(node, member->group, read->id, &read->timing);
+    slot_give(member, read);
+}
+
+void node_port_answer_read(const struct node_port *port, const struct node_read_answer *answer)
+{
+    struct node_member *member = port->member;
+    struct node_read *read = running_read(member, answer->token);
+    read->reply = (struct wire_reply){
+        .id = read->id,
+        .outcome = WIRE_OUTCOME_ANSWERED,
+        .leader = raft_leader(order_raft(member->order)),
+        .timestamp = answer->timestamp,
+        .index = order_delivered_index(member->order),
+    };
+    member->reads_running--;
+    const uint64_t work =
+        NODE_READ_WORK + node_work_of(member, read->body.size) + answer->body.size;
+    port->node->admission.read_work += work;
+    node_meter_work(port->node, &(struct node_begun){member->group, read->route.user,
+                                                     kv_buffer_slice(&read->body), work});
+    if (answer->leads_at.us <= read->arrived.us) {
+        send_answer(port->node, member, read, answer->body);
+        return;
+    }
+    read->runs = false;
+    read->index = (kv_index){0};
+    kv_buffer_clear(&read->body);
+    kv_buffer_append(&read->body, answer->body.data, answer->body.size);
+    (void)confirm(port->node, member, read);
+}
+
+void node_port_refuse_read(const struct node_port *port, uint64_t token)
+{
+    struct node_member *member = port->member;
+    struct node_read *read = running_read(member, token);
+    node_answer_outcome(port->node, &read->route, member->group, read->id, WIRE_OUTCOME_MALFORMED);
+    end_read(member, read);
+}
+
+void node_port_refuse_stuck_read(const struct node_port *port, uint64_t token, kv_slice why)
+{
+    struct node_read *read = running_read(port->member, token);
+    node_answer_stuck(port->node, &read->route, port->member->group, read->id, why);
+    end_read(port->member, read);
+}
+
+/* Everything that it must see is delivered. */
+static inline void run_read(struct node *node, struct node_member *member, struct node_read *read)
+{
+    const struct node_port port = node_port_of(node, member);
+    node_meter_deliver(node, &read->timing);
+    const size_t bytes = read->body.size;
+    const uint64_t work_before = node->admission.read_work;
+    read->runs = true;
+    member->reads_running++;
+    member->application.ops->read(member->application.state, &port,
+                                  (uint64_t)(read - member->reads), kv_buffer_slice(&read->body));
+    if (node->admission.read_work == work_before) { /* it has no answer yet */
+        node->admission.read_work += NODE_READ_WORK + node_work_of(member, bytes);
+    }
+}
+
+/* It gives up its slot, so that one client's backlog does not take those of the others. */
+static void queue_read(struct node *node, struct node_member *member, struct node_read *read)
+{
+    const struct wire_request request = {.id = read->id,
+                                         .mode = WIRE_REQUEST_READ,
+                                         .budget_ms = read->budget_ms,
+                                         .body = kv_buffer_slice(&read->body)};
+    if (read->recalled) {
+        node_answer_outcome(node, &read->route, member->group, read->id, WIRE_OUTCOME_BUSY);
+    } else {
+        node_admission_add(node, member, &read->route, &request, read->arrived)->arrival.round =
+            read->round;
+    }
+    slot_give(member, read);
+}
+
+static void on_confirmed(struct node *node, struct node_member *member, struct node_read *read)
+{
+    if (read->round > member->round_confirmed) {
+        member->round_confirmed = read->round;
+    }
+    if (node_admission_holds_reads(&node->admission)) {
+        queue_read(node, member, read);
+    } else {
+        run_read(node, member, read);
+    }
+}
+
+void node_read_decided(struct node *node, struct node_member *member,
+                       const struct raft_read *decided)
+{
+    KV_ASSERT(decided->token < member->read_capacity && member->reads[decided->token].used);
+    struct node_read *read = &member->reads[decided->token];
+    if (!decided->ready) {
+        node_answer_outcome(node, &read->route, member->group, read->id, WIRE_OUTCOME_NOT_LEADER);
+        slot_give(member, read);
+    } else if (read->reply.outcome != 0) {
+        send_answer(node, member, read, kv_buffer_slice(&read->body));
+    } else if (!order_has_delivered(member->order, decided->index)) {
+        read->index = decided->index;
+        member->reads_parked++;
+    } else {
+        on_confirmed(node, member, read);
+    }
+}
+
+void node_read_resume(struct node *node, struct node_member *member,
+                      const struct node_arrival *arrival)
+{
+    if (arrival->round > member->round_confirmed || !leads(member)) {
+        node->admission.read_work += NODE_READ_WORK + arrival->request.body.size;
+        begin_round(node, member, &arrival->route, &arrival->request, arrival->arrived);
+        return;
+    }
+    struct node_read *read = take_read(node, member, &arrival->route, &arrival->request);
+    if (read != NULL) {
+        keep_request(node, read, &arrival->request, arrival->arrived);
+        run_read(node, member, read);
+    }
+}
+
+void node_reads_unpark(struct node *node, struct node_member *member)
+{
+    for (uint32_t i = 0; i < member->read_capacity && member->reads_parked > 0; i++) {
+        struct node_read *read = &member->reads[i];
+        if (read->used && !read->runs && read->index.value != 0 &&
+            order_has_delivered(member->order, read->index)) {
+            member->reads_parked--;
+            node_read_decided(
+                node, member,
+                &(struct raft_read){.token = i, .index = read->index, .ready = leads(member)});
+        }
+    }
+}
+
+/* A read that waits is given up when the member stops leading: its client finds the new leader. */
+void node_reads_give_up(struct node *node, struct node_member *member)
+{
+    for (uint32_t i = 0; i < member->read_capacity && member->reads_running > 0; i++) {
+        struct node_read *read = &member->reads[i];
+        if (read->used && read->runs &&
+            (!leads(member) || kv_instant_reached(read->give_up, node->now))) {
+            member->application.ops->drop_read(member->application.state, i);
+            node_answer_outcome(node, &read->route, member->group, read->id, WIRE_OUTCOME_BUSY);
+            end_read(member, read);
+        }
+    }
+}
+
+void node_reads_close(struct node_member *member)
+{
+    for (uint32_t i = 0; i < member->read_capacity; i++) {
+        kv_buffer_close(&member->reads[i].body);
+    }
+    kv_free(member->reads);
+    member->reads = NULL;
+    member->read_capacity = 0;
+}

@@ -1,0 +1,402 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_requests: what clients ask for.
+ *
+ * A request may first have to wait (node_admission.h). An ordered request is looked up in the
+ * application (it may have been executed before), handed to the order, and its route remembered;
+ * the answer follows its delivery. Every refusal says an outcome that is no verdict
+ * (wire/message.h). */
+#include <stdio.h>
+
+#include "multicast/node/base/node_internal.h"
+
+/* Election timeouts for which a restarted replica waits for a leader: an election takes two. */
+#define LEADER_SEARCH_TIMEOUTS 3
+
+static void answer_reply(struct node *node, const struct net_route *route, kv_group_id group,
+                         const struct wire_reply *reply)
+{
+    struct wire_message message = {.kind = WIRE_MESSAGE_REPLY, .group = group};
+    message.as.reply = *reply;
+    node_outbox_answer(&node->outbox, route, &message);
+}
+
+/* Who has filled the disk of a store must be able to delete. */
+static bool makes_room(const struct node *node, const struct node_member *member,
+                       const struct wire_request *request)
+{
+    const struct node_application *application = &member->application;
+    return application->ops->frees != NULL &&
+           node_space_takes_frees(&node->space, node->settings.reserve_bytes) &&
+           application->ops->frees(application->state, request);
+}
+
+/* Returns whether it has refused the request because a destination's checkpoints fail. The other
+ * destinations count too: they have to execute what this group has ordered. */
+static bool maybe_refuse_for_checkpoints(struct node *node, const struct node_member *member,
+                                         const struct net_route *route,
+                                         const struct wire_request *request)
+{
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        const struct node_member *full = &node->members[i];
+        if (kv_group_set_has(request->destinations, full->group) &&
+            node_checkpoint_refuses_writes(node, full) && !makes_room(node, member, request)) {
+            char why[NODE_CHECKPOINT_WHY_BYTES];
+            node_checkpoint_explain(full, why);
+            node_meter_turn_away(node, member->group, request->id, WIRE_OUTCOME_NO_SPACE);
+            answer_reply(node, route, member->group,
+                         &(struct wire_reply){.id = request->id,
+                                              .outcome = WIRE_OUTCOME_NO_SPACE,
+                                              .leader = node->self,
+                                              .body = kv_slice_of_text(why)});
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A copy of a write, on its way through the functions below. */
+struct offer {
+    const struct net_route *route;
+    const struct wire_request *request;
+    kv_instant arrived;
+};
+
+#define UNANSWERED ((struct node_fate){.kind = NODE_FATE_TAKEN, .work = NODE_REQUEST_WORK})
+
+static struct node_fate await_answer(struct node *node, const struct node_member *member,
+                                     const struct offer *offer)
+{
+    const struct wire_request *request = offer->request;
+    node_meter_take(node,
+                    node_waiters_add(&node->waiters, member->group, request->id, offer->route),
+                    request->body, offer->arrived);
+    return (struct node_fate){.kind = NODE_FATE_TAKEN,
+                              .work = NODE_REQUEST_WORK + request->body.size};
+}
+
+static struct node_fate refuse(struct node *node, const struct node_member *member,
+                               const struct offer *offer, enum wire_outcome outcome)
+{
+    node_answer_outcome(node, offer->route, member->group, offer->request->id, outcome);
+    return (struct node_fate){.kind = NODE_FATE_REFUSED,
+                              .work = NODE_REQUEST_WORK + offer->request->body.size};
+}
+
+static struct node_fate answer_recorded(struct node *node, const struct node_member *member,
+                                        const struct offer *offer, const struct node_answer *answer)
+{
+    node_audit_end(node, member, answer->id, answer->body);
+    answer_reply(node, offer->route, member->group,
+                 &(struct wire_reply){.id = answer->id,
+                                      .outcome = WIRE_OUTCOME_ANSWERED,
+                                      .leader = raft_leader(order_raft(member->order)),
+                                      .timestamp = answer->timestamp,
+                                      .index = answer->index,
+                                      .body = answer->body});
+    return (struct node_fate){.kind = NODE_FATE_TAKEN,
+                              .work = NODE_REQUEST_WORK + answer->body.size};
+}
+
+/* The order has delivered it, perhaps a moment ago: the application executes that first, and then knows the answer or has
+ * dropped it because the client said that it needs it no more. */
+static struct node_fate answer_delivered(struct node *node, struct node_member *member,
+                                         const struct offer *offer)
+{
+    struct node_answer answer;
+    node_carry_out(node, member);
+    if (node->failure != STATUS_OK) {
+        return UNANSWERED;
+    }
+    enum node_admission admission =
+        member->application.ops->admit(member->application.state, offer->request, &answer);
+    if (admission == NODE_RECORDED) {
+        return answer_recorded(node, member, offer, &answer);
+    }
+    if (admission == NODE_RUNNING) {
+        return await_answer(node, member, offer);
+    }
+    if (admission == NODE_ELSEWHERE) {
+        return UNANSWERED;
+    }
+    /* The application would take it: then it is the order that no longer knows the ids of this
+     * session. */
+    return refuse(node, member, offer,
+                  admission == NODE_ADMIT || admission == NODE_PAUSED || admission == NODE_HELD ||
+                          admission == NODE_STUCK
+                      ? WIRE_OUTCOME_SESSION_UNKNOWN
+                      : WIRE_OUTCOME_REFUSED);
+}
+
+static struct node_fate order_request(struct node *node, struct node_member *member,
+                                      const struct offer *offer)
+{
+    const struct net_route *route = offer->route;
+    const struct wire_request *request = offer->request;
+    const uint64_t work = NODE_REQUEST_WORK + node_work_of(member, request->body.size);
+    struct order_event event = {
+        .kind = ORDER_EVENT_SUBMIT,
+        .raft = {.now = node->now},
+        .physical = node_clock_physical(),
+        .submit = {.id = request->id,
+                   .destinations = request->destinations,
+                   .floor = request->floor,
+                   .user = kv_session_is_none(request->id.session) ? route->user : 0,
+                   .body = request->body},
+    };
+    if ((node->space.is_low && !makes_room(node, member, request)) ||
+        !node_space_takes_request(node, request->body.size)) {
+        return refuse(node, member, offer, WIRE_OUTCOME_NO_SPACE);
+    }
+    if (maybe_refuse_for_checkpoints(node, member, route, request)) {
+        return (struct node_fate){.kind = NODE_FATE_REFUSED, .work = work};
+    }
+    const bool unborn =
+        node->settings.level_max != 0 &&
+        request->destinations.bits >
+            kv_group_set_up_to(node->config->partitions).bits; /* or not heard of yet */
+    if (unborn || node->entry_bytes > node->settings.log_bytes_max ||
+        node_checkpoint_is_behind(node, member)) {
+        return refuse(node, member, offer, WIRE_OUTCOME_BUSY);
+    }
+    if (kv_session_is_none(request->id.session) && order_delivered(member->order) == 0) {
+        node_level_maybe_raise(node); /* a new cluster has its level before its first client */
+    }
+    if (member->application.ops->trim != NULL) {
+        event.submit.body = member->application.ops->trim(member->application.state, request);
+        event.submit.request_bytes =
+            event.submit.body.size < request->body.size ? (uint32_t)request->body.size : 0;
+    }
+    member->touched = true;
+    const enum status status = order_step(member->order, &event, &member->effects);
+    if (status == STATUS_OK) {
+        (void)await_answer(node, member, offer);
+        const uint64_t taken = node_admission_take(node, member, request, work);
+        node_meter_work(node,
+                        &(struct node_begun){member->group, route->user, request->body, taken});
+        return (struct node_fate){.kind = NODE_FATE_TAKEN, .work = taken};
+    }
+    if (status == STATUS_EXISTS) {
+        return await_answer(node, member, offer);
+    }
+    if (status == STATUS_NOT_FOUND) {
+        return answer_delivered(node, member, offer);
+    }
+    return refuse(node, member, offer,
+                  status == STATUS_NOT_LEADER ? WIRE_OUTCOME_NOT_LEADER
+                  : status == STATUS_FULL     ? WIRE_OUTCOME_BUSY
+                                              : WIRE_OUTCOME_MALFORMED);
+}
+
+struct node_fate node_on_ordered(struct node *node, struct node_member *member,
+                                 const struct net_route *route, const struct wire_request *request,
+                                 kv_instant arrived)
+{
+    const struct offer offer = {route, request, arrived};
+    struct node_answer answer;
+    enum node_admission admission =
+        member->application.ops->admit(member->application.state, request, &answer);
+    bool leads = raft_role(order_raft(member->order)) == RAFT_LEADER;
+    const bool replays = admission == NODE_RECORDED && !node_defers_to_leader(node, member);
+    if (!replays && admission != NODE_MALFORMED && !leads) {
+        return refuse(node, member, &offer, WIRE_OUTCOME_NOT_LEADER);
+    }
+    switch (admission) {
+    case NODE_PAUSED:
+        if (!node_admission_is_named(node, member, request)) {
+            return (struct node_fate){.kind = NODE_FATE_PAUSED, .cause = NODE_CAUSE_PAUSE};
+        }
+        return order_request(node, member, &offer);
+    case NODE_HELD:
+        return (struct node_fate){.kind = NODE_FATE_PAUSED, .cause = answer.timestamp.clock.value};
+    case NODE_ADMIT:
+        return order_request(node, member, &offer);
+    case NODE_RECORDED:
+        return answer_recorded(node, member, &offer, &answer);
+    case NODE_RUNNING:
+        return await_answer(node, member, &offer);
+    case NODE_ELSEWHERE:
+        return UNANSWERED; /* the client waits for that answer, not for this one */
+    case NODE_REFUSED:
+        return refuse(node, member, &offer, WIRE_OUTCOME_REFUSED);
+    case NODE_SESSION_UNKNOWN:
+        return refuse(node, member, &offer, WIRE_OUTCOME_SESSION_UNKNOWN);
+    case NODE_SESSION_FULL:
+    case NODE_BUSY:
+        return refuse(node, member, &offer, WIRE_OUTCOME_BUSY);
+    case NODE_STUCK:
+        node_answer_stuck(node, route, member->group, request->id, answer.body);
+        return (struct node_fate){.kind = NODE_FATE_REFUSED,
+                                  .work = NODE_REQUEST_WORK + request->body.size};
+    case NODE_MALFORMED:
+        return refuse(node, member, &offer, WIRE_OUTCOME_MALFORMED);
+    }
+    KV_UNREACHABLE();
+}
+
+static void on_write(struct node *node, struct node_member *member, const struct net_route *route,
+                     const struct wire_request *request)
+{
+    if (node_admission_holds_write(node, member, request)) {
+        (void)node_admission_add(node, member, route, request, node->now);
+        return;
+    }
+    const struct node_fate fate = node_on_ordered(node, member, route, request, node->now);
+    if (fate.kind == NODE_FATE_PAUSED) {
+        node_admission_set_aside(node, node_admission_add(node, member, route, request, node->now),
+                                 fate.cause);
+    }
+}
+
+/* An empty or replaying replica would say that old keys do not exist. One that finds no leader
+ * cannot learn of more commits, and its clients may reach no other, so it serves what it has. */
+static bool serves_stale_reads(const struct node *node, const struct node_member *member)
+{
+    const struct raft *raft = order_raft(member->order);
+    if (raft_is_blank(raft) || node_is_suspended(&member->suspension)) {
+        return false;
+    }
+    const bool has_state =
+        member->executed.value > 0 && raft_commit(raft).value >= raft_roll(raft)->admitted.value;
+    const uint64_t search_us = LEADER_SEARCH_TIMEOUTS * node->settings.election_timeout_us;
+    return member->has_caught_up ||
+           (has_state && member->led_at.us != 0 && node->now.us - member->led_at.us >= search_us);
+}
+
+void node_on_stale_read(struct node *node, struct node_member *member,
+                        const struct net_route *route, const struct wire_request *request,
+                        kv_instant arrived)
+{
+    struct node_read_answer answer = {0};
+    if (!serves_stale_reads(node, member)) {
+        node_answer_outcome(node, route, member->group, request->id, WIRE_OUTCOME_NOT_LEADER);
+        return; /* clients of every release then ask another replica */
+    }
+    struct node_timing timing = {0};
+    node_meter_take(node, &timing, request->body, arrived);
+    node_meter_step(node);
+    if (!member->application.ops->stale_read(member->application.state, request->body, &answer)) {
+        node_answer_outcome(node, route, member->group, request->id, WIRE_OUTCOME_MALFORMED);
+        return;
+    }
+    member->reads_served++;
+    const uint64_t work =
+        NODE_READ_WORK + node_work_of(member, request->body.size) + answer.body.size;
+    node->admission.read_work += work;
+    node_meter_work(node, &(struct node_begun){member->group, route->user, request->body, work});
+    node_meter_answer(node, member->group, request->id, &timing);
+    answer_reply(node, route, member->group,
+                 &(struct wire_reply){.id = request->id,
+                                      .outcome = WIRE_OUTCOME_ANSWERED,
+                                      .leader = raft_leader(order_raft(member->order)),
+                                      .timestamp = answer.timestamp,
+                                      .index = member->executed,
+                                      .body = answer.body});
+}
+
+static void on_request(struct node *node, const struct net_route *route, kv_group_id group,
+                       const struct wire_request *request)
+{
+    struct node_member *member = node_member_of(node, group);
+    if (member == NULL) {
+        node_answer_outcome(node, route, group, request->id, WIRE_OUTCOME_WRONG_GROUP);
+        return;
+    }
+    node_meter_pass(node, &(struct node_passage){NODE_STATION_RECEIVED, group, request->id,
+                                                 request->body, route});
+    switch (request->mode) {
+    case WIRE_REQUEST_ORDERED:
+        on_write(node, member, route, request);
+        return;
+    case WIRE_REQUEST_READ:
+        node_read_begin(node, member, route, request);
+        return;
+    case WIRE_REQUEST_STALE:
+        if (node_admission_holds_reads(&node->admission) ||
+            node_fetch_is_cold(&member->application, request->body)) {
+            (void)node_admission_add(node, member, route, request, node->now);
+        } else {
+            node_on_stale_read(node, member, route, request, node->now);
+        }
+        return;
+    }
+}
+
+static void on_transfer_request(struct node *node, const struct net_route *route, kv_group_id group,
+                                const struct wire_transfer_request *request)
+{
+    struct node_member *member = node_member_of(node, group);
+    struct wire_message reply = {.kind = WIRE_MESSAGE_TRANSFER_REPLY, .group = group};
+    if (member != NULL) {
+        const bool stays = kv_node_equal(request->target, node->self) &&
+                           raft_role(order_raft(member->order)) == RAFT_LEADER;
+        const enum status status =
+            stays ? STATUS_OK : node_balance_transfer(node, member, request->target);
+        reply.as.transfer_reply.started = status == STATUS_OK;
+        if (status == STATUS_OK) {
+            char action[NODE_AUDIT_ENTRY_BYTES];
+            node_balance_suspend(node, member);
+            (void)snprintf(action, sizeof action, "leader transfer %u", (unsigned)group.value);
+            node_guard_audit(node, route, action);
+        }
+        reply.as.transfer_reply.leader = raft_leader(order_raft(member->order));
+    }
+    node_outbox_answer(&node->outbox, route, &reply);
+}
+
+static void on_checkpoint_request(struct node *node, const struct net_route *route)
+{
+    struct wire_message reply = {.kind = WIRE_MESSAGE_CHECKPOINT_REPLY};
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        node->members[i].cut.wanted = true;
+        reply.as.checkpoint_reply.members += node->members[i].application.checkpoint_ops != NULL;
+    }
+    node_outbox_answer(&node->outbox, route, &reply);
+}
+
+void node_on_client(struct node *node, const struct net_route *route,
+                    const struct wire_message *message)
+{
+    if ((message->kind == WIRE_MESSAGE_REQUEST || message->kind == WIRE_MESSAGE_WATCH_REQUEST) &&
+        node_refuses_version(node, route, route->version)) {
+        return;
+    }
+    switch (message->kind) {
+    case WIRE_MESSAGE_HELLO:
+        node_on_hello(node, route, &message->as.hello);
+        return;
+    case WIRE_MESSAGE_REQUEST:
+        on_request(node, route, message->group, &message->as.request);
+        return;
+    case WIRE_MESSAGE_STATUS_REQUEST:
+        node_on_status_request(node, route, &message->as.status_request);
+        return;
+    case WIRE_MESSAGE_TRANSFER_REQUEST:
+        on_transfer_request(node, route, message->group, &message->as.transfer_request);
+        return;
+    case WIRE_MESSAGE_CHECKPOINT_REQUEST:
+        on_checkpoint_request(node, route);
+        return;
+    case WIRE_MESSAGE_BACKUP_REQUEST:
+        node_backup_on_request(node, route, message->group, &message->as.backup_request);
+        return;
+    case WIRE_MESSAGE_WORKERS_REQUEST:
+        node_crew_on_request(node, route, &message->as.workers_request);
+        return;
+    case WIRE_MESSAGE_INSPECT_REQUEST:
+        node_on_inspect_request(node, route, &message->as.inspect_request);
+        return;
+    case WIRE_MESSAGE_ACCESS_REQUEST:
+        node_audit_answer(node, route); /* all else is the door's */
+        return;
+    case WIRE_MESSAGE_WATCH_REQUEST:
+        node_watch_on_request(node, route, message->group, &message->as.watch_request);
+        return;
+        WIRE_CASES_OF(RAFT)
+        WIRE_CASES_OF(ORDER)
+        WIRE_CASES_OF(APPLICATION)
+        WIRE_CASES_OF(NODE)
+        WIRE_CASES_OF(ANSWERED)
+        node->frames_dropped++; /* not for a client to say */
+        return;
+    }
+}

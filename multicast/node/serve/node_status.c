@@ -1,0 +1,134 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_status: what a node says of itself and of the cluster. */
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "multicast/node/base/node_internal.h"
+
+/* Of a cluster that has never changed; it rises with each change of what is wanted, and each birth. */
+#define MAP_VERSION 1
+
+bool node_refuses_version(struct node *node, const struct net_route *route, uint16_t version)
+{
+    const bool refuses = version < WIRE_LEVEL_ELASTIC &&
+                         node->directory.copy.partitions > node->directory.copy.founded;
+    if (refuses) {
+        node_refuse(node, route, WIRE_REFUSAL_VERSION,
+                    "this libkv is too old for a cluster with added partitions; upgrade it");
+    }
+    return refuses;
+}
+
+/* The believed leader of a group: from the member here, or the group's first member. */
+static kv_node_id believed_leader(struct node *node, kv_group_id group)
+{
+    struct node_member *member = node_member_of(node, group);
+    return member == NULL ? KV_NODE_NONE : raft_leader(order_raft(member->order));
+}
+
+void node_on_hello(struct node *node, const struct net_route *route, const struct wire_hello *hello)
+{
+    if (hello->version_min > WIRE_VERSION || hello->version_max < WIRE_VERSION_MIN) {
+        node_refuse(node, route, WIRE_REFUSAL_VERSION, "no common protocol version");
+        return;
+    }
+    if (node_refuses_version(node, route, hello->version_max)) {
+        return;
+    }
+    struct wire_node nodes[KV_NODES_MAX];
+    struct wire_group groups[KV_GROUPS_MAX];
+    for (uint32_t g = 0; g < node->config->group_count; g++) {
+        kv_group_id group = {(uint16_t)g};
+        groups[g] = (struct wire_group){
+            .group = group,
+            .config = node->config->groups[g],
+            .leader = believed_leader(node, group),
+        };
+    }
+    /* What is in force, not what this node knows: the client speaks it to all nodes. */
+    const uint16_t level = node->level.in_force.number;
+    const struct wire_directory *copy = &node->directory.copy;
+    if (copy->wanted.version > 0 && level < WIRE_LEVEL_ELASTIC) {
+        return; /* it has just joined */
+    }
+    /* A client must not refuse a command that the cluster is about to allow. */
+    const uint16_t limits = node_bootstrap_knows_level(node) ? level : node->settings.level_max;
+    struct net_route back = *route;
+    back.version = hello->version_max < level ? hello->version_max : level;
+    struct kv_buffer room = {0};
+    struct wire_message message = {.kind = WIRE_MESSAGE_WELCOME};
+    message.as.welcome = (struct wire_welcome){
+        .version = back.version,
+        .cluster_name = kv_slice_of_text(node->config->name),
+        .map_version = MAP_VERSION + copy->wanted.version + copy->partitions - copy->founded,
+        .directory = node_guard_map(node, &back, &room),
+        .partitions = node->config->partitions,
+        .node_count = node_links_welcome(node, nodes),
+        .nodes = nodes,
+        .group_count = node->config->group_count,
+        .groups = groups,
+        .key_bytes_max = KV_KEY_BYTES_MAX,
+        .value_bytes_max = KV_VALUE_BYTES_MAX,
+        .command_keys_max = limits >= WIRE_LEVEL_LARGE ? KV_COMMAND_KEYS_MAX : KV_BATCH_KEYS_MAX,
+        .session_outstanding_max = KV_SESSION_OUTSTANDING_MAX,
+        .longest_us = node->pings.mesh.own.longest_us,
+    };
+    node_outbox_answer(&node->outbox, &back, &message);
+    kv_buffer_close(&room);
+}
+
+void node_on_status_request(struct node *node, const struct net_route *route,
+                            const struct wire_status_request *request)
+{
+    struct kv_buffer alarm = {0};
+    struct kv_buffer notes = {0};
+    struct net_route back = *route;
+    if (request->detail > back.version) {
+        back.version = request->detail < WIRE_VERSION ? request->detail : WIRE_VERSION;
+    }
+    node_suspension_alarm(node, &alarm);
+    if (node->settings.observer != NULL) {
+        node->settings.observer->notes(node->settings.observer, &notes);
+    }
+    node_auth_notes(node, &notes);
+    node_problems_notes(node, &notes);
+    node_links_notes(node, &notes);
+    node_catch_up_notes(node, &notes);
+    node_pings_notes(node, &notes);
+    if (!node_guard_sees_all(node, route)) {
+        node_problems_hide_keys(&notes);
+    }
+    struct wire_member_status members[KV_GROUPS_MAX];
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        members[i] = node_member_status(&node->members[i]);
+        if (!node_guard_sees_all(node, route)) {
+            members[i].keys = members[i].digest = 0;
+        }
+    }
+    struct log_counters log = log_counters(node->log);
+    struct net_counters net = net_server_counters(node->net);
+    struct wire_message message = {.kind = WIRE_MESSAGE_STATUS_REPLY};
+    message.as.status_reply = (struct wire_status_reply){
+        .node = node->self,
+        .uptime_ms = (node->now.us - node->started.us) / 1000,
+        .log_syncs = log.syncs,
+        .log_bytes = log.bytes,
+        .frames_dropped = node->frames_dropped + net.dropped_in,
+        .log_files = log.segments,
+        .disk_free = node->space.free_bytes,
+        .no_space = node->space.is_low,
+        .workers = node_crew_status(node),
+        .member_count = node->member_count,
+        .members = members,
+        .level = node->level.in_force,
+        .level_max = node->settings.level_max > node->level.in_force.number
+                         ? node->settings.level_max
+                         : node->level.in_force.number,
+        .alarm = kv_buffer_slice(&alarm),
+        .notes = kv_buffer_slice(&notes),
+    };
+    node_outbox_answer(&node->outbox, &back, &message);
+    kv_buffer_close(&alarm);
+    kv_buffer_close(&notes);
+}

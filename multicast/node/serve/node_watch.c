@@ -1,0 +1,188 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_watch: see the header. */
+#include "multicast/node/serve/node_watch.h"
+
+#include <string.h>
+
+#include "multicast/node/base/node_internal.h"
+
+static void answer(struct node *node, const struct net_route *route, kv_group_id group,
+                   const struct wire_watch_reply *reply)
+{
+    struct wire_message message = {.kind = WIRE_MESSAGE_WATCH_REPLY, .group = group};
+    message.as.watch_reply = *reply;
+    node_outbox_answer(&node->outbox, route, &message);
+}
+
+static bool is_same(const struct node_watch *watch, const struct net_route *route,
+                    kv_group_id group)
+{
+    return kv_group_equal(watch->group, group) && watch->route.size == route->size &&
+           memcmp(watch->route.bytes, route->bytes, route->size) == 0;
+}
+
+/* The place of a request, or NULL: all are taken. */
+static struct node_watch *place_for(struct node_watches *watches, const struct net_route *route,
+                                    kv_group_id group)
+{
+    if (watches->parked == NULL) {
+        watches->parked = kv_alloc_zero(NODE_WATCHES_MAX, sizeof(*watches->parked));
+    }
+    for (uint32_t i = 0; i < watches->count; i++) {
+        if (is_same(&watches->parked[i], route, group)) {
+            return &watches->parked[i];
+        }
+    }
+    return watches->count == NODE_WATCHES_MAX ? NULL : &watches->parked[watches->count++];
+}
+
+/* Whether a position lies behind all that the member's log could bring: it lags, or the position is of another cluster. */
+static bool is_beyond(const struct node_member *member, uint64_t from)
+{
+    const struct raft *raft = order_raft(member->order);
+    const uint64_t to_come =
+        order_undelivered(member->order) + raft_last(raft).value - raft_commit(raft).value;
+    return from > wire_watch_index(order_delivered(member->order) + to_come + 1);
+}
+
+/* A client from before level 9 cannot read WIRE_CHANGE_EXPIRED. Its request has no `passed`. */
+static void maybe_hide_expiry(const struct node_watch *watch, struct kv_buffer *changes)
+{
+    if (watch->passed.clock.value != UINT64_MAX || changes->size == 0) {
+        return;
+    }
+    struct kv_buffer shown = {0};
+    struct wire_change change;
+    for (kv_slice rest = kv_buffer_slice(changes); wire_changes_take(&rest, &change);) {
+        change.kind = change.kind == WIRE_CHANGE_EXPIRED ? WIRE_CHANGE_DELETED : change.kind;
+        wire_changes_append(&shown, &change);
+    }
+    kv_buffer_close(changes);
+    *changes = shown;
+}
+
+/* What there is to say to it; its changes are in node->watches.changes. NONE: it may wait, unless more is to be looked at. */
+static struct wire_watch_reply look(struct node *node, struct node_watch *watch, bool *ret_more)
+{
+    const struct node_member *member = node_member_of(node, watch->group);
+    struct wire_watch_reply reply = {
+        .number = watch->number, .state = WIRE_WATCH_NOT_HERE, .next = watch->from};
+    struct node_changes found;
+    kv_buffer_clear(&node->watches.barriers);
+    *ret_more = false;
+    kv_buffer_clear(&node->watches.changes);
+    if (member == NULL || member->application.ops->changes == NULL) {
+        return reply;
+    }
+    reply.state = WIRE_WATCH_LATER;
+    if (raft_is_blank(order_raft(member->order)) ||
+        raft_leader(order_raft(member->order)).value == 0) {
+        return reply; /* cut off, it does not know what it does not know */
+    }
+    const bool beyond = is_beyond(member, watch->from);
+    if ((beyond || watch->from == 0) && !raft_can_serve(order_raft(member->order))) {
+        return reply; /* only a leader can tell which; and a follower's "now" may be in the past */
+    }
+    if (!member->application.ops->changes(
+            member->application.state, member->position,
+            &(struct node_watching){.prefix = kv_buffer_slice(&watch->prefix),
+                                    .from = beyond ? 0 : watch->from,
+                                    .bytes = watch->bytes,
+                                    .passed = watch->passed,
+                                    .barriers = &node->watches.barriers,
+                                    .due = kv_instant_reached(watch->until, node->now)},
+            &node->watches.changes, &found)) {
+        return reply;
+    }
+    node_guard_changes(node, &watch->route, &node->watches.changes);
+    maybe_hide_expiry(watch, &node->watches.changes);
+    reply.state = found.gap || beyond              ? WIRE_WATCH_GAP
+                  : node->watches.changes.size > 0 ? WIRE_WATCH_CHANGES
+                                                   : WIRE_WATCH_NONE;
+    *ret_more = found.more;
+    reply.first = found.first;
+    reply.next = found.next;
+    reply.changes = kv_buffer_slice(&node->watches.changes);
+    reply.barriers = kv_buffer_slice(&node->watches.barriers);
+    return reply;
+}
+
+static bool may_wait(const struct node *node, const struct node_watch *watch,
+                     const struct wire_watch_reply *reply, bool more)
+{
+    return reply->state == WIRE_WATCH_NONE && watch->from != 0 && !more &&
+           reply->barriers.size == 0 && !kv_instant_reached(watch->until, node->now);
+}
+
+/* A request that has found no place gets what there is to say at once, or else LATER. */
+static void answer_unplaced(struct node *node, struct node_watch *watch)
+{
+    bool more;
+    struct wire_watch_reply reply = look(node, watch, &more);
+    if (may_wait(node, watch, &reply, more)) {
+        reply = (struct wire_watch_reply){
+            .number = watch->number, .state = WIRE_WATCH_LATER, .next = watch->from};
+    }
+    answer(node, &watch->route, watch->group, &reply);
+    kv_buffer_close(&watch->prefix);
+}
+
+void node_watch_on_request(struct node *node, const struct net_route *route, kv_group_id group,
+                           const struct wire_watch_request *request)
+{
+    struct node_watch unplaced = {0};
+    struct node_watch *place = place_for(&node->watches, route, group);
+    struct node_watch *watch = place != NULL ? place : &unplaced;
+    watch->route = *route;
+    watch->group = group;
+    watch->number = request->number;
+    watch->from = request->from;
+    watch->passed = request->passed;
+    watch->bytes = request->bytes < WIRE_WATCH_BYTES_MAX ? request->bytes : WIRE_WATCH_BYTES_MAX;
+    watch->until = kv_instant_add(
+        node->now, request->bytes == WIRE_WATCH_BYTES_PROBE ? 0 : NODE_WATCH_HOLD_US);
+    kv_buffer_clear(&watch->prefix);
+    kv_buffer_append(&watch->prefix, request->prefix.data, request->prefix.size);
+    if (place == NULL) {
+        answer_unplaced(node, watch);
+    }
+}
+
+void node_watch_turn(struct node *node)
+{
+    struct node_watches *watches = &node->watches;
+    for (uint32_t i = 0; i < watches->count;) {
+        struct node_watch *watch = &watches->parked[i];
+        bool more;
+        const struct wire_watch_reply reply = look(node, watch, &more);
+        if (may_wait(node, watch, &reply, more)) {
+            watch->from = reply.next; /* what it was not interested in is not looked at again */
+            i++;
+            continue;
+        }
+        answer(node, &watch->route, watch->group, &reply);
+        const struct node_watch spare = *watch;
+        *watch = watches->parked[--watches->count];
+        watches->parked[watches->count] = spare; /* its buffer serves the next one */
+    }
+}
+
+kv_instant node_watch_deadline(const struct node_watches *watches)
+{
+    kv_instant deadline = KV_INSTANT_NEVER;
+    for (uint32_t i = 0; i < watches->count; i++) {
+        deadline = kv_instant_min(deadline, watches->parked[i].until);
+    }
+    return deadline;
+}
+
+void node_watches_close(struct node_watches *watches)
+{
+    for (uint32_t i = 0; i < NODE_WATCHES_MAX && watches->parked != NULL; i++) {
+        kv_buffer_close(&watches->parked[i].prefix);
+    }
+    kv_free(watches->parked);
+    kv_buffer_close(&watches->changes);
+    kv_buffer_close(&watches->barriers);
+    *watches = (struct node_watches){0};
+}

@@ -1,0 +1,100 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_window: see the header. */
+#include "multicast/node/serve/node_window.h"
+
+#include "multicast/base/assert.h"
+
+/* A new window is so many times the least, so that a first burst is not spread over many
+ * commits. */
+#define FIRST_TIMES 4
+
+/* The weight of one commit in base_us is one part in so many. */
+#define BASE_PARTS 4
+
+void node_window_init(struct node_window *window, uint64_t least, uint64_t most)
+{
+    KV_ASSERT(least > 0 && FIRST_TIMES * least <= most);
+    *window = (struct node_window){.least = least, .most = most, .size = FIRST_TIMES * least};
+}
+
+static uint64_t target_us(const struct node_window *window)
+{
+    return NODE_WINDOW_SLACK_US + 3 * window->base_us;
+}
+
+void node_window_mark(struct node_window *window, kv_index last, struct node_window_time time)
+{
+    if (window->count < NODE_WINDOW_MARKS) {
+        window->marks[(window->first + window->count) % NODE_WINDOW_MARKS].work = 0;
+        window->count++;
+    }
+    struct node_window_mark *mark =
+        &window->marks[(window->first + window->count - 1) % NODE_WINDOW_MARKS];
+    *mark = (struct node_window_mark){.index = last,
+                                      .at = time,
+                                      .work = mark->work + window->unmarked,
+                                      .is_light = window->open <= window->least ||
+                                                  window->size == window->least};
+    window->unmarked = 0;
+    if (window->probe.value == 0) {
+        window->probe = last;
+        window->probe_at = time.now;
+    }
+}
+
+/* Only time in which the loop slept can raise the base. Otherwise load would count as distance, and
+ * justify more load. */
+static void learn_base(struct node_window *window, uint64_t took_us, uint64_t slept_us)
+{
+    const uint64_t raised_us = slept_us > window->base_us ? slept_us : window->base_us;
+    const uint64_t sample_us = raised_us < took_us ? raised_us : took_us;
+    window->base_us = (window->base_us * (BASE_PARTS - 1) + sample_us) / BASE_PARTS;
+}
+
+/* In one round trip a window grows by a quarter, or shrinks by half. */
+static void adapt(struct node_window *window, const struct node_window_mark *mark, bool was_full,
+                  struct node_window_time time)
+{
+    const uint64_t took_us = time.now.us - mark->at.now.us;
+    if (mark->is_light) {
+        learn_base(window, took_us, time.slept_us - mark->at.slept_us);
+    }
+    if (took_us <= target_us(window) && was_full) {
+        const uint64_t grown = window->size + mark->work / 4;
+        window->size = grown < window->most ? grown : window->most;
+    } else if (took_us > target_us(window) && !mark->is_light) {
+        const uint64_t step = mark->work / 2;
+        window->size = window->size > window->least + step ? window->size - step : window->least;
+    }
+    KV_ASSERT(window->least <= window->size && window->size <= window->most); /* AW1 */
+}
+
+void node_window_commit(struct node_window *window, kv_index commit, struct node_window_time time)
+{
+    const bool was_full = node_window_is_full(window);
+    while (node_window_awaits(window, commit)) {
+        const struct node_window_mark *mark = &window->marks[window->first];
+        KV_ASSERT(window->open >= mark->work); /* AW2 */
+        window->open -= mark->work;
+        adapt(window, mark, was_full, time);
+        window->first = (window->first + 1) % NODE_WINDOW_MARKS;
+        window->count--;
+    }
+    KV_ASSERT(window->count > 0 || window->open == window->unmarked); /* AW2 */
+}
+
+void node_window_deliver(struct node_window *window, kv_instant now)
+{
+    const uint64_t took_us = now.us - window->probe_at.us;
+    const uint64_t faded_us = window->lag_us - window->lag_us / BASE_PARTS;
+    window->lag_us = took_us > faded_us ? took_us : faded_us;
+    window->probe = (kv_index){0};
+}
+
+void node_window_forget(struct node_window *window)
+{
+    window->probe = (kv_index){0};
+    window->open = 0;
+    window->unmarked = 0;
+    window->count = 0;
+}
