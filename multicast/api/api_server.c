@@ -31,10 +31,9 @@ struct member {
     kv_timestamp cursor; /* of the last of them */
 };
 
-static enum node_admission admit(void *state, const struct wire_request *request,
-                                 struct node_answer *ret)
+static enum node_admission decide(const struct member *member, const struct wire_request *request,
+                                  struct node_answer *ret)
 {
-    const struct member *member = state;
     const struct api_answer *answer = NULL;
     if (kv_session_is_none(request->id.session) || request->id.attempt != 0 ||
         request->floor >= request->id.sequence) {
@@ -53,6 +52,12 @@ static enum node_admission admit(void *state, const struct wire_request *request
         return NODE_RECORDED;
     }
     KV_UNREACHABLE();
+}
+
+static struct node_verdict admit(void *state, const struct wire_request *request,
+                                 struct node_answer *ret)
+{
+    return (struct node_verdict){.admission = decide(state, request, ret)};
 }
 
 static void give_answer(void *state, const struct node_port *port, const struct wire_entry *entry,
@@ -117,39 +122,50 @@ static void read_confirmed(void *state, const struct node_port *port, uint64_t t
     }
 }
 
-/* ---- With threads ---- */
+/* ---- With or without threads ---- */
 
 static uint32_t unfinished(const struct member *member)
 {
     return member->calls == NULL ? 0 : api_calls_unfinished(member->calls);
 }
 
-static void threaded_read(void *state, const struct node_port *port, uint64_t token, kv_slice body)
+static uint64_t run_read(void *state, const struct node_port *port, uint64_t token, kv_slice body)
 {
-    api_calls_read(((struct member *)state)->calls, port, token, body);
+    struct member *member = state;
+    if (member->calls == NULL) {
+        read_confirmed(member, port, token, body);
+    } else {
+        api_calls_read(member->calls, port, token, body);
+    }
+    return 0;
 }
 
-static void threaded_drop_read(void *state, uint64_t token)
+/* Only reads that wait for a thread have had no answer. */
+static void drop_read(void *state, uint64_t token)
 {
     api_calls_drop_read(((struct member *)state)->calls, token);
 }
 
-static bool threaded_stale_read(void *state, kv_slice body, struct node_read_answer *ret)
+static bool stale_read(void *state, kv_slice body, struct node_read_answer *ret)
 {
     return unfinished(state) == 0 && read_state(state, body, ret);
 }
 
-static void threaded_tick(void *state, const struct node_port *port)
+static void step(void *state, const struct node_port *port, struct node_event event)
 {
-    api_calls_tick(((struct member *)state)->calls, port);
+    struct member *member = state;
+    if (event.kind == NODE_EVENT_DELIVER) {
+        deliver(member, port, event.as.delivery);
+    } else if (event.kind == NODE_EVENT_TICK && member->calls != NULL) {
+        api_calls_tick(member->calls, port);
+    }
 }
 
-static kv_instant threaded_deadline(const void *state)
+static kv_instant deadline(const void *state)
 {
-    return api_calls_deadline(((const struct member *)state)->calls);
+    const struct member *member = state;
+    return member->calls == NULL ? KV_INSTANT_NEVER : api_calls_deadline(member->calls);
 }
-
-/* ---- With or without ---- */
 
 static struct node_application_status status_of(const void *state)
 {
@@ -177,21 +193,12 @@ static void destroy(void *state)
 static struct node_application make_application(kv_group_id group, void *context)
 {
     static const struct node_application_ops ops = {
+        .step = step,
+        .deadline = deadline,
         .admit = admit,
-        .deliver = deliver,
-        .read = read_confirmed,
-        .stale_read = read_state,
-        .status = status_of,
-        .destroy = destroy,
-    };
-    static const struct node_application_ops threaded_ops = {
-        .admit = admit,
-        .deliver = deliver,
-        .read = threaded_read,
-        .drop_read = threaded_drop_read,
-        .stale_read = threaded_stale_read,
-        .tick = threaded_tick,
-        .deadline = threaded_deadline,
+        .read = run_read,
+        .drop_read = drop_read,
+        .stale_read = stale_read,
         .status = status_of,
         .destroy = destroy,
     };
@@ -203,8 +210,7 @@ static struct node_application make_application(kv_group_id group, void *context
             api_calls_new(group, member->service, server->run,
                           (struct api_calls_owner){member, give_answer, read_confirmed});
     }
-    return (struct node_application){.ops = server->run == NULL ? &ops : &threaded_ops,
-                                     .state = member};
+    return (struct node_application){.ops = &ops, .state = member};
 }
 
 static void report(const char *line, void *context)

@@ -27,23 +27,23 @@ static bool on_application_message(struct node *node, struct node_member *member
                                    const struct wire_message *message)
 {
     const struct node_port port = node_port_of(node, member);
-    if (member->application.ops->message == NULL || !order_hear(member->order, message)) {
+    if (!member->application.exchanges_votes || !order_hear(member->order, message)) {
         return false;
     }
     if (message->kind == WIRE_MESSAGE_SIGNAL_REQUEST && node_defers_to_leader(node, member)) {
         return true;
     }
     node_meter_vote(node, NODE_STATION_VOTE_HEARD, member->group, message);
-    member->application.ops->message(member->application.state, &port, message);
+    node_step_application(&port, (struct node_event){NODE_EVENT_MESSAGE, {.message = message}});
     return true;
 }
 
 static void tell_settled(struct node *node, struct node_member *member,
                          const struct wire_message *message)
 {
-    if (wire_message_settles(message) && member->application.ops->message != NULL) {
+    if (wire_message_settles(message) && member->application.exchanges_votes) {
         const struct node_port port = node_port_of(node, member);
-        member->application.ops->message(member->application.state, &port, message);
+        node_step_application(&port, (struct node_event){NODE_EVENT_MESSAGE, {.message = message}});
     }
 }
 
@@ -381,9 +381,7 @@ static void receive(struct node *node)
 
 static kv_instant application_deadline(const struct node_member *member)
 {
-    const struct node_application *application = &member->application;
-    return application->ops->deadline == NULL ? KV_INSTANT_NEVER
-                                              : application->ops->deadline(application->state);
+    return member->application.ops->deadline(member->application.state);
 }
 
 static void tick(struct node *node)
@@ -487,9 +485,9 @@ static void look_at_health(struct node *node)
     for (uint32_t i = 0; i < node->member_count && node->failure == STATUS_OK; i++) {
         struct node_member *member = &node->members[i];
         const struct node_application *application = &member->application;
-        const enum status status = application->ops->health == NULL
+        const enum status status = application->storage_ops == NULL
                                        ? STATUS_OK
-                                       : application->ops->health(application->state);
+                                       : application->storage_ops->health(application->state);
         if (status != STATUS_OK) {
             node_checkpoint_fail(node, member, status);
         }

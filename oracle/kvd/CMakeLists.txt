@@ -1,6 +1,8 @@
 add_subdirectory(monitor)
 
-kv_library(kvd_replica replica/application.c replica/application_host.c replica/fetcher.c replica/obstacle.c replica/permit.c replica/state.c replica/state_image.c
+kv_library(kvd_replica
+  replica/admit.c replica/application.c replica/application_host.c replica/fetcher.c replica/obstacle.c
+  replica/permit.c replica/read.c replica/report.c replica/state.c replica/state_image.c
   LIBS kv_node kv_machine kv_calls_host kv_oracle kv_store_lmdb PkgConfig::XXHASH)
 kv_library(kvd_offline
   offline/check.c offline/learn.c offline/restore.c offline/salvage.c offline/salvage_gather.c offline/salvage_mend.c

@@ -113,7 +113,7 @@ void node_audit_end(struct node *node, const struct node_member *member, kv_mess
     if (mark == NULL) {
         return; /* newer lines have pushed it out */
     }
-    const char *refusal = member->application.ops->refusal(answer);
+    const char *refusal = member->application.auth_ops->refusal(answer);
     const size_t after = (size_t)(mark - all) + strlen(UNKNOWN);
     char outcome[NODE_AUDIT_ENTRY_BYTES] = "";
     struct kv_buffer changed = {0};

@@ -172,9 +172,9 @@ void node_guard_recall(struct node *node, const struct wire_users *before)
             }
         }
         node_reads_give_up(node, member);
-        if (member->application.ops->recall != NULL) {
-            member->application.ops->recall(member->application.state, before, &node->auth.users,
-                                            recall.changed);
+        if (member->application.serve_ops != NULL) {
+            member->application.serve_ops->recall(member->application.state, before,
+                                                  &node->auth.users, recall.changed);
         }
     }
 }
@@ -238,7 +238,7 @@ static bool guard_request(struct node *node, const struct net_route *route,
     if (member == NULL) {
         return true; /* to be told so */
     }
-    member->application.ops->permit(member->application.state, &permit);
+    member->application.auth_ops->permit(member->application.state, &permit);
     if (permit.forbidden != NULL) {
         forbid(node, route, message, user, permit.forbidden);
         return false;

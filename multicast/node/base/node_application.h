@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_application: what a node asks of the application of each replica, in three tables:
- * execution, which every application has; checkpoints; and what only the oracle knows.
+/* node_application: the interface between a node and the application of each of its replicas.
  *
- * Threads.    The node's thread calls the slots, unless a slot says otherwise. They never block.
- * Ownership.  Slots keep no pointer to their inputs, but may keep entries by reference. */
+ * Every application has the callbacks of node_application_ops. The others are grouped by the layer
+ * that calls them, and an application has a group as a whole or not at all. Each callback gets all
+ * that it needs as arguments, and returns all its results.
+ *
+ * Threads.    The node's thread makes every call except `run`. Its calls never block.
+ * Ownership.  Callbacks keep no pointer to their inputs, but may keep entries by reference. */
 #ifndef KV_NODE_NODE_APPLICATION_H
 #define KV_NODE_NODE_APPLICATION_H
 
@@ -33,6 +36,34 @@ enum node_admission {
     NODE_PAUSED,          /* order it when the pause is over */
     NODE_HELD,            /* ask again after node_port_resume for ret->timestamp; one group only */
     NODE_MALFORMED        /* the body is not a valid command, or may not go to these destinations */
+};
+
+struct node_verdict {
+    enum node_admission admission;
+    /* For ADMIT and PAUSED, this is the request's work beyond its bytes (node_admission.h). */
+    uint64_t work;
+};
+
+enum node_event_kind {
+    NODE_EVENT_DELIVER,  /* Messages come in delivery order, and are answered now or later. */
+    NODE_EVENT_RESOLVED, /* A vetoed delivery has its final timestamp. */
+    NODE_EVENT_REMOTE,   /* A REMOTE entry is committed. */
+    NODE_EVENT_FORECAST, /* This entry is likely to be delivered next (order.h). */
+    NODE_EVENT_MESSAGE,  /* The application of another group has sent a message. */
+    NODE_EVENT_WORKED,   /* A job of node_port_work is done. Jobs end in any order. */
+    NODE_EVENT_TICK      /* Time has passed, or the replica's role has changed. */
+};
+
+struct node_event {
+    enum node_event_kind kind;
+    union {
+        const struct order_delivery *delivery;
+        const struct order_resolution *resolution;
+        struct wire_entry *remote;
+        const struct order_forecast *forecast;
+        const struct wire_message *message;
+        const struct node_work *worked;
+    } as;
 };
 
 /* What a member's application says of its state. */
@@ -83,162 +114,162 @@ struct node_changes {
 void node_note(struct kv_buffer *notes, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
-/* Execution. */
 struct node_application_ops {
-    /* Look a request up; changes nothing that is replicated. *ret is set for NODE_RECORDED and
-     * NODE_STUCK only, and valid until the next call. */
-    enum node_admission (*admit)(void *state, const struct wire_request *request,
+    void (*step)(void *state, const struct node_port *port, struct node_event event);
+    /* Return when the next NODE_EVENT_TICK is due. */
+    kv_instant (*deadline)(const void *state);
+    /* Look a request up, without changing anything that is replicated. *ret is set for RECORDED,
+     * STUCK and HELD, and is valid until the next call. */
+    struct node_verdict (*admit)(void *state, const struct wire_request *request,
                                  struct node_answer *ret);
-    /* Whether a request that was admitted makes room, or is needed by those who do: it is taken on
-     * an almost full disk, too. NULL: none is. */
-    bool (*frees)(void *state, const struct wire_request *request);
-    /* What the last request that was admitted or read costs beyond its bytes and those of its
-     * answer, in the units of node_admission.h. NULL: nothing. */
-    uint64_t (*work)(void *state);
-    /* As in order_settings. May be NULL. */
-    bool (*vetoes)(void *state, const struct wire_entry *entry);
-    /* Whether `admit` may say PAUSED now. NULL: it never does. */
-    bool (*pauses)(const void *state);
+    /* Run a read that must see everything delivered so far. It is answered now or later. Return
+     * its work so far, beyond its bytes. */
+    uint64_t (*read)(void *state, const struct node_port *port, uint64_t token, kv_slice body);
+    /* Forget a read that has had no answer yet. */
+    void (*drop_read)(void *state, uint64_t token);
+    /* Run a read on the state as it is. Return false if the body is not a valid read-only command.
+     * *ret is valid until the next call. */
+    bool (*stale_read)(void *state, kv_slice body, struct node_read_answer *ret);
+    struct node_application_status (*status)(const void *state);
+    void (*destroy)(void *state);
+};
 
-    /* What this group logs of an admitted request: its body, or a shorter one that is valid until
-     * the next call (multicast rule 47). NULL: always its body. */
-    kv_slice (*trim)(void *state, const struct wire_request *request);
-    /* Both or neither (node_fetch.h). The first says whether to begin the rounds for a body. The
-     * second adds what it will read to a round; progress->done is not KV_FETCH_DONE yet. */
-    bool (*wants_fetch)(void *state, kv_slice body);
+/* base/node_fetch.h calls these. */
+struct node_fetch_ops {
+    /* Return whether to begin the rounds for a body. */
+    bool (*is_due)(void *state, kv_slice body);
+    /* Add the pages that the body will read to a round. progress->done is not KV_FETCH_DONE yet. */
     void (*fetch)(void *state, kv_slice body, struct kv_fetch_progress *progress,
                   struct kv_fetch *fetch);
-    /* Whether a user may ask this. Needed with a key_path. */
-    void (*permit)(void *state, struct node_permit *permit);
-    /* Likewise, for the audit: why the command of this answer was refused, as a fixed text, or
-     * NULL. */
-    const char *(*refusal)(kv_slice answer);
-    /* The table of users has changed, which may concern commands that wait. `changed` is
-     * indexed by a user's number. May be NULL. */
-    void (*recall)(void *state, const struct wire_users *before, const struct wire_users *now,
-                   const bool *changed);
-    /* Take a delivered message; calls come in the order of delivery. It is answered now or
-     * later. */
-    void (*deliver)(void *state, const struct node_port *port,
-                    const struct order_delivery *delivery);
-    /* A vetoed delivery has its final timestamp. It may be NULL with NODE_ISOLATION_OFF. */
-    void (*resolved)(void *state, const struct node_port *port,
-                     const struct order_resolution *resolution);
-    /* A REMOTE entry is committed. NULL: the application logs none. */
-    void (*remote)(void *state, const struct node_port *port, struct wire_entry *entry);
-    /* What is likely to be delivered next (order.h). NULL: it has no use for that. */
-    void (*forecast)(void *state, const struct node_port *port,
-                     const struct order_forecast *forecast);
-    /* The application of another group says something. NULL: they say nothing. */
-    void (*message)(void *state, const struct node_port *port, const struct wire_message *message);
-    /* A computation has been done; in any order. NULL: there are none. */
-    void (*worked)(void *state, const struct node_port *port, uint64_t number, void *job);
-    /* Run a read that must see everything delivered so far; it is answered now or later. */
-    void (*read)(void *state, const struct node_port *port, uint64_t token, kv_slice body);
-    /* A read is not wanted any more. NULL: reads are always answered at once. */
-    void (*drop_read)(void *state, uint64_t token);
-    /* Run a read on the state as it is; false: the body is not a valid read-only command. *ret is
-     * valid until the next call. */
-    bool (*stale_read)(void *state, kv_slice body, struct node_read_answer *ret);
-    /* Append changes of keys to *ret_bytes; `position` is that of the last delivery, here or in
-     * what was opened or adopted. False: it cannot say, now or ever. NULL: nobody can watch. */
-    bool (*changes)(const void *state, uint64_t position, const struct node_watching *watching,
-                    struct kv_buffer *ret_bytes, struct node_changes *ret);
-    /* Time has passed, or the member's role has changed. NULL: neither matters. */
-    void (*tick)(void *state, const struct node_port *port);
-    /* When the next tick is due. NULL: never. */
-    kv_instant (*deadline)(const void *state);
-    /* Lines of the status, by node_note. May be NULL. */
-    void (*notes)(void *state, const struct order_silence *silence, struct kv_buffer *ret);
+};
 
-    struct node_application_status (*status)(const void *state);
-    /* OK, or the damage on disk that a slot has met: what it answered has not left, and the state
-     * is of no use. May be NULL. */
+/* storage/ calls these, also while a replica lacks its checkpoint. */
+struct node_storage_ops {
+    /* Return OK, or the damage on disk that a callback has met. Its answer has not left then, and
+     * the state is of no use. */
     enum status (*health)(const void *state);
-    void (*destroy)(void *state);
-
-    /* Backups (node_backup.c): both slots or none. They need checkpoints. */
-
-    /* The last mark. While it is REACHED the rows are those of its cut, whatever else is
-     * delivered. */
+    /* Return the last backup marker. While it is REACHED, the rows are those of its cut, whatever
+     * else is delivered. */
     struct node_order_mark (*marked)(const void *state);
-    /* The state of a mark that is REACHED has been frozen (taken), or cannot be: go on. */
+    /* Go on after a marker that is REACHED. `taken` says whether its state has been frozen. */
     void (*pass_mark)(void *state, bool taken);
 };
 
-/* The application defines it: what its checkpoints are made of. */
+/* The application defines this type, which holds what its checkpoints are made of. */
 struct state;
 
-/* Checkpoints (node_checkpoint.c). No slot is NULL. */
+enum node_state_job_kind {
+    /* Make the frozen state durable, and read back what was written. The previous checkpoint stays
+     * the last one after NO_SPACE, FULL, TOO_LARGE (there is no room for a copy that is needed) and
+     * UNAVAILABLE (that copy has failed). CORRUPT means that wrong bytes were read. After any other
+     * failure, only a restart can tell which one is the last. */
+    NODE_STATE_WRITE,
+    /* Free what the last thaw, use_packed or adopt has left. */
+    NODE_STATE_SWEEP,
+    /* Give the disk back what the last checkpoint does not need. NO_SPACE and FULL mean not now. */
+    NODE_STATE_SHRINK,
+    /* Replace the checkpoint's file, durably, by a packed copy. Nothing has changed after NO_SPACE,
+     * FULL or UNAVAILABLE. After OK the node calls use_packed, and then sweeps. */
+    NODE_STATE_PACK,
+    /* Compare about `bytes` more of the last checkpoint with their checksums. END means that all
+     * have been read, and the next job begins again. */
+    NODE_STATE_SCRUB,
+    /* Write the last checkpoint and its mark to `path`, and return the file's size and XXH3-64. */
+    NODE_STATE_DUMP,
+    /* Make a second checkpoint from such a snapshot, which begins at `offset` of `path` and has
+     * `digest`. CORRUPT means that it is not a whole snapshot of this group. */
+    NODE_STATE_PREPARE
+};
+
+struct node_state_job {
+    enum node_state_job_kind kind;
+    uint16_t level;          /* New files may have the formats of this feature level. */
+    uint64_t copy_bytes_max; /* The disk has room for a copy of this size. */
+    const char *path;
+    uint64_t bytes, offset, digest;
+    uint64_t *ret_bytes, *ret_digest;
+};
+
+/* storage/ calls these. */
 struct node_checkpoint_ops {
-    /* Go on from the last checkpoint in `directory`, which is made if it is missing; before all
-     * other slots. Append to *ret_mark what `freeze` was given for it, nothing if there is none. A
-     * failure is told to a person in error->text. */
+    /* Go on from the last checkpoint in `directory`, which is made if it is missing. This is the
+     * first call. Append to *ret_mark what `freeze` was given for that checkpoint, if there is one.
+     * error->text explains a failure to the operator. */
     enum status (*open)(struct state *state, const char *directory, struct kv_buffer *ret_mark,
                         struct node_error *error);
-    /* Before each job of the other thread: new files may have the formats of this feature level,
-     * and the disk has room for a copy of so many bytes. */
-    void (*permit)(struct state *state, uint16_t level, uint64_t copy_bytes_max);
-    /* The state of now is to be written, with `mark`, while it goes on changing. */
+    /* Set the present state aside to be written with `mark`, while commands go on. */
     void (*freeze)(struct state *state, kv_slice mark);
-    /* [on another thread, beside all slots but freeze and thaw] Make it durable, and read back what
-     * was written. The checkpoint before is the last one after NO_SPACE, FULL, TOO_LARGE (it needs
-     * a copy, for which there is no room) and UNAVAILABLE (that copy has failed). CORRUPT: wrong
-     * bytes were read. Anything else: only a restart can tell which one is the last. */
-    enum status (*write)(struct state *state);
-    /* It was written; or it was not, and is part of the next one. STATUS_CORRUPT: it is not what
-     * was frozen. */
+    /* Do a job on the writer thread. Meanwhile the node calls only changed_rows of this group. */
+    enum status (*run)(struct state *state, const struct node_state_job *job);
+    /* End the freeze. A state that was not written becomes part of the next checkpoint. CORRUPT
+     * means that the checkpoint is not what was frozen. */
     enum status (*thaw)(struct state *state, bool written);
-    /* [as write] Free what the last thaw left. */
-    void (*sweep)(struct state *state);
-    /* [as write] Give the disk back what the last checkpoint does not need. NO_SPACE, FULL: not
-     * now. */
-    enum status (*shrink)(struct state *state);
-    /* The size of the last checkpoint's file, and its unused part. Never during a writer's job. */
+    /* Return the size of the last checkpoint's file, and of its unused part. */
     void (*sizes)(const struct state *state, uint64_t *ret_bytes, uint64_t *ret_free_bytes);
-    /* Rows written or deleted since the last freeze. */
+    /* Count the rows that were written or deleted since the last freeze. */
     uint64_t (*changed_rows)(const struct state *state);
-    /* [as write] Replace that file, durably, by a packed copy. NO_SPACE, FULL, UNAVAILABLE: nothing
-     * has changed. After OK the node calls use_packed, between two turns, and then sweep. */
-    enum status (*pack)(struct state *state);
     void (*use_packed)(struct state *state);
-    /* [as write] Compare about so many more bytes of the last checkpoint with their checksums. OK:
-     * there are more. END: all have been read, and the next call begins again. */
-    enum status (*scrub)(struct state *state, uint64_t bytes);
-
-    /* State transfer (node_transfer.c). */
-
-    /* [as write] Write the last checkpoint, its mark included, into a file, and say how many bytes
-     * it has and what their XXH3-64 is. */
-    enum status (*dump)(struct state *state, const char *path, uint64_t *ret_bytes,
-                        uint64_t *ret_digest);
-    /* [as write] Make a checkpoint of such a file, of its bytes from `offset` on, beside the own
-     * one. STATUS_CORRUPT: they are no whole image of this group. */
-    enum status (*prepare)(struct state *state, const char *path, uint64_t offset, uint64_t digest);
-    /* The state becomes that of the checkpoint that was prepared, durably; append its mark.
-     * Whatever else was there is gone; the node then calls sweep. */
+    /* Replace the whole state, durably, by the checkpoint that was prepared, and append its mark.
+     * The node then sweeps. */
     enum status (*adopt)(struct state *state, struct kv_buffer *ret_mark);
 };
 
-/* What the application of group 0 knows of the cluster. No slot is NULL. */
+/* auth/ calls these. A node with a key_path needs them. */
+struct node_auth_ops {
+    /* Decide whether a user may send a request. */
+    void (*permit)(void *state, struct node_permit *permit);
+    /* Return why this answer's command was refused, as a fixed text for the audit log, or NULL. */
+    const char *(*refusal)(kv_slice answer);
+};
+
+/* Only the application of group 0 has these. auth/ calls the first two, and membership/ the rest. */
 struct node_oracle_ops {
     const struct wire_users *(*users)(const void *state);
-    /* The client that holds a lease, or none. */
+    /* Return the client that holds a lease, or none. */
     kv_session_id (*holder)(const void *state, kv_timestamp token);
     const struct wire_directory *(*directory)(const void *state);
-    /* At the leader: have the cluster map changed. */
+    /* Have the cluster map changed. Only the leader is asked. */
     void (*redirect)(void *state, const struct node_port *port, const struct wire_directory *next);
 };
 
+/* serve/ calls these. Without them, nothing is paused or trimmed, and nobody can watch. */
+struct node_serve_ops {
+    /* Return whether a request frees space, or is needed by one that does. An almost full disk
+     * still takes such a request. */
+    bool (*frees)(void *state, const struct wire_request *request);
+    /* Return whether `admit` may say PAUSED now. */
+    bool (*pauses)(const void *state);
+    /* Return what this group logs of a request: its body, or a shorter one that is valid until the
+     * next call (multicast rule 47). */
+    kv_slice (*trim)(void *state, const struct wire_request *request);
+    /* The table of users has changed, which may concern commands that wait. `changed` is indexed by
+     * a user's number. */
+    void (*recall)(void *state, const struct wire_users *before, const struct wire_users *now,
+                   const bool *changed);
+    /* Append changes of keys to *ret_bytes. `position` is that of the last delivery, here or in the
+     * checkpoint that was opened or adopted. Return false if the changes are not known. */
+    bool (*changes)(const void *state, uint64_t position, const struct node_watching *watching,
+                    struct kv_buffer *ret_bytes, struct node_changes *ret);
+    /* Append lines of the status, with node_note. */
+    void (*notes)(void *state, const struct order_silence *silence, struct kv_buffer *ret);
+};
+
+/* Every pointer to callbacks except `ops` may be NULL. */
 struct node_application {
+    void *state;
     const struct node_application_ops *ops;
-    /* NULL in other groups, and where the cluster has no users and never changes. */
+    const struct node_fetch_ops *fetch_ops;
+    const struct node_storage_ops *storage_ops;
+    const struct node_auth_ops *auth_ops;
     const struct node_oracle_ops *oracle_ops;
-    void *state;                                      /* for both of those */
-    const struct node_checkpoint_ops *checkpoint_ops; /* NULL: the log is kept for ever */
-    struct state *checkpoints;                        /* for those; part of `state` */
-    order_classify *classify; /* order.h; NULL: its messages are delivered in timestamp order */
-    void *classify_context;   /* part of `state` */
+    const struct node_serve_ops *serve_ops;
+    const struct node_checkpoint_ops *checkpoint_ops; /* Without them the log is kept for ever. */
+    struct state *checkpoints;                        /* This part of `state` is their argument. */
+    bool exchanges_votes; /* Only then does it get the events REMOTE, FORECAST and MESSAGE. */
+    /* The ordering layer calls these two (order_settings). */
+    bool (*vetoes)(void *state, const struct wire_entry *entry);
+    order_classify *classify;
+    void *classify_context;
 };
 
 #endif

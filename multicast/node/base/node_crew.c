@@ -62,7 +62,6 @@ void node_crew_close(struct node *node)
 void node_port_work(const struct node_port *port, const struct node_work *work)
 {
     struct node_work owned = *work;
-    KV_ASSERT(port->member->application.ops->worked != NULL);
     owned.owner = port->member;
     node_workers_add(port->node->crew.workers, &owned);
 }
@@ -118,8 +117,7 @@ bool node_crew_collect(struct node *node)
     while (node->failure == STATUS_OK && node_workers_take(workers, &result)) {
         struct node_member *member = result.owner;
         const struct node_port port = node_port_of(node, member);
-        member->application.ops->worked(member->application.state, &port, result.number,
-                                        result.job);
+        node_step_application(&port, (struct node_event){NODE_EVENT_WORKED, {.worked = &result}});
         any = true;
         if (here && node_clock().us - node->now.us > INLINE_US_MAX) {
             break;

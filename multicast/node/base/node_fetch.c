@@ -11,7 +11,7 @@ uint32_t node_fetch_round(const struct node_application *application, kv_slice b
                           struct kv_fetch_progress *progress, uint32_t pages_max)
 {
     struct kv_fetch fetch = {.pages_max = pages_max};
-    application->ops->fetch(application->state, body, progress, &fetch);
+    application->fetch_ops->fetch(application->state, body, progress, &fetch);
     return fetch.missing;
 }
 
@@ -39,7 +39,7 @@ static void await_bodies(const struct node_application *application, struct awai
         for (uint32_t i = 0; i < count && !kv_fetch_is_full(&fetch); i++) {
             struct kv_fetch_progress *progress = &bodies[i].progress;
             if (progress->done != KV_FETCH_DONE && progress->rounds < KV_FETCH_WAIT_ROUNDS_MAX) {
-                application->ops->fetch(application->state, bodies[i].body, progress, &fetch);
+                application->fetch_ops->fetch(application->state, bodies[i].body, progress, &fetch);
             }
         }
     } while (kv_fetch_wait(&fetch));

@@ -12,8 +12,8 @@
 
 static inline bool node_fetch_is_due(const struct node_application *application, kv_slice body)
 {
-    return application->ops->wants_fetch != NULL &&
-           application->ops->wants_fetch(application->state, body);
+    return application->fetch_ops != NULL &&
+           application->fetch_ops->is_due(application->state, body);
 }
 
 /* Make one round for a body, with at most so many pages. Returns how many are missing. */

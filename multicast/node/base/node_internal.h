@@ -187,13 +187,10 @@ struct wire_member_status node_member_status(const struct node_member *member);
 /* [mesh.md, M7] Whether this replica leaves it to its leader to tell what a command has done. */
 bool node_defers_to_leader(const struct node *node, const struct node_member *member);
 
-/* Without its fixed part, the work of a request that the member's application has just admitted or
- * read. */
-static inline uint64_t node_work_of(const struct node_member *member, size_t request_bytes)
+static inline void node_step_application(const struct node_port *port, struct node_event event)
 {
-    const struct node_application *application = &member->application;
-    return request_bytes +
-           (application->ops->work == NULL ? 0 : application->ops->work(application->state));
+    const struct node_application *application = &port->member->application;
+    application->ops->step(application->state, port, event);
 }
 
 /* Feed a member one raft event (kind and arguments set; now is filled in). */

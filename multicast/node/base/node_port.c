@@ -25,9 +25,7 @@ struct node_port node_port_of(struct node *node, struct node_member *member)
 void node_tick_application(struct node *node, struct node_member *member)
 {
     const struct node_port port = node_port_of(node, member);
-    if (member->application.ops->tick != NULL) {
-        member->application.ops->tick(member->application.state, &port);
-    }
+    node_step_application(&port, (struct node_event){.kind = NODE_EVENT_TICK});
 }
 
 void node_port_answer(const struct node_port *port, const struct node_answer *answer)

@@ -26,6 +26,7 @@ struct node_read_answer {
     kv_slice body;
     /* The answer holds only if this member still led at that time; zero: at the read's arrival. */
     kv_instant leads_at;
+    uint64_t work; /* The read has cost this beyond its bytes and those of its answer. */
 };
 
 /* Where a slot of an application runs: its member, at this moment. Valid while the slot runs. */
@@ -80,8 +81,8 @@ void node_port_resume(const struct node_port *port, kv_timestamp cause);
  * entries. */
 void node_port_announce(const struct node_port *port);
 
-/* A computation, for the workers of the node or for its own thread. It comes back through the slot
- * `worked`, once, or is dropped when the node ends; `owner` is filled in. */
+/* A computation, for the workers of the node or for its own thread. It comes back as
+ * NODE_EVENT_WORKED, once, or is dropped when the node ends; `owner` is filled in. */
 void node_port_work(const struct node_port *port, const struct node_work *work);
 
 /* An eventfd for the application's own threads: a write to it ends the node's sleep. */

@@ -515,9 +515,9 @@ void node_directory_notes(const struct node *node, struct kv_buffer *ret)
     node_failure_domains_notes(node, ret);
     for (uint32_t i = 0; i < node->member_count; i++) {
         const struct node_application *application = &node->members[i].application;
-        if (application->ops->notes != NULL) {
+        if (application->serve_ops != NULL) {
             const struct order_silence silence = order_silence(node->members[i].order);
-            application->ops->notes(application->state, &silence, ret);
+            application->serve_ops->notes(application->state, &silence, ret);
         }
     }
 }

@@ -162,7 +162,7 @@ static bool may_resume(const struct node *node, const struct node_member *member
     const struct node_application *application = &member->application;
     return !leads(member) ||
            (node_queue_has_aside(node->admission.queue, member->group.value, NODE_CAUSE_PAUSE) &&
-            !application->ops->pauses(application->state));
+            !application->serve_ops->pauses(application->state));
 }
 
 static void follow_commits(const struct node *node, struct node_member *member)

@@ -100,10 +100,10 @@ void node_sample_state(struct node_member *member, uint64_t position)
 static void hand_over_votes(struct node_member *member, const struct node_port *port,
                             const struct order_effects *effects, bool ahead)
 {
-    const struct node_application_ops *ops = member->application.ops;
-    for (uint32_t i = 0; i < effects->remote_count && ops->remote != NULL; i++) {
+    for (uint32_t i = 0; i < effects->remote_count && member->application.exchanges_votes; i++) {
         if (order_goes_ahead(effects->remotes[i]) == ahead) {
-            ops->remote(member->application.state, port, effects->remotes[i]);
+            node_step_application(
+                port, (struct node_event){NODE_EVENT_REMOTE, {.remote = effects->remotes[i]}});
         }
     }
 }
@@ -112,7 +112,6 @@ static void execute_deliveries(struct node *node, struct node_member *member,
                                const struct order_effects *effects)
 {
     const struct node_port port = node_port_of(node, member);
-    const struct node_application_ops *ops = member->application.ops;
     hand_over_votes(member, &port, effects, true);
     for (uint32_t i = 0, fetched = 0; i < effects->delivery_count; i++) {
         const struct order_delivery *delivery = &effects->deliveries[i];
@@ -126,7 +125,8 @@ static void execute_deliveries(struct node *node, struct node_member *member,
         member->coming_count = effects->delivery_count - i - 1;
         member->position = delivery->position;
         node_meter_deliver_entry(node, member->group, delivery->entry);
-        ops->deliver(member->application.state, &port, delivery);
+        node_step_application(&port,
+                              (struct node_event){NODE_EVENT_DELIVER, {.delivery = delivery}});
         if (wire_is_level_id(delivery->entry->id)) {
             node_level_follow_replicas(node);
         }
@@ -135,13 +135,15 @@ static void execute_deliveries(struct node *node, struct node_member *member,
         }
     }
     for (uint32_t i = 0; i < effects->resolution_count; i++) {
-        ops->resolved(member->application.state, &port, &effects->resolutions[i]);
+        node_step_application(&port, (struct node_event){NODE_EVENT_RESOLVED,
+                                                         {.resolution = &effects->resolutions[i]}});
     }
     hand_over_votes(member, &port, effects, false);
     struct order_forecast forecast;
-    if (ops->forecast != NULL && order_take_forecast(member->order, &forecast) &&
+    if (member->application.exchanges_votes && order_take_forecast(member->order, &forecast) &&
         forecast.position == member->position) {
-        ops->forecast(member->application.state, &port, &forecast);
+        node_step_application(&port,
+                              (struct node_event){NODE_EVENT_FORECAST, {.forecast = &forecast}});
     }
 }
 

@@ -173,8 +173,7 @@ void node_port_answer_read(const struct node_port *port, const struct node_read_
         .index = order_delivered_index(member->order),
     };
     member->reads_running--;
-    const uint64_t work =
-        NODE_READ_WORK + node_work_of(member, read->body.size) + answer->body.size;
+    const uint64_t work = NODE_READ_WORK + read->body.size + answer->work + answer->body.size;
     port->node->admission.read_work += work;
     node_meter_work(port->node, &(struct node_begun){member->group, read->route.user,
                                                      kv_buffer_slice(&read->body), work});
@@ -213,10 +212,11 @@ static inline void run_read(struct node *node, struct node_member *member, struc
     const uint64_t work_before = node->admission.read_work;
     read->runs = true;
     member->reads_running++;
-    member->application.ops->read(member->application.state, &port,
-                                  (uint64_t)(read - member->reads), kv_buffer_slice(&read->body));
+    const uint64_t work = member->application.ops->read(member->application.state, &port,
+                                                        (uint64_t)(read - member->reads),
+                                                        kv_buffer_slice(&read->body));
     if (node->admission.read_work == work_before) { /* it has no answer yet */
-        node->admission.read_work += NODE_READ_WORK + node_work_of(member, bytes);
+        node->admission.read_work += NODE_READ_WORK + bytes + work;
     }
 }
 

@@ -25,9 +25,9 @@ static bool makes_room(const struct node *node, const struct node_member *member
                        const struct wire_request *request)
 {
     const struct node_application *application = &member->application;
-    return application->ops->frees != NULL &&
+    return application->serve_ops != NULL &&
            node_space_takes_frees(&node->space, node->settings.reserve_bytes) &&
-           application->ops->frees(application->state, request);
+           application->serve_ops->frees(application->state, request);
 }
 
 /* Returns whether it has refused the request because a destination's checkpoints fail. The other
@@ -108,7 +108,8 @@ static struct node_fate answer_delivered(struct node *node, struct node_member *
         return UNANSWERED;
     }
     enum node_admission admission =
-        member->application.ops->admit(member->application.state, offer->request, &answer);
+        member->application.ops->admit(member->application.state, offer->request, &answer)
+            .admission;
     if (admission == NODE_RECORDED) {
         return answer_recorded(node, member, offer, &answer);
     }
@@ -128,11 +129,11 @@ static struct node_fate answer_delivered(struct node *node, struct node_member *
 }
 
 static struct node_fate order_request(struct node *node, struct node_member *member,
-                                      const struct offer *offer)
+                                      const struct offer *offer, uint64_t application_work)
 {
     const struct net_route *route = offer->route;
     const struct wire_request *request = offer->request;
-    const uint64_t work = NODE_REQUEST_WORK + node_work_of(member, request->body.size);
+    const uint64_t work = NODE_REQUEST_WORK + request->body.size + application_work;
     struct order_event event = {
         .kind = ORDER_EVENT_SUBMIT,
         .raft = {.now = node->now},
@@ -161,8 +162,8 @@ static struct node_fate order_request(struct node *node, struct node_member *mem
     if (kv_session_is_none(request->id.session) && order_delivered(member->order) == 0) {
         node_level_maybe_raise(node); /* a new cluster has its level before its first client */
     }
-    if (member->application.ops->trim != NULL) {
-        event.submit.body = member->application.ops->trim(member->application.state, request);
+    if (member->application.serve_ops != NULL) {
+        event.submit.body = member->application.serve_ops->trim(member->application.state, request);
         event.submit.request_bytes =
             event.submit.body.size < request->body.size ? (uint32_t)request->body.size : 0;
     }
@@ -193,8 +194,9 @@ struct node_fate node_on_ordered(struct node *node, struct node_member *member,
 {
     const struct offer offer = {route, request, arrived};
     struct node_answer answer;
-    enum node_admission admission =
+    const struct node_verdict verdict =
         member->application.ops->admit(member->application.state, request, &answer);
+    const enum node_admission admission = verdict.admission;
     bool leads = raft_role(order_raft(member->order)) == RAFT_LEADER;
     const bool replays = admission == NODE_RECORDED && !node_defers_to_leader(node, member);
     if (!replays && admission != NODE_MALFORMED && !leads) {
@@ -205,11 +207,11 @@ struct node_fate node_on_ordered(struct node *node, struct node_member *member,
         if (!node_admission_is_named(node, member, request)) {
             return (struct node_fate){.kind = NODE_FATE_PAUSED, .cause = NODE_CAUSE_PAUSE};
         }
-        return order_request(node, member, &offer);
+        return order_request(node, member, &offer, verdict.work);
     case NODE_HELD:
         return (struct node_fate){.kind = NODE_FATE_PAUSED, .cause = answer.timestamp.clock.value};
     case NODE_ADMIT:
-        return order_request(node, member, &offer);
+        return order_request(node, member, &offer, verdict.work);
     case NODE_RECORDED:
         return answer_recorded(node, member, &offer, &answer);
     case NODE_RUNNING:
@@ -279,8 +281,7 @@ void node_on_stale_read(struct node *node, struct node_member *member,
         return;
     }
     member->reads_served++;
-    const uint64_t work =
-        NODE_READ_WORK + node_work_of(member, request->body.size) + answer.body.size;
+    const uint64_t work = NODE_READ_WORK + request->body.size + answer.work + answer.body.size;
     node->admission.read_work += work;
     node_meter_work(node, &(struct node_begun){member->group, route->user, request->body, work});
     node_meter_answer(node, member->group, request->id, &timing);

@@ -71,7 +71,7 @@ static struct wire_watch_reply look(struct node *node, struct node_watch *watch,
     kv_buffer_clear(&node->watches.barriers);
     *ret_more = false;
     kv_buffer_clear(&node->watches.changes);
-    if (member == NULL || member->application.ops->changes == NULL) {
+    if (member == NULL || member->application.serve_ops == NULL) {
         return reply;
     }
     reply.state = WIRE_WATCH_LATER;
@@ -83,7 +83,7 @@ static struct wire_watch_reply look(struct node *node, struct node_watch *watch,
     if ((beyond || watch->from == 0) && !raft_can_serve(order_raft(member->order))) {
         return reply; /* only a leader can tell which; and a follower's "now" may be in the past */
     }
-    if (!member->application.ops->changes(
+    if (!member->application.serve_ops->changes(
             member->application.state, member->position,
             &(struct node_watching){.prefix = kv_buffer_slice(&watch->prefix),
                                     .from = beyond ? 0 : watch->from,

@@ -86,11 +86,11 @@ static void on_reached(struct node *node, struct node_member *member, struct nod
 {
     const struct node_application *application = &member->application;
     if (!begin(member, mark.timestamp) || member->backup.phase != NODE_BACKUP_CUTTING) {
-        application->ops->pass_mark(application->state, false);
+        application->storage_ops->pass_mark(application->state, false);
         return;
     }
     if (raft_term(order_raft(member->order)).value != mark.term.value) {
-        application->ops->pass_mark(application->state, false);
+        application->storage_ops->pass_mark(application->state, false);
         fail(node, member, LEADER_CHANGED);
         return;
     }
@@ -99,7 +99,7 @@ static void on_reached(struct node *node, struct node_member *member, struct nod
         return; /* in one of the next turns, or the application gives up */
     }
     node_checkpoint_freeze(node, member);
-    application->ops->pass_mark(application->state, true);
+    application->storage_ops->pass_mark(application->state, true);
     member->backup.phase = NODE_BACKUP_WRITING;
     const struct raft_event read = {.kind = RAFT_EVENT_READ, .token = token_of(&member->backup)};
     if (node_step_raft(node, member, read) != STATUS_OK) {
@@ -110,7 +110,7 @@ static void on_reached(struct node *node, struct node_member *member, struct nod
 static void look_at_mark(struct node *node, struct node_member *member)
 {
     const struct node_application *application = &member->application;
-    const struct node_order_mark mark = application->ops->marked(application->state);
+    const struct node_order_mark mark = application->storage_ops->marked(application->state);
     switch (mark.state) {
     case NODE_MARK_NONE:
         return;
@@ -133,7 +133,7 @@ void node_backup_turn(struct node *node)
 {
     for (uint32_t i = 0; i < node->member_count; i++) {
         struct node_member *member = &node->members[i];
-        if (member->application.ops->marked != NULL) {
+        if (member->application.storage_ops != NULL) {
             look_at_mark(node, member);
         }
     }
@@ -186,13 +186,6 @@ void node_backup_on_written(struct node *node, struct node_member *member, bool 
     }
 }
 
-enum status node_backup_dump(struct node_member *member)
-{
-    const struct node_application *application = &member->application;
-    return application->checkpoint_ops->dump(application->checkpoints, member->backup_path,
-                                             &member->backup.bytes, &member->backup.digest);
-}
-
 void node_backup_on_dumped(struct node *node, struct node_member *member, enum status result)
 {
     struct node_backup *backup = &member->backup;
@@ -220,7 +213,7 @@ void node_backup_on_dumped(struct node *node, struct node_member *member, enum s
 
 static enum wire_backup_state prepare(struct node *node, const struct node_member *member)
 {
-    if (member == NULL || member->application.ops->marked == NULL ||
+    if (member == NULL || member->application.storage_ops == NULL ||
         raft_role(order_raft(member->order)) != RAFT_LEADER) {
         return WIRE_BACKUP_NONE;
     }

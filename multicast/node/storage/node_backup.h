@@ -63,9 +63,6 @@ bool node_backup_holds(const struct node *node, const struct node_member *member
 /* A checkpoint of the member was written, or could not be. */
 void node_backup_on_written(struct node *node, struct node_member *member, bool written);
 
-/* [on the writer's thread] */
-enum status node_backup_dump(struct node_member *member);
-
 void node_backup_on_dumped(struct node *node, struct node_member *member, enum status result);
 
 /* Give up an image that is not finished. */

@@ -41,7 +41,7 @@ static void make_member(struct node *node, struct node_member *member)
             node->settings.patience_us != 0 ? node->settings.patience_us : ORDER_PATIENCE_US,
         .classify = member->application.classify,
         .classify_context = member->application.classify_context,
-        .vetoes = member->application.ops->vetoes,
+        .vetoes = member->application.vetoes,
         .vetoes_context = member->application.state,
     };
     settings.raft = (struct raft_settings){

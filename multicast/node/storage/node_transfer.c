@@ -16,6 +16,8 @@ struct incoming_head {
     uint64_t index, term, reach;
     uint64_t bytes, digest;
 };
+_Static_assert(sizeof(struct incoming_head) == NODE_INCOMING_HEAD_BYTES, "the writer skips it");
+
 #define INCOMING_MAGIC UINT64_C(0x31474d494b56494e) /* "NIVKIMG1" */
 
 /* ---- Sending ---- */
@@ -115,13 +117,6 @@ void node_transfer_send(struct node *node, struct node_member *member,
     chunk->bytes = kv_buffer_slice(&node->piece);
     member->messages++;
     (void)!node_outbox_add(&node->outbox, &message, false); /* no room: raft asks again */
-}
-
-enum status node_transfer_dump(struct node_member *member)
-{
-    const struct node_application *application = &member->application;
-    return application->checkpoint_ops->dump(application->checkpoints, member->image_path,
-                                             &member->image.bytes, &member->image.digest);
 }
 
 void node_transfer_on_dumped(struct node *node, struct node_member *member, enum status result)
@@ -317,14 +312,6 @@ void node_transfer_receive(struct node *node, struct node_member *member,
                          (struct raft_event){.kind = RAFT_EVENT_SNAPSHOT_RECEIVED,
                                              .point = &point,
                                              .offset = incoming->received});
-}
-
-enum status node_transfer_prepare(struct node_member *member)
-{
-    const struct node_application *application = &member->application;
-    return application->checkpoint_ops->prepare(application->checkpoints, member->incoming_path,
-                                                sizeof(struct incoming_head),
-                                                member->incoming.digest);
 }
 
 /* Raft would take it: nothing has gone past it meanwhile. */

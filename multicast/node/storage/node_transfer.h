@@ -28,6 +28,9 @@ struct node_image {
     bool wanted; /* somebody asks for pieces, and there is no image of the last checkpoint */
 };
 
+/* The pieces in a file of DIR/state/GROUP.incoming follow a head of this size. */
+#define NODE_INCOMING_HEAD_BYTES 48
+
 /* An image that is being received. */
 struct node_incoming {
     bool open;
@@ -56,10 +59,6 @@ bool node_transfer_lacks_room(const struct node *node, const struct node_member 
 
 /* Begin what is due, if the writer is free. */
 void node_transfer_begin_due(struct node *node, struct node_member *member);
-
-/* [on the writer's thread] */
-enum status node_transfer_dump(struct node_member *member);
-enum status node_transfer_prepare(struct node_member *member);
 
 void node_transfer_on_dumped(struct node *node, struct node_member *member, enum status result);
 void node_transfer_on_prepared(struct node *node, struct node_member *member, enum status result);

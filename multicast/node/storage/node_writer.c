@@ -54,6 +54,8 @@ struct node_writer {
     struct log *log;
     int released_file; /* of NODE_JOB_RELEASE */
     uint64_t scrub_bytes;
+    uint16_t level;
+    uint64_t copy_bytes_max;
     kv_instant trim_at;
 };
 
@@ -80,10 +82,17 @@ static void return_free_memory(void)
     (void)mallopt(M_TRIM_THRESHOLD, REST_KEPT_BYTES);
 }
 
+static enum status run_on_state(const struct node_writer *writer, struct node_state_job job)
+{
+    const struct node_application *application = &writer->member->application;
+    job.level = writer->level;
+    job.copy_bytes_max = writer->copy_bytes_max;
+    return application->checkpoint_ops->run(application->checkpoints, &job);
+}
+
 static enum status run_job(struct node_writer *writer)
 {
     struct node_member *member = writer->member;
-    const struct node_application *application = member == NULL ? NULL : &member->application;
     switch (writer->job) {
     case NODE_JOB_NONE:
         break;
@@ -98,22 +107,31 @@ static enum status run_job(struct node_writer *writer)
         return STATUS_OK;
     case NODE_JOB_WRITE:
         keep_free_memory();
-        return application->checkpoint_ops->write(application->checkpoints);
+        return run_on_state(writer, (struct node_state_job){.kind = NODE_STATE_WRITE});
     case NODE_JOB_SCRUB:
-        return application->checkpoint_ops->scrub(application->checkpoints, writer->scrub_bytes);
+        return run_on_state(writer, (struct node_state_job){.kind = NODE_STATE_SCRUB,
+                                                            .bytes = writer->scrub_bytes});
     case NODE_JOB_SWEEP:
-        application->checkpoint_ops->sweep(application->checkpoints);
-        return STATUS_OK;
+        return run_on_state(writer, (struct node_state_job){.kind = NODE_STATE_SWEEP});
     case NODE_JOB_SHRINK:
-        return application->checkpoint_ops->shrink(application->checkpoints);
+        return run_on_state(writer, (struct node_state_job){.kind = NODE_STATE_SHRINK});
     case NODE_JOB_PACK:
-        return application->checkpoint_ops->pack(application->checkpoints);
+        return run_on_state(writer, (struct node_state_job){.kind = NODE_STATE_PACK});
     case NODE_JOB_DUMP:
-        return node_transfer_dump(member);
+        return run_on_state(writer, (struct node_state_job){.kind = NODE_STATE_DUMP,
+                                                            .path = member->image_path,
+                                                            .ret_bytes = &member->image.bytes,
+                                                            .ret_digest = &member->image.digest});
     case NODE_JOB_PREPARE:
-        return node_transfer_prepare(member);
+        return run_on_state(writer, (struct node_state_job){.kind = NODE_STATE_PREPARE,
+                                                            .path = member->incoming_path,
+                                                            .offset = NODE_INCOMING_HEAD_BYTES,
+                                                            .digest = member->incoming.digest});
     case NODE_JOB_BACKUP:
-        return node_backup_dump(member);
+        return run_on_state(writer, (struct node_state_job){.kind = NODE_STATE_DUMP,
+                                                            .path = member->backup_path,
+                                                            .ret_bytes = &member->backup.bytes,
+                                                            .ret_digest = &member->backup.digest});
     }
     KV_UNREACHABLE();
 }
@@ -244,17 +262,14 @@ void node_writer_start(struct node *node, struct node_member *member, enum node_
     if ((job == NODE_JOB_WRITE || job == NODE_JOB_PREPARE) && !node_sync_now(node)) { /* SY2 */
         return;
     }
-    if (member != NULL) {
-        member->application.checkpoint_ops->permit(
-            member->application.checkpoints, node->level.in_force.number,
-            node_space_for_copy(&node->space, node->settings.reserve_bytes));
-    }
     pthread_mutex_lock(&writer->mutex);
     KV_ASSERT(writer->state == WRITER_FREE);
     writer->job = job;
     writer->gentle = (job == NODE_JOB_PACK && !member->compact.wanted) ||
                      (job == NODE_JOB_WRITE && !member->cut.hurries);
     writer->member = member;
+    writer->level = node->level.in_force.number;
+    writer->copy_bytes_max = node_space_for_copy(&node->space, node->settings.reserve_bytes);
     writer->state = WRITER_RUNNING;
     pthread_cond_broadcast(&writer->changed);
     pthread_mutex_unlock(&writer->mutex);

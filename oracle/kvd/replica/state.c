@@ -654,28 +654,39 @@ void state_use_packed(struct state *state)
 
 /* ---- For a node ---- */
 
-static enum status prepare_rest_of_file(struct state *state, const char *path, uint64_t offset,
-                                        uint64_t digest)
+static enum status run(struct state *state, const struct node_state_job *job)
 {
-    const struct state_image_source source = {
-        .path = path, .offset = offset, .bytes = STATE_IMAGE_TO_THE_END, .digest = digest};
-    return state_prepare(state, &source);
+    state_permit(state, job->level, job->copy_bytes_max);
+    switch (job->kind) {
+    case NODE_STATE_WRITE:
+        return state_write(state);
+    case NODE_STATE_SWEEP:
+        state_sweep(state);
+        return STATUS_OK;
+    case NODE_STATE_SHRINK:
+        return state_shrink(state);
+    case NODE_STATE_PACK:
+        return state_pack(state);
+    case NODE_STATE_SCRUB:
+        return state_scrub(state, job->bytes);
+    case NODE_STATE_DUMP:
+        return state_dump(state, job->path, job->ret_bytes, job->ret_digest);
+    case NODE_STATE_PREPARE:
+        return state_prepare(state, &(struct state_image_source){.path = job->path,
+                                                                 .offset = job->offset,
+                                                                 .bytes = STATE_IMAGE_TO_THE_END,
+                                                                 .digest = job->digest});
+    }
+    KV_UNREACHABLE();
 }
 
 const struct node_checkpoint_ops state_ops = {
     .open = state_open,
-    .permit = state_permit,
     .freeze = state_freeze,
-    .write = state_write,
+    .run = run,
     .thaw = state_thaw,
-    .sweep = state_sweep,
-    .shrink = state_shrink,
     .sizes = state_sizes,
     .changed_rows = state_changed_rows,
-    .pack = state_pack,
     .use_packed = state_use_packed,
-    .scrub = state_scrub,
-    .dump = state_dump,
-    .prepare = prepare_rest_of_file,
     .adopt = adopt,
 };

@@ -159,7 +159,7 @@ mutate(partition/kv/kv_views.c
 mutate(client/lib/kv_snapshot.c
   ".stale_ok = !leader}"
   ".stale_ok = !leader || PLANTED(NO_READ_INDEX)}")
-mutate(oracle/kvd/replica/application.c
+mutate(oracle/kvd/replica/read.c
   "application->command.number != WIRE_VIEW_CLOSE"
   "application->command.number != WIRE_VIEW_CLOSE && (!PLANTED(NO_READ_INDEX) || application->command.number == WIRE_VIEW_RESUME || application->oracle.ops != NULL)")
 

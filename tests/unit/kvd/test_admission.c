@@ -88,7 +88,7 @@ static struct wire_request request_of(uint64_t sequence)
 static enum node_admission admit(uint64_t sequence, struct node_answer *ret)
 {
     const struct wire_request request = request_of(sequence);
-    return oracle.ops->admit(oracle.state, &request, ret);
+    return oracle.ops->admit(oracle.state, &request, ret).admission;
 }
 
 static void deliver(kv_message_id id, kv_group_set destinations, kv_slice bytes)
@@ -97,8 +97,9 @@ static void deliver(kv_message_id id, kv_group_set destinations, kv_slice bytes)
     struct wire_entry *entry = wire_entry_new(WIRE_ENTRY_PROPOSE, bytes);
     entry->id = id;
     entry->destinations = destinations;
-    oracle.ops->deliver(oracle.state, &(struct node_port){.leads = false},
-                        &(struct order_delivery){.entry = entry, .timestamp.clock = {++clock}});
+    const struct order_delivery delivery = {.entry = entry, .timestamp.clock = {++clock}};
+    oracle.ops->step(oracle.state, &(struct node_port){.leads = false},
+                     (struct node_event){NODE_EVENT_DELIVER, {.delivery = &delivery}});
     wire_entry_drop(&entry);
 }
 
@@ -165,7 +166,7 @@ static void a_lock_beyond_the_bytes_of_all_leases_is_refused_with_the_reason(voi
     encode();
     struct wire_request unlock = request_of(LOCKS + 1);
     unlock.destinations = kv_group_set_of(KV_GROUP_ORACLE);
-    assert_int_equal(oracle.ops->admit(oracle.state, &unlock, &answer), NODE_ADMIT);
+    assert_int_equal(oracle.ops->admit(oracle.state, &unlock, &answer).admission, NODE_ADMIT);
 }
 
 /* The node writes the user's number into a read of a snapshot, which makes it longer. */
@@ -179,7 +180,7 @@ static void a_read_of_a_snapshot_without_room_for_its_user_is_forbidden(void **s
         encode_with_size(KEYS, KV_BODY_BYTES_MAX - room);
         struct node_permit permit = {
             .user = &reader, .number = WIRE_USERS_MAX, .body = kv_buffer_slice(&body)};
-        oracle.ops->permit(oracle.state, &permit);
+        oracle.auth_ops->permit(oracle.state, &permit);
         assert_int_equal(permit.forbidden == NULL, room == 2);
         assert_in_range(permit.body.size, body.size, KV_BODY_BYTES_MAX);
     }

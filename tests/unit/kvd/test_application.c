@@ -57,7 +57,7 @@ static bool can_watch(const struct node_application *application)
 {
     struct node_changes changes;
     struct kv_buffer bytes = {0};
-    const bool can = application->ops->changes(
+    const bool can = application->serve_ops->changes(
         application->state, /* position */ 0, &(struct node_watching){.from = 0}, &bytes, &changes);
     kv_buffer_close(&bytes);
     return can;
@@ -101,7 +101,8 @@ static void a_command_above_the_level_is_to_be_sent_again(void **state)
     const struct wire_request request = {.id = {.session = {{.clock = {1}}}, .sequence = 1},
                                          .destinations = kv_group_set_of(KV_GROUP_ORACLE),
                                          .body = kv_buffer_slice(&body)};
-    assert_int_equal(application.ops->admit(application.state, &request, &answer), NODE_BUSY);
+    assert_int_equal(application.ops->admit(application.state, &request, &answer).admission,
+                     NODE_BUSY);
     application.ops->destroy(application.state);
     kv_buffer_close(&body);
 }
@@ -130,7 +131,7 @@ static void a_restored_oracle_refuses_a_change_of_a_guessed_cluster_map(void **s
         const struct wire_request request = {.id = {.session = {{.clock = {1}}}, .sequence = 1},
                                              .destinations = kv_group_set_of(KV_GROUP_ORACLE),
                                              .body = kv_buffer_slice(&body)};
-        assert_int_equal(application.ops->admit(application.state, &request, &answer),
+        assert_int_equal(application.ops->admit(application.state, &request, &answer).admission,
                          moves == 0 ? NODE_RECORDED : NODE_BUSY /* it waits for its level */);
         if (moves == 0) {
             assert_int_equal(wire_answer_decode(answer.body, &said), STATUS_OK);

@@ -47,23 +47,29 @@ void node_rig_close(struct node_rig *rig)
 
 /* ---- An application that does nothing ---- */
 
-static enum node_admission admit(void *state, const struct wire_request *request,
+static struct node_verdict admit(void *state, const struct wire_request *request,
                                  struct node_answer *ret)
 {
     (void)state, (void)request, (void)ret;
-    return NODE_MALFORMED;
+    return (struct node_verdict){.admission = NODE_MALFORMED};
 }
 
-static void deliver(void *state, const struct node_port *port,
-                    const struct order_delivery *delivery)
+static void step(void *state, const struct node_port *port, struct node_event event)
 {
-    (void)state, (void)port, (void)delivery;
+    (void)state, (void)port, (void)event;
 }
 
-static void read_none(void *state, const struct node_port *port, uint64_t token, kv_slice body)
+static kv_instant deadline(const void *state)
+{
+    (void)state;
+    return KV_INSTANT_NEVER;
+}
+
+static uint64_t read_none(void *state, const struct node_port *port, uint64_t token, kv_slice body)
 {
     (void)state, (void)body;
     node_port_refuse_read(port, token);
+    return 0;
 }
 
 static bool stale_read(void *state, kv_slice body, struct node_read_answer *ret)
@@ -81,7 +87,8 @@ static struct node_application_status status_of(const void *state)
 struct node_application_ops node_rig_ops(void)
 {
     return (struct node_application_ops){.admit = admit,
-                                         .deliver = deliver,
+                                         .step = step,
+                                         .deadline = deadline,
                                          .read = read_none,
                                          .stale_read = stale_read,
                                          .status = status_of,

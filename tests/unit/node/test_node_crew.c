@@ -67,11 +67,6 @@ static void give(struct application *application, const struct node_port *port)
     }
 }
 
-static void app_tick(void *state, const struct node_port *port)
-{
-    give(state, port);
-}
-
 static kv_instant app_deadline(const void *state)
 {
     const struct application *application = state;
@@ -90,6 +85,15 @@ static void app_worked(void *state, const struct node_port *port, uint64_t numbe
     give(application, port);
     if (application->taken == test->jobs && ++test->finished == GROUPS) {
         node_rig_stop(&test->rig);
+    }
+}
+
+static void app_step(void *state, const struct node_port *port, struct node_event event)
+{
+    if (event.kind == NODE_EVENT_WORKED) {
+        app_worked(state, port, event.as.worked->number, event.as.worked->job);
+    } else if (event.kind == NODE_EVENT_TICK) {
+        give(state, port);
     }
 }
 
@@ -117,9 +121,8 @@ static void run(struct test *test, bool fixed, uint32_t workers)
     struct node_error error = {{0}};
     test->thread = pthread_self();
     app_ops = node_rig_ops();
-    app_ops.tick = app_tick;
+    app_ops.step = app_step;
     app_ops.deadline = app_deadline;
-    app_ops.worked = app_worked;
     node_rig_open(&test->rig, GROUPS - 1,
                   (struct node_settings){.application = app_new,
                                          .application_context = test,

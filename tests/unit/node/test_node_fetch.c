@@ -59,24 +59,24 @@ static void fetch(void *state, kv_slice body, struct kv_fetch_progress *progress
     }
 }
 
-static void read_now(void *state, const struct node_port *port, uint64_t token, kv_slice body)
+static uint64_t read_now(void *state, const struct node_port *port, uint64_t token, kv_slice body)
 {
     (void)state;
     assert_int_not_equal(reads[number_of(body)], SERVED);
     reads[number_of(body)] = SERVED;
     served++;
     node_port_answer_read(port, &(struct node_read_answer){.token = token});
+    return 0;
 }
 
 static struct node_application application_new(kv_group_id group, void *context)
 {
+    static const struct node_fetch_ops fetch_ops = {.is_due = wants_fetch, .fetch = fetch};
     static struct node_application_ops ops;
     (void)group, (void)context;
     ops = node_rig_ops();
-    ops.wants_fetch = wants_fetch;
-    ops.fetch = fetch;
     ops.read = read_now;
-    return (struct node_application){.ops = &ops, .state = kv_alloc(1)};
+    return (struct node_application){.ops = &ops, .fetch_ops = &fetch_ops, .state = kv_alloc(1)};
 }
 
 static int setup(void **state)

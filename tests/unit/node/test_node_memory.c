@@ -29,11 +29,11 @@ static void ignore(const char *line, void *context)
     (void)line, (void)context;
 }
 
-static enum node_admission admit(void *state, const struct wire_request *request,
+static struct node_verdict admit(void *state, const struct wire_request *request,
                                  struct node_answer *ret)
 {
     (void)state, (void)request, (void)ret;
-    return NODE_ADMIT;
+    return (struct node_verdict){.admission = NODE_ADMIT};
 }
 
 struct state {
@@ -45,12 +45,6 @@ static enum status open_empty(struct state *state, const char *path, struct kv_b
 {
     (void)state, (void)path, (void)ret_mark, (void)error;
     return STATUS_OK;
-}
-
-static enum status scrub(struct state *state, uint64_t bytes)
-{
-    (void)state, (void)bytes;
-    return STATUS_END;
 }
 
 static uint64_t changed_rows(const struct state *state)
@@ -65,21 +59,20 @@ static void sizes(const struct state *state, uint64_t *ret_bytes, uint64_t *ret_
     *ret_free_bytes = 0;
 }
 
-static void permit(struct state *state, uint16_t level, uint64_t copy_bytes_max)
-{
-    (void)state, (void)level, (void)copy_bytes_max;
-}
-
 static void freeze(struct state *state, kv_slice mark)
 {
     (void)mark;
     state->changed_rows = 0;
 }
 
-static enum status take_long(struct state *state)
+/* A checkpoint or a shrink takes until the test lets it finish. */
+static enum status run(struct state *state, const struct node_state_job *job)
 {
     (void)state;
-    return sem_wait(&may_finish) == 0 ? STATUS_OK : STATUS_IO;
+    if (job->kind == NODE_STATE_WRITE || job->kind == NODE_STATE_SHRINK) {
+        return sem_wait(&may_finish) == 0 ? STATUS_OK : STATUS_IO;
+    }
+    return job->kind == NODE_STATE_SCRUB ? STATUS_END : STATUS_OK;
 }
 
 static enum status thaw(struct state *state, bool written)
@@ -88,23 +81,14 @@ static enum status thaw(struct state *state, bool written)
     return STATUS_OK;
 }
 
-static void sweep(struct state *state)
-{
-    (void)state;
-}
-
 static struct node_application application_new(kv_group_id group, void *context)
 {
     static const struct node_checkpoint_ops checkpoint_ops = {.open = open_empty,
-                                                              .permit = permit,
                                                               .freeze = freeze,
-                                                              .write = take_long,
+                                                              .run = run,
                                                               .thaw = thaw,
-                                                              .sweep = sweep,
-                                                              .shrink = take_long,
                                                               .sizes = sizes,
-                                                              .changed_rows = changed_rows,
-                                                              .scrub = scrub};
+                                                              .changed_rows = changed_rows};
     static struct node_application_ops ops;
     (void)group, (void)context;
     ops = node_rig_ops();

@@ -170,18 +170,12 @@ static void what_is_delivered_and_not_yet_executed_is_not_submitted_again(void *
     assert_false(member->touched);
 }
 
-static void submit_again(void *submit, const struct node_port *port)
+static void submit_again(void *submit, const struct node_port *port, struct node_event event)
 {
-    function_called();
-    node_port_submit(port, submit);
-}
-
-static void ignore_delivery(void *state, const struct node_port *port,
-                            const struct order_delivery *delivery)
-{
-    (void)state;
-    (void)port;
-    (void)delivery;
+    if (event.kind == NODE_EVENT_TICK) {
+        function_called();
+        node_port_submit(port, submit);
+    }
 }
 
 /* The application hears of its role before the deliveries of the same turn. */
@@ -189,8 +183,7 @@ static void a_change_of_role_submits_no_delivered_message_again(void **state)
 {
     static struct node node;
     static struct trace trace;
-    static const struct node_application_ops ops = {.tick = submit_again,
-                                                    .deliver = ignore_delivery};
+    static const struct node_application_ops ops = {.step = submit_again};
     const struct wire_config config = {.count = 1, .members = {{{1}, true}}};
     const struct order_settings settings = {.group_count = 1,
                                             .groups = &config,

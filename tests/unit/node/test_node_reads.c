@@ -16,10 +16,11 @@ static void ignore(const char *line, void *context)
     (void)line, (void)context;
 }
 
-static void park(void *state, const struct node_port *port, uint64_t token, kv_slice body)
+static uint64_t park(void *state, const struct node_port *port, uint64_t token, kv_slice body)
 {
     (void)port, (void)body;
     *(uint64_t *)state = token;
+    return 0;
 }
 
 static struct node_application application_new(kv_group_id group, void *context)

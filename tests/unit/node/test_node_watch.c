@@ -66,10 +66,14 @@ static bool app_changes(const void *state, uint64_t position, const struct node_
 
 static struct node_application_ops app_ops;
 
+/* The test sends only watch requests, so the node calls no other function of the group. */
+static const struct node_serve_ops serve_ops = {.changes = app_changes};
+
 static struct node_application app_new(kv_group_id group, void *context)
 {
     (void)group, (void)context;
-    return (struct node_application){.ops = &app_ops, .state = kv_alloc_zero(1, 1)};
+    return (struct node_application){
+        .ops = &app_ops, .serve_ops = &serve_ops, .state = kv_alloc_zero(1, 1)};
 }
 
 /* Where the node is: the system has chosen the port. */
@@ -95,7 +99,6 @@ static int open_rig(void **state)
 {
     struct rig *rig = kv_alloc_zero(1, sizeof *rig);
     app_ops = node_rig_ops();
-    app_ops.changes = app_changes;
     node_rig_open(&rig->node, 1,
                   (struct node_settings){.application = app_new,
                                          .report = report,

@@ -1,0 +1,192 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* admit: every decision about a request before it is ordered.
+ *
+ * 1. A request's body is checked here, so everything in a log can be executed.
+ * 2. Only the oracle takes a message that has the oracle among its destinations
+ *    (docs/internals/decisions/0006-oracle-first.md). */
+#include "multicast/base/assert.h"
+#include "multicast/wire/codec.h"
+#include "oracle/kvd/replica/application_internal.h"
+#include "oracle/kvd/replica/obstacle.h"
+#include "oracle/kvd/replica/permit.h"
+#include "partition/command/footprint.h"
+#include "partition/command/trim.h"
+#include "partition/engine/waits/engine_stuck.h"
+#include "partition/engine/waits/engine_withdraw.h"
+
+static bool is_well_formed(struct application *application, const struct wire_request *request)
+{
+    const bool oracles = kv_group_set_has(request->destinations, KV_GROUP_ORACLE);
+    if (oracles && !kv_group_equal(application->group, KV_GROUP_ORACLE)) {
+        return false;
+    }
+    return request->id.attempt < KV_ATTEMPT_MAX &&
+           engine_fits(application->engine, request->body, request->id, request->destinations);
+}
+
+static bool is_about_calls(struct application *application, const struct wire_request *request)
+{
+    const struct wire_command *command = &application->command;
+    return wire_command_decode(request->body, &application->command) == STATUS_OK &&
+           (wire_op_is_of_calls(command->op) || command->op == WIRE_OP_TAGS);
+}
+
+static bool is_above_level(struct application *application, const struct wire_request *request)
+{
+    const uint16_t level = engine_level(application->engine).number;
+    return level < WIRE_VERSION &&
+           wire_command_decode(request->body, &application->command) == STATUS_OK &&
+           level < wire_command_level(&application->command);
+}
+
+/* [elastic.md, N2] A restored oracle has settings and a bucket map at version 0. A node that has not
+ * heard of them yet gives out a guess with the same version, and a change of that would undo them.
+ * The check is made here and not at execution, where it would change the meaning of old logs. */
+static bool changes_a_guess(struct application *application, const struct wire_request *request)
+{
+    const struct wire_directory *truth =
+        application->oracle.ops == NULL ? NULL : oracle_machine_directory(&application->oracle);
+    if (truth == NULL || truth->wanted.version > 0 || truth->moves == 0 ||
+        wire_command_decode(request->body, &application->command) != STATUS_OK ||
+        application->command.op != WIRE_OP_DIRECTORY) {
+        return false;
+    }
+    struct wire_directory *next = kv_alloc(sizeof *next);
+    const bool guessed = wire_directory_decode(application->command.values[0], next) == STATUS_OK &&
+                         next->wanted.version == 1 && next->moves < truth->moves;
+    kv_free(next);
+    return guessed;
+}
+
+static bool is_paused(struct application *application, const struct wire_request *request)
+{
+    return application->pause.active &&
+           wire_command_decode(request->body, &application->command) == STATUS_OK &&
+           kv_pause_holds(&application->pause, &application->command);
+}
+
+bool application_pauses(const void *state)
+{
+    return ((const struct application *)state)->pause.active;
+}
+
+/* [waiting.md, SK3] Of the command that engine_fits has just seen. A LOCK must keep its place, and a
+ * command with a token enters no key queue. */
+static bool meets_stuck_key(struct application *application, kv_slice body, kv_slice *ret_key)
+{
+    struct wire_command *command = &application->command;
+    return engine_stuck_meets(application->engine, ret_key) &&
+           wire_command_decode(body, command) == STATUS_OK && !wire_command_has_token(command) &&
+           (wire_op_is_access(command->op) || wire_op_is_per_key(command->op) ||
+            command->op == WIRE_OP_CALL);
+}
+
+/* [SK4] At the oracle a vetoed command would enter its queues all the same. */
+bool application_vetoes(void *state, const struct wire_entry *entry)
+{
+    struct application *application = state;
+    kv_slice key;
+    return application->in_outage && application->oracle.ops == NULL &&
+           engine_fits(application->engine, wire_entry_body(entry), entry->id,
+                       entry->destinations) &&
+           meets_stuck_key(application, wire_entry_body(entry), &key);
+}
+
+static enum node_admission explain_busy(const struct application *application,
+                                        struct node_answer *ret)
+{
+    if (application->oracle.ops == NULL) {
+        return NODE_BUSY;
+    }
+    ret->body = oracle_machine_why_full(&application->oracle);
+    return ret->body.size > 0 ? NODE_STUCK : NODE_BUSY;
+}
+
+static enum node_admission decide(struct application *application,
+                                  const struct wire_request *request, struct node_answer *ret)
+{
+    struct engine_reply reply;
+    kv_slice key;
+    if (!is_well_formed(application, request) ||
+        (application->seat.host == NULL && is_about_calls(application, request))) {
+        return NODE_MALFORMED;
+    }
+    if (changes_a_guess(application, request)) {
+        *ret = (struct node_answer){
+            .id = request->id,
+            .body = application_short_answer(application, WIRE_VERDICT_MISMATCH, 0)};
+        return NODE_RECORDED;
+    }
+    if (is_above_level(application, request)) {
+        return NODE_BUSY; /* not refused: LEVEL may be on its way, and other groups may have it */
+    }
+    switch (engine_admit(application->engine, request->id, request->floor, &reply)) {
+    case ENGINE_ADMIT:
+        if (application->in_outage && meets_stuck_key(application, request->body, &key)) {
+            ret->body = obstacle_why_stuck(application->engine, key, &application->remote);
+            return NODE_STUCK;
+        }
+        ret->timestamp = engine_lock_await(application->engine);
+        if (ret->timestamp.clock.value != 0) {
+            return NODE_HELD;
+        }
+        if (is_paused(application, request)) {
+            return NODE_PAUSED;
+        }
+        engine_caller_asks(application->engine, request->id, request->budget_ms);
+        engine_expect(application->engine);
+        return NODE_ADMIT;
+    case ENGINE_RECORDED:
+        *ret = application_answer_of(&reply);
+        return NODE_RECORDED;
+    case ENGINE_RUNNING:
+        engine_caller_waits(application->engine, request->id, request->budget_ms);
+        return NODE_RUNNING;
+    case ENGINE_ELSEWHERE:
+        return NODE_ELSEWHERE;
+    case ENGINE_REFUSED:
+        return NODE_REFUSED;
+    case ENGINE_SESSION_UNKNOWN:
+        return NODE_SESSION_UNKNOWN;
+    case ENGINE_SESSION_FULL:
+        return NODE_SESSION_FULL;
+    case ENGINE_BUSY:
+        return explain_busy(application, ret);
+    }
+    KV_UNREACHABLE();
+}
+
+struct node_verdict application_admit(void *state, const struct wire_request *request,
+                                      struct node_answer *ret)
+{
+    const enum node_admission admission = decide(state, request, ret);
+    const bool may_be_ordered = admission == NODE_ADMIT || admission == NODE_PAUSED;
+    return (struct node_verdict){admission, may_be_ordered ? application_work(state) : 0};
+}
+
+void application_permit(void *state, struct node_permit *permit)
+{
+    struct application *application = state;
+    permit_judge(permit, application->oracle.ops == NULL ? NULL : &application->oracle,
+                 &application->command, &application->narrowed);
+}
+
+bool application_frees(void *state, const struct wire_request *request)
+{
+    struct application *application = state;
+    return wire_command_decode(request->body, &application->command) == STATUS_OK &&
+           wire_command_frees(&application->command);
+}
+
+kv_slice application_trim(void *state, const struct wire_request *request)
+{
+    struct application *application = state;
+    const struct wire_trim trim = {.body = request->body,
+                                   .destinations = request->destinations,
+                                   .group = application->group,
+                                   .level = engine_level(application->engine).number,
+                                   .saves_least = WIRE_TRIM_BYTES};
+    return wire_command_trim(&trim, &application->command, &application->trimmed)
+               ? kv_buffer_slice(&application->trimmed)
+               : request->body;
+}

@@ -1,0 +1,93 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* application_internal: the state of a replica's application, and the functions that its files
+ * share. node_application.h describes the callbacks among them. Only the node's thread calls
+ * these functions. */
+#ifndef ORACLE_KVD_REPLICA_APPLICATION_INTERNAL_H
+#define ORACLE_KVD_REPLICA_APPLICATION_INTERNAL_H
+
+#include "oracle/core/oracle_machine.h"
+#include "oracle/kvd/replica/application.h"
+#include "oracle/kvd/replica/fetcher.h"
+#include "partition/command/command.h"
+#include "partition/engine/engine.h"
+#include "partition/kv/kv_barriers.h"
+#include "partition/kv/kv_machine.h"
+#include "partition/kv/kv_pause.h"
+
+struct application {
+    kv_group_id group;
+    struct engine *engine;
+    struct machine oracle;     /* the engine's machine, if it is that; else zero */
+    struct machine partition;  /* the engine's machine, if it is the KV machine; else zero */
+    struct kv_buffer narrowed; /* scratch for permit_judge */
+    struct engine_effects effects;
+    struct calls_seat seat;
+    struct kv_barriers barriers;
+    struct kv_pause pause;
+    struct fetcher fetcher;
+    struct state *checkpoints;
+    bool in_outage;              /* another group had failed at the last step */
+    enum status health;          /* OK, or the damage on disk that was met */
+    kv_instant voted_at;         /* when a vote last arrived outside of the log */
+    struct kv_buffer remote;     /* scratch for the body of a REMOTE entry or an answer */
+    struct kv_buffer trimmed;    /* scratch for the body of a PROPOSE entry */
+    struct wire_command command; /* scratch for the check of a body */
+};
+
+static inline struct node_answer application_answer_of(const struct engine_reply *reply)
+{
+    return (struct node_answer){.id = reply->id,
+                                .timestamp = reply->timestamp,
+                                .index = reply->index,
+                                .body = reply->answer};
+}
+
+/* A range that has not been walked yet counts as some hundred rows. */
+#define VARIABLE_WORK 256
+#define RANGE_WORK    (UINT64_C(64) * 1024)
+
+/* Return the work of the command that the engine has just admitted or read. */
+static inline uint64_t application_work(const struct application *application)
+{
+    const struct engine_size size = engine_size(application->engine);
+    return size.variables * (uint64_t)VARIABLE_WORK +
+           (size.walked_bytes > 0 ? size.walked_bytes : size.ranges * RANGE_WORK);
+}
+
+/* ---- application.c ---- */
+
+/* Step the engine, and carry out its effects. The port completes the event. */
+void application_step_engine(struct application *application, const struct node_port *port,
+                             struct engine_event event);
+
+/* Call this after rows may have been read. If it returns false, the results are void. */
+bool application_is_sound(struct application *application);
+
+/* Encode an answer without rows that the engine does not give. The result borrows from `remote`. */
+kv_slice application_short_answer(struct application *application, enum wire_verdict verdict,
+                                  uint64_t number);
+
+/* ---- admit.c ---- */
+
+struct node_verdict application_admit(void *state, const struct wire_request *request,
+                                      struct node_answer *ret);
+void application_permit(void *state, struct node_permit *permit);
+bool application_vetoes(void *state, const struct wire_entry *entry);
+bool application_pauses(const void *state);
+bool application_frees(void *state, const struct wire_request *request);
+kv_slice application_trim(void *state, const struct wire_request *request);
+
+/* ---- read.c ---- */
+
+uint64_t application_read(void *state, const struct node_port *port, uint64_t token, kv_slice body);
+void application_drop_read(void *state, uint64_t token);
+bool application_stale_read(void *state, kv_slice body, struct node_read_answer *ret);
+bool application_changes(const void *state, uint64_t position, const struct node_watching *watching,
+                         struct kv_buffer *ret_bytes, struct node_changes *ret);
+
+/* ---- report.c ---- */
+
+struct node_application_status application_status(const void *state);
+void application_notes(void *state, const struct order_silence *silence, struct kv_buffer *ret);
+
+#endif

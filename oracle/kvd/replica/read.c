@@ -1,0 +1,106 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* read: reads, the pauses of snapshots, and the changes that watches ask for. */
+#include "oracle/kvd/replica/application_internal.h"
+#include "oracle/kvd/replica/obstacle.h"
+#include "partition/engine/waits/engine_stuck.h"
+
+static bool is_read(struct application *application, kv_slice body)
+{
+    return wire_command_decode(body, &application->command) == STATUS_OK &&
+           (wire_op_is_read_only(application->command.op) ||
+            application->command.op == WIRE_OP_TXN); /* perhaps: the engine looks at its steps */
+}
+
+/* [snapshots.md, SN8] True: the VIEW that was just decoded is answered, because it has to wait for
+ * the pause, or because the oracle has no views. */
+static bool answers_pause(struct application *application, const struct node_port *port,
+                          uint64_t token)
+{
+    const struct wire_command *view = &application->command;
+    uint64_t wait_us = 0;
+    if ((view->number & WIRE_VIEW_PAUSE) != 0) {
+        wait_us = kv_pause_begin(&application->pause, view,
+                                 node_port_read_round_trip_us(port, token), port->now);
+    }
+    if (wait_us == 0 && application->oracle.ops == NULL) {
+        return false;
+    }
+    node_port_answer_read(
+        port, &(struct node_read_answer){
+                  .token = token,
+                  .body = application_short_answer(application, WIRE_VERDICT_OK, wait_us),
+                  .work = application_work(application)});
+    return true;
+}
+
+uint64_t application_read(void *state, const struct node_port *port, uint64_t token, kv_slice body)
+{
+    struct application *application = state;
+    kv_slice key;
+    if (!is_read(application, body)) {
+        node_port_refuse_read(port, token);
+    } else if (application->in_outage && engine_stuck_meets_read(application->engine, body, &key)) {
+        node_port_refuse_stuck_read(
+            port, token, obstacle_why_stuck(application->engine, key, &application->remote));
+    } else if (application->command.op != WIRE_OP_VIEW ||
+               !answers_pause(application, port, token)) {
+        application_step_engine(application, port,
+                                (struct engine_event){.kind = ENGINE_EVENT_READ,
+                                                      .token = token,
+                                                      .body = body,
+                                                      .position = port->position});
+    }
+    return application_work(application);
+}
+
+void application_drop_read(void *state, uint64_t token)
+{
+    struct application *application = state;
+    engine_drop_read(application->engine, token);
+}
+
+bool application_stale_read(void *state, kv_slice body, struct node_read_answer *ret)
+{
+    struct application *application = state;
+    if (!is_read(application, body)) {
+        return false;
+    }
+    ret->timestamp = engine_cursor(application->engine);
+    if (application->command.op == WIRE_OP_VIEW && application->command.number != WIRE_VIEW_CLOSE) {
+        kv_pause_resume(&application->pause, &application->command);
+        ret->body = application_short_answer(application, WIRE_VERDICT_OK, 0);
+        ret->work = application_work(application);
+        return true;
+    }
+    calls_seat_enter(&application->seat);
+    ret->body = engine_read(application->engine, body);
+    calls_seat_leave(&application->seat);
+    ret->work = application_work(application);
+    return application_is_sound(application);
+}
+
+bool application_changes(const void *state, uint64_t position, const struct node_watching *watching,
+                         struct kv_buffer *ret_bytes, struct node_changes *ret)
+{
+    const struct application *application = state;
+    struct machine_watch watch = {
+        .prefix = watching->prefix, .from = watching->from, .bytes_max = watching->bytes};
+    struct machine_changes changes;
+    if (application->health != STATUS_OK || engine_status(application->engine) != STATUS_OK ||
+        !engine_changes(application->engine, position, &watch, ret_bytes, &changes)) {
+        return false; /* what a damaged store was told is void */
+    }
+    const bool vetoes = engine_level(application->engine).number >= WIRE_LEVEL_OFFERS;
+    const struct kv_barriers_answer answer = {.from = watching->from,
+                                              .passed = watching->passed,
+                                              .found = &changes,
+                                              .changes = ret_bytes,
+                                              .tells_cursor =
+                                                  vetoes && (watching->due || changes.count > 0)};
+    kv_barriers_read(&application->barriers,
+                     (struct kv_barriers_place){position, engine_cursor(application->engine)},
+                     &answer, watching->barriers);
+    *ret = (struct node_changes){
+        .gap = changes.gap, .first = changes.first, .next = changes.next, .more = changes.more};
+    return true;
+}

@@ -1,0 +1,70 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* report: the figures and notes that a replica's application adds to the node's status. */
+#include <inttypes.h>
+
+#include "multicast/base/problem.h"
+#include "oracle/kvd/replica/application_internal.h"
+#include "oracle/kvd/replica/obstacle.h"
+
+struct node_application_status application_status(const void *state)
+{
+    const struct application *application = state;
+    const struct kv_machine_views views = application->partition.ops == NULL
+                                              ? (struct kv_machine_views){0}
+                                              : kv_machine_views(&application->partition);
+    return (struct node_application_status){
+        .views = views.count,
+        .view_bytes = views.bytes,
+        .view_idle_drops = views.idle_drops,
+        .view_limit_drops = views.limit_drops,
+        .digest = engine_digest(application->engine),
+        .keys = engine_keys(application->engine),
+        .sessions = engine_sessions(application->engine),
+        .waiting = engine_unfinished(application->engine),
+        .held = application->oracle.ops == NULL ? 0 : oracle_machine_waiters(&application->oracle),
+        .level = engine_level(application->engine),
+        .backup_us =
+            application->oracle.ops == NULL ? 0 : oracle_machine_backup_us(&application->oracle),
+    };
+}
+
+void application_notes(void *state, const struct order_silence *silence, struct kv_buffer *ret)
+{
+    struct application *application = state;
+    obstacle_note(application->engine, application->group, ret);
+    obstacle_note_silence(application->engine, application->group, silence, &application->command,
+                          ret);
+    if (!kv_group_equal(application->group, KV_GROUP_ORACLE)) {
+        const struct engine_pauses pauses = engine_pauses(application->engine);
+        if (engine_outvoted(application->engine) > 0) {
+            node_note(ret, "outvoted.%u=%" PRIu64, (unsigned)application->group.value,
+                      engine_outvoted(application->engine));
+        }
+        if (pauses.count > 0) {
+            node_note(ret, "pause.%u=%" PRIu64 " %" PRIu64, (unsigned)application->group.value,
+                      pauses.median_us, pauses.longest_us);
+            const struct kv_machine_migration work = kv_machine_migration(&application->partition);
+            node_note(ret, "walk.%u=%" PRIu64 " %" PRIu64 " %" PRIu64,
+                      (unsigned)application->group.value, work.visited, work.given, work.splits);
+        }
+        return;
+    }
+    if (oracle_machine_backup_us(&application->oracle) != 0) {
+        node_note(ret, "backup_us=%" PRIu64, oracle_machine_backup_us(&application->oracle));
+    }
+    if (oracle_machine_alarms(&application->oracle) > 0) {
+        node_note(ret,
+                  "%s=the oracle had to dispatch %" PRIu64 " commands again; each was executed "
+                  "once, but please report this as a bug",
+                  problem_table[PROBLEM_ORACLE_RETRIED].note,
+                  oracle_machine_alarms(&application->oracle));
+    }
+    const struct oracle_rebalance told = oracle_machine_rebalance(&application->oracle);
+    if (told.trials > 0) {
+        node_note(ret,
+                  "rebalance=%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64
+                  " %" PRIu64,
+                  told.trials, told.moved, told.moved_again, told.commands, told.crossing,
+                  told.crossing_after, told.planned);
+    }
+}
