@@ -10,12 +10,17 @@
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/epoll.h>
+#include <sys/eventfd.h>
 #include <unistd.h>
 #include <time.h>
 
 #include "multicast/file/resources.h"
-#include "multicast/node/membership/node_identity.h"
-#include "multicast/node/base/node_internal.h"
+#include "multicast/node/auth/node_auth.h"
+#include "multicast/node/membership/node_membership.h"
+#include "multicast/node/node_loop.h"
+#include "multicast/node/serve/node_serve.h"
+#include "multicast/node/storage/node_storage.h"
 #include "multicast/wire/codec.h"
 
 /* Longest time that a stopping node waits for others to take its leaderships over. */
@@ -23,25 +28,6 @@
 
 /* The longest sleep: keeps counters and stop requests fresh without load. */
 #define SLEEP_US_MAX 100000
-
-/* What the configuration says is what the directory was made for: whoever opens a node has compared them. A disk without room for these few
- * bytes is no reason not to start: the next one tries again. */
-static void keep_identity(struct node *node)
-{
-    struct node_identity found, made;
-    struct node_error error = {{0}};
-    enum status status = node_identity_read(node->settings.directory, &found, &error);
-    if (status == STATUS_OK) {
-        node->level.written = found.level;
-        node->bootstrap.restore = found.restore;
-    } else if (status == STATUS_NOT_FOUND) {
-        node_identity_of(node->config, node->self, &made);
-        status = node_identity_write(node->settings.directory, &made, &error);
-    }
-    if (status != STATUS_OK) {
-        node_complain(node, NODE_WARN, "%s", error.text);
-    }
-}
 
 static enum status open_log(struct node *node, struct node_error *error)
 {
@@ -61,9 +47,9 @@ static enum status open_log(struct node *node, struct node_error *error)
     if (log_warning(node->log)[0] != '\0') {
         node_complain(node, NODE_WARN, "%s", log_warning(node->log));
     }
-    status = node_recover(node, error);
+    status = node_replicas_recover(node, error);
     if (status == STATUS_OK) {
-        keep_identity(node);
+        node_membership_keep_identity(node);
     }
     return status;
 }
@@ -72,7 +58,7 @@ static enum status open_net(struct node *node, struct node_error *error)
 {
     enum status status = node_auth_decide(node, error);
     status = status == STATUS_OK ? node_links_open(node, error) : status;
-    status = status == STATUS_OK ? node_auth_open(node, error) : status;
+    status = status == STATUS_OK ? node_auth_start(node, error) : status;
     if (status == STATUS_OK) {
         node_outbox_open(&node->outbox, node->net, node->cluster, node->self);
         node->outbox.patience_us = 2 * node->settings.company_us;
@@ -101,15 +87,6 @@ static uint64_t buffer_within(uint64_t limit_bytes)
     return fitting < limit_bytes / 4 ? fitting : limit_bytes / 4;
 }
 
-/* An entry takes about as much again in changed rows, so these fill half of the limit. */
-static uint64_t entries_within(const struct node_settings *settings, uint64_t limit_bytes)
-{
-    const uint64_t part = limit_bytes / 4;
-    const uint64_t fitting = part > settings->memory_bytes ? part : settings->memory_bytes;
-    return limit_bytes != 0 && fitting < settings->log_bytes_max ? fitting
-                                                                 : settings->log_bytes_max;
-}
-
 static void report_resources(struct node *node)
 {
     char limit[sizeof "18446744073709551615 MiB"] = "none";
@@ -119,6 +96,84 @@ static void report_resources(struct node *node)
     }
     node_report(node, "cores %u, memory limit %s, write buffer %llu MiB", resources_cores(), limit,
                 (unsigned long long)(node->settings.memory_bytes >> 20));
+}
+
+static void fill_in_defaults(struct node_settings *settings)
+{
+    if (settings->election_timeout_us == 0) {
+        settings->election_timeout_us = NODE_ELECTION_TIMEOUT_US;
+    }
+    if (settings->log_bytes_max == 0) {
+        settings->log_bytes_max = NODE_LOG_BYTES_MAX;
+    }
+    if (settings->checkpoint_bytes == 0) {
+        settings->checkpoint_bytes = NODE_CHECKPOINT_BYTES;
+    }
+    if (settings->memory_bytes == 0) {
+        const uint64_t period = settings->checkpoint_bytes;
+        settings->memory_bytes = NODE_MEMORY_CHECKPOINTS *
+                                 (period > NODE_CHECKPOINT_BYTES ? period : NODE_CHECKPOINT_BYTES);
+        const uint64_t fitting = buffer_within(resources_memory_bytes());
+        if (fitting < settings->memory_bytes) {
+            settings->memory_bytes = fitting;
+        }
+    }
+    if (settings->checkpoint_us == 0) {
+        settings->checkpoint_us = NODE_CHECKPOINT_US;
+    }
+    if (settings->scrub_us == 0) {
+        settings->scrub_us = NODE_SCRUB_US;
+    }
+    if (settings->backup_lease_us == 0) {
+        settings->backup_lease_us = NODE_BACKUP_LEASE_US;
+    }
+    if (settings->segment_bytes == 0) {
+        settings->segment_bytes = LOG_SEGMENT_BYTES;
+    }
+    if (settings->chunk_bytes == 0) {
+        settings->chunk_bytes = KV_SNAPSHOT_CHUNK_BYTES_MAX;
+    }
+    if (settings->reserve_bytes == 0) {
+        settings->reserve_bytes = NODE_RESERVE_BYTES;
+    }
+    if (settings->free_bytes == NULL) {
+        settings->free_bytes = file_free_bytes;
+    }
+}
+
+static void wake_for(const struct node_loop *loop, int fd)
+{
+    struct epoll_event event = {.events = EPOLLIN};
+    if (fd >= 0) {
+        const int failed = epoll_ctl(loop->wake_fd, EPOLL_CTL_ADD, fd, &event);
+        KV_ASSERT(failed == 0);
+    }
+}
+
+static void open_loop(struct node *node)
+{
+    struct node_loop *loop = node->loop = kv_alloc_zero(1, sizeof *loop);
+    loop->wake_fd = epoll_create1(EPOLL_CLOEXEC);
+    KV_ASSERT(loop->wake_fd >= 0);
+    wake_for(loop, node_workers_fd(node->crew.workers));
+    wake_for(loop, node->settings.stop_fd);
+    node->bell_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    KV_ASSERT(node->bell_fd >= 0);
+    wake_for(loop, node->bell_fd);
+    if (node->settings.level_max == 0) {
+        /* Without feature levels, nodes exchange only the messages of their replicas. */
+        loop->stage_due[NODE_STAGE_PEERS] = KV_INSTANT_NEVER;
+    }
+}
+
+static void close_loop(struct node *node)
+{
+    close(node->loop->wake_fd);
+    close(node->bell_fd);
+    wire_frame_reader_close(&node->loop->reader);
+    wire_frame_reader_close(&node->loop->relayed);
+    wire_frame_writer_close(&node->loop->local);
+    kv_free(node->loop);
 }
 
 enum status node_open(const struct node_settings *settings, struct node **ret,
@@ -132,65 +187,24 @@ enum status node_open(const struct node_settings *settings, struct node **ret,
     }
     struct node *node = kv_alloc_zero(1, sizeof *node);
     node->settings = *settings;
-    node->config = settings->config;
     node->self = settings->self;
-    node->cluster = wire_cluster_id(kv_slice_of_text(node->config->name));
+    node->cluster = wire_cluster_id(kv_slice_of_text(settings->config->name));
     node->now = node->started = node_clock();
-    node->pings.mesh.self = node->self;
-    node->pings.mesh.started = node->started;
     node->stop_by = KV_INSTANT_NEVER;
-    node->level.in_force.number = WIRE_LEVEL_FIRST;
-    node->peers.file = -1;
-    if (node->settings.election_timeout_us == 0) {
-        node->settings.election_timeout_us = NODE_ELECTION_TIMEOUT_US;
-    }
-    if (node->settings.log_bytes_max == 0) {
-        node->settings.log_bytes_max = NODE_LOG_BYTES_MAX;
-    }
-    if (node->settings.checkpoint_bytes == 0) {
-        node->settings.checkpoint_bytes = NODE_CHECKPOINT_BYTES;
-    }
-    if (node->settings.memory_bytes == 0) {
-        const uint64_t period = node->settings.checkpoint_bytes;
-        node->settings.memory_bytes =
-            NODE_MEMORY_CHECKPOINTS *
-            (period > NODE_CHECKPOINT_BYTES ? period : NODE_CHECKPOINT_BYTES);
-        const uint64_t fitting = buffer_within(resources_memory_bytes());
-        if (fitting < node->settings.memory_bytes) {
-            node->settings.memory_bytes = fitting;
-        }
-    }
-    node->entry_bytes_max = entries_within(&node->settings, resources_memory_bytes());
-    if (node->settings.checkpoint_us == 0) {
-        node->settings.checkpoint_us = NODE_CHECKPOINT_US;
-    }
-    if (node->settings.scrub_us == 0) {
-        node->settings.scrub_us = NODE_SCRUB_US;
-    }
-    if (node->settings.backup_lease_us == 0) {
-        node->settings.backup_lease_us = NODE_BACKUP_LEASE_US;
-    }
-    if (node->settings.segment_bytes == 0) {
-        node->settings.segment_bytes = LOG_SEGMENT_BYTES;
-    }
-    if (node->settings.chunk_bytes == 0) {
-        node->settings.chunk_bytes = KV_SNAPSHOT_CHUNK_BYTES_MAX;
-    }
-    if (node->settings.reserve_bytes == 0) {
-        node->settings.reserve_bytes = NODE_RESERVE_BYTES;
-    }
-    if (node->settings.free_bytes == NULL) {
-        node->settings.free_bytes = file_free_bytes;
-    }
-    node_admission_open(node);
+    fill_in_defaults(&node->settings);
+    node_storage_open(node);
+    node_auth_open(node);
+    node_membership_open(node);
+    node_serve_open(node);
     node_crew_open(node);
+    open_loop(node);
     enum status status = node_directory_open(node, error);
     status = status == STATUS_OK ? open_log(node, error) : status;
     if (status == STATUS_OK) {
         status = open_net(node, error);
     }
     if (status == STATUS_OK) {
-        node_writer_open(node);
+        node_jobs_open(node);
     }
     if (status != STATUS_OK) {
         node_close(&node);
@@ -205,7 +219,7 @@ enum status node_open(const struct node_settings *settings, struct node **ret,
                 (unsigned long long)(node_clock().us - node->started.us) / 1000);
     for (uint32_t i = 0; i < node->member_count; i++) {
         if (raft_is_blank(order_raft(node->members[i].order)) &&
-            !node_is_suspended(&node->members[i].suspension)) {
+            !node_is_suspended(&node->members[i])) {
             node_report(node,
                         "group %u: no local data; asking peers whether to bootstrap or rejoin",
                         (unsigned)node->members[i].group.value);
@@ -229,9 +243,10 @@ static bool leads_anything(const struct node *node)
 static void announce_stop(struct node *node)
 {
     node->now = node_clock();
-    node->pings.stop = WIRE_STOP_WAITS;
-    node->pings.stop_since = node->now;
-    node_crew_ignore_stop(node);
+    node->loop->stop = WIRE_STOP_WAITS;
+    node_pings_announce_stop(node, WIRE_STOP_WAITS);
+    /* stop_fd stays readable, and must not end any further sleep. */
+    (void)epoll_ctl(node->loop->wake_fd, EPOLL_CTL_DEL, node->settings.stop_fd, NULL);
     if (node->settings.stop_wait_us > 0) {
         node_report(node,
                     "asked to stop: serving until every group has a majority without this node");
@@ -240,7 +255,8 @@ static void announce_stop(struct node *node)
 
 static void begin_stop(struct node *node)
 {
-    node->pings.stop = WIRE_STOP_GOES;
+    node->loop->stop = WIRE_STOP_GOES;
+    node_pings_announce_stop(node, WIRE_STOP_GOES);
     node->stop_by = kv_instant_add(node->now, STOP_US_MAX);
     node_report(node, "shutting down: transferring leadership");
     for (uint32_t i = 0; i < node->member_count; i++) {
@@ -270,24 +286,21 @@ static void keep_pace(struct node *node)
     }
 }
 
-static void look_at_load(struct node *node)
+/* Sleep until something has arrived, a result included, or the time is over. True: perhaps because the node is told to stop. */
+static bool sleep_for(struct node *node, uint64_t time_us)
 {
-    if (node->now.us - node->load.began.now.us < NODE_LOAD_WINDOW_US) {
-        return;
+    struct node_workers *workers = node->crew.workers;
+    bool woken = true; /* a result is about to come */
+    if (node_workers_rest(workers)) {
+        const bool stopping = node->loop->stop == WIRE_STOP_GOES;
+        net_server_watch(node->net, stopping ? node_workers_fd(workers) : node->loop->wake_fd);
+        woken = net_server_wait(node->net, time_us);
+        node_workers_rise(workers);
     }
-    const struct log_counters log = log_counters(node->log);
-    struct node_load_counts counts = {.now = node->now,
-                                      .slept_us = node->load.slept_us,
-                                      .syncs = log.batches,
-                                      .records = log.records,
-                                      .proposals = node->load.proposals};
-    for (uint32_t i = 0; i < node->member_count; i++) {
-        counts.reads += node->members[i].reads_served;
+    if (woken) {
+        (void)eventfd_read(node->bell_fd, &(eventfd_t){0});
     }
-    node_load_judge(&node->load, &counts);
-    for (uint32_t i = 0; i < node->member_count; i++) {
-        order_set_busy(node->members[i].order, node->load.busy);
-    }
+    return woken;
 }
 
 /* The stop request ends a sleep, and is looked at every so many busy turns: a system call saved in each. */
@@ -305,8 +318,8 @@ enum status node_run(struct node *node, struct node_error *error)
         if (node->settings.observer != NULL) {
             node->settings.observer->turn(node->settings.observer, node, node->now);
         }
-        const bool stopping = node->pings.stop != WIRE_STOP_NONE;
-        if (node->pings.stop == WIRE_STOP_GOES &&
+        const bool stopping = node->loop->stop != WIRE_STOP_NONE;
+        if (node->loop->stop == WIRE_STOP_GOES &&
             (!leads_anything(node) || kv_instant_reached(node->stop_by, node->now))) {
             node_report(node, "stopped");
             return STATUS_OK;
@@ -317,8 +330,7 @@ enum status node_run(struct node *node, struct node_error *error)
             keep_pace(node);
             kv_instant deadline = node_deadline(node);
             uint64_t sleep = deadline.us > node->now.us ? deadline.us - node->now.us : 0;
-            stop = node_crew_sleep(node, node->pings.stop == WIRE_STOP_GOES,
-                                   sleep < SLEEP_US_MAX ? sleep : SLEEP_US_MAX) &&
+            stop = sleep_for(node, sleep < SLEEP_US_MAX ? sleep : SLEEP_US_MAX) &&
                    is_readable(stop_fd);
             const kv_instant woke = node_clock();
             node->load.slept_us += woke.us - node->now.us;
@@ -326,11 +338,11 @@ enum status node_run(struct node *node, struct node_error *error)
         } else if (++turns % STOP_LOOK_TURNS == 0) {
             stop = is_readable(stop_fd);
         }
-        look_at_load(node);
+        (void)node_timers_run(node, NODE_STAGE_LOAD);
         if (stop) {
             announce_stop(node);
         }
-        if (node->pings.stop == WIRE_STOP_WAITS && node_pings_may_stop(node)) {
+        if (node->loop->stop == WIRE_STOP_WAITS && node_pings_may_stop(node)) {
             begin_stop(node);
         }
     }
@@ -348,28 +360,18 @@ void node_close(struct node **node)
         log_syncer_close(closed->log); /* it rings the bell */
     }
     node_peers_close(closed);
-    const bool has_bell = closed->crew.workers != NULL;
     node_crew_close(closed);
     for (uint32_t i = 0; i < closed->member_count; i++) {
-        node_member_close(&closed->members[i]);
+        node_replica_close(&closed->members[i]);
     }
-    if (has_bell) {
-        close(closed->crew.bell_fd); /* threads of members ring it */
-    }
-    node_backup_files_close(&closed->backup_files);
-    node_directory_close(&closed->directory);
+    close_loop(closed); /* threads of members ring its bell */
+    node_serve_close(closed);
+    node_storage_close(closed);
     node_outbox_close(&closed->outbox);
-    node_admission_close(&closed->admission);
     node_waiters_close(&closed->waiters);
-    node_watches_close(&closed->watches);
-    wire_frame_reader_close(&closed->reader);
-    wire_frame_reader_close(&closed->relayed);
-    wire_frame_writer_close(&closed->local);
-    kv_buffer_close(&closed->record);
-    kv_buffer_close(&closed->piece);
     net_server_close(&closed->net);
-    node_auth_close(&closed->auth);
-    log_browser_destroy(&closed->replay.browser);
+    node_membership_close(closed);
+    node_auth_close(closed);
     log_close(&closed->log);
     kv_free(closed);
 }

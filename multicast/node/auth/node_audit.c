@@ -6,7 +6,7 @@
 #include <string.h>
 #include <xxhash.h>
 
-#include "multicast/node/base/node_internal.h"
+#include "multicast/node/auth/auth_internal.h"
 
 #define AUDIT_FILE "AUDIT"
 
@@ -21,14 +21,14 @@
 
 void node_audit_open(struct node *node)
 {
-    if (!node_auth_load(node, AUDIT_FILE, &node->auth.audit)) {
-        kv_buffer_clear(&node->auth.audit);
+    if (!node_auth_load(node, AUDIT_FILE, &node->auth->audit)) {
+        kv_buffer_clear(&node->auth->audit);
     }
 }
 
 static void save(struct node *node)
 {
-    struct kv_buffer *audit = &node->auth.audit;
+    struct kv_buffer *audit = &node->auth->audit;
     if (audit->size > AUDIT_BYTES_MAX) {
         const uint8_t *end = audit->data + audit->size;
         const uint8_t *kept =
@@ -45,7 +45,7 @@ static void save(struct node *node)
 /* Returns the time of the line, which no other line has. */
 static uint64_t append(struct node *node, kv_slice user, const char *action, const char *ending)
 {
-    struct node_auth *auth = &node->auth;
+    struct node_auth *auth = node->auth;
     char line[NODE_ERROR_BYTES];
     const uint64_t now_us = node_clock_physical().value;
     auth->line_us = now_us == auth->line_us ? now_us + 1 : now_us;
@@ -60,7 +60,7 @@ static uint64_t append(struct node *node, kv_slice user, const char *action, con
 
 void node_audit_add(struct node *node, kv_slice user, const char *action)
 {
-    struct node_auth *auth = &node->auth;
+    struct node_auth *auth = node->auth;
     const uint64_t digest =
         XXH3_64bits_withSeed(action, strlen(action), XXH3_64bits(user.data, user.size));
     if (digest != auth->last_entry || kv_instant_reached(auth->resend_until, node->now)) {
@@ -84,7 +84,7 @@ static struct node_audit_entry *find(struct node_auth *auth, kv_group_id group, 
 void node_audit_begin(struct node *node, kv_slice user, const char *action, kv_group_id group,
                       kv_message_id id)
 {
-    struct node_auth *auth = &node->auth;
+    struct node_auth *auth = node->auth;
     if (find(auth, group, id) == NULL) {
         struct node_audit_entry *next =
             &auth->entries[auth->entry_count++ % NODE_AUDIT_ENTRIES_MAX];
@@ -96,7 +96,7 @@ void node_audit_begin(struct node *node, kv_slice user, const char *action, kv_g
 void node_audit_end(struct node *node, const struct node_member *member, kv_message_id id,
                     kv_slice answer)
 {
-    struct node_auth *auth = &node->auth;
+    struct node_auth *auth = node->auth;
     struct node_audit_entry *entry = auth->entries_open == 0 ? NULL : find(auth, member->group, id);
     if (entry == NULL || !entry->open) {
         return;
@@ -136,5 +136,5 @@ void node_audit_answer(struct node *node, const struct net_route *route)
         &node->outbox, route,
         &(struct wire_message){.kind = WIRE_MESSAGE_ACCESS_REPLY,
                                .as.access_reply = {.what = WIRE_ACCESS_AUDIT,
-                                                   .bytes = kv_buffer_slice(&node->auth.audit)}});
+                                                   .bytes = kv_buffer_slice(&node->auth->audit)}});
 }

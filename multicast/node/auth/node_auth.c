@@ -8,7 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "multicast/node/base/node_internal.h"
+#include "multicast/node/auth/auth_internal.h"
 
 #define MARK_FILE "CLOSED"
 
@@ -30,15 +30,9 @@ static const char not_founded[] =
     "create certificates with 'kvctl keygen', or set 'security: none' in the cluster file (kvd "
     "--security none)";
 
-static enum node_security said(const struct node *node)
-{
-    return node->settings.security != NODE_SECURITY_UNSAID ? node->settings.security
-                                                           : node->links.file.security;
-}
-
 static bool peers_accept(struct node *node, const struct keys *keys)
 {
-    struct node_auth *auth = &node->auth;
+    struct node_auth *auth = node->auth;
     const kv_node_id lost = net_server_would_lose(node->net, keys);
     if (auth->keys != NULL && !keys_may_replace(auth->keys, keys)) {
         snprintf(auth->trouble.text, sizeof auth->trouble.text,
@@ -67,7 +61,7 @@ static bool peers_accept(struct node *node, const struct keys *keys)
 
 static bool load_key(struct node *node, struct keys **ret)
 {
-    struct keys_error *trouble = &node->auth.trouble;
+    struct keys_error *trouble = &node->auth->trouble;
     const enum status status = keys_load(node->settings.key_path, ret, trouble);
     if (status == STATUS_NOT_FOUND) {
         snprintf(
@@ -102,7 +96,7 @@ static bool apply(struct node *node, bool new_key)
         [NODE_SECURITY_BOTH] =
             "accepts connections with and without TLS; require TLS with 'kvctl cluster secure'",
         [NODE_SECURITY_KEYS] = "mutual TLS is required"};
-    struct node_auth *auth = &node->auth;
+    struct node_auth *auth = node->auth;
     const bool needs_key = auth->wanted != NODE_SECURITY_NONE;
     struct keys *keys = needs_key && !new_key ? keys_keep(auth->keys) : NULL;
     if (needs_key && keys == NULL && !load_key(node, &keys)) {
@@ -127,7 +121,7 @@ static bool apply(struct node *node, bool new_key)
 
 static void ensure_mark(struct node *node)
 {
-    struct node_auth *auth = &node->auth;
+    struct node_auth *auth = node->auth;
     struct file_path path;
     if (auth->security == NODE_SECURITY_KEYS && !auth->marked) {
         auth->marked = node_auth_save(node, MARK_FILE, kv_slice_of_text(""));
@@ -153,10 +147,26 @@ static bool is_unsaid(const struct node_settings *settings)
            settings->config->security == NODE_SECURITY_UNSAID;
 }
 
+void node_auth_open(struct node *node)
+{
+    node->auth = kv_alloc_zero(1, sizeof *node->auth);
+}
+
+void node_auth_close(struct node *node)
+{
+    struct node_auth *auth = node->auth;
+    keys_drop(&auth->keys);
+    wire_users_close(&auth->users);
+    wire_users_close(&auth->change.before);
+    kv_buffer_close(&auth->audit);
+    wire_frame_writer_close(&auth->farewell);
+    kv_free(auth);
+}
+
 enum status node_auth_decide(struct node *node, struct node_error *error)
 {
     const struct node_settings *settings = &node->settings;
-    struct node_auth *auth = &node->auth;
+    struct node_auth *auth = node->auth;
     struct file_path mark;
     if (settings->key_path == NULL) {
         return STATUS_OK;
@@ -178,9 +188,9 @@ enum status node_auth_decide(struct node *node, struct node_error *error)
     return STATUS_OK;
 }
 
-enum status node_auth_open(struct node *node, struct node_error *error)
+enum status node_auth_start(struct node *node, struct node_error *error)
 {
-    struct node_auth *auth = &node->auth;
+    struct node_auth *auth = node->auth;
     if (node->settings.key_path == NULL) {
         return STATUS_OK;
     }
@@ -244,18 +254,10 @@ enum status node_auth_after_restore(const struct node_settings *settings, struct
     return status;
 }
 
-void node_auth_close(struct node_auth *auth)
-{
-    keys_drop(&auth->keys);
-    wire_users_close(&auth->users);
-    kv_buffer_close(&auth->audit);
-    wire_frame_writer_close(&auth->farewell);
-}
-
 /* A new file that cannot be taken does not hold up a change of mode. */
 static void follow(struct node *node, enum node_security wanted, bool changed)
 {
-    struct node_auth *auth = &node->auth;
+    struct node_auth *auth = node->auth;
     const struct keys_error before = auth->trouble;
     auth->wanted = wanted;
     auth->retry_at = kv_instant_add(node->now, RETRY_US);
@@ -271,14 +273,16 @@ static void follow(struct node *node, enum node_security wanted, bool changed)
     }
 }
 
-void node_auth_tick(struct node *node)
+const struct node_users_change *node_auth_tick(struct node *node, enum node_security in_file,
+                                               bool agreed)
 {
-    struct node_auth *auth = &node->auth;
+    struct node_auth *auth = node->auth;
     if (node->settings.key_path == NULL) {
-        return;
+        return NULL;
     }
-    const enum node_security wanted =
-        said(node) == NODE_SECURITY_UNSAID ? auth->wanted : said(node);
+    const enum node_security said =
+        node->settings.security != NODE_SECURITY_UNSAID ? node->settings.security : in_file;
+    const enum node_security wanted = said == NODE_SECURITY_UNSAID ? auth->wanted : said;
     const bool new_key = wanted != NODE_SECURITY_NONE &&
                          keys_have_changed(node->settings.key_path, &auth->key_stamp);
     if (new_key || wanted != auth->wanted ||
@@ -286,42 +290,50 @@ void node_auth_tick(struct node *node)
         follow(node, wanted, new_key);
     }
     ensure_mark(node);
-    auth->may_not_bootstrap = auth->may_not_bootstrap && said(node) != auth->security;
-    if (auth->may_not_bootstrap && node->bootstrap.agreed) {
+    auth->may_not_bootstrap = auth->may_not_bootstrap && said != auth->security;
+    if (auth->may_not_bootstrap && agreed) {
         const uint64_t stay_us = node->config->node_count > 1 ? LEAVE_US : 0;
         auth->leave_at = kv_instant_min(auth->leave_at, kv_instant_add(node->now, stay_us));
     }
     if (auth->may_not_bootstrap && kv_instant_reached(auth->leave_at, node->now)) {
-        node->failure = file_fail(&node->failure_text, STATUS_UNSAFE, "%s", not_founded);
+        node_fail(node, STATUS_UNSAFE, "%s", not_founded);
     }
-    node_users_tick(node);
-    if (auth->swept_map != node->directory.copy.wanted.version && auth->keys != NULL) {
-        auth->swept_map = node->directory.copy.wanted.version;
+    const struct node_users_change *change = node_users_tick(node);
+    if (auth->swept_map != node->map->wanted.version && auth->keys != NULL) {
+        auth->swept_map = node->map->wanted.version;
         node_guard_sweep(node); /* a node may have been removed */
     }
+    return change;
 }
 
-bool node_auth_on_peer(struct node *node, const struct wire_message *message)
+bool node_auth_may_not_bootstrap(const struct node *node)
 {
-    struct node_auth *auth = &node->auth;
-    if (message->kind == WIRE_MESSAGE_ACCESS_REQUEST ||
-        message->kind == WIRE_MESSAGE_ACCESS_REPLY) {
-        node_users_on_peer(node, message);
-        return true;
-    }
+    return node->auth->may_not_bootstrap;
+}
+
+bool node_auth_holds_back(struct node *node, const struct wire_message *message)
+{
+    struct node_auth *auth = node->auth;
     if (!auth->may_not_bootstrap) {
         return false;
     }
-    /* Only a store that exists says anything else. */
+    /* Only a cluster that exists sends anything else. */
     auth->may_not_bootstrap = message->kind == WIRE_MESSAGE_ROLL_CALL ||
                               (message->kind == WIRE_MESSAGE_ROLL_REPLY &&
                                message->as.roll_reply.state == WIRE_ROLL_BLANK);
     return auth->may_not_bootstrap;
 }
 
+void node_auth_facts(const struct node *node, struct node_facts *ret)
+{
+    const struct node_auth *auth = node->auth;
+    ret->security = auth->security;
+    ret->key_ends_s = auth->keys == NULL ? 0 : (uint64_t)keys_who(auth->keys)->ends_s;
+}
+
 void node_auth_notes(const struct node *node, struct kv_buffer *ret)
 {
-    const struct node_auth *auth = &node->auth;
+    const struct node_auth *auth = node->auth;
     node_note(ret, "security=%s", node_security_name(auth->security));
     node_note(ret, "refused=%" PRIu64, net_server_refused(node->net));
     node_note(ret, "trouble=%s", auth->trouble.text);

@@ -4,7 +4,7 @@
 #include <string.h>
 #include <xxhash.h>
 
-#include "multicast/node/base/node_internal.h"
+#include "multicast/node/auth/auth_internal.h"
 
 bool node_auth_load(const struct node *node, const char *name, struct kv_buffer *ret)
 {

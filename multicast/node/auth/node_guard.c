@@ -6,7 +6,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "multicast/node/base/node_internal.h"
+#include "multicast/node/auth/auth_internal.h"
 
 /* In a route: whom the frame was to act as is not let in. */
 #define USER_BARRED UINT16_MAX
@@ -18,9 +18,9 @@ static kv_slice farewell(struct node *node, enum wire_refusal_reason reason, con
     const struct wire_message message = {
         .kind = WIRE_MESSAGE_REFUSAL,
         .as.refusal = {reason, WIRE_VERSION_MIN, WIRE_VERSION, kv_slice_of_text(text)}};
-    wire_frame_begin(&node->auth.farewell, node->cluster, node->self, KV_NODE_NONE);
-    (void)!wire_frame_add(&node->auth.farewell, &message);
-    return wire_frame_finish(&node->auth.farewell);
+    wire_frame_begin(&node->auth->farewell, node->cluster, node->self, KV_NODE_NONE);
+    (void)!wire_frame_add(&node->auth->farewell, &message);
+    return wire_frame_finish(&node->auth->farewell);
 }
 
 kv_slice node_guard_refusal(const char *why, void *context)
@@ -32,7 +32,7 @@ kv_slice node_guard_refusal(const char *why, void *context)
         return farewell(node, WIRE_REFUSAL_KEY, text);
     }
     snprintf(text, sizeof text, WIRE_CLOSED_TEXT "%016" PRIx64 " %016" PRIx64,
-             node->level.in_force.epoch.value, node->auth.authority);
+             node_epoch(node).value, node->auth->authority);
     return farewell(node, WIRE_REFUSAL_MALFORMED, text);
 }
 
@@ -46,10 +46,10 @@ static void dismiss(struct node *node, const struct net_route *route,
  * client ask again. */
 static void dismiss_user(struct node *node, const struct net_route *route, const char *text)
 {
-    if (node->auth.known) {
+    if (node->auth->known) {
         dismiss(node, route,
-                kv_instant_reached(node->auth.fresh_until, node->now) ? WIRE_REFUSAL_KEY
-                                                                      : WIRE_REFUSAL_USER,
+                kv_instant_reached(node->auth->fresh_until, node->now) ? WIRE_REFUSAL_KEY
+                                                                       : WIRE_REFUSAL_USER,
                 text);
     }
 }
@@ -57,8 +57,8 @@ static void dismiss_user(struct node *node, const struct net_route *route, const
 static bool admits_user(struct node *node, struct net_route *route, const struct keys_who *who)
 {
     char text[TEXT_BYTES];
-    route->user = (uint16_t)wire_users_find(&node->auth.users, kv_slice_of_text(who->name));
-    const struct wire_user *user = wire_users_at(&node->auth.users, route->user);
+    route->user = (uint16_t)wire_users_find(&node->auth->users, kv_slice_of_text(who->name));
+    const struct wire_user *user = wire_users_at(&node->auth->users, route->user);
     if (user == NULL || user->role == WIRE_USER_NONE) {
         snprintf(text, sizeof text, "no user '%s'; add it with 'kvctl user add %s'", who->name,
                  who->name);
@@ -75,23 +75,25 @@ static bool admits_user(struct node *node, struct net_route *route, const struct
 }
 
 /* An unknown node may have been added while this one was down. It may speak as a peer, and is then
- * heard only when it brings the cluster map (node_turn.c). A removed node keeps its link for a
+ * heard only when it brings the cluster map (node_receive.c). A removed node keeps its link for a
  * while, but only to be told so. */
 static bool admits_node(const struct node *node, kv_node_id id, bool as_peer)
 {
-    const enum wire_node_state state = node->directory.copy.wanted.nodes[id.value].state;
+    const enum wire_node_state state = node->map->wanted.nodes[id.value].state;
     return state != WIRE_NODE_OUT &&
-           (node->links.of[id.value].endpoint[0] != '\0' ||
+           (node->has_link[id.value] ||
             (as_peer && (state == WIRE_NODE_NONE || state == WIRE_NODE_PARKED)));
 }
 
-static bool admits(struct node *node, struct net_route *route, kv_node_id from, bool as_peer)
+static enum node_guard_verdict judge(struct node *node, struct net_route *route, kv_node_id from,
+                                     bool as_peer)
 {
     const struct keys_who *who = net_server_who(node->net, route);
     const char *why = NULL;
     route->user = 0;
     if (who->kind == KEYS_NOBODY) {
-        return node->auth.security != NODE_SECURITY_KEYS;
+        return node->auth->security != NODE_SECURITY_KEYS ? NODE_GUARD_ADMITTED
+                                                          : NODE_GUARD_REFUSED;
     }
     if (time(NULL) > who->ends_s) {
         why = who->ends_with_authority
@@ -101,80 +103,32 @@ static bool admits(struct node *node, struct net_route *route, kv_node_id from, 
     } else if (from.value != 0 && !kv_node_equal(from, who->node)) {
         why = "claims to be a different node";
     } else if (who->kind == KEYS_NODE && !admits_node(node, who->node, as_peer)) {
-        why = "this node is not part of the cluster";
-        if (from.value != 0) {
-            node_directory_on_stranger(node, from);
-        }
+        return NODE_GUARD_STRANGER;
     } else {
-        return who->kind == KEYS_NODE || admits_user(node, route, who);
+        return who->kind == KEYS_NODE || admits_user(node, route, who) ? NODE_GUARD_ADMITTED
+                                                                       : NODE_GUARD_REFUSED;
     }
     dismiss(node, route, WIRE_REFUSAL_KEY, why);
-    return false;
+    return NODE_GUARD_REFUSED;
 }
 
-bool node_guard_frame(struct node *node, struct net_route *route, kv_node_id from)
+enum node_guard_verdict node_guard_frame(struct node *node, struct net_route *route,
+                                         kv_node_id from)
 {
-    return admits(node, route, from, from.value != 0);
+    return judge(node, route, from, from.value != 0);
+}
+
+void node_guard_dismiss_stranger(struct node *node, const struct net_route *route)
+{
+    dismiss(node, route, WIRE_REFUSAL_KEY, "this node is not part of the cluster");
 }
 
 void node_guard_sweep(struct node *node)
 {
     struct net_route route;
     for (uint32_t place = 0; net_server_next_route(node->net, &place, &route);) {
-        (void)admits(node, &route, KV_NODE_NONE, true /* as_peer */);
-    }
-}
-
-struct recall {
-    struct node *node;
-    bool changed[WIRE_USER_NUMBERS];
-};
-
-static bool has_changed(const struct wire_user *before, const struct wire_user *now)
-{
-    bool same = now != NULL && before->role == now->role && before->generation == now->generation &&
-                before->prefix_count == now->prefix_count;
-    for (uint32_t i = 0; same && i < now->prefix_count; i++) {
-        same = kv_slice_equal(before->prefixes[i], now->prefixes[i]);
-    }
-    return !same;
-}
-
-/* REFUSED leaves the client in doubt, which is the truth: the command stays ordered. */
-static bool recall_waiter(void *context, kv_group_id group, kv_message_id id,
-                          const struct net_route *route)
-{
-    struct recall *recall = context;
-    const bool changed = route->user < WIRE_USER_NUMBERS && recall->changed[route->user];
-    if (changed) {
-        node_answer_outcome(recall->node, route, group, id, WIRE_OUTCOME_REFUSED);
-    }
-    return changed;
-}
-
-void node_guard_recall(struct node *node, const struct wire_users *before)
-{
-    struct recall recall = {.node = node};
-    for (uint32_t number = 1; wire_users_at(before, number) != NULL; number++) {
-        recall.changed[number] =
-            has_changed(wire_users_at(before, number), wire_users_at(&node->auth.users, number));
-    }
-    node_waiters_drop(&node->waiters, recall_waiter, &recall);
-    node_queue_recall(node->admission.queue, recall.changed, WIRE_USER_NUMBERS);
-    for (uint32_t m = 0; m < node->member_count; m++) {
-        struct node_member *member = &node->members[m];
-        for (uint32_t i = 0; i < member->read_capacity; i++) {
-            struct node_read *read = &member->reads[i];
-            if (read->used && read->route.user < WIRE_USER_NUMBERS &&
-                recall.changed[read->route.user]) {
-                read->recalled = true;
-                read->give_up = node->now;
-            }
-        }
-        node_reads_give_up(node, member);
-        if (member->application.serve_ops != NULL) {
-            member->application.serve_ops->recall(member->application.state, before,
-                                                  &node->auth.users, recall.changed);
+        if (judge(node, &route, KV_NODE_NONE, true /* as_peer */) == NODE_GUARD_STRANGER) {
+            node_guard_dismiss_stranger(node, &route);
         }
     }
 }
@@ -182,8 +136,8 @@ void node_guard_recall(struct node *node, const struct wire_users *before)
 static void act_as(struct node *node, struct net_route *route,
                    const struct wire_access_request *request)
 {
-    route->user = (uint16_t)wire_users_find(&node->auth.users, request->name);
-    const struct wire_user *user = wire_users_at(&node->auth.users, route->user);
+    route->user = (uint16_t)wire_users_find(&node->auth->users, request->name);
+    const struct wire_user *user = wire_users_at(&node->auth->users, route->user);
     if (user == NULL || request->number > user->generation) {
         route->user = USER_BARRED; /* the client knows more than we do yet */
     } else if (user->role == WIRE_USER_NONE || request->number < user->generation) {
@@ -283,16 +237,17 @@ static const struct wire_user *without_name(const struct node *node, const struc
 
 void node_guard_audit(struct node *node, const struct net_route *route, const char *action)
 {
-    const struct wire_user *user = route->user == 0 ? without_name(node, route)
-                                                    : wire_users_at(&node->auth.users, route->user);
-    if (node->auth.keys != NULL && user != NULL) {
+    const struct wire_user *user = route->user == 0
+                                       ? without_name(node, route)
+                                       : wire_users_at(&node->auth->users, route->user);
+    if (node->auth->keys != NULL && user != NULL) {
         node_audit_add(node, user->name, action);
     }
 }
 
 bool node_guard_message(struct node *node, struct net_route *route, struct wire_message *message)
 {
-    const struct node_auth *auth = &node->auth;
+    const struct node_auth *auth = node->auth;
     const bool acts = message->kind == WIRE_MESSAGE_ACCESS_REQUEST &&
                       message->as.access_request.what == WIRE_ACCESS_AS;
     if (node->settings.key_path == NULL || (route->user == 0 && auth->keys == NULL && !acts)) {
@@ -326,21 +281,21 @@ bool node_guard_message(struct node *node, struct net_route *route, struct wire_
 
 bool node_guard_sees_all(const struct node *node, const struct net_route *route)
 {
-    const struct wire_user *user = wire_users_at(&node->auth.users, route->user);
+    const struct wire_user *user = wire_users_at(&node->auth->users, route->user);
     return route->user == 0 ||
            (user != NULL && user->role != WIRE_USER_NONE && user->prefix_count == 0);
 }
 
-kv_slice node_guard_map(const struct node *node, const struct net_route *route,
+kv_slice node_guard_map(const struct node *node, const struct net_route *route, kv_slice whole,
                         struct kv_buffer *room)
 {
-    const struct wire_procedures *all = &node->directory.copy.wanted.procedures;
+    const struct wire_procedures *all = &node->map->wanted.procedures;
     const bool hides = all->mode_count > 0 && !node_guard_sees_all(node, route);
-    if (!hides && wire_wanted_level(&node->directory.copy.wanted) == WIRE_LEVEL_FIRST) {
-        return kv_buffer_slice(&node->directory.bytes);
+    if (!hides && wire_wanted_level(&node->map->wanted) == WIRE_LEVEL_FIRST) {
+        return whole;
     }
-    const struct wire_user *user = wire_users_at(&node->auth.users, route->user);
-    struct wire_directory *map = memcpy(kv_alloc(sizeof *map), &node->directory.copy, sizeof *map);
+    const struct wire_user *user = wire_users_at(&node->auth->users, route->user);
+    struct wire_directory *map = memcpy(kv_alloc(sizeof *map), node->map, sizeof *map);
     struct wire_procedures *shown = &map->wanted.procedures;
     wire_wanted_limit(&map->wanted, route->version);
     shown->mode_count = hides ? 0 : all->mode_count;
@@ -361,7 +316,7 @@ void node_guard_changes(const struct node *node, const struct net_route *route,
     if (changes->size == 0 || node_guard_sees_all(node, route)) {
         return;
     }
-    const struct wire_user *user = wire_users_at(&node->auth.users, route->user);
+    const struct wire_user *user = wire_users_at(&node->auth->users, route->user);
     struct kv_buffer shown = {0};
     struct wire_change change;
     kv_slice rest = kv_buffer_slice(changes);

@@ -3,7 +3,7 @@
  * this node answers if it has the lease; else its other replicas are asked, and the client comes
  * again. */
 #include "multicast/base/little_endian.h"
-#include "multicast/node/base/node_internal.h"
+#include "multicast/node/auth/auth_internal.h"
 
 /* Between two questions on one lease. */
 #define ASK_US 50000
@@ -61,13 +61,13 @@ static void ask(struct node *node, struct node_lease *lease)
 
 struct node_lease node_leases_owner(struct node *node, kv_timestamp token)
 {
-    struct node_auth *auth = &node->auth;
+    struct node_auth *auth = node->auth;
     const uint64_t number = number_of(token);
     const kv_session_id holder = holder_of(node, number);
     if (!kv_session_is_none(holder)) {
         return (struct node_lease){.state = NODE_LEASE_OWNED, .user = wire_user_of_session(holder)};
     }
-    if (leads_oracle(node) || node->level.in_force.number < WIRE_LEVEL_TRUST) {
+    if (leads_oracle(node) || node_level(node) < WIRE_LEVEL_TRUST) {
         return (struct node_lease){.state = NODE_LEASE_ABSENT}; /* older nodes cannot be asked */
     }
     struct node_lease *lease = find(auth, number);
@@ -100,7 +100,7 @@ void node_leases_on_request(struct node *node, kv_node_id from, uint64_t number)
 
 void node_leases_on_reply(struct node *node, const struct wire_access_reply *reply)
 {
-    struct node_lease *lease = find(&node->auth, reply->version);
+    struct node_lease *lease = find(node->auth, reply->version);
     struct kv_le_reader reader = {.rest = reply->bytes};
     if (lease != NULL && lease->state == NODE_LEASE_ASKED) {
         lease->user = kv_le_read_u32(&reader);

@@ -5,15 +5,10 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/random.h>
-#include <unistd.h>
 
 #include "multicast/base/clock.h"
-#include "multicast/file/file.h"
 #include "multicast/node/base/node_internal.h"
 #include "multicast/wire/codec.h"
-
-/* Damaged checkpoints that are kept of one group: evidence must not fill the disk. */
-#define NODE_KEPT_MAX 8
 
 kv_instant node_clock(void)
 {
@@ -63,6 +58,19 @@ void node_complain(struct node *node, enum node_severity severity, const char *f
     node_log(node, severity, line);
 }
 
+void node_fail(struct node *node, enum status status, const char *format, ...)
+{
+    KV_ASSERT(status != STATUS_OK);
+    if (node->failure != STATUS_OK) {
+        return;
+    }
+    node->failure = status;
+    va_list arguments;
+    va_start(arguments, format);
+    (void)vsnprintf(node->failure_text.text, sizeof node->failure_text.text, format, arguments);
+    va_end(arguments);
+}
+
 void node_note(struct kv_buffer *notes, const char *format, ...)
 {
     char line[NODE_ERROR_BYTES];
@@ -96,39 +104,12 @@ struct node_member *node_member_of(struct node *node, kv_group_id group)
 bool node_defers_to_leader(const struct node *node, const struct node_member *member)
 {
     const struct raft *raft = order_raft(member->order);
-    if (raft_role(raft) == RAFT_LEADER || node->level.in_force.number < WIRE_LEVEL_ZONES) {
+    if (raft_role(raft) == RAFT_LEADER || node_level(node) < WIRE_LEVEL_ZONES) {
         return false;
     }
     const kv_instant since =
         member->leaderless_since.us != 0 ? member->leaderless_since : node->started;
     return !kv_instant_reached(kv_instant_add(since, NODE_DEFER_US), node->now);
-}
-
-struct wire_member_status node_member_status(const struct node_member *member)
-{
-    const struct raft *raft = order_raft(member->order);
-    struct node_application_status application =
-        member->application.ops->status(member->application.state);
-    return (struct wire_member_status){
-        .group = member->group,
-        .role = node_is_suspended(&member->suspension) ? WIRE_ROLE_LEARNER
-                                                       : (enum wire_role)raft_role(raft),
-        .term = raft_term(raft),
-        .leader = raft_leader(raft),
-        .last = raft_last(raft),
-        .commit = raft_commit(raft),
-        .applied = order_delivered_index(member->order),
-        .delivered = order_delivered(member->order) -
-                     member->effects.delivery_count, /* those are not in the digest yet */
-        .digest = application.digest,
-        .keys = application.keys,
-        .sessions = application.sessions,
-        .commands = member->commands,
-        .reads = member->reads_served,
-        .messages = member->messages,
-        .waiting = application.waiting + application.held + member->aside[member->group.value],
-        .checkpoint = member->cut.last,
-    };
 }
 
 static void note_leader(const struct node *node, struct node_member *member)
@@ -200,49 +181,11 @@ const struct node_suspension_row node_suspensions[] = {
 void node_suspend(struct node *node, struct node_member *member, enum node_suspension cause)
 {
     KV_ASSERT(cause != NODE_TRUSTED);
-    member->suspension.cause = cause;
-    member->suspension.since = node->now;
+    member->suspension = cause;
+    member->suspended_at = node->now;
     node_complain(
         node, NODE_WARN,
         "group %u: suspended; this replica will be rebuilt once the others elect a leader "
         "without it",
         (unsigned)member->group.value);
-}
-
-void node_distrust(struct node *node, const struct node_member *member, const char *why)
-{
-    if (node->failure != STATUS_OK) {
-        return;
-    }
-    node->failure = STATUS_CORRUPT;
-    snprintf(node->failure_text.text, sizeof node->failure_text.text, "ALARM: group %u in %s: %s",
-             (unsigned)member->group.value, node->settings.directory, why);
-    if (member->application.checkpoint_ops != NULL && node_set_aside(node, member) != STATUS_OK) {
-        node->failure = STATUS_IO; /* the next life would meet it again */
-    }
-}
-
-enum status node_set_aside(struct node *node, const struct node_member *member)
-{
-    char kept[NODE_PATH_BYTES + 32];
-    struct file_error error = {"too many quarantined copies exist; remove some"};
-    if (access(member->state_path, F_OK) != 0) {
-        return STATUS_OK; /* done before */
-    }
-    for (uint32_t i = 1; i <= NODE_KEPT_MAX; i++) {
-        (void)snprintf(kept, sizeof kept, "%s.damaged-%u", member->state_path, (unsigned)i);
-        if (access(kept, F_OK) == 0) {
-            continue;
-        }
-        if (file_rename(NULL, member->state_path, kept, &error) != STATUS_OK ||
-            file_sync_name(NULL, kept, &error) != STATUS_OK) {
-            break;
-        }
-        node_complain(node, NODE_WARN, "group %u: moved its checkpoint to %s",
-                      (unsigned)member->group.value, kept);
-        return STATUS_OK;
-    }
-    node_complain(node, NODE_ERROR, "group %u: cannot quarantine %s: %s",
-                  (unsigned)member->group.value, member->state_path, error.text);
-    return STATUS_IO;
 }

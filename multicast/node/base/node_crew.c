@@ -2,10 +2,6 @@
 /* node_crew: see the header. */
 #include "multicast/node/base/node_crew.h"
 
-#include <sys/epoll.h>
-#include <sys/eventfd.h>
-#include <unistd.h>
-
 #include "multicast/file/resources.h"
 #include "multicast/node/base/node_internal.h"
 
@@ -25,26 +21,10 @@ static void begin_automatic(struct node *node)
     crew->sampled_at = node->now;
 }
 
-static void watch(const struct node_crew *crew, int fd)
-{
-    struct epoll_event event = {.events = EPOLLIN};
-    if (fd >= 0) {
-        const int failed = epoll_ctl(crew->wake_fd, EPOLL_CTL_ADD, fd, &event);
-        KV_ASSERT(failed == 0);
-    }
-}
-
 void node_crew_open(struct node *node)
 {
     struct node_crew *crew = &node->crew;
     crew->workers = node_workers_new(node->settings.workers_fixed ? node->settings.workers : 0);
-    crew->wake_fd = epoll_create1(EPOLL_CLOEXEC);
-    KV_ASSERT(crew->wake_fd >= 0);
-    watch(crew, node_workers_fd(crew->workers));
-    watch(crew, node->settings.stop_fd);
-    crew->bell_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    KV_ASSERT(crew->bell_fd >= 0);
-    watch(crew, crew->bell_fd);
     if (!node->settings.workers_fixed) {
         begin_automatic(node);
     }
@@ -52,11 +32,7 @@ void node_crew_open(struct node *node)
 
 void node_crew_close(struct node *node)
 {
-    struct node_crew *crew = &node->crew;
-    if (crew->workers != NULL) {
-        node_workers_destroy(&crew->workers);
-        close(crew->wake_fd);
-    }
+    node_workers_destroy(&node->crew.workers);
 }
 
 void node_port_work(const struct node_port *port, const struct node_work *work)
@@ -68,7 +44,7 @@ void node_port_work(const struct node_port *port, const struct node_work *work)
 
 int node_port_bell(const struct node_port *port)
 {
-    return port->node->crew.bell_fd;
+    return port->node->bell_fd;
 }
 
 void node_crew_flush(struct node *node)
@@ -125,27 +101,6 @@ bool node_crew_collect(struct node *node)
     }
     tune(node);
     return any;
-}
-
-void node_crew_ignore_stop(struct node *node)
-{
-    (void)epoll_ctl(node->crew.wake_fd, EPOLL_CTL_DEL, node->settings.stop_fd, NULL);
-}
-
-bool node_crew_sleep(struct node *node, bool stopping, uint64_t time_us)
-{
-    struct node_crew *crew = &node->crew;
-    bool woken = true; /* a result is about to come */
-    if (node_workers_rest(crew->workers)) {
-        const int wake_fd = stopping ? node_workers_fd(crew->workers) : crew->wake_fd;
-        net_server_watch(node->net, wake_fd);
-        woken = net_server_wait(node->net, time_us);
-        node_workers_rise(crew->workers);
-    }
-    if (woken) {
-        (void)eventfd_read(crew->bell_fd, &(eventfd_t){0});
-    }
-    return woken;
 }
 
 struct wire_workers_reply node_crew_status(const struct node *node)

@@ -21,8 +21,6 @@ struct node_crew {
     struct node_tuner tuner; /* automatic */
     kv_instant sampled_at;
     struct node_workers_measure sampled;
-    int bell_fd; /* node_port_bell */
-    int wake_fd; /* readable when a result has come, or the node is told to stop */
 };
 
 void node_crew_open(struct node *node);
@@ -33,12 +31,6 @@ bool node_crew_collect(struct node *node);
 
 /* Behind whatever may have made jobs: hand them out. */
 void node_crew_flush(struct node *node);
-
-/* Sleep until something has arrived, a result included, or the time is over. True: perhaps because the node is told to stop. */
-bool node_crew_sleep(struct node *node, bool stopping, uint64_t time_us);
-
-/* stop_fd stays readable, and is to end no further sleep. */
-void node_crew_ignore_stop(struct node *node);
 
 struct wire_workers_reply node_crew_status(const struct node *node);
 

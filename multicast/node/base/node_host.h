@@ -7,9 +7,6 @@
 #include "multicast/wire/directory.h"
 #include "multicast/wire/message.h"
 
-struct node;
-struct node_member;
-
 struct node_host {
     /* Whether it has what a new member needs; until then none is made, so none gets a vote. */
     bool (*is_equipped)(void *context, const struct wire_wanted *wanted);
@@ -18,10 +15,5 @@ struct node_host {
     void (*notes)(void *context, struct kv_buffer *ret); /* by node_note */
     void *context;
 };
-
-/* For the node itself: whether a raft message is to be dropped, because it would bring a learner
- * closer to a vote although it cannot execute the group's log. */
-bool node_host_refuses(const struct node *node, const struct node_member *member,
-                       const struct wire_message *message);
 
 #endif

@@ -4,7 +4,7 @@
 
 struct node_port node_port_of(struct node *node, struct node_member *member)
 {
-    const uint64_t measured_us = node->pings.mesh.longest_us;
+    const uint64_t measured_us = node->round_trip_us;
     const bool leads = raft_role(order_raft(member->order)) == RAFT_LEADER;
     node_meter_step(node);
     return (struct node_port){
@@ -14,7 +14,7 @@ struct node_port node_port_of(struct node *node, struct node_member *member)
         .member = member,
         .now = node->now,
         .position = member->position,
-        .directory = &node->directory.copy,
+        .directory = node->map,
         .members = raft_config(order_raft(member->order)),
         .silent = order_silent_groups(member->order),
         .failed = leads ? member->failed : (kv_group_set){0},
@@ -28,48 +28,15 @@ void node_tick_application(struct node *node, struct node_member *member)
     node_step_application(&port, (struct node_event){.kind = NODE_EVENT_TICK});
 }
 
-void node_port_answer(const struct node_port *port, const struct node_answer *answer)
-{
-    struct net_route route;
-    struct node_member *member = port->member;
-    node_audit_end(port->node, member, answer->id, answer->body);
-    const struct node_timing *timing =
-        node_waiters_take(&port->node->waiters, member->group, answer->id, &route);
-    /* A former leader cannot say NOT_LEADER, which means "not executed". Its client resends. */
-    if (timing == NULL || node_defers_to_leader(port->node, member)) {
-        return;
-    }
-    node_meter_answer(port->node, member->group, answer->id, timing);
-    struct wire_message reply = {.kind = WIRE_MESSAGE_REPLY, .group = member->group};
-    reply.as.reply = (struct wire_reply){
-        .id = answer->id,
-        .outcome = WIRE_OUTCOME_ANSWERED,
-        .leader = raft_leader(order_raft(member->order)),
-        .timestamp = answer->timestamp,
-        .index = answer->index,
-        .body = answer->body,
-    };
-    node_outbox_answer(&port->node->outbox, &route, &reply);
-}
-
 void node_port_dismiss(const struct node_port *port, kv_message_id id)
 {
     struct net_route route;
     (void)node_waiters_take(&port->node->waiters, port->member->group, id, &route);
 }
 
-uint64_t node_port_read_round_trip_us(const struct node_port *port, uint64_t token)
-{
-    KV_ASSERT(token < port->member->read_capacity);
-    const struct node *node = port->node;
-    const uint64_t client_us =
-        net_server_round_trip_us(node->net, &port->member->reads[token].route);
-    return client_us > node->pings.mesh.longest_us ? client_us : node->pings.mesh.longest_us;
-}
-
 static void send_to(const struct node_port *port, struct wire_message *message, kv_node_id to)
 {
-    if (node_is_suspended(&port->member->suspension)) {
+    if (node_is_suspended(port->member)) {
         return; /* SU1 */
     }
     message->to = to;

@@ -52,9 +52,8 @@ static void note_time(struct node *node, uint64_t took_us)
 
 static bool check(struct node *node, enum status status, const struct file_error *error)
 {
-    if (status != STATUS_OK && node->failure == STATUS_OK) {
-        node->failure = status;
-        node->failure_text = *error;
+    if (status != STATUS_OK) {
+        node_fail(node, status, "%s", error->text);
     }
     node->outbox.stamp.synced = log_synced(node->log);
     return node->failure == STATUS_OK;
@@ -84,33 +83,18 @@ static void note_begin(struct node *node)
     }
 }
 
-static void tell_cores(struct node *node)
-{
-    for (uint32_t i = 0; i < node->member_count; i++) {
-        struct node_member *member = &node->members[i];
-        if (member->syncing > member->durable) {
-            node_retention_entry(&member->retention, log_segment_now(node->log),
-                                 raft_last(order_raft(member->order)));
-            member->durable = member->syncing;
-            (void)node_step_raft(
-                node, member,
-                (struct raft_event){.kind = RAFT_EVENT_DURABLE, .sequence = member->durable});
-        }
-    }
-}
-
 static kv_instant stuck_at(const struct node *node)
 {
     return kv_instant_add(node->sync.began, node->settings.election_timeout_us / 2);
 }
 
-void node_sync_collect(struct node *node)
+bool node_sync_collect(struct node *node)
 {
     struct file_error error;
     const bool must_wait = kv_instant_reached(stuck_at(node), node->now) || /* SY4 */
                            node->stop_by.us != KV_INSTANT_NEVER.us;
     if (!node->sync.running || !log_sync_has_ended(node->log, must_wait)) {
-        return;
+        return false;
     }
     node->sync.running = false;
     if (must_wait) {
@@ -118,9 +102,9 @@ void node_sync_collect(struct node *node)
     }
     if (check(node, log_status(node->log, &error), &error)) { /* SY3 */
         note_time(node, log_counters(node->log).last_sync_us);
-        tell_cores(node);
-        node_outbox_release(&node->outbox);
+        return true;
     }
+    return false;
 }
 
 bool node_sync(struct node *node)
@@ -131,16 +115,13 @@ bool node_sync(struct node *node)
     }
     if (!node_sync_is_beside(node) || !log_has_unsynced(node->log)) {
         note_begin(node);
-        if (node_sync_now(node)) {
-            tell_cores(node);
-        }
-        return node->failure == STATUS_OK;
+        return node_sync_now(node);
     }
     if (kv_instant_reached(node->sync.not_before, node->now) && node_outbox_hold(&node->outbox)) {
         note_begin(node);
         node->sync.running = true;
         node->sync.began = node->now;
-        (void)check(node, log_sync_begin(node->log, node->crew.bell_fd, &error), &error);
+        (void)check(node, log_sync_begin(node->log, node->bell_fd, &error), &error);
     }
     return false;
 }

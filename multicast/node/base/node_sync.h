@@ -31,10 +31,12 @@ bool node_sync_is_beside(const struct node *node);
 /* A PROPOSE has been appended: those of the command's other groups are about to arrive. */
 void node_sync_expect_more(struct node *node);
 
-/* Early in a turn: if the running sync has ended, tell the cores and send what it held. */
-void node_sync_collect(struct node *node);
+/* Return whether the running sync has succeeded since the last call. The caller then tells the
+ * cores, and releases what the outbox has held. */
+bool node_sync_collect(struct node *node);
 
-/* Sync what was appended. True: all of it is durable, and the cores know. False: not yet. */
+/* Sync what was appended, or begin to. If all of it is durable, return true; the caller then tells
+ * the cores. */
 bool node_sync(struct node *node);
 
 /* Wait until all of it is durable. The cores learn that at the usual place. False: it has

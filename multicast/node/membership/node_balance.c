@@ -5,10 +5,7 @@
 #include <string.h>
 #include <xxhash.h>
 
-#include "multicast/node/base/node_internal.h"
-
-/* A node begins at most one transfer in this time. */
-#define TICK_US 1000000
+#include "multicast/node/membership/membership_internal.h"
 
 /* The preferred leader has to keep up for so many looks: a node that restarts over and over gets
  * nothing. Each transfer that has not lasted doubles that, so many times at most. */
@@ -22,7 +19,7 @@
 #define SUSPENDED_US UINT64_C(3600000000)
 
 /* A full node says so at every look, and is believed for a few of them. */
-#define FULL_US    (UINT64_C(4) * TICK_US)
+#define FULL_US    (UINT64_C(4) * NODE_BALANCE_TICK_US)
 
 #define RANK_UNFIT (WIRE_RANK_UNNAMED + 1)
 
@@ -51,7 +48,7 @@ void node_balance_prefer(const struct node_config *config, const struct node_bal
 
 static bool can_tell_replicas(const struct node *node)
 {
-    return node->level.in_force.number >= WIRE_LEVEL_TRUST;
+    return node_level(node) >= WIRE_LEVEL_TRUST;
 }
 
 static void tell_replicas(struct node *node, const struct node_member *member, kv_node_id target)
@@ -82,7 +79,7 @@ static enum status transfer(struct node *node, struct node_member *member, kv_no
 static bool is_full(const struct node *node, const struct node_member *member, kv_node_id id)
 {
     for (uint32_t i = 0; i < KV_MEMBERS_MAX; i++) {
-        const struct node_balance_full *full = &member->balance.full[i];
+        const struct node_balance_full *full = &member->membership->balance.full[i];
         if (kv_node_equal(full->node, id) && !kv_instant_reached(full->until, node->now)) {
             return true;
         }
@@ -105,13 +102,13 @@ static void note_full(struct node_balance *balance, kv_node_id id, kv_instant un
 
 static bool is_fit(const struct node *node, const struct node_member *member, kv_node_id id)
 {
-    return !is_full(node, member, id) && node_mesh_is_well(&node->pings.mesh, id);
+    return !is_full(node, member, id) && node_mesh_is_well(&node->membership->pings.mesh, id);
 }
 
 static uint32_t rank_of(const struct node *node, const struct node_member *member, kv_node_id id)
 {
     return is_fit(node, member, id)
-               ? wire_preference_rank(&node->directory.copy.wanted, member->group, id)
+               ? wire_preference_rank(&node->membership->directory.copy.wanted, member->group, id)
                : RANK_UNFIT;
 }
 
@@ -128,7 +125,7 @@ static kv_node_id successor_with_room(const struct node *node, const struct node
         const kv_node_id id = replicas->members[(first + i) % replicas->count].node;
         const uint32_t rank = rank_of(node, member, id);
         if (rank < least && !is_full(node, member, id) &&
-            raft_keeps_up(raft, id, member->balance.commit)) {
+            raft_keeps_up(raft, id, member->membership->balance.commit)) {
             least = rank;
             best = id;
         }
@@ -155,8 +152,8 @@ static void give_up_groups(struct node *node)
         struct node_member *member = &node->members[i];
         const kv_node_id to = successor_with_room(node, member);
         tell_replicas(node, member, node->self);
-        member->balance.steady = 0;
-        member->balance.commit = raft_commit(order_raft(member->order));
+        member->membership->balance.steady = 0;
+        member->membership->balance.commit = raft_commit(order_raft(member->order));
         if (to.value != 0 && transfer(node, member, to) == STATUS_OK) {
             node_report(node,
                         "group %u: transfers the leadership to node %u, because this node's disk "
@@ -171,7 +168,7 @@ enum status node_balance_transfer(struct node *node, struct node_member *member,
     if (target.value == 0 && !are_all_alike(node, member)) {
         return transfer(node, member, successor_with_room(node, member));
     }
-    if (!node->space.is_low && is_full(node, member, target)) {
+    if (!node_space_is_low(node) && is_full(node, member, target)) {
         return STATUS_INVALID;
     }
     return transfer(node, member, target);
@@ -183,7 +180,7 @@ enum status node_balance_transfer(struct node *node, struct node_member *member,
  * from the map alone: nodes disagree about who is well, and would pass groups back and forth. */
 static kv_group_set rank_voters(const struct node *node, struct node_balance_ranks *ret)
 {
-    const struct wire_wanted *wanted = &node->directory.copy.wanted;
+    const struct wire_wanted *wanted = &node->membership->directory.copy.wanted;
     kv_group_set named = {0};
     for (kv_group_id group = {0}; group.value < node->config->group_count; group.value++) {
         const struct wire_config *replicas = &node->config->groups[group.value];
@@ -213,7 +210,8 @@ static kv_node_id or_substitute(const struct node *node, const struct node_membe
 
 static uint64_t digest_preferences(const struct node *node, kv_group_id group)
 {
-    const struct wire_preferences *preferences = &node->directory.copy.wanted.preferences;
+    const struct wire_preferences *preferences =
+        &node->membership->directory.copy.wanted.preferences;
     const char *own = preferences->of[group.value];
     const char *common = preferences->of[WIRE_PREFERENCE_OF_ALL];
     if (own[0] == '\0' && common[0] == '\0') {
@@ -225,7 +223,7 @@ static uint64_t digest_preferences(const struct node *node, kv_group_id group)
 /* A new preference replaces an operator's earlier transfer, and takes effect soon. */
 static void follow_choice(const struct node *node, struct node_member *member, kv_node_id preferred)
 {
-    struct node_balance *balance = &member->balance;
+    struct node_balance *balance = &member->membership->balance;
     const uint64_t preferences = digest_preferences(node, member->group);
     if (preferences != balance->preferences) {
         balance->steady = STEADY_TICKS - PROMPT_TICKS;
@@ -242,7 +240,7 @@ static void follow_choice(const struct node *node, struct node_member *member, k
  * carry too few packets to show their losses yet. */
 static uint32_t ticks_needed(const struct node *node, const struct node_balance *balance)
 {
-    const struct node_mesh *mesh = &node->pings.mesh;
+    const struct node_mesh *mesh = &node->membership->pings.mesh;
     const bool has_bad_link = balance->preferred.value != 0 &&
                               wire_node_set_has(&mesh->own.bad, balance->preferred) &&
                               node_mesh_is_well(mesh, node->self);
@@ -253,7 +251,7 @@ static uint32_t ticks_needed(const struct node *node, const struct node_balance 
 /* Returns whether it is time to hand over. */
 static bool tick_replica(struct node *node, struct node_member *member, kv_node_id preferred)
 {
-    struct node_balance *balance = &member->balance;
+    struct node_balance *balance = &member->membership->balance;
     const struct raft *raft = order_raft(member->order);
     follow_choice(node, member, preferred);
     const bool keeps_up = raft_can_serve(raft) && raft_config_is_settled(raft) &&
@@ -273,12 +271,9 @@ void node_balance_tick(struct node *node)
     struct node_balance_ranks ranks;
     kv_node_id preferred[KV_GROUPS_MAX] = {{0}};
     bool begun = false;
-    if (!kv_instant_reached(node->balance_at, node->now)) {
-        return;
-    }
-    node->balance_at = kv_instant_add(node->now, TICK_US);
+
     /* Full nodes that do not know of each other would pass their groups around for ever. */
-    if (node->space.is_low && can_tell_replicas(node)) {
+    if (node_space_is_low(node) && can_tell_replicas(node)) {
         give_up_groups(node);
         return;
     }
@@ -298,8 +293,9 @@ void node_balance_tick(struct node *node)
             continue;
         }
         begun = true;
-        member->balance.steady = 0;
-        member->balance.failures += member->balance.failures < DOUBLINGS_MAX;
+        member->membership->balance.steady = 0;
+        member->membership->balance.failures +=
+            member->membership->balance.failures < DOUBLINGS_MAX;
         node_report(node, "group %u: transfers the leadership to node %u, %s",
                     (unsigned)member->group.value, (unsigned)to.value,
                     asked ? "to follow the leader preference" : "to balance the leaders");
@@ -308,7 +304,7 @@ void node_balance_tick(struct node *node)
 
 void node_balance_suspend(struct node *node, struct node_member *member)
 {
-    member->balance.suspended = kv_instant_add(node->now, SUSPENDED_US);
+    member->membership->balance.suspended = kv_instant_add(node->now, SUSPENDED_US);
     tell_replicas(node, member, KV_NODE_NONE);
 }
 
@@ -319,8 +315,8 @@ void node_balance_on_peer(struct node *node, const struct wire_message *message)
         return;
     }
     if (kv_node_equal(message->as.transfer_request.target, message->from)) {
-        note_full(&member->balance, message->from, kv_instant_add(node->now, FULL_US));
+        note_full(&member->membership->balance, message->from, kv_instant_add(node->now, FULL_US));
     } else {
-        member->balance.suspended = kv_instant_add(node->now, SUSPENDED_US);
+        member->membership->balance.suspended = kv_instant_add(node->now, SUSPENDED_US);
     }
 }

@@ -45,20 +45,4 @@ struct node_balance_ranks {
 void node_balance_prefer(const struct node_config *config, const struct node_balance_ranks *ranks,
                          kv_node_id ret[KV_GROUPS_MAX]);
 
-/* Every few milliseconds. */
-void node_balance_tick(struct node *node);
-
-/* Begin to transfer the leadership to `target`, or to any replica if that is none. While this node
- * has room, a replica whose disk is full is not accepted as a target, and is otherwise the last
- * choice. Returns the statuses of RAFT_EVENT_TRANSFER. */
-enum status node_balance_transfer(struct node *node, struct node_member *member, kv_node_id target);
-
-/* An operator has moved this group's leader away from this node, which tells the other replicas. */
-void node_balance_suspend(struct node *node, struct node_member *member);
-
-/* A TRANSFER_REQUEST from another replica. Without a target it says that an operator has moved the
- * leader. With the sender as its target it says that the sender's disk is full; version 0.3 takes
- * that for the former, and so gives that node no group either. */
-void node_balance_on_peer(struct node *node, const struct wire_message *message);
-
 #endif

@@ -8,7 +8,7 @@
 #include <xxhash.h>
 
 #include "multicast/node/membership/node_identity.h"
-#include "multicast/node/base/node_internal.h"
+#include "multicast/node/membership/membership_internal.h"
 
 /* Between two questions; the first ones are lost while links come up. */
 #define ASK_US 20000
@@ -28,17 +28,17 @@
 
 static bool will_restore(const struct node *node)
 {
-    return node->bootstrap.restore_at.us != KV_INSTANT_NEVER.us;
+    return node->membership->bootstrap.restore_at.us != KV_INSTANT_NEVER.us;
 }
 
 static bool has_id(const struct node *node)
 {
-    return node->level.in_force.epoch.value != 0;
+    return node_epoch(node).value != 0;
 }
 
 static bool is_restored(const struct node *node)
 {
-    return node->bootstrap.restore.backup != 0;
+    return node->membership->bootstrap.restore.backup != 0;
 }
 
 static bool has_history(const struct node *node)
@@ -65,7 +65,8 @@ static bool has_served(const struct node *node)
 {
     bool has = false;
     for (uint32_t i = 0; i < node->member_count; i++) {
-        const struct wire_member_status status = node_member_status(&node->members[i]);
+        const struct node_application *application = &node->members[i].application;
+        const struct node_application_status status = application->ops->status(application->state);
         has = has || status.keys > 0 || status.sessions > 0;
     }
     return has;
@@ -78,7 +79,7 @@ static bool is_peer(const struct node *node, uint32_t place)
 
 static const struct node_bootstrap_peer *peer_at(const struct node *node, uint32_t place)
 {
-    return &node->bootstrap.of[node->config->nodes[place].node.value];
+    return &node->membership->bootstrap.of[node->config->nodes[place].node.value];
 }
 
 static bool is_older_version(const struct node *node, const struct node_bootstrap_peer *peer)
@@ -103,7 +104,9 @@ uint64_t node_bootstrap_layout(const struct node_config *config)
 /* 0: the cluster has changed, and no file counts any more. */
 static uint64_t own_layout(const struct node *node)
 {
-    return node->directory.copy.wanted.version > 0 ? 0 : node_bootstrap_layout(node->config);
+    return node->membership->directory.copy.wanted.version > 0
+               ? 0
+               : node_bootstrap_layout(node->config);
 }
 
 enum difference { SAME, OTHER_LAYOUT, OTHER_BACKUP, OTHER_CLOCK, NOT_TOLD };
@@ -111,14 +114,15 @@ enum difference { SAME, OTHER_LAYOUT, OTHER_BACKUP, OTHER_CLOCK, NOT_TOLD };
 static enum difference difference_of(const struct node *node,
                                      const struct node_bootstrap_peer *peer)
 {
-    const struct wire_restore *own = &node->bootstrap.restore;
+    const struct wire_restore *own = &node->membership->bootstrap.restore;
     const struct wire_restore *theirs = &peer->said.restore;
     if (!peer->told) {
         return is_restored(node) && is_older_version(node, peer) ? NOT_TOLD : SAME;
     }
     /* An empty node will take the cluster id of the other one. */
-    const bool joins = (has_id(node) && theirs->backup == 0) ||
-                       (peer->has_id && (!is_restored(node) || node->bootstrap.borrowed));
+    const bool joins =
+        (has_id(node) && theirs->backup == 0) ||
+        (peer->has_id && (!is_restored(node) || node->membership->bootstrap.borrowed));
     if (!joins && own->backup != theirs->backup) {
         return OTHER_BACKUP;
     }
@@ -157,7 +161,7 @@ static struct text explain(const struct node *node, kv_node_id id)
     static const char again[] = "stop the node that is wrong, move its data directory away, and "
                                 "run 'kvd restore' there with the same backup, --clock and cluster "
                                 "file as on the others";
-    const struct node_bootstrap_peer *peer = &node->bootstrap.of[id.value];
+    const struct node_bootstrap_peer *peer = &node->membership->bootstrap.of[id.value];
     const unsigned other = id.value;
     const unsigned self = node->self.value;
     struct text text = {""};
@@ -177,15 +181,15 @@ static struct text explain(const struct node *node, kv_node_id id)
     case OTHER_BACKUP:
         (void)snprintf(text.of, sizeof text.of,
                        "node %u %.90s, but node %u %.90s, so they cannot form a group; %s", self,
-                       source_of(&node->bootstrap.restore).of, other,
+                       source_of(&node->membership->bootstrap.restore).of, other,
                        source_of(&peer->said.restore).of, again);
         break;
     case OTHER_CLOCK:
         (void)snprintf(text.of, sizeof text.of,
                        "node %u was restored with --clock %" PRIu64 ", but node %u with "
                        "%" PRIu64 ", so they cannot form a group; %s",
-                       self, node->bootstrap.restore.clock_us, other, peer->said.restore.clock_us,
-                       again);
+                       self, node->membership->bootstrap.restore.clock_us, other,
+                       peer->said.restore.clock_us, again);
         break;
     case NOT_TOLD:
         (void)snprintf(text.of, sizeof text.of,
@@ -201,7 +205,7 @@ static struct text explain(const struct node *node, kv_node_id id)
 /* It has joined with an empty disk, and knows the groups only from its file. */
 static bool is_newcomer(const struct node *node)
 {
-    return has_id(node) && node->peers.was_empty && own_layout(node) != 0;
+    return has_id(node) && node->membership->peers.was_empty && own_layout(node) != 0;
 }
 
 /* Peers that differ, and the last of them. That holds after they have exited, until they return. */
@@ -224,25 +228,35 @@ static uint32_t count_different(const struct node *node, bool only_layouts, kv_n
 
 static bool is_alike(const struct node *node, kv_node_id id)
 {
-    const struct node_bootstrap_peer *peer = &node->bootstrap.of[id.value];
+    const struct node_bootstrap_peer *peer = &node->membership->bootstrap.of[id.value];
     return (peer->told || !is_restored(node)) && difference_of(node, peer) == SAME;
 }
 
 bool node_bootstrap_hears(const struct node *node, kv_node_id peer)
 {
-    return has_id(node) ? node->bootstrap.of[peer.value].early && is_alike(node, peer)
+    return has_id(node) ? node->membership->bootstrap.of[peer.value].early && is_alike(node, peer)
                         : is_alike(node, peer);
 }
 
 bool node_bootstrap_may_follow(const struct node *node, kv_node_id peer)
 {
-    return !is_restored(node) || node->bootstrap.borrowed || is_alike(node, peer);
+    return !is_restored(node) || node->membership->bootstrap.borrowed || is_alike(node, peer);
 }
 
 bool node_bootstrap_is_open(const struct node *node)
 {
-    return node->settings.level_max != 0 && !has_id(node) && !node->bootstrap.ready &&
+    return node->settings.level_max != 0 && !has_id(node) && !node->membership->bootstrap.ready &&
            !has_history(node);
+}
+
+bool node_bootstrap_is_agreed(const struct node *node)
+{
+    return node->membership->bootstrap.agreed;
+}
+
+bool node_bootstrap_awaits_id_after_restore(const struct node *node)
+{
+    return !has_id(node) && is_restored(node);
 }
 
 bool node_bootstrap_knows_level(const struct node *node)
@@ -254,14 +268,15 @@ bool node_bootstrap_knows_level(const struct node *node)
 
 static bool may_be_new(const struct node *node)
 {
-    return !has_id(node) && !is_restored(node) && node->directory.copy.wanted.version == 0;
+    return !has_id(node) && !is_restored(node) &&
+           node->membership->directory.copy.wanted.version == 0;
 }
 
 /* Whether a peer has said what the first phase needs, or the second. */
 static bool consents(const struct node *node, const struct node_bootstrap_peer *peer, bool ready)
 {
     if (!is_restored(node) &&
-        (node->bootstrap.proposed_us != 0) != (peer->said.restore.cut_us != 0)) {
+        (node->membership->bootstrap.proposed_us != 0) != (peer->said.restore.cut_us != 0)) {
         return false;
     }
     return is_older_version(node, peer) ||
@@ -286,35 +301,36 @@ static bool map_is_confirmed(const struct node *node)
     for (uint32_t i = 0; i < oracle->count; i++) {
         const struct wire_config_member *member = &oracle->members[i];
         voters += member->voter;
-        heard += member->voter && node->directory.of[member->node.value].endpoint[0] != '\0';
+        heard +=
+            member->voter && node->membership->directory.of[member->node.value].endpoint[0] != '\0';
     }
     return 2 * heard > voters;
 }
 
 static bool may_bootstrap(const struct node *node, kv_group_id group)
 {
-    const struct wire_directory *copy = &node->directory.copy;
-    return copy->wanted.version > 0
-               ? group.value > copy->partitions && map_is_confirmed(node)
-               : node->bootstrap.agreed && !node->auth.may_not_bootstrap && !will_restore(node);
+    const struct wire_directory *copy = &node->membership->directory.copy;
+    return copy->wanted.version > 0 ? group.value > copy->partitions && map_is_confirmed(node)
+                                    : node->membership->bootstrap.agreed &&
+                                          !node_auth_may_not_bootstrap(node) && !will_restore(node);
 }
 
 static void tell(struct node *node, kv_node_id to, bool asks)
 {
-    const struct node_bootstrap_peer *peer = &node->bootstrap.of[to.value];
+    const struct node_bootstrap_peer *peer = &node->membership->bootstrap.of[to.value];
     const bool is_founder =
-        peer->told && peer->said.log == node->peers.record.peers[to.value].tag.value;
+        peer->told && peer->said.log == node->membership->peers.record.peers[to.value].tag.value;
     const bool is_new = may_be_new(node) && (is_founder || !has_served(node));
-    const struct wire_restore proposal = {.cut_us = node->bootstrap.proposed_us};
-    if (node->now.us + RESTORE_STEP_US > node->bootstrap.restore_at.us) {
+    const struct wire_restore proposal = {.cut_us = node->membership->bootstrap.proposed_us};
+    if (node->now.us + RESTORE_STEP_US > node->membership->bootstrap.restore_at.us) {
         return;
     }
     const struct wire_message message = {
         .kind = WIRE_MESSAGE_ORIGIN,
         .to = to,
-        .as.origin = {.restore = is_restored(node) ? node->bootstrap.restore : proposal,
+        .as.origin = {.restore = is_restored(node) ? node->membership->bootstrap.restore : proposal,
                       .layout = own_layout(node),
-                      .ready = node->bootstrap.ready && is_new,
+                      .ready = node->membership->bootstrap.ready && is_new,
                       .asks = asks,
                       .log = log_id(node->log),
                       .exists = peer->told && !is_new}};
@@ -323,7 +339,7 @@ static void tell(struct node *node, kv_node_id to, bool asks)
 
 static void ask_all(struct node *node)
 {
-    node->bootstrap.ask_at = kv_instant_add(node->now, ASK_US);
+    node->membership->bootstrap.ask_at = kv_instant_add(node->now, ASK_US);
     for (uint32_t i = 0; i < node->config->node_count; i++) {
         if (is_peer(node, i)) {
             tell(node, node->config->nodes[i].node, true);
@@ -334,19 +350,19 @@ static void ask_all(struct node *node)
 static void agree_to_restore(struct node *node)
 {
     KV_ASSERT(node->settings.ret_restore_clock != NULL);
-    uint64_t clock_us = node->bootstrap.proposed_us;
+    uint64_t clock_us = node->membership->bootstrap.proposed_us;
     for (uint32_t i = 0; i < node->config->node_count; i++) {
         const uint64_t theirs_us = peer_at(node, i)->said.restore.cut_us;
         clock_us = theirs_us > clock_us ? theirs_us : clock_us;
     }
     *node->settings.ret_restore_clock = clock_us;
-    node->bootstrap.restore_at = kv_instant_add(node->now, 2 * RESTORE_STEP_US);
+    node->membership->bootstrap.restore_at = kv_instant_add(node->now, 2 * RESTORE_STEP_US);
 }
 
 /* Draw the conclusions from what is known now. */
 static void decide(struct node *node)
 {
-    struct node_bootstrap_check *check = &node->bootstrap;
+    struct node_bootstrap_check *check = &node->membership->bootstrap;
     const bool waited = node->now.us - node->started.us >= node->settings.bootstrap_wait_us;
     if (!check->ready && may_be_new(node) && waited && all_consent(node, false)) {
         check->ready = true;
@@ -360,8 +376,8 @@ static void decide(struct node *node)
         struct node_member *member = &node->members[i];
         const bool may =
             raft_is_blank(order_raft(member->order)) && may_bootstrap(node, member->group);
-        if (may != member->may_bootstrap) {
-            member->may_bootstrap = may;
+        if (may != member->membership->may_bootstrap) {
+            member->membership->may_bootstrap = may;
             (void)node_step_raft(node, member,
                                  (struct raft_event){.kind = RAFT_EVENT_BOOTSTRAP, .allowed = may});
         }
@@ -376,23 +392,23 @@ static void decide(struct node *node)
 
 void node_bootstrap_open(struct node *node)
 {
-    node->bootstrap.leave_at = KV_INSTANT_NEVER;
-    node->bootstrap.restore_at = KV_INSTANT_NEVER;
-    node->bootstrap.ready = has_history(node);
+    node->membership->bootstrap.leave_at = KV_INSTANT_NEVER;
+    node->membership->bootstrap.restore_at = KV_INSTANT_NEVER;
+    node->membership->bootstrap.ready = has_history(node);
     if (node->settings.ret_restore_clock != NULL && may_be_new(node) && !has_history(node)) {
-        node->bootstrap.proposed_us = node_clock_physical().value;
+        node->membership->bootstrap.proposed_us = node_clock_physical().value;
     }
     decide(node);
 }
 
 void node_bootstrap_on_frame(struct node *node, const struct wire_frame_reader *frame)
 {
-    struct node_bootstrap_check *check = &node->bootstrap;
+    struct node_bootstrap_check *check = &node->membership->bootstrap;
     struct node_bootstrap_peer *peer = &check->of[frame->from.value];
     if (!has_id(node) && frame->epoch.value == 0 && !peer->early) {
         peer->early = true;
         peer->first_at = node->now;
-    } else if (has_id(node) && frame->epoch.value == node->level.in_force.epoch.value) {
+    } else if (has_id(node) && frame->epoch.value == node_epoch(node).value) {
         peer->early = false;
         peer->has_id = true;
     } else if (has_id(node) && frame->epoch.value != 0) {
@@ -403,7 +419,7 @@ void node_bootstrap_on_frame(struct node *node, const struct wire_frame_reader *
 void node_bootstrap_on_message(struct node *node, const struct wire_frame_reader *frame,
                                const struct wire_origin *said)
 {
-    struct node_bootstrap_peer *peer = &node->bootstrap.of[frame->from.value];
+    struct node_bootstrap_peer *peer = &node->membership->bootstrap.of[frame->from.value];
     const enum difference before = difference_of(node, peer);
     const bool was_alike = is_alike(node, frame->from);
     if (node->settings.level_max == 0 || will_restore(node)) {
@@ -417,8 +433,8 @@ void node_bootstrap_on_message(struct node *node, const struct wire_frame_reader
     }
     if (said->restore.backup != 0 && !peer->has_id && !has_id(node) && !is_restored(node) &&
         !has_history(node)) { /* it will get its data from that peer */
-        node->bootstrap.restore = said->restore;
-        node->bootstrap.borrowed = true;
+        node->membership->bootstrap.restore = said->restore;
+        node->membership->bootstrap.borrowed = true;
     }
     const enum difference now = difference_of(node, peer);
     if (now != SAME && now != before) {
@@ -440,12 +456,12 @@ static void settle_borrowed(struct node *node)
     struct node_identity identity;
     struct node_error error;
     if (has_id(node)) {
-        node->bootstrap.restore = (struct wire_restore){0};
-        node->bootstrap.borrowed = false;
+        node->membership->bootstrap.restore = (struct wire_restore){0};
+        node->membership->bootstrap.borrowed = false;
     } else if (has_history(node) &&
                node_identity_read(node->settings.directory, &identity, &error) == STATUS_OK) {
-        identity.restore = node->bootstrap.restore;
-        node->bootstrap.borrowed =
+        identity.restore = node->membership->bootstrap.restore;
+        node->membership->bootstrap.borrowed =
             node_identity_write(node->settings.directory, &identity, &error) != STATUS_OK;
     }
 }
@@ -454,7 +470,7 @@ static void settle_borrowed(struct node *node)
  * restore that peers without its id still name, so only their layout counts against it. */
 static void maybe_leave(struct node *node)
 {
-    struct node_bootstrap_check *check = &node->bootstrap;
+    struct node_bootstrap_check *check = &node->membership->bootstrap;
     kv_node_id other = KV_NODE_NONE;
     const bool outnumbered =
         (is_newcomer(node) || (!has_id(node) && is_restored(node))) &&
@@ -463,31 +479,29 @@ static void maybe_leave(struct node *node)
                           ? kv_instant_min(check->leave_at, kv_instant_add(node->now, LEAVE_US))
                           : KV_INSTANT_NEVER;
     if (kv_instant_reached(check->leave_at, node->now)) {
-        node->failure =
-            file_fail(&node->failure_text, STATUS_FOREIGN, "%s", explain(node, other).of);
+        node_fail(node, STATUS_FOREIGN, "%s", explain(node, other).of);
     }
 }
 
 void node_bootstrap_tick(struct node *node)
 {
-    if (node->bootstrap.borrowed) {
+    if (node->membership->bootstrap.borrowed) {
         settle_borrowed(node);
     }
     decide(node);
     maybe_leave(node);
-    if (kv_instant_reached(node->bootstrap.restore_at, node->now)) {
+    if (kv_instant_reached(node->membership->bootstrap.restore_at, node->now)) {
         /* Its directory is about to be emptied, so it must not have joined anything meanwhile. */
         const bool is_new = may_be_new(node) && !has_history(node);
-        node->failure =
-            file_fail(&node->failure_text, is_new ? STATUS_EXISTS : STATUS_END, "%s",
-                      is_new ? "all nodes agree that the cluster is new; restoring the backup"
-                             : "the cluster exists already; restarting without a restore");
+        node_fail(node, is_new ? STATUS_EXISTS : STATUS_END, "%s",
+                  is_new ? "all nodes agree that the cluster is new; restoring the backup"
+                         : "the cluster exists already; restarting without a restore");
     }
     /* Nodes with data of version 0.1 do not ask: its nodes would count that as damaged frames. */
     const bool asks = has_id(node)
                           ? is_newcomer(node) && node->now.us - node->started.us < SILENT_US
                           : is_restored(node) || !has_history(node) || has_blank_member(node);
-    if (asks && kv_instant_reached(node->bootstrap.ask_at, node->now)) {
+    if (asks && kv_instant_reached(node->membership->bootstrap.ask_at, node->now)) {
         ask_all(node);
     }
 }
@@ -501,7 +515,7 @@ static void note_waiting(const struct node *node, struct kv_buffer *ret)
     for (uint32_t i = 0; i < node->config->node_count; i++) {
         const struct node_bootstrap_peer *peer = peer_at(node, i);
         if (is_peer(node, i) &&
-            !consents(node, peer, node->bootstrap.ready && !peer->said.exists)) {
+            !consents(node, peer, node->membership->bootstrap.ready && !peer->said.exists)) {
             used += (size_t)snprintf(list + used, sizeof list - used, "%s%u", used > 0 ? ", " : "",
                                      (unsigned)node->config->nodes[i].node.value);
         }
@@ -510,7 +524,8 @@ static void note_waiting(const struct node *node, struct kv_buffer *ret)
         node_problem(ret, PROBLEM_BOOTSTRAP_WAITS,
                      "it has no data, and will not bootstrap until every node in its cluster "
                      "file confirms that the cluster is new; start or reconnect node %.300s%s",
-                     list, node->bootstrap.proposed_us != 0 ? ", also with --restore" : "");
+                     list,
+                     node->membership->bootstrap.proposed_us != 0 ? ", also with --restore" : "");
     }
 }
 
@@ -538,7 +553,7 @@ static void note_lost(const struct node *node, struct kv_buffer *ret)
 
 void node_bootstrap_problems(const struct node *node, struct kv_buffer *ret)
 {
-    const struct node_rival *rival = &node->bootstrap.rival;
+    const struct node_rival *rival = &node->membership->bootstrap.rival;
     kv_node_id other = KV_NODE_NONE;
     if (node->settings.level_max == 0) {
         return;
@@ -556,6 +571,6 @@ void node_bootstrap_problems(const struct node *node, struct kv_buffer *ret)
                      "to its cluster, start it with an empty data directory while that cluster "
                      "runs",
                      (unsigned)rival->node.value, node->config->name, rival->epoch.value,
-                     node->level.in_force.epoch.value);
+                     node_epoch(node).value);
     }
 }

@@ -53,25 +53,10 @@ uint64_t node_bootstrap_layout(const struct node_config *config);
 /* After recovery, when the cluster id is known if the directory has one. */
 void node_bootstrap_open(struct node *node);
 
-/* Every few milliseconds. May set node->failure. */
-void node_bootstrap_tick(struct node *node);
-
-/* Any frame of a node with this cluster name that is addressed to this one. */
-void node_bootstrap_on_frame(struct node *node, const struct wire_frame_reader *frame);
-void node_bootstrap_on_message(struct node *node, const struct wire_frame_reader *frame,
-                               const struct wire_origin *said);
-
 /* Whether the frames of a peer that has no cluster id are heard. */
 bool node_bootstrap_hears(const struct node *node, kv_node_id peer);
 
 /* Whether this node, which has no cluster id, may take that of a peer; or that of any node. */
 bool node_bootstrap_may_follow(const struct node *node, kv_node_id peer);
-bool node_bootstrap_is_open(const struct node *node);
-
-/* Whether the level in force is that of the cluster, and not just where an empty node begins. */
-bool node_bootstrap_knows_level(const struct node *node);
-
-/* Append its problems to the notes of a status. */
-void node_bootstrap_problems(const struct node *node, struct kv_buffer *ret);
 
 #endif

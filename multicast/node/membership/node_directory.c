@@ -10,15 +10,14 @@
 
 #include "multicast/file/file_stamp.h"
 #include "multicast/node/base/node_host.h"
-#include "multicast/node/base/node_internal.h"
+#include "multicast/node/membership/membership_internal.h"
 #include "multicast/wire/fields.h"
 
 #define FILE_NAME "DIRECTORY"
 #define FILE_FORM 1
 
-/* Between two looks at what has changed; between two NEWS that have nothing new but homes; and of
- * those that repair a loss. */
-#define LOOK_US  10000
+/* These are the times between two NEWS with nothing new but homes, and between two that repair a
+ * loss. */
 #define HOMES_US 100000
 #define ROUND_US 1000000
 
@@ -130,7 +129,7 @@ enum status node_directory_write(const char *path, const struct wire_directory *
 
 bool node_directory_save(struct node *node, kv_group_set hosted)
 {
-    struct node_directory *directory = &node->directory;
+    struct node_directory *directory = &node->membership->directory;
     struct node_error error;
     if (node_directory_write(node->settings.directory, &directory->copy, hosted, &error) !=
         STATUS_OK) {
@@ -139,6 +138,29 @@ bool node_directory_save(struct node *node, kv_group_set hosted)
     directory->hosted = hosted;
     directory->unsaved = false;
     return true;
+}
+
+bool node_directory_flush(struct node *node)
+{
+    return !node->membership->directory.unsaved ||
+           node_directory_save(node, node->membership->directory.hosted);
+}
+
+kv_group_set node_directory_hosted(const struct node *node)
+{
+    return node->membership->directory.hosted;
+}
+
+/* Without the file, only the log tells which replicas this node has. One that was added again
+ * instead would remove its checkpoint. */
+bool node_directory_adopts(struct node *node, kv_group_id group)
+{
+    const bool adopts =
+        node->membership->directory.unsaved && group.value < node->config->group_count;
+    if (adopts) {
+        node->membership->directory.hosted.bits |= kv_group_set_of(group).bits;
+    }
+    return adopts;
 }
 
 /* ---- The copy ---- */
@@ -168,7 +190,7 @@ bool node_directory_wants_offers(const struct node *node)
 
 static void derive(struct node *node)
 {
-    struct node_directory *directory = &node->directory;
+    struct node_directory *directory = &node->membership->directory;
     node_config_of_directory(&directory->copy, &directory->config);
     kv_buffer_clear(&directory->bytes);
     encode(&directory->copy, &directory->bytes);
@@ -197,7 +219,7 @@ static void explain_difference(struct node *node)
 
 enum status node_directory_open(struct node *node, struct node_error *error)
 {
-    struct node_directory *directory = &node->directory;
+    struct node_directory *directory = &node->membership->directory;
     const struct node_config *file = node->settings.config;
     const enum status status =
         node_directory_read(node->settings.directory, &directory->copy, &directory->hosted, error);
@@ -250,13 +272,15 @@ static void tell_all(struct node_directory *directory)
 static void follow_addresses(struct node *node, const struct wire_wanted *next)
 {
     for (uint16_t id = 1; id <= KV_NODES_MAX; id++) {
-        const struct wire_directory_node *before = &node->directory.copy.wanted.nodes[id];
+        const struct wire_directory_node *before =
+            &node->membership->directory.copy.wanted.nodes[id];
         if (next->nodes[id].state == WIRE_NODE_OUT && before->state != WIRE_NODE_OUT) {
-            node->directory.of[id].heard_at = node->now;
+            node->membership->directory.of[id].heard_at = node->now;
             node_report(node, "node %u was removed from the cluster", (unsigned)id);
         } else if ((id != node->self.value &&
                     strcmp(before->endpoint, next->nodes[id].endpoint) != 0) ||
-                   (before->state == WIRE_NODE_PARKED && node->links.of[id].endpoint[0] == '\0')) {
+                   (before->state == WIRE_NODE_PARKED &&
+                    node->membership->links.of[id].endpoint[0] == '\0')) {
             (void)!node_links_set(node, (kv_node_id){id}, next->nodes[id].endpoint);
         }
     }
@@ -264,7 +288,7 @@ static void follow_addresses(struct node *node, const struct wire_wanted *next)
 
 static void learn(struct node *node, const struct wire_directory *other)
 {
-    struct node_directory *directory = &node->directory;
+    struct node_directory *directory = &node->membership->directory;
     const uint64_t age = age_of_members(&directory->copy);
     const uint32_t founded = directory->copy.founded;
     if (other->wanted.version > directory->copy.wanted.version) {
@@ -276,10 +300,9 @@ static void learn(struct node *node, const struct wire_directory *other)
     derive(node);
     if (founded != directory->copy.founded) { /* its machines were made for another store */
         const bool saved = node_directory_save(node, directory->hosted);
-        node->failure =
-            file_fail(&node->failure_text, saved ? STATUS_END : STATUS_IO,
-                      "the cluster was created with %u partitions; restarting with that number",
-                      directory->copy.founded);
+        node_fail(node, saved ? STATUS_END : STATUS_IO,
+                  "the cluster was created with %u partitions; restarting with that number",
+                  directory->copy.founded);
     } else if (age != age_of_members(&directory->copy)) {
         directory->unsaved = true;
     }
@@ -288,7 +311,7 @@ static void learn(struct node *node, const struct wire_directory *other)
 /* [N8] Only what is committed is told, so an index orders it. */
 static void learn_members(struct node *node)
 {
-    struct node_directory *directory = &node->directory;
+    struct node_directory *directory = &node->membership->directory;
     for (uint32_t i = 0; i < node->member_count; i++) {
         const struct raft *raft = order_raft(node->members[i].order);
         struct wire_members *known = &directory->copy.members[node->members[i].group.value];
@@ -323,9 +346,9 @@ static bool is_address(const char *endpoint)
 /* [N12] A node that reports a label is the authority on it. Returns whether it has changed. */
 static bool label_as_told(const struct node *node, uint16_t id, struct wire_directory_node *entry)
 {
-    const struct node_mesh *mesh = &node->pings.mesh;
+    const struct node_mesh *mesh = &node->membership->pings.mesh;
     const struct wire_ping *told = id == node->self.value ? &mesh->own : &mesh->of[id].told;
-    if (entry->state != WIRE_NODE_IN || node->level.in_force.number < WIRE_LEVEL_PARKING) {
+    if (entry->state != WIRE_NODE_IN || node_level(node) < WIRE_LEVEL_PARKING) {
         return false;
     }
     const bool zone = wire_is_zone(told->zone) && strcmp(entry->zone, told->zone) != 0;
@@ -343,7 +366,7 @@ static bool label_as_told(const struct node *node, uint16_t id, struct wire_dire
 /* What no person has to say: that a node has left or moved, or has labels. */
 static void maybe_change(struct node *node, struct node_member *oracle)
 {
-    struct node_directory *directory = &node->directory;
+    struct node_directory *directory = &node->membership->directory;
     struct wire_directory *next = memcpy(kv_alloc(sizeof *next), &directory->copy, sizeof *next);
     for (uint16_t id = 1; id <= KV_NODES_MAX; id++) {
         struct wire_directory_node *entry = &next->wanted.nodes[id];
@@ -359,7 +382,7 @@ static void maybe_change(struct node *node, struct node_member *oracle)
         next->wanted.version = directory->copy.wanted.version + 1;
     }
     if (next->wanted.version > 0 &&
-        label_from_file(node->settings.config, node->level.in_force.number, &next->wanted)) {
+        label_from_file(node->settings.config, node_level(node), &next->wanted)) {
         next->wanted.version = directory->copy.wanted.version + 1;
     }
     if (next->wanted.version > directory->copy.wanted.version) {
@@ -371,7 +394,7 @@ static void maybe_change(struct node *node, struct node_member *oracle)
 
 static void follow_oracle(struct node *node)
 {
-    struct node_directory *directory = &node->directory;
+    struct node_directory *directory = &node->membership->directory;
     struct node_member *oracle = node_member_of(node, KV_GROUP_ORACLE);
     if (oracle == NULL || oracle->application.oracle_ops == NULL) {
         return;
@@ -399,10 +422,11 @@ static void follow_oracle(struct node *node)
 
 void node_directory_tell(struct node *node, kv_node_id to)
 {
-    struct node_directory *directory = &node->directory;
+    struct node_directory *directory = &node->membership->directory;
     directory->of[to.value].due = false;
-    if (has_changed(&directory->copy) && node->level.in_force.number >= WIRE_LEVEL_ELASTIC &&
-        !kv_node_equal(to, node->self) && node->links.of[to.value].endpoint[0] != '\0') {
+    if (has_changed(&directory->copy) && node_level(node) >= WIRE_LEVEL_ELASTIC &&
+        !kv_node_equal(to, node->self) &&
+        node->membership->links.of[to.value].endpoint[0] != '\0') {
         const struct wire_message message = {
             .kind = WIRE_MESSAGE_NEWS,
             .to = to,
@@ -414,13 +438,14 @@ void node_directory_tell(struct node *node, kv_node_id to)
 
 void node_directory_on_news(struct node *node, kv_node_id from, const struct wire_news *news)
 {
-    struct node_told *told = &node->directory.of[from.value];
+    struct node_told *told = &node->membership->directory.of[from.value];
     node_directory_on_stranger(node, from);
     struct wire_directory *other = kv_alloc(sizeof *other);
-    if (node->directory.copy.wanted.nodes[from.value].state != WIRE_NODE_OUT &&
+    if (node->membership->directory.copy.wanted.nodes[from.value].state != WIRE_NODE_OUT &&
         news->endpoint.size > 0 && wire_directory_decode(news->directory, other) == STATUS_OK) {
         learn(node, other);
-        told->due = told->due || age_of_members(other) < age_of_members(&node->directory.copy);
+        told->due =
+            told->due || age_of_members(other) < age_of_members(&node->membership->directory.copy);
         (void)snprintf(told->endpoint, sizeof told->endpoint, "%.*s", (int)news->endpoint.size,
                        (const char *)news->endpoint.data);
         kv_text_tame(told->endpoint);
@@ -433,30 +458,31 @@ void node_directory_on_news(struct node *node, kv_node_id from, const struct wir
 
 void node_directory_on_stranger(struct node *node, kv_node_id from)
 {
-    const struct wire_directory_node *entry = &node->directory.copy.wanted.nodes[from.value];
+    const struct wire_directory_node *entry =
+        &node->membership->directory.copy.wanted.nodes[from.value];
     if (entry->state == WIRE_NODE_OUT || entry->state == WIRE_NODE_PARKED) {
-        node->directory.of[from.value].heard_at = node->now;
+        node->membership->directory.of[from.value].heard_at = node->now;
         (void)!node_links_set(node, from, entry->endpoint);
     }
 }
 
-static void spread(struct node *node)
+void node_directory_spread(struct node *node)
 {
-    struct node_directory *directory = &node->directory;
+    struct node_directory *directory = &node->membership->directory;
     if (kv_instant_reached(directory->round_at, node->now)) {
         directory->round_at = kv_instant_add(node->now, ROUND_US);
         for (uint32_t tries = 0; tries < KV_NODES_MAX; tries++) {
             directory->round = directory->round % KV_NODES_MAX + 1;
             if (directory->round != node->self.value &&
-                node->links.of[directory->round].endpoint[0] != '\0') {
+                node->membership->links.of[directory->round].endpoint[0] != '\0') {
                 break;
             }
         }
         directory->of[directory->round].due = true;
     }
-    for (uint16_t id = 1; id <= node->links.last; id++) {
+    for (uint16_t id = 1; id <= node->membership->links.last; id++) {
         if (wire_directory_is_away(&directory->copy, (kv_node_id){id}) &&
-            node->links.of[id].endpoint[0] != '\0' &&
+            node->membership->links.of[id].endpoint[0] != '\0' &&
             kv_instant_reached(kv_instant_add(directory->of[id].heard_at, FAREWELL_US),
                                node->now)) {
             (void)!node_links_set(node, (kv_node_id){id}, "");
@@ -471,31 +497,24 @@ static void spread(struct node *node)
     }
 }
 
-void node_directory_turn(struct node *node)
+bool node_directory_follow(struct node *node)
 {
-    struct node_directory *directory = &node->directory;
-    if (!kv_instant_reached(directory->look_at, node->now)) {
-        return;
-    }
-    directory->look_at = kv_instant_add(node->now, LOOK_US);
     follow_oracle(node);
-    if (!has_changed(&directory->copy) || node->failure != STATUS_OK) {
-        return;
+    if (!has_changed(&node->membership->directory.copy) || node->failure != STATUS_OK) {
+        return false;
     }
     learn_members(node);
-    if (directory->unsaved && !node_directory_save(node, directory->hosted)) {
-        directory->look_at =
-            kv_instant_add(node->now, HOMES_US); /* a full disk: it goes on by what it knows */
-    }
-    if (directory->copy.wanted.version > 0) {
-        node_members_follow(node);
-    }
-    spread(node);
+    return true;
+}
+
+kv_slice node_directory_bytes(const struct node *node)
+{
+    return kv_buffer_slice(&node->membership->directory.bytes);
 }
 
 void node_directory_notes(const struct node *node, struct kv_buffer *ret)
 {
-    const struct wire_directory *copy = &node->directory.copy;
+    const struct wire_directory *copy = &node->membership->directory.copy;
     char sizes[KV_GROUPS_MAX + 1] = "";
     if (node->settings.host != NULL) {
         node->settings.host->notes(node->settings.host->context, ret);
@@ -513,11 +532,4 @@ void node_directory_notes(const struct node *node, struct kv_buffer *ret)
     }
     node_note(ret, "voters=%s", sizes);
     node_failure_domains_notes(node, ret);
-    for (uint32_t i = 0; i < node->member_count; i++) {
-        const struct node_application *application = &node->members[i].application;
-        if (application->serve_ops != NULL) {
-            const struct order_silence silence = order_silence(node->members[i].order);
-            application->serve_ops->notes(application->state, &silence, ret);
-        }
-    }
 }

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "multicast/node/base/node_internal.h"
+#include "multicast/node/membership/membership_internal.h"
 
 /* From this id on the operator is told: the rest leaves time to plan a new cluster. */
 #define NODE_IDS_WARNED 150
@@ -158,7 +158,7 @@ static void note_preferences(const struct wire_wanted *wanted, struct kv_buffer 
 
 void node_failure_domains_notes(const struct node *node, struct kv_buffer *ret)
 {
-    const struct wire_wanted *wanted = &node->directory.copy.wanted;
+    const struct wire_wanted *wanted = &node->membership->directory.copy.wanted;
     const struct wire_site own = wire_site_of(wanted, node->self);
     if (own.machine[0] != '\0') {
         node_note(ret, "machine=%s", own.machine);

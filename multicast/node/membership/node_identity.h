@@ -17,7 +17,7 @@
 #ifndef KV_NODE_NODE_IDENTITY_H
 #define KV_NODE_NODE_IDENTITY_H
 
-#include "multicast/node/node.h"
+#include "multicast/node/base/node_settings.h"
 
 /* Of lines that this version does not know: more than will ever be needed. */
 #define NODE_IDENTITY_OTHERS_BYTES 4096

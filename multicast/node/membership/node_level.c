@@ -6,13 +6,10 @@
 #include <string.h>
 
 #include "multicast/node/membership/node_identity.h"
-#include "multicast/node/base/node_internal.h"
-
-/* Between two HELLOs: several before a new cluster has had its elections. */
-#define HELLO_US 200000
+#include "multicast/node/membership/membership_internal.h"
 
 /* What a node has said counts this long: it may have gone back to an older program since. */
-#define HELLO_COUNTS_US (3 * HELLO_US)
+#define HELLO_COUNTS_US (3 * NODE_HELLO_US)
 
 /* A disk without room for these few bytes holds nothing up: it is tried again with the next look at
  * the time. */
@@ -23,44 +20,42 @@ static void write_level(struct node *node)
     if (node_identity_read(node->settings.directory, &identity, &error) != STATUS_OK) {
         node_identity_of(node->config, node->self, &identity);
     }
-    identity.level = node->level.in_force;
+    identity.level = node->level;
     if (log_fence(node->log, NULL) == STATUS_OK &&
         node_identity_write(node->settings.directory, &identity, &error) == STATUS_OK) {
-        node->level.written = identity.level;
+        node->membership->level.written = identity.level;
     }
 }
 
 void node_level_learn(struct node *node, struct wire_level level)
 {
-    const struct wire_level raised = wire_level_raised(node->level.in_force, level);
+    const struct wire_level raised = wire_level_raised(node->level, level);
     if (level.epoch.value != 0 && level.epoch.value != raised.epoch.value) {
-        node->failure =
-            file_fail(&node->failure_text, STATUS_FOREIGN,
-                      "%s belongs to the cluster with id %016" PRIx64 ", but contains a "
-                      "checkpoint of cluster id %016" PRIx64 "; start the node with its own "
-                      "complete data directory, or an empty one",
-                      node->settings.directory, raised.epoch.value, level.epoch.value);
+        node_fail(node, STATUS_FOREIGN,
+                  "%s belongs to the cluster with id %016" PRIx64 ", but contains a "
+                  "checkpoint of cluster id %016" PRIx64 "; start the node with its own "
+                  "complete data directory, or an empty one",
+                  node->settings.directory, raised.epoch.value, level.epoch.value);
         return;
     }
     if (raised.number > WIRE_VERSION) {
-        node->failure =
-            file_fail(&node->failure_text, STATUS_VERSION,
-                      "the cluster is at feature level %u, but this program supports up to "
-                      "%d; start the node with a newer kvd",
-                      (unsigned)raised.number, WIRE_VERSION);
+        node_fail(node, STATUS_VERSION,
+                  "the cluster is at feature level %u, but this program supports up to "
+                  "%d; start the node with a newer kvd",
+                  (unsigned)raised.number, WIRE_VERSION);
         return;
     }
-    if (wire_level_equal(raised, node->level.in_force)) {
+    if (wire_level_equal(raised, node->level)) {
         return;
     }
     node_outbox_send_waiting(&node->outbox); /* a frame has one level */
-    node->level.in_force = raised;
+    node->level = raised;
     node->outbox.level = raised;
     memset(node->outbox.muted, 0, sizeof node->outbox.muted); /* the id keeps clusters apart now */
     for (uint32_t i = 0; i < node->member_count; i++) {
         order_set_level(node->members[i].order, raised.number);
     }
-    if (!wire_level_equal(raised, node->level.written)) {
+    if (!wire_level_equal(raised, node->membership->level.written)) {
         write_level(node);
     }
     node_report(node, "feature level %u, cluster id %016" PRIx64, (unsigned)raised.number,
@@ -86,7 +81,7 @@ static uint16_t known_since(const struct node *node, kv_instant since)
     uint16_t lowest = node->settings.level_max;
     for (uint32_t i = 0; i < node->config->node_count; i++) {
         const kv_node_id peer = node->config->nodes[i].node;
-        const struct node_knows *knows = &node->level.knows[peer.value];
+        const struct node_knows *knows = &node->membership->level.knows[peer.value];
         const bool counts =
             kv_instant_reached(since, knows->said_at) &&
             !kv_instant_reached(kv_instant_add(knows->said_at, HELLO_COUNTS_US), node->now);
@@ -100,7 +95,7 @@ static uint16_t known_since(const struct node *node, kv_instant since)
 
 void node_level_on_hello(struct node *node, kv_node_id from, const struct wire_hello *hello)
 {
-    struct node_level *level = &node->level;
+    struct node_level *level = &node->membership->level;
     level->knows[from.value] = (struct node_knows){hello->version_max, node->now};
     const uint16_t common = known_since(node, (kv_instant){0});
     if (common != level->common) {
@@ -111,19 +106,19 @@ void node_level_on_hello(struct node *node, kv_node_id from, const struct wire_h
 
 void node_level_maybe_raise(struct node *node)
 {
-    struct node_level *level = &node->level;
+    struct node_level *level = &node->membership->level;
     struct node_member *oracle = node_member_of(node, KV_GROUP_ORACLE);
     if (oracle == NULL || raft_role(order_raft(oracle->order)) != RAFT_LEADER) {
         return;
     }
-    if (level->in_force.epoch.value != 0 && !oracle->has_caught_up) {
+    if (node_epoch(node).value != 0 && !oracle->has_caught_up) {
         return; /* its log may have the LEVEL, and a second one would wait for every partition */
     }
     /* Each must have said it again since the last one did: else one may have gone back while
      * another came forward. */
-    struct wire_level wanted = wire_level_raised(
-        level->in_force,
-        (struct wire_level){known_since(node, level->common_since), level->wanted.epoch});
+    struct wire_level wanted =
+        wire_level_raised(node->level, (struct wire_level){known_since(node, level->common_since),
+                                                           level->wanted.epoch});
     const struct wire_level has = level_of(oracle);
     if (wanted.number < WIRE_LEVEL_EPOCH || (has.number >= wanted.number && has.epoch.value != 0)) {
         return;
@@ -152,12 +147,11 @@ static void catch_up(struct node *node, struct node_member *member)
 {
     const struct node_port port = node_port_of(node, member);
     struct kv_buffer body = {0};
-    if (member->group.value <= node->directory.copy.founded ||
-        !raft_can_serve(order_raft(member->order)) ||
-        level_of(member).number >= node->level.in_force.number) {
+    if (member->group.value <= node->membership->directory.copy.founded ||
+        !raft_can_serve(order_raft(member->order)) || level_of(member).number >= node_level(node)) {
         return;
     }
-    wire_level_encode(node->level.in_force, &body);
+    wire_level_encode(node->level, &body);
     node_port_submit(&port, &(struct order_submit){.id = wire_level_id(node_clock_physical()),
                                                    .destinations = kv_group_set_of(member->group),
                                                    .body = kv_buffer_slice(&body),
@@ -195,7 +189,6 @@ static bool is_good_moment(const struct node *node)
 
 void node_level_tick(struct node *node)
 {
-    struct node_level *level = &node->level;
     node_level_follow_replicas(node);
     for (uint32_t i = 0; i < node->member_count; i++) {
         catch_up(node, &node->members[i]);
@@ -203,15 +196,15 @@ void node_level_tick(struct node *node)
     if (is_good_moment(node)) {
         node_level_maybe_raise(node);
     }
-    if (!kv_instant_reached(level->hello_at, node->now)) {
-        return;
-    }
-    level->hello_at = kv_instant_add(node->now, HELLO_US);
-    if (level->in_force.number < node->settings.level_max) {
+}
+
+void node_level_announce(struct node *node)
+{
+    const struct node_level *level = &node->membership->level;
+    if (node_level(node) < node->settings.level_max) {
         say_hello(node);
     }
-    if (level->in_force.number > WIRE_LEVEL_FIRST &&
-        !wire_level_equal(level->in_force, level->written)) {
+    if (node_level(node) > WIRE_LEVEL_FIRST && !wire_level_equal(node->level, level->written)) {
         write_level(node);
     }
 }

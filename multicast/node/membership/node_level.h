@@ -18,9 +18,7 @@
 struct node;
 
 struct node_level {
-    struct wire_level in_force;
     struct wire_level written; /* in the directory */
-    kv_instant hello_at;
     struct node_knows {
         uint16_t level;
         kv_instant said_at;
@@ -31,20 +29,5 @@ struct node_level {
     uint32_t partitions;      /* that it goes to: other destinations need another id [X1] */
     kv_message_id id;         /* of that LEVEL */
 };
-
-/* This level has been ordered in the node's cluster. The node fails if it is one that it does not
- * know, or of another epoch. */
-void node_level_learn(struct node *node, struct wire_level level);
-
-/* Learn what the members have been given; before a checkpoint of theirs is written. */
-void node_level_follow_replicas(struct node *node);
-
-void node_level_on_hello(struct node *node, kv_node_id from, const struct wire_hello *hello);
-
-/* At the oracle's leader: order LEVEL, if it is due. */
-void node_level_maybe_raise(struct node *node);
-
-/* Now and then: all of the above that depends on time. */
-void node_level_tick(struct node *node);
 
 #endif

@@ -7,10 +7,7 @@
 #include <string.h>
 
 #include "multicast/file/file_stamp.h"
-#include "multicast/node/base/node_internal.h"
-
-/* Between two looks at flows and files: several in an election timeout. */
-#define LOOK_US 100000
+#include "multicast/node/membership/membership_internal.h"
 
 /* A replica that catches up gets no more while so much waits for its node. With one more burst
  * that stays below NET_FULL_BYTES, so the other groups' entries still pass. */
@@ -24,17 +21,17 @@
 
 static bool is_peer(const struct node *node, uint16_t id)
 {
-    return node->links.of[id].endpoint[0] != '\0' && id != node->self.value;
+    return node->membership->links.of[id].endpoint[0] != '\0' && id != node->self.value;
 }
 
 static bool is_in(const struct node *node, uint16_t id)
 {
-    return !wire_directory_is_away(&node->directory.copy, (kv_node_id){id});
+    return !wire_directory_is_away(&node->membership->directory.copy, (kv_node_id){id});
 }
 
 enum status node_links_set(struct node *node, kv_node_id peer, const char *endpoint)
 {
-    struct node_links *links = &node->links;
+    struct node_links *links = &node->membership->links;
     struct node_link *link = &links->of[peer.value];
     enum status status = STATUS_OK;
     if (endpoint[0] == '\0') {
@@ -44,6 +41,7 @@ enum status node_links_set(struct node *node, kv_node_id peer, const char *endpo
     }
     if (status == STATUS_OK) {
         snprintf(link->endpoint, sizeof link->endpoint, "%s", endpoint);
+        node->has_link[peer.value] = endpoint[0] != '\0';
         links->last = peer.value > links->last ? peer.value : links->last;
     }
     return status;
@@ -80,7 +78,7 @@ enum status node_links_open(struct node *node, struct node_error *error)
             snprintf(error->text, sizeof error->text, "cannot connect to %s", peer->endpoint);
         }
     }
-    node->links.file = *node->settings.config;
+    node->membership->links.file = *node->settings.config;
     return status;
 }
 
@@ -88,7 +86,8 @@ static void follow_endpoints(struct node *node, const struct node_config *file)
 {
     for (uint32_t i = 0; i < file->node_count; i++) {
         const struct node_config_node *now = &file->nodes[i];
-        const struct node_config_node *before = node_config_find(&node->links.file, now->node);
+        const struct node_config_node *before =
+            node_config_find(&node->membership->links.file, now->node);
         if (is_peer(node, now->node.value) &&
             (before == NULL || strcmp(before->endpoint, now->endpoint) != 0) &&
             node_links_set(node, now->node, now->endpoint) == STATUS_OK) {
@@ -106,7 +105,7 @@ static void read_file(struct node *node)
         node_complain(node, NODE_WARN, "%s; keeping the previous settings", error.text);
     } else if (strcmp(file->name, node->config->name) == 0) {
         follow_endpoints(node, file);
-        node->links.file = *file;
+        node->membership->links.file = *file;
         if (file->warning[0] != '\0') {
             node_complain(node, NODE_WARN, "%s", file->warning);
         }
@@ -133,7 +132,7 @@ static void read_faults(struct node *node)
 
 static void step_members(struct node *node, kv_node_id peer, struct net_flow flow)
 {
-    const struct node_link *link = &node->links.of[peer.value];
+    const struct node_link *link = &node->membership->links.of[peer.value];
     const struct raft_link told = {.full = link->full,
                                    .crowded = link->crowded,
                                    .behind = flow.behind,
@@ -146,14 +145,15 @@ static void step_members(struct node *node, kv_node_id peer, struct net_flow flo
 }
 
 /* What lasts is told again at each look: a member that has just begun to lead does not know it. */
-static void tell_members(struct node *node, kv_node_id peer, bool look)
+static void tell_members(struct node *node, kv_node_id peer, bool with_flows)
 {
-    struct node_link *link = &node->links.of[peer.value];
+    struct node_link *link = &node->membership->links.of[peer.value];
     const size_t backlog = net_server_backlog(node->net, peer);
     const bool full = backlog > NET_FULL_BYTES;
     const bool crowded = link->crowded && backlog >= CROWDED_BYTES;
-    const struct net_flow flow = look ? net_server_flow(node->net, peer) : (struct net_flow){0};
-    if (full == link->full && crowded == link->crowded && !(look && (full || crowded)) &&
+    const struct net_flow flow =
+        with_flows ? net_server_flow(node->net, peer) : (struct net_flow){0};
+    if (full == link->full && crowded == link->crowded && !(with_flows && (full || crowded)) &&
         !flow.behind && !flow.arriving) {
         return;
     }
@@ -164,8 +164,8 @@ static void tell_members(struct node *node, kv_node_id peer, bool look)
 
 void node_links_note_crowds(struct node *node)
 {
-    for (uint16_t id = 1; id <= node->links.last; id++) {
-        struct node_link *link = &node->links.of[id];
+    for (uint16_t id = 1; id <= node->membership->links.last; id++) {
+        struct node_link *link = &node->membership->links.of[id];
         if (is_peer(node, id) && !link->crowded &&
             net_server_backlog(node->net, (kv_node_id){id}) >= CROWDED_BYTES) {
             link->crowded = true;
@@ -174,24 +174,33 @@ void node_links_note_crowds(struct node *node)
     }
 }
 
-bool node_links_turn(struct node *node)
+static void tell_of_all(struct node *node, bool with_flows)
 {
-    struct node_links *links = &node->links;
-    const bool look = kv_instant_reached(links->look_at, node->now);
-    for (uint16_t id = 1; id <= links->last; id++) {
+    for (uint16_t id = 1; id <= node->membership->links.last; id++) {
         if (is_peer(node, id)) {
-            tell_members(node, (kv_node_id){id}, look);
+            tell_members(node, (kv_node_id){id}, with_flows);
         }
     }
-    if (look) {
-        links->look_at = kv_instant_add(node->now, LOOK_US);
-    }
-    return look;
+}
+
+void node_links_follow_backlogs(struct node *node)
+{
+    tell_of_all(node, /* with_flows */ false);
+}
+
+void node_links_tick(struct node *node)
+{
+    tell_of_all(node, /* with_flows */ true);
+}
+
+void node_links_on_frame(struct node *node, kv_node_id from)
+{
+    node->membership->links.of[from.value].heard = true;
 }
 
 void node_links_read_files(struct node *node)
 {
-    struct node_links *links = &node->links;
+    struct node_links *links = &node->membership->links;
     if (file_has_changed(node->settings.config_path, &links->file_stamp)) {
         read_file(node);
     }
@@ -218,8 +227,8 @@ static const char *reachable_form(struct node *node, struct node_link *link)
 uint32_t node_links_welcome(struct node *node, struct wire_node ret[KV_NODES_MAX])
 {
     uint32_t count = 0;
-    for (uint16_t id = 1; id <= node->links.last; id++) {
-        struct node_link *link = &node->links.of[id];
+    for (uint16_t id = 1; id <= node->membership->links.last; id++) {
+        struct node_link *link = &node->membership->links.of[id];
         if (link->endpoint[0] != '\0' && is_in(node, id)) {
             ret[count++] = (struct wire_node){{id}, kv_slice_of_text(reachable_form(node, link))};
         }
@@ -235,8 +244,8 @@ static const char *why_down(const struct node *node, uint16_t id)
 /* It is connected, or another node reaches it. */
 static bool is_running(const struct node *node, kv_node_id peer)
 {
-    const struct node_mesh *mesh = &node->pings.mesh;
-    for (uint16_t id = 1; id <= node->links.last; id++) {
+    const struct node_mesh *mesh = &node->membership->pings.mesh;
+    for (uint16_t id = 1; id <= node->membership->links.last; id++) {
         const kv_instant stale_at = kv_instant_add(
             mesh->of[id].heard_at, (uint64_t)NODE_MESH_UNANSWERED_MAX * NODE_MESH_TICK_US);
         if (wire_node_set_has(&mesh->of[id].told.reached, peer) &&
@@ -249,17 +258,17 @@ static bool is_running(const struct node *node, kv_node_id peer)
 
 kv_node_id node_links_awaited(const struct node *node)
 {
-    const struct node_mesh *mesh = &node->pings.mesh;
+    const struct node_mesh *mesh = &node->membership->pings.mesh;
     /* Without PINGs, two followers may have nothing to say to each other. */
     if (!mesh->pings || kv_instant_reached(kv_instant_add(mesh->started, AWAITED_US), node->now)) {
         return KV_NODE_NONE;
     }
     for (uint32_t i = 0; i < node->member_count; i++) {
         const struct wire_config *voters =
-            &node->directory.copy.wanted.voters[node->members[i].group.value];
+            &node->membership->directory.copy.wanted.voters[node->members[i].group.value];
         for (uint32_t m = 0; m < voters->count; m++) {
             const kv_node_id peer = voters->members[m].node;
-            if (is_peer(node, peer.value) && !node->links.of[peer.value].heard &&
+            if (is_peer(node, peer.value) && !node->membership->links.of[peer.value].heard &&
                 is_running(node, peer)) {
                 return peer;
             }
@@ -271,7 +280,7 @@ kv_node_id node_links_awaited(const struct node *node)
 uint32_t node_links_down(const struct node *node)
 {
     uint32_t count = 0;
-    for (uint16_t id = 1; id <= node->links.last; id++) {
+    for (uint16_t id = 1; id <= node->membership->links.last; id++) {
         count += why_down(node, id)[0] != '\0';
     }
     return count;
@@ -279,10 +288,16 @@ uint32_t node_links_down(const struct node *node)
 
 void node_links_notes(const struct node *node, struct kv_buffer *ret)
 {
-    for (uint16_t id = 1; id <= node->links.last; id++) {
+    for (uint16_t id = 1; id <= node->membership->links.last; id++) {
         const char *why = why_down(node, id);
         if (why[0] != '\0') {
-            node_note(ret, "link.%u=%s: %s", (unsigned)id, node->links.of[id].endpoint, why);
+            node_note(ret, "link.%u=%s: %s", (unsigned)id, node->membership->links.of[id].endpoint,
+                      why);
         }
     }
+}
+
+const struct node_config *node_file_in_force(const struct node *node)
+{
+    return &node->membership->links.file;
 }

@@ -10,10 +10,9 @@
 #define KV_NODE_NODE_LINKS_H
 
 #include "multicast/net/net.h"
-#include "multicast/node/node.h"
+#include "multicast/node/base/node_settings.h"
 
 struct node_links {
-    kv_instant look_at;
     uint64_t file_stamp, faults_stamp; /* of the files as they were read last */
     struct node_config file;
     uint16_t last; /* the highest id that had an endpoint */
@@ -25,35 +24,7 @@ struct node_links {
     } of[KV_NODES_MAX + 1];
 };
 
-/* Listen, and connect to the nodes of the configuration. Statuses of net_server_open and
- * net_server_connect. */
-KV_MUST_CHECK enum status node_links_open(struct node *node, struct node_error *error);
-
 /* A node is at this endpoint from now on; "": it is gone. A failure changes nothing. */
 KV_MUST_CHECK enum status node_links_set(struct node *node, kv_node_id peer, const char *endpoint);
-
-/* In each turn, before the members look at the time. True ten times a second. */
-bool node_links_turn(struct node *node);
-
-/* Follow the cluster file and the file of faults, if they have changed. */
-void node_links_read_files(struct node *node);
-
-/* After something was sent to a replica that catches up: tell the members of links that have enough
- * of that waiting. */
-void node_links_note_crowds(struct node *node);
-
-/* The nodes as the sender of the last frame can reach them; returns how many. Valid until the next
- * call. */
-uint32_t node_links_welcome(struct node *node, struct wire_node ret[KV_NODES_MAX]);
-
-/* A running voter of this node's groups that has not reached it since its start, in the first two
- * minutes; else KV_NODE_NONE. */
-kv_node_id node_links_awaited(const struct node *node);
-
-/* How many peers are not connected. */
-uint32_t node_links_down(const struct node *node);
-
-/* Append a note (wire_status_reply) for each peer that is not connected. */
-void node_links_notes(const struct node *node, struct kv_buffer *ret);
 
 #endif

@@ -4,11 +4,7 @@
 
 #include <inttypes.h>
 
-#include "multicast/node/base/node_internal.h"
-
-/* Between two looks at the time, writes of the file, and greetings that nobody has asked for: a
- * killed node forgets no more than this of what it has seen, and a busy one does not feel it. */
-#define TICK_US 20000
+#include "multicast/node/membership/membership_internal.h"
 
 /* Peers are waited for this part of an election timeout after the first one: longer than a link
  * takes to come back, and shorter than the first election. */
@@ -25,11 +21,6 @@
 /* Several times what the largest cluster needs. */
 #define FILE_BYTES_MAX (64 * 1024)
 
-static kv_epoch epoch_of(const struct node *node)
-{
-    return node->level.in_force.epoch;
-}
-
 /* ---- The file ---- */
 
 static void note_commits(struct node *node)
@@ -38,7 +29,7 @@ static void note_commits(struct node *node)
         const struct raft *raft = order_raft(node->members[i].order);
         const struct wire_entry *entry = raft_entry(raft, raft_commit(raft));
         if (entry != NULL) {
-            node->peers.record.committed[node->members[i].group.value] =
+            node->membership->peers.record.committed[node->members[i].group.value] =
                 (struct node_committed){entry->index, entry->term};
         }
     }
@@ -47,7 +38,7 @@ static void note_commits(struct node *node)
 /* In place and without a sync: it costs one system call, and a torn file only forgets. */
 static bool write_record(struct node *node)
 {
-    struct node_peers *peers = &node->peers;
+    struct node_peers *peers = &node->membership->peers;
     struct kv_buffer bytes = {0};
     peers->changed = false;
     if (peers->file < 0) {
@@ -62,13 +53,13 @@ static bool write_record(struct node *node)
 
 bool node_peers_sync(struct node *node)
 {
-    return write_record(node) &&
-           file_sync(NULL, node->peers.file, node->peers.path.text, NULL) == STATUS_OK;
+    return write_record(node) && file_sync(NULL, node->membership->peers.file,
+                                           node->membership->peers.path.text, NULL) == STATUS_OK;
 }
 
 static void open_record(struct node *node)
 {
-    struct node_peers *peers = &node->peers;
+    struct node_peers *peers = &node->membership->peers;
     struct kv_buffer saved = {0};
     struct file_error error = {{0}};
     enum status status = file_path_join(&peers->path, node->settings.directory, "PEERS", &error);
@@ -94,18 +85,17 @@ static void open_record(struct node *node)
 /* A node that joins writes records before it has learned the cluster id, and may be killed then. */
 static bool is_empty(const struct node *node)
 {
-    bool empty = node->level.written.epoch.value == 0;
+    bool empty = node->membership->level.written.epoch.value == 0;
     for (uint32_t i = 0; i < node->member_count; i++) {
         const struct node_member *member = &node->members[i];
-        empty = empty && raft_is_blank(order_raft(member->order)) &&
-                !node_is_suspended(&member->suspension);
+        empty = empty && raft_is_blank(order_raft(member->order)) && !node_is_suspended(member);
     }
     return empty || log_counters(node->log).recovered == 0;
 }
 
 void node_peers_open(struct node *node)
 {
-    struct node_peers *peers = &node->peers;
+    struct node_peers *peers = &node->membership->peers;
     open_record(node);
     peers->was_empty = is_empty(node);
     peers->start_at = KV_INSTANT_NEVER;
@@ -116,23 +106,40 @@ void node_peers_open(struct node *node)
     }
     node_suspension_resume(node);
     (void)node_peers_sync(node);
-    node_level_learn(node, node->level.written);
+    node_level_learn(node, node->membership->level.written);
     node_level_follow_replicas(node);
     node_bootstrap_open(node);
 }
 
 void node_peers_close(struct node *node)
 {
-    if (node->peers.file >= 0 && node->failure == STATUS_OK) {
+    if (node->membership->peers.file >= 0 && node->failure == STATUS_OK) {
         note_commits(node);
         (void)node_peers_sync(node);
     }
-    file_close(NULL, &node->peers.file);
+    file_close(NULL, &node->membership->peers.file);
+}
+
+void node_peers_on_commit(struct node *node)
+{
+    node->membership->peers.changed = true;
+}
+
+void node_peers_on_heard(struct node *node)
+{
+    node->membership->peers.has_heard = true;
+}
+
+void node_peers_forget_group(struct node *node, kv_group_id group)
+{
+    struct node_peer_record *record = &node->membership->peers.record;
+    record->committed[group.value] = (struct node_committed){0};
+    record->suspended = kv_group_set_without(record->suspended, group);
 }
 
 void node_peers_note_founder(struct node *node, kv_node_id peer, wire_tag tag)
 {
-    struct node_seen *seen = &node->peers.record.peers[peer.value];
+    struct node_seen *seen = &node->membership->peers.record.peers[peer.value];
     if (seen->stamp.start == 0 && seen->tag.value != tag.value) {
         seen->tag = tag;
         (void)node_peers_sync(node);
@@ -143,24 +150,24 @@ void node_peers_note_founder(struct node *node, kv_node_id peer, wire_tag tag)
 
 static void greet(struct node *node, kv_node_id to)
 {
-    struct node_peer *peer = &node->peers.of[to.value];
-    const struct node_seen *seen = &node->peers.record.peers[to.value];
+    struct node_peer *peer = &node->membership->peers.of[to.value];
+    const struct node_seen *seen = &node->membership->peers.record.peers[to.value];
     /* A founder's disk may have been replaced before the cluster got its id. */
     const wire_tag your_tag = seen->stamp.start != 0 ? seen->tag : (wire_tag){0};
     const struct wire_message message = {.kind = WIRE_MESSAGE_GREETING,
                                          .to = to,
-                                         .as.greeting = {.tag = node->peers.record.tag,
+                                         .as.greeting = {.tag = node->membership->peers.record.tag,
                                                          .asks = peer->tag.value == 0,
                                                          .your_tag = your_tag,
                                                          .your_stamp = seen->stamp}};
-    peer->greet_at = kv_instant_add(node->now, TICK_US);
+    peer->greet_at = kv_instant_add(node->now, NODE_PEERS_TICK_US);
     (void)!node_outbox_add(&node->outbox, &message, false);
 }
 
 static void maybe_greet(struct node *node, kv_node_id to)
 {
-    if (epoch_of(node).value != 0 &&
-        kv_instant_reached(node->peers.of[to.value].greet_at, node->now)) {
+    if (node_epoch(node).value != 0 &&
+        kv_instant_reached(node->membership->peers.of[to.value].greet_at, node->now)) {
         greet(node, to);
     }
 }
@@ -180,7 +187,7 @@ static bool votes_somewhere(const struct node *node, kv_node_id peer)
 /* Greet those who have not; and take part, if nobody is waited for. */
 static void ask_around(struct node *node)
 {
-    struct node_peers *peers = &node->peers;
+    struct node_peers *peers = &node->membership->peers;
     bool all = true;
     for (uint32_t i = 0; i < node->config->node_count; i++) {
         const kv_node_id peer = node->config->nodes[i].node;
@@ -193,7 +200,7 @@ static void ask_around(struct node *node)
     const bool is_free = peers->was_empty && peers->start_at.us != KV_INSTANT_NEVER.us;
     const bool waits =
         !all && !peers->has_heard && !is_free && !kv_instant_reached(peers->start_at, node->now);
-    if (peers->record.started || epoch_of(node).value == 0 || waits) {
+    if (peers->record.started || node_epoch(node).value == 0 || waits) {
         return;
     }
     /* By the wall clock, so that two starts from one copy have two names. */
@@ -202,7 +209,7 @@ static void ask_around(struct node *node)
         &peers->record, now > peers->start_seen ? now : peers->start_seen + 1);
     node->outbox.stamp.start = node_peers_sync(node) ? start : 0;
     node->outbox.told_epoch =
-        epoch_of(node); /* not before: clients would stay with a foreign node */
+        node_epoch(node); /* not before: clients would stay with a foreign node */
     for (uint16_t id = 1; id <= KV_NODES_MAX; id++) {
         if (node->outbox.stamped[id]) {
             greet(node, (kv_node_id){id}); /* followers have nothing else to say to each other */
@@ -217,7 +224,7 @@ void node_peers_on_level(struct node *node)
 
 static void on_foreign(struct node *node, kv_node_id from, kv_epoch theirs)
 {
-    struct node_peers *peers = &node->peers;
+    struct node_peers *peers = &node->membership->peers;
     uint32_t count = 0;
     if (peers->of[from.value].foreign.value == theirs.value) {
         return;
@@ -230,18 +237,18 @@ static void on_foreign(struct node *node, kv_node_id from, kv_epoch theirs)
         count += peers->of[i].foreign.value == theirs.value;
     }
     if (2 * count > node->config->node_count) {
-        node->failure = file_fail(
-            &node->failure_text, STATUS_FOREIGN,
+        node_fail(
+            node, STATUS_FOREIGN,
             "%s holds the data of another cluster named %s: its id is %016" PRIx64 ", but the "
             "other nodes have %016" PRIx64 "; no data was exchanged; start the node with its own "
             "data directory, or an empty one",
-            node->settings.directory, node->config->name, epoch_of(node).value, theirs.value);
+            node->settings.directory, node->config->name, node_epoch(node).value, theirs.value);
     }
 }
 
 static void note_stamp(struct node *node, const struct wire_frame_reader *frame)
 {
-    struct node_peers *peers = &node->peers;
+    struct node_peers *peers = &node->membership->peers;
     const struct node_seen heard = {peers->of[frame->from.value].tag, frame->stamp};
     switch (node_peer_record_note(&peers->record, frame->from, heard)) {
     case NODE_NOTED_NOTHING:
@@ -257,11 +264,11 @@ static void note_stamp(struct node *node, const struct wire_frame_reader *frame)
 
 bool node_peers_on_frame(struct node *node, const struct wire_frame_reader *frame)
 {
-    struct node_peers *peers = &node->peers;
-    if (epoch_of(node).value == 0) {
+    struct node_peers *peers = &node->membership->peers;
+    if (node_epoch(node).value == 0) {
         return frame->epoch.value == 0 && node_bootstrap_hears(node, frame->from);
     }
-    if (frame->epoch.value != epoch_of(node).value) {
+    if (frame->epoch.value != node_epoch(node).value) {
         maybe_greet(node, frame->from);
         /* Who has never had the epoch has not heard of it yet. Who had it runs on another directory
          * now. */
@@ -269,7 +276,7 @@ bool node_peers_on_frame(struct node *node, const struct wire_frame_reader *fram
                peers->record.peers[frame->from.value].stamp.start == 0 &&
                node_bootstrap_hears(node, frame->from);
     }
-    if (frame->version > node->level.in_force.number) {
+    if (frame->version > node_level(node)) {
         node_level_learn(node, (struct wire_level){frame->version, frame->epoch});
     }
     if (peers->of[frame->from.value].tag.value == 0) {
@@ -282,16 +289,17 @@ bool node_peers_on_frame(struct node *node, const struct wire_frame_reader *fram
 
 static bool is_same_cluster(const struct node *node, kv_epoch theirs, wire_tag seen)
 {
-    if (epoch_of(node).value != 0) {
-        return epoch_of(node).value == theirs.value;
+    if (node_epoch(node).value != 0) {
+        return node_epoch(node).value == theirs.value;
     }
-    return node->peers.was_empty || seen.value == 0 || seen.value == node->peers.record.tag.value;
+    return node->membership->peers.was_empty || seen.value == 0 ||
+           seen.value == node->membership->peers.record.tag.value;
 }
 
 void node_peers_on_greeting(struct node *node, const struct wire_frame_reader *frame,
                             const struct wire_greeting *greeting)
 {
-    struct node_peers *peers = &node->peers;
+    struct node_peers *peers = &node->membership->peers;
     struct node_peer *peer = &peers->of[frame->from.value];
     const struct node_seen seen = {greeting->your_tag, greeting->your_stamp};
     if (node->settings.level_max == 0 || frame->epoch.value == 0 || greeting->tag.value == 0) {
@@ -301,7 +309,7 @@ void node_peers_on_greeting(struct node *node, const struct wire_frame_reader *f
         on_foreign(node, frame->from, frame->epoch);
         return;
     }
-    if (epoch_of(node).value == 0 && !node_bootstrap_may_follow(node, frame->from)) {
+    if (node_epoch(node).value == 0 && !node_bootstrap_may_follow(node, frame->from)) {
         return;
     }
 
@@ -339,7 +347,7 @@ void node_peers_on_greeting(struct node *node, const struct wire_frame_reader *f
  * far its log has come. */
 static void show_progress(struct node *node)
 {
-    struct node_peers *peers = &node->peers;
+    struct node_peers *peers = &node->membership->peers;
     bool alone = false;
     if (peers->shown == node->outbox.stamp.synced ||
         !kv_instant_reached(peers->show_at, node->now)) {
@@ -357,31 +365,24 @@ static void show_progress(struct node *node)
     }
 }
 
-void node_peers_turn(struct node *node)
+void node_peers_tick(struct node *node)
 {
-    struct node_peers *peers = &node->peers;
-    if (node->settings.level_max == 0 || !kv_instant_reached(peers->tick_at, node->now)) {
-        return;
-    }
-    peers->tick_at = kv_instant_add(node->now, TICK_US);
-    node_bootstrap_tick(node);
-    node_problems_tick(node);
-    node_level_tick(node);
     ask_around(node);
     show_progress(node);
-    node_pings_tick(node);
-    node_balance_tick(node);
-    node_suspension_tick(node);
-    if (peers->changed) {
+}
+
+void node_peers_save(struct node *node)
+{
+    if (node->membership->peers.changed) {
         note_commits(node);
         (void)write_record(node);
     }
 }
 
-kv_instant node_peers_deadline(const struct node *node)
+bool node_peers_want_ticks(const struct node *node)
 {
-    const struct node_peers *peers = &node->peers;
-    const bool begins = node->settings.level_max != 0 && epoch_of(node).value == 0 &&
+    const struct node_peers *peers = &node->membership->peers;
+    const bool begins = node->settings.level_max != 0 && node_epoch(node).value == 0 &&
                         node->now.us - node->started.us < BEGIN_US;
-    return begins || (peers->changed && peers->file >= 0) ? peers->tick_at : KV_INSTANT_NEVER;
+    return begins || (peers->changed && peers->file >= 0);
 }

@@ -29,7 +29,7 @@ struct node_peers {
     bool changed;   /* the witness knows more than the file */
     bool was_empty; /* the directory, at this start */
     bool has_heard; /* members of other nodes, since this start */
-    kv_instant tick_at, show_at;
+    kv_instant show_at;
     uint64_t shown;      /* batches that were synced at the last greeting of all peers */
     kv_instant start_at; /* when those who have not greeted are no longer waited for */
     uint64_t start_seen; /* the highest of this node that a peer remembers */
@@ -40,15 +40,6 @@ struct node_peers {
     } of[KV_NODES_MAX + 1];
 };
 
-/* Behind recovery, with the outbox open. A failure is kept in node->failure. */
-void node_peers_open(struct node *node);
-void node_peers_close(struct node *node);
-
-/* A frame of a peer has come: whether its messages are to be heard. Its greetings always are. */
-bool node_peers_on_frame(struct node *node, const struct wire_frame_reader *frame);
-void node_peers_on_greeting(struct node *node, const struct wire_frame_reader *frame,
-                            const struct wire_greeting *greeting);
-
 /* Remember durably which data directory a peer has before this node bootstraps (node_bootstrap.h). */
 void node_peers_note_founder(struct node *node, kv_node_id peer, wire_tag tag);
 
@@ -57,9 +48,5 @@ void node_peers_on_level(struct node *node);
 
 /* Write the witness and sync it. False: that has failed. */
 bool node_peers_sync(struct node *node);
-
-/* In each turn; and when the next one is needed for it. */
-void node_peers_turn(struct node *node);
-kv_instant node_peers_deadline(const struct node *node);
 
 #endif

@@ -6,24 +6,22 @@
 #include <stdio.h>
 
 #include "multicast/node/membership/node_stop.h"
-#include "multicast/node/base/node_internal.h"
+#include "multicast/node/membership/membership_internal.h"
 
 /* Bad links that the problem names; `kvctl top` has the others. */
 #define NAMED_LINKS_MAX 3
 #define LINK_TEXT_BYTES 96
 
-/* Between two looks for failed groups, which take time linear in the unfinished messages. */
-#define FAILURES_US 50000
-
 static bool is_peer(const struct node *node, kv_node_id id)
 {
-    return !kv_node_equal(id, node->self) && node->links.of[id.value].endpoint[0] != '\0' &&
-           !wire_directory_is_away(&node->directory.copy, id);
+    return !kv_node_equal(id, node->self) &&
+           node->membership->links.of[id.value].endpoint[0] != '\0' &&
+           !wire_directory_is_away(&node->membership->directory.copy, id);
 }
 
 static void follow_relay(struct node *node, kv_node_id id)
 {
-    const struct node_mesh *mesh = &node->pings.mesh;
+    const struct node_mesh *mesh = &node->membership->pings.mesh;
     const kv_node_id via = mesh->of[id.value].via;
     node->outbox.via[id.value] = via;
     if (mesh->of[id.value].relayed_ticks == NODE_MESH_RELAYED_TICKS) {
@@ -35,7 +33,7 @@ static void follow_relay(struct node *node, kv_node_id id)
 
 static bool is_unreached(const struct node *node, const struct wire_config *group)
 {
-    const struct node_mesh *mesh = &node->pings.mesh;
+    const struct node_mesh *mesh = &node->membership->pings.mesh;
     uint32_t voters = 0;
     uint32_t down = 0;
     for (uint32_t i = 0; i < group->count; i++) {
@@ -61,8 +59,9 @@ static kv_group_set unreached_groups(const struct node *node)
 /* [waiting.md, SK1] */
 static void tell_failures(struct node *node, struct node_member *member)
 {
-    const kv_group_set failed = {order_silence(member->order).groups.bits |
-                                 kv_group_set_without(node->pings.unreached, member->group).bits};
+    const kv_group_set failed = {
+        order_silence(member->order).groups.bits |
+        kv_group_set_without(node->membership->pings.unreached, member->group).bits};
     if (failed.bits != member->failed.bits) {
         member->failed = failed;
         node_tick_application(node, member);
@@ -72,12 +71,12 @@ static void tell_failures(struct node *node, struct node_member *member)
 static void describe_self(const struct node *node, struct wire_ping *own)
 {
     const struct node_settings *settings = &node->settings;
-    own->stop = node->pings.stop;
+    own->stop = node->membership->pings.stop;
     for (uint32_t i = 0; i < node->member_count; i++) {
         const struct node_member *member = &node->members[i];
         const struct raft *raft = order_raft(member->order);
         if (raft_role(raft) != RAFT_LEARNER && !raft_is_blank(raft) && !raft_is_recovering(raft) &&
-            !node_is_suspended(&member->suspension)) {
+            !node_is_suspended(member)) {
             own->serves.bits |= kv_group_set_of(member->group).bits;
         }
     }
@@ -86,13 +85,21 @@ static void describe_self(const struct node *node, struct wire_ping *own)
                    settings->machine == NULL ? "" : settings->machine);
 }
 
+void node_pings_announce_stop(struct node *node, enum wire_stop stop)
+{
+    node->membership->pings.stop = stop;
+    if (stop == WIRE_STOP_WAITS) {
+        node->membership->pings.stop_since = node->now;
+    }
+}
+
 bool node_pings_may_stop(struct node *node)
 {
-    const uint64_t waited_us = node->now.us - node->pings.stop_since.us;
+    const uint64_t waited_us = node->now.us - node->membership->pings.stop_since.us;
     for (uint32_t i = 0; i < node->member_count && node->settings.stop_wait_us > 0; i++) {
         const struct node_member *member = &node->members[i];
-        if (!node_stop_is_needed(&node->pings.mesh, node->pings.stop_since, member->group,
-                                 raft_config(order_raft(member->order)))) {
+        if (!node_stop_is_needed(&node->membership->pings.mesh, node->membership->pings.stop_since,
+                                 member->group, raft_config(order_raft(member->order)))) {
             continue;
         }
         if (waited_us >= node->settings.stop_wait_us) {
@@ -107,11 +114,12 @@ bool node_pings_may_stop(struct node *node)
 
 static void send_pings(struct node *node, const struct wire_node_set *peers)
 {
-    struct node_mesh *mesh = &node->pings.mesh;
+    struct node_mesh *mesh = &node->membership->pings.mesh;
     node_mesh_begin_round(mesh, peers, node->now);
+    node->round_trip_us = mesh->longest_us;
     describe_self(node, &mesh->own);
-    node->pings.unreached = unreached_groups(node);
-    for (kv_node_id id = {1}; id.value <= node->links.last; id.value++) {
+    node->membership->pings.unreached = unreached_groups(node);
+    for (kv_node_id id = {1}; id.value <= node->membership->links.last; id.value++) {
         follow_relay(node, id);
         if (wire_node_set_has(peers, id)) {
             const struct wire_message message = {.kind = WIRE_MESSAGE_PING,
@@ -122,25 +130,27 @@ static void send_pings(struct node *node, const struct wire_node_set *peers)
     }
     for (uint32_t i = 0; i < node->member_count; i++) {
         order_set_round_trip(node->members[i].order, mesh->longest_us);
-        order_set_unreached(node->members[i].order, node->pings.unreached);
+        order_set_unreached(node->members[i].order, node->membership->pings.unreached);
     }
+}
+
+void node_pings_tell_failures(struct node *node)
+{
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        tell_failures(node, &node->members[i]);
+    }
+}
+
+void node_pings_on_message(struct node *node, const struct wire_message *message)
+{
+    node_mesh_on_ping(&node->membership->pings.mesh, message->from, &message->as.ping, node->now);
 }
 
 void node_pings_tick(struct node *node)
 {
-    struct node_mesh *mesh = &node->pings.mesh;
+    struct node_mesh *mesh = &node->membership->pings.mesh;
     struct wire_node_set peers = {{0}};
-    if (kv_instant_reached(node->pings.failures_at, node->now)) {
-        node->pings.failures_at = kv_instant_add(node->now, FAILURES_US);
-        for (uint32_t i = 0; i < node->member_count; i++) {
-            tell_failures(node, &node->members[i]);
-        }
-    }
-    if (!kv_instant_reached(node->pings.look_at, node->now)) {
-        return;
-    }
-    node->pings.look_at = kv_instant_add(node->now, NODE_MESH_TICK_US);
-    for (kv_node_id id = {1}; id.value <= node->links.last; id.value++) {
+    for (kv_node_id id = {1}; id.value <= node->membership->links.last; id.value++) {
         if (is_peer(node, id)) {
             const struct net_quality quality = net_server_quality(node->net, id);
             wire_node_set_add(&peers, id);
@@ -149,7 +159,7 @@ void node_pings_tick(struct node *node)
                             node->now);
         }
     }
-    if (node->level.in_force.number >= WIRE_LEVEL_ZONES) {
+    if (node_level(node) >= WIRE_LEVEL_ZONES) {
         send_pings(node, &peers);
     }
 }
@@ -158,7 +168,7 @@ void node_pings_tick(struct node *node)
 
 static struct node_link_facts facts_of(const struct node *node, kv_node_id id)
 {
-    const struct node_mesh *mesh = &node->pings.mesh;
+    const struct node_mesh *mesh = &node->membership->pings.mesh;
     const enum node_link_state state = node_mesh_state(mesh, id);
     return (struct node_link_facts){
         .node = id,
@@ -168,9 +178,14 @@ static struct node_link_facts facts_of(const struct node *node, kv_node_id id)
         .bad = state != NODE_LINK_GOOD && state != NODE_LINK_UNKNOWN};
 }
 
+uint32_t node_pings_own_longest_us(const struct node *node)
+{
+    return node->membership->pings.mesh.own.longest_us;
+}
+
 void node_pings_facts(const struct node *node, struct node_link_facts ret[KV_NODES_MAX + 1])
 {
-    for (kv_node_id id = {1}; id.value <= node->links.last; id.value++) {
+    for (kv_node_id id = {1}; id.value <= node->membership->links.last; id.value++) {
         if (is_peer(node, id)) {
             ret[id.value] = facts_of(node, id);
         }
@@ -179,12 +194,12 @@ void node_pings_facts(const struct node *node, struct node_link_facts ret[KV_NOD
 
 void node_pings_notes(const struct node *node, struct kv_buffer *ret)
 {
-    for (kv_node_id id = {1}; id.value <= node->links.last; id.value++) {
+    for (kv_node_id id = {1}; id.value <= node->membership->links.last; id.value++) {
         if (is_peer(node, id)) {
             const struct node_link_facts facts = facts_of(node, id);
             node_note(ret, "peer.%u=%" PRIu64 " %" PRIu64 " %s", (unsigned)id.value,
                       facts.round_trip_us, facts.retransmissions,
-                      node_link_state_name(node_mesh_state(&node->pings.mesh, id)));
+                      node_link_state_name(node_mesh_state(&node->membership->pings.mesh, id)));
         }
     }
 }
@@ -192,9 +207,9 @@ void node_pings_notes(const struct node *node, struct kv_buffer *ret)
 /* False: the link is no problem. A peer that no node reaches is simply down. */
 static bool describe(const struct node *node, kv_node_id id, char ret[LINK_TEXT_BYTES])
 {
-    const struct node_mesh_peer *peer = &node->pings.mesh.of[id.value];
+    const struct node_mesh_peer *peer = &node->membership->pings.mesh.of[id.value];
     const uint64_t ago_s = (node->now.us + NODE_MESH_BAD_US - peer->bad_until.us) / 1000000;
-    switch (node_mesh_state(&node->pings.mesh, id)) {
+    switch (node_mesh_state(&node->membership->pings.mesh, id)) {
     case NODE_LINK_LOSSY:
         (void)snprintf(ret, LINK_TEXT_BYTES, "lost %u %% of its packets, last %" PRIu64 " s ago",
                        peer->loss_percent, ago_s);
@@ -222,7 +237,8 @@ void node_pings_problems(const struct node *node, struct kv_buffer *ret)
     char trouble[LINK_TEXT_BYTES];
     size_t size = 0;
     uint32_t count = 0;
-    for (kv_node_id id = {1}; id.value <= node->links.last && count < NAMED_LINKS_MAX; id.value++) {
+    for (kv_node_id id = {1}; id.value <= node->membership->links.last && count < NAMED_LINKS_MAX;
+         id.value++) {
         if (is_peer(node, id) && describe(node, id, trouble)) {
             size += (size_t)snprintf(list + size, sizeof list - size, "its link to node %u %s; ",
                                      (unsigned)id.value, trouble);

@@ -5,8 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "multicast/file/file_writer.h"
-#include "multicast/node/base/node_internal.h"
+#include "multicast/node/membership/membership_internal.h"
 
 /* Election timeouts for which a leader must outlast the silence of a member: one that needs it has
  * stepped down by then (check-quorum). */
@@ -26,12 +25,13 @@ static void raise_alarm(struct node *node, const char *what)
     }
 }
 
-bool node_suspension_is_stuck(const struct node *node, const struct node_suspended *suspension)
+bool node_suspension_is_stuck(const struct node *node, const struct node_member *member)
 {
     const uint64_t patience_us = (OUTLAST_TIMEOUTS + 1) * node->settings.election_timeout_us;
-    const kv_instant last =
-        suspension->led_at.us > suspension->since.us ? suspension->led_at : suspension->since;
-    return node_is_suspended(suspension) && node->now.us - last.us > patience_us;
+    const kv_instant last = member->membership->leader_heard_at.us > member->suspended_at.us
+                                ? member->membership->leader_heard_at
+                                : member->suspended_at;
+    return node_is_suspended(member) && node->now.us - last.us > patience_us;
 }
 
 void node_suspension_alarm(const struct node *node, struct kv_buffer *ret)
@@ -42,9 +42,9 @@ void node_suspension_alarm(const struct node *node, struct kv_buffer *ret)
         "the PEERS file of each";
     struct file_path path;
     for (uint32_t i = 0; i < node->member_count; i++) {
-        const struct node_suspended *suspension = &node->members[i].suspension;
-        if (suspension->cause == NODE_SUSPENDED_CONTRADICTED &&
-            node_suspension_is_stuck(node, suspension)) {
+        const struct node_member *member = &node->members[i];
+        if (member->suspension == NODE_SUSPENDED_CONTRADICTED &&
+            node_suspension_is_stuck(node, member)) {
             kv_buffer_append(ret, stuck, strlen(stuck));
             return;
         }
@@ -56,19 +56,19 @@ void node_suspension_alarm(const struct node *node, struct kv_buffer *ret)
     }
 }
 
-static bool lacks_checkpoint(const struct node_suspended *suspension)
+static bool lacks_checkpoint(const struct node_member *member)
 {
-    return node_is_suspended(suspension) && suspension->cause != NODE_SUSPENDED_CONTRADICTED;
+    return node_is_suspended(member) && member->suspension != NODE_SUSPENDED_CONTRADICTED;
 }
 
 static void suspend_as_contradicted(struct node *node, struct node_member *member)
 {
     const bool is_blank = raft_is_blank(order_raft(member->order));
-    if (is_blank && !lacks_checkpoint(&member->suspension)) {
+    if (is_blank && !lacks_checkpoint(member)) {
         return; /* it promises nothing as it is */
     }
     /* Also of a replica that lacks its checkpoint, since that may be put back. */
-    node->peers.record.suspended.bits |= kv_group_set_of(member->group).bits;
+    node->membership->peers.record.suspended.bits |= kv_group_set_of(member->group).bits;
     if (!is_blank) {
         node_suspend(node, member, NODE_SUSPENDED_CONTRADICTED);
     }
@@ -76,8 +76,8 @@ static void suspend_as_contradicted(struct node *node, struct node_member *membe
 
 void node_suspension_resume(struct node *node)
 {
-    const kv_group_set before = node->peers.record.suspended;
-    node->peers.record.suspended.bits = 0;
+    const kv_group_set before = node->membership->peers.record.suspended;
+    node->membership->peers.record.suspended.bits = 0;
     for (uint32_t i = 0; i < node->member_count; i++) {
         if (kv_group_set_has(before, node->members[i].group)) {
             suspend_as_contradicted(node, &node->members[i]);
@@ -95,7 +95,7 @@ void node_suspension_on_old_copy(struct node *node, kv_node_id peer, bool used)
                   node->settings.directory, (unsigned)peer.value);
     for (uint32_t i = 0; i < node->member_count; i++) {
         struct node_member *member = &node->members[i];
-        if (used || member->suspension.took_part ||
+        if (used || member->membership->took_part ||
             node->config->groups[member->group.value].count == 1) {
             late = true;
         } else {
@@ -113,90 +113,77 @@ void node_suspension_on_old_copy(struct node *node, kv_node_id peer, bool used)
 void node_suspension_on_contradiction(struct node *node, struct node_member *member)
 {
     char text[NODE_ERROR_BYTES];
-    if (node_is_suspended(&member->suspension) || node->settings.level_max == 0) {
+    if (node_is_suspended(member) || node->settings.level_max == 0) {
         return;
     }
     snprintf(text, sizeof text,
              "acknowledged writes are lost: the leader of group %u lacks committed entries; this "
              "node keeps them in %.200s.damaged-*",
-             (unsigned)member->group.value, member->state_path);
+             (unsigned)member->group.value, node_storage_path(member));
     raise_alarm(node, text);
     suspend_as_contradicted(node, member);
     (void)node_peers_sync(node);
 }
 
-void node_suspension_on_message(struct node_suspended *suspension,
-                                const struct wire_message *message, kv_instant now)
+void node_suspension_on_role(struct node_member *member)
+{
+    if (raft_leader(order_raft(member->order)).value != 0) {
+        member->membership->took_part = true;
+    }
+}
+
+void node_suspension_on_message(struct node_member *member, const struct wire_message *message,
+                                kv_instant now)
 {
     if (message->kind == WIRE_MESSAGE_APPEND || message->kind == WIRE_MESSAGE_SNAPSHOT_CHUNK) {
-        suspension->led_at = now;
+        member->membership->leader_heard_at = now;
     }
 }
 
-/* The member's log goes beside its checkpoint, entry behind entry: together they are all that it
- * knew. */
-static enum status keep_entries(struct node *node, const struct node_member *member)
-{
-    const struct raft *raft = order_raft(member->order);
-    struct file_writer *writer = NULL;
-    struct file_path path;
-    enum status status = file_path_join(&path, member->state_path, "entries", &node->failure_text);
-    if (status == STATUS_OK) {
-        status = file_writer_new(path.text, FILE_WRITER_REPLACE, &writer, &node->failure_text);
-    }
-    if (status != STATUS_OK) {
-        return status;
-    }
-    for (uint64_t i = raft_snapshot_index(raft).value + 1; i <= raft_last(raft).value; i++) {
-        kv_buffer_clear(&node->record);
-        wire_entry_encode(raft_entry(raft, (kv_index){i}), &node->record);
-        file_writer_put(writer, node->record.data, node->record.size);
-    }
-    return file_writer_commit(&writer, &node->failure_text);
-}
-
-static bool is_outlasted(const struct node *node, const struct node_suspended *suspension,
+static bool is_outlasted(const struct node *node, const struct node_member *member,
                          uint64_t timeouts)
 {
-    return node_is_suspended(suspension) &&
-           suspension->led_at.us >
-               suspension->since.us + timeouts * node->settings.election_timeout_us;
+    return node_is_suspended(member) &&
+           member->membership->leader_heard_at.us >
+               member->suspended_at.us + timeouts * node->settings.election_timeout_us;
 }
 
-static enum status rebuild(struct node *node, struct node_member *member)
+static void rebuild(struct node *node, struct node_member *member)
 {
     struct node_error error = {"a checkpoint cannot be quarantined"};
-    KV_ASSERT(is_outlasted(node, &member->suspension, OUTLAST_TIMEOUTS - 1)); /* SU2 */
+    struct file_error file_error = {{0}};
+    KV_ASSERT(is_outlasted(node, member, OUTLAST_TIMEOUTS - 1)); /* SU2 */
     enum status status =
-        lacks_checkpoint(&member->suspension) ? STATUS_OK : keep_entries(node, member);
+        lacks_checkpoint(member) ? STATUS_OK : node_set_entries_aside(node, member, &file_error);
     if (status != STATUS_OK) {
-        return status;
+        node_fail(node, status, "%s", file_error.text);
+        return;
     }
     node_complain(node, NODE_WARN, "group %u: rebuilding this replica from its peers",
                   (unsigned)member->group.value);
-    if (member->suspension.cause != NODE_SUSPENDED_MISSING) {
+    if (member->suspension != NODE_SUSPENDED_MISSING) {
         status = node_set_aside(node, member);
     }
     status = status == STATUS_OK ? node_void_records(node, member, &error) : status;
-    return status == STATUS_OK ? STATUS_OK
-                               : file_fail(&node->failure_text, status, "%s", error.text);
+    if (status != STATUS_OK) {
+        node_fail(node, status, "%s", error.text);
+    }
 }
 
 void node_suspension_tick(struct node *node)
 {
     bool due = false;
     for (uint32_t i = 0; i < node->member_count; i++) {
-        due = due || is_outlasted(node, &node->members[i].suspension, OUTLAST_TIMEOUTS);
+        due = due || is_outlasted(node, &node->members[i], OUTLAST_TIMEOUTS);
     }
     /* The last timeout is for the leaders of the other groups to speak, too, so that the node is
      * opened again only once. */
     for (uint32_t i = 0; due && i < node->member_count && node->failure == STATUS_OK; i++) {
-        if (is_outlasted(node, &node->members[i].suspension, OUTLAST_TIMEOUTS - 1)) {
-            node->failure = rebuild(node, &node->members[i]);
+        if (is_outlasted(node, &node->members[i], OUTLAST_TIMEOUTS - 1)) {
+            rebuild(node, &node->members[i]);
         }
     }
-    if (due && node->failure == STATUS_OK) {
-        node->failure = file_fail(&node->failure_text, STATUS_END,
-                                  "rebuilding the suspended replicas from their peers");
+    if (due) {
+        node_fail(node, STATUS_END, "rebuilding the suspended replicas from their peers");
     }
 }

@@ -2,7 +2,7 @@
 /* node_admission: what happens when a request arrives. */
 #include "multicast/node/serve/node_admission.h"
 
-#include "multicast/node/base/node_internal.h"
+#include "multicast/node/serve/serve_internal.h"
 
 /* The queue may take this part of the write buffer. */
 #define BUFFER_PART 4
@@ -28,7 +28,7 @@ static uint64_t least_window(const struct node *node)
 
 void node_admission_open(struct node *node)
 {
-    struct node_backlog *admission = &node->admission;
+    struct node_backlog *admission = &node->serve->admission;
     const uint64_t part = node->settings.memory_bytes / BUFFER_PART;
     admission->queue = node_queue_new();
     admission->counts = node_queue_counts(admission->queue);
@@ -44,8 +44,7 @@ void node_admission_close(struct node_backlog *admission)
 
 void node_admission_open_member(const struct node *node, struct node_member *member)
 {
-    node_window_init(&member->window, least_window(node), node->admission.bytes_max);
-    member->aside = node->admission.counts->aside;
+    node_window_init(&member->serve->window, least_window(node), node->serve->admission.bytes_max);
 }
 
 static uint64_t hash_of(kv_group_id group, kv_message_id id)
@@ -66,7 +65,7 @@ void node_admission_name(struct node_backlog *admission, kv_group_id group, kv_m
 bool node_admission_is_named(const struct node *node, const struct node_member *member,
                              const struct wire_request *request)
 {
-    const uint64_t *named = node->admission.named;
+    const uint64_t *named = node->serve->admission.named;
     if (named == NULL || request->destinations.bits == kv_group_set_of(member->group).bits) {
         return false;
     }
@@ -76,16 +75,15 @@ bool node_admission_is_named(const struct node *node, const struct node_member *
 
 bool node_admission_has_room(const struct node *node, const struct node_member *member)
 {
-    const bool is_paced = member->cut.expected_us != 0; /* this saves most writes a call */
-    return !node_window_is_full(&member->window) &&
-           !(is_paced && node_checkpoint_slows_writes(node, member));
+    return !node_window_is_full(&member->serve->window) &&
+           !node_checkpoint_slows_writes(node, member);
 }
 
 /* It decodes nothing, so that refusing a request costs little beside executing it. */
 bool node_admission_holds_write(const struct node *node, const struct node_member *member,
                                 const struct wire_request *request)
 {
-    if (node->admission.counts->waiting[member->group.value] == 0 &&
+    if (node->serve->admission.counts->waiting[member->group.value] == 0 &&
         node_admission_has_room(node, member)) {
         return false;
     }
@@ -97,7 +95,7 @@ bool node_admission_holds_write(const struct node *node, const struct node_membe
 
 void node_admission_mark(const struct node *node, struct node_member *member)
 {
-    node_window_mark(&member->window, raft_last(order_raft(member->order)),
+    node_window_mark(&member->serve->window, raft_last(order_raft(member->order)),
                      (struct node_window_time){node->now, node->load.slept_us});
 }
 
@@ -106,9 +104,9 @@ uint64_t node_admission_take(struct node *node, struct node_member *member,
 {
     work += (uint64_t)(kv_group_set_count(request->destinations) - 1) * NODE_PARTNER_WORK;
     if (!node_admission_is_named(node, member, request)) {
-        node_window_take(&member->window, work);
+        node_window_take(&member->serve->window, work);
     }
-    if (node_window_wants_mark(&member->window)) {
+    if (node_window_wants_mark(&member->serve->window)) {
         node_admission_mark(node, member);
     }
     return work;
@@ -124,7 +122,8 @@ static kv_instant expiry_of(const struct node_member *member, const struct wire_
     }
     const uint64_t budget_us = UINT64_C(1000) * request->budget_ms;
     const uint64_t part_us = budget_us / MARGIN_PART;
-    const uint64_t margin_us = (part_us > MARGIN_US ? part_us : MARGIN_US) + member->window.lag_us;
+    const uint64_t margin_us =
+        (part_us > MARGIN_US ? part_us : MARGIN_US) + member->serve->window.lag_us;
     return kv_instant_add(arrived,
                           margin_us < budget_us / 2 ? budget_us - margin_us : budget_us / 2);
 }
@@ -133,7 +132,7 @@ struct node_queued *node_admission_add(struct node *node, const struct node_memb
                                        const struct net_route *route,
                                        const struct wire_request *request, kv_instant arrived)
 {
-    return node_queue_add(node->admission.queue,
+    return node_queue_add(node->serve->admission.queue,
                           &(struct node_arrival){.route = *route,
                                                  .group = member->group,
                                                  .request = *request,
@@ -144,10 +143,10 @@ struct node_queued *node_admission_add(struct node *node, const struct node_memb
 void node_admission_set_aside(struct node *node, struct node_queued *queued, uint64_t cause)
 {
     const struct node_arrival *arrival = &queued->arrival;
-    node_queue_step_aside(node->admission.queue, queued, cause);
+    node_queue_step_aside(node->serve->admission.queue, queued, cause);
     if (cause != NODE_CAUSE_PAUSE && arrival->expires.us != 0 &&
         arrival->expires.us != KV_INSTANT_NEVER.us) {
-        node_queue_postpone(node->admission.queue, queued,
+        node_queue_postpone(node->serve->admission.queue, queued,
                             kv_instant_add(node_deadline_of(arrival), HELD_AFTER_US));
     }
 }

@@ -51,8 +51,7 @@ struct node_backlog {
 
     uint64_t refusals;           /* copies, since the node was opened */
     uint64_t longest_wait_us[2]; /* in this second, and in the last */
-    kv_instant second_ends;
-    kv_instant slow_since; /* 0: the queue is not lasting */
+    kv_instant slow_since;       /* 0: the queue is not lasting */
 };
 
 /* ---- node_admission.c: arrivals ---- */
@@ -105,20 +104,6 @@ bool node_admission_is_named(const struct node *node, const struct node_member *
 
 /* ---- node_admission_turn.c: what leaves the queue ---- */
 
-/* A SOFT or FIX names a command: order it now, if it waits here or when it comes. */
-void node_admission_on_proposal(struct node *node, struct node_member *member, kv_message_id id);
-
-/* The three steps of a turn: after receiving, after reads have been confirmed, and at its end. */
-void node_admission_begin_writes(struct node *node);
-void node_admission_run_reads(struct node *node);
-void node_admission_end_turn(struct node *node);
-
-/* Before the reads are run, if disk_pages is not 0. */
-void node_admission_poll_disk(struct node *node);
-
 struct node_queue_facts node_admission_facts(const struct node *node);
-
-/* When the next turn is due for it; may be now. */
-kv_instant node_admission_deadline(const struct node *node);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* node_admission_turn: requests leave the queue: they are begun, or refused. */
-#include "multicast/node/base/node_internal.h"
+#include "multicast/node/serve/serve_internal.h"
 
 /* How soon a client that has not taken its answers is looked at again. */
 #define REST_US 1000
@@ -28,7 +28,7 @@ static bool leads(const struct node_member *member)
 static void note_wait(struct node *node, const struct node_queued *queued)
 {
     const uint64_t waited_us = queued->was_aside ? 0 : node->now.us - queued->arrival.arrived.us;
-    uint64_t *longest_us = &node->admission.longest_wait_us[0];
+    uint64_t *longest_us = &node->serve->admission.longest_wait_us[0];
     *longest_us = waited_us > *longest_us ? waited_us : *longest_us;
 }
 
@@ -40,7 +40,7 @@ static void answer_copies(struct node *node, const struct node_queued *queued,
     for (uint32_t i = 0; i < queued->copies; i++) {
         node_answer_outcome(node, &arrival->route, arrival->group, arrival->request.id, outcome);
     }
-    node->admission.refusals +=
+    node->serve->admission.refusals +=
         outcome == WIRE_OUTCOME_BUSY && !queued->was_aside ? queued->copies : 0;
     if (queued->copies > 0) {
         note_wait(node, queued);
@@ -50,7 +50,7 @@ static void answer_copies(struct node *node, const struct node_queued *queued,
 static void refuse(struct node *node, struct node_queued *queued, enum wire_outcome outcome)
 {
     answer_copies(node, queued, outcome);
-    node_queue_remove(node->admission.queue, queued);
+    node_queue_remove(node->serve->admission.queue, queued);
 }
 
 static bool is_recalled(const struct node_queued *queued)
@@ -67,7 +67,7 @@ static void give_up(struct node *node, struct node_queued *queued)
         return;
     }
     answer_copies(node, queued, WIRE_OUTCOME_BUSY);
-    node_queue_keep(node->admission.queue, queued, kv_instant_add(node->now, KEPT_US));
+    node_queue_keep(node->serve->admission.queue, queued, kv_instant_add(node->now, KEPT_US));
 }
 
 /* [AD2] Returns the replica that is to serve it; NULL: the request has been refused. */
@@ -113,7 +113,7 @@ static void begin_write(struct node *node, struct node_queued *queued)
         return;
     }
     note_wait(node, queued);
-    node_queue_finish(node->admission.queue, queued, fate.work);
+    node_queue_finish(node->serve->admission.queue, queued, fate.work);
 }
 
 /* [AD1] This is no copy of the client's, but what the other group's SOFT would bring. So it gets no
@@ -133,7 +133,7 @@ static struct node_fate offer_kept(struct node *node, struct node_member *member
 
 void node_admission_on_proposal(struct node *node, struct node_member *member, kv_message_id id)
 {
-    struct node_backlog *admission = &node->admission;
+    struct node_backlog *admission = &node->serve->admission;
     if (!leads(member) || order_has_seen(member->order, id)) {
         return;
     }
@@ -160,28 +160,28 @@ static bool has_room(const struct node *node, const struct node_member *member)
 static bool may_resume(const struct node *node, const struct node_member *member)
 {
     const struct node_application *application = &member->application;
-    return !leads(member) ||
-           (node_queue_has_aside(node->admission.queue, member->group.value, NODE_CAUSE_PAUSE) &&
-            !application->serve_ops->pauses(application->state));
+    return !leads(member) || (node_queue_has_aside(node->serve->admission.queue,
+                                                   member->group.value, NODE_CAUSE_PAUSE) &&
+                              !application->serve_ops->pauses(application->state));
 }
 
 static void follow_commits(const struct node *node, struct node_member *member)
 {
-    if (member->window.open == 0) {
+    if (member->serve->window.open == 0) {
         return;
     }
     const kv_index commit = raft_commit(order_raft(member->order));
     if (!leads(member)) {
-        node_window_forget(&member->window);
-    } else if (node_window_awaits(&member->window, commit)) {
-        node_window_commit(&member->window, commit,
+        node_window_forget(&member->serve->window);
+    } else if (node_window_awaits(&member->serve->window, commit)) {
+        node_window_commit(&member->serve->window, commit,
                            (struct node_window_time){node_clock(), node->load.slept_us});
     }
 }
 
 static void drain_lane(struct node *node, kv_group_id group)
 {
-    struct node_backlog *admission = &node->admission;
+    struct node_backlog *admission = &node->serve->admission;
     struct node_member *member = node_member_of(node, group);
     if (admission->counts->aside[group.value] > 0 && (member == NULL || !leads(member))) {
         node_queue_resume_all(admission->queue, group.value);
@@ -199,13 +199,15 @@ static void drain_lane(struct node *node, kv_group_id group)
 
 void node_port_resume(const struct node_port *port, kv_timestamp cause)
 {
-    node_queue_resume(port->node->admission.queue, port->member->group.value, cause.clock.value);
+    node_queue_resume(port->node->serve->admission.queue, port->member->group.value,
+                      cause.clock.value);
 }
 
 void node_admission_begin_writes(struct node *node)
 {
-    for (uint16_t g = 0; node->admission.counts->bytes > 0 && g < KV_GROUPS_MAX; g++) {
-        if (node->admission.counts->waiting[g] > 0 || node->admission.counts->aside[g] > 0) {
+    for (uint16_t g = 0; node->serve->admission.counts->bytes > 0 && g < KV_GROUPS_MAX; g++) {
+        if (node->serve->admission.counts->waiting[g] > 0 ||
+            node->serve->admission.counts->aside[g] > 0) {
             drain_lane(node, (kv_group_id){g});
         }
     }
@@ -224,7 +226,7 @@ static void rest(struct node_backlog *admission, struct node_queued *queued)
 static bool maybe_await_disk(struct node *node, const struct node_member *member,
                              struct node_queued *queued)
 {
-    struct node_backlog *admission = &node->admission;
+    struct node_backlog *admission = &node->serve->admission;
     struct kv_fetch_progress *progress = &queued->fetched;
     const kv_slice body = queued->arrival.request.body;
     if (progress->rounds >= DISK_ROUNDS_MAX ||
@@ -252,18 +254,19 @@ static bool maybe_await_disk(struct node *node, const struct node_member *member
     return true;
 }
 
-void node_admission_poll_disk(struct node *node)
+bool node_admission_poll_reads(struct node *node)
 {
-    struct node_backlog *admission = &node->admission;
-    if (kv_instant_reached(admission->disk_at, node->now)) {
+    struct node_backlog *admission = &node->serve->admission;
+    if (admission->disk_pages > 0 && kv_instant_reached(admission->disk_at, node->now)) {
         admission->disk_pages = 0;
         node_queue_resume(admission->queue, NODE_LANE_READS, CAUSE_DISK);
     }
+    return admission->counts->waiting[NODE_LANE_READS] > 0;
 }
 
 static void run_read(struct node *node, struct node_queued *queued)
 {
-    struct node_backlog *admission = &node->admission;
+    struct node_backlog *admission = &node->serve->admission;
     const struct node_arrival *arrival = &queued->arrival;
     struct node_member *member = member_for(node, queued);
     if (member == NULL) {
@@ -289,7 +292,7 @@ static void run_read(struct node *node, struct node_queued *queued)
 
 void node_admission_run_reads(struct node *node)
 {
-    struct node_backlog *admission = &node->admission;
+    struct node_backlog *admission = &node->serve->admission;
     if (admission->reads_rest) {
         node_queue_wake(admission->queue);
         admission->reads_rest = false;
@@ -308,7 +311,7 @@ void node_admission_run_reads(struct node *node)
 
 static void shed(struct node *node)
 {
-    struct node_backlog *admission = &node->admission;
+    struct node_backlog *admission = &node->serve->admission;
     struct node_queued *queued;
     while ((queued = node_queue_expired(admission->queue, node->now)) != NULL) {
         give_up(node, queued);
@@ -318,45 +321,47 @@ static void shed(struct node *node)
     }
 }
 
-static void end_second(struct node_backlog *admission, kv_instant now)
+void node_admission_end_second(struct node *node)
 {
+    struct node_backlog *admission = &node->serve->admission;
     if (admission->longest_wait_us[0] < NODE_QUEUE_SLOW_US) {
         admission->slow_since = (kv_instant){0};
     } else if (admission->slow_since.us == 0) {
-        admission->slow_since = now;
+        admission->slow_since = node->now;
     }
     admission->longest_wait_us[1] = admission->longest_wait_us[0];
     admission->longest_wait_us[0] = 0;
-    admission->second_ends = kv_instant_add(now, SECOND_US);
 }
 
 void node_admission_end_turn(struct node *node)
 {
-    struct node_backlog *admission = &node->admission;
+    struct node_backlog *admission = &node->serve->admission;
     for (uint32_t i = 0; i < node->member_count; i++) {
         struct node_member *member = &node->members[i];
-        if (member->window.unmarked > 0) {
+        if (member->serve->window.unmarked > 0) {
             node_admission_mark(node, member);
         }
         follow_commits(node, member);
-        if (member->window.probe.value != 0 &&
-            order_has_delivered(member->order, member->window.probe)) {
-            node_window_deliver(&member->window, node->now);
+        if (member->serve->window.probe.value != 0 &&
+            order_has_delivered(member->order, member->serve->window.probe)) {
+            node_window_deliver(&member->serve->window, node->now);
         }
     }
     if (admission->counts->bytes > 0) {
         shed(node);
     }
-    if (kv_instant_reached(admission->second_ends, node->now)) {
-        end_second(admission, node->now);
-    }
     admission->reads_left = admission->read_work >= admission->read_work_max;
     admission->read_work = 0;
 }
 
+bool node_admission_has_backlog(const struct node *node)
+{
+    return node->serve->admission.counts->bytes > 0;
+}
+
 struct node_queue_facts node_admission_facts(const struct node *node)
 {
-    const struct node_backlog *admission = &node->admission;
+    const struct node_backlog *admission = &node->serve->admission;
     return (struct node_queue_facts){
         .bytes = admission->counts->bytes,
         .refusals = admission->refusals,
@@ -366,7 +371,7 @@ struct node_queue_facts node_admission_facts(const struct node *node)
 
 kv_instant node_admission_deadline(const struct node *node)
 {
-    const struct node_backlog *admission = &node->admission;
+    const struct node_backlog *admission = &node->serve->admission;
     const struct node_queue_counts *counts = admission->counts;
     if (counts->bytes == 0) {
         return KV_INSTANT_NEVER;

@@ -8,68 +8,12 @@
  * 4. Reads that raft has decided run after the deliveries that they must see. */
 #include <stdio.h>
 
-#include "multicast/node/base/node_internal.h"
-
-static void fail(struct node *node, enum status status)
-{
-    if (node->failure == STATUS_OK) {
-        node->failure = status;
-    }
-}
-
-/* What is known of a record beside its bytes. */
-static void note_record(struct node *node, struct node_member *member,
-                        const struct raft_persist *persist)
-{
-    const struct log_place place = log_place_now(node->log);
-    const uint64_t segment = place.segment;
-    node_keep_record(node, member, persist, place);
-    if (persist->kind == RAFT_PERSIST_HARD_STATE) {
-        node_retention_hard_state(&member->retention, segment);
-    } else if (persist->kind == RAFT_PERSIST_ENTRY) {
-        const uint64_t bytes = persist->entry->body_size + sizeof *persist->entry;
-        node_retention_entry(&member->retention, segment, persist->entry->index);
-        node->entry_bytes += bytes;
-        member->held_bytes += bytes;
-        member->cut.log_bytes += bytes;
-        node_fetch_entry(&member->application, persist->entry);
-        if (wire_entry_is_proposal(persist->entry->kind)) {
-            node->load.proposals++;
-            node_sync_expect_more(node);
-        }
-        node_meter_pass(node,
-                        &(struct node_passage){
-                            .station = NODE_STATION_LOGGED,
-                            .group = member->group,
-                            .id = persist->entry->id,
-                            .body = kv_slice_of(persist->entry->body, persist->entry->body_size)});
-    }
-}
-
-static void append_records(struct node *node, struct node_member *member)
-{
-    const struct raft_effects *effects = &member->effects.raft;
-    for (uint32_t i = 0; i < effects->persist_count; i++) {
-        struct log_record record;
-        const struct raft_persist *persist = &effects->persists[i];
-        node_record_encode(persist, member->group, &node->record, &record);
-        note_record(node, member, persist);
-        enum status status = log_append(node->log, &record);
-        if (status != STATUS_OK) {
-            snprintf(node->failure_text.text, sizeof node->failure_text.text,
-                     "the log in %s cannot be written: %s", node->settings.directory,
-                     status_text(status));
-            fail(node, status);
-            return;
-        }
-    }
-    member->appended = raft_persist_sequence(order_raft(member->order));
-}
+#include "multicast/node/serve/serve_internal.h"
 
 static void queue_sends(struct node *node, struct node_member *member,
                         const struct raft_send *sends, uint32_t count)
 {
-    if (node_is_suspended(&member->suspension)) {
+    if (node_is_suspended(member)) {
         return; /* SU1 */
     }
     member->messages += count;
@@ -84,16 +28,6 @@ static void queue_sends(struct node *node, struct node_member *member,
                 KV_ASSERT(status == STATUS_OK);
             }
         }
-    }
-}
-
-void node_sample_state(struct node_member *member, uint64_t position)
-{
-    const struct node_application_status status =
-        member->application.ops->status(member->application.state);
-    if (status.waiting == 0 && position > member->sampled) {
-        member->sampled = position;
-        node_compare_sample(&member->compare, position, status.digest);
     }
 }
 
@@ -182,16 +116,17 @@ static void report_role(struct node *node, struct node_member *member)
     enum raft_role role = raft_role(raft);
     kv_node_id leader = raft_leader(raft);
     kv_term term = raft_term(raft);
-    bool same = role == member->told_role && kv_node_equal(leader, member->told_leader) &&
-                (term.value == member->told_term.value || role == RAFT_CANDIDATE);
+    bool same = role == member->serve->told_role &&
+                kv_node_equal(leader, member->serve->told_leader) &&
+                (term.value == member->serve->told_term.value || role == RAFT_CANDIDATE);
     bool in_between =
         role == RAFT_FOLLOWER && leader.value == 0; /* the next step says whom it follows */
     if (same || in_between) {
         return;
     }
-    member->told_role = role;
-    member->told_leader = leader;
-    member->told_term = term;
+    member->serve->told_role = role;
+    member->serve->told_leader = leader;
+    member->serve->told_term = term;
     node_report(node, "group %u: %s in term %llu, leader %u", (unsigned)member->group.value,
                 role_text(role), (unsigned long long)term.value, (unsigned)leader.value);
 }
@@ -208,7 +143,7 @@ static void report_trace(struct node *node, struct node_member *member)
 void node_put_out(struct node *node, struct node_member *member)
 {
     struct order_effects *effects = &member->effects;
-    append_records(node, member);
+    node_storage_append(node, member);
     if (node->failure == STATUS_OK) {
         queue_sends(node, member, effects->raft.sends, effects->raft.send_count);
         queue_sends(node, member, effects->sends, effects->send_count);
@@ -230,19 +165,21 @@ void node_carry_out(struct node *node, struct node_member *member)
         /* Before the application runs at all: a new leader submits at its first tick. */
         member->coming = effects->deliveries;
         member->coming_count = effects->delivery_count;
-        node->peers.changed = node->peers.changed || effects->raft.commit_advanced;
+        if (effects->raft.commit_advanced) {
+            node_peers_on_commit(node);
+        }
         if (effects->raft.contradicted) {
             node_suspension_on_contradiction(node, member);
         }
         if (effects->raft.role_changed) {
-            member->suspension.took_part =
-                member->suspension.took_part || raft_leader(order_raft(member->order)).value != 0;
+            node_suspension_on_role(member);
             report_role(node, member);
             node_tick_application(node, member);
         }
         carry_images(node, member, &effects->raft);
-        if (effects->raft.catches_up || effects->raft.replay_wanted_count > 0) {
-            node_catch_up_carry_out(node, member, &effects->raft);
+        if ((effects->raft.catches_up || effects->raft.replay_wanted_count > 0) &&
+            node_catch_up_carry_out(node, member, &effects->raft)) {
+            node_links_note_crowds(node);
         }
         execute_deliveries(node, member, effects);
         member->has_caught_up = member->has_caught_up || is_caught_up(order_raft(member->order));

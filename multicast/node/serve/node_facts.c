@@ -6,7 +6,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#include "multicast/node/base/node_internal.h"
+#include "multicast/node/serve/serve_internal.h"
 
 static struct node_member_facts facts_of(const struct node *node, const struct node_member *member)
 {
@@ -14,24 +14,18 @@ static struct node_member_facts facts_of(const struct node *node, const struct n
     const struct node_application_status state =
         member->application.ops->status(member->application.state);
     struct node_member_facts facts = {
-        .status = node_member_status(member),
+        .status = node_member_status(node, member),
         .backup_us = state.backup_us,
         .views = state.views,
         .view_bytes = state.view_bytes,
         .view_idle_drops = state.view_idle_drops,
         .view_limit_drops = state.view_limit_drops,
-        .buckets = wire_homes_count(&node->directory.copy.homes, member->group),
-        .checkpoints = member->cut.count,
-        .log_bytes_since_checkpoint = member->cut.log_bytes,
-        .state_bytes = member->compact.file_bytes,
-        .state_free_bytes = member->compact.free_bytes,
-        .compactions = member->compact.count,
-        .suspension = node_suspension_is_stuck(node, &member->suspension)
-                          ? node_suspensions[member->suspension.cause].label
+        .buckets = wire_homes_count(&node->map->homes, member->group),
+        .suspension = node_suspension_is_stuck(node, member)
+                          ? node_suspensions[member->suspension].label
                           : NULL,
-        .compacting = member->compact.wanted,
-        .compaction_failed = member->compact.result != STATUS_OK,
     };
+    node_storage_member_facts(member, &facts);
     for (uint32_t i = 0; i < config->count; i++) {
         facts.voters += config->members[i].voter;
     }
@@ -41,30 +35,30 @@ static struct node_member_facts facts_of(const struct node *node, const struct n
 void node_facts(struct node *node, struct node_facts *ret)
 {
     const struct net_counters net = net_server_counters(node->net);
-    const uint16_t level = node->level.in_force.number;
+    const struct node_storage_facts storage = node_storage_facts(node);
+    const uint16_t level = node_level(node);
     *ret = (struct node_facts){
         .node = node->self,
-        .security = node->auth.security,
         .stopping = node->stop_by.us != KV_INSTANT_NEVER.us,
         .level = level,
         .level_max = node->settings.level_max > level ? node->settings.level_max : level,
-        .disk_free_bytes = node->space.free_bytes,
+        .disk_free_bytes = storage.free_bytes,
         .reserve_bytes = node->settings.reserve_bytes,
         .log_written_bytes = log_counters(node->log).bytes,
-        .log_held_bytes = node->entry_bytes,
+        .log_held_bytes = storage.held_bytes,
         .log_held_bytes_max = node->settings.log_bytes_max,
-        .log_kept_bytes = node->space.kept_bytes,
+        .log_kept_bytes = storage.kept_bytes,
         .received_bytes = net.bytes_in,
         .sent_bytes = net.bytes_out,
         .frames_dropped = node->frames_dropped + net.dropped_in,
         .refusals = net_server_refused(node->net),
-        .key_ends_s = node->auth.keys == NULL ? 0 : (uint64_t)keys_who(node->auth.keys)->ends_s,
         .peers_unreachable = node_links_down(node),
         .workers = node_crew_status(node).workers,
         .queue = node_admission_facts(node),
         .member_count = node->member_count,
         .election_timeout_us = node->settings.election_timeout_us,
     };
+    node_auth_facts(node, ret);
     node_problems_find(node, ret->problems);
     node_catch_up_facts(node, ret->catch_up);
     node_pings_facts(node, ret->links);
@@ -78,17 +72,6 @@ void node_facts(struct node *node, struct node_facts *ret)
 const struct node_settings *node_settings_in_force(const struct node *node)
 {
     return &node->settings;
-}
-
-const struct node_config *node_file_in_force(const struct node *node)
-{
-    return &node->links.file;
-}
-
-kv_slice node_user_name(const struct node *node, uint16_t user)
-{
-    const struct wire_user *known = wire_users_at(&node->auth.users, user);
-    return user != 0 && known != NULL ? known->name : kv_slice_of_text("(anybody)");
 }
 
 void node_set_debug(struct node *node, bool on)

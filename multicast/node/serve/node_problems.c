@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "multicast/node/base/node_internal.h"
+#include "multicast/node/serve/serve_internal.h"
 
 /* Election timeouts without a leader after which a replica is isolated: an election takes two. */
 #define ISOLATED_TIMEOUTS 5
@@ -14,16 +14,16 @@ void node_problems_tick(struct node *node)
     for (uint32_t i = 0; i < node->member_count; i++) {
         struct node_member *member = &node->members[i];
         const struct raft *raft = order_raft(member->order);
-        if (member->led_at.us == 0 || raft_leader(raft).value != 0 ||
-            raft_role(raft) == RAFT_LEARNER || node_is_suspended(&member->suspension)) {
-            member->led_at = node->now;
+        if (member->serve->led_at.us == 0 || raft_leader(raft).value != 0 ||
+            raft_role(raft) == RAFT_LEARNER || node_is_suspended(member)) {
+            member->serve->led_at = node->now;
         }
     }
 }
 
 static uint64_t leaderless_us(const struct node *node, const struct node_member *member)
 {
-    return member->led_at.us == 0 ? 0 : node->now.us - member->led_at.us;
+    return member->serve->led_at.us == 0 ? 0 : node->now.us - member->serve->led_at.us;
 }
 
 static bool is_isolated(const struct node *node, const struct node_member *member)
@@ -59,8 +59,7 @@ static void note_suspended(const struct node *node, struct kv_buffer *ret)
         const int before = size;
         for (uint32_t i = 0; i < node->member_count; i++) {
             const struct node_member *member = &node->members[i];
-            if (member->suspension.cause == cause &&
-                node_suspension_is_stuck(node, &member->suspension)) {
+            if (member->suspension == cause && node_suspension_is_stuck(node, member)) {
                 size += snprintf(list + size, sizeof list - (size_t)size, "%s %u",
                                  size == before ? "the checkpoint of group" : ",",
                                  (unsigned)member->group.value);
@@ -86,8 +85,7 @@ static void note_member(const struct node *node, const struct node_member *membe
 {
     const unsigned group = member->group.value;
     uint64_t position = 0;
-    const kv_node_id other =
-        node_compare_dissenter(&member->compare, raft_config(order_raft(member->order)), &position);
+    const kv_node_id other = node_digests_dissenter(member, &position);
     if (other.value != 0) {
         node_problem(ret, PROBLEM_REPLICAS_DIFFER,
                      "its replica of group %u and that of node %u have different states at "
@@ -101,7 +99,7 @@ static void note_member(const struct node *node, const struct node_member *membe
                      "s; check that the other nodes are running and can reach it",
                      group, leaderless_us(node, member) / 1000000);
     }
-    if (member->cut.failed != STATUS_OK) {
+    if (node_checkpoint_has_failed(member)) {
         char why[NODE_CHECKPOINT_WHY_BYTES];
         node_checkpoint_explain(member, why);
         node_problem(ret, PROBLEM_CHECKPOINT_FAILS, "%s, because there is %s",
@@ -138,12 +136,12 @@ void node_problems_notes(const struct node *node, struct kv_buffer *ret)
                      "it does not sync, so a power cut loses acknowledged writes; restart it "
                      "without --unsafe-no-sync");
     }
-    if (node->entry_bytes > node->settings.log_bytes_max) {
+    if (node_storage_log_is_full(node)) {
         node_problem(ret, PROBLEM_LOG_FULL,
                      "its log exceeds --log-mib-max, so it rejects writes until checkpoints "
                      "catch up; check its disk, or raise the limit");
     }
-    if (node->directory.copy.wanted.nodes[node->self.value].state == WIRE_NODE_OUT) {
+    if (node->map->wanted.nodes[node->self.value].state == WIRE_NODE_OUT) {
         node_problem(ret, PROBLEM_NODE_REMOVED, "it has been removed from the cluster; stop it");
     }
     note_suspended(node, ret);
@@ -163,6 +161,13 @@ void node_problems_notes(const struct node *node, struct kv_buffer *ret)
     }
     node_pings_problems(node, ret);
     node_directory_notes(node, ret);
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        const struct node_application *application = &node->members[i].application;
+        if (application->serve_ops != NULL) {
+            const struct order_silence silence = order_silence(node->members[i].order);
+            application->serve_ops->notes(application->state, &silence, ret);
+        }
+    }
 }
 
 static bool is_named(kv_slice line, const char *name)
@@ -204,7 +209,7 @@ void node_problems_find(const struct node *node, bool ret[PROBLEMS])
     struct kv_buffer text = {0};
     node_suspension_alarm(node, &text);
     ret[PROBLEM_DATA_SUSPECT] = text.size > 0;
-    ret[PROBLEM_DISK_FULL] = node->space.is_low;
+    ret[PROBLEM_DISK_FULL] = node_space_is_low(node);
     kv_buffer_clear(&text);
     node_problems_notes(node, &text);
     for (kv_slice rest = kv_buffer_slice(&text); rest.size > 0;) {

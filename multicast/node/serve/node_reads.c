@@ -13,7 +13,7 @@
  *
  * [admission.md] A confirmation serves every read that had arrived when it was asked for. So reads
  * that wait in the queue need none of their own, once a later one has had its. */
-#include "multicast/node/base/node_internal.h"
+#include "multicast/node/serve/serve_internal.h"
 
 #define READS_FIRST 64
 
@@ -22,22 +22,23 @@
 
 static struct node_read *slot_take(struct node_member *member, uint64_t *ret_token)
 {
-    if (member->read_free == 0) {
-        uint32_t old = member->read_capacity;
+    if (member->serve->read_free == 0) {
+        uint32_t old = member->serve->read_capacity;
         if (old >= NODE_READS_MAX) {
             return NULL;
         }
         uint32_t capacity = old == 0 ? READS_FIRST : old * 2;
-        member->reads = kv_realloc(member->reads, capacity * sizeof *member->reads);
-        member->read_capacity = capacity;
+        member->serve->reads =
+            kv_realloc(member->serve->reads, capacity * sizeof *member->serve->reads);
+        member->serve->read_capacity = capacity;
         for (uint32_t i = capacity; i > old; i--) {
-            member->reads[i - 1] = (struct node_read){.next_free = member->read_free};
-            member->read_free = i;
+            member->serve->reads[i - 1] = (struct node_read){.next_free = member->serve->read_free};
+            member->serve->read_free = i;
         }
     }
-    *ret_token = member->read_free - 1;
-    struct node_read *read = &member->reads[*ret_token];
-    member->read_free = read->next_free;
+    *ret_token = member->serve->read_free - 1;
+    struct node_read *read = &member->serve->reads[*ret_token];
+    member->serve->read_free = read->next_free;
     read->used = true;
     read->runs = false;
     read->recalled = false;
@@ -52,16 +53,17 @@ static void slot_give(struct node_member *member, struct node_read *read)
         kv_buffer_close(&read->body);
     }
     read->used = false;
-    read->next_free = member->read_free;
-    member->read_free = (uint32_t)(read - member->reads) + 1;
+    read->next_free = member->serve->read_free;
+    member->serve->read_free = (uint32_t)(read - member->serve->reads) + 1;
 }
 
 /* Have leadership confirmed for the read in this slot. False: it is refused, and the slot free. */
 static bool confirm(struct node *node, struct node_member *member, struct node_read *read)
 {
-    const enum status status = node_step_raft(
-        node, member,
-        (struct raft_event){.kind = RAFT_EVENT_READ, .token = (uint64_t)(read - member->reads)});
+    const enum status status =
+        node_step_raft(node, member,
+                       (struct raft_event){.kind = RAFT_EVENT_READ,
+                                           .token = (uint64_t)(read - member->serve->reads)});
     if (status != STATUS_OK) {
         node_answer_outcome(node, &read->route, member->group, read->id,
                             status == STATUS_FULL ? WIRE_OUTCOME_BUSY : WIRE_OUTCOME_NOT_LEADER);
@@ -107,7 +109,7 @@ static inline void begin_round(struct node *node, struct node_member *member,
 {
     struct node_read *read = take_read(node, member, route, request);
     if (read != NULL && confirm(node, member, read)) {
-        read->round = ++member->rounds_begun;
+        read->round = ++member->serve->rounds_begun;
         keep_request(node, read, request, arrived);
     }
 }
@@ -120,11 +122,11 @@ static bool leads(const struct node_member *member)
 void node_read_begin(struct node *node, struct node_member *member, const struct net_route *route,
                      const struct wire_request *request)
 {
-    const bool waits = node_admission_holds_reads(&node->admission) ||
+    const bool waits = node_admission_holds_reads(&node->serve->admission) ||
                        node_fetch_is_cold(&member->application, request->body);
     if (waits && leads(member)) {
         node_admission_add(node, member, route, request, node->now)->arrival.round =
-            member->rounds_begun + 1;
+            member->serve->rounds_begun + 1;
     } else {
         begin_round(node, member, route, request, node->now);
     }
@@ -132,15 +134,15 @@ void node_read_begin(struct node *node, struct node_member *member, const struct
 
 static struct node_read *running_read(struct node_member *member, uint64_t token)
 {
-    KV_ASSERT(token < member->read_capacity);
-    struct node_read *read = &member->reads[token];
+    KV_ASSERT(token < member->serve->read_capacity);
+    struct node_read *read = &member->serve->reads[token];
     KV_ASSERT(read->used && read->runs);
     return read;
 }
 
 static void end_read(struct node_member *member, struct node_read *read)
 {
-    member->reads_running--;
+    member->serve->reads_running--;
     slot_give(member, read);
 }
 
@@ -172,9 +174,9 @@ void node_port_answer_read(const struct node_port *port, const struct node_read_
         .timestamp = answer->timestamp,
         .index = order_delivered_index(member->order),
     };
-    member->reads_running--;
+    member->serve->reads_running--;
     const uint64_t work = NODE_READ_WORK + read->body.size + answer->work + answer->body.size;
-    port->node->admission.read_work += work;
+    port->node->serve->admission.read_work += work;
     node_meter_work(port->node, &(struct node_begun){member->group, read->route.user,
                                                      kv_buffer_slice(&read->body), work});
     if (answer->leads_at.us <= read->arrived.us) {
@@ -186,6 +188,15 @@ void node_port_answer_read(const struct node_port *port, const struct node_read_
     kv_buffer_clear(&read->body);
     kv_buffer_append(&read->body, answer->body.data, answer->body.size);
     (void)confirm(port->node, member, read);
+}
+
+uint64_t node_port_read_round_trip_us(const struct node_port *port, uint64_t token)
+{
+    KV_ASSERT(token < port->member->serve->read_capacity);
+    const struct node *node = port->node;
+    const uint64_t client_us =
+        net_server_round_trip_us(node->net, &port->member->serve->reads[token].route);
+    return client_us > node->round_trip_us ? client_us : node->round_trip_us;
 }
 
 void node_port_refuse_read(const struct node_port *port, uint64_t token)
@@ -209,14 +220,14 @@ static inline void run_read(struct node *node, struct node_member *member, struc
     const struct node_port port = node_port_of(node, member);
     node_meter_deliver(node, &read->timing);
     const size_t bytes = read->body.size;
-    const uint64_t work_before = node->admission.read_work;
+    const uint64_t work_before = node->serve->admission.read_work;
     read->runs = true;
-    member->reads_running++;
+    member->serve->reads_running++;
     const uint64_t work = member->application.ops->read(member->application.state, &port,
-                                                        (uint64_t)(read - member->reads),
+                                                        (uint64_t)(read - member->serve->reads),
                                                         kv_buffer_slice(&read->body));
-    if (node->admission.read_work == work_before) { /* it has no answer yet */
-        node->admission.read_work += NODE_READ_WORK + bytes + work;
+    if (node->serve->admission.read_work == work_before) { /* it has no answer yet */
+        node->serve->admission.read_work += NODE_READ_WORK + bytes + work;
     }
 }
 
@@ -238,10 +249,10 @@ static void queue_read(struct node *node, struct node_member *member, struct nod
 
 static void on_confirmed(struct node *node, struct node_member *member, struct node_read *read)
 {
-    if (read->round > member->round_confirmed) {
-        member->round_confirmed = read->round;
+    if (read->round > member->serve->round_confirmed) {
+        member->serve->round_confirmed = read->round;
     }
-    if (node_admission_holds_reads(&node->admission)) {
+    if (node_admission_holds_reads(&node->serve->admission)) {
         queue_read(node, member, read);
     } else {
         run_read(node, member, read);
@@ -251,8 +262,9 @@ static void on_confirmed(struct node *node, struct node_member *member, struct n
 void node_read_decided(struct node *node, struct node_member *member,
                        const struct raft_read *decided)
 {
-    KV_ASSERT(decided->token < member->read_capacity && member->reads[decided->token].used);
-    struct node_read *read = &member->reads[decided->token];
+    KV_ASSERT(decided->token < member->serve->read_capacity &&
+              member->serve->reads[decided->token].used);
+    struct node_read *read = &member->serve->reads[decided->token];
     if (!decided->ready) {
         node_answer_outcome(node, &read->route, member->group, read->id, WIRE_OUTCOME_NOT_LEADER);
         slot_give(member, read);
@@ -260,7 +272,7 @@ void node_read_decided(struct node *node, struct node_member *member,
         send_answer(node, member, read, kv_buffer_slice(&read->body));
     } else if (!order_has_delivered(member->order, decided->index)) {
         read->index = decided->index;
-        member->reads_parked++;
+        member->serve->reads_parked++;
     } else {
         on_confirmed(node, member, read);
     }
@@ -269,8 +281,8 @@ void node_read_decided(struct node *node, struct node_member *member,
 void node_read_resume(struct node *node, struct node_member *member,
                       const struct node_arrival *arrival)
 {
-    if (arrival->round > member->round_confirmed || !leads(member)) {
-        node->admission.read_work += NODE_READ_WORK + arrival->request.body.size;
+    if (arrival->round > member->serve->round_confirmed || !leads(member)) {
+        node->serve->admission.read_work += NODE_READ_WORK + arrival->request.body.size;
         begin_round(node, member, &arrival->route, &arrival->request, arrival->arrived);
         return;
     }
@@ -283,11 +295,11 @@ void node_read_resume(struct node *node, struct node_member *member,
 
 void node_reads_unpark(struct node *node, struct node_member *member)
 {
-    for (uint32_t i = 0; i < member->read_capacity && member->reads_parked > 0; i++) {
-        struct node_read *read = &member->reads[i];
+    for (uint32_t i = 0; i < member->serve->read_capacity && member->serve->reads_parked > 0; i++) {
+        struct node_read *read = &member->serve->reads[i];
         if (read->used && !read->runs && read->index.value != 0 &&
             order_has_delivered(member->order, read->index)) {
-            member->reads_parked--;
+            member->serve->reads_parked--;
             node_read_decided(
                 node, member,
                 &(struct raft_read){.token = i, .index = read->index, .ready = leads(member)});
@@ -298,8 +310,9 @@ void node_reads_unpark(struct node *node, struct node_member *member)
 /* A read that waits is given up when the member stops leading: its client finds the new leader. */
 void node_reads_give_up(struct node *node, struct node_member *member)
 {
-    for (uint32_t i = 0; i < member->read_capacity && member->reads_running > 0; i++) {
-        struct node_read *read = &member->reads[i];
+    for (uint32_t i = 0; i < member->serve->read_capacity && member->serve->reads_running > 0;
+         i++) {
+        struct node_read *read = &member->serve->reads[i];
         if (read->used && read->runs &&
             (!leads(member) || kv_instant_reached(read->give_up, node->now))) {
             member->application.ops->drop_read(member->application.state, i);
@@ -309,12 +322,25 @@ void node_reads_give_up(struct node *node, struct node_member *member)
     }
 }
 
+void node_reads_recall(struct node *node, struct node_member *member,
+                       const bool changed[WIRE_USER_NUMBERS])
+{
+    for (uint32_t i = 0; i < member->serve->read_capacity; i++) {
+        struct node_read *read = &member->serve->reads[i];
+        if (read->used && read->route.user < WIRE_USER_NUMBERS && changed[read->route.user]) {
+            read->recalled = true;
+            read->give_up = node->now;
+        }
+    }
+    node_reads_give_up(node, member);
+}
+
 void node_reads_close(struct node_member *member)
 {
-    for (uint32_t i = 0; i < member->read_capacity; i++) {
-        kv_buffer_close(&member->reads[i].body);
+    for (uint32_t i = 0; i < member->serve->read_capacity; i++) {
+        kv_buffer_close(&member->serve->reads[i].body);
     }
-    kv_free(member->reads);
-    member->reads = NULL;
-    member->read_capacity = 0;
+    kv_free(member->serve->reads);
+    member->serve->reads = NULL;
+    member->serve->read_capacity = 0;
 }

@@ -7,7 +7,7 @@
  * (wire/message.h). */
 #include <stdio.h>
 
-#include "multicast/node/base/node_internal.h"
+#include "multicast/node/serve/serve_internal.h"
 
 /* Election timeouts for which a restarted replica waits for a leader: an election takes two. */
 #define LEADER_SEARCH_TIMEOUTS 3
@@ -25,8 +25,7 @@ static bool makes_room(const struct node *node, const struct node_member *member
                        const struct wire_request *request)
 {
     const struct node_application *application = &member->application;
-    return application->serve_ops != NULL &&
-           node_space_takes_frees(&node->space, node->settings.reserve_bytes) &&
+    return application->serve_ops != NULL && node_space_allows_frees(node) &&
            application->serve_ops->frees(application->state, request);
 }
 
@@ -72,6 +71,30 @@ static struct node_fate await_answer(struct node *node, const struct node_member
                     request->body, offer->arrived);
     return (struct node_fate){.kind = NODE_FATE_TAKEN,
                               .work = NODE_REQUEST_WORK + request->body.size};
+}
+
+void node_port_answer(const struct node_port *port, const struct node_answer *answer)
+{
+    struct net_route route;
+    struct node_member *member = port->member;
+    node_audit_end(port->node, member, answer->id, answer->body);
+    const struct node_timing *timing =
+        node_waiters_take(&port->node->waiters, member->group, answer->id, &route);
+    /* A former leader cannot say NOT_LEADER, which means "not executed". Its client resends. */
+    if (timing == NULL || node_defers_to_leader(port->node, member)) {
+        return;
+    }
+    node_meter_answer(port->node, member->group, answer->id, timing);
+    struct wire_message reply = {.kind = WIRE_MESSAGE_REPLY, .group = member->group};
+    reply.as.reply = (struct wire_reply){
+        .id = answer->id,
+        .outcome = WIRE_OUTCOME_ANSWERED,
+        .leader = raft_leader(order_raft(member->order)),
+        .timestamp = answer->timestamp,
+        .index = answer->index,
+        .body = answer->body,
+    };
+    node_outbox_answer(&port->node->outbox, &route, &reply);
 }
 
 static struct node_fate refuse(struct node *node, const struct node_member *member,
@@ -144,7 +167,7 @@ static struct node_fate order_request(struct node *node, struct node_member *mem
                    .user = kv_session_is_none(request->id.session) ? route->user : 0,
                    .body = request->body},
     };
-    if ((node->space.is_low && !makes_room(node, member, request)) ||
+    if ((node_space_is_low(node) && !makes_room(node, member, request)) ||
         !node_space_takes_request(node, request->body.size)) {
         return refuse(node, member, offer, WIRE_OUTCOME_NO_SPACE);
     }
@@ -155,8 +178,7 @@ static struct node_fate order_request(struct node *node, struct node_member *mem
         node->settings.level_max != 0 &&
         request->destinations.bits >
             kv_group_set_up_to(node->config->partitions).bits; /* or not heard of yet */
-    if (unborn || node->entry_bytes > node->settings.log_bytes_max ||
-        node_checkpoint_is_behind(node, member)) {
+    if (unborn || node_storage_log_is_full(node) || node_checkpoint_is_behind(node, member)) {
         return refuse(node, member, offer, WIRE_OUTCOME_BUSY);
     }
     if (kv_session_is_none(request->id.session) && order_delivered(member->order) == 0) {
@@ -254,14 +276,14 @@ static void on_write(struct node *node, struct node_member *member, const struct
 static bool serves_stale_reads(const struct node *node, const struct node_member *member)
 {
     const struct raft *raft = order_raft(member->order);
-    if (raft_is_blank(raft) || node_is_suspended(&member->suspension)) {
+    if (raft_is_blank(raft) || node_is_suspended(member)) {
         return false;
     }
     const bool has_state =
         member->executed.value > 0 && raft_commit(raft).value >= raft_roll(raft)->admitted.value;
     const uint64_t search_us = LEADER_SEARCH_TIMEOUTS * node->settings.election_timeout_us;
-    return member->has_caught_up ||
-           (has_state && member->led_at.us != 0 && node->now.us - member->led_at.us >= search_us);
+    return member->has_caught_up || (has_state && member->serve->led_at.us != 0 &&
+                                     node->now.us - member->serve->led_at.us >= search_us);
 }
 
 void node_on_stale_read(struct node *node, struct node_member *member,
@@ -282,7 +304,7 @@ void node_on_stale_read(struct node *node, struct node_member *member,
     }
     member->reads_served++;
     const uint64_t work = NODE_READ_WORK + request->body.size + answer.work + answer.body.size;
-    node->admission.read_work += work;
+    node->serve->admission.read_work += work;
     node_meter_work(node, &(struct node_begun){member->group, route->user, request->body, work});
     node_meter_answer(node, member->group, request->id, &timing);
     answer_reply(node, route, member->group,
@@ -312,7 +334,7 @@ static void on_request(struct node *node, const struct net_route *route, kv_grou
         node_read_begin(node, member, route, request);
         return;
     case WIRE_REQUEST_STALE:
-        if (node_admission_holds_reads(&node->admission) ||
+        if (node_admission_holds_reads(&node->serve->admission) ||
             node_fetch_is_cold(&member->application, request->body)) {
             (void)node_admission_add(node, member, route, request, node->now);
         } else {
@@ -347,10 +369,7 @@ static void on_transfer_request(struct node *node, const struct net_route *route
 static void on_checkpoint_request(struct node *node, const struct net_route *route)
 {
     struct wire_message reply = {.kind = WIRE_MESSAGE_CHECKPOINT_REPLY};
-    for (uint32_t i = 0; i < node->member_count; i++) {
-        node->members[i].cut.wanted = true;
-        reply.as.checkpoint_reply.members += node->members[i].application.checkpoint_ops != NULL;
-    }
+    reply.as.checkpoint_reply.members = node_checkpoint_want_all(node);
     node_outbox_answer(&node->outbox, route, &reply);
 }
 
@@ -387,7 +406,7 @@ void node_on_client(struct node *node, const struct net_route *route,
         node_on_inspect_request(node, route, &message->as.inspect_request);
         return;
     case WIRE_MESSAGE_ACCESS_REQUEST:
-        node_audit_answer(node, route); /* all else is the door's */
+        node_audit_answer(node, route); /* auth/ handles all else */
         return;
     case WIRE_MESSAGE_WATCH_REQUEST:
         node_watch_on_request(node, route, message->group, &message->as.watch_request);

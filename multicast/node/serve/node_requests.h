@@ -7,6 +7,12 @@
 #include "multicast/node/base/node_meter.h"
 #include "multicast/raft/raft.h"
 
+/* A replica holds as many reads that await confirmation or delivery as its Raft core takes. */
+#define NODE_READS_MAX RAFT_READS_MAX
+
+/* A read that waits for messages to several groups gives up after this time, or with its client. */
+#define NODE_READ_WAIT_US 30000000
+
 /* A read on its way: its slot is raft's token. */
 struct node_read {
     bool used;
@@ -25,10 +31,6 @@ struct node_read {
         index; /* confirmed: everything up to here must be delivered first; 0: not confirmed yet */
     uint32_t next_free;
 };
-
-/* node_requests.c: one message from a client. */
-void node_on_client(struct node *node, const struct net_route *route,
-                    const struct wire_message *message);
 
 /* What has become of one copy of a write. PAUSED: it has had no answer, and is to be kept. */
 struct node_fate {
@@ -51,8 +53,9 @@ void node_read_resume(struct node *node, struct node_member *member,
                       const struct node_arrival *arrival); /* it has waited in the queue */
 void node_read_decided(struct node *node, struct node_member *member,
                        const struct raft_read *decided);
-void node_reads_unpark(struct node *node, struct node_member *member);  /* after deliveries */
-void node_reads_give_up(struct node *node, struct node_member *member); /* now and then */
+void node_reads_unpark(struct node *node, struct node_member *member); /* after deliveries */
+void node_reads_recall(struct node *node, struct node_member *member,
+                       const bool changed[WIRE_USER_NUMBERS]);
 void node_reads_close(struct node_member *member);
 
 #endif

@@ -4,15 +4,14 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "multicast/node/base/node_internal.h"
+#include "multicast/node/serve/serve_internal.h"
 
 /* Of a cluster that has never changed; it rises with each change of what is wanted, and each birth. */
 #define MAP_VERSION 1
 
 bool node_refuses_version(struct node *node, const struct net_route *route, uint16_t version)
 {
-    const bool refuses = version < WIRE_LEVEL_ELASTIC &&
-                         node->directory.copy.partitions > node->directory.copy.founded;
+    const bool refuses = version < WIRE_LEVEL_ELASTIC && node->map->partitions > node->map->founded;
     if (refuses) {
         node_refuse(node, route, WIRE_REFUSAL_VERSION,
                     "this libkv is too old for a cluster with added partitions; upgrade it");
@@ -47,8 +46,8 @@ void node_on_hello(struct node *node, const struct net_route *route, const struc
         };
     }
     /* What is in force, not what this node knows: the client speaks it to all nodes. */
-    const uint16_t level = node->level.in_force.number;
-    const struct wire_directory *copy = &node->directory.copy;
+    const uint16_t level = node_level(node);
+    const struct wire_directory *copy = node->map;
     if (copy->wanted.version > 0 && level < WIRE_LEVEL_ELASTIC) {
         return; /* it has just joined */
     }
@@ -62,7 +61,7 @@ void node_on_hello(struct node *node, const struct net_route *route, const struc
         .version = back.version,
         .cluster_name = kv_slice_of_text(node->config->name),
         .map_version = MAP_VERSION + copy->wanted.version + copy->partitions - copy->founded,
-        .directory = node_guard_map(node, &back, &room),
+        .directory = node_guard_map(node, &back, node_directory_bytes(node), &room),
         .partitions = node->config->partitions,
         .node_count = node_links_welcome(node, nodes),
         .nodes = nodes,
@@ -72,10 +71,38 @@ void node_on_hello(struct node *node, const struct net_route *route, const struc
         .value_bytes_max = KV_VALUE_BYTES_MAX,
         .command_keys_max = limits >= WIRE_LEVEL_LARGE ? KV_COMMAND_KEYS_MAX : KV_BATCH_KEYS_MAX,
         .session_outstanding_max = KV_SESSION_OUTSTANDING_MAX,
-        .longest_us = node->pings.mesh.own.longest_us,
+        .longest_us = node_pings_own_longest_us(node),
     };
     node_outbox_answer(&node->outbox, &back, &message);
     kv_buffer_close(&room);
+}
+
+struct wire_member_status node_member_status(const struct node *node,
+                                             const struct node_member *member)
+{
+    const struct raft *raft = order_raft(member->order);
+    struct node_application_status application =
+        member->application.ops->status(member->application.state);
+    return (struct wire_member_status){
+        .group = member->group,
+        .role = node_is_suspended(member) ? WIRE_ROLE_LEARNER : (enum wire_role)raft_role(raft),
+        .term = raft_term(raft),
+        .leader = raft_leader(raft),
+        .last = raft_last(raft),
+        .commit = raft_commit(raft),
+        .applied = order_delivered_index(member->order),
+        .delivered = order_delivered(member->order) -
+                     member->effects.delivery_count, /* those are not in the digest yet */
+        .digest = application.digest,
+        .keys = application.keys,
+        .sessions = application.sessions,
+        .commands = member->commands,
+        .reads = member->reads_served,
+        .messages = member->messages,
+        .waiting = application.waiting + application.held +
+                   node->serve->admission.counts->aside[member->group.value],
+        .checkpoint = node_storage_checkpoint(member),
+    };
 }
 
 void node_on_status_request(struct node *node, const struct net_route *route,
@@ -101,7 +128,7 @@ void node_on_status_request(struct node *node, const struct net_route *route,
     }
     struct wire_member_status members[KV_GROUPS_MAX];
     for (uint32_t i = 0; i < node->member_count; i++) {
-        members[i] = node_member_status(&node->members[i]);
+        members[i] = node_member_status(node, &node->members[i]);
         if (!node_guard_sees_all(node, route)) {
             members[i].keys = members[i].digest = 0;
         }
@@ -116,15 +143,14 @@ void node_on_status_request(struct node *node, const struct net_route *route,
         .log_bytes = log.bytes,
         .frames_dropped = node->frames_dropped + net.dropped_in,
         .log_files = log.segments,
-        .disk_free = node->space.free_bytes,
-        .no_space = node->space.is_low,
+        .disk_free = node_storage_facts(node).free_bytes,
+        .no_space = node_space_is_low(node),
         .workers = node_crew_status(node),
         .member_count = node->member_count,
         .members = members,
-        .level = node->level.in_force,
-        .level_max = node->settings.level_max > node->level.in_force.number
-                         ? node->settings.level_max
-                         : node->level.in_force.number,
+        .level = node->level,
+        .level_max = node->settings.level_max > node_level(node) ? node->settings.level_max
+                                                                 : node_level(node),
         .alarm = kv_buffer_slice(&alarm),
         .notes = kv_buffer_slice(&notes),
     };

@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-#include "multicast/node/base/node_internal.h"
+#include "multicast/node/serve/serve_internal.h"
 
 static void answer(struct node *node, const struct net_route *route, kv_group_id group,
                    const struct wire_watch_reply *reply)
@@ -68,9 +68,9 @@ static struct wire_watch_reply look(struct node *node, struct node_watch *watch,
     struct wire_watch_reply reply = {
         .number = watch->number, .state = WIRE_WATCH_NOT_HERE, .next = watch->from};
     struct node_changes found;
-    kv_buffer_clear(&node->watches.barriers);
+    kv_buffer_clear(&node->serve->watches.barriers);
     *ret_more = false;
-    kv_buffer_clear(&node->watches.changes);
+    kv_buffer_clear(&node->serve->watches.changes);
     if (member == NULL || member->application.serve_ops == NULL) {
         return reply;
     }
@@ -89,21 +89,21 @@ static struct wire_watch_reply look(struct node *node, struct node_watch *watch,
                                     .from = beyond ? 0 : watch->from,
                                     .bytes = watch->bytes,
                                     .passed = watch->passed,
-                                    .barriers = &node->watches.barriers,
+                                    .barriers = &node->serve->watches.barriers,
                                     .due = kv_instant_reached(watch->until, node->now)},
-            &node->watches.changes, &found)) {
+            &node->serve->watches.changes, &found)) {
         return reply;
     }
-    node_guard_changes(node, &watch->route, &node->watches.changes);
-    maybe_hide_expiry(watch, &node->watches.changes);
-    reply.state = found.gap || beyond              ? WIRE_WATCH_GAP
-                  : node->watches.changes.size > 0 ? WIRE_WATCH_CHANGES
-                                                   : WIRE_WATCH_NONE;
+    node_guard_changes(node, &watch->route, &node->serve->watches.changes);
+    maybe_hide_expiry(watch, &node->serve->watches.changes);
+    reply.state = found.gap || beyond                     ? WIRE_WATCH_GAP
+                  : node->serve->watches.changes.size > 0 ? WIRE_WATCH_CHANGES
+                                                          : WIRE_WATCH_NONE;
     *ret_more = found.more;
     reply.first = found.first;
     reply.next = found.next;
-    reply.changes = kv_buffer_slice(&node->watches.changes);
-    reply.barriers = kv_buffer_slice(&node->watches.barriers);
+    reply.changes = kv_buffer_slice(&node->serve->watches.changes);
+    reply.barriers = kv_buffer_slice(&node->serve->watches.barriers);
     return reply;
 }
 
@@ -131,7 +131,7 @@ void node_watch_on_request(struct node *node, const struct net_route *route, kv_
                            const struct wire_watch_request *request)
 {
     struct node_watch unplaced = {0};
-    struct node_watch *place = place_for(&node->watches, route, group);
+    struct node_watch *place = place_for(&node->serve->watches, route, group);
     struct node_watch *watch = place != NULL ? place : &unplaced;
     watch->route = *route;
     watch->group = group;
@@ -150,7 +150,7 @@ void node_watch_on_request(struct node *node, const struct net_route *route, kv_
 
 void node_watch_turn(struct node *node)
 {
-    struct node_watches *watches = &node->watches;
+    struct node_watches *watches = &node->serve->watches;
     for (uint32_t i = 0; i < watches->count;) {
         struct node_watch *watch = &watches->parked[i];
         bool more;
@@ -167,8 +167,9 @@ void node_watch_turn(struct node *node)
     }
 }
 
-kv_instant node_watch_deadline(const struct node_watches *watches)
+kv_instant node_watch_deadline(const struct node *node)
 {
+    const struct node_watches *watches = &node->serve->watches;
     kv_instant deadline = KV_INSTANT_NEVER;
     for (uint32_t i = 0; i < watches->count; i++) {
         deadline = kv_instant_min(deadline, watches->parked[i].until);

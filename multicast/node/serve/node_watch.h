@@ -43,12 +43,6 @@ struct node_watches {
 void node_watch_on_request(struct node *node, const struct net_route *route, kv_group_id group,
                            const struct wire_watch_request *request);
 
-/* Once in a turn, behind everything: answer whoever has something coming. */
-void node_watch_turn(struct node *node);
-
-/* When the first of them has waited long enough. */
-kv_instant node_watch_deadline(const struct node_watches *watches);
-
 void node_watches_close(struct node_watches *watches);
 
 #endif

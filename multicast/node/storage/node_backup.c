@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "multicast/file/file.h"
-#include "multicast/node/base/node_internal.h"
+#include "multicast/node/storage/storage_internal.h"
 
 /* How long a PREPARE keeps checkpoints from beginning: until the mark that follows it is delivered. And when the next one may: the log
  * must not grow because somebody asks all the time. */
@@ -26,24 +26,24 @@ static bool is_busy(const struct node_backup *backup)
 
 void node_backup_forget(struct node_member *member)
 {
-    member->backup = (struct node_backup){.phase = NODE_BACKUP_NONE};
-    if (member->backup_path[0] != '\0') {
-        (void)file_unlink(NULL, member->backup_path, NULL);
+    member->storage->backup = (struct node_backup){.phase = NODE_BACKUP_NONE};
+    if (member->storage->backup_path[0] != '\0') {
+        (void)file_unlink(NULL, member->storage->backup_path, NULL);
     }
 }
 
 static void fail(struct node *node, struct node_member *member, const char *why)
 {
     node_complain(node, NODE_WARN, "group %u: backup at %llu failed: %s",
-                  (unsigned)member->group.value, (unsigned long long)member->backup.cut.clock.value,
-                  why);
-    member->backup.why = why;
-    member->backup.phase = NODE_BACKUP_FAILED;
+                  (unsigned)member->group.value,
+                  (unsigned long long)member->storage->backup.cut.clock.value, why);
+    member->storage->backup.why = why;
+    member->storage->backup.phase = NODE_BACKUP_FAILED;
 }
 
 bool node_backup_holds(const struct node *node, const struct node_member *member)
 {
-    return is_busy(&member->backup) || node->now.us < node->hold_until.us;
+    return is_busy(&member->storage->backup) || node->now.us < node->storage->hold_until.us;
 }
 
 /* ---- The cut ---- */
@@ -56,15 +56,15 @@ static bool is_of(const struct node_backup *backup, kv_timestamp cut)
 /* The backup of this mark; false: another one is under way. */
 static bool begin(struct node_member *member, kv_timestamp cut)
 {
-    if (is_of(&member->backup, cut)) {
+    if (is_of(&member->storage->backup, cut)) {
         return true;
     }
     /* The application has one mark at a time, so one that is still CUTTING was missed. */
-    if (is_busy(&member->backup) && member->backup.phase != NODE_BACKUP_CUTTING) {
+    if (is_busy(&member->storage->backup) && member->storage->backup.phase != NODE_BACKUP_CUTTING) {
         return false;
     }
     node_backup_forget(member);
-    member->backup = (struct node_backup){.phase = NODE_BACKUP_CUTTING, .cut = cut};
+    member->storage->backup = (struct node_backup){.phase = NODE_BACKUP_CUTTING, .cut = cut};
     return true;
 }
 
@@ -75,8 +75,8 @@ static uint64_t token_of(const struct node_backup *backup)
 
 void node_backup_on_confirmed(struct node_member *member, uint64_t token, bool leads)
 {
-    if (token == token_of(&member->backup)) {
-        member->backup.lead = leads ? NODE_BACKUP_LEAD_CONFIRMED : NODE_BACKUP_LEAD_LOST;
+    if (token == token_of(&member->storage->backup)) {
+        member->storage->backup.lead = leads ? NODE_BACKUP_LEAD_CONFIRMED : NODE_BACKUP_LEAD_LOST;
     }
 }
 
@@ -85,7 +85,7 @@ void node_backup_on_confirmed(struct node_member *member, uint64_t token, bool l
 static void on_reached(struct node *node, struct node_member *member, struct node_order_mark mark)
 {
     const struct node_application *application = &member->application;
-    if (!begin(member, mark.timestamp) || member->backup.phase != NODE_BACKUP_CUTTING) {
+    if (!begin(member, mark.timestamp) || member->storage->backup.phase != NODE_BACKUP_CUTTING) {
         application->storage_ops->pass_mark(application->state, false);
         return;
     }
@@ -94,16 +94,17 @@ static void on_reached(struct node *node, struct node_member *member, struct nod
         fail(node, member, LEADER_CHANGED);
         return;
     }
-    if (node_writer_has(node, member) || member->incoming.preparing ||
+    if (node_writer_has(node, member) || member->storage->incoming.preparing ||
         !node_checkpoint_can_begin(member) || order_awaits_done(member->order, mark.timestamp)) {
         return; /* in one of the next turns, or the application gives up */
     }
     node_checkpoint_freeze(node, member);
     application->storage_ops->pass_mark(application->state, true);
-    member->backup.phase = NODE_BACKUP_WRITING;
-    const struct raft_event read = {.kind = RAFT_EVENT_READ, .token = token_of(&member->backup)};
+    member->storage->backup.phase = NODE_BACKUP_WRITING;
+    const struct raft_event read = {.kind = RAFT_EVENT_READ,
+                                    .token = token_of(&member->storage->backup)};
     if (node_step_raft(node, member, read) != STATUS_OK) {
-        member->backup.lead = NODE_BACKUP_LEAD_LOST;
+        member->storage->backup.lead = NODE_BACKUP_LEAD_LOST;
     }
 }
 
@@ -121,9 +122,9 @@ static void look_at_mark(struct node *node, struct node_member *member)
         on_reached(node, member, mark);
         return;
     case NODE_MARK_MISSED:
-        if (begin(member, mark.timestamp) && member->backup.phase == NODE_BACKUP_CUTTING) {
+        if (begin(member, mark.timestamp) && member->storage->backup.phase == NODE_BACKUP_CUTTING) {
             fail(node, member, "the replica did not reach the backup marker in time");
-            member->backup.why = NULL; /* the client looks for a cause */
+            member->storage->backup.why = NULL; /* the client looks for a cause */
         }
         return;
     }
@@ -143,7 +144,7 @@ void node_backup_turn(struct node *node)
 
 static void maybe_dump(struct node *node, struct node_member *member)
 {
-    struct node_backup *backup = &member->backup;
+    struct node_backup *backup = &member->storage->backup;
     if (backup->dropped) {
         fail(node, member, "its client has given up");
     } else if (backup->lead == NODE_BACKUP_LEAD_LOST) {
@@ -159,7 +160,7 @@ static void maybe_dump(struct node *node, struct node_member *member)
 
 void node_backup_begin_due(struct node *node, struct node_member *member)
 {
-    struct node_backup *backup = &member->backup;
+    struct node_backup *backup = &member->storage->backup;
     if (!node_writer_is_free(node) || backup->started) {
         return;
     }
@@ -173,7 +174,7 @@ void node_backup_begin_due(struct node *node, struct node_member *member)
 
 void node_backup_on_written(struct node *node, struct node_member *member, bool written)
 {
-    struct node_backup *backup = &member->backup;
+    struct node_backup *backup = &member->storage->backup;
     if (backup->phase != NODE_BACKUP_WRITING || !backup->started) {
         return;
     }
@@ -188,16 +189,16 @@ void node_backup_on_written(struct node *node, struct node_member *member, bool 
 
 void node_backup_on_dumped(struct node *node, struct node_member *member, enum status result)
 {
-    struct node_backup *backup = &member->backup;
+    struct node_backup *backup = &member->storage->backup;
     struct node_backup_file file = {.group = member->group,
                                     .cut = backup->cut,
                                     .bytes = backup->bytes,
                                     .digest = backup->digest,
                                     .dropped = backup->dropped};
     if (result == STATUS_OK) {
-        result = file_open(NULL, member->backup_path, FILE_READ, &file.handle, NULL);
+        result = file_open(NULL, member->storage->backup_path, FILE_READ, &file.handle, NULL);
     }
-    (void)file_unlink(NULL, member->backup_path, NULL);
+    (void)file_unlink(NULL, member->storage->backup_path, NULL);
     if (result != STATUS_OK) {
         fail(node, member, status_text(result));
         return;
@@ -217,9 +218,9 @@ static enum wire_backup_state prepare(struct node *node, const struct node_membe
         raft_role(order_raft(member->order)) != RAFT_LEADER) {
         return WIRE_BACKUP_NONE;
     }
-    if (kv_instant_reached(node->hold_next, node->now)) {
-        node->hold_until = kv_instant_add(node->now, HOLD_US);
-        node->hold_next = kv_instant_add(node->now, HOLD_NEXT_US);
+    if (kv_instant_reached(node->storage->hold_next, node->now)) {
+        node->storage->hold_until = kv_instant_add(node->now, HOLD_US);
+        node->storage->hold_next = kv_instant_add(node->now, HOLD_NEXT_US);
     }
     return node_writer_is_free(node) ? WIRE_BACKUP_READY : WIRE_BACKUP_WORKING;
 }
@@ -228,11 +229,12 @@ static enum wire_backup_state prepare(struct node *node, const struct node_membe
 static struct node_backup *find_unfinished(struct node *node, kv_group_id group, uint64_t cut)
 {
     struct node_member *member = node_member_of(node, group);
-    if (member == NULL || member->backup.cut.clock.value != cut) {
+    if (member == NULL || member->storage->backup.cut.clock.value != cut) {
         return NULL;
     }
-    return is_busy(&member->backup) || member->backup.phase == NODE_BACKUP_FAILED ? &member->backup
-                                                                                  : NULL;
+    return is_busy(&member->storage->backup) || member->storage->backup.phase == NODE_BACKUP_FAILED
+               ? &member->storage->backup
+               : NULL;
 }
 
 static enum wire_backup_state read_piece(struct node *node, kv_group_id group,

@@ -31,9 +31,6 @@ enum node_backup_phase {
 /* Whether the replica still led after every group's DONE. */
 enum node_backup_lead { NODE_BACKUP_LEAD_ASKED, NODE_BACKUP_LEAD_CONFIRMED, NODE_BACKUP_LEAD_LOST };
 
-/* Marks that question among the tokens of Raft's reads. The lower bits are the cut's clock. */
-#define NODE_BACKUP_TOKEN (UINT64_C(1) << 62U)
-
 struct node_backup {
     enum node_backup_phase phase;
     kv_timestamp cut;           /* not NONE: of the mark */
@@ -45,20 +42,11 @@ struct node_backup {
     const char *why;  /* FAILED: a static text for the client; NULL: the marker was missed */
 };
 
-void node_backup_on_request(struct node *node, const struct net_route *route, kv_group_id group,
-                            const struct wire_backup_request *request);
-
 /* Once in a turn: look at the marks, freeze what has reached one. */
 void node_backup_turn(struct node *node);
 
-/* Raft has answered a read with NODE_BACKUP_TOKEN. */
-void node_backup_on_confirmed(struct node_member *member, uint64_t token, bool leads);
-
 /* Begin what is due, if the writer is free. */
 void node_backup_begin_due(struct node *node, struct node_member *member);
-
-/* No checkpoint of this member may begin now. */
-bool node_backup_holds(const struct node *node, const struct node_member *member);
 
 /* A checkpoint of the member was written, or could not be. */
 void node_backup_on_written(struct node *node, struct node_member *member, bool written);

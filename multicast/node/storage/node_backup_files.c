@@ -4,7 +4,7 @@
 
 #include <sys/param.h>
 
-#include "multicast/node/base/node_internal.h"
+#include "multicast/node/storage/storage_internal.h"
 
 _Static_assert(WIRE_BACKUP_PIECE_BYTES == (size_t)KV_SNAPSHOT_CHUNK_BYTES_MAX,
                "a piece fills a reply");
@@ -12,7 +12,7 @@ _Static_assert(WIRE_BACKUP_PIECE_BYTES == (size_t)KV_SNAPSHOT_CHUNK_BYTES_MAX,
 /* An earlier snapshot of the group predicts the size. Without one, there is nothing to wait for. */
 static bool has_room(const struct node *node, kv_group_id group)
 {
-    const struct node_backup_files *files = &node->backup_files;
+    const struct node_backup_files *files = &node->storage->backup_files;
     const struct node_settings *settings = &node->settings;
     uint64_t bytes = 0;
     uint64_t free_bytes = 0;
@@ -35,8 +35,8 @@ bool node_backup_files_make_room(struct node *node, kv_group_id group, kv_timest
     if (has_room(node, group)) {
         return true;
     }
-    for (uint32_t i = 0; i < node->backup_files.count; i++) {
-        struct node_backup_file *file = &node->backup_files.of[i];
+    for (uint32_t i = 0; i < node->storage->backup_files.count; i++) {
+        struct node_backup_file *file = &node->storage->backup_files.of[i];
         if (kv_timestamp_compare(file->cut, cut) != 0 &&
             kv_instant_reached(file->silent_at, node->now)) {
             file->dropped = true;
@@ -47,7 +47,7 @@ bool node_backup_files_make_room(struct node *node, kv_group_id group, kv_timest
 
 void node_backup_files_add(struct node *node, struct node_backup_file file)
 {
-    struct node_backup_files *files = &node->backup_files;
+    struct node_backup_files *files = &node->storage->backup_files;
     KV_ASSERT(files->count < NODE_BACKUP_FILES_MAX);
     file.expires_at = kv_instant_add(node->now, node->settings.backup_lease_us);
     files->of[files->count++] = file;
@@ -55,8 +55,8 @@ void node_backup_files_add(struct node *node, struct node_backup_file file)
 
 struct node_backup_file *node_backup_files_find(struct node *node, kv_group_id group, uint64_t cut)
 {
-    for (uint32_t i = 0; i < node->backup_files.count; i++) {
-        struct node_backup_file *file = &node->backup_files.of[i];
+    for (uint32_t i = 0; i < node->storage->backup_files.count; i++) {
+        struct node_backup_file *file = &node->storage->backup_files.of[i];
         if (kv_group_equal(file->group, group) && file->cut.clock.value == cut && !file->dropped) {
             return file;
         }
@@ -67,9 +67,9 @@ struct node_backup_file *node_backup_files_find(struct node *node, kv_group_id g
 static void apply_view(struct node *node, struct wire_backup_view view)
 {
     struct kv_buffer shown = {0};
-    for (size_t at = 0; at < node->piece.size; at += WIRE_BACKUP_BLOCK_BYTES) {
-        const kv_slice block = {node->piece.data + at,
-                                MIN(node->piece.size - at, WIRE_BACKUP_BLOCK_BYTES)};
+    for (size_t at = 0; at < node->storage->piece.size; at += WIRE_BACKUP_BLOCK_BYTES) {
+        const kv_slice block = {node->storage->piece.data + at,
+                                MIN(node->storage->piece.size - at, WIRE_BACKUP_BLOCK_BYTES)};
         if ((view.skipped >> (at / WIRE_BACKUP_BLOCK_BYTES) & 1) != 0) {
             continue;
         }
@@ -79,8 +79,8 @@ static void apply_view(struct node *node, struct wire_backup_view view)
             kv_buffer_append(&shown, block.data, block.size);
         }
     }
-    kv_buffer_clear(&node->piece);
-    kv_buffer_append(&node->piece, shown.data, shown.size);
+    kv_buffer_clear(&node->storage->piece);
+    kv_buffer_append(&node->storage->piece, shown.data, shown.size);
     kv_buffer_close(&shown);
 }
 
@@ -100,8 +100,8 @@ enum wire_backup_state node_backup_files_read(struct node *node, struct node_bac
     const size_t size = view.skipped == UINT64_MAX
                             ? 0
                             : MIN(file->bytes - request->offset, WIRE_BACKUP_PIECE_BYTES);
-    if (!node_transfer_read(file->handle, node->settings.directory, request->offset, size,
-                            &node->piece)) {
+    if (!node_read_piece(file->handle, node->settings.directory, request->offset, size,
+                         &node->storage->piece)) {
         node_complain(node, NODE_WARN,
                       "group %u: backup at %llu failed: its snapshot cannot be read",
                       (unsigned)file->group.value, (unsigned long long)request->cut);
@@ -117,13 +117,13 @@ enum wire_backup_state node_backup_files_read(struct node *node, struct node_bac
     ret->digest = file->digest;
     ret->offset = request->offset;
     ret->view = view;
-    ret->bytes = kv_buffer_slice(&node->piece);
+    ret->bytes = kv_buffer_slice(&node->storage->piece);
     return WIRE_BACKUP_READY;
 }
 
 bool node_backup_files_take_ended(struct node *node, int *ret_handle)
 {
-    struct node_backup_files *files = &node->backup_files;
+    struct node_backup_files *files = &node->storage->backup_files;
     for (uint32_t i = 0; i < files->count; i++) {
         struct node_backup_file *file = &files->of[i];
         if (!file->dropped && !kv_instant_reached(file->expires_at, node->now)) {

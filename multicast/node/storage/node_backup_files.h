@@ -13,9 +13,6 @@
 
 struct node;
 
-/* The default lease. kvctl before 0.5 renews nothing while it reads the groups before this one. */
-#define NODE_BACKUP_LEASE_US (UINT64_C(300) * 1000 * 1000)
-
 /* A client that has missed its renewals for so long gives way to a backup that needs the room. */
 #define NODE_BACKUP_SILENT_US (UINT64_C(15) * 1000 * 1000)
 

@@ -5,7 +5,7 @@
 #include <inttypes.h>
 
 #include "multicast/base/clock.h"
-#include "multicast/node/base/node_internal.h"
+#include "multicast/node/storage/storage_internal.h"
 #include "multicast/wire/codec.h"
 
 /* Reads of the kept log in one turn, and the bytes of the file after which one ends: together a few
@@ -22,12 +22,21 @@
 
 struct raft_stock node_catch_up_stock(const struct node_member *member)
 {
-    const struct node_kept *kept = &member->keep.entries;
+    const struct node_kept *kept = &member->storage->keep.entries;
     const kv_index base = raft_snapshot_index(order_raft(member->order));
-    return (struct raft_stock){.kept = base.value - kept->floor.value,
-                               .image = member->image.index,
-                               .image_bytes =
-                                   member->image.index.value == 0 ? 0 : member->image.bytes};
+    return (struct raft_stock){
+        .kept = base.value - kept->floor.value,
+        .image = member->storage->image.index,
+        .image_bytes = member->storage->image.index.value == 0 ? 0 : member->storage->image.bytes};
+}
+
+void node_catch_up_flush(struct node *node, struct node_member *member)
+{
+    const struct raft_stock stock = node_catch_up_stock(member);
+    (void)node_step_raft(node, member,
+                         (struct raft_event){.kind = RAFT_EVENT_FLUSH,
+                                             .paces = member->storage->catch_up.paces,
+                                             .stock = &stock});
 }
 
 /* ---- Reading ---- */
@@ -76,7 +85,7 @@ static void take_entries(const struct node_member *member, struct log_batch *bat
         struct wire_entry *entry = NULL;
         if (record.kind == LOG_RECORD_ENTRY && kv_group_equal(record.group, member->group) &&
             wire_entry_decode(record.payload, &entry) == STATUS_OK) {
-            consider(&member->keep.entries, reading, entry);
+            consider(&member->storage->keep.entries, reading, entry);
             wire_entry_drop(&entry);
         }
     }
@@ -85,21 +94,22 @@ static void take_entries(const struct node_member *member, struct log_batch *bat
 static enum status read_entries(struct node *node, struct node_member *member,
                                 struct reading *reading, struct file_error *error)
 {
-    struct node_catch_up *catch_up = &member->catch_up;
+    struct node_catch_up *catch_up = &member->storage->catch_up;
     const bool continues = catch_up->next.value == reading->next.value;
     struct log_place place = continues ? catch_up->place : (struct log_place){0};
     uint64_t read_bytes = 0;
-    KV_ASSERT(reading->next.value > member->keep.entries.floor.value); /* KL5 */
+    KV_ASSERT(reading->next.value > member->storage->keep.entries.floor.value); /* KL5 */
     KV_ASSERT(reading->next.value <= reading->last.value);
-    if (node->replay.browser == NULL) {
-        node->replay.browser = log_browser_new(node->log);
+    if (node->storage->replay.browser == NULL) {
+        node->storage->replay.browser = log_browser_new(node->log);
     }
-    node->replay.used = true;
+    node->storage->replay.used = true;
     while (!is_complete(reading) && (read_bytes < READ_BYTES_MAX || reading->count == 0)) {
-        const struct log_place mark = node_kept_mark(&member->keep.entries, reading->next)->place;
+        const struct log_place mark =
+            node_kept_mark(&member->storage->keep.entries, reading->next)->place;
         struct log_batch batch;
         place = is_before(place, mark) ? mark : place; /* over the batches of other groups */
-        const enum status status = log_browse(node->replay.browser, place, &batch, error);
+        const enum status status = log_browse(node->storage->replay.browser, place, &batch, error);
         if (status != STATUS_OK) {
             return status;
         }
@@ -115,7 +125,7 @@ static enum status read_entries(struct node *node, struct node_member *member,
 static void replay(struct node *node, struct node_member *member,
                    const struct raft_replay_wanted *wanted)
 {
-    struct node_kept *kept = &member->keep.entries;
+    struct node_kept *kept = &member->storage->keep.entries;
     const kv_index base = raft_snapshot_index(order_raft(member->order));
     struct reading reading = {.next = {wanted->previous.value + 1}, .last = base};
     struct file_error error;
@@ -123,8 +133,8 @@ static void replay(struct node *node, struct node_member *member,
         return; /* the next flush knows better */
     }
     /* Past the limit the APPEND goes out empty, so the replica still hears from its leader. */
-    const bool reads = wanted->with_entries && node->replay.reads < READS_PER_TURN_MAX;
-    node->replay.reads += reads ? 1 : 0;
+    const bool reads = wanted->with_entries && node->storage->replay.reads < READS_PER_TURN_MAX;
+    node->storage->replay.reads += reads ? 1 : 0;
     if (reads && read_entries(node, member, &reading, &error) != STATUS_OK) {
         node_complain(node, NODE_WARN,
                       "group %u: cannot read the kept log, so node %u gets a snapshot: %s",
@@ -142,28 +152,38 @@ static void replay(struct node *node, struct node_member *member,
     }
 }
 
-void node_catch_up_carry_out(struct node *node, struct node_member *member,
+bool node_catch_up_carry_out(struct node *node, struct node_member *member,
                              const struct raft_effects *effects)
 {
     for (uint32_t i = 0; i < effects->replay_wanted_count; i++) {
         replay(node, member, &effects->replays_wanted[i]);
     }
     if (effects->catches_up) {
-        member->catch_up.continues = true;
-        node_links_note_crowds(node);
+        member->storage->catch_up.continues = true;
     }
+    return effects->catches_up;
 }
 
 void node_catch_up_turn(struct node *node)
 {
-    node->replay.reads = 0;
+    node->storage->replay.reads = 0;
     for (uint32_t i = 0; i < node->member_count; i++) {
         struct node_member *member = &node->members[i];
-        if (member->catch_up.continues) {
-            member->catch_up.continues = false;
+        if (member->storage->catch_up.continues) {
+            member->storage->catch_up.continues = false;
             member->touched = true;
         }
     }
+}
+
+bool node_catch_up_continues(const struct node *node)
+{
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        if (node->members[i].storage->catch_up.continues) {
+            return true;
+        }
+    }
+    return false;
 }
 
 /* ---- Progress ---- */
@@ -175,14 +195,15 @@ static uint64_t gain(uint64_t now, uint64_t before)
 
 static uint64_t snapshot_bytes(const struct node_member *member)
 {
-    return member->image.index.value != 0 ? member->image.bytes
-                                          : member->compact.file_bytes - member->compact.free_bytes;
+    return member->storage->image.index.value != 0
+               ? member->storage->image.bytes
+               : member->storage->compact.file_bytes - member->storage->compact.free_bytes;
 }
 
 static void measure(const struct node *node, const struct node_member *member, kv_node_id other,
                     const struct raft_follower *follower, struct node_progress *progress)
 {
-    const struct node_kept *kept = &member->keep.entries;
+    const struct node_kept *kept = &member->storage->keep.entries;
     struct node_catch_up_facts *facts = &progress->facts;
     const kv_index has = follower->receives_snapshot ? follower->snapshot : follower->match;
     const uint64_t log_bytes = node_kept_bytes_to(kept, has);
@@ -216,7 +237,7 @@ static void measure_followers(const struct node *node, struct node_member *membe
     const struct raft *raft = order_raft(member->order);
     const struct wire_config *config = raft_config(raft);
     for (uint32_t i = 0; i < KV_MEMBERS_MAX; i++) {
-        struct node_progress *progress = &member->catch_up.progress[i];
+        struct node_progress *progress = &member->storage->catch_up.progress[i];
         struct raft_follower follower;
         if (i < config->count && raft_follower(raft, config->members[i].node, &follower) &&
             follower.answers && follower.behind) {
@@ -229,15 +250,16 @@ static void measure_followers(const struct node *node, struct node_member *membe
 
 void node_catch_up_tick(struct node *node)
 {
-    if (!node->replay.used) {
-        log_browser_destroy(&node->replay.browser);
+    if (!node->storage->replay.used) {
+        log_browser_destroy(&node->storage->replay.browser);
     }
-    node->replay.used = false;
+    node->storage->replay.used = false;
     for (uint32_t i = 0; i < node->member_count; i++) {
         struct node_member *member = &node->members[i];
         const kv_index last = raft_last(order_raft(member->order));
-        member->catch_up.paces = last.value >= member->catch_up.seen.value + BUSY_ENTRIES;
-        member->catch_up.seen = last;
+        member->storage->catch_up.paces =
+            last.value >= member->storage->catch_up.seen.value + BUSY_ENTRIES;
+        member->storage->catch_up.seen = last;
         measure_followers(node, member);
         node_transfer_tick(node, member);
     }
@@ -247,7 +269,8 @@ void node_catch_up_facts(const struct node *node, struct node_catch_up_facts ret
 {
     for (uint32_t i = 0; i < node->member_count; i++) {
         for (uint32_t k = 0; k < KV_MEMBERS_MAX; k++) {
-            const struct node_catch_up_facts *facts = &node->members[i].catch_up.progress[k].facts;
+            const struct node_catch_up_facts *facts =
+                &node->members[i].storage->catch_up.progress[k].facts;
             struct node_catch_up_facts *sum = &ret[facts->node.value];
             if (facts->node.value != 0) {
                 sum->node = facts->node;

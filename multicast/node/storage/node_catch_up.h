@@ -37,19 +37,4 @@ struct node_replay {
 /* What a FLUSH tells Raft of this replica's disk. */
 struct raft_stock node_catch_up_stock(const struct node_member *member);
 
-/* Carry out Raft's wishes for kept entries, after its other messages have been queued. */
-void node_catch_up_carry_out(struct node *node, struct node_member *member,
-                             const struct raft_effects *effects);
-
-/* At the beginning of a turn; and every 100 ms. */
-void node_catch_up_turn(struct node *node);
-void node_catch_up_tick(struct node *node);
-
-/* Append the notes "behind.NODE=GROUPS DONE LEFT RATE" for the nodes whose replicas this node leads
- * and finds behind. GROUPS is a set in hexadecimal, and the others count bytes. */
-void node_catch_up_notes(const struct node *node, struct kv_buffer *ret);
-
-/* The same, by node id; `ret` is zero before. */
-void node_catch_up_facts(const struct node *node, struct node_catch_up_facts ret[KV_NODES_MAX + 1]);
-
 #endif

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "multicast/base/little_endian.h"
-#include "multicast/node/base/node_internal.h"
+#include "multicast/node/storage/storage_internal.h"
 #include "multicast/node/storage/node_stagger.h"
 #include "multicast/wire/codec.h"
 
@@ -93,9 +93,9 @@ static bool exceeds(const struct node *node, uint64_t bytes, uint64_t eighths)
 static uint64_t changed_page_bytes(const struct node *node, const struct node_member *member)
 {
     const struct node_application *application = &member->application;
-    const struct node_compact *file = &member->compact;
+    const struct node_compact *file = &member->storage->compact;
     if (application->checkpoint_ops == NULL ||
-        !exceeds(node, file->file_bytes - file->free_bytes + member->cut.log_bytes,
+        !exceeds(node, file->file_bytes - file->free_bytes + member->storage->cut.log_bytes,
                  PAGES_EIGHTHS)) {
         return 0;
     }
@@ -111,15 +111,15 @@ static bool has_many_pages(const struct node *node, const struct node_member *me
 static bool holds_much(const struct node *node, const struct node_member *member, uint64_t eighths)
 {
     return has_many_pages(node, member) ||
-           (exceeds(node, node->entry_bytes, eighths) &&
-            2 * member->held_bytes * node->member_count >= node->entry_bytes);
+           (exceeds(node, node->storage->entry_bytes, eighths) &&
+            2 * member->storage->held_bytes * node->member_count >= node->storage->entry_bytes);
 }
 
 /* The oracle always takes entries, because leases expire if they are not renewed. */
 bool node_checkpoint_is_full(const struct node *node, kv_group_id group)
 {
-    return node->entry_bytes > node->entry_bytes_max && !kv_group_equal(group, KV_GROUP_ORACLE) &&
-           node_writer_holds_checkpoints(node);
+    return node->storage->entry_bytes > node->storage->entry_bytes_max &&
+           !kv_group_equal(group, KV_GROUP_ORACLE) && node_writer_holds_checkpoints(node);
 }
 
 bool node_checkpoint_is_behind(const struct node *node, const struct node_member *member)
@@ -134,7 +134,7 @@ bool node_checkpoint_is_behind(const struct node *node, const struct node_member
  * write has passed the limit, waiting for a moment no longer helps. */
 bool node_checkpoint_slows_writes(const struct node *node, const struct node_member *member)
 {
-    const struct node_cut *cut = &member->cut;
+    const struct node_cut *cut = &member->storage->cut;
     if (cut->expected_us < PACED_US_MIN) {
         return false;
     }
@@ -152,12 +152,19 @@ static uint64_t expected_us_of(const struct node *node, const struct node_member
     if (!exceeds(node, bytes, LARGE_EIGHTHS)) {
         return 0;
     }
-    return member->cut.large_us != 0 ? member->cut.large_us : bytes / PAGE_BYTES * PAGE_US;
+    return member->storage->cut.large_us != 0 ? member->storage->cut.large_us
+                                              : bytes / PAGE_BYTES * PAGE_US;
+}
+
+bool node_checkpoint_has_failed(const struct node_member *member)
+{
+    return member->storage->cut.failed != STATUS_OK;
 }
 
 bool node_checkpoint_refuses_writes(const struct node *node, const struct node_member *member)
 {
-    return member->cut.failed != STATUS_OK && holds_much(node, member, ENTRIES_MAX_EIGHTHS);
+    return member->storage->cut.failed != STATUS_OK &&
+           holds_much(node, member, ENTRIES_MAX_EIGHTHS);
 }
 
 /* A failure after which the checkpoint before is still the last one, so the replica goes on. */
@@ -189,7 +196,7 @@ static const struct setback *setback_of(enum status status)
 
 void node_checkpoint_explain(const struct node_member *member, char ret[NODE_CHECKPOINT_WHY_BYTES])
 {
-    const struct setback *setback = setback_of(member->cut.failed);
+    const struct setback *setback = setback_of(member->storage->cut.failed);
     KV_ASSERT(setback != NULL);
     (void)snprintf(ret, NODE_CHECKPOINT_WHY_BYTES, "%s of group %u %s", setback->what,
                    (unsigned)member->group.value, setback->why);
@@ -211,16 +218,18 @@ bool node_checkpoint_can_begin(const struct node_member *member)
 
 static bool is_due(const struct node *node, const struct node_member *member)
 {
-    const struct node_cut *cut = &member->cut;
+    const struct node_cut *cut = &member->storage->cut;
     const struct raft *raft = order_raft(member->order);
     if (node->now.us < cut->not_before.us || !node_checkpoint_can_begin(member) ||
         node_backup_holds(node, member)) {
         return false;
     }
-    const uint64_t first = node_retention_first(&member->retention, raft_snapshot_index(raft));
+    const uint64_t first =
+        node_retention_first(&member->storage->retention, raft_snapshot_index(raft));
     const bool pins =
         first != UINT64_MAX && log_segment_now(node->log) >= first + SEGMENTS_BEHIND_MAX;
-    const uint64_t pause_us = node->space.is_low ? CHECKPOINT_LOW_US : node->settings.checkpoint_us;
+    const uint64_t pause_us =
+        node->storage->space.is_low ? CHECKPOINT_LOW_US : node->settings.checkpoint_us;
     const uint64_t period = node->settings.checkpoint_bytes;
     const uint64_t lead = node_stagger_lead(raft_config(raft), node->self, period);
     const uint64_t lead_us =
@@ -231,9 +240,19 @@ static bool is_due(const struct node *node, const struct node_member *member)
             kv_instant_reached(kv_instant_add(cut->at, pause_us - lead_us), node->now));
 }
 
+uint32_t node_checkpoint_want_all(struct node *node)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        node->members[i].storage->cut.wanted = true;
+        count += node->members[i].application.checkpoint_ops != NULL;
+    }
+    return count;
+}
+
 void node_checkpoint_freeze(struct node *node, struct node_member *member)
 {
-    struct node_cut *cut = &member->cut;
+    struct node_cut *cut = &member->storage->cut;
     struct kv_buffer order = {0}, mark = {0};
     cut->expected_us = expected_us_of(node, member);
     cut->point =
@@ -253,9 +272,9 @@ void node_checkpoint_freeze(struct node *node, struct node_member *member)
 
 void node_checkpoint_begin_due(struct node *node, struct node_member *member)
 {
-    struct node_cut *cut = &member->cut;
+    struct node_cut *cut = &member->storage->cut;
     if (is_due(node, member)) {
-        const bool hurries = cut->wanted || node->space.is_low ||
+        const bool hurries = cut->wanted || node->storage->space.is_low ||
                              holds_much(node, member, ENTRIES_DUE_EIGHTHS) ||
                              cut->log_bytes / PERIODS_BEHIND_MAX >= node->settings.checkpoint_bytes;
         node_checkpoint_freeze(node, member);
@@ -279,19 +298,16 @@ void node_checkpoint_fail(struct node *node, const struct node_member *member, e
         node_distrust(node, member, "its checkpoint is damaged");
         return;
     }
-    if (node->failure == STATUS_OK) {
-        node->failure = status;
-        snprintf(node->failure_text.text, sizeof node->failure_text.text,
-                 "the checkpoint of group %u in %s: %s; check the disk and the limits on memory, "
-                 "and restart the node with the same directory",
-                 (unsigned)member->group.value, node->settings.directory, status_text(status));
-    }
+    node_fail(node, status,
+              "the checkpoint of group %u in %s: %s; check the disk and the limits on memory, "
+              "and restart the node with the same directory",
+              (unsigned)member->group.value, node->settings.directory, status_text(status));
 }
 
 void node_checkpoint_on_scrubbed(struct node *node, struct node_member *member, enum status result)
 {
     if (result == STATUS_END) {
-        member->cut.scrub_at = kv_instant_add(node->now, node->settings.scrub_us);
+        member->storage->cut.scrub_at = kv_instant_add(node->now, node->settings.scrub_us);
     } else if (result != STATUS_OK) {
         node_checkpoint_fail(node, member, result);
     }
@@ -313,15 +329,15 @@ void node_checkpoint_moved(struct node *node, struct node_member *member,
         const struct wire_entry *entry = raft_entry(raft, (kv_index){i});
         held += entry->body_size + sizeof *entry;
     }
-    node->entry_bytes -= member->held_bytes - held;
-    member->held_bytes = held;
-    member->cut.last = point->index;
+    node->storage->entry_bytes -= member->storage->held_bytes - held;
+    member->storage->held_bytes = held;
+    member->storage->cut.last = point->index;
     node_compact_measure(member);
 }
 
 void node_checkpoint_on_written(struct node *node, struct node_member *member, enum status result)
 {
-    struct node_cut *cut = &member->cut;
+    struct node_cut *cut = &member->storage->cut;
     const bool written = result == STATUS_OK;
     if (cut->expected_us != 0 && written) {
         cut->large_us = node->now.us - cut->at.us;
@@ -344,7 +360,7 @@ void node_checkpoint_on_written(struct node *node, struct node_member *member, e
     cut->failed = result;
     if (written) {
         cut->count++;
-        cut->shrinks = node->space.is_low;
+        cut->shrinks = node->storage->space.is_low;
         (void)node_step_raft(
             node, member,
             (struct raft_event){.kind = RAFT_EVENT_SNAPSHOT_SAVED, .point = &cut->point});

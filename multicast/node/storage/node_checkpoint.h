@@ -51,19 +51,6 @@ void node_checkpoint_begin_due(struct node *node, struct node_member *member);
  * follower, until a backup, snapshot, compaction or checkpoint has ended. */
 bool node_checkpoint_is_full(const struct node *node, kv_group_id group);
 
-/* Whether a leader's new writes have to wait, for that or for the running checkpoint. */
-bool node_checkpoint_is_behind(const struct node *node, const struct node_member *member);
-
-/* Whether they have to wait for a moment, so that the buffer lasts until that checkpoint ends. */
-bool node_checkpoint_slows_writes(const struct node *node, const struct node_member *member);
-
-/* Whether the last checkpoint has failed and the write buffer is full: waiting would not help. */
-bool node_checkpoint_refuses_writes(const struct node *node, const struct node_member *member);
-
-/* Why the last checkpoint has failed and what to do, for the log, the status and clients. */
-#define NODE_CHECKPOINT_WHY_BYTES 160
-void node_checkpoint_explain(const struct node_member *member, char ret[NODE_CHECKPOINT_WHY_BYTES]);
-
 /* The checkpoint is damaged, or the disk has failed. */
 void node_checkpoint_fail(struct node *node, const struct node_member *member, enum status status);
 

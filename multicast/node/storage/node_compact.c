@@ -4,7 +4,7 @@
 
 #include <inttypes.h>
 
-#include "multicast/node/base/node_internal.h"
+#include "multicast/node/storage/storage_internal.h"
 #include "multicast/node/storage/node_stagger.h"
 
 /* An automatic compaction has to gain at least a checkpoint's worth of log, divided by this. */
@@ -24,8 +24,9 @@ void node_compact_measure(struct node_member *member)
 {
     const struct node_application *application = &member->application;
     if (application->checkpoint_ops != NULL) {
-        application->checkpoint_ops->sizes(application->checkpoints, &member->compact.file_bytes,
-                                           &member->compact.free_bytes);
+        application->checkpoint_ops->sizes(application->checkpoints,
+                                           &member->storage->compact.file_bytes,
+                                           &member->storage->compact.free_bytes);
     }
 }
 
@@ -33,9 +34,9 @@ void node_want_compaction(struct node *node)
 {
     for (uint32_t i = 0; i < node->member_count; i++) {
         struct node_member *member = &node->members[i];
-        if (member->application.checkpoint_ops != NULL && !member->compact.wanted) {
-            member->compact.wanted = member->cut.wanted = true;
-            member->compact.after = order_delivered_index(member->order);
+        if (member->application.checkpoint_ops != NULL && !member->storage->compact.wanted) {
+            member->storage->compact.wanted = member->storage->cut.wanted = true;
+            member->storage->compact.after = order_delivered_index(member->order);
         }
     }
 }
@@ -44,7 +45,7 @@ void node_want_compaction(struct node *node)
  * replica is compacted only when seven eighths are free. */
 static bool is_worthwhile(const struct node *node, const struct node_member *member)
 {
-    const struct node_compact *compact = &member->compact;
+    const struct node_compact *compact = &member->storage->compact;
     if (compact->free_bytes < node->settings.checkpoint_bytes / GAIN_PART ||
         compact->free_bytes <= compact->file_bytes / 2 ||
         !kv_instant_reached(compact->not_before, node->now)) {
@@ -53,27 +54,28 @@ static bool is_worthwhile(const struct node *node, const struct node_member *mem
     const uint64_t turn_us =
         node_stagger_lead(raft_config(order_raft(member->order)), node->self, QUIET_US);
     const bool quiet =
-        member->cut.log_bytes < QUIET_LOG_BYTES &&
-        kv_instant_reached(kv_instant_add(member->cut.at, QUIET_US + turn_us), node->now);
+        member->storage->cut.log_bytes < QUIET_LOG_BYTES &&
+        kv_instant_reached(kv_instant_add(member->storage->cut.at, QUIET_US + turn_us), node->now);
     return quiet || compact->free_bytes > compact->file_bytes - compact->file_bytes / 8;
 }
 
 /* What was deleted before the operator asked has to be in the checkpoint. */
 static bool awaits_checkpoint(const struct node_member *member)
 {
-    return member->cut.last.value < member->compact.after.value && member->cut.failed == STATUS_OK;
+    return member->storage->cut.last.value < member->storage->compact.after.value &&
+           member->storage->cut.failed == STATUS_OK;
 }
 
 void node_compact_begin_due(struct node *node, struct node_member *member)
 {
-    struct node_compact *compact = &member->compact;
+    struct node_compact *compact = &member->storage->compact;
     const bool due = compact->wanted ? !awaits_checkpoint(member) : is_worthwhile(node, member);
     if (!due || node_backup_holds(node, member)) {
         return;
     }
     compact->began = node->now;
     if (compact->file_bytes - compact->free_bytes <=
-        node_space_for_copy(&node->space, node->settings.reserve_bytes)) {
+        node_space_for_copy(&node->storage->space, node->settings.reserve_bytes)) {
         node_writer_start(node, member, NODE_JOB_PACK);
     } else {
         node_compact_on_done(node, member, STATUS_NO_SPACE);
@@ -82,7 +84,7 @@ void node_compact_begin_due(struct node *node, struct node_member *member)
 
 void node_compact_on_done(struct node *node, struct node_member *member, enum status result)
 {
-    struct node_compact *compact = &member->compact;
+    struct node_compact *compact = &member->storage->compact;
     const uint64_t before = compact->file_bytes;
     compact->wanted = compact->wanted && awaits_checkpoint(member); /* asked for meanwhile */
     compact->result = result;
@@ -97,7 +99,7 @@ void node_compact_on_done(struct node *node, struct node_member *member, enum st
     }
     if (result == STATUS_NO_SPACE) {
         compact->not_before = kv_instant_add(node->now, RETRY_US);
-        member->cut.shrinks = true; /* holes over the free pages need no room */
+        member->storage->cut.shrinks = true; /* holes over the free pages need no room */
         node_complain(node, NODE_WARN,
                       "group %u: no room to compact its checkpoint: the copy needs %" PRIu64
                       " bytes; free disk space",

@@ -2,7 +2,7 @@
 /* node_keep: see the header. */
 #include "multicast/node/storage/node_keep.h"
 
-#include "multicast/node/base/node_internal.h"
+#include "multicast/node/storage/storage_internal.h"
 
 /* Marks in a segment: finding an entry reads at most that part of one, which is 1 MiB. */
 #define MARKS_PER_SEGMENT 64
@@ -17,7 +17,7 @@
 void node_keep_record(const struct node *node, struct node_member *member,
                       const struct raft_persist *record, struct log_place place)
 {
-    struct node_kept *kept = &member->keep.entries;
+    struct node_kept *kept = &member->storage->keep.entries;
     const struct wire_entry *entry = record->entry;
     switch (record->kind) {
     case RAFT_PERSIST_HARD_STATE:
@@ -44,7 +44,7 @@ void node_keep_on_report(struct node_member *member, const struct wire_message *
     const struct wire_config *config = raft_config(order_raft(member->order));
     for (uint32_t i = 0; i < config->count && reply->success; i++) {
         if (kv_node_equal(config->members[i].node, message->from)) {
-            member->keep.reports[i] =
+            member->storage->keep.reports[i] =
                 (struct node_keep_report){.node = message->from, .index = reply->match};
         }
     }
@@ -54,11 +54,11 @@ static void send_report(struct node *node, struct node_member *member)
 {
     const struct raft *raft = order_raft(member->order);
     const struct wire_config *config = raft_config(raft);
-    struct node_keep *keep = &member->keep;
+    struct node_keep *keep = &member->storage->keep;
     const kv_index commit = raft_commit(raft);
     const kv_index index = raft_durable(raft).value < commit.value ? raft_durable(raft) : commit;
     const bool is_news = index.value != keep->told.value;
-    if (index.value == 0 || node_is_suspended(&member->suspension) ||
+    if (index.value == 0 || node_is_suspended(member) ||
         (!is_news && !kv_instant_reached(keep->tell_at, node->now))) {
         return;
     }
@@ -88,7 +88,7 @@ static const struct need no_need = {{UINT64_MAX}, false};
 static const struct node_keep_report *report_of(const struct node_member *member, uint32_t position)
 {
     static const struct node_keep_report none;
-    const struct node_keep_report *report = &member->keep.reports[position];
+    const struct node_keep_report *report = &member->storage->keep.reports[position];
     const kv_node_id other = raft_config(order_raft(member->order))->members[position].node;
     return kv_node_equal(report->node, other) ? report : &none;
 }
@@ -139,7 +139,7 @@ static uint64_t first_for_checkpoints(const struct node *node)
     for (uint32_t i = 0; i < node->member_count; i++) {
         const struct node_member *member = &node->members[i];
         const uint64_t needed = node_retention_first(
-            &member->retention, raft_snapshot_index(order_raft(member->order)));
+            &member->storage->retention, raft_snapshot_index(order_raft(member->order)));
         first = needed < first ? needed : first;
     }
     return first;
@@ -188,7 +188,7 @@ static uint64_t first_within(const struct node *node, uint64_t needed, uint64_t 
 
 static uint64_t checkpoint_bytes(const struct node_member *member)
 {
-    return member->compact.file_bytes - member->compact.free_bytes;
+    return member->storage->compact.file_bytes - member->storage->compact.free_bytes;
 }
 
 /* Segments are deleted by the thread that writes snapshots, backups and compacted copies, so the
@@ -210,7 +210,9 @@ static uint64_t bytes_for_copies(const struct node *node)
 static struct room room_of(const struct node *node)
 {
     const uint64_t reserve = node->settings.reserve_bytes;
-    const uint64_t bytes = node->space.is_low ? 0 : node->space.free_bytes + node->space.kept_bytes;
+    const uint64_t bytes = node->storage->space.is_low
+                               ? 0
+                               : node->storage->space.free_bytes + node->storage->space.kept_bytes;
     const uint64_t needed = first_for_checkpoints(node);
     const uint64_t spare = excess(excess(bytes, 2 * reserve), bytes_for_copies(node));
     return (struct room){.needed = needed,
@@ -223,8 +225,8 @@ static struct room room_of(const struct node *node)
  * segment of the entries from before the restart may be ones that it has. */
 static uint64_t uncertain_bytes(const struct node *node, const struct node_member *member)
 {
-    const struct node_kept *kept = &member->keep.entries;
-    const kv_index recovered = member->keep.recovered;
+    const struct node_kept *kept = &member->storage->keep.entries;
+    const kv_index recovered = member->storage->keep.recovered;
     if (recovered.value <= kept->floor.value || recovered.value > kept->last.value) {
         return 0;
     }
@@ -237,7 +239,7 @@ static uint64_t uncertain_bytes(const struct node *node, const struct node_membe
 static bool is_worthwhile(const struct node *node, const struct node_member *member, kv_index floor,
                           uint64_t needed, uint64_t uncertain)
 {
-    const struct node_kept *kept = &member->keep.entries;
+    const struct node_kept *kept = &member->storage->keep.entries;
     const kv_index base = raft_snapshot_index(order_raft(member->order));
     const uint64_t segment = node_kept_mark(kept, (kv_index){floor.value + 1})->place.segment;
     const uint64_t held = segment < needed ? (needed - segment) * node->settings.segment_bytes : 0;
@@ -250,7 +252,7 @@ static bool is_worthwhile(const struct node *node, const struct node_member *mem
 static kv_index floor_for(const struct node *node, const struct node_member *member,
                           struct need need, const struct room *room)
 {
-    const struct node_kept *kept = &member->keep.entries;
+    const struct node_kept *kept = &member->storage->keep.entries;
     const kv_index base = raft_snapshot_index(order_raft(member->order));
     const kv_index from = need.index.value > kept->floor.value ? need.index : kept->floor;
     const uint64_t uncertain = need.index.value == 0 ? uncertain_bytes(node, member) : 0;
@@ -267,12 +269,12 @@ static kv_index floor_for(const struct node *node, const struct node_member *mem
 static void note_overrun(struct node_member *member, kv_index floor)
 {
     const struct wire_config *config = raft_config(order_raft(member->order));
-    if (floor.value <= member->keep.entries.floor.value) {
+    if (floor.value <= member->storage->keep.entries.floor.value) {
         return;
     }
     for (uint32_t i = 0; i < config->count; i++) {
         if (need_of(member, i).index.value < floor.value) {
-            member->keep.reports[i] =
+            member->storage->keep.reports[i] =
                 (struct node_keep_report){.node = config->members[i].node, .is_overrun = true};
         }
     }
@@ -284,7 +286,7 @@ static void raise_floor(const struct node *node, struct node_member *member,
     const struct raft *raft = order_raft(member->order);
     const struct wire_config *config = raft_config(raft);
     kv_index floor = raft_snapshot_index(raft);
-    KV_ASSERT(member->keep.entries.floor.value <= floor.value); /* KL4 */
+    KV_ASSERT(member->storage->keep.entries.floor.value <= floor.value); /* KL4 */
     const bool keeps = !has_stalled_learner(raft);
     for (uint32_t i = 0; i < config->count && keeps; i++) {
         if (!kv_node_equal(config->members[i].node, node->self)) {
@@ -293,7 +295,7 @@ static void raise_floor(const struct node *node, struct node_member *member,
         }
     }
     note_overrun(member, floor);
-    node_kept_raise(&member->keep.entries, floor);
+    node_kept_raise(&member->storage->keep.entries, floor);
 }
 
 void node_keep_tick(struct node *node)
@@ -315,7 +317,7 @@ static enum status append(struct node *node, const struct node_member *member,
                           const struct raft_persist *persist)
 {
     struct log_record record;
-    node_record_encode(persist, member->group, &node->record, &record);
+    node_record_encode(persist, member->group, &node->storage->record, &record);
     return log_append(node->log, &record);
 }
 
@@ -323,11 +325,12 @@ static enum status append(struct node *node, const struct node_member *member,
  * it. */
 static enum status move_hard_state(struct node *node, struct node_member *member, uint64_t first)
 {
-    if (member->retention.hard_state >= first || member->retention.hard_state == 0) {
+    if (member->storage->retention.hard_state >= first ||
+        member->storage->retention.hard_state == 0) {
         return STATUS_OK;
     }
     const struct raft *raft = order_raft(member->order);
-    node_retention_hard_state(&member->retention, log_segment_now(node->log));
+    node_retention_hard_state(&member->storage->retention, log_segment_now(node->log));
     return append(node, member,
                   &(struct raft_persist){.kind = RAFT_PERSIST_HARD_STATE,
                                          .term = raft_term(raft),
@@ -339,7 +342,7 @@ static enum status move_hard_state(struct node *node, struct node_member *member
  * to go. A SNAPSHOT record that keeps the log states that term, and older releases skip it. */
 static enum status anchor(struct node *node, const struct node_member *member, kv_index index)
 {
-    const struct node_kept *kept = &member->keep.entries;
+    const struct node_kept *kept = &member->storage->keep.entries;
     if (index.value == 0) {
         return STATUS_OK;
     }
@@ -372,8 +375,11 @@ static void maybe_mark_expendable(struct node *node)
         status = move_hard_state(node, member, needed);
         status = status == STATUS_OK ? anchor(node, member, base) : status;
     }
-    node->failure =
-        status == STATUS_OK ? log_need_from(node->log, needed, &node->failure_text) : status;
+    struct file_error error = {{0}};
+    status = status == STATUS_OK ? log_need_from(node->log, needed, &error) : status;
+    if (status != STATUS_OK) {
+        node_fail(node, status, "%s", error.text);
+    }
 }
 
 void node_keep_prune(struct node *node)
@@ -384,8 +390,8 @@ void node_keep_prune(struct node *node)
     }
     for (uint32_t i = 0; i < node->member_count; i++) {
         const struct node_member *member = &node->members[i];
-        const uint64_t needed =
-            node_retention_first(&member->retention, member->keep.entries.floor); /* KL5 */
+        const uint64_t needed = node_retention_first(&member->storage->retention,
+                                                     member->storage->keep.entries.floor); /* KL5 */
         first = needed < first ? needed : first;
     }
     if (first <= log_segment_first(node->log)) {
@@ -396,18 +402,18 @@ void node_keep_prune(struct node *node)
     for (uint32_t i = 0; i < node->member_count && status == STATUS_OK; i++) {
         struct node_member *member = &node->members[i];
         status = move_hard_state(node, member, first);
-        status = status == STATUS_OK ? anchor(node, member, member->keep.entries.floor) : status;
+        status = status == STATUS_OK ? anchor(node, member, member->storage->keep.entries.floor)
+                                     : status;
     }
     struct file_error error = {{0}};
     if (status == STATUS_OK) {
         status = log_give_up(node->log, first, &error);
     }
     if (status != STATUS_OK) {
-        node->failure = status;
-        node->failure_text = error;
+        node_fail(node, status, "%s", error.text);
         return;
     }
     for (uint32_t i = 0; i < node->member_count; i++) {
-        node_retention_forget(&node->members[i].retention, first);
+        node_retention_forget(&node->members[i].storage->retention, first);
     }
 }

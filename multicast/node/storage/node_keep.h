@@ -37,16 +37,7 @@ struct node_keep {
 void node_keep_record(const struct node *node, struct node_member *member,
                       const struct raft_persist *record, struct log_place place);
 
-/* Note another replica's report. */
-void node_keep_on_report(struct node_member *member, const struct wire_message *message);
-
-/* Send reports, and give up what need not or cannot be kept. Every 100 ms. */
-void node_keep_tick(struct node *node);
-
 /* Bytes of the segments on disk that the checkpoints do not need. */
 uint64_t node_keep_bytes(const struct node *node);
-
-/* Once in a turn: give up the segments that nobody needs any more. */
-void node_keep_prune(struct node *node);
 
 #endif

@@ -2,12 +2,9 @@
 /* node_space: looks at the disk now and then, and tells the operator of changes. */
 #include "multicast/node/storage/node_space.h"
 
-#include "multicast/node/base/node_internal.h"
+#include "multicast/node/storage/storage_internal.h"
 
-/* Between two looks: a disk that takes 500 MB/s fills the usual reserve in as much time. */
-#define SPACE_LOOK_US 500000
-
-/* And after this part of the reserve has gone to the log, which is sooner with a small reserve. */
+/* The disk is measured before its timer is due if this part of the reserve has gone to the log. */
 #define SPACE_LOOK_PART 16
 
 /* Deletes may use the reserve up to this part of it: the rest is for the checkpoint that gives their room back. */
@@ -56,8 +53,8 @@ static bool keeps_room(struct node *node, uint64_t bytes)
     if (log_reserve(node->log, bytes)) {
         return true;
     }
-    node->space.next = node->space.starved ? node->space.next : node->now;
-    node->space.starved = true;
+    node->storage->space.is_stale = node->storage->space.is_stale || !node->storage->space.starved;
+    node->storage->space.starved = true;
     return false;
 }
 
@@ -65,8 +62,8 @@ bool node_space_takes_request(struct node *node, uint64_t bytes)
 {
     bytes += sizeof(struct wire_entry);
     const bool takes =
-        keeps_room(node, bytes + LOG_ROOM_CLIENTS_BYTES + node->space.accepted_bytes);
-    node->space.accepted_bytes += takes ? bytes : 0;
+        keeps_room(node, bytes + LOG_ROOM_CLIENTS_BYTES + node->storage->space.accepted_bytes);
+    node->storage->space.accepted_bytes += takes ? bytes : 0;
     return takes;
 }
 
@@ -87,12 +84,10 @@ static uint64_t bytes_to_log(const struct wire_message *message)
 
 bool node_space_takes_message(struct node *node, struct wire_message *message)
 {
-    if (message->kind == WIRE_MESSAGE_APPEND && node_checkpoint_is_full(node, message->group)) {
-        message->as.append.count = 0;
-    }
     const uint64_t bytes = bytes_to_log(message);
-    if (bytes == 0 || keeps_room(node, bytes + LOG_ROOM_PEERS_BYTES + node->space.accepted_bytes)) {
-        node->space.accepted_bytes += bytes;
+    if (bytes == 0 ||
+        keeps_room(node, bytes + LOG_ROOM_PEERS_BYTES + node->storage->space.accepted_bytes)) {
+        node->storage->space.accepted_bytes += bytes;
         return true;
     }
     if (message->kind == WIRE_MESSAGE_APPEND) {
@@ -101,29 +96,43 @@ bool node_space_takes_message(struct node *node, struct wire_message *message)
     return message->kind == WIRE_MESSAGE_APPEND;
 }
 
-void node_look_at_space(struct node *node)
+bool node_space_is_low(const struct node *node)
+{
+    return node->storage->space.is_low;
+}
+
+bool node_space_allows_frees(const struct node *node)
+{
+    return node_space_takes_frees(&node->storage->space, node->settings.reserve_bytes);
+}
+
+bool node_space_begin_turn(struct node *node)
+{
+    struct node_space *space = &node->storage->space;
+    space->unseen_bytes += space->accepted_bytes;
+    space->accepted_bytes = 0;
+    return space->is_stale || space->unseen_bytes >= node->settings.reserve_bytes / SPACE_LOOK_PART;
+}
+
+void node_space_measure(struct node *node, uint64_t kept_bytes)
 {
     const struct node_settings *settings = &node->settings;
     uint64_t free_bytes;
-    node->space.unseen_bytes += node->space.accepted_bytes;
-    node->space.accepted_bytes = 0;
-    if (!kv_instant_reached(node->space.next, node->now) &&
-        node->space.unseen_bytes < settings->reserve_bytes / SPACE_LOOK_PART) {
-        return;
-    }
-    node->space.unseen_bytes = 0;
-    node->space.next = kv_instant_add(node->now, SPACE_LOOK_US);
-    node->space.starved = node->space.starved && !log_reserve(node->log, LOG_ROOM_CLIENTS_BYTES);
-    node->space.kept_bytes = node->space.starved ? 0 : node_keep_bytes(node);
+    node->storage->space.unseen_bytes = 0;
+    node->storage->space.is_stale = false;
+    node->storage->space.starved =
+        node->storage->space.starved && !log_reserve(node->log, LOG_ROOM_CLIENTS_BYTES);
+    node->storage->space.kept_bytes = node->storage->space.starved ? 0 : kept_bytes;
     if (settings->free_bytes(settings->directory, &free_bytes) != 0 ||
-        !node_space_set(&node->space, node->space.starved ? 0 : free_bytes,
+        !node_space_set(&node->storage->space, node->storage->space.starved ? 0 : free_bytes,
                         settings->reserve_bytes)) {
         return; /* a disk that cannot be asked is judged by its writes */
     }
     for (uint32_t i = 0; i < node->member_count; i++) {
-        node->members[i].cut.shrinks = node->space.is_low; /* what was free already */
+        node->members[i].storage->cut.shrinks =
+            node->storage->space.is_low; /* what was free already */
     }
-    if (node->space.is_low) {
+    if (node->storage->space.is_low) {
         node_complain(
             node, NODE_WARN,
             "the disk of %s is almost full: %llu MiB free, reserve %llu MiB; rejecting writes "

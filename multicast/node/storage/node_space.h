@@ -16,7 +16,7 @@
 #include "multicast/base/ids.h"
 
 struct node_space {
-    kv_instant next; /* look again */
+    bool is_stale; /* The log has just found no room. */
     uint64_t free_bytes;
     uint64_t kept_bytes; /* of log for other replicas, which is deleted before a write is refused */
     uint64_t accepted_bytes; /* for the log in this turn */
@@ -37,5 +37,15 @@ uint64_t node_space_for_copy(const struct node_space *space, uint64_t reserve_by
 
 /* Bytes from which a low disk is low no more. */
 uint64_t node_space_enough(uint64_t reserve_bytes);
+
+struct node;
+struct wire_message;
+
+/* Whether the log has room for what a peer's message would add. An APPEND is always taken, without
+ * its entries if need be. */
+bool node_space_takes_message(struct node *node, struct wire_message *message);
+
+/* Ask the file system what is free. `kept_bytes` of the log could be deleted to make room. */
+void node_space_measure(struct node *node, uint64_t kept_bytes);
 
 #endif

@@ -8,7 +8,7 @@
 #include <xxhash.h>
 
 #include "multicast/file/file.h"
-#include "multicast/node/base/node_internal.h"
+#include "multicast/node/storage/storage_internal.h"
 
 /* In front of the pieces of an image: which one it is. */
 struct incoming_head {
@@ -24,17 +24,17 @@ _Static_assert(sizeof(struct incoming_head) == NODE_INCOMING_HEAD_BYTES, "the wr
 
 static void drop_image(struct node_member *member)
 {
-    if (member->image.index.value != 0) {
-        file_close(NULL, &member->image.file);
-        (void)XXH3_freeState(member->image.hash);
-        member->image.index = (kv_index){0};
+    if (member->storage->image.index.value != 0) {
+        file_close(NULL, &member->storage->image.file);
+        (void)XXH3_freeState(member->storage->image.hash);
+        member->storage->image.index = (kv_index){0};
     }
 }
 
 void node_transfer_forget(struct node_member *member)
 {
     drop_image(member);
-    (void)file_unlink(NULL, member->image_path, NULL);
+    (void)file_unlink(NULL, member->storage->image_path, NULL);
 }
 
 static bool is_being_received(const struct node_member *member)
@@ -44,7 +44,7 @@ static bool is_being_received(const struct node_member *member)
     for (uint32_t i = 0; i < config->count; i++) {
         struct raft_follower follower;
         if (raft_follower(raft, config->members[i].node, &follower) && follower.receives_snapshot &&
-            follower.snapshot.value == member->image.index.value) {
+            follower.snapshot.value == member->storage->image.index.value) {
             return true;
         }
     }
@@ -53,24 +53,11 @@ static bool is_being_received(const struct node_member *member)
 
 void node_transfer_tick(const struct node *node, struct node_member *member)
 {
-    const kv_index index = member->image.index;
-    if (index.value != 0 && index.value != member->cut.last.value &&
-        (node->space.is_low || !is_being_received(member))) {
+    const kv_index index = member->storage->image.index;
+    if (index.value != 0 && index.value != member->storage->cut.last.value &&
+        (node->storage->space.is_low || !is_being_received(member))) {
         node_transfer_forget(member);
     }
-}
-
-bool node_transfer_read(int file, const char *path, uint64_t offset, size_t size,
-                        struct kv_buffer *ret)
-{
-    size_t got = 0;
-    kv_buffer_clear(ret);
-    kv_buffer_reserve(ret, size);
-    if (file_read(NULL, file, path, ret->data, size, offset, &got, NULL) != STATUS_OK) {
-        return false;
-    }
-    ret->size = got;
-    return got == size;
 }
 
 /* A receiver discards a damaged snapshot and asks again, so the sender has to notice the damage too.
@@ -91,7 +78,7 @@ static bool hash_piece(struct node_image *image, uint64_t offset, kv_slice piece
 void node_transfer_send(struct node *node, struct node_member *member,
                         const struct wire_message *wanted)
 {
-    struct node_image *image = &member->image;
+    struct node_image *image = &member->storage->image;
     struct wire_message message = *wanted;
     struct wire_snapshot_chunk *chunk = &message.as.snapshot_chunk;
     if (image->index.value != chunk->index.value) {
@@ -103,35 +90,37 @@ void node_transfer_send(struct node *node, struct node_member *member,
     }
     const uint64_t left = image->bytes - chunk->offset;
     const size_t size = left < node->settings.chunk_bytes ? left : node->settings.chunk_bytes;
-    if (!node_transfer_read(image->file, member->image_path, chunk->offset, size, &node->piece) ||
-        !hash_piece(image, chunk->offset, kv_buffer_slice(&node->piece))) {
+    if (!node_read_piece(image->file, member->storage->image_path, chunk->offset, size,
+                         &node->storage->piece) ||
+        !hash_piece(image, chunk->offset, kv_buffer_slice(&node->storage->piece))) {
         node_complain(
             node, NODE_WARN,
             "group %u: the snapshot %s is damaged, so it is written again; check the disk",
-            (unsigned)member->group.value, member->image_path);
+            (unsigned)member->group.value, member->storage->image_path);
         drop_image(member);
         return;
     }
     chunk->total = image->bytes;
     chunk->digest = image->digest;
-    chunk->bytes = kv_buffer_slice(&node->piece);
+    chunk->bytes = kv_buffer_slice(&node->storage->piece);
     member->messages++;
     (void)!node_outbox_add(&node->outbox, &message, false); /* no room: raft asks again */
 }
 
 void node_transfer_on_dumped(struct node *node, struct node_member *member, enum status result)
 {
-    struct node_image *image = &member->image;
+    struct node_image *image = &member->storage->image;
     struct file_error error = {{0}};
     int file = -1;
     image->wanted = false;
     if (result == STATUS_OK) {
-        result = file_open(NULL, member->image_path, FILE_READ, &file, &error);
+        result = file_open(NULL, member->storage->image_path, FILE_READ, &file, &error);
     }
-    member->snapshot_failed_at = result == STATUS_OK ? (kv_instant){0} : node->now;
+    member->storage->snapshot_failed_at = result == STATUS_OK ? (kv_instant){0} : node->now;
     if (result != STATUS_OK) {
         node_complain(node, NODE_WARN, "group %u: cannot write a snapshot to %s (%s)",
-                      (unsigned)member->group.value, member->image_path, status_text(result));
+                      (unsigned)member->group.value, member->storage->image_path,
+                      status_text(result));
         node_transfer_forget(member);
         return;
     }
@@ -191,8 +180,8 @@ static void close_incoming(struct node_incoming *incoming)
 
 bool node_transfer_lacks_room(const struct node *node, const struct node_member *member)
 {
-    return member->snapshot_failed_at.us != 0 &&
-           node->now.us - member->snapshot_failed_at.us < SNAPSHOT_FAILURE_US;
+    return member->storage->snapshot_failed_at.us != 0 &&
+           node->now.us - member->storage->snapshot_failed_at.us < SNAPSHOT_FAILURE_US;
 }
 
 /* It is stored, and then a checkpoint is made of it, beside the own one. The reserve is for what this node does anyway. */
@@ -201,19 +190,20 @@ bool node_transfer_lacks_room(const struct node *node, const struct node_member 
 static bool has_room(struct node *node, struct node_member *member,
                      const struct wire_snapshot_chunk *chunk)
 {
-    const uint64_t free_bytes = node->space.free_bytes, reserve = node->settings.reserve_bytes;
+    const uint64_t free_bytes = node->storage->space.free_bytes,
+                   reserve = node->settings.reserve_bytes;
     if (free_bytes >= reserve && chunk->total <= (free_bytes - reserve) / INCOMING_TIMES) {
-        member->snapshot_failed_at = (kv_instant){0};
+        member->storage->snapshot_failed_at = (kv_instant){0};
         return true;
     }
-    member->snapshot_failed_at = node->now;
-    if (member->incoming.refused.value != chunk->index.value) {
+    member->storage->snapshot_failed_at = node->now;
+    if (member->storage->incoming.refused.value != chunk->index.value) {
         node_complain(node, NODE_WARN,
                       "group %u: no room for a snapshot of %llu bytes: it needs twice that, "
                       "%llu MiB are free, and the reserve is %llu MiB; free disk space",
                       (unsigned)member->group.value, (unsigned long long)chunk->total,
                       (unsigned long long)free_bytes >> 20, (unsigned long long)reserve >> 20);
-        member->incoming.refused = chunk->index;
+        member->storage->incoming.refused = chunk->index;
     }
     return false;
 }
@@ -243,12 +233,13 @@ static enum status open_file(const char *path, const struct incoming_head *head,
 static enum status open_incoming(struct node *node, struct node_member *member,
                                  const struct wire_snapshot_chunk *chunk, struct file_error *error)
 {
-    struct node_incoming *incoming = &member->incoming;
+    struct node_incoming *incoming = &member->storage->incoming;
     const struct incoming_head head = head_of(chunk);
     uint64_t there;
     int file = -1;
     close_incoming(incoming);
-    const enum status status = open_file(member->incoming_path, &head, &file, &there, error);
+    const enum status status =
+        open_file(member->storage->incoming_path, &head, &file, &there, error);
     if (status != STATUS_OK) {
         return status;
     }
@@ -270,12 +261,12 @@ static enum status open_incoming(struct node *node, struct node_member *member,
 static enum status store_piece(struct node_member *member, const struct wire_snapshot_chunk *chunk,
                                struct file_error *error)
 {
-    struct node_incoming *incoming = &member->incoming;
+    struct node_incoming *incoming = &member->storage->incoming;
     if (chunk->offset != incoming->received || chunk->bytes.size == 0) {
         return STATUS_OK; /* it is there, or raft will be told how much is */
     }
     const enum status status =
-        file_write_all(NULL, incoming->file, member->incoming_path, chunk->bytes.data,
+        file_write_all(NULL, incoming->file, member->storage->incoming_path, chunk->bytes.data,
                        chunk->bytes.size, sizeof(struct incoming_head) + chunk->offset, error);
     incoming->received += status == STATUS_OK ? chunk->bytes.size : 0;
     return status;
@@ -285,7 +276,7 @@ void node_transfer_receive(struct node *node, struct node_member *member,
                            const struct raft_chunk_received *received)
 {
     const struct wire_snapshot_chunk *chunk = &received->chunk;
-    struct node_incoming *incoming = &member->incoming;
+    struct node_incoming *incoming = &member->storage->incoming;
     if (member->application.checkpoint_ops == NULL || incoming->preparing) {
         return;
     }
@@ -348,11 +339,11 @@ static enum status adopt(struct node *node, struct node_member *member,
 
 void node_transfer_on_prepared(struct node *node, struct node_member *member, enum status result)
 {
-    struct node_incoming *incoming = &member->incoming;
+    struct node_incoming *incoming = &member->storage->incoming;
     const struct raft_snapshot_point point = incoming->point;
     const bool wanted = is_still_wanted(order_raft(member->order), &point);
     close_incoming(incoming);
-    (void)file_unlink(NULL, member->incoming_path, NULL);
+    (void)file_unlink(NULL, member->storage->incoming_path, NULL);
     if (result != STATUS_OK || !wanted) {
         node_report(node, "group %u: discarded the snapshot at index %llu: %s",
                     (unsigned)member->group.value, (unsigned long long)point.index.value,
@@ -361,17 +352,15 @@ void node_transfer_on_prepared(struct node *node, struct node_member *member, en
     }
     const enum status status = adopt(node, member, &point);
     if (status != STATUS_OK) {
-        node->failure = status;
-        snprintf(node->failure_text.text, sizeof node->failure_text.text,
-                 "group %u: cannot install the snapshot of another replica: %s",
-                 (unsigned)member->group.value, status_text(status));
+        node_fail(node, status, "group %u: cannot install the snapshot of another replica: %s",
+                  (unsigned)member->group.value, status_text(status));
         return;
     }
     node_backup_forget(member); /* what was to be written is not the state any more */
     member->executed = point.index;
     member->position = order_delivered(member->order);
-    member->cut.at = node->now;
-    member->cut.log_bytes = 0;
+    member->storage->cut.at = node->now;
+    member->storage->cut.log_bytes = 0;
     node_checkpoint_moved(node, member, &point);
     node_report(node, "group %u: installed a snapshot at index %llu", (unsigned)member->group.value,
                 (unsigned long long)point.index.value);
@@ -380,14 +369,14 @@ void node_transfer_on_prepared(struct node *node, struct node_member *member, en
 
 void node_transfer_begin_due(struct node *node, struct node_member *member)
 {
-    struct node_image *image = &member->image;
-    if (member->incoming.preparing) {
+    struct node_image *image = &member->storage->image;
+    if (member->storage->incoming.preparing) {
         node_writer_start(node, member, NODE_JOB_PREPARE);
         return;
     }
-    if (image->wanted && !node->space.is_low) {
+    if (image->wanted && !node->storage->space.is_low) {
         drop_image(member);
-        image->next = member->cut.last;
+        image->next = member->storage->cut.last;
         node_writer_start(node, member, NODE_JOB_DUMP);
     }
 }
@@ -395,5 +384,5 @@ void node_transfer_begin_due(struct node *node, struct node_member *member)
 void node_transfer_close(struct node_member *member)
 {
     drop_image(member);
-    close_incoming(&member->incoming);
+    close_incoming(&member->storage->incoming);
 }

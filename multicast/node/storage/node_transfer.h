@@ -42,21 +42,6 @@ struct node_incoming {
     bool preparing;   /* it is whole, and the writer has it, or will have */
 };
 
-/* Read all of a piece of an image, or nothing. */
-bool node_transfer_read(int file, const char *path, uint64_t offset, size_t size,
-                        struct kv_buffer *ret);
-
-/* Raft wants a piece sent. */
-void node_transfer_send(struct node *node, struct node_member *member,
-                        const struct wire_message *wanted);
-
-/* A piece has come. */
-void node_transfer_receive(struct node *node, struct node_member *member,
-                           const struct raft_chunk_received *received);
-
-/* Whether the disk recently had no room for a snapshot of this replica. */
-bool node_transfer_lacks_room(const struct node *node, const struct node_member *member);
-
 /* Begin what is due, if the writer is free. */
 void node_transfer_begin_due(struct node *node, struct node_member *member);
 

@@ -9,15 +9,10 @@
 #include <unistd.h>
 
 #include "multicast/file/resources.h"
-#include "multicast/node/base/node_internal.h"
+#include "multicast/node/storage/storage_internal.h"
 
 /* Of a thread whose job can wait: it gets a tenth of a CPU that the node's thread wants, too. */
 #define GENTLE_NICENESS 10
-
-/* A node is at rest when it has written no checkpoint for so long, and holds so little log. Only then is free memory given back: that
- * stops all who allocate, and a busy node would need it again. */
-#define REST_US            15000000
-#define REST_LOG_BYTES_MAX (1024 * 1024)
 
 /* Each checkpoint frees what the next one needs again: entries, rows and LMDB's pages. By default
  * glibc returns that memory to the kernel, and faulting it in again takes a third of the CPU time of
@@ -33,9 +28,6 @@
 
 /* Freeing a block of this size makes glibc trim the calling thread's arena. */
 #define TRIMMING_BLOCK_BYTES (128 * 1024)
-
-/* Spare segments are kept only while the disk has so much above its reserve. */
-#define SPARES_FREE_BYTES_MIN (UINT64_C(4) * LOG_SPARES_MAX * LOG_SEGMENT_BYTES)
 
 /* A scrub reads this part of the write buffer's size at a time. Checkpoints wait only so long. */
 #define SCRUB_BUFFER_PART 8
@@ -56,7 +48,6 @@ struct node_writer {
     uint64_t scrub_bytes;
     uint16_t level;
     uint64_t copy_bytes_max;
-    kv_instant trim_at;
 };
 
 /* Not before the first checkpoint, because calloc touches kept memory, and a node starts with large
@@ -118,20 +109,23 @@ static enum status run_job(struct node_writer *writer)
     case NODE_JOB_PACK:
         return run_on_state(writer, (struct node_state_job){.kind = NODE_STATE_PACK});
     case NODE_JOB_DUMP:
-        return run_on_state(writer, (struct node_state_job){.kind = NODE_STATE_DUMP,
-                                                            .path = member->image_path,
-                                                            .ret_bytes = &member->image.bytes,
-                                                            .ret_digest = &member->image.digest});
+        return run_on_state(writer,
+                            (struct node_state_job){.kind = NODE_STATE_DUMP,
+                                                    .path = member->storage->image_path,
+                                                    .ret_bytes = &member->storage->image.bytes,
+                                                    .ret_digest = &member->storage->image.digest});
     case NODE_JOB_PREPARE:
-        return run_on_state(writer, (struct node_state_job){.kind = NODE_STATE_PREPARE,
-                                                            .path = member->incoming_path,
-                                                            .offset = NODE_INCOMING_HEAD_BYTES,
-                                                            .digest = member->incoming.digest});
+        return run_on_state(writer,
+                            (struct node_state_job){.kind = NODE_STATE_PREPARE,
+                                                    .path = member->storage->incoming_path,
+                                                    .offset = NODE_INCOMING_HEAD_BYTES,
+                                                    .digest = member->storage->incoming.digest});
     case NODE_JOB_BACKUP:
-        return run_on_state(writer, (struct node_state_job){.kind = NODE_STATE_DUMP,
-                                                            .path = member->backup_path,
-                                                            .ret_bytes = &member->backup.bytes,
-                                                            .ret_digest = &member->backup.digest});
+        return run_on_state(writer,
+                            (struct node_state_job){.kind = NODE_STATE_DUMP,
+                                                    .path = member->storage->backup_path,
+                                                    .ret_bytes = &member->storage->backup.bytes,
+                                                    .ret_digest = &member->storage->backup.digest});
     }
     KV_UNREACHABLE();
 }
@@ -192,29 +186,19 @@ static enum writer_state look(struct node_writer *writer)
 
 void node_writer_open(struct node *node)
 {
-    bool any = false;
-    for (uint32_t i = 0; i < node->member_count; i++) {
-        any = any || node->members[i].application.checkpoint_ops != NULL;
-        node->members[i].cut.at = node->now;
-        node->members[i].cut.scrub_at = node->now; /* what is on disk has not been looked at yet */
-        node_compact_measure(&node->members[i]);
-    }
-    if (!any) {
-        return;
-    }
-    node->writer = kv_alloc_zero(1, sizeof *node->writer);
-    node->writer->log = node->log;
-    node->writer->scrub_bytes = 1 + node->settings.memory_bytes / SCRUB_BUFFER_PART;
-    node->writer->trim_at = KV_INSTANT_NEVER;
-    pthread_mutex_init(&node->writer->mutex, NULL);
-    pthread_cond_init(&node->writer->changed, NULL);
-    const int failed = pthread_create(&node->writer->thread, NULL, run_writer, node->writer);
+    node->storage->writer = kv_alloc_zero(1, sizeof *node->storage->writer);
+    node->storage->writer->log = node->log;
+    node->storage->writer->scrub_bytes = 1 + node->settings.memory_bytes / SCRUB_BUFFER_PART;
+    pthread_mutex_init(&node->storage->writer->mutex, NULL);
+    pthread_cond_init(&node->storage->writer->changed, NULL);
+    const int failed =
+        pthread_create(&node->storage->writer->thread, NULL, run_writer, node->storage->writer);
     KV_ASSERT(failed == 0); /* a machine without room for one thread */
 }
 
 void node_writer_close(struct node *node)
 {
-    struct node_writer *writer = node->writer;
+    struct node_writer *writer = node->storage->writer;
     if (writer == NULL) {
         return;
     }
@@ -229,148 +213,69 @@ void node_writer_close(struct node *node)
     pthread_cond_destroy(&writer->changed);
     pthread_mutex_destroy(&writer->mutex);
     kv_free(writer);
-    node->writer = NULL;
+    node->storage->writer = NULL;
 }
 
 bool node_writer_is_free(const struct node *node)
 {
-    return node->writer != NULL && look(node->writer) == WRITER_FREE;
+    return node->storage->writer != NULL && look(node->storage->writer) == WRITER_FREE;
 }
 
 bool node_writer_has(const struct node *node, const struct node_member *member)
 {
-    return node->writer != NULL && look(node->writer) != WRITER_FREE &&
-           node->writer->member == member;
+    return node->storage->writer != NULL && look(node->storage->writer) != WRITER_FREE &&
+           node->storage->writer->member == member;
 }
 
 bool node_writer_is_checkpointing(const struct node *node)
 {
-    const enum node_job job =
-        node->writer == NULL || node_writer_is_free(node) ? NODE_JOB_NONE : node->writer->job;
+    const enum node_job job = node->storage->writer == NULL || node_writer_is_free(node)
+                                  ? NODE_JOB_NONE
+                                  : node->storage->writer->job;
     return job == NODE_JOB_WRITE || job == NODE_JOB_SWEEP || job == NODE_JOB_PRUNE;
 }
 
 bool node_writer_holds_checkpoints(const struct node *node)
 {
-    return node->writer != NULL && !node_writer_is_free(node) &&
-           node->writer->job != NODE_JOB_SCRUB;
+    return node->storage->writer != NULL && !node_writer_is_free(node) &&
+           node->storage->writer->job != NODE_JOB_SCRUB;
 }
 
 void node_writer_start(struct node *node, struct node_member *member, enum node_job job)
 {
-    struct node_writer *writer = node->writer;
+    struct node_writer *writer = node->storage->writer;
     if ((job == NODE_JOB_WRITE || job == NODE_JOB_PREPARE) && !node_sync_now(node)) { /* SY2 */
         return;
     }
     pthread_mutex_lock(&writer->mutex);
     KV_ASSERT(writer->state == WRITER_FREE);
     writer->job = job;
-    writer->gentle = (job == NODE_JOB_PACK && !member->compact.wanted) ||
-                     (job == NODE_JOB_WRITE && !member->cut.hurries);
+    writer->gentle = (job == NODE_JOB_PACK && !member->storage->compact.wanted) ||
+                     (job == NODE_JOB_WRITE && !member->storage->cut.hurries);
     writer->member = member;
-    writer->level = node->level.in_force.number;
-    writer->copy_bytes_max = node_space_for_copy(&node->space, node->settings.reserve_bytes);
+    writer->level = node_level(node);
+    writer->copy_bytes_max =
+        node_space_for_copy(&node->storage->space, node->settings.reserve_bytes);
     writer->state = WRITER_RUNNING;
     pthread_cond_broadcast(&writer->changed);
     pthread_mutex_unlock(&writer->mutex);
 }
 
-static void on_done(struct node *node)
+void node_writer_release(struct node *node, int file)
 {
-    struct node_writer *writer = node->writer;
-    struct node_member *member = writer->member;
-    const enum node_job job = writer->job;
-    const enum status result = writer->result;
+    node->storage->writer->released_file = file;
+    node_writer_start(node, /* member */ NULL, NODE_JOB_RELEASE);
+}
+
+bool node_writer_take(struct node *node, struct node_job_result *ret)
+{
+    struct node_writer *writer = node->storage->writer;
+    if (look(writer) != WRITER_DONE) {
+        return false;
+    }
+    *ret = (struct node_job_result){writer->job, writer->member, writer->result};
     pthread_mutex_lock(&writer->mutex);
     writer->state = WRITER_FREE;
     pthread_mutex_unlock(&writer->mutex);
-    switch (job) {
-    case NODE_JOB_NONE:
-        KV_UNREACHABLE();
-    case NODE_JOB_WRITE:
-        node_checkpoint_on_written(node, member, result);
-        return;
-    case NODE_JOB_SCRUB:
-        node_checkpoint_on_scrubbed(node, member, result);
-        return;
-    case NODE_JOB_SWEEP:
-        writer->trim_at = kv_instant_add(node->now, REST_US);
-        return;
-    case NODE_JOB_PRUNE:
-        node->failure = log_sweep_end(node->log, &node->failure_text);
-        return;
-    case NODE_JOB_TRIM:
-        writer->trim_at = KV_INSTANT_NEVER;
-        return;
-    case NODE_JOB_RELEASE:
-        return;
-    case NODE_JOB_SHRINK:
-        node_checkpoint_on_shrunk(node, member, result);
-        return;
-    case NODE_JOB_PACK:
-        node_compact_on_done(node, member, result);
-        return;
-    case NODE_JOB_DUMP:
-        node_transfer_on_dumped(node, member, result);
-        return;
-    case NODE_JOB_PREPARE:
-        node_transfer_on_prepared(node, member, result);
-        return;
-    case NODE_JOB_BACKUP:
-        node_backup_on_dumped(node, member, result);
-        return;
-    }
-}
-
-/* The jobs of the node as a whole. */
-static void maybe_tidy(struct node *node)
-{
-    const bool roomy =
-        node->space.free_bytes >= node->settings.reserve_bytes + SPARES_FREE_BYTES_MIN;
-    if (!node_writer_is_free(node)) {
-        return;
-    }
-    if (log_sweep_begin(node->log, roomy ? LOG_SPARES_MAX : 0)) {
-        node_writer_start(node, /* member */ NULL, NODE_JOB_PRUNE);
-    } else if (kv_instant_reached(node->writer->trim_at, node->now) &&
-               node->entry_bytes <= REST_LOG_BYTES_MAX) {
-        node_writer_start(node, /* member */ NULL, NODE_JOB_TRIM);
-    }
-}
-
-void node_writer_turn(struct node *node)
-{
-    if (node->writer == NULL || node->failure != STATUS_OK) {
-        return;
-    }
-    if (look(node->writer) == WRITER_DONE) {
-        on_done(node);
-    }
-    node_backup_turn(node);
-    if (node->stop_by.us != KV_INSTANT_NEVER.us || node->failure != STATUS_OK) {
-        return;
-    }
-    if (node->backup_files.count > 0 && node_writer_is_free(node) &&
-        node_backup_files_take_ended(node, &node->writer->released_file)) {
-        node_writer_start(node, /* member */ NULL, NODE_JOB_RELEASE);
-    }
-    for (uint32_t i = 0; i < node->member_count && node_writer_is_free(node); i++) {
-        node_backup_begin_due(node,
-                              &node->members[i]); /* first: their live layers grow meanwhile */
-    }
-    maybe_tidy(node);
-    for (uint32_t i = 0; i < node->member_count && node_writer_is_free(node); i++) {
-        /* In turn: a busy member must not keep the others from theirs. */
-        struct node_member *member = &node->members[(node->writer_next + i) % node->member_count];
-        node_transfer_begin_due(node, member);
-        if (node_writer_is_free(node)) {
-            node_compact_begin_due(node, member); /* under load a checkpoint is always due */
-        }
-        if (node_writer_is_free(node)) {
-            node_checkpoint_begin_due(node, member);
-        }
-        if (!node_writer_is_free(node)) {
-            node->writer_next = (uint32_t)(member - node->members) + 1;
-        }
-    }
+    return true;
 }

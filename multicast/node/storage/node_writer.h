@@ -28,17 +28,11 @@ enum node_job {
     NODE_JOB_BACKUP   /* an image of a cut, for a client              node_backup.c */
 };
 
-/* Start the thread, if any member has checkpoints. */
+/* Start the thread. */
 void node_writer_open(struct node *node);
-
-/* Wait for the job that runs, and end the thread. */
-void node_writer_close(struct node *node);
 
 /* Nothing runs, and nothing waits to be looked at. */
 bool node_writer_is_free(const struct node *node);
-
-/* It has a job of this member, or its result. */
-bool node_writer_has(const struct node *node, const struct node_member *member);
 
 /* It is writing a checkpoint, or clearing up after one. */
 bool node_writer_is_checkpointing(const struct node *node);
@@ -48,7 +42,16 @@ bool node_writer_holds_checkpoints(const struct node *node);
 
 void node_writer_start(struct node *node, struct node_member *member, enum node_job job);
 
-/* Once in a turn, behind everything else: end what is done, begin what is due. */
-void node_writer_turn(struct node *node);
+/* Start NODE_JOB_RELEASE, which closes this file. */
+void node_writer_release(struct node *node, int file);
+
+struct node_job_result {
+    enum node_job job;
+    struct node_member *member;
+    enum status status;
+};
+
+/* Take the result of a job that is done, which frees the thread. Return false if there is none. */
+bool node_writer_take(struct node *node, struct node_job_result *ret);
 
 #endif

@@ -2,7 +2,7 @@
 /* backups: see the header. */
 #include "tests/sim/node/backups.h"
 
-#include "multicast/node/base/node_internal.h"
+#include "tests/support/node_layers.h"
 #include "oracle/kvd/replica/state.h"
 #include "partition/backup/backup_chain.h"
 #include "partition/backup/backup_file.h"
@@ -137,8 +137,8 @@ OS_WRAP(engine_lock_defer_waiters, void, (struct engine * engine), (engine))
         return;
     }
     backups.doomed = host;
-    host->open->hold_until = (kv_instant){0};
-    node_member_of(host->open, engine->group)->cut.wanted = true;
+    host->open->storage->hold_until = (kv_instant){0};
+    node_member_of(host->open, engine->group)->storage->cut.wanted = true;
     (void)os_spawn(&world.machines[0], "restart", restart_after_checkpoint, NULL);
 }
 

@@ -12,7 +12,7 @@
 #include <string.h>
 
 #include "multicast/log/log_format.h"
-#include "multicast/node/base/node_internal.h"
+#include "tests/support/node_layers.h"
 #include "partition/command/command.h"
 #include "tests/sim/check_digest.h"
 #include "tests/sim/check_raft.h"
@@ -57,7 +57,7 @@ static void skip_restored(struct check_raft *check, const struct raft *raft)
 
 static bool is_judged(const struct host *host)
 {
-    return !world.mistaken && (!host->suspect || host->open->level.in_force.epoch.value != 0);
+    return !world.mistaken && (!host->suspect || host->open->level.epoch.value != 0);
 }
 
 static void observe_raft(const struct node *node, const struct node_member *member)
@@ -179,7 +179,7 @@ static void check_promise(const struct host *host, kv_group_id group, kv_term te
 {
     const struct host_durable *durable = &host->durable[group.value];
     const struct node_member *member = node_member_of(host->open, group);
-    const bool in_checkpoint = member != NULL && member->cut.last.value >= index.value;
+    const bool in_checkpoint = member != NULL && member->storage->cut.last.value >= index.value;
     if (durable->term < term.value || (durable->index < index.value && !in_checkpoint)) {
         os_fail("durable",
                 "group %u: node %u promises term %" PRIu64 " and index %" PRIu64
@@ -221,8 +221,7 @@ void check_nodes_on_send(const struct host *host, kv_slice frame)
         const struct wire_vote_reply *vote = &message.as.vote_reply;
         const struct wire_append_reply *reply = &message.as.append_reply;
         const struct node_member *member = node_member_of(host->open, message.group);
-        if (message.kind == WIRE_MESSAGE_ROLL_CALL && member != NULL &&
-            node_is_suspended(&member->suspension)) {
+        if (message.kind == WIRE_MESSAGE_ROLL_CALL && member != NULL && node_is_suspended(member)) {
             os_fail("suspended", "node %u asks to rejoin a group in which it is suspended (SU1)",
                     (unsigned)host->node);
         }
@@ -269,7 +268,7 @@ OS_WRAP(node_port_answer_read, void,
         (const struct node_port *port, const struct node_read_answer *answer), (port, answer))
 {
     const struct node_member *member = port->member;
-    const struct node_read *read = &member->reads[answer->token];
+    const struct node_read *read = &member->serve->reads[answer->token];
     const unsigned node = port->node->self.value;
     const bool doubtful = read->arrived.us < groups[member->group.value].voted_deposed[node].us &&
                           reads_several_keys(kv_buffer_slice(&read->body));

@@ -2,7 +2,7 @@
 /* hosts: the real kvd on simulated machines, and the service manager that restarts it. */
 #include <string.h>
 
-#include "multicast/node/base/node_internal.h"
+#include "tests/support/node_layers.h"
 #include "oracle/kvd/kvd.h"
 #include "tests/sim/node/bft.h"
 #include "tests/sim/node/network.h"
@@ -67,7 +67,7 @@ OS_WRAP(node_turn, bool, (struct node * node), (node))
 {
     os_sleep(os_between(1, TURN_US_MAX));
     for (uint32_t i = 0; i < node->member_count; i++) {
-        if (node_is_suspended(&node->members[i].suspension)) {
+        if (node_is_suspended(&node->members[i])) {
             os_count(COUNT_SUSPENDED_TURNS);
         } else {
             hosts_own()->resumed.bits |= kv_group_set_of(node->members[i].group).bits;
@@ -78,7 +78,7 @@ OS_WRAP(node_turn, bool, (struct node * node), (node))
         check_nodes_turned(hosts_own());
     }
     for (uint32_t i = 0; i < node->member_count; i++) {
-        if (node->members[i].reads_running > 0) {
+        if (node->members[i].serve->reads_running > 0) {
             reader = hosts_own();
             os_wake(&reader, os.now);
         }
@@ -109,7 +109,7 @@ OS_WRAP(node_writer_start, void,
 {
     __real_node_writer_start(node, member, job);
     if (job == NODE_JOB_WRITE && node->failure == STATUS_OK) {
-        check_nodes_on_checkpoint(hosts_own(), member->group, member->cut.point.index);
+        check_nodes_on_checkpoint(hosts_own(), member->group, member->storage->cut.point.index);
     }
 }
 
@@ -119,13 +119,13 @@ OS_WRAP(node_keep_tick, void, (struct node * node), (node))
 {
     uint64_t free_bytes[KV_GROUPS_MAX] = {0};
     for (uint32_t i = 0; i < node->member_count; i++) {
-        struct node_compact *file = &node->members[i].compact;
+        struct node_compact *file = &node->members[i].storage->compact;
         free_bytes[i] = file->free_bytes;
         file->free_bytes = world.keeps_little ? file->file_bytes : file->free_bytes;
     }
     __real_node_keep_tick(node);
     for (uint32_t i = 0; i < node->member_count; i++) {
-        node->members[i].compact.free_bytes = free_bytes[i];
+        node->members[i].storage->compact.free_bytes = free_bytes[i];
     }
 }
 
@@ -259,7 +259,7 @@ static bool has_reason_to_exit(const struct host *host, const struct os_process 
 static void note_map(const struct host *host)
 {
     if (host->open != NULL && !host->suspect) {
-        const struct wire_directory *copy = &host->open->directory.copy;
+        const struct wire_directory *copy = &host->open->membership->directory.copy;
         if (newest_map.founded == 0) {
             newest_map = *copy;
         }

@@ -3,7 +3,7 @@
  * the manual's upgrade, the operator goes on to the next node as soon as status allows it. */
 #include <string.h>
 
-#include "multicast/node/base/node_internal.h"
+#include "tests/support/node_layers.h"
 #include "tests/sim/node/network.h"
 #include "tests/sim/node/operator.h"
 
@@ -35,7 +35,7 @@ static void leave(struct host *host)
 static bool is_receiving(const struct host *host)
 {
     for (uint32_t i = 0; host->open != NULL && i < host->open->member_count; i++) {
-        const struct node_incoming *incoming = &host->open->members[i].incoming;
+        const struct node_incoming *incoming = &host->open->members[i].storage->incoming;
         if (incoming->open && incoming->received > 0 && !incoming->preparing) {
             return true;
         }

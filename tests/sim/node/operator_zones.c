@@ -4,7 +4,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "multicast/node/base/node_internal.h"
+#include "tests/support/node_layers.h"
 #include "partition/command/call.h"
 #include "tests/sim/node/network.h"
 #include "tests/sim/node/operator.h"

@@ -5,7 +5,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "multicast/node/base/node_internal.h"
+#include "tests/support/node_layers.h"
 #include "partition/engine/engine.h"
 #include "tests/sim/node/world.h"
 
@@ -34,7 +34,7 @@ OS_WRAP(node_admission_open, void, (struct node * node), (node))
     node->settings.window_work = window_work;
     __real_node_admission_open(node);
     if (window_work != 0 && os_one_in(4)) {
-        node->admission.bytes_max = os_spread(4096, 65536);
+        node->serve->admission.bytes_max = os_spread(4096, 65536);
     }
 }
 

@@ -40,9 +40,9 @@ mutate(oracle/kvd/replica/state.c
    if (status == STATUS_NO_SPACE")
 
 mutate(multicast/node/storage/node_keep.c
-  "node_retention_first(&member->retention, member->keep.entries.floor);"
-  "node_retention_first(&member->retention, PLANTED(PRUNE_AHEAD) ? member->cut.point.index :
-     PLANTED(PRUNE_KEPT) ? raft_snapshot_index(order_raft(member->order)) : member->keep.entries.floor);")
+  "node_retention_first(&member->storage->retention, member->storage->keep.entries.floor);"
+  "node_retention_first(&member->storage->retention, PLANTED(PRUNE_AHEAD) ? member->storage->cut.point.index :
+     PLANTED(PRUNE_KEPT) ? raft_snapshot_index(order_raft(member->order)) : member->storage->keep.entries.floor);")
 
 # Catching up (docs/operations/catch-up.md). Both Raft and the driver check a chunk's offset.
 mutate(multicast/raft/raft_on_snapshot_chunk.c
@@ -59,16 +59,16 @@ mutate(client/survey/recovery.c
   "const bool old = is_old(status, place); if (PLANTED(LAG_IGNORED)) { recovery.groups.bits = 0; }")
 
 mutate(multicast/node/membership/node_bootstrap.c
-  ": node->bootstrap.agreed && !node->auth.may_not_bootstrap"
-  ": (node->bootstrap.agreed || PLANTED(BOOTSTRAP_AGAIN)) && !node->auth.may_not_bootstrap")
+  ": node->membership->bootstrap.agreed && !node_auth_may_not_bootstrap(node)"
+  ": (node->membership->bootstrap.agreed || PLANTED(BOOTSTRAP_AGAIN)) && !node_auth_may_not_bootstrap(node)")
 mutate(multicast/node/membership/node_bootstrap.c
   "if (!joins && own->backup != theirs->backup) {"
   "if (!joins && own->backup != theirs->backup && !PLANTED(MIXED_RESTORES)) {")
 
 # Failures that all replicas share (docs/internals/storage.md).
 mutate(multicast/node/membership/node_suspension.c
-  "suspension->led_at.us > suspension->since.us + timeouts"
-  "(PLANTED(VOID_WITHOUT_LEADER) ? node->now.us : suspension->led_at.us) > suspension->since.us + timeouts")
+  "member->membership->leader_heard_at.us > member->suspended_at.us + timeouts"
+  "(PLANTED(VOID_WITHOUT_LEADER) ? node->now.us : member->membership->leader_heard_at.us) > member->suspended_at.us + timeouts")
 mutate(oracle/kvd/replica/state.c
   "return status == STATUS_CORRUPT ? status : STATUS_IO;"
   "return status == STATUS_CORRUPT || PLANTED(LAYER_WRITTEN_AGAIN) ? status : STATUS_IO;")
@@ -86,14 +86,14 @@ mutate(multicast/node/membership/node_peers.c
   "for (uint16_t id = 1; alone && !PLANTED(LONE_REPLICA_UNSEEN) &&")
 # The frames of PINGs show a node's progress, too.
 mutate(multicast/node/membership/node_pings.c
-  "if (node->level.in_force.number >= WIRE_LEVEL_ZONES) {"
-  "if (node->level.in_force.number >= WIRE_LEVEL_ZONES && !PLANTED(LONE_REPLICA_UNSEEN)) {")
+  "if (node_level(node) >= WIRE_LEVEL_ZONES) {"
+  "if (node_level(node) >= WIRE_LEVEL_ZONES && !PLANTED(LONE_REPLICA_UNSEEN)) {")
 
 # node_sync.h, SY1 to SY3
-mutate(multicast/node/base/node_sync.c
+mutate(multicast/node/node_turn.c
   "member->durable = member->syncing;"
   "member->durable = PLANTED(SYNC_COVERS_LATER) ? member->appended : member->syncing;")
-mutate(multicast/node/base/node_sync.c
+mutate(multicast/node/node_turn.c
   "node_outbox_release(&node->outbox);"
   "node_outbox_release(&node->outbox); if (PLANTED(SYNC_RELEASES_LATER)) { node_outbox_send(&node->outbox, true); }")
 mutate(multicast/node/base/node_sync.c

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "multicast/file/file_pages.h"
-#include "multicast/node/base/node_internal.h"
+#include "tests/support/node_layers.h"
 #include "partition/store/store_lmdb.h"
 #include "tests/sim/node/operator.h"
 

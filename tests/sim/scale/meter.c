@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "multicast/net/link.h"
-#include "multicast/node/base/node_internal.h"
+#include "tests/support/node_layers.h"
 #include "tests/sim/node/disk.h"
 #include "tests/sim/scale/scale.h"
 

@@ -69,10 +69,14 @@ void fake_raft_open(void)
     fake.node->member_count = 1;
     fake.member = &fake.node->members[0];
     fake.member->group = FAKE_GROUP;
+    node_storage_open(fake.node);
+    node_storage_open_member(fake.member);
 }
 
 void fake_raft_close(void)
 {
     file_remove_tree(fake.directory);
+    kv_free(fake.member->storage);
+    kv_free(fake.node->storage);
     kv_free(fake.node);
 }

@@ -4,7 +4,7 @@
 #ifndef KV_TESTS_NODE_FAKE_RAFT_H
 #define KV_TESTS_NODE_FAKE_RAFT_H
 
-#include "multicast/node/base/node_internal.h"
+#include "tests/support/node_layers.h"
 
 #define FAKE_GROUP    ((kv_group_id){1})
 #define FAKE_FOLLOWER ((kv_node_id){2})

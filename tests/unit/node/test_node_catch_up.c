@@ -59,10 +59,10 @@ static int set_up(void **state)
 static int tear_down(void **state)
 {
     (void)state;
-    log_browser_destroy(&fake.node->replay.browser);
+    log_browser_destroy(&fake.node->storage->replay.browser);
     log_close(&fake.node->log);
-    kv_buffer_close(&fake.node->record);
-    node_kept_close(&fake.member->keep.entries);
+    kv_buffer_close(&fake.node->storage->record);
+    node_kept_close(&fake.member->storage->keep.entries);
     fake_raft_close();
     return 0;
 }
@@ -85,7 +85,7 @@ static void append(kv_group_id group, uint64_t first, uint64_t last, uint64_t te
             terms[index] = term;
             fake.base.value = index;
         }
-        node_record_encode(&persist, group, &fake.node->record, &record);
+        node_record_encode(&persist, group, &fake.node->storage->record, &record);
         assert_int_equal(log_append(fake.node->log, &record), STATUS_OK);
         wire_entry_drop(&persist.entry);
     }
@@ -174,7 +174,7 @@ static void only_entries_above_the_floor_are_offered(void **state)
 {
     (void)state;
     append(FAKE_GROUP, 1, 9, 1, 1);
-    node_kept_raise(&fake.member->keep.entries, (kv_index){4});
+    node_kept_raise(&fake.member->storage->keep.entries, (kv_index){4});
     assert_int_equal(node_catch_up_stock(fake.member).kept, 5);
     (void)ask(3);
     assert_int_equal(answers, 0);
@@ -191,7 +191,7 @@ static void the_log_is_kept_for_any_replica_but_a_stalled_learner(void **state)
 {
     (void)state;
     append(FAKE_GROUP, 1, 9, 1, 1);
-    fake.member->compact.file_bytes = SEGMENT_BYTES;
+    fake.member->storage->compact.file_bytes = SEGMENT_BYTES;
     fake.follower = (struct raft_follower){.answers = true, .stalled = true, .match = {4}};
     assert_int_equal(kept_after_a_look(), 5);
     fake.config.members[1].voter = false;
@@ -259,7 +259,7 @@ static void progress_counts_the_snapshot_and_then_the_log(void **state)
 {
     (void)state;
     append(FAKE_GROUP, 1, 4, 1, 100 - NODE_ENTRY_HEAD_BYTES);
-    fake.member->compact.file_bytes = 1000;
+    fake.member->storage->compact.file_bytes = 1000;
     fake.follower = (struct raft_follower){
         .answers = true, .behind = true, .receives_snapshot = true, .snapshot = {2}};
     assert_int_equal(look_a_second_later().left_bytes, 1200);
@@ -278,10 +278,10 @@ static void only_a_busy_group_paces(void **state)
     (void)state;
     fake.last.value = 1000;
     node_catch_up_tick(fake.node);
-    assert_true(fake.member->catch_up.paces);
+    assert_true(fake.member->storage->catch_up.paces);
     fake.last.value++;
     node_catch_up_tick(fake.node);
-    assert_false(fake.member->catch_up.paces);
+    assert_false(fake.member->storage->catch_up.paces);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)

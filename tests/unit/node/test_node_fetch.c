@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "multicast/node/base/node_internal.h"
+#include "tests/support/node_layers.h"
 #include "tests/unit/node/node_rig.h"
 
 /* A read's body is its number, and it needs one page of its own. */
@@ -117,9 +117,9 @@ static void ask(uint8_t client, uint32_t number)
 /* As if the time between two looks at the disk had passed. */
 static void turn(void)
 {
-    rig.node->admission.disk_at = (kv_instant){0};
+    rig.node->serve->admission.disk_at = (kv_instant){0};
     (void)node_turn(rig.node);
-    node_queue_check(rig.node->admission.queue);
+    node_queue_check(rig.node->serve->admission.queue);
 }
 
 /* The disk completes what has been requested. Returns how many pages that was. */

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "multicast/node/base/node_internal.h"
+#include "tests/support/node_layers.h"
 #include "tests/unit/node/node_rig.h"
 
 static struct node_rig rig;
@@ -37,7 +37,7 @@ static int setup(void **state)
         (void)node_turn(rig.node);
     }
     rig.node->settings.level_max = WIRE_VERSION;
-    rig.node->level.in_force = (struct wire_level){.number = WIRE_VERSION, .epoch = {7}};
+    rig.node->level = (struct wire_level){.number = WIRE_VERSION, .epoch = {7}};
     *state = rig.node;
     return 0;
 }
@@ -55,11 +55,11 @@ static void an_oracle_orders_no_level_before_it_has_replayed_its_log(void **stat
     struct node_member *oracle = node_member_of(node, KV_GROUP_ORACLE);
     oracle->has_caught_up = false;
     node_level_maybe_raise(node);
-    assert_int_equal(node->level.wanted.number, 0);
+    assert_int_equal(node->membership->level.wanted.number, 0);
 
     oracle->has_caught_up = true;
     node_level_maybe_raise(node);
-    assert_int_equal(node->level.wanted.number, WIRE_VERSION);
+    assert_int_equal(node->membership->level.wanted.number, WIRE_VERSION);
 }
 
 /* Whether a node that has joined with an empty disk prepares to exit, if its only peer has been
@@ -71,13 +71,13 @@ static bool leaves_beside(struct node *node, uint64_t layout)
     config = *alone;
     config.nodes[config.node_count++].node = (kv_node_id){2};
     node->config = &config;
-    node->peers.was_empty = true;
-    node->bootstrap.ask_at = KV_INSTANT_NEVER;
-    node->bootstrap.of[2] = (struct node_bootstrap_peer){
+    node->membership->peers.was_empty = true;
+    node->membership->bootstrap.ask_at = KV_INSTANT_NEVER;
+    node->membership->bootstrap.of[2] = (struct node_bootstrap_peer){
         .told = true, .said = {.restore = {.backup = 1, .clock_us = 1}, .layout = layout}};
     node_bootstrap_tick(node);
     node->config = alone;
-    return node->bootstrap.leave_at.us != KV_INSTANT_NEVER.us;
+    return node->membership->bootstrap.leave_at.us != KV_INSTANT_NEVER.us;
 }
 
 static void a_newcomer_leaves_for_another_layout_but_not_for_a_restore(void **state)
@@ -85,7 +85,7 @@ static void a_newcomer_leaves_for_another_layout_but_not_for_a_restore(void **st
     struct node *node = *state;
     const uint64_t layout = node_bootstrap_layout(node->config);
     assert_false(leaves_beside(node, layout));
-    node->bootstrap.restore = (struct wire_restore){.backup = 1, .clock_us = 1};
+    node->membership->bootstrap.restore = (struct wire_restore){.backup = 1, .clock_us = 1};
     assert_true(leaves_beside(node, layout + 2));
 }
 

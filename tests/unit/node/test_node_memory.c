@@ -8,7 +8,7 @@
 #include <cmocka.h>
 #include <semaphore.h>
 
-#include "multicast/node/base/node_internal.h"
+#include "tests/support/node_layers.h"
 #include "tests/unit/node/node_rig.h"
 
 #define MEMORY_BYTES (UINT64_C(8) * 1024 * 1024)
@@ -130,7 +130,7 @@ static struct node_member *open_node(void)
     struct node *node = rig.node;
     struct node_member *member = node_member_of(node, (kv_group_id){1});
     for (uint32_t i = 0; i < node->member_count; i++) {
-        node->members[i].cut.scrub_at = KV_INSTANT_NEVER; /* keeps the writer free */
+        node->members[i].storage->cut.scrub_at = KV_INSTANT_NEVER; /* keeps the writer free */
     }
     while (!raft_can_serve(order_raft(member->order))) {
         (void)node_turn(node);
@@ -170,15 +170,16 @@ static void a_long_checkpoint_releases_the_buffer_gradually(void **state)
     uint64_t *rows = &member->application.checkpoints->changed_rows;
     const uint64_t most = MANY_ROWS / 8 * 5;
     (void)state;
-    member->cut.large_us = UINT64_C(3600000000);
+    member->storage->cut.large_us = UINT64_C(3600000000);
     *rows = most - 1;
     assert_true(takes_write(node, member)); /* no checkpoint runs */
     *rows = most;
     assert_true(takes_write(node, member));
 
     uint64_t allowed = most / 2 - 1;
-    for (uint64_t age_us = 0; age_us < 10 * member->cut.large_us; age_us = 2 * age_us + 60000000) {
-        node->now = kv_instant_add(member->cut.at, age_us);
+    for (uint64_t age_us = 0; age_us < 10 * member->storage->cut.large_us;
+         age_us = 2 * age_us + 60000000) {
+        node->now = kv_instant_add(member->storage->cut.at, age_us);
         *rows = allowed + 1;
         assert_true(node_admission_has_room(node, member)); /* there is always some more */
         while (node_admission_has_room(node, member) && *rows < most) {
@@ -191,7 +192,7 @@ static void a_long_checkpoint_releases_the_buffer_gradually(void **state)
     const uint64_t last = raft_last(order_raft(member->order)).value;
     assert_false(takes_write(node, member));
     assert_int_equal(sem_post(&may_finish), 0);
-    while (node->admission.counts->waiting[member->group.value] > 0) {
+    while (node->serve->admission.counts->waiting[member->group.value] > 0) {
         (void)node_turn(node);
     }
     assert_int_equal(raft_last(order_raft(member->order)).value, last + 1); /* it was not refused */
@@ -205,7 +206,7 @@ static bool takes_entry(struct node *node, kv_group_id group)
     struct wire_entry *entry = wire_entry_new(WIRE_ENTRY_CMD, kv_slice_of_text("write"));
     struct wire_message message = {
         .kind = WIRE_MESSAGE_APPEND, .group = group, .as.append = {.count = 1, .entries = &entry}};
-    assert_true(node_space_takes_message(node, &message)); /* at least as a heartbeat */
+    assert_true(node_storage_takes_message(node, &message)); /* at least as a heartbeat */
     wire_entry_drop(&entry);
     return message.as.append.count == 1;
 }
@@ -216,7 +217,7 @@ static void entries_are_bounded_while_another_job_keeps_checkpoints_waiting(void
     struct node *node = rig.node;
     (void)state;
     node_writer_start(node, member, NODE_JOB_SHRINK);
-    node->entry_bytes_max = node->entry_bytes;
+    node->storage->entry_bytes_max = node->storage->entry_bytes;
     assert_true(takes_entry(node, member->group));
     assert_true(takes_write(node, member));
 

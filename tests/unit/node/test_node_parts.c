@@ -9,7 +9,7 @@
 #include <cmocka.h>
 
 #include "multicast/node/storage/node_records.h"
-#include "multicast/node/base/node_internal.h"
+#include "tests/support/node_layers.h"
 #include "multicast/order/order_internal.h"
 
 static struct kv_buffer scratch;
@@ -196,6 +196,8 @@ static void a_change_of_role_submits_no_delivered_message_again(void **state)
     struct node_member *member = &node.members[0];
     (void)state;
     entry->id = submit.id;
+    node_membership_open_member(member);
+    member->serve = &(struct node_member_serve){0};
     member->trace = &trace;
     member->order = order_new(&settings, node.now);
     member->application.ops = &ops;
@@ -207,6 +209,7 @@ static void a_change_of_role_submits_no_delivered_message_again(void **state)
     assert_false(member->touched);
     order_effects_close(&member->handled);
     order_destroy(&member->order);
+    node_membership_close_member(member);
 }
 
 static int close_scratch(void **state)

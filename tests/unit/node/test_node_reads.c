@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "multicast/node/base/node_internal.h"
+#include "tests/support/node_layers.h"
 #include "tests/unit/node/node_rig.h"
 
 static void ignore(const char *line, void *context)
@@ -37,7 +37,7 @@ static void read_once(struct node *node, struct node_member *member, bool after_
 {
     node_read_begin(node, member, &(struct net_route){.size = 1, .version = WIRE_VERSION},
                     &(struct wire_request){0});
-    while (member->reads_running == 0) {
+    while (member->serve->reads_running == 0) {
         (void)node_turn(node);
     }
     const struct node_port port = node_port_of(node, member);
@@ -113,7 +113,7 @@ static void a_former_leader_tells_of_no_write_while_another_may_lead(void **stat
     (void)state;
     struct node_member *member = open_leader(&rig);
     struct node *node = rig.node;
-    node->level.in_force.number = WIRE_LEVEL_ZONES;
+    node->level.number = WIRE_LEVEL_ZONES;
     assert_true(tells(node, member));
     depose(node, member);
     node->now.us += 2 * NODE_DEFER_US;

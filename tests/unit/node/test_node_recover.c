@@ -7,7 +7,7 @@
 #include <cmocka.h>
 #include <string.h>
 
-#include "multicast/node/base/node_internal.h"
+#include "tests/support/node_layers.h"
 #include "tests/unit/node/node_rig.h"
 
 static struct node_application application_of(kv_group_id group, void *ops)

@@ -49,10 +49,10 @@ static int set_up(void **state)
     fake.on_step = on_step;
     fake.on_send = on_send;
     fake.node->settings.chunk_bytes = CHUNK_BYTES;
-    fake.node->space.free_bytes = UINT32_MAX;
+    fake.node->storage->space.free_bytes = UINT32_MAX;
     fake.member->application.checkpoint_ops = &ops;
-    (void)snprintf(fake.member->image_path, NODE_PATH_BYTES, "%s/out", fake.directory);
-    (void)snprintf(fake.member->incoming_path, NODE_PATH_BYTES, "%s/in", fake.directory);
+    (void)snprintf(fake.member->storage->image_path, NODE_PATH_BYTES, "%s/out", fake.directory);
+    (void)snprintf(fake.member->storage->incoming_path, NODE_PATH_BYTES, "%s/in", fake.directory);
     return 0;
 }
 
@@ -60,7 +60,7 @@ static int tear_down(void **state)
 {
     (void)state;
     node_transfer_close(fake.member);
-    kv_buffer_close(&fake.node->piece);
+    kv_buffer_close(&fake.node->storage->piece);
     fake_raft_close();
     return 0;
 }
@@ -85,8 +85,9 @@ static void only_the_next_chunk_is_stored_also_after_a_restart(void **state)
     node_transfer_close(fake.member);
     assert_int_equal(receive(offer, 0), 8);
     assert_int_equal(receive(offer, 8), NO_ANSWER);
-    assert_true(fake.member->incoming.preparing);
-    assert_int_equal(file_load(NULL, fake.member->incoming_path, 100, &file, NULL), STATUS_OK);
+    assert_true(fake.member->storage->incoming.preparing);
+    assert_int_equal(file_load(NULL, fake.member->storage->incoming_path, 100, &file, NULL),
+                     STATUS_OK);
     assert_memory_equal(file.data + file.size - TOTAL, SNAPSHOT, TOTAL);
     kv_buffer_close(&file);
 }
@@ -112,7 +113,7 @@ static void a_file_of_an_impossible_size_is_not_continued(void **state)
     for (size_t i = 0; i < sizeof sizes / sizeof *sizes; i++) {
         assert_int_equal(receive(offer, 0), 4);
         node_transfer_close(fake.member);
-        assert_int_equal(truncate(fake.member->incoming_path, sizes[i]), 0);
+        assert_int_equal(truncate(fake.member->storage->incoming_path, sizes[i]), 0);
         assert_int_equal(receive(offer, 4), 0);
     }
 }
@@ -120,10 +121,10 @@ static void a_file_of_an_impossible_size_is_not_continued(void **state)
 static void a_snapshot_needs_twice_its_size_beyond_the_reserve(void **state)
 {
     (void)state;
-    fake.node->settings.reserve_bytes = fake.node->space.free_bytes - 2 * TOTAL + 1;
+    fake.node->settings.reserve_bytes = fake.node->storage->space.free_bytes - 2 * TOTAL + 1;
     assert_int_equal(receive(offer, 0), NO_ANSWER);
     assert_true(node_transfer_lacks_room(fake.node, fake.member));
-    fake.node->space.free_bytes++;
+    fake.node->storage->space.free_bytes++;
     assert_int_equal(receive(offer, 0), 4);
     assert_false(node_transfer_lacks_room(fake.node, fake.member));
 }
@@ -131,13 +132,15 @@ static void a_snapshot_needs_twice_its_size_beyond_the_reserve(void **state)
 static void a_chunk_that_cannot_be_written_is_not_reported(void **state)
 {
     (void)state;
-    assert_int_equal(file_make_directory(NULL, fake.member->incoming_path, NULL), STATUS_OK);
+    assert_int_equal(file_make_directory(NULL, fake.member->storage->incoming_path, NULL),
+                     STATUS_OK);
     assert_int_equal(receive(offer, 0), NO_ANSWER);
-    assert_int_equal(rmdir(fake.member->incoming_path), 0);
+    assert_int_equal(rmdir(fake.member->storage->incoming_path), 0);
     assert_int_equal(receive(offer, 0), 4);
-    int *file = &fake.member->incoming.file;
+    int *file = &fake.member->storage->incoming.file;
     file_close(NULL, file);
-    assert_int_equal(file_open(NULL, fake.member->incoming_path, FILE_READ, file, NULL), STATUS_OK);
+    assert_int_equal(file_open(NULL, fake.member->storage->incoming_path, FILE_READ, file, NULL),
+                     STATUS_OK);
     assert_int_equal(receive(offer, 4), NO_ANSWER);
     assert_int_equal(receive(offer, 8), 4);
 }
@@ -166,10 +169,10 @@ static void a_damaged_or_overtaken_snapshot_is_discarded(void **state)
 
 static void dump(enum status result)
 {
-    FILE *file = fopen(fake.member->image_path, "w");
+    FILE *file = fopen(fake.member->storage->image_path, "w");
     assert_true(fputs(SNAPSHOT, file) >= 0);
     assert_int_equal(fclose(file), 0);
-    fake.member->image = (struct node_image){.next = offer.index, .bytes = TOTAL};
+    fake.member->storage->image = (struct node_image){.next = offer.index, .bytes = TOTAL};
     node_transfer_on_dumped(fake.node, fake.member, result);
 }
 
@@ -187,16 +190,16 @@ static void only_a_whole_snapshot_is_sent(void **state)
     (void)state;
     dump(STATUS_NO_SPACE);
     assert_true(node_transfer_lacks_room(fake.node, fake.member));
-    assert_int_equal(access(fake.member->image_path, F_OK), -1);
+    assert_int_equal(access(fake.member->storage->image_path, F_OK), -1);
     assert_int_equal(send_from(0), NO_ANSWER);
     dump(STATUS_OK);
     assert_int_equal(send_from(TOTAL + 1), NO_ANSWER);
     assert_int_equal(send_from(4), 4);
     assert_int_equal(send_from(8), 2);
-    assert_int_equal(truncate(fake.member->image_path, TOTAL - 1), 0);
+    assert_int_equal(truncate(fake.member->storage->image_path, TOTAL - 1), 0);
     assert_int_equal(send_from(8), NO_ANSWER);
     assert_int_equal(send_from(0), NO_ANSWER);
-    assert_true(fake.member->image.wanted);
+    assert_true(fake.member->storage->image.wanted);
 }
 
 static void an_old_snapshot_stays_while_it_is_received_and_there_is_room(void **state)
@@ -207,7 +210,7 @@ static void an_old_snapshot_stays_while_it_is_received_and_there_is_room(void **
         fake.follower = (struct raft_follower){.receives_snapshot = true, .snapshot = offer.index};
         node_transfer_tick(fake.node, fake.member);
         assert_int_equal(send_from(0), 4);
-        fake.node->space.is_low = low;
+        fake.node->storage->space.is_low = low;
         fake.follower.receives_snapshot = low;
         node_transfer_tick(fake.node, fake.member);
         assert_int_equal(send_from(0), NO_ANSWER);
@@ -219,14 +222,14 @@ static void a_snapshot_that_no_longer_has_its_digest_is_written_again(void **sta
     (void)state;
     dump(STATUS_OK);
     for (uint64_t damage = 0; damage <= 1; damage++) {
-        fake.member->image.digest = XXH3_64bits(SNAPSHOT, TOTAL) ^ damage;
+        fake.member->storage->image.digest = XXH3_64bits(SNAPSHOT, TOTAL) ^ damage;
         assert_int_equal(send_from(0), 4);
         assert_int_equal(send_from(4), 4);
         assert_int_equal(send_from(4), 4);
         assert_int_equal(send_from(8), damage ? NO_ANSWER : 2);
     }
     assert_int_equal(send_from(0), NO_ANSWER);
-    assert_true(fake.member->image.wanted);
+    assert_true(fake.member->storage->image.wanted);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)

@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* membership_internal: the state of the membership layer. Only its own files may include this
+ * header. */
+#ifndef KV_NODE_MEMBERSHIP_INTERNAL_H
+#define KV_NODE_MEMBERSHIP_INTERNAL_H
+
+#include "multicast/node/auth/node_auth.h"
+#include "multicast/node/base/node_internal.h"
+#include "multicast/node/membership/node_balance.h"
+#include "multicast/node/membership/node_bootstrap.h"
+#include "multicast/node/membership/node_directory.h"
+#include "multicast/node/membership/node_level.h"
+#include "multicast/node/membership/node_links.h"
+#include "multicast/node/membership/node_membership.h"
+#include "multicast/node/membership/node_peers.h"
+#include "multicast/node/membership/node_pings.h"
+#include "multicast/node/membership/node_suspension.h"
+#include "multicast/node/storage/node_storage.h"
+
+struct node_member_membership {
+    uint64_t directed; /* This number names the cluster map that its cores were last told of. */
+    struct node_compare compare;
+    uint64_t sampled; /* The last digest was taken at this position. */
+    struct node_balance balance;
+    bool may_bootstrap;         /* Its Raft core was last told so. */
+    bool took_part;             /* It has known a leader since the node's start. */
+    kv_instant leader_heard_at; /* A leader last spoke to it then, while it was suspended. */
+};
+
+struct node_membership {
+    struct node_links links;
+    struct node_directory directory;
+    struct node_level level;
+    struct node_peers peers;
+    struct node_pings pings;
+    struct node_bootstrap_check bootstrap;
+};
+
+#endif
