@@ -15,10 +15,9 @@ if [[ "$(clang-tidy --version)" != *"version 14."* ]]; then
 fi
 
 . tests/tidy/files.sh
-new_files() { project_files "$1" | grep -vxFf tests/tidy/released_files.txt; }
 
-headers="/($(new_files '*.h' | paste -sd '|'))\$"
-if [ $# -gt 1 ]; then sources=("${@:2}"); else mapfile -t sources < <(new_files '*.c'); fi
+headers="/($(later_files '*.h' | paste -sd '|'))\$"
+if [ $# -gt 1 ]; then sources=("${@:2}"); else mapfile -t sources < <(later_files '*.c'); fi
 # The build may be gcc's, with warnings that clang does not know.
 printf '%s\n' "${sources[@]}" |
     /usr/bin/python3 -B tests/tidy/cached_clang_tidy.py "$build" "$headers" --quiet \

@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 . tests/tidy/files.sh
 rewritten='multicast/net/net\(_internal\)\?\.h' # of the first release too, though they are linted
-project_files '*.c' '*.h' | grep -vxFf tests/tidy/released_files.txt | grep -vx "$rewritten" | xargs awk '
+later_files '*.c' '*.h' | grep -vx "$rewritten" | xargs awk '
     length > 100 { print "check_format: " FILENAME ":" FNR " is wider than 100 columns"; failed = 1 }
     END { exit failed }'
 if ! command -v clang-format >/dev/null; then

@@ -19,21 +19,32 @@ awk -v page="$page" '
     # The folder of the order that a path lies in.
     function unit_of(path) {
         if (path == "multicast/multicast.h") return "multicast/api"
-        while (sub(/\/[^\/]*$/, "", path)) if (path in row) return path
+        while (sub(/\/[^\/]*$/, "", path)) if (path in row || path in layer) return path
         return ""
+    }
+    # A layer sees all of base, and only one header of any other earlier layer.
+    function may_use_in_node(from, to, header,    name) {
+        name = to
+        sub(/.*\//, "", name)
+        return layer[to] < layer[from] && (name == "base" || header == to "/node_" name ".h")
     }
     function may_use(from, to, header) {
         if (header ~ /^tests\//) return from == "bench/micro" && header ~ /^tests\/support\//
         if (from == "" || to == "") return 0
         if (from == to) return 1
+        if (from in layer && to in layer) return may_use_in_node(from, to, header)
         if (header ~ /_internal\.h$/ && from != "oracle/kvd/offline" && from != "bench/micro") return 0
+        if (from in layer) from = "multicast/node"
+        if (to in layer) to = "multicast/node"
         if (from ~ /^(client|multicast\/bft)/ && to ~ /^(multicast\/(node|raft|order)|oracle)/) return 0
         return row[to] == row[from] ? rank[to] < rank[from] : row[to] < row[from] && !is_program[to]
     }
     FILENAME == page {
-        if (/^<!-- (libraries|programs) -->$/) kind = $2
+        if (/^<!-- (libraries|programs|layers) -->$/) kind = $2
         else if (/^[^ ]/) kind = ""
-        else if (kind != "" && NF > 1) {
+        else if (kind == "layers") {
+            for (i = 2; i <= NF; i += 2) layer[$i == "." ? $1 : $1 "/" $i] = i
+        } else if (kind != "" && NF > 1) {
             rows++
             ranks = 0
             for (i = 2; i <= NF; i++) {

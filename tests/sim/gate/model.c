@@ -182,6 +182,12 @@ static const char *refusal_of(const struct value *value, const struct redis_mode
     return verb == VERB_RENAME ? "error" : NULL;
 }
 
+static bool answers_with_count(const struct redis_model_command *command)
+{
+    return command->verb == VERB_SETNX || command->verb == VERB_DEL ||
+           command->verb == VERB_PEXPIRE;
+}
+
 static void execute(struct state *state, const struct redis_model_command *command,
                     struct kv_buffer *reply)
 {
@@ -250,9 +256,7 @@ static void execute(struct state *state, const struct redis_model_command *comma
     case VERB_WATCH:
         break;
     }
-    const bool counts =
-        command->verb == VERB_SETNX || command->verb == VERB_DEL || command->verb == VERB_PEXPIRE;
-    redis_model_print(reply, counts ? "1 " : "OK ");
+    redis_model_print(reply, answers_with_count(command) ? "1 " : "OK ");
 }
 
 static size_t size_of(const struct value *value)
