@@ -8,7 +8,7 @@
 #include "multicast/node/node.h"
 #include "multicast/wire/codec.h"
 
-/* The places in the loop at which timers run. A stage is due when its first timer is. */
+/* A stage is a place in the loop at which timers run. It is due when its first timer is. */
 enum node_stage {
     NODE_STAGE_DISK,
     NODE_STAGE_MAP,
@@ -25,8 +25,8 @@ enum node_stage {
 struct node_loop {
     kv_instant stage_due[NODE_STAGES];
     kv_instant timer_due[NODE_TIMERS_MAX]; /* A timer has the index of its row. */
-    struct wire_frame_reader reader;       /* This reads the frame that is being routed, */
-    bool heard;                            /* and node_peers_on_frame has said this of it. */
+    struct wire_frame_reader reader;       /* This reads the frame that is being routed. */
+    bool heard;                            /* node_peers_on_frame has accepted that frame. */
     struct wire_frame_reader relayed;      /* This reads the frame inside a RELAY. */
     struct wire_frame_writer local;        /* This holds messages between the replicas here. */
     enum wire_stop stop;

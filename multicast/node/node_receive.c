@@ -10,18 +10,20 @@
 #include "multicast/node/serve/node_serve.h"
 #include "multicast/node/storage/node_storage.h"
 
-/* Frames taken in one turn: bounds the time between two syncs and two looks at the clock. */
+/* A turn takes at most this many frames, which bounds the time between two syncs and between two
+ * readings of the clock. */
 #define TURN_FRAMES_MAX 256
 
-/* The same while requests wait. More of them are then only queued, which is cheap; and in a socket
- * they would grow older unseen. */
+/* This limit applies instead while requests wait. Further requests are then only queued, which is
+ * cheap; in a socket they would grow older unseen. */
 #define TURN_FRAMES_QUEUED_MAX 4096
 
-/* The same for the bytes of clients' frames, each message counting as so many more. */
+/* A turn also takes at most this many bytes of clients' frames. Each message counts as
+ * CLIENT_MESSAGE_BYTES more. */
 #define TURN_CLIENT_BYTES_MAX (UINT64_C(16) * 1024 * 1024)
 #define CLIENT_MESSAGE_BYTES  2048
 
-/* What another group's application says to this one. */
+/* Pass a message from another group's application to this replica's. */
 static bool on_application_message(struct node *node, struct node_member *member,
                                    const struct wire_message *message)
 {
@@ -46,7 +48,7 @@ static void tell_settled(struct node *node, struct node_member *member,
     }
 }
 
-/* A piece is in the frame that has just come, so it is taken at once, before the next frame. */
+/* A chunk points into the current frame, so it is stored at once, before the next frame. */
 static void on_chunk(struct node *node, struct node_member *member,
                      const struct wire_message *message)
 {
@@ -60,7 +62,7 @@ static void on_chunk(struct node *node, struct node_member *member,
     }
 }
 
-/* A message between members; false: nobody here should have got it. */
+/* Handle a message between replicas. Return false if no replica here should have got it. */
 static bool on_peer(struct node *node, const struct wire_message *message)
 {
     struct node_member *member = node_member_of(node, message->group);
@@ -124,7 +126,8 @@ static bool is_of_this_epoch(const struct node *node, const struct wire_frame_re
     return frame->epoch.value != 0 && frame->epoch.value == node_epoch(node).value;
 }
 
-/* Of any other node of this cluster only NEWS is heard: it may have been added while this one was away. */
+/* From an unknown node of this cluster only NEWS is heard: it may have been added while this one
+ * was down. */
 static bool is_known(const struct node *node, kv_node_id peer)
 {
     return node_config_find(node->config, peer) != NULL;
@@ -281,14 +284,15 @@ static void close_if_misdirected(struct node *node, const struct net_route *rout
     }
 }
 
-/* Whether a frame is meant for this node and comes from a client or a peer of this cluster. */
+/* Return whether a frame is meant for this node and comes from a client or a peer of this
+ * cluster. */
 static bool accepts_frame(struct node *node, const struct net_route *route,
                           const struct wire_frame_reader *frame)
 {
     close_if_misdirected(node, route, frame);
     bool from_client = frame->from.value == 0;
     bool any_cluster =
-        from_client && frame->cluster.value == 0; /* a client that does not know yet */
+        from_client && frame->cluster.value == 0; /* a client that does not know the cluster yet */
     if (frame->cluster.value != node->cluster.value && !any_cluster) {
         if (from_client) {
             node_refuse(node, route, WIRE_REFUSAL_CLUSTER, "this node belongs to another cluster");
@@ -296,7 +300,8 @@ static bool accepts_frame(struct node *node, const struct net_route *route,
         return false;
     }
     if (from_client && frame->epoch.value != 0 && frame->epoch.value != node_epoch(node).value) {
-        if (node->outbox.told_epoch.value != 0) { /* else it may be this node that has to learn */
+        if (node->outbox.told_epoch.value != 0) {
+            /* Until told_epoch is set, it may be this node that has yet to learn the id. */
             node_refuse(node, route, WIRE_REFUSAL_CLUSTER,
                         "it has the same name but a different id, as after a restore");
         }
@@ -324,7 +329,7 @@ static bool accepts_frame(struct node *node, const struct net_route *route,
     return accepts;
 }
 
-/* Returns what it counts against TURN_CLIENT_BYTES_MAX. */
+/* Handle a frame, and return the bytes that count against TURN_CLIENT_BYTES_MAX. */
 static uint64_t on_frame(struct node *node, struct net_route *route, kv_slice bytes)
 {
     struct wire_frame_reader *reader = &node->loop->reader;

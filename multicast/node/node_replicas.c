@@ -18,7 +18,8 @@
 #define HEARTBEATS_PER_TIMEOUT 10
 
 /* A commit index waits for entries to travel with for this part of the time between heartbeats.
- * That is longer than a busy group is ever silent, and shorter than anybody waits for a follower. */
+ * That is longer than a busy group is ever silent, and shorter than anybody waits for a
+ * follower. */
 #define NEWS_PER_HEARTBEAT 32
 
 /* Give the replica cores and an application that have seen nothing. */
@@ -135,7 +136,7 @@ static enum status stage_log(struct node *node, struct node_error *error)
 }
 
 /* The replica cannot go on from its files. Its peers may have the same trouble, so the files stay
- * as they are. Meanwhile it is blank, and has no checkpoints. */
+ * as they are. Meanwhile the replica is blank, and has no checkpoints. */
 static void suspend(struct node *node, struct node_member *member, enum node_suspension cause)
 {
     member->lost = true;
@@ -202,14 +203,14 @@ static void open_replica(struct node *node, kv_group_id group)
                 (unsigned)group.value);
 }
 
-/* The last replica takes its place, so no other thread may be using either of them. */
+/* The last replica takes the closed one's place, so no other thread may be using either of them. */
 static void maybe_close_replica(struct node *node, kv_group_id group)
 {
     struct node_member *member = node_member_of(node, group);
     struct node_member *last = &node->members[node->member_count - 1];
     if (node_writer_has(node, member) || node_writer_has(node, last) ||
         node_crew_status(node).out > 0 ||
-        !node_sync_now(node) || /* Its acknowledgements may still wait for a sync. */
+        !node_sync_now(node) || /* The replica's acknowledgements may still wait for a sync. */
         !node_directory_save(node, kv_group_set_without(node_directory_hosted(node), group))) {
         return;
     }

@@ -69,7 +69,7 @@ static void judge_load(struct node *node)
     X(LEVEL, PEERS, NODE_PEERS_TICK_US, node_level_tick)                                           \
     X(HELLO, PEERS, NODE_HELLO_US, node_level_announce)                                            \
     X(GREETINGS, PEERS, NODE_PEERS_TICK_US, node_peers_tick)                                       \
-    /* This one takes time linear in the unfinished messages. */                                   \
+    /* This timer takes time linear in the unfinished messages. */                                 \
     X(FAILED_GROUPS, PEERS, MS(50), node_pings_tell_failures)                                      \
     X(PINGS, PEERS, NODE_MESH_TICK_US, node_pings_tick)                                            \
     X(BALANCE, PEERS, NODE_BALANCE_TICK_US, node_balance_tick)                                     \

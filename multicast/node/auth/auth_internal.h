@@ -6,45 +6,46 @@
 #include "multicast/node/auth/node_auth.h"
 #include "multicast/node/base/node_internal.h"
 
-/* Leases whose owners a node without a replica of the oracle remembers; others are asked for
- * again. */
+/* A node without a replica of the oracle caches the owners of this many leases, and asks again for
+ * the others. */
 #define NODE_LEASES_MAX 1024
 
 struct node_lease {
-    uint64_t number; /* its token */
+    uint64_t number; /* the lease's token */
     enum { NODE_LEASE_ASKED, NODE_LEASE_ABSENT, NODE_LEASE_OWNED } state;
-    uint32_t user; /* OWNED */
+    uint32_t user; /* the owner, in state OWNED */
     kv_instant until;
 };
 
-/* Ordered commands of admins whose audit lines can still get their outcome. */
+/* This many ordered commands of admins can wait for the outcome in their audit entries. */
 #define NODE_AUDIT_ENTRIES_MAX 32
 
 struct node_audit_entry {
     kv_group_id group;
     kv_message_id id;
-    uint64_t time_us; /* of its line */
+    uint64_t time_us; /* time of the entry's line */
     bool open;
 };
 
 struct node_auth {
-    enum node_security security; /* in force */
-    enum node_security wanted;   /* when it was tried last */
-    struct keys *keys;           /* NULL while it is NONE */
+    enum node_security security; /* the mode in force */
+    enum node_security wanted;   /* the mode that was tried last */
+    struct keys *keys;           /* NULL while `security` is NONE */
     uint64_t key_stamp;
-    kv_instant retry_at;       /* of a key file that was not taken */
-    uint64_t authority;        /* of its certificate */
-    struct keys_error trouble; /* why that has failed; "": it has not */
-    bool marked;               /* the directory says that it is closed */
+    kv_instant retry_at;       /* next try of an identity file that was rejected */
+    uint64_t authority;        /* digest of the issuer of the node's certificate */
+    struct keys_error trouble; /* reason why the last try failed, or "" */
+    bool marked;               /* the data directory says that mutual TLS is required */
 
-    bool may_not_bootstrap; /* it is new and exposed: it joins a store, but founds none */
+    /* Without TLS off loopback, an empty node may join a cluster but not bootstrap one. */
+    bool may_not_bootstrap;
     kv_instant leave_at;
 
     struct wire_users users;
     struct node_users_change change; /* This describes the last change of `users`. */
-    bool known;                      /* they are not merely those of a new store */
+    bool known;                      /* `users` is not merely the table of a new cluster */
     bool unsaved;
-    kv_instant fresh_until; /* the oracle's leader has confirmed them */
+    kv_instant fresh_until; /* end of the last confirmation of `users` by the oracle's leader */
     uint64_t swept_map;     /* version of the cluster map at the last sweep */
     struct node_lease leases[NODE_LEASES_MAX];
     uint64_t lease_count;
@@ -52,16 +53,16 @@ struct node_auth {
     struct kv_buffer audit;
     struct node_audit_entry entries[NODE_AUDIT_ENTRIES_MAX];
     uint64_t entry_count;
-    uint64_t line_us; /* of the last line */
+    uint64_t line_us; /* time of the last audit line */
     uint32_t entries_open;
-    uint64_t last_entry;     /* digest */
-    kv_instant resend_until; /* until then the same again is a resend */
+    uint64_t last_entry;     /* digest of the last audit entry */
+    kv_instant resend_until; /* until then, an equal entry counts as a resend */
     struct wire_frame_writer farewell;
 };
 
 /* ---- node_auth_files.c ---- */
 
-/* Append a small file of the node's directory to *ret. Return false if it is missing or damaged. */
+/* Append a small file of the data directory to *ret. Return false if it is missing or damaged. */
 bool node_auth_load(const struct node *node, const char *name, struct kv_buffer *ret);
 
 /* Replace such a file. Return false if that fails. */
@@ -81,7 +82,7 @@ void node_leases_on_reply(struct node *node, const struct wire_access_reply *rep
 
 /* ---- node_guard.c ---- */
 
-/* Close the connections of those who are no longer admitted. */
+/* Close the connections of users and nodes that are no longer admitted. */
 void node_guard_sweep(struct node *node);
 
 /* ---- node_audit.c ---- */

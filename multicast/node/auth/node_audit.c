@@ -10,13 +10,14 @@
 
 #define AUDIT_FILE "AUDIT"
 
-/* Ends a line until this node has answered the command; another leader may do that. */
+/* This text ends a line until this node has answered the command, which another leader may do
+ * instead. */
 #define UNKNOWN " (outcome not known)"
 
-/* Some thousand lines; the file is written whole. Older ones are in the node's log. */
+/* The file is written whole, and holds some thousand lines. Older ones are in the node's log. */
 #define AUDIT_BYTES_MAX ((size_t)128 * 1024)
 
-/* Longer than a client's first pauses. */
+/* This time is longer than a client's first pauses between resends. */
 #define RESEND_US 1000000
 
 void node_audit_open(struct node *node)
@@ -42,7 +43,7 @@ static void save(struct node *node)
     }
 }
 
-/* Returns the time of the line, which no other line has. */
+/* Append a line, and return its time, which no other line has. */
 static uint64_t append(struct node *node, kv_slice user, const char *action, const char *ending)
 {
     struct node_auth *auth = node->auth;
@@ -111,7 +112,7 @@ void node_audit_end(struct node *node, const struct node_member *member, kv_mess
                                     : memmem(line, auth->audit.size - (size_t)(line - all), UNKNOWN,
                                              strlen(UNKNOWN));
     if (mark == NULL) {
-        return; /* newer lines have pushed it out */
+        return; /* newer lines have pushed the entry out */
     }
     const char *refusal = member->application.auth_ops->refusal(answer);
     const size_t after = (size_t)(mark - all) + strlen(UNKNOWN);

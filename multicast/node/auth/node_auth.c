@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_auth: open or closed. What is said counts. Where nothing is, a node stays as it was, and a
- * new one is closed if it has a key. */
+/* node_auth: decides whether the node requires mutual TLS. An explicit setting wins. Without one, a
+ * node keeps its mode, and a new node requires mutual TLS if it has a certificate. */
 #include "multicast/node/auth/node_auth.h"
 
 #include <inttypes.h>
@@ -12,11 +12,12 @@
 
 #define MARK_FILE "CLOSED"
 
-/* A node that will not found a store stays so long, for the others to hear that it is ready and
- * end, too. */
+/* A node that may not bootstrap stays this long, so that the others hear that it is ready, and exit
+ * too. */
 #define LEAVE_US 2000000
 
-/* Between two tries of a file that was not taken: time or the peers may have caught up with it. */
+/* A rejected identity file is tried again after this time: the clock or the peers may have caught
+ * up with it. */
 #define RETRY_US 1000000
 
 static const char no_tls[] = "the zeromq transport does not support TLS; use --transport direct";
@@ -42,8 +43,8 @@ static bool peers_accept(struct node *node, const struct keys *keys)
                  node->settings.key_path);
         return false;
     }
-    /* Peers that have the missing CA would accept it, but clients that have only the root would
-     * not. */
+    /* Peers that have the missing CA would accept the certificate, but clients that have only the
+     * root would not. */
     if (auth->keys != NULL && keys_has_issuer(auth->keys) && !keys_has_issuer(keys)) {
         snprintf(auth->trouble.text, sizeof auth->trouble.text, "%s %s", node->settings.key_path,
                  no_issuer);
@@ -86,7 +87,7 @@ static bool load_key(struct node *node, struct keys **ret)
     return *ret != NULL;
 }
 
-/* Become what is wanted. False: nothing has changed, and `trouble` says why. */
+/* Switch to the wanted mode. After false nothing has changed, and `trouble` says why. */
 static bool apply(struct node *node, bool new_key)
 {
     static const char *const texts[] = {
@@ -102,8 +103,8 @@ static bool apply(struct node *node, bool new_key)
     if (needs_key && keys == NULL && !load_key(node, &keys)) {
         return false;
     }
-    auth->authority =
-        keys == NULL ? 0 : keys_who(keys)->authority; /* told to those who are turned away now */
+    /* Refusals name this CA from now on. */
+    auth->authority = keys == NULL ? 0 : keys_who(keys)->authority;
     if (!net_server_secure(node->net, keys, auth->wanted == NODE_SECURITY_KEYS)) {
         snprintf(auth->trouble.text, sizeof auth->trouble.text, "%s", no_tls);
         keys_drop(&keys);
@@ -254,7 +255,7 @@ enum status node_auth_after_restore(const struct node_settings *settings, struct
     return status;
 }
 
-/* A new file that cannot be taken does not hold up a change of mode. */
+/* A new identity file that is rejected does not hold up a change of mode. */
 static void follow(struct node *node, enum node_security wanted, bool changed)
 {
     struct node_auth *auth = node->auth;

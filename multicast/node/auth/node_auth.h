@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_auth: who may talk to a node, and what they may ask (docs/operations/security.md). Nothing
- * reaches a core before it has passed here.
+/* node_auth: decides who may talk to a node, and what they may ask (docs/operations/security.md).
+ * Nothing reaches a core before it has passed here.
  *
- * 1. node_auth.c: the node's key, and whether it is open or closed. Both follow their files while
- *    it runs.
- * 2. node_users.c: its copy of the table of users. It is kept on disk, so users are served while
- *    the oracle is away.
- * 3. node_guard.c: each frame and message. A route carries the number of its user; 0: a node, or
- *    anybody on an open node.
+ * 1. node_auth.c: the node's certificate, and whether it requires mutual TLS. Both follow their
+ *    files while it runs.
+ * 2. node_users.c: the node's copy of the table of users. It is kept on disk, so users are served
+ *    while the oracle is down.
+ * 3. node_guard.c: checks of each frame and message. A route carries the number of its user, or 0
+ *    for a node and for anybody on a node without TLS.
  * 4. node_audit.c: what admins have asked of this node, and what came of it.
- * 5. node_leases.c: whose lease a key is bound to.
+ * 5. node_leases.c: the owner of the lease that a key is bound to.
  *
  * Threads. The node's own. Inputs are borrowed until the call returns. */
 #ifndef KV_NODE_NODE_AUTH_H
@@ -62,7 +62,7 @@ const struct node_users_change *node_users_on_peer(struct node *node,
 void node_users_on_greeting(struct node *node, kv_node_id from);
 
 /* Without TLS off loopback, an empty node may join a cluster but not bootstrap one. Until a message
- * shows that the cluster exists, the second function keeps it from the replicas. */
+ * shows that the cluster exists, the second function keeps messages from the replicas. */
 bool node_auth_may_not_bootstrap(const struct node *node);
 bool node_auth_holds_back(struct node *node, const struct wire_message *message);
 
@@ -91,7 +91,7 @@ kv_slice node_guard_map(const struct node *node, const struct net_route *route, 
 /* Return whether the route's user may read all keys. */
 bool node_guard_sees_all(const struct node *node, const struct net_route *route);
 
-/* Remove the changes of the keys that it may not read. */
+/* Remove the changes of the keys that the route's user may not read. */
 void node_guard_changes(const struct node *node, const struct net_route *route,
                         struct kv_buffer *changes);
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_guard: who this is, and what it may do. Both are checked for each frame. When users change,
+/* node_guard: checks for each frame who the sender is, and what it may do. When users change,
  * connections are checked again, and waiting requests are sent again. */
 #include <inttypes.h>
 #include <stdio.h>
@@ -8,7 +8,7 @@
 
 #include "multicast/node/auth/auth_internal.h"
 
-/* In a route: whom the frame was to act as is not let in. */
+/* A route has this user if the frame was to act as a user who is not admitted. */
 #define USER_BARRED UINT16_MAX
 
 #define TEXT_BYTES  256
@@ -42,8 +42,8 @@ static void dismiss(struct node *node, const struct net_route *route,
     net_server_dismiss(node->net, route, text, farewell(node, reason, text));
 }
 
-/* A node that has not heard of the users lately speaks only for itself; one that never has lets the
- * client ask again. */
+/* A node that has not heard of the users lately refuses only for itself. One that has never heard
+ * of them lets the client ask again. */
 static void dismiss_user(struct node *node, const struct net_route *route, const char *text)
 {
     if (node->auth->known) {
@@ -139,7 +139,7 @@ static void act_as(struct node *node, struct net_route *route,
     route->user = (uint16_t)wire_users_find(&node->auth->users, request->name);
     const struct wire_user *user = wire_users_at(&node->auth->users, route->user);
     if (user == NULL || request->number > user->generation) {
-        route->user = USER_BARRED; /* the client knows more than we do yet */
+        route->user = USER_BARRED; /* the client knows a newer table of users */
     } else if (user->role == WIRE_USER_NONE || request->number < user->generation) {
         route->user = USER_BARRED;
         dismiss_user(node, route,
@@ -190,7 +190,7 @@ static bool guard_request(struct node *node, const struct net_route *route,
     const bool ordered = request->mode == WIRE_REQUEST_ORDERED;
     struct node_permit permit = {.user = user, .number = route->user, .body = request->body};
     if (member == NULL) {
-        return true; /* to be told so */
+        return true; /* the client will be told that there is no replica here */
     }
     member->application.auth_ops->permit(member->application.state, &permit);
     if (permit.forbidden != NULL) {
@@ -199,7 +199,7 @@ static bool guard_request(struct node *node, const struct net_route *route,
     }
     if (ordered && user->role < WIRE_USER_ADMIN && !kv_session_is_none(request->id.session) &&
         wire_user_of_session(request->id.session) != route->user) {
-        /* One from before the store was closed, or before a login: its client opens another. */
+        /* The session is from before mutual TLS, or before a login. Its client opens another. */
         node_answer_outcome(node, route, message->group, request->id, WIRE_OUTCOME_SESSION_UNKNOWN);
         return false;
     }
@@ -225,8 +225,8 @@ static void maybe_audit(struct node *node, const struct wire_message *message,
     }
 }
 
-/* Who has a node's key, or comes without any while that is allowed; no user can have these
- * names. */
+/* Return the user for a sender with a node's certificate, or with none while that is allowed. No
+ * real user can have these names. */
 static const struct wire_user *without_name(const struct node *node, const struct net_route *route)
 {
     static const struct wire_user users[] = {

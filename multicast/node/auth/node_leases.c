@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_leases: whose lease a key is about to be bound to. Only the oracle knows. Its replica on
- * this node answers if it has the lease; else its other replicas are asked, and the client comes
- * again. */
+/* node_leases: finds the owner of the lease that a key is about to be bound to. Only the oracle
+ * knows it. Its replica on this node answers if it has the lease; otherwise its other replicas are
+ * asked, and the client retries. */
 #include "multicast/base/little_endian.h"
 #include "multicast/node/auth/auth_internal.h"
 
-/* Between two questions on one lease. */
+/* This time passes between two queries about one lease. */
 #define ASK_US 50000
 
-/* How long "no such lease" is believed. An owner never changes. */
+/* The answer "no such lease" is cached for this time. An owner never changes. */
 #define ABSENT_US 1000000
 
 static uint64_t number_of(kv_timestamp token)
@@ -16,7 +16,8 @@ static uint64_t number_of(kv_timestamp token)
     return token.clock.value * KV_GROUPS_MAX + token.group.value;
 }
 
-/* By this node's replica of the oracle; none if it has no replica, or that has no such lease. */
+/* Return the holder according to the oracle's replica here, or none if there is no such replica or
+ * lease. */
 static kv_session_id holder_of(struct node *node, uint64_t number)
 {
     const struct node_member *oracle = node_member_of(node, KV_GROUP_ORACLE);

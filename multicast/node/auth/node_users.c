@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_users: the oracle's leader tells all nodes the version of the table, again and again; who
- * has an older one asks for it. A store without keys and users says nothing. */
+/* node_users: the oracle's leader keeps telling all nodes the version of the table of users, and a
+ * node with an older one asks for the table. A cluster without certificates and users sends
+ * nothing. */
 #include <inttypes.h>
 
 #include "multicast/node/auth/auth_internal.h"
 
 #define USERS_FILE "USERS"
 
-/* How long the leader's word counts: the time in which a change is promised to be in force. */
+/* The leader's confirmation lasts this long. A change is promised to be in force within this
+ * time. */
 #define FRESH_US 1000000
 
 void node_users_open(struct node *node)
@@ -87,7 +89,8 @@ const struct node_users_change *node_users_tick(struct node *node)
         change = learn(node, own->version, kv_buffer_slice(&own->bytes), leads);
     }
     for (uint32_t i = 0; i < node->member_count && early && auth->keys != NULL; i++) {
-        /* Who hears a leader knows the level, and below this one there are no others. */
+        /* A replica that hears a leader knows the level, and below WIRE_LEVEL_USERS no other table
+         * of users exists. */
         (void)learn(node, 0, kv_slice_of(NULL, 0),
                     raft_leader(order_raft(node->members[i].order)).value != 0);
     }

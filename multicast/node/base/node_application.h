@@ -22,18 +22,18 @@ struct node_error {
     char text[NODE_ERROR_BYTES];
 };
 
-/* What an application says of a request before it is ordered. */
+/* An application gives one of these verdicts on a request before it is ordered. */
 enum node_admission {
-    NODE_ADMIT,           /* order it */
-    NODE_RECORDED,        /* it has been executed: *ret is its answer */
-    NODE_RUNNING,         /* it is delivered, and answered when it has executed */
-    NODE_ELSEWHERE,       /* it has been executed, and another group answers */
-    NODE_REFUSED,         /* sequence at or below the session's floor */
+    NODE_ADMIT,           /* order the request */
+    NODE_RECORDED,        /* the request has been executed, and *ret is its answer */
+    NODE_RUNNING,         /* the request is delivered, and is answered once it has executed */
+    NODE_ELSEWHERE,       /* the request has been executed, and another group answers */
+    NODE_REFUSED,         /* the sequence is at or below the session's floor */
     NODE_SESSION_UNKNOWN, /* the session has ended */
-    NODE_SESSION_FULL,    /* too many above the session's floor */
+    NODE_SESSION_FULL,    /* too many requests are above the session's floor */
     NODE_BUSY,            /* too many messages wait for others */
-    NODE_STUCK,           /* BUSY for long, as when a group has failed: ret->body says why */
-    NODE_PAUSED,          /* order it when the pause is over */
+    NODE_STUCK,           /* BUSY for long, as when a group has failed; ret->body says why */
+    NODE_PAUSED,          /* order the request when the pause is over */
     NODE_HELD,            /* ask again after node_port_resume for ret->timestamp; one group only */
     NODE_MALFORMED        /* the body is not a valid command, or may not go to these destinations */
 };
@@ -66,51 +66,52 @@ struct node_event {
     } as;
 };
 
-/* What a member's application says of its state. */
+/* A replica's application reports these figures about its state. */
 struct node_application_status {
     uint64_t digest;
     uint64_t keys;
     uint64_t sessions;
-    uint64_t waiting;        /* delivered messages that have not executed */
-    uint64_t held;           /* requests that wait in its state, although it is at rest */
-    struct wire_level level; /* behind the last LEVEL that it was given; zero: it knows of none */
-    /* Its parts of clients' snapshots; the drops are counted since the node was opened. */
+    uint64_t waiting; /* delivered messages that have not executed */
+    uint64_t held;    /* requests that wait in the state, although the application is at rest */
+    struct wire_level level; /* level after the last delivered LEVEL; zero if none is known */
+    /* These count the replica's parts of clients' snapshots, and the drops since the node was
+     * opened. */
     uint64_t views, view_bytes, view_idle_drops, view_limit_drops;
-    uint64_t backup_us; /* Unix time of the last backup that finished; 0: it knows of none */
+    uint64_t backup_us; /* Unix time of the last finished backup; 0 if none is known */
 };
 
-/* A mark cuts what is delivered before it from what is delivered behind, in all groups at one
+/* A backup marker separates the deliveries before it from those after it, in all groups at one
  * timestamp. */
 enum node_order_mark_state {
     NODE_MARK_NONE,    /* nothing to do */
-    NODE_MARK_WAITING, /* something before it has not executed */
-    NODE_MARK_REACHED, /* here and now is the state of the cut */
-    NODE_MARK_MISSED   /* it was not reached in time, or not taken */
+    NODE_MARK_WAITING, /* something before the marker has not executed */
+    NODE_MARK_REACHED, /* the present state is that of the cut */
+    NODE_MARK_MISSED   /* the marker was not reached in time, or not taken */
 };
 
 struct node_order_mark {
     enum node_order_mark_state state;
-    kv_timestamp timestamp; /* final, of the mark */
-    kv_term term;           /* of its entry */
+    kv_timestamp timestamp; /* final timestamp of the marker */
+    kv_term term;           /* term of the marker's entry */
 };
 
-/* Who watches the changes of keys (wire/message_watch.h), and what there is for him. */
+/* This is a client's request for the changes of keys (wire/message_watch.h). */
 struct node_watching {
     kv_slice prefix;
-    uint64_t from;              /* index; 0: what would be next */
-    uint32_t bytes;             /* of changes, beyond which there is at most one in the answer */
-    kv_timestamp passed;        /* barriers up to it are not wanted */
-    struct kv_buffer *barriers; /* the others are appended here */
-    bool due;                   /* it is answered now, even without news */
+    uint64_t from;       /* first index wanted; 0: the next one */
+    uint32_t bytes;      /* limit on the changes; the answer has at most one change beyond it */
+    kv_timestamp passed; /* barriers up to this timestamp are not wanted */
+    struct kv_buffer *barriers; /* later barriers are appended here */
+    bool due;                   /* the request is answered now, even without changes */
 };
 
 struct node_changes {
-    bool gap; /* what is before `first` is not known here any more */
+    bool gap; /* the changes before `first` are no longer known here */
     uint64_t first, next;
-    bool more; /* what is behind `next` has not been looked at */
+    bool more; /* the changes after `next` have not been examined */
 };
 
-/* One more line of a status, if there is room. */
+/* Append a line to a status, if there is room. */
 void node_note(struct kv_buffer *notes, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
@@ -145,8 +146,8 @@ struct node_fetch_ops {
 
 /* storage/ calls these, also while a replica lacks its checkpoint. */
 struct node_storage_ops {
-    /* Return OK, or the damage on disk that a callback has met. Its answer has not left then, and
-     * the state is of no use. */
+    /* Return OK, or the damage on disk that a callback has met. That callback's answer has not been
+     * sent then, and the state is of no use. */
     enum status (*health)(const void *state);
     /* Return the last backup marker. While it is REACHED, the rows are those of its cut, whatever
      * else is delivered. */
@@ -222,7 +223,8 @@ struct node_auth_ops {
     const char *(*refusal)(kv_slice answer);
 };
 
-/* Only the application of group 0 has these. auth/ calls the first two, and membership/ the rest. */
+/* Only the application of group 0 has these. auth/ calls the first two, and membership/ the
+ * rest. */
 struct node_oracle_ops {
     const struct wire_users *(*users)(const void *state);
     /* Return the client that holds a lease, or none. */
@@ -263,9 +265,9 @@ struct node_application {
     const struct node_auth_ops *auth_ops;
     const struct node_oracle_ops *oracle_ops;
     const struct node_serve_ops *serve_ops;
-    const struct node_checkpoint_ops *checkpoint_ops; /* Without them the log is kept for ever. */
-    struct state *checkpoints;                        /* This part of `state` is their argument. */
-    bool exchanges_votes; /* Only then does it get the events REMOTE, FORECAST and MESSAGE. */
+    const struct node_checkpoint_ops *checkpoint_ops; /* Without these the log is kept for ever. */
+    struct state *checkpoints; /* This part of `state` is the argument of checkpoint_ops. */
+    bool exchanges_votes;      /* Only with this do the events REMOTE, FORECAST and MESSAGE come. */
     /* The ordering layer calls these two (order_settings). */
     bool (*vetoes)(void *state, const struct wire_entry *entry);
     order_classify *classify;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* node_base: the small functions that all parts of the node call: time, log lines, access to a
- * member, short answers. Kept apart so that those parts do not depend on each other for them. */
+ * replica, short answers. They are kept apart so that those parts do not depend on each other for
+ * them. */
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>

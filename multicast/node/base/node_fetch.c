@@ -29,7 +29,7 @@ struct awaited {
     struct kv_fetch_progress progress;
 };
 
-/* Each round that does not end it brings progress, or brings a body nearer to its limit. */
+/* Every round but the last makes progress, or brings a body nearer to its limit of rounds. */
 static void await_bodies(const struct node_application *application, struct awaited *bodies,
                          uint32_t count)
 {

@@ -16,21 +16,21 @@ static inline bool node_fetch_is_due(const struct node_application *application,
            application->fetch_ops->is_due(application->state, body);
 }
 
-/* Make one round for a body, with at most so many pages. Returns how many are missing. */
+/* Make one round for a body, with at most `pages_max` pages. Return how many are missing. */
 uint32_t node_fetch_round(const struct node_application *application, kv_slice body,
                           struct kv_fetch_progress *progress, uint32_t pages_max);
 
-/* Whether pages of a read are missing. None is requested. */
+/* Return whether pages of a read are missing, without requesting any. */
 static inline bool node_fetch_is_cold(const struct node_application *application, kv_slice body)
 {
     return node_fetch_is_due(application, body) &&
            node_fetch_round(application, body, &(struct kv_fetch_progress){0}, 0) > 0;
 }
 
-/* An entry has been logged. */
+/* Request the pages of an entry that has just been logged. */
 void node_fetch_entry(const struct node_application *application, const struct wire_entry *entry);
 
-/* Wait for the pages of the first deliveries. Returns for how many, which is at least one. */
+/* Wait for the pages of the first deliveries. Return the number of those, which is at least one. */
 uint32_t node_fetch_deliveries(const struct node_application *application,
                                const struct order_delivery *deliveries, uint32_t count);
 

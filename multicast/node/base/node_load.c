@@ -5,7 +5,7 @@
 /* A lone client keeps a node awake too, but with few records for each sync. */
 #define BUSY_RECORDS_PER_SYNC 8
 
-/* Where fewer commands span, their added delay costs more throughput than their messages do. */
+/* If fewer commands span groups, their added delay costs more throughput than their messages do. */
 #define BUSY_RECORDS_PER_PROPOSAL 16
 
 #define READS_PER_SYNC            4

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_load: what the event loop has spent its time on lately. Only speed depends on it. Pure. */
+/* node_load: judges what the event loop has spent its time on lately. Only speed depends on it.
+ * Pure. */
 #ifndef KV_NODE_NODE_LOAD_H
 #define KV_NODE_NODE_LOAD_H
 
@@ -7,24 +8,24 @@
 
 #define NODE_LOAD_WINDOW_US 10000
 
-/* Totals since the node started. */
+/* These are totals since the node started. */
 struct node_load_counts {
     kv_instant now;
     uint64_t slept_us;
-    uint64_t syncs, records; /* of the log */
-    uint64_t proposals;      /* among those records */
-    uint64_t reads;          /* that were served */
+    uint64_t syncs, records; /* syncs and records of the log */
+    uint64_t proposals;      /* proposals among those records */
+    uint64_t reads;          /* reads that were served */
 };
 
-/* Zero-initialise. */
+/* Zero-initialise this struct. */
 struct node_load {
     uint64_t slept_us, proposals;  /* the driver adds to these */
-    struct node_load_counts began; /* when the current window did */
-    bool busy;                     /* short of CPU time [multicast.md, rule 49] */
+    struct node_load_counts began; /* the totals when the current window began */
+    bool busy;                     /* the node is short of CPU time [multicast.md, rule 49] */
     bool reading;                  /* many reads would wait for each sync (decision 0003) */
 };
 
-/* Judges the current window, and begins the next one. */
+/* Judge the current window, and begin the next one. */
 void node_load_judge(struct node_load *load, const struct node_load_counts *counts);
 
 #endif

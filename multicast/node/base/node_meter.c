@@ -68,7 +68,7 @@ void node_meter_answer(struct node *node, kv_group_id group, kv_message_id id,
     if (observer == NULL || timing->taken.us == 0) {
         return;
     }
-    /* One that came again behind its delivery has only waited. */
+    /* A request that was resent after its delivery has only waited. */
     const bool ordered = timing->delivered.us != 0;
     const uint64_t delivered_us = ordered ? timing->delivered.us : timing->taken.us;
     /* A sync on the log's thread may have begun before the request came. */

@@ -5,7 +5,7 @@
  * Nothing that is observed reaches a log or a state. A node without an observer reads no clock for
  * it.
  *
- * Threads.   Slots are called, and the functions below may be, by the node's thread only. Slots
+ * Threads.   Only the node's thread calls the callbacks and the functions below. Callbacks
  *            never block.
  * Ownership. Inputs are borrowed until the call returns. */
 #ifndef MULTICAST_NODE_NODE_OBSERVER_H
@@ -20,11 +20,11 @@ struct node;
 
 enum node_severity { NODE_ERROR, NODE_WARN, NODE_INFO, NODE_DEBUG };
 
-/* X(NAME, "name") What the time from the turn that received a request to its answer consists of.
- *   ordering   until it is delivered, or as a read has its turn; but for
- *   sync       what this node spent in syncs of its log meanwhile
- *   waiting    then, until its turn: for locks, earlier commands, votes of other groups, the thread
- *              pool
+/* X(NAME, "name") The phases of a request, from the turn that received it to its answer:
+ *   ordering   until the request is delivered, or a read has its turn; without `sync`
+ *   sync       the time that this node spent in syncs of its log meanwhile
+ *   waiting    from then until its turn, for locks, earlier commands, other groups' votes or the
+ *              thread pool
  *   execution  the step of the application that answered it */
 #define NODE_PHASE_MAP(X)                                                                          \
     X(ORDERING, "ordering") X(SYNC, "sync") X(WAITING, "waiting") X(EXECUTION, "execution")
@@ -36,18 +36,18 @@ enum node_phase {
         NODE_PHASES
 };
 
-/* Enough of a key to know it again; each request under way carries them. */
+/* This many bytes are enough to recognise a key. Each request in progress carries them. */
 #define NODE_LABEL_KEY_BYTES 45
 
-/* What the observer wants to know of a request when it is answered. */
+/* A label holds what the observer needs to know of a request when it is answered. */
 struct node_label {
-    uint16_t key_size; /* of the whole key */
+    uint16_t key_size; /* size of the whole key */
     uint8_t kind;
-    bool patient; /* it has asked to wait, so waiting does not make it slow */
+    bool patient; /* the request has asked to wait, so waiting does not make it slow */
     uint8_t key[NODE_LABEL_KEY_BYTES];
 };
 
-/* X(NAME, "name") Places that a command passes at a member. */
+/* X(NAME, "name") A command passes these stations at a replica. */
 #define NODE_STATION_MAP(X)                                                                        \
     X(RECEIVED, "received")                                                                        \
     X(LOGGED, "logged")                                                                            \
@@ -65,11 +65,12 @@ struct node_passage {
     enum node_station station;
     kv_group_id group;
     kv_message_id id;
-    kv_slice body;                 /* empty where it is not at hand */
-    const struct net_route *route; /* RECEIVED; else NULL */
+    kv_slice body;                 /* empty if the body is not at hand */
+    const struct net_route *route; /* set for RECEIVED, and otherwise NULL */
 };
 
-/* A request that has been begun, and all work since the last sample (node_admission.h). */
+/* A sample has a request that has been begun, and all work since the last sample
+ * (node_admission.h). */
 struct node_begun {
     kv_group_id group;
     uint16_t user;
@@ -77,23 +78,23 @@ struct node_begun {
     uint64_t work;
 };
 
-/* The first member of the observer's own struct. All slots are required. */
+/* This is the first field of the observer's own struct. All callbacks are required. */
 struct node_observer {
     void (*log)(struct node_observer *self, enum node_severity severity, const char *lines);
-    /* Behind each turn: at least ten times a second, unless the node hangs. */
+    /* The node calls this after each turn: at least ten times a second, unless it hangs. */
     void (*turn)(struct node_observer *self, struct node *node, kv_instant now);
     /* The body may be malformed. */
     void (*label)(kv_slice body, struct node_label *ret);
     void (*answered)(struct node_observer *self, kv_group_id group, const struct node_label *label,
                      const uint64_t phases_us[NODE_PHASES]);
-    /* Returns how much work is to pass before the next sample. */
+    /* Return how much work is to pass before the next sample. */
     uint64_t (*sampled)(struct node_observer *self, const struct node_begun *sample);
     void (*turned_away)(struct node_observer *self, enum wire_outcome outcome);
     void (*synced)(struct node_observer *self, uint64_t took_us);
-    /* Only while `traces`. */
+    /* The node calls this only while `traces` is set. */
     void (*passed)(struct node_observer *self, const struct node_passage *passage);
-    /* Append the answer to an admin's question. Returns what the audit is to say of it, as a fixed
-     * text, or NULL. */
+    /* Append the answer to an admin's question. Return what the audit entry is to say of it, as a
+     * fixed text, or NULL. */
     const char *(*inspect)(struct node_observer *self, struct node *node,
                            const struct net_route *route, kv_slice question, struct kv_buffer *ret);
     /* Append notes for a status, by node_note. */
@@ -101,15 +102,15 @@ struct node_observer {
     bool traces;
 };
 
-/* The replicas of another node that are behind, in groups that this node leads. The bytes are those
- * of snapshots and log entries; the entries' are estimates. */
+/* These facts describe another node's replicas that lag, in groups that this node leads. The bytes
+ * are those of snapshots and log entries; those of entries are estimates. */
 struct node_catch_up_facts {
-    kv_node_id node; /* none: there are none */
+    kv_node_id node; /* none if no replica lags */
     kv_group_set groups;
     uint64_t done_bytes, left_bytes, bytes_per_second;
 };
 
-/* The link to another node (node_mesh.h). */
+/* These facts describe the link to another node (node_mesh.h). */
 struct node_link_facts {
     kv_node_id node; /* none: there is no such peer */
     bool bad;
@@ -119,12 +120,12 @@ struct node_link_facts {
 
 #define NODE_FACTS_DIRECTORY_BYTES 256
 
-/* How a node is at one moment. It points only to fixed texts, so a copy may go to another thread.
- * Counts are since the node was opened. */
+/* These facts describe a node at one moment. They point only to fixed texts, so a copy may go to
+ * another thread. Counts are since the node was opened. */
 struct node_facts {
     kv_node_id node;
-    char endpoint[WIRE_ENDPOINT_BYTES_MAX];     /* where a client on its machine reaches it */
-    char directory[NODE_FACTS_DIRECTORY_BYTES]; /* cut off if it is longer */
+    char endpoint[WIRE_ENDPOINT_BYTES_MAX];     /* the address for clients on the node's machine */
+    char directory[NODE_FACTS_DIRECTORY_BYTES]; /* data directory, truncated if too long */
     enum node_security security;
     bool stopping;
     bool problems[PROBLEMS];
@@ -132,12 +133,12 @@ struct node_facts {
     uint64_t disk_free_bytes, reserve_bytes;
     uint64_t log_written_bytes, log_held_bytes, log_held_bytes_max, log_kept_bytes;
     uint64_t received_bytes, sent_bytes, frames_dropped, refusals;
-    uint64_t key_ends_s; /* Unix time; 0: it has no key */
+    uint64_t key_ends_s; /* Unix time when the certificate expires; 0 if there is none */
     uint64_t peers_unreachable, workers;
     struct node_queue_facts {
         uint64_t bytes, refusals;
         uint64_t delay_us;  /* the longest wait that ended in the last second */
-        uint64_t lasted_us; /* for so long, each second had a long wait */
+        uint64_t lasted_us; /* for this long, each second has had a long wait */
     } queue;
     uint32_t member_count;
     struct node_member_facts {
@@ -146,25 +147,26 @@ struct node_facts {
         uint64_t views, view_bytes, view_idle_drops, view_limit_drops;
         uint64_t voters, buckets, checkpoints, log_bytes_since_checkpoint;
         uint64_t state_bytes, state_free_bytes, compactions;
-        const char *suspension;             /* why it waits for an operator; NULL: it does not */
-        bool compacting, compaction_failed; /* an operator waits for one; the last had no room */
+        const char *suspension; /* the reason to wait for an operator, or NULL */
+        /* An operator waits for a compaction; the last compaction had no room. */
+        bool compacting, compaction_failed;
     } members[KV_GROUPS_MAX];
-    struct node_catch_up_facts catch_up[KV_NODES_MAX + 1]; /* by node id */
-    struct node_link_facts links[KV_NODES_MAX + 1];        /* the same */
+    struct node_catch_up_facts catch_up[KV_NODES_MAX + 1]; /* indexed by node id */
+    struct node_link_facts links[KV_NODES_MAX + 1];        /* indexed by node id */
     uint64_t election_timeout_us;
 };
 
 void node_facts(struct node *node, struct node_facts *ret);
 
-/* What it runs with, defaults filled in; and its cluster file as it was read last. Valid until the
- * next turn. */
+/* Return the node's settings with the defaults filled in, and its cluster file as last read. Both
+ * are valid until the next turn. */
 const struct node_settings *node_settings_in_force(const struct node *node);
 const struct node_config *node_file_in_force(const struct node *node);
 
-/* Of a sample's user. Valid until the next turn. */
+/* Return the name of a sample's user, which is valid until the next turn. */
 kv_slice node_user_name(const struct node *node, uint16_t user);
 
-/* Whether the cores tell their decisions, as NODE_DEBUG. */
+/* Set whether the cores log their decisions, as NODE_DEBUG. */
 void node_set_debug(struct node *node, bool on);
 
 /* Have every replica write a checkpoint, and compact it. */

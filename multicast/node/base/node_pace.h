@@ -9,26 +9,27 @@
 
 #include "multicast/net/net.h"
 
-/* Crowded: in the last window at least so many frames have come, from connections that set so many
- * of the 64 bits. That takes about 120; with 64 connections the pause costs more than it saves. */
+/* A node is crowded if the last window had at least this many frames, from connections that set
+ * this many of the 64 bits. That takes about 120 connections; with 64 the pause costs more than it
+ * saves. */
 #define NODE_PACE_WINDOW_US 10000
 #define NODE_PACE_BITS      54
 #define NODE_PACE_FRAMES    128
 
-/* From one turn's start to the next. */
+/* A crowded node lets this time pass from one turn's start to the next. */
 #define NODE_PACE_TURN_US 200
 
 struct node_pace {
     kv_instant window_ends;
-    uint64_t connections; /* a bit for each, by its hash */
+    uint64_t connections; /* a bit for each connection, by its hash */
     uint32_t frames;
     uint32_t turn_us; /* 0: not crowded */
 };
 
-/* A frame with linearizable reads has come. */
+/* Count a frame with linearizable reads. */
 void node_pace_on_reads(struct node_pace *pace, const struct net_route *route);
 
-/* After a turn that left no work: until when the node does not look at its input. */
+/* Return until when the node ignores its input, after a turn that left no work. */
 kv_instant node_pace_pause(struct node_pace *pace, kv_instant turn_began);
 
 #endif

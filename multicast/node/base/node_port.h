@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_port: what an application says through its member, on the node's thread, while one of its
- * slots (node.h) runs. */
+/* node_port: the calls that an application makes through its replica, on the node's thread, while
+ * one of its callbacks (node_application.h) runs. */
 #ifndef MULTICAST_NODE_NODE_PORT_H
 #define MULTICAST_NODE_NODE_PORT_H
 
@@ -11,7 +11,6 @@ struct wire_directory;
 struct node;
 struct node_member;
 
-/* The answer to an executed message. */
 struct node_answer {
     kv_message_id id;
     kv_timestamp timestamp;
@@ -19,33 +18,33 @@ struct node_answer {
     kv_slice body;
 };
 
-/* The answer to a read. */
 struct node_read_answer {
     uint64_t token;
-    kv_timestamp timestamp; /* of the last message that it has seen */
+    kv_timestamp timestamp; /* timestamp of the last message that the read has seen */
     kv_slice body;
-    /* The answer holds only if this member still led at that time; zero: at the read's arrival. */
+    /* The answer holds only if this replica still led at that time. Zero means at the read's
+     * arrival. */
     kv_instant leads_at;
     uint64_t work; /* The read has cost this beyond its bytes and those of its answer. */
 };
 
-/* Where a slot of an application runs: its member, at this moment. Valid while the slot runs. */
 /* [mesh.md, M7] A replica that has lost its leader stays silent for NODE_DEFER_US. That is longer
  * than any leader's execution barrier, which lasts four of these round trips at most. */
 #define NODE_PORT_ROUND_TRIP_US_MAX 400000
 #define NODE_DEFER_US               (UINT64_C(5) * NODE_PORT_ROUND_TRIP_US_MAX)
 
+/* A port gives a callback its replica at this moment. It is valid while the callback runs. */
 struct node_port {
     struct node *node;
     struct node_member *member;
     kv_instant now;
     bool leads;
-    uint64_t position;                      /* of the last delivery that the application has had */
-    const struct wire_directory *directory; /* the node's copy */
-    const struct wire_config *members;      /* of its group */
+    uint64_t position;                      /* position of the application's last delivery */
+    const struct wire_directory *directory; /* the node's copy of the cluster map */
+    const struct wire_config *members;      /* the replicas of the group */
     kv_group_set silent;                    /* node_port_submit refuses messages to these groups */
-    kv_group_set failed;                    /* these seem to be down; none unless it leads */
-    uint64_t round_trip_us; /* the longest between any nodes, up to the limit above */
+    kv_group_set failed;    /* groups that seem to be down; empty unless the replica leads */
+    uint64_t round_trip_us; /* longest round trip between any nodes, up to the limit above */
 };
 
 /* Inputs are borrowed until the call returns. */
@@ -53,39 +52,40 @@ struct node_port {
 /* Answer a message, if somebody waits for it here. */
 void node_port_answer(const struct node_port *port, const struct node_answer *answer);
 
-/* A message is finished here, and another group answers it: nobody waits for it any more. */
+/* Drop the waiters of a message that is finished here, and that another group answers. */
 void node_port_dismiss(const struct node_port *port, kv_message_id id);
 void node_port_answer_read(const struct node_port *port, const struct node_read_answer *answer);
-void node_port_refuse_read(const struct node_port *port,
-                           uint64_t token); /* the body is no valid read */
+/* The body is not a valid read. */
+void node_port_refuse_read(const struct node_port *port, uint64_t token);
 void node_port_refuse_stuck_read(const struct node_port *port, uint64_t token, kv_slice why);
 
-/* The longest round trip between any nodes, or to the client of this read if that is longer. */
+/* Return the longest round trip between any nodes, or to the client of this read if that is
+ * longer. */
 uint64_t node_port_read_round_trip_us(const struct node_port *port, uint64_t token);
 
-/* A message of the kinds SIGNAL, SIGNAL_REQUEST, SIGNAL_ACK or FORWARD: to `to` if that is set,
- * else to the leader of its group or to all of its members. Sender and speaker are filled in. It
- * may be lost. */
+/* Send a SIGNAL, SIGNAL_REQUEST, SIGNAL_ACK or FORWARD to `to` if that is set, or else to the
+ * leader or all replicas of its group. Sender and speaker are filled in. The message may be
+ * lost. */
 void node_port_send(const struct node_port *port, const struct wire_message *message,
                     bool everyone);
 
-/* Log what another group has told, or order a message. It may fail without a trace: the application
+/* Log what another group has told, or order a message. Either may fail silently: the application
  * sees what is committed. */
 void node_port_append(const struct node_port *port, const struct order_remote *remote);
 void node_port_submit(const struct node_port *port, const struct order_submit *submit);
 
-/* The writes that were NODE_HELD for this timestamp are offered again, in their order. */
+/* Offer the writes that were NODE_HELD for this timestamp again, in their order. */
 void node_port_resume(const struct node_port *port, kv_timestamp cause);
 
-/* The leader waits for its followers to deliver what it has: they are told now, not with the next
- * entries. */
+/* Tell the followers of the commit index now, and not with the next entries, because the leader
+ * waits for them to deliver what it has. */
 void node_port_announce(const struct node_port *port);
 
-/* A computation, for the workers of the node or for its own thread. It comes back as
- * NODE_EVENT_WORKED, once, or is dropped when the node ends; `owner` is filled in. */
+/* Run a computation on the node's thread pool or its own thread. It comes back once as
+ * NODE_EVENT_WORKED, or is dropped when the node exits. `owner` is filled in. */
 void node_port_work(const struct node_port *port, const struct node_work *work);
 
-/* An eventfd for the application's own threads: a write to it ends the node's sleep. */
+/* Return an eventfd for the application's own threads. A write to it wakes the node. */
 int node_port_bell(const struct node_port *port);
 
 #endif

@@ -7,10 +7,10 @@
 /* Below this, the two wake-ups of a thread cost writers more than the wait costs readers. */
 #define SLOW_SYNC_US 1000
 
-/* The limit while reads dominate (node_load.h). */
+/* This limit applies instead while reads dominate (node_load.h). */
 #define READING_SYNC_US 100
 
-/* The weight of one sync in the smoothed time is one in so many, and it counts up to this: a
+/* One sync has a weight of 1/SMOOTHING in the smoothed time, and counts up to SAMPLE_US_MAX. So a
  * single hiccup of a fast disk changes nothing. */
 #define SMOOTHING     16
 #define SAMPLE_US_MAX (8 * SLOW_SYNC_US)
@@ -28,7 +28,7 @@ bool node_is_dirty(const struct node *node)
     return false;
 }
 
-/* A stopping node does not hear the bell. */
+/* A stopping node does not wait on bell_fd, so it syncs on its own thread. */
 bool node_sync_is_beside(const struct node *node)
 {
     const uint64_t least_us = node->load.reading ? READING_SYNC_US : SLOW_SYNC_US;

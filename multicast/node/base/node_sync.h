@@ -5,12 +5,12 @@
  * On a fast disk the node's thread syncs in each turn. On a slow one it only writes the batch, and
  * serves on while the log's thread syncs it.
  *
- * Invariants. SY1 The end of a sync makes durable, and lets leave, exactly what had been appended
+ * Invariants. SY1 The end of a sync makes durable, and releases, exactly what had been appended
  *                 and held when it began.
  *             SY2 A checkpoint or a snapshot is written only when the whole log is durable.
- *             SY3 After a failed sync nothing that was held leaves.
+ *             SY3 After a failed sync nothing that was held is sent.
  *             SY4 A node whose sync lasts half an election timeout stops sending heartbeats.
- * Threads.    The node's own. A failure is kept in node->failure. */
+ * Threads.    The node's own. A failure goes to node_fail. */
 #ifndef KV_NODE_NODE_SYNC_H
 #define KV_NODE_NODE_SYNC_H
 
@@ -19,16 +19,17 @@
 struct node;
 
 struct node_sync {
-    uint64_t usual_us;     /* smoothed time of a sync */
-    bool running;          /* on the log's thread, or not yet looked at */
-    kv_instant began;      /* of that one */
-    kv_instant not_before; /* the next one waits for the entries of other groups; 0: it does not */
+    uint64_t usual_us; /* smoothed time of a sync */
+    bool running;      /* a sync runs on the log's thread, or has not been collected yet */
+    kv_instant began;  /* start of the running sync */
+    /* Until then the next sync waits for the entries of other groups. With 0 it does not wait. */
+    kv_instant not_before;
 };
 
-/* Whether syncs go to the log's thread now. */
+/* Return whether syncs go to the log's thread now. */
 bool node_sync_is_beside(const struct node *node);
 
-/* A PROPOSE has been appended: those of the command's other groups are about to arrive. */
+/* Call this when a PROPOSE is appended: those of the command's other groups are about to arrive. */
 void node_sync_expect_more(struct node *node);
 
 /* Return whether the running sync has succeeded since the last call. The caller then tells the
@@ -39,11 +40,12 @@ bool node_sync_collect(struct node *node);
  * the cores. */
 bool node_sync(struct node *node);
 
-/* Wait until all of it is durable. The cores learn that at the usual place. False: it has
- * failed. */
+/* Wait until the whole log is durable, and return false if that fails. The cores are told at the
+ * usual place. */
 bool node_sync_now(struct node *node);
 
-/* Whether records wait for a sync; and when this needs a turn, if nothing else happens. */
+/* Return whether records wait for a sync, and when the sync needs a turn if nothing else
+ * happens. */
 bool node_is_dirty(const struct node *node);
 kv_instant node_sync_deadline(const struct node *node);
 

@@ -18,13 +18,13 @@
 #include "multicast/node/storage/node_storage.h"
 
 struct node_member_membership {
-    uint64_t directed; /* This number names the cluster map that its cores were last told of. */
+    uint64_t directed; /* This number names the last cluster map that the cores were told of. */
     struct node_compare compare;
     uint64_t sampled; /* The last digest was taken at this position. */
     struct node_balance balance;
-    bool may_bootstrap;         /* Its Raft core was last told so. */
-    bool took_part;             /* It has known a leader since the node's start. */
-    kv_instant leader_heard_at; /* A leader last spoke to it then, while it was suspended. */
+    bool may_bootstrap;         /* The Raft core was last told this. */
+    bool took_part;             /* The replica has known a leader since the node's start. */
+    kv_instant leader_heard_at; /* A leader last spoke to the suspended replica then. */
 };
 
 struct node_membership {

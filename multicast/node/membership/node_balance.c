@@ -7,23 +7,23 @@
 
 #include "multicast/node/membership/membership_internal.h"
 
-/* The preferred leader has to keep up for so many looks: a node that restarts over and over gets
- * nothing. Each transfer that has not lasted doubles that, so many times at most. */
+/* The preferred leader has to keep up for this many ticks, so a node that restarts over and over
+ * gets nothing. Each transfer that has not lasted doubles that, at most DOUBLINGS_MAX times. */
 #define STEADY_TICKS  10
 #define DOUBLINGS_MAX 6
 
-/* Further looks while this node's link to it is bad. */
+/* The preferred leader needs this many more ticks while this node's link to it is bad. */
 #define BAD_LINK_TICKS 60
 
-/* Long enough for the maintenance for which an operator moves a leader. */
+/* This time is long enough for the maintenance for which an operator moves a leader. */
 #define SUSPENDED_US UINT64_C(3600000000)
 
-/* A full node says so at every look, and is believed for a few of them. */
+/* A full node says so at every tick, and is believed for a few of them. */
 #define FULL_US    (UINT64_C(4) * NODE_BALANCE_TICK_US)
 
 #define RANK_UNFIT (WIRE_RANK_UNNAMED + 1)
 
-/* A new preference has to wait only so many looks. */
+/* A new preference has to wait only this many ticks. */
 #define PROMPT_TICKS 2
 
 void node_balance_prefer(const struct node_config *config, const struct node_balance_ranks *ranks,
@@ -112,8 +112,8 @@ static uint32_t rank_of(const struct node *node, const struct node_member *membe
                : RANK_UNFIT;
 }
 
-/* A voter that keeps up and has room, if possible one that is well; or none. The search begins at
- * different replicas, so that the groups of one node spread over the others. */
+/* Return a voter that keeps up and has room, if possible one that is well; or none. The search
+ * begins at different replicas, so that the groups of one node spread over the others. */
 static kv_node_id successor_with_room(const struct node *node, const struct node_member *member)
 {
     const struct raft *raft = order_raft(member->order);
@@ -133,7 +133,7 @@ static kv_node_id successor_with_room(const struct node *node, const struct node
     return best;
 }
 
-/* Whether nothing speaks for or against any replica, so that Raft can choose among them. */
+/* Return whether nothing speaks for or against any replica, so that Raft can choose among them. */
 static bool are_all_alike(const struct node *node, const struct node_member *member)
 {
     const struct wire_config *replicas = raft_config(order_raft(member->order));
@@ -176,7 +176,7 @@ enum status node_balance_transfer(struct node *node, struct node_member *member,
 
 /* ---- Balance ---- */
 
-/* [elastic.md, N10] Returns the groups that have a voter which a preference names. The ranks follow
+/* [elastic.md, N10] Return the groups that have a voter which a preference names. The ranks follow
  * from the map alone: nodes disagree about who is well, and would pass groups back and forth. */
 static kv_group_set rank_voters(const struct node *node, struct node_balance_ranks *ret)
 {
@@ -195,7 +195,8 @@ static kv_group_set rank_voters(const struct node *node, struct node_balance_ran
     return named;
 }
 
-/* While the first choice is unfit, a group moves only to a replica that ranks better than this. */
+/* While the first choice is unfit, a group moves only to a replica that ranks better than this
+ * one. */
 static kv_node_id or_substitute(const struct node *node, const struct node_member *member,
                                 kv_node_id first)
 {
@@ -248,7 +249,7 @@ static uint32_t ticks_needed(const struct node *node, const struct node_balance 
     return has_bad_link ? ticks + BAD_LINK_TICKS : ticks;
 }
 
-/* Returns whether it is time to hand over. */
+/* Return whether it is time to transfer the leadership. */
 static bool tick_replica(struct node *node, struct node_member *member, kv_node_id preferred)
 {
     struct node_balance *balance = &member->membership->balance;

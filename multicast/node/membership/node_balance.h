@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* node_balance: spreads the leaders evenly over the nodes, and back after restarts.
  *
- * Every node derives the same preferred leader for each group from its cluster map. A leader hands
- * over when that node has kept up for a while. This is Raft's ordinary transfer, so maps that
- * differ cost time only.
+ * Every node derives the same preferred leader for each group from its cluster map. A leader
+ * transfers the leadership when that node has kept up for a while. This is Raft's ordinary
+ * transfer, so maps that differ cost time only.
  *
  * The operator's preferences (zones.h) come before an even spread. No group goes to a node that is
  * unwell (node_mesh.h): the next choice of a preference takes its place.
@@ -21,14 +21,14 @@ struct node;
 struct node_member;
 struct wire_message;
 
-/* Of one replica. */
+/* Each replica has this state. */
 struct node_balance {
-    kv_node_id preferred; /* at the last look */
-    uint64_t preferences; /* a digest of those that applied then */
-    uint32_t steady;      /* looks in a row at which the preferred leader had kept up */
-    uint32_t followed;    /* and at which it has led */
-    uint32_t failures;    /* transfers since it last led for long */
-    kv_index commit;      /* at the last look */
+    kv_node_id preferred; /* the preferred leader at the last tick */
+    uint64_t preferences; /* digest of the preferences that applied then */
+    uint32_t steady;      /* ticks in a row at which the preferred leader had kept up */
+    uint32_t followed;    /* ticks in a row at which it has led */
+    uint32_t failures;    /* transfers since the preferred leader last led for long */
+    kv_index commit;      /* commit index at the last tick */
     kv_instant suspended; /* until then an operator's choice holds */
     struct node_balance_full {
         kv_node_id node;
@@ -36,12 +36,14 @@ struct node_balance {
     } full[KV_MEMBERS_MAX]; /* replicas that have said that their disk is full */
 };
 
-/* For each group and each place in its configuration. The lower, the better as its leader. */
+/* This table has a rank for each group and each position in its configuration. A lower rank makes a
+ * better leader. */
 struct node_balance_ranks {
     uint32_t of[KV_GROUPS_MAX][KV_MEMBERS_MAX];
 };
 
-/* In the order of the groups, the voter of the best rank that leads the fewest so far. Pure. */
+/* Choose for each group in turn the voter of the best rank that leads the fewest groups so far.
+ * This function is pure. */
 void node_balance_prefer(const struct node_config *config, const struct node_balance_ranks *ranks,
                          kv_node_id ret[KV_GROUPS_MAX]);
 

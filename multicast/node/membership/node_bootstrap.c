@@ -10,7 +10,7 @@
 #include "multicast/node/membership/node_identity.h"
 #include "multicast/node/membership/membership_internal.h"
 
-/* Between two questions; the first ones are lost while links come up. */
+/* This time passes between two queries. The first ones are lost while links come up. */
 #define ASK_US 20000
 
 /* A peer that has sent other frames for so long, and no ORIGIN, runs a version before 0.3. */
@@ -59,8 +59,9 @@ static bool has_blank_member(const struct node *node)
     return has;
 }
 
-/* From then on an empty directory may replace one with data. That tells where there is no cluster
- * id: at feature level 2. */
+/* Return whether the node has served a client. From then on an empty data directory may be
+ * replacing one with data. This is the only sign where there is no cluster id, at feature level
+ * 2. */
 static bool has_served(const struct node *node)
 {
     bool has = false;
@@ -101,7 +102,8 @@ uint64_t node_bootstrap_layout(const struct node_config *config)
     return digest | 1;
 }
 
-/* 0: the cluster has changed, and no file counts any more. */
+/* Return the digest of the layout, or 0 if the cluster has changed, so that no cluster file
+ * counts. */
 static uint64_t own_layout(const struct node *node)
 {
     return node->membership->directory.copy.wanted.version > 0
@@ -155,7 +157,7 @@ static struct text source_of(const struct wire_restore *restore)
     return text;
 }
 
-/* Empty if there is no difference. */
+/* Describe how a peer differs from this node. The text is empty if it does not. */
 static struct text explain(const struct node *node, kv_node_id id)
 {
     static const char again[] = "stop the node that is wrong, move its data directory away, and "
@@ -202,13 +204,15 @@ static struct text explain(const struct node *node, kv_node_id id)
     return text;
 }
 
-/* It has joined with an empty disk, and knows the groups only from its file. */
+/* Return whether the node has joined with an empty disk, and knows the groups only from its cluster
+ * file. */
 static bool is_newcomer(const struct node *node)
 {
     return has_id(node) && node->membership->peers.was_empty && own_layout(node) != 0;
 }
 
-/* Peers that differ, and the last of them. That holds after they have exited, until they return. */
+/* Count the peers that differ, and set *ret_last to the last of them. A peer that has exited counts
+ * until it returns. */
 static uint32_t count_different(const struct node *node, bool only_layouts, kv_node_id *ret_last)
 {
     uint32_t count = 0;
@@ -272,7 +276,7 @@ static bool may_be_new(const struct node *node)
            node->membership->directory.copy.wanted.version == 0;
 }
 
-/* Whether a peer has said what the first phase needs, or the second. */
+/* Return whether a peer has said what the first phase needs, or with `ready` the second. */
 static bool consents(const struct node *node, const struct node_bootstrap_peer *peer, bool ready)
 {
     if (!is_restored(node) &&
@@ -432,7 +436,7 @@ void node_bootstrap_on_message(struct node *node, const struct wire_frame_reader
         node_peers_note_founder(node, frame->from, (wire_tag){said->log});
     }
     if (said->restore.backup != 0 && !peer->has_id && !has_id(node) && !is_restored(node) &&
-        !has_history(node)) { /* it will get its data from that peer */
+        !has_history(node)) { /* this node will get its data from that peer */
         node->membership->bootstrap.restore = said->restore;
         node->membership->bootstrap.borrowed = true;
     }
@@ -466,8 +470,9 @@ static void settle_borrowed(struct node *node)
     }
 }
 
-/* It could serve only what the others contradict. A newcomer's cluster may come from the very
- * restore that peers without its id still name, so only their layout counts against it. */
+/* Exit if the node is outnumbered, because it could serve only what the others contradict. A
+ * newcomer's cluster may come from the very restore that peers without its id still name, so only
+ * their layout counts against it. */
 static void maybe_leave(struct node *node)
 {
     struct node_bootstrap_check *check = &node->membership->bootstrap;
@@ -491,13 +496,15 @@ void node_bootstrap_tick(struct node *node)
     decide(node);
     maybe_leave(node);
     if (kv_instant_reached(node->membership->bootstrap.restore_at, node->now)) {
-        /* Its directory is about to be emptied, so it must not have joined anything meanwhile. */
+        /* The data directory is about to be emptied, so the node must not have joined anything
+         * meanwhile. */
         const bool is_new = may_be_new(node) && !has_history(node);
         node_fail(node, is_new ? STATUS_EXISTS : STATUS_END, "%s",
                   is_new ? "all nodes agree that the cluster is new; restoring the backup"
                          : "the cluster exists already; restarting without a restore");
     }
-    /* Nodes with data of version 0.1 do not ask: its nodes would count that as damaged frames. */
+    /* Nodes with data of version 0.1 do not ask, because that version would count the queries as
+     * damaged frames. */
     const bool asks = has_id(node)
                           ? is_newcomer(node) && node->now.us - node->started.us < SILENT_US
                           : is_restored(node) || !has_history(node) || has_blank_member(node);

@@ -1,19 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_bootstrap: how a node that has no cluster id yet makes sure that a group gets one history only
- * (docs/internals/decisions/0009-roll-call.md). Such nodes exchange ORIGIN; any node answers it.
+/* node_bootstrap: how a node that has no cluster id yet makes sure that a group gets one history
+ * only (docs/internals/decisions/0009-roll-call.md). Such nodes exchange ORIGIN; any node answers
+ * it.
  *
- * 1. Bootstrap has two phases. An empty node is *ready* when every other node of its file has
- *    answered without a cluster id, and with the same layout of groups. It bootstraps its groups
- *    when all of them are ready. A cluster gets its id only after all its groups exist, so a node
- *    that knows an id never bootstraps one of the first groups. A node that has served a client
- *    still consents to a *founder*: a data directory that it knew before it bootstrapped.
+ * 1. Bootstrap has two phases. An empty node is *ready* when every other node of its cluster file
+ *    has answered without a cluster id, and with the same layout of groups. It bootstraps its
+ *    groups when all of them are ready. A cluster gets its id only after all its groups exist, so a
+ *    node that knows an id never bootstraps one of the first groups. A node that has served a
+ *    client still consents to a *founder*: a data directory that it knew before it bootstrapped.
  * 2. Until it is ready, an empty node joins the cluster of any node that reaches it, even one that
  *    its file does not name. The second phase ensures that no other node bootstraps meanwhile.
  * 3. A restored node exchanges nothing else with a peer until that has shown the same restore.
  * 4. An added partition is bootstrapped only after a majority of the oracle's replicas has sent its
  *    cluster map: an old map would not show that the partition exists already.
  * 5. A node with --restore proposes a clock, as the `cut_us` of a restore without a backup. Such
- *    nodes consent only to each other. Where they would bootstrap, they end and restore with the
+ *    nodes consent only to each other. Where they would bootstrap, they exit and restore with the
  *    highest clock. A node that has lost its disk later finds no such agreement, and rejoins.
  *
  * Threads. The node's own. */
@@ -26,18 +27,18 @@
 struct node;
 
 struct node_bootstrap_check {
-    struct wire_restore restore; /* that this node's data come from; zero: none */
-    bool borrowed;               /* from a peer, by an empty node; not in its IDENTITY yet */
-    bool ready, agreed;          /* this node is ready; and so are all others */
-    uint64_t proposed_us;        /* the clock for a restore; 0: it wants none */
-    kv_instant restore_at;       /* when it ends for that; NEVER until all have agreed */
+    struct wire_restore restore; /* the restore that this node's data come from; zero: none */
+    bool borrowed;         /* an empty node took `restore` from a peer; it is not in IDENTITY yet */
+    bool ready, agreed;    /* this node is ready; all others are ready too */
+    uint64_t proposed_us;  /* the clock for a restore; 0: the node wants none */
+    kv_instant restore_at; /* time to exit for the restore; NEVER until all have agreed */
     kv_instant ask_at;
-    kv_instant leave_at; /* most nodes differ from this new one, which exits then */
+    kv_instant leave_at; /* time to exit, if most nodes differ from this new one */
     struct node_bootstrap_peer {
-        bool early;          /* has sent a frame while this node had no cluster id */
-        kv_instant first_at; /* when that began */
-        bool told;           /* has sent ORIGIN */
-        bool has_id;         /* at that time, or since */
+        bool early;          /* the peer has sent a frame while this node had no cluster id */
+        kv_instant first_at; /* time of the first such frame */
+        bool told;           /* the peer has sent ORIGIN */
+        bool has_id;         /* the peer had a cluster id then, or has got one since */
         struct wire_origin said;
     } of[KV_NODES_MAX + 1];
     struct node_rival { /* the last frame of another cluster with this name */
@@ -47,16 +48,16 @@ struct node_bootstrap_check {
     } rival;
 };
 
-/* A digest of the partitions and of the set of replicas of each group. Not 0. */
+/* Return a digest of the partitions and of each group's set of replicas. It is never 0. */
 uint64_t node_bootstrap_layout(const struct node_config *config);
 
-/* After recovery, when the cluster id is known if the directory has one. */
+/* Call this after recovery, when the cluster id is known if the data directory has one. */
 void node_bootstrap_open(struct node *node);
 
-/* Whether the frames of a peer that has no cluster id are heard. */
+/* Return whether the frames of a peer that has no cluster id are heard. */
 bool node_bootstrap_hears(const struct node *node, kv_node_id peer);
 
-/* Whether this node, which has no cluster id, may take that of a peer; or that of any node. */
+/* Return whether this node, which has no cluster id, may take that of a peer. */
 bool node_bootstrap_may_follow(const struct node *node, kv_node_id peer);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_directory: see the header. The file is msgpack: form, hosted groups, the directory as bytes,
- * XXH3-64 of all before. */
+/* node_directory: see the header. The file is msgpack: form, hosted groups, the cluster map as
+ * bytes, XXH3-64 of all before. */
 #include "multicast/node/membership/node_directory.h"
 
 #include <inttypes.h>
@@ -21,11 +21,10 @@
 #define HOMES_US 100000
 #define ROUND_US 1000000
 
-/* Between two tries of the oracle's leader to change the directory. */
+/* The oracle's leader waits this long between two tries to change the cluster map. */
 #define CHANGE_US 200000
 
-/* A node that is out is still told things for so long: that it is out, and where to send
- * clients. */
+/* For this long, a removed node is still told that it is out, and where to send clients. */
 #define FAREWELL_US 10000000
 
 static bool has_changed(const struct wire_directory *directory)
@@ -33,8 +32,8 @@ static bool has_changed(const struct wire_directory *directory)
     return directory->wanted.version > 0 || directory->moves > 0;
 }
 
-/* [N9] For the disk and for other nodes. The labels of version 0 are those of this node's cluster
- * file, and need no feature level as long as they go to neither. */
+/* [N9] Encode the map for the disk and for other nodes. The labels of version 0 are those of this
+ * node's cluster file, and need no feature level as long as they go to neither. */
 static void encode(const struct wire_directory *directory, struct kv_buffer *ret)
 {
     struct wire_directory *told = memcpy(kv_alloc(sizeof *told), directory, sizeof *told);
@@ -57,7 +56,7 @@ static bool fill_label(char label[WIRE_MACHINE_BYTES_MAX + 1], const char *from_
 }
 
 /* [N9] Give the nodes without a label that of the cluster file, as far as this feature level has
- * such labels. Returns whether there were any. */
+ * such labels. Return whether there were any. */
 static bool label_from_file(const struct node_config *file, uint16_t level,
                             struct wire_wanted *wanted)
 {
@@ -151,8 +150,8 @@ kv_group_set node_directory_hosted(const struct node *node)
     return node->membership->directory.hosted;
 }
 
-/* Without the file, only the log tells which replicas this node has. One that was added again
- * instead would remove its checkpoint. */
+/* Without the file DIRECTORY, only the log tells which replicas this node has. A replica that was
+ * added again instead would lose its checkpoint. */
 bool node_directory_adopts(struct node *node, kv_group_id group)
 {
     const bool adopts =
@@ -163,9 +162,9 @@ bool node_directory_adopts(struct node *node, kv_group_id group)
     return adopts;
 }
 
-/* ---- The copy ---- */
+/* ---- The node's copy of the map ---- */
 
-/* Whether every voter of `a` votes in `b`. */
+/* Return whether every voter of `a` votes in `b`. */
 static bool votes_in(const struct wire_config *a, const struct wire_config *b)
 {
     bool all = true;
@@ -267,8 +266,8 @@ static void tell_all(struct node_directory *directory)
     }
 }
 
-/* An address that has changed in the directory is taken; one that has not may have been bettered by
- * the node itself, or by a file. */
+/* Take an address that has changed in the cluster map. For an unchanged one, the node itself or a
+ * cluster file may have given a better one. */
 static void follow_addresses(struct node *node, const struct wire_wanted *next)
 {
     for (uint16_t id = 1; id <= KV_NODES_MAX; id++) {
@@ -298,7 +297,8 @@ static void learn(struct node *node, const struct wire_directory *other)
         return;
     }
     derive(node);
-    if (founded != directory->copy.founded) { /* its machines were made for another store */
+    if (founded != directory->copy.founded) {
+        /* The node's state machines were made for another number of partitions. */
         const bool saved = node_directory_save(node, directory->hosted);
         node_fail(node, saved ? STATUS_END : STATUS_IO,
                   "the cluster was created with %u partitions; restarting with that number",
@@ -308,7 +308,7 @@ static void learn(struct node *node, const struct wire_directory *other)
     }
 }
 
-/* [N8] Only what is committed is told, so an index orders it. */
+/* [N8] Only committed configurations are spread, so their index orders them. */
 static void learn_members(struct node *node)
 {
     struct node_directory *directory = &node->membership->directory;
@@ -343,7 +343,7 @@ static bool is_address(const char *endpoint)
     return names_parse(endpoint, &parsed) && !names_is_wildcard(&parsed);
 }
 
-/* [N12] A node that reports a label is the authority on it. Returns whether it has changed. */
+/* [N12] A node that reports a label is the authority on it. Return whether a label has changed. */
 static bool label_as_told(const struct node *node, uint16_t id, struct wire_directory_node *entry)
 {
     const struct node_mesh *mesh = &node->membership->pings.mesh;
@@ -363,7 +363,7 @@ static bool label_as_told(const struct node *node, uint16_t id, struct wire_dire
     return zone || machine;
 }
 
-/* What no person has to say: that a node has left or moved, or has labels. */
+/* Make the changes that need no operator: a node has left or moved, or has labels. */
 static void maybe_change(struct node *node, struct node_member *oracle)
 {
     struct node_directory *directory = &node->membership->directory;
@@ -418,7 +418,7 @@ static void follow_oracle(struct node *node)
     }
 }
 
-/* ---- News ---- */
+/* ---- NEWS messages ---- */
 
 void node_directory_tell(struct node *node, kv_node_id to)
 {

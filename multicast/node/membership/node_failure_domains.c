@@ -1,19 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_failure_domains: finds the groups whose replicas would fail together, and gives other advice on the
- * cluster map. [docs/internals/protocol/elastic.md, N1, N9, N10] */
+/* node_failure_domains: finds the groups whose replicas would fail together, and gives other advice
+ * on the cluster map. [docs/internals/protocol/elastic.md, N1, N9, N10] */
 #include <stdio.h>
 #include <string.h>
 
 #include "multicast/node/membership/membership_internal.h"
 
-/* From this id on the operator is told: the rest leaves time to plan a new cluster. */
+/* The operator is warned from this id on. The remaining ids leave time to plan a new cluster. */
 #define NODE_IDS_WARNED 150
 
 struct place {
     char name[NAMES_ENDPOINT_BYTES];
 };
 
-/* Whether two nodes are in one place of some kind; if so, that is its name. */
+/* Return whether two nodes share a failure domain of some kind. If so, *ret is its name. */
 typedef bool (*shares_place)(const struct wire_wanted *wanted, kv_node_id a, kv_node_id b,
                              struct place *ret);
 
@@ -31,7 +31,7 @@ static bool share_machine(const struct wire_wanted *wanted, kv_node_id a, kv_nod
     return wire_share_machine(wire_site_of(wanted, a), wire_site_of(wanted, b));
 }
 
-/* A cluster on loopback is a test. With a machine label, the operator has said how it is. */
+/* A cluster on loopback is a test, and a machine label overrides the endpoint's host. */
 static bool read_host(const struct wire_wanted *wanted, kv_node_id id, struct names_endpoint *ret)
 {
     const struct wire_directory_node *node = &wanted->nodes[id.value];
@@ -51,7 +51,7 @@ static bool share_host(const struct wire_wanted *wanted, kv_node_id a, kv_node_i
     return strcmp(first.host, second.host) == 0;
 }
 
-/* The most voters that one place has; *ret is that place if they are several. */
+/* Return the most voters that one failure domain has. If they are several, *ret is that domain. */
 static uint32_t most_together(const struct wire_wanted *wanted, const struct wire_config *voters,
                               shares_place shares, struct place *ret)
 {
@@ -74,12 +74,13 @@ static uint32_t most_together(const struct wire_wanted *wanted, const struct wir
 }
 
 struct crowds {
-    uint32_t count; /* of groups */
-    uint32_t first; /* of them */
+    uint32_t count; /* number of such groups */
+    uint32_t first; /* the first of those groups */
     struct place place;
 };
 
-/* The groups with several replicas in one place. With `fatal`, only if no majority is elsewhere. */
+/* Find the groups with several replicas in one failure domain. With `fatal`, count only those that
+ * have no majority elsewhere. */
 static struct crowds find_crowds(const struct wire_wanted *wanted, shares_place shares, bool fatal)
 {
     struct crowds crowds = {0};
@@ -127,8 +128,8 @@ static void note_nodes(const struct wire_wanted *wanted, struct kv_buffer *ret)
     }
 }
 
-/* The group's preference if it names none of its voters, or else "". A voter that is down counts,
- * because that has a finding of its own. */
+/* Return the group's preference if it names none of its voters, or else "". A voter that is down
+ * counts, because that has a finding of its own. */
 static const char *unmet_preference(const struct wire_wanted *wanted, kv_group_id group)
 {
     const struct wire_config *voters = &wanted->voters[group.value];

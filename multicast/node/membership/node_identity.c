@@ -15,10 +15,10 @@
 
 #define IDENTITY_FILE "IDENTITY"
 
-/* Of the file itself: what a reader must know to read it at all. New lines do not change it. */
+/* A reader must know this version to read the file at all. New lines do not change it. */
 #define IDENTITY_VERSION 1
 
-/* Form of checkpoints (store_lmdb_head.c). */
+/* This is the version of the checkpoint format (store_lmdb_head.c). */
 #define IDENTITY_STATE_VERSION 1
 
 #define IDENTITY_BYTES_MAX     (64 * 1024)
@@ -49,7 +49,7 @@ __attribute__((format(printf, 2, 3))) static void line(struct kv_buffer *ret, co
     kv_buffer_append(ret, text, (size_t)size);
 }
 
-/* "1 2 3" */
+/* List a group's nodes, as in "1 2 3". */
 static void members_text(const struct wire_config *group, char *ret, size_t size)
 {
     size_t used = 0;
@@ -130,7 +130,7 @@ static bool read_members(const char *value, struct wire_config *ret)
     return ret->count > 0;
 }
 
-/* A number up to `most`, and nothing behind it. */
+/* Parse a number up to `most`, with nothing after it. */
 static bool read_number(const char *value, int base, uint64_t most, uint64_t *ret)
 {
     char *end;
@@ -146,7 +146,7 @@ static bool keep_line(struct node_identity *ret, const char *name, const char *v
     return size >= 0 && (size_t)size < sizeof ret->others - used;
 }
 
-/* One fact; false: it makes no sense. */
+/* Parse one line. Return false if it is invalid. */
 static bool read_fact(struct node_identity *ret, const char *name, const char *value)
 {
     uint64_t number = 0;
@@ -187,7 +187,7 @@ static bool read_fact(struct node_identity *ret, const char *name, const char *v
     return good;
 }
 
-/* The text is ours to cut into pieces. 0: it makes no sense; else the version of the file. */
+/* Parse the text, which is modified. Return the version of the file, or 0 if it is invalid. */
 static uint64_t read_facts(char *text, struct node_identity *ret)
 {
     uint64_t version = 0;
@@ -205,7 +205,7 @@ static uint64_t read_facts(char *text, struct node_identity *ret)
         value += 2;
         if (strcmp(fact, "version") == 0) {
             if (!read_number(value, 10, UINT32_MAX, &version) || version != IDENTITY_VERSION) {
-                return version; /* what follows may mean anything */
+                return version; /* the lines that follow may mean anything */
             }
         } else if (!read_fact(ret, fact, value)) {
             return 0;
@@ -214,7 +214,7 @@ static uint64_t read_facts(char *text, struct node_identity *ret)
     return version;
 }
 
-/* The facts end where their checksum begins; false: it is not theirs. */
+/* Cut the text off where its checksum begins. Return false if the checksum does not match. */
 static bool cut_checksum(struct kv_buffer *bytes)
 {
     const size_t size = strlen(checksum_name) + 16 + 1;
@@ -332,7 +332,8 @@ enum status node_identity_settle(const char *directory, const struct node_identi
         report(text, report_context);
         config->partitions = identity->partitions;
         config->group_count = identity->partitions + 1;
-        node_config_spread(config, NODE_CONFIG_MEMBERS_DEFAULT); /* those that are missing */
+        /* This fills in the groups that are missing. */
+        node_config_spread(config, NODE_CONFIG_MEMBERS_DEFAULT);
     }
     for (uint32_t g = 0; g < config->group_count; g++) {
         if (identity->groups[g].count == 0 ||

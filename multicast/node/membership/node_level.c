@@ -8,11 +8,11 @@
 #include "multicast/node/membership/node_identity.h"
 #include "multicast/node/membership/membership_internal.h"
 
-/* What a node has said counts this long: it may have gone back to an older program since. */
+/* A node's HELLO counts only this long, because the node may have gone back to an older program. */
 #define HELLO_COUNTS_US (3 * NODE_HELLO_US)
 
-/* A disk without room for these few bytes holds nothing up: it is tried again with the next look at
- * the time. */
+/* A disk without room for these few bytes holds nothing up, because node_level_announce tries
+ * again. */
 static void write_level(struct node *node)
 {
     struct node_identity identity;
@@ -75,7 +75,7 @@ void node_level_follow_replicas(struct node *node)
     }
 }
 
-/* The lowest level that the nodes know, by what they have said from this moment on. */
+/* Return the lowest level that the nodes support, according to their HELLOs from `since` on. */
 static uint16_t known_since(const struct node *node, kv_instant since)
 {
     uint16_t lowest = node->settings.level_max;
@@ -112,10 +112,11 @@ void node_level_maybe_raise(struct node *node)
         return;
     }
     if (node_epoch(node).value != 0 && !oracle->has_caught_up) {
-        return; /* its log may have the LEVEL, and a second one would wait for every partition */
+        /* The oracle's log may have the LEVEL, and a second one would wait for every partition. */
+        return;
     }
-    /* Each must have said it again since the last one did: else one may have gone back while
-     * another came forward. */
+    /* Each node must have repeated its level since the common level changed. Otherwise one may have
+     * been downgraded while another was upgraded. */
     struct wire_level wanted =
         wire_level_raised(node->level, (struct wire_level){known_since(node, level->common_since),
                                                            level->wanted.epoch});
@@ -142,7 +143,7 @@ void node_level_maybe_raise(struct node *node)
     kv_buffer_close(&body);
 }
 
-/* A partition that was born behind a LEVEL orders it for itself. */
+/* A partition that was created after a LEVEL orders that level for itself. */
 static void catch_up(struct node *node, struct node_member *member)
 {
     const struct node_port port = node_port_of(node, member);
@@ -172,7 +173,7 @@ static void say_hello(struct node *node)
     }
 }
 
-/* LEVEL holds up what is behind it until every group has ordered it. And an oracle that still
+/* LEVEL holds up what comes after it until every group has ordered it. And an oracle that still
  * replays its log may have it there. */
 static bool is_good_moment(const struct node *node)
 {

@@ -13,10 +13,11 @@
  * that stays below NET_FULL_BYTES, so the other groups' entries still pass. */
 #define CROWDED_BYTES (NET_FULL_BYTES * 3 / 8)
 
-/* How long a node that has started waits to be found: longer than name servers usually cache. */
+/* A node that has started waits this long to be reached, which is longer than name servers usually
+ * cache. */
 #define AWAITED_US UINT64_C(120000000)
 
-/* A line for each peer of the largest cluster. */
+/* The file of faults has room for a line for each peer of the largest cluster. */
 #define FAULTS_BYTES_MAX (32 * 1024)
 
 static bool is_peer(const struct node *node, uint16_t id)
@@ -68,8 +69,8 @@ enum status node_links_open(struct node *node, struct node_error *error)
         net_server_relay(node->net, node->self);
     }
     for (uint32_t i = 0; i < node->config->node_count && status == STATUS_OK; i++) {
-        /* The file may know of a move that the directory does not; if it is wrong, that node says
-         * so [N3]. */
+        /* The cluster file may know of a move that the cluster map does not. If the file is wrong,
+         * that node says so [N3]. */
         const struct node_config_node *peer =
             node_config_find(node->settings.config, node->config->nodes[i].node);
         peer = peer != NULL ? peer : &node->config->nodes[i];
@@ -144,7 +145,8 @@ static void step_members(struct node *node, kv_node_id peer, struct net_flow flo
     }
 }
 
-/* What lasts is told again at each look: a member that has just begun to lead does not know it. */
+/* A lasting condition is repeated at each tick, because a replica that has just begun to lead does
+ * not know it. */
 static void tell_members(struct node *node, kv_node_id peer, bool with_flows)
 {
     struct node_link *link = &node->membership->links.of[peer.value];
@@ -209,8 +211,8 @@ void node_links_read_files(struct node *node)
     }
 }
 
-/* An endpoint that stands for all addresses is one of this machine, and the asker has just found a
- * way to that. */
+/* A wildcard endpoint is one of this machine, so use the address at which the client has just
+ * reached this node. */
 static const char *reachable_form(struct node *node, struct node_link *link)
 {
     struct names_endpoint given;
@@ -241,7 +243,7 @@ static const char *why_down(const struct node *node, uint16_t id)
     return is_peer(node, id) && is_in(node, id) ? net_server_why(node->net, (kv_node_id){id}) : "";
 }
 
-/* It is connected, or another node reaches it. */
+/* Return whether a peer is connected, or another node reaches it. */
 static bool is_running(const struct node *node, kv_node_id peer)
 {
     const struct node_mesh *mesh = &node->membership->pings.mesh;

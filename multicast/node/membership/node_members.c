@@ -4,7 +4,8 @@
 #include "multicast/node/base/node_host.h"
 #include "multicast/node/membership/membership_internal.h"
 
-/* [N6] That it is not wanted is no reason: the others may still need its vote. */
+/* [N6] A replica does not go merely because it is not wanted: the others may still need its
+ * vote. */
 static bool is_gone(const struct node *node, const struct node_member *member)
 {
     const struct wire_directory *copy = &node->membership->directory.copy;
@@ -26,7 +27,7 @@ bool node_host_refuses(const struct node *node, const struct node_member *member
         kv_group_equal(member->group, KV_GROUP_ORACLE)) {
         return false;
     }
-    /* Before the entry that admitted it, its log may still name it as a voter. */
+    /* Before the entry that admitted the replica, its log may still name it as a voter. */
     if (raft_role(raft) != RAFT_LEARNER &&
         raft_last(raft).value >= raft_roll(raft)->admitted.value) {
         return false;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_membership: the life of the layer's state. */
+/* node_membership: opens and closes the layer's state. */
 #include "multicast/node/membership/node_identity.h"
 #include "multicast/node/membership/membership_internal.h"
 
@@ -30,8 +30,8 @@ void node_membership_close_member(struct node_member *member)
     kv_free(member->membership);
 }
 
-/* Whoever opens a node has compared the configuration with the directory. A disk without room for
- * the file does not prevent the start, and the next start tries again. */
+/* Whoever opens a node has compared the configuration with the data directory. A disk without room
+ * for the file does not prevent the start, and the next start tries again. */
 void node_membership_keep_identity(struct node *node)
 {
     struct node_identity found, made;

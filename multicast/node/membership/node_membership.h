@@ -163,7 +163,8 @@ void node_sample_state(struct node_member *member, uint64_t position);
 /* Tell the replicas of links that have become full or free. node_links_tick includes this. */
 void node_links_follow_backlogs(struct node *node);
 
-/* Tell them of links on which enough waits for a replica that catches up. */
+/* Tell the replicas of links whose backlog is too long to send more to a replica that catches
+ * up. */
 void node_links_note_crowds(struct node *node);
 
 /* ---- Leaders, and stopping ---- */
@@ -197,7 +198,7 @@ void node_peers_tick(struct node *node);
 /* Write the file PEERS, if it has changed. */
 void node_peers_save(struct node *node);
 
-/* Return whether an idle node has to wake up for those two. */
+/* Return whether an idle node has to wake up for node_peers_tick and node_peers_save. */
 bool node_peers_want_ticks(const struct node *node);
 
 /* Tell the replicas which groups seem to be down. */
@@ -241,7 +242,8 @@ void node_suspension_alarm(const struct node *node, struct kv_buffer *ret);
 kv_node_id node_digests_dissenter(const struct node_member *member, uint64_t *ret_position);
 
 /* These append lines to a status. For each peer, node_links_notes says why it is not connected, and
- * node_pings_notes gives the round trip in microseconds, the retransmissions and the link's state. */
+ * node_pings_notes gives the round trip in microseconds, the retransmissions and the link's
+ * state. */
 void node_links_notes(const struct node *node, struct kv_buffer *ret);
 void node_pings_notes(const struct node *node, struct kv_buffer *ret);
 void node_directory_notes(const struct node *node, struct kv_buffer *ret);

@@ -4,7 +4,7 @@
 
 #include "multicast/base/assert.h"
 
-/* The sums of packets lose this part at each look, so they cover about ten seconds. */
+/* The sums of packets lose this part at each tick, so they cover about ten seconds. */
 #define DECAY_PARTS 20
 #define SIXTEENTHS  16
 
@@ -38,7 +38,7 @@ void node_mesh_count(struct node_mesh *mesh, kv_node_id id, struct node_mesh_tra
 {
     struct node_mesh_peer *peer = &mesh->of[id.value];
     if (traffic.packets < peer->counted.packets) {
-        peer->counted = (struct node_mesh_traffic){0}; /* it is another connection */
+        peer->counted = (struct node_mesh_traffic){0}; /* the connection is a new one */
     }
     /* The count falls when a retransmission turns out to have been needless. */
     if (traffic.retransmissions < peer->counted.retransmissions) {
@@ -76,7 +76,7 @@ uint32_t node_mesh_round_trip_us(const struct node_mesh *mesh, kv_node_id id)
     return least_us;
 }
 
-/* The nearest node that reaches the target, or none. */
+/* Return the nearest node that reaches the target, or none. */
 static kv_node_id find_relay(const struct node_mesh *mesh, kv_node_id target)
 {
     kv_node_id best = KV_NODE_NONE;
@@ -152,7 +152,8 @@ void node_mesh_on_ping(struct node_mesh *mesh, kv_node_id from, const struct wir
                        kv_instant now)
 {
     struct node_mesh_peer *peer = &mesh->of[from.value];
-    if (ping->started_us != peer->told.started_us) { /* its silence was no fault of the link */
+    if (ping->started_us != peer->told.started_us) {
+        /* The peer has restarted, so its silence was no fault of the link. */
         *peer = (struct node_mesh_peer){.unanswered = peer->unanswered,
                                         .counted = peer->counted,
                                         .retransmissions = peer->retransmissions};
@@ -202,7 +203,7 @@ const char *node_link_state_name(enum node_link_state state)
     return names[state];
 }
 
-/* What a node has last said about its links; NULL: it is not reached. */
+/* Return what a node has last said about its links, or NULL if it is not reached. */
 static const struct wire_ping *report_of(const struct node_mesh *mesh, kv_node_id node)
 {
     if (kv_node_equal(node, mesh->self)) {

@@ -17,10 +17,10 @@
 /* A peer is not reached after this many PINGs without a new echo. */
 #define NODE_MESH_UNANSWERED_MAX 4
 
-/* A relay is reported after this many looks: a peer that starts or stops seems to need one, too. */
+/* A relay is reported after this many ticks: a peer that starts or stops seems to need one, too. */
 #define NODE_MESH_RELAYED_TICKS 5
 
-/* How long a link counts as bad after it has failed or lost packets. */
+/* A link counts as bad for this long after it has failed or lost packets. */
 #define NODE_MESH_BAD_US UINT64_C(60000000)
 
 /* The round trip is the shortest of this many samples, so a busy node does not seem far away. */
@@ -31,8 +31,8 @@
     X(UNKNOWN, "unknown") /* no PINGs are sent yet */                                              \
     X(GOOD, "good")                                                                                \
     X(LOSSY, "lossy")                                                                              \
-    X(UNSTABLE, "unstable") /* it has been down, although the peer kept running */                 \
-    X(RELAYED, "relayed")   /* it is down, and another node reaches the peer */                    \
+    X(UNSTABLE, "unstable") /* the link was down, although the peer kept running */                \
+    X(RELAYED, "relayed")   /* the link is down, and another node reaches the peer */              \
     X(DOWN, "down")
 
 enum node_link_state {
@@ -41,25 +41,25 @@ enum node_link_state {
 #undef X
 };
 
-/* The kernel's counts of the connection to a peer. They begin again with each connection. */
+/* These are the kernel's counts for the connection to a peer. They restart with each connection. */
 struct node_mesh_traffic {
     uint64_t packets, retransmissions;
 };
 
 struct node_mesh_peer {
-    struct wire_ping told; /* its last PING */
-    kv_instant heard_at;   /* when that came */
-    uint64_t echoed_us;    /* the latest own PING that it has echoed since its start; 0: none */
-    uint32_t unanswered;   /* looks since then */
+    struct wire_ping told; /* the peer's last PING */
+    kv_instant heard_at;   /* arrival of that PING */
+    uint64_t echoed_us;    /* our latest PING that the peer has echoed since its start; 0: none */
+    uint32_t unanswered;   /* ticks since that echo */
     uint32_t sample_count;
     uint32_t samples_us[NODE_MESH_SAMPLES];
-    struct node_mesh_traffic counted; /* at the last look */
+    struct node_mesh_traffic counted; /* the counts at the last tick */
     struct node_mesh_traffic recent;  /* decaying sums, in sixteenths */
-    uint64_t retransmissions;         /* since this node's start */
+    uint64_t retransmissions;         /* total since this node's start */
     enum node_link_state trouble;     /* LOSSY or UNSTABLE, until `bad_until` */
     kv_instant bad_until;
-    uint32_t loss_percent; /* when it was last LOSSY */
-    kv_node_id via;        /* the node that relays to it, or none */
+    uint32_t loss_percent; /* packet loss when the link was last LOSSY */
+    kv_node_id via;        /* the node that relays to the peer, or none */
     uint32_t relayed_ticks;
 };
 
@@ -67,12 +67,12 @@ struct node_mesh {
     kv_node_id self;
     kv_instant started;
     bool pings;           /* a round has begun */
-    struct wire_ping own; /* what this round's PINGs say about this node's links */
-    uint32_t longest_us;  /* of the round trips of this node and the peers that it reaches */
+    struct wire_ping own; /* this round's report on this node's links */
+    uint32_t longest_us;  /* longest round trip of this node and the peers that it reaches */
     struct node_mesh_peer of[KV_NODES_MAX + 1];
 };
 
-/* Every NODE_MESH_TICK_US: count each peer's traffic, begin a round, and make each peer's PING.
+/* Every NODE_MESH_TICK_US, count each peer's traffic, begin a round, and make each peer's PING.
  * Nodes that are not in `peers` are forgotten. */
 void node_mesh_count(struct node_mesh *mesh, kv_node_id id, struct node_mesh_traffic traffic,
                      kv_instant now);
@@ -84,15 +84,15 @@ struct wire_ping node_mesh_ping(const struct node_mesh *mesh, kv_node_id id, kv_
 void node_mesh_on_ping(struct node_mesh *mesh, kv_node_id from, const struct wire_ping *ping,
                        kv_instant now);
 
-/* 0: it is not measured. */
+/* Return the round trip to a peer, or 0 if it is not measured. */
 uint32_t node_mesh_round_trip_us(const struct node_mesh *mesh, kv_node_id id);
 
-/* These two are as of the last round. */
+/* Return a link's state as of the last round, and the name of a state. */
 enum node_link_state node_mesh_state(const struct node_mesh *mesh, kv_node_id id);
 const char *node_link_state_name(enum node_link_state state);
 
-/* Whether a node, which may be this one, is fit to lead: it is reached, and its links to at least
- * half of the nodes that report to this one are good. True while no PINGs are sent. */
+/* Return whether a node, which may be this one, is fit to lead: it is reached, and its links to at
+ * least half of the nodes that report to this one are good. Return true while no PINGs are sent. */
 bool node_mesh_is_well(const struct node_mesh *mesh, kv_node_id node);
 
 #endif

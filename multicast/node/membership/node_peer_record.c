@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_peer_record: see the header. Saved as msgpack:
+/* node_peer_record: see the header. The record is saved as msgpack:
  *
- *   tag  doubted  [start, synced ...]  [node, tag, start, synced ...]  [group, index, term ...]
+ *   tag  suspended  [start, synced ...]  [node, tag, start, synced ...]  [group, index, term ...]
  *   XXH3-64 of all before */
 #include "multicast/node/membership/node_peer_record.h"
 
@@ -11,7 +11,7 @@
 #include "multicast/wire/packer.h"
 #include "multicast/wire/reader.h"
 
-/* Numbers for each item of the three lists. */
+/* Each item of the three lists has this many numbers. */
 enum { START_FIELDS = 2, PEER_FIELDS = 4, COMMITTED_FIELDS = 3 };
 
 static void pack_stamp(struct kv_buffer *ret, struct wire_stamp stamp)
@@ -134,8 +134,8 @@ enum node_noted node_peer_record_note(struct node_peer_record *record, kv_node_i
                                       struct node_seen heard)
 {
     struct node_seen *seen = &record->peers[peer.value];
-    /* Starts are named by the wall clock, which may be behind on the machine with a new disk. A
-     * frame of the known start is a late one of the old disk. */
+    /* Starts are named by the wall clock, which may be slow on the machine with a new disk. A frame
+     * of the known start is a late one of the old disk. */
     const bool new_disk =
         seen->tag.value != heard.tag.value && seen->stamp.start != heard.stamp.start;
     if (heard.stamp.start > seen->stamp.start || (heard.stamp.start != 0 && new_disk)) {
@@ -161,13 +161,13 @@ enum node_copy node_peer_record_judge(const struct node_peer_record *record, str
     if (record->started && seen.stamp.start == record->starts[earlier].start) {
         return NODE_COPY_CURRENT;
     }
-    if (earlier == 0) { /* a copy from before the first stamp has only its log to compare */
+    if (earlier == 0) { /* A copy from before the first stamp has only its log to compare. */
         const bool behind =
             seen.tag.value == record->tag.value && seen.stamp.synced > record->synced;
         return behind ? NODE_COPY_OLDER : NODE_COPY_CURRENT;
     }
     if (seen.stamp.start < record->starts[0].start) {
-        return NODE_COPY_CURRENT; /* long ago, or on the disk before this one */
+        return NODE_COPY_CURRENT; /* that start was long ago, or on the previous disk */
     }
     for (uint32_t i = 0; i < earlier; i++) {
         if (seen.stamp.start == record->starts[i].start &&

@@ -15,10 +15,10 @@
  * soon. */
 #define BEGIN_US 2000000
 
-/* Between two greetings that only tell how far the log has come. */
+/* This time passes between two greetings that only tell how far the log has come. */
 #define SHOW_US 100000
 
-/* Several times what the largest cluster needs. */
+/* This is several times what the largest cluster needs. */
 #define FILE_BYTES_MAX (64 * 1024)
 
 /* ---- The file ---- */
@@ -35,7 +35,8 @@ static void note_commits(struct node *node)
     }
 }
 
-/* In place and without a sync: it costs one system call, and a torn file only forgets. */
+/* Write the record in place and without a sync. That costs one system call, and a torn file only
+ * forgets. */
 static bool write_record(struct node *node)
 {
     struct node_peers *peers = &node->membership->peers;
@@ -70,7 +71,7 @@ static void open_record(struct node *node)
                            &error);
     }
     if (status == STATUS_OK) {
-        /* Also if the file exists: an earlier start may have been killed before this sync. */
+        /* Sync even if the file exists: an earlier start may have been killed before this sync. */
         status = file_sync_name(NULL, peers->path.text, &error);
     }
     if (status != STATUS_OK) {
@@ -152,7 +153,7 @@ static void greet(struct node *node, kv_node_id to)
 {
     struct node_peer *peer = &node->membership->peers.of[to.value];
     const struct node_seen *seen = &node->membership->peers.record.peers[to.value];
-    /* A founder's disk may have been replaced before the cluster got its id. */
+    /* The disk of a peer that bootstrapped may have been replaced before the cluster got its id. */
     const wire_tag your_tag = seen->stamp.start != 0 ? seen->tag : (wire_tag){0};
     const struct wire_message message = {.kind = WIRE_MESSAGE_GREETING,
                                          .to = to,
@@ -184,7 +185,7 @@ static bool votes_somewhere(const struct node *node, kv_node_id peer)
     return false;
 }
 
-/* Greet those who have not; and take part, if nobody is waited for. */
+/* Greet the peers that have not greeted, and begin to take part once none is waited for. */
 static void ask_around(struct node *node)
 {
     struct node_peers *peers = &node->membership->peers;
@@ -203,13 +204,13 @@ static void ask_around(struct node *node)
     if (peers->record.started || node_epoch(node).value == 0 || waits) {
         return;
     }
-    /* By the wall clock, so that two starts from one copy have two names. */
+    /* The wall clock names the start, so that two starts from one copy have two names. */
     const uint64_t now = node_clock_physical().value;
     const uint64_t start = node_peer_record_start(
         &peers->record, now > peers->start_seen ? now : peers->start_seen + 1);
     node->outbox.stamp.start = node_peers_sync(node) ? start : 0;
-    node->outbox.told_epoch =
-        node_epoch(node); /* not before: clients would stay with a foreign node */
+    /* Any earlier, clients would stay with a node of another cluster. */
+    node->outbox.told_epoch = node_epoch(node);
     for (uint16_t id = 1; id <= KV_NODES_MAX; id++) {
         if (node->outbox.stamped[id]) {
             greet(node, (kv_node_id){id}); /* followers have nothing else to say to each other */
@@ -270,8 +271,8 @@ bool node_peers_on_frame(struct node *node, const struct wire_frame_reader *fram
     }
     if (frame->epoch.value != node_epoch(node).value) {
         maybe_greet(node, frame->from);
-        /* Who has never had the epoch has not heard of it yet. Who had it runs on another directory
-         * now. */
+        /* A peer that never had the cluster id has not heard of it yet. One that had it now runs on
+         * another data directory. */
         return peers->record.started && frame->epoch.value == 0 &&
                peers->record.peers[frame->from.value].stamp.start == 0 &&
                node_bootstrap_hears(node, frame->from);

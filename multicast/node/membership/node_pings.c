@@ -8,7 +8,7 @@
 #include "multicast/node/membership/node_stop.h"
 #include "multicast/node/membership/membership_internal.h"
 
-/* Bad links that the problem names; `kvctl top` has the others. */
+/* The problem names at most this many bad links; `kvctl top` has the others. */
 #define NAMED_LINKS_MAX 3
 #define LINK_TEXT_BYTES 96
 
@@ -125,7 +125,7 @@ static void send_pings(struct node *node, const struct wire_node_set *peers)
             const struct wire_message message = {.kind = WIRE_MESSAGE_PING,
                                                  .to = id,
                                                  .as.ping = node_mesh_ping(mesh, id, node->now)};
-            (void)!node_outbox_add(&node->outbox, &message, false); /* it is repeated */
+            (void)!node_outbox_add(&node->outbox, &message, false); /* PINGs are repeated */
         }
     }
     for (uint32_t i = 0; i < node->member_count; i++) {
@@ -204,7 +204,8 @@ void node_pings_notes(const struct node *node, struct kv_buffer *ret)
     }
 }
 
-/* False: the link is no problem. A peer that no node reaches is simply down. */
+/* Describe a link's problem, or return false if it has none. A peer that no node reaches is simply
+ * down. */
 static bool describe(const struct node *node, kv_node_id id, char ret[LINK_TEXT_BYTES])
 {
     const struct node_mesh_peer *peer = &node->membership->pings.mesh.of[id.value];

@@ -10,9 +10,9 @@
 
 struct node_pings {
     struct node_mesh mesh;
-    enum wire_stop stop;    /* what the PINGs announce */
-    kv_instant stop_since;  /* when it began to wait */
-    kv_group_set unreached; /* groups of which no majority was reached at the last look */
+    enum wire_stop stop;    /* the stage of stopping that the PINGs announce */
+    kv_instant stop_since;  /* time when the node began to wait for its stop */
+    kv_group_set unreached; /* groups of which no majority was reached at the last tick */
 };
 
 #endif

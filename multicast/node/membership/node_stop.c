@@ -2,14 +2,14 @@
 /* node_stop: see the header. */
 #include "multicast/node/membership/node_stop.h"
 
-/* Of the nodes that wait together, the one with the lowest id goes first. */
+/* Among the nodes that wait together, the one with the lowest id goes first. */
 static bool stays(const struct node_mesh *mesh, kv_node_id id)
 {
     const enum wire_stop stop = mesh->of[id.value].told.stop;
     return stop == WIRE_STOP_NONE || (stop == WIRE_STOP_WAITS && id.value > mesh->self.value);
 }
 
-/* The most of these nodes that one of them reaches, itself included. */
+/* Return the most of these nodes that one of them reaches, itself included. */
 static uint32_t most_connected(const struct node_mesh *mesh, const kv_node_id *nodes,
                                uint32_t count)
 {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_stop: whether a group can spare a node that has been told to stop.
+/* node_stop: decides whether a group can spare a node that has been told to stop.
  * [docs/internals/protocol/mesh.md]
  *
  * The node announces its stop in its PINGs, and counts only peers that have echoed one of those. So
@@ -10,7 +10,7 @@
 #include "multicast/node/membership/node_mesh.h"
 #include "multicast/wire/entry.h"
 
-/* `announced`: no PING after that time lacks the announcement. */
+/* Return whether the group needs this node. Every PING after `announced` has the announcement. */
 bool node_stop_is_needed(const struct node_mesh *mesh, kv_instant announced, kv_group_id group,
                          const struct wire_config *members);
 

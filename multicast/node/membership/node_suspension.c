@@ -7,11 +7,11 @@
 
 #include "multicast/node/membership/membership_internal.h"
 
-/* Election timeouts for which a leader must outlast the silence of a member: one that needs it has
- * stepped down by then (check-quorum). */
+/* A leader must outlast a replica's silence by this many election timeouts. A leader that needs the
+ * replica has stepped down by then (check-quorum). */
 #define OUTLAST_TIMEOUTS 3
 
-/* A loss that cannot be mended is told in the node's status for as long as this file is there. */
+/* The node's status reports a loss that cannot be repaired for as long as this file exists. */
 #define ALARM_FILE "ALARM"
 
 static void raise_alarm(struct node *node, const char *what)
@@ -65,9 +65,9 @@ static void suspend_as_contradicted(struct node *node, struct node_member *membe
 {
     const bool is_blank = raft_is_blank(order_raft(member->order));
     if (is_blank && !lacks_checkpoint(member)) {
-        return; /* it promises nothing as it is */
+        return; /* a blank replica promises nothing anyway */
     }
-    /* Also of a replica that lacks its checkpoint, since that may be put back. */
+    /* Record this for a replica that lacks its checkpoint too, since that may be put back. */
     node->membership->peers.record.suspended.bits |= kv_group_set_of(member->group).bits;
     if (!is_blank) {
         node_suspend(node, member, NODE_SUSPENDED_CONTRADICTED);
@@ -85,8 +85,8 @@ void node_suspension_resume(struct node *node)
     }
 }
 
-/* Who has followed a leader since has that leader's log: the harm is done, and the group may need
- * it to bring back one who knew better. */
+/* A replica that has followed a leader since then has that leader's log. The harm is done, and the
+ * group may need this replica to bring back one that knew better. */
 void node_suspension_on_old_copy(struct node *node, kv_node_id peer, bool used)
 {
     bool late = false;

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_suspension: suspended replicas (docs/internals/storage.md). A replica is suspended if it cannot
- * go on from its files, has forgotten promises, or has what the leader has lost.
+/* node_suspension: suspended replicas (docs/internals/storage.md). A replica is suspended if it
+ * cannot go on from its files, has forgotten promises, or has what the leader has lost.
  *
- *   TRUSTED -> suspended  [node_recover, node_suspension_on_old_copy, node_suspension_on_contradiction]
- *   suspended -> blank    [node_suspension_tick]  its checkpoint is quarantined, and its log is voided
+ *   TRUSTED -> suspended  [node_replicas_recover, node_suspension_on_old_copy,
+ *                          node_suspension_on_contradiction]
+ *   suspended -> blank    [node_suspension_tick]  checkpoint quarantined, log voided
  *
  * The other replicas may have the same trouble, and then the suspended ones hold all that is left.
  * Such a group waits for an operator.
@@ -20,11 +21,11 @@
 struct node;
 struct node_member;
 
-/* `witness` has seen this node further than its directory is. `used`: the node has taken part with
- * it in an earlier start. */
+/* `peer` has seen this node at a later state than its data directory has. `used` says that the node
+ * has taken part with that directory in an earlier start. */
 void node_suspension_on_old_copy(struct node *node, kv_node_id peer, bool used);
 
-/* At the start: who was doubted still is. */
+/* At the node's start, suspend the replicas that were suspended before. */
 void node_suspension_resume(struct node *node);
 
 #endif

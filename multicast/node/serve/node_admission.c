@@ -7,8 +7,8 @@
 /* The queue may take this part of the write buffer. */
 #define BUFFER_PART 4
 
-/* What is left to a request when it is refused, besides the time until a delivery: a tenth of its
- * budget, and at least the last part in which no client resends. But it may always wait for
+/* A request is refused while some of its budget is left, besides the time until a delivery: a
+ * tenth, and at least the last part, in which no client resends. But it may always wait for
  * half. */
 #define MARGIN_PART 10
 #define MARGIN_US   200000
@@ -17,8 +17,8 @@
  * would look like overload, and the cause may end at the last moment. */
 #define HELD_AFTER_US 500000
 
-/* Commands of other groups that are remembered: a tenth of a second at full speed. One that is
- * forgotten waits like any other, until its group sends it again with its body. */
+/* This many commands of other groups are remembered, which is a tenth of a second at full speed.
+ * One that is forgotten waits like any other, until its group sends it again with its body. */
 #define NAMED_MAX 8192
 
 static uint64_t least_window(const struct node *node)
@@ -79,7 +79,7 @@ bool node_admission_has_room(const struct node *node, const struct node_member *
            !node_checkpoint_slows_writes(node, member);
 }
 
-/* It decodes nothing, so that refusing a request costs little beside executing it. */
+/* This function decodes nothing, so that refusing a request costs little beside executing it. */
 bool node_admission_holds_write(const struct node *node, const struct node_member *member,
                                 const struct wire_request *request)
 {

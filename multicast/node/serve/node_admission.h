@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_admission: which requests a node begins now, which wait, and which it refuses
+/* node_admission: decides which requests a node begins now, which wait, and which it refuses
  * (docs/internals/protocol/admission.md).
  *
  * A write waits before it is ordered, while its group's window is full (node_window.h). A read
@@ -20,16 +20,17 @@
 #include "multicast/node/serve/node_window.h"
 #include "multicast/node/base/node_observer.h"
 
-/* Besides a request's bytes and what its application adds: */
-#define NODE_REQUEST_WORK 1024 /* of a write */
+/* A request costs this work besides its bytes and what its application adds. */
+#define NODE_REQUEST_WORK 1024 /* for a write */
 #define NODE_PARTNER_WORK 3072 /* for each other group of a write */
 #define NODE_READ_WORK    256
 
-/* The least window. A turn does so many times that of reads, a few milliseconds' worth. */
+/* This is the least window. A turn does NODE_TURN_READ_TIMES as much work of reads, which takes a
+ * few milliseconds. */
 #define NODE_WINDOW_WORK     (UINT64_C(256) * 1024)
 #define NODE_TURN_READ_TIMES 2
 
-/* The least limit of the queue: a few of the largest requests. */
+/* The queue's limit allows at least a few of the largest requests. */
 #define NODE_QUEUE_BYTES_MIN (UINT64_C(4) * KV_BODY_BYTES_MAX)
 
 /* A queue counts as lasting while some request waits so long in every second. */
@@ -40,18 +41,18 @@ struct node_member;
 
 struct node_backlog {
     struct node_queue *queue;
-    const struct node_queue_counts *counts; /* the queue's */
-    uint64_t bytes_max;                     /* of the queue, and the most of a window */
-    uint64_t read_work, read_work_max;      /* of this turn */
-    bool reads_left;                        /* the last turn has done its share */
-    bool reads_rest;     /* some wait for their client to take its answers, or for a busy disk */
-    uint32_t disk_pages; /* that the reads which are aside wait for */
-    kv_instant disk_at;  /* when those reads are looked at again */
+    const struct node_queue_counts *counts; /* the queue's counts */
+    uint64_t bytes_max;                     /* limit of the queue, and of a window */
+    uint64_t read_work, read_work_max;      /* work of reads in this turn, and its limit */
+    bool reads_left;                        /* the last turn has done its share of reads */
+    bool reads_rest;     /* some reads wait for their client to take answers, or for a busy disk */
+    uint32_t disk_pages; /* pages that the reads which are aside wait for */
+    kv_instant disk_at;  /* time of the next poll of those reads */
     uint64_t *named;     /* hashes of commands that other groups have begun; NULL: none yet */
 
-    uint64_t refusals;           /* copies, since the node was opened */
-    uint64_t longest_wait_us[2]; /* in this second, and in the last */
-    kv_instant slow_since;       /* 0: the queue is not lasting */
+    uint64_t refusals;           /* copies refused since the node was opened */
+    uint64_t longest_wait_us[2]; /* longest wait in this second, and in the last */
+    kv_instant slow_since;       /* start of a lasting queue; 0 if there is none */
 };
 
 /* ---- node_admission.c: arrivals ---- */
@@ -60,15 +61,15 @@ void node_admission_open(struct node *node);
 void node_admission_close(struct node_backlog *admission);
 void node_admission_open_member(const struct node *node, struct node_member *member);
 
-/* Whether the group's window and its running checkpoint allow another write now. */
+/* Return whether the group's window and its running checkpoint allow another write now. */
 bool node_admission_has_room(const struct node *node, const struct node_member *member);
 
-/* Whether a write has to wait for that (AD3). */
+/* Return whether a write has to wait for such room (AD3). */
 bool node_admission_holds_write(const struct node *node, const struct node_member *member,
                                 const struct wire_request *request);
 
-/* A write has been ordered. Returns its work, which counts against the window unless another group
- * has admitted it. `work` is its node_work_of. */
+/* Count a write that has been ordered, and return its whole work. That counts against the window
+ * unless another group has admitted the write. `work` excludes NODE_PARTNER_WORK. */
 uint64_t node_admission_take(struct node *node, struct node_member *member,
                              const struct wire_request *request, uint64_t work);
 void node_admission_mark(const struct node *node, struct node_member *member);
@@ -84,7 +85,8 @@ struct node_queued *node_admission_add(struct node *node, const struct node_memb
                                        const struct net_route *route,
                                        const struct wire_request *request, kv_instant arrived);
 
-/* Why a request is aside: a snapshot's pause, or else the clock of the timestamp of NODE_HELD. */
+/* A request is aside for this cause during a snapshot's pause. Any other cause is the clock of the
+ * timestamp of NODE_HELD. */
 #define NODE_CAUSE_PAUSE UINT64_MAX
 
 void node_admission_set_aside(struct node *node, struct node_queued *queued, uint64_t cause);
@@ -96,8 +98,8 @@ static inline kv_instant node_deadline_of(const struct node_arrival *arrival)
                                        : kv_instant_add(arrival->arrived, UINT64_C(1000) * ms);
 }
 
-/* Another group has begun this command, and delivers nothing until this one has ordered it too. The
- * second function tells whether that was noted lately. */
+/* Note that another group has begun this command, and delivers nothing until this one has ordered
+ * it too. The second function returns whether that was noted lately. */
 void node_admission_name(struct node_backlog *admission, kv_group_id group, kv_message_id id);
 bool node_admission_is_named(const struct node *node, const struct node_member *member,
                              const struct wire_request *request);

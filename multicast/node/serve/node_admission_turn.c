@@ -1,18 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_admission_turn: requests leave the queue: they are begun, or refused. */
+/* node_admission_turn: takes requests from the queue, and begins or refuses them. */
 #include "multicast/node/serve/serve_internal.h"
 
-/* How soon a client that has not taken its answers is looked at again. */
+/* A client that has not taken its answers is checked again after this time. */
 #define REST_US 1000
 
-/* How long a refused command on several groups is kept: another group may have begun it just
- * then. */
+/* A refused command on several groups is kept this long: another group may have just begun it. */
 #define KEPT_US   500000
 
 #define SECOND_US 1000000
 
-/* Reads that wait for the disk: how often they are looked at, and for how many pages one and all of
- * them may wait. After a second's rounds without progress, a read takes its page faults. */
+/* Reads that wait for the disk are polled this often. One of them, and all together, may wait for
+ * this many pages. After a second's rounds without progress, a read takes its page faults. */
 #define DISK_POLL_US        250
 #define DISK_READ_PAGES_MAX 128
 #define DISK_PAGES_MAX      512
@@ -70,7 +69,8 @@ static void give_up(struct node *node, struct node_queued *queued)
     node_queue_keep(node->serve->admission.queue, queued, kv_instant_add(node->now, KEPT_US));
 }
 
-/* [AD2] Returns the replica that is to serve it; NULL: the request has been refused. */
+/* [AD2] Return the replica that is to serve the request, or NULL if the request has been
+ * refused. */
 static struct node_member *member_for(struct node *node, struct node_queued *queued)
 {
     struct node_member *member = node_member_of(node, queued->arrival.group);
@@ -87,7 +87,7 @@ static struct node_member *member_for(struct node *node, struct node_queued *que
 
 /* ---- Writes ---- */
 
-/* The copies arrive now, one after the other, until one is taken. */
+/* Offer the copies of a write one after the other, until one is taken. */
 static struct node_fate offer_write(struct node *node, struct node_member *member,
                                     struct node_queued *queued)
 {
@@ -116,8 +116,8 @@ static void begin_write(struct node *node, struct node_queued *queued)
     node_queue_finish(node->serve->admission.queue, queued, fate.work);
 }
 
-/* [AD1] This is no copy of the client's, but what the other group's SOFT would bring. So it gets no
- * further refusal. */
+/* [AD1] A kept request is not a copy from the client, but what the other group's SOFT would bring.
+ * So it gets no further refusal. */
 static struct node_fate offer_kept(struct node *node, struct node_member *member,
                                    const struct node_arrival *arrival)
 {
@@ -139,7 +139,7 @@ void node_admission_on_proposal(struct node *node, struct node_member *member, k
     }
     node_admission_name(admission, member->group, id);
     struct node_queued *queued = node_queue_find_write(admission->queue, member->group, id);
-    /* It is begun whether or not its caller waits, unless its user has changed. */
+    /* The command is begun whether or not its caller waits, unless its user has changed. */
     if (queued != NULL && !is_recalled(queued) &&
         node_admission_is_named(node, member, &queued->arrival.request)) {
         const struct node_fate fate = queued->copies == 0
@@ -150,13 +150,13 @@ void node_admission_on_proposal(struct node *node, struct node_member *member, k
     }
 }
 
-/* A replica that does not lead lets all of its requests go, to be told so. */
+/* A replica that does not lead releases all its requests, so that their clients are told so. */
 static bool has_room(const struct node *node, const struct node_member *member)
 {
     return member == NULL || !leads(member) || node_admission_has_room(node, member);
 }
 
-/* Whether requests that are aside go on, although the application has not said so. */
+/* Return whether requests that are aside go on, although the application has not said so. */
 static bool may_resume(const struct node *node, const struct node_member *member)
 {
     const struct node_application *application = &member->application;
@@ -221,7 +221,7 @@ static void rest(struct node_backlog *admission, struct node_queued *queued)
     admission->reads_rest = true;
 }
 
-/* [A19] Returns whether the read has to wait. While the disk is busy, its connection rests, so that
+/* [A19] Return whether the read has to wait. While the disk is busy, its connection rests, so that
  * connections take turns at the disk too. */
 static bool maybe_await_disk(struct node *node, const struct node_member *member,
                              struct node_queued *queued)
@@ -272,7 +272,7 @@ static void run_read(struct node *node, struct node_queued *queued)
     if (member == NULL) {
         return;
     }
-    /* Its answer would only take memory. */
+    /* The read's answer would only take memory. */
     if (net_server_is_backed_up(node->net, &arrival->route)) {
         rest(admission, queued);
         return;

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_facts: what an observer may ask of its node, and the questions that the node hands to
- * it. */
+/* node_facts: answers an observer's calls about its node, and passes admins' questions to it. */
 #include "multicast/node/base/node_observer.h"
 
 #include <stdarg.h>

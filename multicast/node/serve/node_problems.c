@@ -6,7 +6,8 @@
 
 #include "multicast/node/serve/serve_internal.h"
 
-/* Election timeouts without a leader after which a replica is isolated: an election takes two. */
+/* A replica is isolated after this many election timeouts without a leader; an election takes
+ * two. */
 #define ISOLATED_TIMEOUTS 5
 
 void node_problems_tick(struct node *node)
@@ -48,8 +49,8 @@ static void note_recovering(const struct node *node, struct kv_buffer *ret)
     }
 }
 
-/* One note for all groups, because a status shows one of each kind. A replica that is contradicted
- * has an alarm of its own. */
+/* Write one note for all groups, because a status shows one of each kind. A replica that is
+ * contradicted has an alarm of its own. */
 static void note_suspended(const struct node *node, struct kv_buffer *ret)
 {
     char list[NODE_ERROR_BYTES]; /* enough for all groups and causes */
@@ -115,7 +116,7 @@ static void note_member(const struct node *node, const struct node_member *membe
     }
 }
 
-/* It is a problem only if that node answers clients; else the node is simply down. */
+/* An unheard peer is a problem only if it answers clients; otherwise it is simply down. */
 static void note_unheard(const struct node *node, kv_node_id peer, struct kv_buffer *ret)
 {
     for (uint32_t i = 0; i < node->member_count; i++) {
@@ -176,7 +177,7 @@ static bool is_named(kv_slice line, const char *name)
     return line.size > size && memcmp(line.data, name, size) == 0 && line.data[size] == '=';
 }
 
-/* PROBLEMS: the line reports none. */
+/* Return the problem that a line reports, or PROBLEMS if it reports none. */
 static enum problem kind_of(kv_slice line)
 {
     enum problem kind = 0;
@@ -186,7 +187,7 @@ static enum problem kind_of(kv_slice line)
     return is_named(line, "calls_alarm") ? PROBLEM_CALLS_STUCK : kind;
 }
 
-/* Takes the first line, with its line feed, from notes that are not empty. */
+/* Take the first line, with its line feed, from notes that are not empty. */
 static kv_slice take_line(kv_slice *notes)
 {
     const uint8_t *end = memchr(notes->data, '\n', notes->size);
@@ -225,7 +226,7 @@ void node_problems_find(const struct node *node, bool ret[PROBLEMS])
     kv_buffer_close(&text);
 }
 
-/* It has the hash of a tag, by which a guess could be checked. */
+/* Such a line has the hash of a tag, against which a guess could be checked. */
 static bool is_about_tag(kv_slice line)
 {
     return line.size > strlen("aside.") && memcmp(line.data, "aside.", strlen("aside.")) == 0;

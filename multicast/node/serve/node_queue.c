@@ -4,11 +4,11 @@
 
 #include <string.h>
 
-/* Finding the heaviest connection takes a pass over all. So it counts as that until it has lost
- * this part of its bytes. */
+/* Finding the heaviest connection takes a pass over all. So the result stands until that connection
+ * has lost this part of its bytes. */
 #define HEAVIEST_PART 16
 
-/* Requests that are looked at to find the place of one. */
+/* At most this many requests are passed to find the place of a new one. */
 #define PASSED_MAX KV_SESSION_OUTSTANDING_MAX
 
 TAILQ_HEAD(share_list, node_share);
@@ -20,20 +20,20 @@ enum share_place { SHARE_NEW, SHARE_OUT, SHARE_IN_ROUND, SHARE_RESTING };
  * was resumed, exist without a backlog. */
 struct node_share {
     struct share_key {
-        uint64_t cause; /* 0 unless it is aside */
+        uint64_t cause; /* 0 unless the share holds requests that are aside */
         uint16_t lane, user;
-        uint8_t route_size;                     /* 0: a user */
-        uint8_t route[NET_ROUTE_BYTES_MAX + 3]; /* no padding */
+        uint8_t route_size;                     /* 0 for a user's share */
+        uint8_t route[NET_ROUTE_BYTES_MAX + 3]; /* sized so that the key has no padding */
     } key;
     UT_hash_handle hh;
-    struct node_share *parent; /* NULL: it is no user or connection */
+    struct node_share *parent; /* NULL unless the share is a user or a connection */
     enum share_place place;
     TAILQ_ENTRY(node_share) in_list;
     int64_t credit;
 
     struct share_list round;
-    uint32_t children; /* in the round or resting */
-    uint32_t jumped;   /* new ones that went to its head, since one had used its credit */
+    uint32_t children; /* child shares that are in the round or resting */
+    uint32_t jumped;   /* new shares that went to the round's head since one used up its credit */
     TAILQ_HEAD(queued_list, node_queued) requests;
     uint64_t bytes;
 };
@@ -41,14 +41,14 @@ struct node_share {
 struct node_queue {
     struct node_queue_counts counts;
     struct node_share lanes[NODE_LANES], resumed[NODE_LANES];
-    struct node_share *shares; /* the others, by key */
+    struct node_share *shares; /* all other shares, by key */
     struct node_queued *by_id;
     struct share_list resting;
     LIST_HEAD(tick_list, node_queued) ticks[NODE_QUEUE_TICKS], due;
-    uint64_t tick;             /* all before it have been looked at */
-    struct node_share *latest; /* the connection of the last arrival, which come in runs */
+    uint64_t tick;             /* all earlier ticks have been examined */
+    struct node_share *latest; /* the connection of the last arrival; arrivals come in runs */
     struct node_share *heaviest;
-    uint64_t heaviest_until; /* bytes */
+    uint64_t heaviest_until; /* `heaviest` stands until it is down to this many bytes */
 };
 
 static void share_init(struct node_share *share)
@@ -191,7 +191,7 @@ static uint32_t *count_of(struct node_queue *queue, const struct node_share *sha
                                  : &queue->counts.waiting[share->key.lane];
 }
 
-/* By how many ids `a` is older than `b`; 0: it is not, or is of another session. */
+/* Return by how many ids `a` is older than `b`, or 0 if it is not, or is of another session. */
 static uint64_t lead_of(const struct node_queued *a, const struct node_queued *b)
 {
     const kv_message_id first = a->arrival.request.id;
@@ -307,7 +307,8 @@ void node_queue_remove(struct node_queue *queue, struct node_queued *queued)
 
 /* ---- Turns ---- */
 
-/* The first share of a round, if it has credit. Otherwise it gets some, and goes to the end. */
+/* Return the first share of a round if it has credit. Otherwise give it some, move it to the end,
+ * and return NULL. */
 static struct node_share *first_with_credit(struct node_queue *queue, struct node_share *parent)
 {
     struct node_share *first = TAILQ_FIRST(&parent->round);
@@ -332,7 +333,7 @@ struct node_queued *node_queue_next(struct node_queue *queue, uint32_t lane)
     while (!TAILQ_EMPTY(&queue->lanes[lane].round)) {
         struct node_share *user = first_with_credit(queue, &queue->lanes[lane]);
         if (user != NULL && TAILQ_EMPTY(&user->round)) {
-            KV_ASSERT(user->children > 0); /* which all rest */
+            KV_ASSERT(user->children > 0); /* all the user's connections rest */
             leave_list(queue, user);
         } else if (user != NULL) {
             const struct node_share *connection = first_with_credit(queue, user);
@@ -396,7 +397,7 @@ static void resume(struct node_queue *queue, const struct node_share *share)
     for (struct node_queued *next = TAILQ_FIRST(&share->requests); next != NULL;) {
         struct node_queued *queued = next;
         next = TAILQ_NEXT(queued, in_share);
-        detach(queue, queued); /* the last one ends the share */
+        detach(queue, queued); /* the last request ends the share */
         attach(queue, queued, resumed);
     }
 }
@@ -436,7 +437,7 @@ void node_queue_postpone(struct node_queue *queue, struct node_queued *queued, k
 
 void node_queue_rest(struct node_queue *queue, struct node_queued *queued)
 {
-    if (queued->share->parent == NULL) { /* it was resumed */
+    if (queued->share->parent == NULL) { /* the request was resumed */
         detach(queue, queued);
         attach(queue, queued, connection_of(queue, &queued->arrival));
     }

@@ -31,15 +31,15 @@
 
 /* Lanes below this are those of the groups' writes. */
 #define NODE_LANE_READS KV_GROUPS_MAX
-#define NODE_LANE_KEPT  (NODE_LANE_READS + 1) /* has only requests that are aside */
+#define NODE_LANE_KEPT  (NODE_LANE_READS + 1) /* a lane with only requests that are aside */
 #define NODE_LANES      (NODE_LANE_KEPT + 1)
 
-/* Work that a user or a connection is granted in each round: some fifty small requests, whose
+/* A user or a connection is granted this work in each round: some fifty small requests, whose
  * answers then share a frame. */
 #define NODE_QUANTUM_WORK 65536
 
-/* One that had no backlog gets a few small requests served first. So many may do that before an
- * older one has had its turn. */
+/* A user or connection that had no backlog gets a few small requests served first. At most
+ * NODE_QUEUE_JUMPS_MAX may do that before an older one has had its turn. */
 #define NODE_FIRST_WORK      4096
 #define NODE_QUEUE_JUMPS_MAX 16
 
@@ -47,25 +47,26 @@
 #define NODE_QUEUE_TICK_US 10000
 #define NODE_QUEUE_TICKS   256
 
-/* Copies that are counted for one request. Each gets its own refusal, so more take memory again. */
+/* At most this many copies are counted for one request. Each gets its own refusal, so further
+ * copies take memory again. */
 #define NODE_QUEUE_COPIES_MAX 64
 
-/* What a node knows of a request besides its body. */
+/* An arrival holds what a node knows of a request besides its body. */
 struct node_arrival {
     struct net_route route;
     kv_group_id group;
     struct wire_request request;
     kv_instant arrived;
-    kv_instant expires; /* when it is refused; may be NEVER */
-    uint64_t round;     /* of a read: the first confirmation that serves it (node_reads.c) */
+    kv_instant expires; /* time at which the request is refused; may be NEVER */
+    uint64_t round;     /* the first confirmation that can serve a read (node_reads.c) */
 };
 
 struct node_share;
 
 struct node_queued {
     struct node_arrival arrival; /* the request's body is `body` */
-    uint32_t copies;             /* that have had no answer; 0: it is kept */
-    bool was_aside;              /* so its wait is no sign of load */
+    uint32_t copies;             /* copies that have had no answer; 0: the request is kept */
+    bool was_aside;              /* the request has been aside, so its wait is no sign of load */
     struct kv_fetch_progress fetched;
 
     struct node_share *share;
@@ -85,24 +86,24 @@ struct node_queue;
 struct node_queue *node_queue_new(void);
 void node_queue_destroy(struct node_queue **queue);
 
-/* Store a request at the end of its connection's, or count it as a copy (AQ1). */
+/* Store a request at the end of its connection's list, or count it as a copy (AQ1). */
 struct node_queued *node_queue_add(struct node_queue *queue, const struct node_arrival *arrival);
 
-/* Any stored copy of a write, or NULL. */
+/* Return any stored copy of a write, or NULL. */
 struct node_queued *node_queue_find_write(const struct node_queue *queue, kv_group_id group,
                                           kv_message_id id);
 
-/* The request whose turn it is, which stays until it is finished; NULL: the lane has none that is
- * not aside or resting. */
+/* Return the request whose turn it is, which stays until it is finished. Return NULL if all of the
+ * lane's requests are aside or resting. */
 struct node_queued *node_queue_next(struct node_queue *queue, uint32_t lane);
 
-/* Charge work of what `next` has given to its connection and user. `finish` also ends it. */
+/* Charge work to the connection and user of the request from `next`. `finish` also removes it. */
 void node_queue_charge(struct node_queued *queued, uint64_t work);
 void node_queue_finish(struct node_queue *queue, struct node_queued *queued, uint64_t work);
 void node_queue_remove(struct node_queue *queue, struct node_queued *queued);
 
-/* The request holds back no other, until those of its lane and cause are resumed. They then go
- * first, in their order. A cause is not 0. */
+/* Set a request aside, so that it holds back no other, until those of its lane and cause are
+ * resumed. They then go first, in their order. A cause is not 0. */
 void node_queue_step_aside(struct node_queue *queue, struct node_queued *queued, uint64_t cause);
 bool node_queue_has_aside(const struct node_queue *queue, uint32_t lane, uint64_t cause);
 void node_queue_resume(struct node_queue *queue, uint32_t lane, uint64_t cause);
@@ -113,27 +114,28 @@ void node_queue_postpone(struct node_queue *queue, struct node_queued *queued, k
 /* Keep a request whose copies have all been refused, until it expires again or comes again. */
 void node_queue_keep(struct node_queue *queue, struct node_queued *queued, kv_instant expires);
 
-/* The connection of what `next` has given is passed over, until `wake` is called. */
+/* Skip the connection of the request from `next`, until `wake` is called. */
 void node_queue_rest(struct node_queue *queue, struct node_queued *queued);
 void node_queue_wake(struct node_queue *queue);
 
-/* A request whose time is up, or NULL. Remove it before the next call. */
+/* Return a request whose time is up, or NULL. Remove it before the next call. */
 struct node_queued *node_queue_expired(struct node_queue *queue, kv_instant now);
 
 /* Let all requests of these users expire now. `users` is indexed by number. */
 void node_queue_recall(struct node_queue *queue, const bool *users, uint32_t user_count);
 
-/* The newest request of the connection that has the most bytes. The queue is not empty. */
+/* Return the newest request of the connection that has the most bytes. The queue must not be
+ * empty. */
 struct node_queued *node_queue_heaviest(struct node_queue *queue);
 
-/* Read on the hot path, so they are not behind a function. */
+/* These counts are read on the hot path, so callers keep a pointer to them. */
 struct node_queue_counts {
-    uint64_t bytes; /* of memory */
+    uint64_t bytes; /* memory of all stored requests */
     uint32_t waiting[NODE_LANES], aside[NODE_LANES];
 };
 const struct node_queue_counts *node_queue_counts(const struct node_queue *queue);
 
-/* Assert AQ1 and AQ2; slow. */
+/* Assert AQ1 and AQ2. This is slow. */
 void node_queue_check(const struct node_queue *queue);
 
 #endif

@@ -13,32 +13,35 @@
 /* A read that waits for messages to several groups gives up after this time, or with its client. */
 #define NODE_READ_WAIT_US 30000000
 
-/* A read on its way: its slot is raft's token. */
+/* This is a read in progress. Its index in the replica's array is Raft's token. */
 struct node_read {
     bool used;
     struct net_route route;
     kv_message_id id;
     struct kv_buffer body;
     struct node_timing timing;
-    bool runs;          /* the application has it */
-    bool recalled;      /* its user has changed: it is answered BUSY */
-    kv_instant give_up; /* when it is answered BUSY */
+    bool runs;          /* the application has the read */
+    bool recalled;      /* the read's user has changed, so it is answered BUSY */
+    kv_instant give_up; /* time at which the read is answered BUSY */
     kv_instant arrived;
     uint32_t budget_ms;
-    uint64_t round;          /* as in node_arrival */
-    struct wire_reply reply; /* with an outcome: it waits for a second confirmation, in `body` */
-    kv_index
-        index; /* confirmed: everything up to here must be delivered first; 0: not confirmed yet */
+    uint64_t round; /* the first confirmation that can serve the read */
+    /* If this has an outcome, the answer waits in `body` for a second confirmation. */
+    struct wire_reply reply;
+    /* Everything up to this confirmed index must be delivered first. It is 0 before the
+     * confirmation. */
+    kv_index index;
     uint32_t next_free;
 };
 
-/* What has become of one copy of a write. PAUSED: it has had no answer, and is to be kept. */
+/* A fate says what has become of one copy of a write. A PAUSED copy has had no answer, and is to be
+ * kept. */
 struct node_fate {
     enum { NODE_FATE_TAKEN, NODE_FATE_REFUSED, NODE_FATE_PAUSED } kind;
-    uint64_t work, cause; /* the latter if it is PAUSED */
+    uint64_t work, cause; /* `cause` is set only for PAUSED */
 };
 
-/* node_requests.c: a request whose turn it is. */
+/* node_requests.c: handle a request whose turn it is. */
 struct node_fate node_on_ordered(struct node *node, struct node_member *member,
                                  const struct net_route *route, const struct wire_request *request,
                                  kv_instant arrived);
@@ -46,14 +49,16 @@ void node_on_stale_read(struct node *node, struct node_member *member,
                         const struct net_route *route, const struct wire_request *request,
                         kv_instant arrived);
 
-/* node_reads.c: start a linearizable read; answer what raft has decided. */
+/* node_reads.c: start a linearizable read, and act on what Raft has decided. */
 void node_read_begin(struct node *node, struct node_member *member, const struct net_route *route,
                      const struct wire_request *request);
+/* The read has waited in the queue. */
 void node_read_resume(struct node *node, struct node_member *member,
-                      const struct node_arrival *arrival); /* it has waited in the queue */
+                      const struct node_arrival *arrival);
 void node_read_decided(struct node *node, struct node_member *member,
                        const struct raft_read *decided);
-void node_reads_unpark(struct node *node, struct node_member *member); /* after deliveries */
+/* Call this after deliveries. */
+void node_reads_unpark(struct node *node, struct node_member *member);
 void node_reads_recall(struct node *node, struct node_member *member,
                        const bool changed[WIRE_USER_NUMBERS]);
 void node_reads_close(struct node_member *member);

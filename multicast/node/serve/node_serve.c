@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_serve: the life of the layer's state, and the events that concern all of its parts. */
+/* node_serve: opens and closes the layer's state, and handles the events that concern all of its
+ * parts. */
 #include "multicast/node/serve/serve_internal.h"
 
 void node_serve_open(struct node *node)

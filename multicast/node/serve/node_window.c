@@ -4,11 +4,11 @@
 
 #include "multicast/base/assert.h"
 
-/* A new window is so many times the least, so that a first burst is not spread over many
+/* A new window is this many times the least, so that a first burst is not spread over many
  * commits. */
 #define FIRST_TIMES 4
 
-/* The weight of one commit in base_us is one part in so many. */
+/* One commit has a weight of 1/BASE_PARTS in base_us. */
 #define BASE_PARTS 4
 
 void node_window_init(struct node_window *window, uint64_t least, uint64_t most)

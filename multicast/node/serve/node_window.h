@@ -12,25 +12,25 @@
 
 #include "multicast/base/ids.h"
 
-/* Parts of the work that are remembered apart; later ones join the last. */
+/* This many parts of the work are tracked separately; later ones join the last. */
 #define NODE_WINDOW_MARKS 64
 #define NODE_WINDOW_PARTS 8
 
-/* By so much a commit may take longer than three times its time without load. */
+/* A commit may take this much longer than three times its time without load. */
 #define NODE_WINDOW_SLACK_US 20000
 
-/* The time, and how much of all time the event loop has had nothing to do. */
+/* This is the current time, and the total time that the event loop has been idle. */
 struct node_window_time {
     kv_instant now;
     uint64_t slept_us;
 };
 
 struct node_window {
-    uint64_t least, most; /* of `size` */
+    uint64_t least, most; /* bounds of `size` */
     uint64_t size, open, unmarked;
     uint64_t base_us; /* smoothed time of a commit without load */
     uint64_t lag_us;  /* a recent peak of the time from a mark to its delivery */
-    kv_index probe;   /* the mark that measures it; 0: none */
+    kv_index probe;   /* the mark that measures lag_us; 0: none */
     kv_instant probe_at;
     uint32_t first, count;
     struct node_window_mark {
@@ -60,10 +60,10 @@ static inline bool node_window_wants_mark(const struct node_window *window)
     return window->unmarked >= window->size / NODE_WINDOW_PARTS;
 }
 
-/* What was taken since the last mark, from that time on, is in the log up to `last`. */
+/* Note that the work taken since the last mark is in the log up to `last`, as of `time`. */
 void node_window_mark(struct node_window *window, kv_index last, struct node_window_time time);
 
-/* Whether node_window_commit would free any work. */
+/* Return whether node_window_commit would free any work. */
 static inline bool node_window_awaits(const struct node_window *window, kv_index commit)
 {
     return window->count > 0 && window->marks[window->first].index.value <= commit.value;
@@ -71,7 +71,7 @@ static inline bool node_window_awaits(const struct node_window *window, kv_index
 
 void node_window_commit(struct node_window *window, kv_index commit, struct node_window_time time);
 
-/* The log is delivered up to `probe`. */
+/* Note that the log is delivered up to `probe`. */
 void node_window_deliver(struct node_window *window, kv_instant now);
 
 /* The replica does not lead any more, so its work will not be seen to end. */

@@ -18,8 +18,8 @@ struct node_member_serve {
     struct node_read *reads;
     uint32_t read_capacity;
     uint32_t read_free;     /* This is the first free slot plus 1, or 0 if there is none. */
-    uint32_t reads_parked;  /* These are confirmed, and wait for deliveries. */
-    uint32_t reads_running; /* The application has these. */
+    uint32_t reads_parked;  /* This many reads are confirmed, and wait for deliveries. */
+    uint32_t reads_running; /* The application has this many reads. */
     kv_instant led_at;      /* The replica last knew a leader then, or needed none. */
     /* The operator's log has last reported these three. */
     enum raft_role told_role;

@@ -8,13 +8,13 @@
 #include "multicast/node/storage/storage_internal.h"
 #include "multicast/wire/codec.h"
 
-/* Reads of the kept log in one turn, and the bytes of the file after which one ends: together a few
- * milliseconds. */
+/* A turn makes at most this many reads of the kept log, and each ends after this many bytes of the
+ * file. Together they take a few milliseconds. */
 #define READS_PER_TURN_MAX 4
 #define READ_BYTES_MAX     (UINT64_C(2) * 1024 * 1024)
 
-/* New entries between two looks from which a group is busy. With fewer, catching up at full speed
- * disturbs few clients. */
+/* A group is busy if it gets this many new entries between two ticks. With fewer, catching up at
+ * full speed disturbs few clients. */
 #define BUSY_ENTRIES 100
 
 /* The rate is an average over about this time. */
@@ -45,7 +45,7 @@ struct reading {
     struct wire_entry *entries[KV_APPEND_ENTRIES_MAX];
     uint32_t count;
     kv_index next, last; /* the entries that are still wanted */
-    uint64_t bytes;      /* of the APPEND */
+    uint64_t bytes;      /* size of the APPEND */
     bool is_full;
 };
 
@@ -60,7 +60,7 @@ static bool is_complete(const struct reading *reading)
            reading->next.value > reading->last.value;
 }
 
-/* Takes the entry if it is the next one, and not one that a later leader has replaced. */
+/* Take the entry if it is the next one, and not one that a later leader has replaced. */
 static void consider(const struct node_kept *kept, struct reading *reading,
                      struct wire_entry *entry)
 {
@@ -108,7 +108,7 @@ static enum status read_entries(struct node *node, struct node_member *member,
         const struct log_place mark =
             node_kept_mark(&member->storage->keep.entries, reading->next)->place;
         struct log_batch batch;
-        place = is_before(place, mark) ? mark : place; /* over the batches of other groups */
+        place = is_before(place, mark) ? mark : place; /* skip the batches of other groups */
         const enum status status = log_browse(node->storage->replay.browser, place, &batch, error);
         if (status != STATUS_OK) {
             return status;
@@ -130,7 +130,7 @@ static void replay(struct node *node, struct node_member *member,
     struct reading reading = {.next = {wanted->previous.value + 1}, .last = base};
     struct file_error error;
     if (wanted->previous.value < kept->floor.value) {
-        return; /* the next flush knows better */
+        return; /* the next flush tells Raft of the new floor */
     }
     /* Past the limit the APPEND goes out empty, so the replica still hears from its leader. */
     const bool reads = wanted->with_entries && node->storage->replay.reads < READS_PER_TURN_MAX;

@@ -13,28 +13,28 @@
 struct node;
 struct node_member;
 
-/* Of one replica. Zero-initialise. */
+/* Each replica has this state. Zero-initialise it. */
 struct node_catch_up {
-    bool continues;         /* Raft has more to send, so the next turn flushes it */
+    bool continues;         /* Raft has more to send, so the next turn flushes the cores */
     bool paces;             /* the group is busy, so replicas catch up slowly */
-    kv_index seen;          /* its last entry at the last look */
-    kv_index next;          /* the entry after the last one that was read, */
-    struct log_place place; /* which stands there or later */
+    kv_index seen;          /* the replica's last index at the last tick */
+    kv_index next;          /* the entry after the last one that was read */
+    struct log_place place; /* that entry is at this place in the log, or later */
     struct node_progress {
-        struct node_catch_up_facts facts;    /* node none: that replica is not behind */
-        uint64_t snapshot_offset, log_bytes; /* that it had at the last look */
+        struct node_catch_up_facts facts;    /* facts.node is none unless that replica lags */
+        uint64_t snapshot_offset, log_bytes; /* that replica's progress at the last tick */
         kv_instant at;
-    } progress[KV_MEMBERS_MAX]; /* by position in the configuration */
+    } progress[KV_MEMBERS_MAX]; /* indexed by position in the configuration */
 };
 
-/* Of the node. Zero-initialise. */
+/* The node has this state once. Zero-initialise it. */
 struct node_replay {
     struct log_browser *browser; /* NULL while nothing is being read */
-    uint32_t reads;              /* in this turn */
-    bool used;                   /* since the last look */
+    uint32_t reads;              /* reads in this turn */
+    bool used;                   /* the browser has been used since the last tick */
 };
 
-/* What a FLUSH tells Raft of this replica's disk. */
+/* Return what a FLUSH tells Raft of this replica's disk. */
 struct raft_stock node_catch_up_stock(const struct node_member *member);
 
 #endif

@@ -14,10 +14,10 @@
 #define QUIET_US        5000000
 #define QUIET_LOG_BYTES (UINT64_C(1024) * 1024)
 
-/* After one compaction, the next automatic one waits so many times its duration. */
+/* After one compaction, the next automatic one waits this many times its duration. */
 #define PAUSE_TIMES 20
 
-/* After one that has failed. */
+/* After a failed compaction, the next automatic one waits this long. */
 #define RETRY_US 30000000
 
 void node_compact_measure(struct node_member *member)
@@ -59,7 +59,7 @@ static bool is_worthwhile(const struct node *node, const struct node_member *mem
     return quiet || compact->free_bytes > compact->file_bytes - compact->file_bytes / 8;
 }
 
-/* What was deleted before the operator asked has to be in the checkpoint. */
+/* Data that was deleted before the operator's request has to be deleted in the checkpoint too. */
 static bool awaits_checkpoint(const struct node_member *member)
 {
     return member->storage->cut.last.value < member->storage->compact.after.value &&
@@ -86,7 +86,8 @@ void node_compact_on_done(struct node *node, struct node_member *member, enum st
 {
     struct node_compact *compact = &member->storage->compact;
     const uint64_t before = compact->file_bytes;
-    compact->wanted = compact->wanted && awaits_checkpoint(member); /* asked for meanwhile */
+    /* An operator may have asked for a compaction meanwhile. */
+    compact->wanted = compact->wanted && awaits_checkpoint(member);
     compact->result = result;
     if (result == STATUS_FULL || result == STATUS_UNAVAILABLE) {
         compact->not_before = kv_instant_add(node->now, RETRY_US);

@@ -16,19 +16,20 @@ struct node;
 struct node_member;
 
 struct node_compact {
-    uint64_t file_bytes, free_bytes; /* of the last checkpoint */
-    bool wanted;                     /* by an operator, */
-    kv_index after;                  /* once a checkpoint has reached this */
-    enum status result;              /* of the last one */
+    uint64_t file_bytes, free_bytes; /* size of the last checkpoint's file, and its unused part */
+    bool wanted;                     /* an operator has asked for a compaction */
+    kv_index after;     /* that compaction waits until a checkpoint has reached this index */
+    enum status result; /* result of the last compaction */
     kv_instant began;
-    kv_instant not_before; /* for an automatic one */
-    uint64_t count;        /* since the node was opened */
+    kv_instant not_before; /* earliest time of the next automatic compaction */
+    uint64_t count;        /* compactions since the node was opened */
 };
 
-/* The checkpoint file has changed. The writer must not have a job of this member. */
+/* Measure the checkpoint file after it has changed. The writer must not have a job of this
+ * replica. */
 void node_compact_measure(struct node_member *member);
 
-/* Begin one if it is due. The writer is free. */
+/* Begin a compaction if one is due. The writer must be free. */
 void node_compact_begin_due(struct node *node, struct node_member *member);
 
 void node_compact_on_done(struct node *node, struct node_member *member, enum status result);

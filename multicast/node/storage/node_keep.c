@@ -4,13 +4,14 @@
 
 #include "multicast/node/storage/storage_internal.h"
 
-/* Marks in a segment: finding an entry reads at most that part of one, which is 1 MiB. */
+/* A segment has this many marks, so finding an entry reads at most that part of one, which is 1
+ * MiB. */
 #define MARKS_PER_SEGMENT 64
 
-/* An unchanged report is repeated so often, for replicas that have restarted. */
+/* An unchanged report is repeated this often, for replicas that have restarted. */
 #define REPORT_US 2000000
 
-/* The groups share the log, so a few entries may hold on to many segments. Keeping and reading so
+/* The groups share the log, so a few entries may hold on to many segments. Keeping and reading this
  * many bytes of those counts as much as sending one. */
 #define SEGMENT_BYTES_PER_SENT_BYTE 16
 
@@ -70,14 +71,14 @@ static void send_report(struct node *node, struct node_member *member)
     for (uint32_t i = 0; i < config->count; i++) {
         message.to = config->members[i].node;
         if (!kv_node_equal(message.to, node->self)) {
-            (void)!node_outbox_add(&node->outbox, &message, false); /* it is repeated */
+            (void)!node_outbox_add(&node->outbox, &message, false); /* reports are repeated */
         }
     }
 }
 
-/* ---- What others need ---- */
+/* ---- The needs of other replicas ---- */
 
-/* The entries after `index`. */
+/* A replica needs the entries after `index`. */
 struct need {
     kv_index index;
     bool at_any_cost;
@@ -109,8 +110,8 @@ static bool has_stalled_learner(const struct raft *raft)
     return false;
 }
 
-/* Of the replica at this position in the configuration. Until it has reported, it needs all. It
- * may have more than it reports, because a restart forgets what is committed. */
+/* Return the need of the replica at this position in the configuration. Until it has reported, it
+ * needs all. It may have more than it reports, because a restart forgets what is committed. */
 static struct need need_of(const struct node_member *member, uint32_t position)
 {
     const struct raft *raft = order_raft(member->order);
@@ -124,15 +125,15 @@ static struct need need_of(const struct node_member *member, uint32_t position)
                                             : (struct need){follower.snapshot, at_any_cost};
     }
     if (report->is_overrun && !follower.answers) {
-        return no_need; /* it will get a snapshot */
+        return no_need; /* the replica will get a snapshot */
     }
     return (struct need){
         follower.match.value > report->index.value ? follower.match : report->index, at_any_cost};
 }
 
-/* ---- What it costs ---- */
+/* ---- The cost of the kept log ---- */
 
-/* The first segment that holds an entry which no checkpoint covers. */
+/* Return the first segment that holds an entry which no checkpoint covers. */
 static uint64_t first_for_checkpoints(const struct node *node)
 {
     uint64_t first = log_segment_now(node->log);
@@ -164,11 +165,11 @@ uint64_t node_keep_bytes(const struct node *node)
     return needed > first && may_prune(node) ? (needed - first) * node->settings.segment_bytes : 0;
 }
 
-/* Segments, each the first of its kind. */
+/* Each field is the number of the first segment of its kind. */
 struct room {
-    uint64_t needed;      /* by the checkpoints */
-    uint64_t usual;       /* that there is room for */
-    uint64_t at_any_cost; /* the same, for a replica that catches up from a snapshot */
+    uint64_t needed;      /* first segment that the checkpoints need */
+    uint64_t usual;       /* first segment that there is room for */
+    uint64_t at_any_cost; /* first one with room for a replica that catches up from a snapshot */
 };
 
 static uint64_t excess(uint64_t bytes, uint64_t over)
@@ -235,7 +236,8 @@ static uint64_t uncertain_bytes(const struct node *node, const struct node_membe
     return bytes < node->settings.segment_bytes ? bytes : node->settings.segment_bytes;
 }
 
-/* Whether the entries after `floor`, up to the checkpoint, cost at most as much as a snapshot. */
+/* Return whether the entries after `floor`, up to the checkpoint, cost at most as much as a
+ * snapshot. */
 static bool is_worthwhile(const struct node *node, const struct node_member *member, kv_index floor,
                           uint64_t needed, uint64_t uncertain)
 {
@@ -248,7 +250,8 @@ static bool is_worthwhile(const struct node *node, const struct node_member *mem
     return cost <= checkpoint_bytes(member) + uncertain + uncertain / SEGMENT_BYTES_PER_SENT_BYTE;
 }
 
-/* The floor that one other replica justifies; the checkpoint's index if it is not to be served. */
+/* Return the floor that one other replica justifies, or the checkpoint's index if that replica is
+ * not to be served from the log. */
 static kv_index floor_for(const struct node *node, const struct node_member *member,
                           struct need need, const struct room *room)
 {
@@ -304,7 +307,7 @@ void node_keep_tick(struct node *node)
     for (uint32_t i = 0; i < node->member_count; i++) {
         struct node_member *member = &node->members[i];
         send_report(node, member);
-        /* Its effects may hold records that its entries here do not reflect yet. */
+        /* The replica's effects may hold records that its kept entries do not reflect yet. */
         if (member->effects.raft.persist_count == 0) {
             raise_floor(node, member, &room);
         }
@@ -321,8 +324,8 @@ static enum status append(struct node *node, const struct node_member *member,
     return log_append(node->log, &record);
 }
 
-/* A hard state that stands in front is written again: the last one of each member is always behind
- * it. */
+/* Write a replica's hard state again if it is before segment `first`, so that pruning never removes
+ * its last one. */
 static enum status move_hard_state(struct node *node, struct node_member *member, uint64_t first)
 {
     if (member->storage->retention.hard_state >= first ||
@@ -365,7 +368,7 @@ static void maybe_mark_expendable(struct node *node)
     }
     for (uint32_t i = 0; i < node->member_count; i++) {
         if (node->members[i].effects.raft.persist_count > 0) {
-            return; /* the record of its checkpoint may not be in the log yet */
+            return; /* the record of that replica's checkpoint may not be in the log yet */
         }
     }
     enum status status = STATUS_OK;

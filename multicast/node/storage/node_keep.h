@@ -20,24 +20,25 @@
 struct node;
 struct node_member;
 
-/* Of one replica. Zero-initialise. */
+/* Each replica has this state. Zero-initialise it. */
 struct node_keep {
     struct node_kept entries;
     struct node_keep_report {
-        kv_node_id node; /* none: the slot is free */
-        kv_index index;  /* committed, and synced there */
-        bool is_overrun; /* since then, entries that it lacks were given up */
+        kv_node_id node; /* none: this element is free */
+        kv_index index;  /* index that is committed, and synced on that node */
+        bool is_overrun; /* entries that the replica lacks have been given up since its report */
     } reports[KV_MEMBERS_MAX];
     kv_index recovered; /* the checkpoint's index when the node started */
-    kv_index told;      /* its own last report */
+    kv_index told;      /* this replica's last report */
     kv_instant tell_at;
 };
 
-/* A record of the replica stands at or after `place`: as it is appended, or read in recovery. */
+/* Note that a record of the replica is at or after `place`, when it is appended or read in
+ * recovery. */
 void node_keep_record(const struct node *node, struct node_member *member,
                       const struct raft_persist *record, struct log_place place);
 
-/* Bytes of the segments on disk that the checkpoints do not need. */
+/* Return the bytes of the segments on disk that the checkpoints do not need. */
 uint64_t node_keep_bytes(const struct node *node);
 
 #endif

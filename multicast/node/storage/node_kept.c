@@ -6,7 +6,7 @@
 
 #include "multicast/base/assert.h"
 
-/* Marks and terms of a replica that is new. */
+/* A new replica has room for this many marks and terms. */
 #define CAPACITY_FIRST 8
 
 static void *make_room(void *array, uint32_t count, uint32_t *capacity, size_t size)
@@ -51,7 +51,7 @@ void node_kept_add(struct node_kept *kept, const struct node_kept_entry *entry, 
     const kv_index index = entry->index;
     KV_ASSERT(index.value > 0);
     if (index.value <= kept->floor.value || index.value > kept->last.value + 1) {
-        /* The term before it is not known, so the entry itself serves as the floor. */
+        /* The term before the entry is not known, so the entry itself serves as the floor. */
         node_kept_reset(kept, index, entry->term);
     } else if (index.value <= kept->last.value) {
         remove_from(kept, index);
@@ -95,7 +95,7 @@ kv_term node_kept_term(const struct node_kept *kept, kv_index index)
     return kept->terms[after - 1].term;
 }
 
-/* How many marks begin at or before an index. */
+/* Return how many marks begin at or before an index. */
 static uint32_t marks_up_to(const struct node_kept *kept, kv_index index)
 {
     uint32_t low = 0;

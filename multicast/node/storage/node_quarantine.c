@@ -17,7 +17,7 @@ enum status node_set_aside(struct node *node, const struct node_member *member)
     char kept[NODE_PATH_BYTES + 32];
     struct file_error error = {"too many quarantined copies exist; remove some"};
     if (access(member->storage->state_path, F_OK) != 0) {
-        return STATUS_OK; /* done before */
+        return STATUS_OK; /* the checkpoint is quarantined already */
     }
     for (uint32_t i = 1; i <= NODE_KEPT_MAX; i++) {
         (void)snprintf(kept, sizeof kept, "%s.damaged-%u", member->storage->state_path,

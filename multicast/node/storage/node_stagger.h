@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_stagger: the members of a group count the same log, and would all write their checkpoints at
- * the same time. Each gets its own part of the period instead, so that a majority is undisturbed.
- * Pure. */
+/* node_stagger: the replicas of a group count the same log, and would all write their checkpoints
+ * at the same time. Each gets its own part of the period instead, so that a majority is
+ * undisturbed. Pure. */
 #ifndef MULTICAST_NODE_NODE_STAGGER_H
 #define MULTICAST_NODE_NODE_STAGGER_H
 
 #include "multicast/wire/entry.h"
 
-/* How much of a period, in any unit, a member is ahead of the first one; 0 if it is none. */
+/* Return by how much of a period, in any unit, a replica is ahead of the first one, or 0 if `self`
+ * has no replica. */
 static inline uint64_t node_stagger_lead(const struct wire_config *members, kv_node_id self,
                                          uint64_t period)
 {
@@ -19,9 +20,9 @@ static inline uint64_t node_stagger_lead(const struct wire_config *members, kv_n
     return 0;
 }
 
-/* Whether a member's moment has come in the `since` bytes of log behind its last checkpoint, which
- * had `before` in front of it. A checkpoint that was late, or asked for, does not shift the later
- * ones. */
+/* Return whether a replica's moment has come in the `since` bytes of log after its last checkpoint,
+ * which came after `before` bytes. A checkpoint that was late, or asked for, does not shift the
+ * later ones. */
 static inline bool node_stagger_is_due(uint64_t lead, uint64_t period, uint64_t before,
                                        uint64_t since)
 {

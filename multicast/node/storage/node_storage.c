@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_storage: the life of the layer's state, the records that replicas add to the log, and the
- * answers that combine several parts of the layer. */
+/* node_storage: opens and closes the layer's state, adds the replicas' records to the log, and
+ * gives the answers that combine several parts of the layer. */
 #include <stdio.h>
 
 #include "multicast/file/resources.h"
 #include "multicast/node/storage/storage_internal.h"
 
-/* An entry takes about as much again in changed rows, so these fill half of the limit. */
+/* An entry takes about as much again in changed rows, so the entries returned here fill half of the
+ * limit. */
 static uint64_t entries_within(const struct node_settings *settings, uint64_t limit_bytes)
 {
     const uint64_t part = limit_bytes / 4;

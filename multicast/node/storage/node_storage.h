@@ -131,21 +131,22 @@ uint32_t node_checkpoint_want_all(struct node *node);
  * that delays it. */
 bool node_checkpoint_is_behind(const struct node *node, const struct node_member *member);
 
-/* Return whether they have to wait for a moment, so that the buffer lasts until it ends. */
+/* Return whether those writes have to wait for a moment, so that the buffer lasts until it ends. */
 bool node_checkpoint_slows_writes(const struct node *node, const struct node_member *member);
 
 /* Return whether the last checkpoint has failed, and whether the write buffer is full as well. */
 bool node_checkpoint_has_failed(const struct node_member *member);
 bool node_checkpoint_refuses_writes(const struct node *node, const struct node_member *member);
 
-/* Say why it has failed and what to do, for the log, the status and clients. */
+/* Say why the checkpoint has failed and what to do, for the log, the status and clients. */
 #define NODE_CHECKPOINT_WHY_BYTES 160
 void node_checkpoint_explain(const struct node_member *member, char ret[NODE_CHECKPOINT_WHY_BYTES]);
 
 void node_backup_on_request(struct node *node, const struct net_route *route, kv_group_id group,
                             const struct wire_backup_request *request);
 
-/* A backup has Raft confirm the leadership with such a token. The lower bits are the cut's clock. */
+/* A backup has Raft confirm the leadership with such a token. The lower bits are the cut's
+ * clock. */
 #define NODE_BACKUP_TOKEN (UINT64_C(1) << 62U)
 void node_backup_on_confirmed(struct node_member *member, uint64_t token, bool leads);
 
@@ -162,7 +163,8 @@ void node_catch_up_flush(struct node *node, struct node_member *member);
 bool node_catch_up_carry_out(struct node *node, struct node_member *member,
                              const struct raft_effects *effects);
 
-/* If Raft has more to send, the next turn is due at once. node_catch_up_turn then has it flushed. */
+/* If Raft has more to send, the next turn is due at once. node_catch_up_turn then has it
+ * flushed. */
 bool node_catch_up_continues(const struct node *node);
 void node_catch_up_turn(struct node *node);
 

@@ -32,20 +32,20 @@ struct node_member_storage {
     char state_path[NODE_PATH_BYTES], image_path[NODE_PATH_BYTES], incoming_path[NODE_PATH_BYTES];
     char backup_path[NODE_PATH_BYTES];
     kv_instant snapshot_failed_at; /* A snapshot last had no room then; 0 after a success. */
-    uint64_t held_bytes;           /* Its Raft core holds entries of this size. */
+    uint64_t held_bytes;           /* The Raft core holds entries of this size. */
 };
 
 struct node_storage {
     struct node_space space;
     struct node_replay replay;
     struct node_backup_files backup_files;
-    struct node_writer *writer;     /* This is NULL while no replica has checkpoints. */
-    uint32_t writer_next;           /* This replica is asked first for the next job. */
-    kv_instant trim_at;             /* Free memory goes back to the system then. */
-    kv_instant hold_until;          /* No checkpoint begins earlier, as a backup marker is near. */
-    kv_instant hold_next;           /* A client may ask for that again then. */
-    uint64_t entry_bytes;           /* This is the sum of the replicas' held_bytes. */
-    uint64_t entry_bytes_max;       /* This limits it while checkpoints wait for a long job. */
+    struct node_writer *writer; /* This is NULL while no replica has checkpoints. */
+    uint32_t writer_next;       /* This replica is asked first for the next job. */
+    kv_instant trim_at;         /* Free memory goes back to the system then. */
+    kv_instant hold_until;      /* No checkpoint begins earlier, as a backup marker is near. */
+    kv_instant hold_next;       /* A client may ask for such a hold again then. */
+    uint64_t entry_bytes;       /* This is the sum of the replicas' held_bytes. */
+    uint64_t entry_bytes_max;   /* This limits entry_bytes while checkpoints wait for a long job. */
     struct kv_buffer record, piece; /* These are scratch for a log record and a snapshot's piece. */
 };
 

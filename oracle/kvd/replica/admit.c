@@ -39,9 +39,10 @@ static bool is_above_level(struct application *application, const struct wire_re
            level < wire_command_level(&application->command);
 }
 
-/* [elastic.md, N2] A restored oracle has settings and a bucket map at version 0. A node that has not
- * heard of them yet gives out a guess with the same version, and a change of that would undo them.
- * The check is made here and not at execution, where it would change the meaning of old logs. */
+/* [elastic.md, N2] A restored oracle has settings and a bucket map at version 0. A node that has
+ * not heard of them yet gives out a guess with the same version, and a change of that would undo
+ * them. The check is made here and not at execution, where it would change the meaning of old
+ * logs. */
 static bool changes_a_guess(struct application *application, const struct wire_request *request)
 {
     const struct wire_directory *truth =
@@ -70,8 +71,8 @@ bool application_pauses(const void *state)
     return ((const struct application *)state)->pause.active;
 }
 
-/* [waiting.md, SK3] Of the command that engine_fits has just seen. A LOCK must keep its place, and a
- * command with a token enters no key queue. */
+/* [waiting.md, SK3] Return whether the command that engine_fits has just seen meets a stuck key. A
+ * LOCK must keep its place, and a command with a token enters no key queue. */
 static bool meets_stuck_key(struct application *application, kv_slice body, kv_slice *ret_key)
 {
     struct wire_command *command = &application->command;
@@ -118,7 +119,8 @@ static enum node_admission decide(struct application *application,
         return NODE_RECORDED;
     }
     if (is_above_level(application, request)) {
-        return NODE_BUSY; /* not refused: LEVEL may be on its way, and other groups may have it */
+        /* Do not refuse the command: LEVEL may be on its way, and other groups may have it. */
+        return NODE_BUSY;
     }
     switch (engine_admit(application->engine, request->id, request->floor, &reply)) {
     case ENGINE_ADMIT:

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* application_host: what a node asks about the procedures that all its replicas share. */
+/* application_host: answers a node's questions about the procedures that all its replicas share. */
 #include "oracle/kvd/replica/application.h"
 
 static bool host_is_equipped(void *context, const struct wire_wanted *wanted)

@@ -17,7 +17,7 @@
 struct application {
     kv_group_id group;
     struct engine *engine;
-    struct machine oracle;     /* the engine's machine, if it is that; else zero */
+    struct machine oracle;     /* the engine's machine, if it is the oracle's; else zero */
     struct machine partition;  /* the engine's machine, if it is the KV machine; else zero */
     struct kv_buffer narrowed; /* scratch for permit_judge */
     struct engine_effects effects;
@@ -28,7 +28,7 @@ struct application {
     struct state *checkpoints;
     bool in_outage;              /* another group had failed at the last step */
     enum status health;          /* OK, or the damage on disk that was met */
-    kv_instant voted_at;         /* when a vote last arrived outside of the log */
+    kv_instant voted_at;         /* time when a vote last arrived outside of the log */
     struct kv_buffer remote;     /* scratch for the body of a REMOTE entry or an answer */
     struct kv_buffer trimmed;    /* scratch for the body of a PROPOSE entry */
     struct wire_command command; /* scratch for the check of a body */
@@ -42,7 +42,7 @@ static inline struct node_answer application_answer_of(const struct engine_reply
                                 .body = reply->answer};
 }
 
-/* A range that has not been walked yet counts as some hundred rows. */
+/* A range that has not been scanned yet counts as some hundred rows. */
 #define VARIABLE_WORK 256
 #define RANGE_WORK    (UINT64_C(64) * 1024)
 

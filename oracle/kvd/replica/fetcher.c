@@ -5,7 +5,7 @@
 #include "partition/command/footprint.h"
 #include "partition/kv/kv_machine.h"
 
-/* For the sampler, so many rows of a scan count as one key. */
+/* For the sampler, this many rows of a scan count as one key. */
 #define ROWS_PER_KEY 4
 
 static struct store_need need_of_scan(const struct wire_command *scan)
@@ -45,7 +45,7 @@ static bool is_here(const struct fetcher *fetcher, uint32_t key)
            kv_group_equal(fetcher->group, KV_GROUP_ORACLE);
 }
 
-/* Returns whether pages of it are missing. */
+/* Return whether pages of the item are missing. */
 static bool fetch_item(struct fetcher *fetcher, uint32_t item, struct kv_fetch *fetch)
 {
     const struct wire_command *command = fetcher->command;
@@ -84,7 +84,7 @@ bool fetcher_is_due(struct fetcher *fetcher, kv_slice body)
     return store_sampler_is_due(&fetcher->sampler, keys);
 }
 
-/* Whether one in so many of its items, from this one on, are all in memory. */
+/* Return whether a sample of the command's items, from `first` on, is all in memory. */
 static bool seems_cached(struct fetcher *fetcher, uint32_t first, uint32_t count)
 {
     struct kv_fetch look = {.pages_max = 0};

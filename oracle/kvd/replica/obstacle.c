@@ -9,11 +9,11 @@
 
 #include <stdio.h>
 
-/* Of a key in a sentence, which must fit a note. */
+/* A sentence shows at most this much of a key, because it must fit a note. */
 #define KEY_SHOWN_BYTES_MAX 160
 #define KEY_TEXT_BYTES      (KEY_SHOWN_BYTES_MAX + sizeof "...")
 
-/* Of one clause about silent groups, which has a key at most. */
+/* This is the size of one clause about silent groups, which has at most one key. */
 #define CLAUSE_BYTES (KEY_TEXT_BYTES + 128)
 
 /* A sentence is `before`, the key or tag, and `after`. */
@@ -68,7 +68,7 @@ void obstacle_note(const struct engine *engine, kv_group_id group, struct kv_buf
               obstacle_texts[obstacle->kind].after);
 }
 
-/* "group 2", or "group 2 and 3 others". */
+/* Write "group 2", or "group 2 and 3 more". */
 static void name_groups(kv_group_set groups, char ret[CLAUSE_BYTES])
 {
     const kv_group_id first = kv_group_set_take(&groups);

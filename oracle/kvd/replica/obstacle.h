@@ -9,14 +9,14 @@
 /* Append a note of a status, if there is an obstacle. */
 void obstacle_note(const struct engine *engine, kv_group_id group, struct kv_buffer *ret);
 
-/* The problem `group_silent`, if a group is: which one, and what waits for it here. `scratch` is
- * overwritten. */
+/* Append the problem `group_silent` if a group is silent. It says which group, and what waits for
+ * it here. `scratch` is overwritten. */
 void obstacle_note_silence(const struct engine *engine, kv_group_id group,
                            const struct order_silence *silence, struct wire_command *scratch,
                            struct kv_buffer *ret);
 
-/* Why a command on this stuck key or tag (empty: none is to blame) is refused: one line for its
- * client, which borrows from `room`. */
+/* Return one line that tells a client why its command on this stuck key or tag is refused. `key` is
+ * empty if no key is to blame. The result borrows from `room`. */
 kv_slice obstacle_why_stuck(const struct engine *engine, kv_slice key, struct kv_buffer *room);
 
 #endif

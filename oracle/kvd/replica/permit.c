@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* permit: role and prefixes (command/rights.h); whose lock, session or client it is; and what the
- * audit says. */
+/* permit: checks a user's role and prefixes (command/rights.h) and the owner of a lock, session or
+ * client, and words the audit entry. */
 #include "oracle/kvd/replica/permit.h"
 
 #include <stdio.h>
@@ -8,12 +8,12 @@
 #include "oracle/core/oracle_machine.h"
 #include "partition/command/rights.h"
 
-/* What a read of a view grows by when its user's number is written into it. */
+/* A read of a view grows by this much when its user's number is written into it. */
 #define USER_BYTES sizeof(uint16_t)
 _Static_assert(WIRE_USERS_MAX <= UINT16_MAX, "a user's number has two bytes");
 
-/* The client whose own a command ends or renews; none: it does no such thing. All of them go to the
- * oracle first. */
+/* Return the client whose lock, lease or session a command ends or renews, or none. All such
+ * commands go to the oracle first. */
 static kv_session_id concerned(const struct machine *oracle, const struct wire_command *command)
 {
     if (command->op == WIRE_OP_SESSION_CLOSE ||
@@ -51,7 +51,7 @@ void permit_judge(struct node_permit *permit, const struct machine *oracle,
                   struct wire_command *command, struct kv_buffer *room)
 {
     if (wire_command_decode(permit->body, command) != STATUS_OK) {
-        return; /* nobody can execute it */
+        return; /* no replica can execute the body */
     }
     const kv_session_id owner = concerned(oracle, command);
     const bool of_another =
@@ -59,8 +59,8 @@ void permit_judge(struct node_permit *permit, const struct machine *oracle,
     permit->forbidden = of_another && permit->user->role < WIRE_USER_ADMIN
                             ? "the lock, session or client belongs to another user"
                             : wire_command_forbidden(command, permit->user);
-    /* Clients from before the store was closed seem to be another's: their many unlocks are no
-     * deeds. */
+    /* Clients from before mutual TLS seem to belong to another user. Their many unlocks get no
+     * audit entries. */
     if (wire_command_needs(command) == WIRE_USER_ADMIN ||
         (of_another && command->op == WIRE_OP_SESSION_CLOSE)) {
         describe_for_audit(command, permit->audit_entry);

@@ -6,13 +6,14 @@
 
 static bool is_read(struct application *application, kv_slice body)
 {
+    /* A TXN may be a read; the engine checks its steps. */
     return wire_command_decode(body, &application->command) == STATUS_OK &&
            (wire_op_is_read_only(application->command.op) ||
-            application->command.op == WIRE_OP_TXN); /* perhaps: the engine looks at its steps */
+            application->command.op == WIRE_OP_TXN);
 }
 
-/* [snapshots.md, SN8] True: the VIEW that was just decoded is answered, because it has to wait for
- * the pause, or because the oracle has no views. */
+/* [snapshots.md, SN8] Return true if the VIEW that was just decoded has been answered, because it
+ * has to wait for the pause, or because the oracle has no views. */
 static bool answers_pause(struct application *application, const struct node_port *port,
                           uint64_t token)
 {
@@ -88,7 +89,7 @@ bool application_changes(const void *state, uint64_t position, const struct node
     struct machine_changes changes;
     if (application->health != STATUS_OK || engine_status(application->engine) != STATUS_OK ||
         !engine_changes(application->engine, position, &watch, ret_bytes, &changes)) {
-        return false; /* what a damaged store was told is void */
+        return false; /* the changes that a damaged store has recorded are void */
     }
     const bool vetoes = engine_level(application->engine).number >= WIRE_LEVEL_OFFERS;
     const struct kv_barriers_answer answer = {.from = watching->from,

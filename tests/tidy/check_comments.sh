@@ -1,0 +1,42 @@
+#!/usr/bin/env bash
+# A comment begins with its subject, or with a verb that tells the reader what a function does. This
+# rejects the usual openings of those that do not. The node's files also use standard words.
+# The files of the first release are exempt, and so are those in fragment_files.txt, a list that may
+# only shrink.
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+. tests/tidy/files.sh
+mapfile -t files < <(later_files '*.c' '*.h')
+
+perl -0777 -ne '
+    BEGIN {
+        open my $list, "<", "tests/tidy/fragment_files.txt" or die "cannot read the list: $!";
+        %exempt = map { $_ => 1 } split " ", <$list>;
+    }
+    sub complain {
+        my ($offset, $text) = @_;
+        print "check_comments: $ARGV:", 1 + (substr($_, 0, $offset) =~ tr/\n//), ": $text\n";
+        $failed = 1;
+    }
+    my $literal = qr/"(?:\\.|[^"\\\n])*"|\x27(?:\\.|[^\x27\\])\x27/;
+    my $opening = qr/of|it|its|they|their|the same|likewise|else|whether|how|what|who|why|where/i;
+    my $in_node = $ARGV =~ m{^(multicast/node|oracle/kvd/replica)/};
+    while (m{$literal|/\*(.*?)\*/}gs) {
+        my ($offset, $comment) = ($-[0], $1 // "");
+        next unless $comment =~ /^[\s*]*(?:\[[^]]*\]\s*)?($opening)\b(?!_)/;
+        $needed{$ARGV} = 1;
+        complain($offset, "a comment begins with \"$1\"; name its subject") if $in_node || !$exempt{$ARGV};
+    }
+    # Strings are output, which programs may read. ORIGIN is the name of a message on the wire.
+    my $kept = qr/$literal|wire_origin|as\.origin|\bORIGIN\b|MESSAGE_ORIGIN|PROBLEM_ORIGIN|in[\s*]+doubt/;
+    while ($in_node && m{$kept|(?<![A-Za-z])((?i:door|shy|deed|doubt|witness|origin(?!al))[a-z]*)}g) {
+        complain($-[0], "\"$1\" is not a standard word; see docs/internals/glossary.md") if defined $1;
+    }
+    END {
+        for (grep { !$needed{$_} } sort keys %exempt) {
+            print "check_comments: $_ needs no exemption; remove it from fragment_files.txt\n";
+            $failed = 1;
+        }
+        print "check_comments: ok\n" unless $failed;
+        $? = $failed ? 1 : 0;
+    }' "${files[@]}"
