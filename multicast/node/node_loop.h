@@ -46,9 +46,8 @@ kv_instant node_deadline(const struct node *node);
 /* Check and route a bounded batch of the frames that have arrived. */
 void node_receive(struct node *node);
 
-/* Route the messages that the replicas here have sent each other, and with `synced` also those that
- * waited for the sync. Return whether there were any. */
-bool node_receive_local(struct node *node, bool synced);
+/* Route the messages in loop->local, which the replicas here have sent each other. */
+void node_receive_local(struct node *node);
 
 /* ---- node_timers.c ---- */
 

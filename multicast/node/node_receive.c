@@ -239,13 +239,13 @@ static void on_node(struct node *node, const struct wire_message *message)
 {
     const bool has_row = message->kind < sizeof for_node / sizeof for_node[0] &&
                          for_node[message->kind].handle != NULL;
-    const struct handler handler =
-        has_row ? for_node[message->kind] : (struct handler){SENDER_HEARD, on_other};
     const enum sender sender = node->loop->heard               ? SENDER_HEARD
                                : is_known(node, message->from) ? SENDER_KNOWN
                                                                : SENDER_ANY;
-    if (sender >= handler.needs) {
-        handler.handle(node, message);
+    if (has_row && sender >= for_node[message->kind].needs) {
+        for_node[message->kind].handle(node, message);
+    } else if (sender == SENDER_HEARD) {
+        on_other(node, message);
     } else if (sender == SENDER_ANY) {
         node_directory_on_stranger(node, message->from);
     }
@@ -389,18 +389,15 @@ void node_receive(struct node *node)
 }
 
 /* Replicas of different groups on this node talk through the same codec as all others. */
-bool node_receive_local(struct node *node, bool synced)
+void node_receive_local(struct node *node)
 {
-    bool any = false;
-    while (node_outbox_take_local(&node->outbox, synced, &node->loop->local)) {
-        struct wire_message message;
-        enum status status =
-            wire_frame_open(&node->loop->reader, wire_frame_finish(&node->loop->local));
-        KV_ASSERT(status == STATUS_OK);
-        while (wire_frame_next(&node->loop->reader, &message) == STATUS_OK) {
-            (void)(node_storage_takes_message(node, &message) && on_peer(node, &message));
+    struct node_loop *loop = node->loop;
+    struct wire_message message;
+    const enum status status = wire_frame_open(&loop->reader, wire_frame_finish(&loop->local));
+    KV_ASSERT(status == STATUS_OK);
+    while (wire_frame_next(&loop->reader, &message) == STATUS_OK) {
+        if (node_storage_takes_message(node, &message)) {
+            (void)on_peer(node, &message);
         }
-        any = true;
     }
-    return any;
 }

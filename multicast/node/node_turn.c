@@ -69,7 +69,11 @@ static bool flush(struct node *node, bool synced)
 static void settle(struct node *node, bool synced)
 {
     for (uint32_t i = 0; i < LOCAL_ROUNDS_MAX; i++) {
-        bool talked = node_receive_local(node, synced && i == 0);
+        bool talked = false;
+        while (node_outbox_take_local(&node->outbox, synced && i == 0, &node->loop->local)) {
+            node_receive_local(node);
+            talked = true;
+        }
         if (!flush(node, synced) && !talked) {
             break;
         }

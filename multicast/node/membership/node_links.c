@@ -22,7 +22,7 @@
 
 static bool is_peer(const struct node *node, uint16_t id)
 {
-    return node->membership->links.of[id].endpoint[0] != '\0' && id != node->self.value;
+    return node->has_link[id] && id != node->self.value;
 }
 
 static bool is_in(const struct node *node, uint16_t id)
@@ -147,10 +147,9 @@ static void step_members(struct node *node, kv_node_id peer, struct net_flow flo
 
 /* A lasting condition is repeated at each tick, because a replica that has just begun to lead does
  * not know it. */
-static void tell_members(struct node *node, kv_node_id peer, bool with_flows)
+static void tell_members(struct node *node, kv_node_id peer, size_t backlog, bool with_flows)
 {
     struct node_link *link = &node->membership->links.of[peer.value];
-    const size_t backlog = net_server_backlog(node->net, peer);
     const bool full = backlog > NET_FULL_BYTES;
     const bool crowded = link->crowded && backlog >= CROWDED_BYTES;
     const struct net_flow flow =
@@ -176,23 +175,28 @@ void node_links_note_crowds(struct node *node)
     }
 }
 
-static void tell_of_all(struct node *node, bool with_flows)
+void node_links_follow_backlogs(struct node *node)
 {
-    for (uint16_t id = 1; id <= node->membership->links.last; id++) {
-        if (is_peer(node, id)) {
-            tell_members(node, (kv_node_id){id}, with_flows);
+    const struct node_links *links = &node->membership->links;
+    for (kv_node_id id = {1}; id.value <= links->last; id.value++) {
+        if (!is_peer(node, id.value)) {
+            continue;
+        }
+        const struct node_link *link = &links->of[id.value];
+        const size_t backlog = net_server_backlog(node->net, id);
+        if (backlog > NET_FULL_BYTES || link->full || link->crowded) {
+            tell_members(node, id, backlog, /* with_flows */ false);
         }
     }
 }
 
-void node_links_follow_backlogs(struct node *node)
-{
-    tell_of_all(node, /* with_flows */ false);
-}
-
 void node_links_tick(struct node *node)
 {
-    tell_of_all(node, /* with_flows */ true);
+    for (kv_node_id id = {1}; id.value <= node->membership->links.last; id.value++) {
+        if (is_peer(node, id.value)) {
+            tell_members(node, id, net_server_backlog(node->net, id), /* with_flows */ true);
+        }
+    }
 }
 
 void node_links_on_frame(struct node *node, kv_node_id from)

@@ -159,18 +159,18 @@ bool node_catch_up_carry_out(struct node *node, struct node_member *member,
         replay(node, member, &effects->replays_wanted[i]);
     }
     if (effects->catches_up) {
-        member->storage->catch_up.continues = true;
+        node->storage->replay.continues.bits |= kv_group_set_of(member->group).bits;
     }
     return effects->catches_up;
 }
 
 void node_catch_up_turn(struct node *node)
 {
-    node->storage->replay.reads = 0;
-    for (uint32_t i = 0; i < node->member_count; i++) {
-        struct node_member *member = &node->members[i];
-        if (member->storage->catch_up.continues) {
-            member->storage->catch_up.continues = false;
+    struct node_replay *replay = &node->storage->replay;
+    replay->reads = 0;
+    while (replay->continues.bits != 0) {
+        struct node_member *member = node_member_of(node, kv_group_set_take(&replay->continues));
+        if (member != NULL) {
             member->touched = true;
         }
     }
@@ -178,12 +178,7 @@ void node_catch_up_turn(struct node *node)
 
 bool node_catch_up_continues(const struct node *node)
 {
-    for (uint32_t i = 0; i < node->member_count; i++) {
-        if (node->members[i].storage->catch_up.continues) {
-            return true;
-        }
-    }
-    return false;
+    return node->storage->replay.continues.bits != 0;
 }
 
 /* ---- Progress ---- */

@@ -15,7 +15,6 @@ struct node_member;
 
 /* Each replica has this state. Zero-initialise it. */
 struct node_catch_up {
-    bool continues;         /* Raft has more to send, so the next turn flushes the cores */
     bool paces;             /* the group is busy, so replicas catch up slowly */
     kv_index seen;          /* the replica's last index at the last tick */
     kv_index next;          /* the entry after the last one that was read */
@@ -32,6 +31,7 @@ struct node_replay {
     struct log_browser *browser; /* NULL while nothing is being read */
     uint32_t reads;              /* reads in this turn */
     bool used;                   /* the browser has been used since the last tick */
+    kv_group_set continues;      /* groups with more to send, which the next turn flushes */
 };
 
 /* Return what a FLUSH tells Raft of this replica's disk. */

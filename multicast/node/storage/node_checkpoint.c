@@ -220,8 +220,7 @@ static bool is_due(const struct node *node, const struct node_member *member)
 {
     const struct node_cut *cut = &member->storage->cut;
     const struct raft *raft = order_raft(member->order);
-    if (node->now.us < cut->not_before.us || !node_checkpoint_can_begin(member) ||
-        node_backup_holds(node, member)) {
+    if (node->now.us < cut->not_before.us) {
         return false;
     }
     const uint64_t first =
@@ -231,9 +230,9 @@ static bool is_due(const struct node *node, const struct node_member *member)
     const uint64_t pause_us =
         node->storage->space.is_low ? CHECKPOINT_LOW_US : node->settings.checkpoint_us;
     const uint64_t period = node->settings.checkpoint_bytes;
-    const uint64_t lead = node_stagger_lead(raft_config(raft), node->self, period);
-    const uint64_t lead_us =
-        cut->count > 0 ? 0 : node_stagger_lead(raft_config(raft), node->self, pause_us);
+    const struct wire_config *members = raft_config(raft);
+    const uint64_t lead = node_stagger_lead(members, node->self, period);
+    const uint64_t lead_us = cut->count > 0 ? 0 : node_stagger_lead(members, node->self, pause_us);
     return cut->wanted || pins || holds_much(node, member, ENTRIES_DUE_EIGHTHS) ||
            node_stagger_is_due(lead, period, cut->log_bytes_before, cut->log_bytes) ||
            (cut->log_bytes > 0 &&
@@ -273,7 +272,8 @@ void node_checkpoint_freeze(struct node *node, struct node_member *member)
 void node_checkpoint_begin_due(struct node *node, struct node_member *member)
 {
     struct node_cut *cut = &member->storage->cut;
-    if (is_due(node, member)) {
+    if (is_due(node, member) && node_checkpoint_can_begin(member) &&
+        !node_backup_holds(node, member)) {
         const bool hurries = cut->wanted || node->storage->space.is_low ||
                              holds_much(node, member, ENTRIES_DUE_EIGHTHS) ||
                              cut->log_bytes / PERIODS_BEHIND_MAX >= node->settings.checkpoint_bytes;
@@ -284,8 +284,8 @@ void node_checkpoint_begin_due(struct node *node, struct node_member *member)
                !node_backup_holds(node, member)) {
         cut->shrinks = false;
         node_writer_start(node, member, NODE_JOB_SHRINK);
-    } else if (member->application.checkpoint_ops != NULL && !node_backup_holds(node, member) &&
-               kv_instant_reached(cut->scrub_at, node->now)) {
+    } else if (kv_instant_reached(cut->scrub_at, node->now) &&
+               member->application.checkpoint_ops != NULL && !node_backup_holds(node, member)) {
         node_writer_start(node, member, NODE_JOB_SCRUB);
     }
 }

@@ -32,24 +32,6 @@
 /* A scrub reads this part of the write buffer's size at a time. Checkpoints wait only so long. */
 #define SCRUB_BUFFER_PART 8
 
-enum writer_state { WRITER_FREE, WRITER_RUNNING, WRITER_DONE, WRITER_END };
-
-struct node_writer {
-    pthread_t thread;
-    pthread_mutex_t mutex;
-    pthread_cond_t changed;
-    enum writer_state state;
-    enum node_job job;
-    struct node_member *member;
-    bool gentle;
-    enum status result; /* DONE */
-    struct log *log;
-    int released_file; /* of NODE_JOB_RELEASE */
-    uint64_t scrub_bytes;
-    uint16_t level;
-    uint64_t copy_bytes_max;
-};
-
 /* Not before the first checkpoint, because calloc touches kept memory, and a node starts with large
  * tables that it hardly uses. */
 static void keep_free_memory(void)
@@ -176,14 +158,6 @@ static void *run_writer(void *context)
     return NULL;
 }
 
-static enum writer_state look(struct node_writer *writer)
-{
-    pthread_mutex_lock(&writer->mutex);
-    const enum writer_state state = writer->state;
-    pthread_mutex_unlock(&writer->mutex);
-    return state;
-}
-
 void node_writer_open(struct node *node)
 {
     node->storage->writer = kv_alloc_zero(1, sizeof *node->storage->writer);
@@ -216,14 +190,10 @@ void node_writer_close(struct node *node)
     node->storage->writer = NULL;
 }
 
-bool node_writer_is_free(const struct node *node)
-{
-    return node->storage->writer != NULL && look(node->storage->writer) == WRITER_FREE;
-}
-
 bool node_writer_has(const struct node *node, const struct node_member *member)
 {
-    return node->storage->writer != NULL && look(node->storage->writer) != WRITER_FREE &&
+    return node->storage->writer != NULL &&
+           node_writer_state(node->storage->writer) != WRITER_FREE &&
            node->storage->writer->member == member;
 }
 
@@ -270,7 +240,7 @@ void node_writer_release(struct node *node, int file)
 bool node_writer_take(struct node *node, struct node_job_result *ret)
 {
     struct node_writer *writer = node->storage->writer;
-    if (look(writer) != WRITER_DONE) {
+    if (node_writer_state(writer) != WRITER_DONE) {
         return false;
     }
     *ret = (struct node_job_result){writer->job, writer->member, writer->result};

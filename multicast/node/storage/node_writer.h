@@ -9,9 +9,12 @@
 #include "multicast/base/ids.h"
 #include "multicast/base/status.h"
 
+#include <pthread.h>
+
+#include "multicast/base/status.h"
+
 struct node;
 struct node_member;
-struct node_writer;
 
 enum node_job {
     NODE_JOB_NONE,
@@ -28,11 +31,34 @@ enum node_job {
     NODE_JOB_BACKUP   /* an image of a cut, for a client              node_backup.c */
 };
 
+enum writer_state { WRITER_FREE, WRITER_RUNNING, WRITER_DONE, WRITER_END };
+
+struct node_writer {
+    pthread_t thread;
+    pthread_mutex_t mutex;
+    pthread_cond_t changed;
+    enum writer_state state;
+    enum node_job job;
+    struct node_member *member;
+    bool gentle;
+    enum status result; /* DONE */
+    struct log *log;
+    int released_file; /* of NODE_JOB_RELEASE */
+    uint64_t scrub_bytes;
+    uint16_t level;
+    uint64_t copy_bytes_max;
+};
+
+static inline enum writer_state node_writer_state(struct node_writer *writer)
+{
+    pthread_mutex_lock(&writer->mutex);
+    const enum writer_state state = writer->state;
+    pthread_mutex_unlock(&writer->mutex);
+    return state;
+}
+
 /* Start the thread. */
 void node_writer_open(struct node *node);
-
-/* Nothing runs, and nothing waits to be looked at. */
-bool node_writer_is_free(const struct node *node);
 
 /* It is writing a checkpoint, or clearing up after one. */
 bool node_writer_is_checkpointing(const struct node *node);

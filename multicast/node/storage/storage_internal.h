@@ -49,6 +49,13 @@ struct node_storage {
     struct kv_buffer record, piece; /* These are scratch for a log record and a snapshot's piece. */
 };
 
+/* Return whether the writer has no job and no result. Each turn asks that a dozen times. */
+static inline bool node_writer_is_free(const struct node *node)
+{
+    struct node_writer *writer = node->storage->writer;
+    return writer != NULL && node_writer_state(writer) == WRITER_FREE;
+}
+
 /* Read the whole of a piece of a snapshot, or return false. */
 static inline bool node_read_piece(int file, const char *path, uint64_t offset, size_t size,
                                    struct kv_buffer *ret)

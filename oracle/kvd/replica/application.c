@@ -137,21 +137,21 @@ static void drop_jobs(const struct engine_effects *effects)
 }
 
 void application_step_engine(struct application *application, const struct node_port *port,
-                             struct engine_event event)
+                             struct engine_event *event)
 {
-    event.now = port->now;
-    event.leads = port->leads;
-    event.directory = port->directory;
-    event.jobs_max = ENGINE_JOBS_MAX; /* without workers, the node's thread does them */
-    event.members = port->members;
-    event.silent = port->silent;
-    event.failed = port->failed;
+    event->now = port->now;
+    event->leads = port->leads;
+    event->directory = port->directory;
+    event->jobs_max = ENGINE_JOBS_MAX; /* without workers, the node's thread does them */
+    event->members = port->members;
+    event->silent = port->silent;
+    event->failed = port->failed;
     application->in_outage = port->failed.bits != 0;
-    event.round_trip_us = port->round_trip_us;
-    event.paused = application->pause.active;
-    event.batch_held = application->seat.held > 0;
+    event->round_trip_us = port->round_trip_us;
+    event->paused = application->pause.active;
+    event->batch_held = application->seat.held > 0;
     calls_seat_enter(&application->seat);
-    engine_step(application->engine, &event, &application->effects);
+    engine_step(application->engine, event, &application->effects);
     const bool sound = application_is_sound(application);
     calls_seat_leave(&application->seat);
     for (uint32_t i = 0; i < application->effects.batch_count;
@@ -177,12 +177,12 @@ static void on_deliver(struct application *application, const struct node_port *
                         (struct kv_barriers_place){delivery->position, delivery->timestamp},
                         engine_cursor(application->engine), partners);
     application_step_engine(application, port,
-                            (struct engine_event){.kind = ENGINE_EVENT_DELIVER,
-                                                  .entry = entry,
-                                                  .timestamp = delivery->timestamp,
-                                                  .cursor = delivery->cursor,
-                                                  .vetoed = delivery->vetoed,
-                                                  .position = delivery->position});
+                            &(struct engine_event){.kind = ENGINE_EVENT_DELIVER,
+                                                   .entry = entry,
+                                                   .timestamp = delivery->timestamp,
+                                                   .cursor = delivery->cursor,
+                                                   .vetoed = delivery->vetoed,
+                                                   .position = delivery->position});
 }
 
 static void on_message(struct application *application, const struct node_port *port,
@@ -192,7 +192,8 @@ static void on_message(struct application *application, const struct node_port *
         application->voted_at = port->now;
     }
     application_step_engine(
-        application, port, (struct engine_event){.kind = ENGINE_EVENT_MESSAGE, .message = message});
+        application, port,
+        &(struct engine_event){.kind = ENGINE_EVENT_MESSAGE, .message = message});
 }
 
 static void on_tick(struct application *application, const struct node_port *port)
@@ -201,10 +202,10 @@ static void on_tick(struct application *application, const struct node_port *por
     for (uint32_t left = application->seat.done; left > 0;
          left--) { /* not those that follow from them */
         application_step_engine(application, port,
-                                (struct engine_event){.kind = ENGINE_EVENT_BATCH,
-                                                      .job = calls_seat_take(&application->seat)});
+                                &(struct engine_event){.kind = ENGINE_EVENT_BATCH,
+                                                       .job = calls_seat_take(&application->seat)});
     }
-    application_step_engine(application, port, (struct engine_event){.kind = ENGINE_EVENT_TICK});
+    application_step_engine(application, port, &(struct engine_event){.kind = ENGINE_EVENT_TICK});
 }
 
 static void application_step(void *state, const struct node_port *port, struct node_event event)
@@ -215,30 +216,30 @@ static void application_step(void *state, const struct node_port *port, struct n
         return;
     case NODE_EVENT_RESOLVED:
         application_step_engine(state, port,
-                                (struct engine_event){.kind = ENGINE_EVENT_RESOLVED,
-                                                      .id = event.as.resolution->id,
-                                                      .timestamp = event.as.resolution->timestamp,
-                                                      .cursor = event.as.resolution->cursor});
+                                &(struct engine_event){.kind = ENGINE_EVENT_RESOLVED,
+                                                       .id = event.as.resolution->id,
+                                                       .timestamp = event.as.resolution->timestamp,
+                                                       .cursor = event.as.resolution->cursor});
         return;
     case NODE_EVENT_REMOTE:
         application_step_engine(
             state, port,
-            (struct engine_event){.kind = ENGINE_EVENT_REMOTE, .entry = event.as.remote});
+            &(struct engine_event){.kind = ENGINE_EVENT_REMOTE, .entry = event.as.remote});
         return;
     case NODE_EVENT_FORECAST:
         application_step_engine(state, port,
-                                (struct engine_event){.kind = ENGINE_EVENT_FORECAST,
-                                                      .entry = event.as.forecast->entry,
-                                                      .timestamp = event.as.forecast->timestamp});
+                                &(struct engine_event){.kind = ENGINE_EVENT_FORECAST,
+                                                       .entry = event.as.forecast->entry,
+                                                       .timestamp = event.as.forecast->timestamp});
         return;
     case NODE_EVENT_MESSAGE:
         on_message(state, port, event.as.message);
         return;
     case NODE_EVENT_WORKED:
         application_step_engine(state, port,
-                                (struct engine_event){.kind = ENGINE_EVENT_WORKED,
-                                                      .token = event.as.worked->number,
-                                                      .job = event.as.worked->job});
+                                &(struct engine_event){.kind = ENGINE_EVENT_WORKED,
+                                                       .token = event.as.worked->number,
+                                                       .job = event.as.worked->job});
         return;
     case NODE_EVENT_TICK:
         on_tick(state, port);

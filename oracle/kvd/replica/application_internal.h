@@ -58,7 +58,7 @@ static inline uint64_t application_work(const struct application *application)
 
 /* Step the engine, and carry out its effects. The port completes the event. */
 void application_step_engine(struct application *application, const struct node_port *port,
-                             struct engine_event event);
+                             struct engine_event *event);
 
 /* Call this after rows may have been read. If it returns false, the results are void. */
 bool application_is_sound(struct application *application);

@@ -46,10 +46,10 @@ uint64_t application_read(void *state, const struct node_port *port, uint64_t to
     } else if (application->command.op != WIRE_OP_VIEW ||
                !answers_pause(application, port, token)) {
         application_step_engine(application, port,
-                                (struct engine_event){.kind = ENGINE_EVENT_READ,
-                                                      .token = token,
-                                                      .body = body,
-                                                      .position = port->position});
+                                &(struct engine_event){.kind = ENGINE_EVENT_READ,
+                                                       .token = token,
+                                                       .body = body,
+                                                       .position = port->position});
     }
     return application_work(application);
 }
