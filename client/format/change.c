@@ -6,7 +6,7 @@
 
 #include "client/format/parse.h"
 
-bool kvctl_positions_parse(const char *text, kv_watch_position *ret, uint32_t *ret_count)
+bool format_positions_parse(const char *text, kv_watch_position *ret, uint32_t *ret_count)
 {
     *ret_count = 0;
     while (*text != '\0') {
@@ -15,8 +15,8 @@ bool kvctl_positions_parse(const char *text, kv_watch_position *ret, uint32_t *r
         uint64_t numbers[2];
         if (*ret_count == KV_GROUPS_MAX ||
             sscanf(text, "%23[0-9]:%23[0-9]%n", group, index, &size) != 2 ||
-            !kvctl_number_parse(group, KV_GROUPS_MAX - 1, &numbers[0]) || numbers[0] == 0 ||
-            !kvctl_number_parse(index, UINT64_MAX, &numbers[1])) {
+            !format_number_parse(group, KV_GROUPS_MAX - 1, &numbers[0]) || numbers[0] == 0 ||
+            !format_number_parse(index, UINT64_MAX, &numbers[1])) {
             return false;
         }
         ret[(*ret_count)++] = (kv_watch_position){(uint32_t)numbers[0], numbers[1]};
@@ -30,7 +30,7 @@ bool kvctl_positions_parse(const char *text, kv_watch_position *ret, uint32_t *r
     return *ret_count > 0;
 }
 
-json_t *kvctl_event_json(const char *event)
+json_t *format_event_json(const char *event)
 {
     json_t *json = json_object();
     json_object_set_new(json, "schema", json_integer(KVCTL_JSON_SCHEMA));
@@ -53,22 +53,22 @@ json_t *format_position_list_json(const kv_watch_position *positions, uint32_t c
     return json;
 }
 
-json_t *kvctl_change_json(enum kvctl_encoding encoding, const kv_change *change)
+json_t *format_change_json(enum kvctl_encoding encoding, const kv_change *change)
 {
     const bool gap = change->kind == KV_CHANGE_GAP;
     const char *name = change->kind == KV_CHANGE_PUT ? "put" : "deleted";
-    json_t *json = kvctl_event_json(gap ? "gap" : name);
+    json_t *json = format_event_json(gap ? "gap" : name);
     json_object_set_new(json, "group", json_integer(change->group));
     json_object_set_new(json, "index", json_integer((json_int_t)change->index));
     if (gap) {
         json_object_set_new(json, "first", json_integer((json_int_t)change->first));
     } else {
-        json_object_set_new(json, "key", kvctl_bytes_json(encoding, change->key));
+        json_object_set_new(json, "key", format_bytes_json(encoding, change->key));
         json_object_set_new(json, "version", json_integer((json_int_t)change->version));
         json_object_set_new(json, "version_group", json_integer(change->version_group));
     }
     if (change->kind == KV_CHANGE_PUT) {
-        json_object_set_new(json, "value", kvctl_bytes_json(encoding, change->value));
+        json_object_set_new(json, "value", format_bytes_json(encoding, change->value));
     }
     return json;
 }

@@ -8,12 +8,12 @@
 #include "multicast/base/limits.h"
 
 /* "1:10,2:20" as up to KV_GROUPS_MAX positions. False: it has another form. */
-bool kvctl_positions_parse(const char *text, kv_watch_position *ret, uint32_t *ret_count);
+bool format_positions_parse(const char *text, kv_watch_position *ret, uint32_t *ret_count);
 
 /* Where a watch goes on, as such a string. */
 json_t *format_position_list_json(const kv_watch_position *positions, uint32_t count);
 
-json_t *kvctl_event_json(const char *event);
-json_t *kvctl_change_json(enum kvctl_encoding encoding, const kv_change *change);
+json_t *format_event_json(const char *event);
+json_t *format_change_json(enum kvctl_encoding encoding, const kv_change *change);
 
 #endif

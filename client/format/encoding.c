@@ -10,7 +10,7 @@
 static const char base64_digits[] =
     "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
-const char *kvctl_encoding_name(enum kvctl_encoding encoding)
+const char *format_encoding_name(enum kvctl_encoding encoding)
 {
     switch (encoding) {
 #define X(name, text)                                                                              \
@@ -22,7 +22,7 @@ const char *kvctl_encoding_name(enum kvctl_encoding encoding)
     return "";
 }
 
-bool kvctl_encoding_parse(const char *name, enum kvctl_encoding *ret)
+bool format_encoding_parse(const char *name, enum kvctl_encoding *ret)
 {
 #define X(symbol, text)                                                                            \
     if (strcmp(name, text) == 0) {                                                                 \
@@ -82,7 +82,7 @@ static void encode_escape(kv_bytes bytes, struct kv_buffer *text)
     }
 }
 
-void kvctl_encode(enum kvctl_encoding encoding, kv_bytes bytes, struct kv_buffer *text)
+void format_encode(enum kvctl_encoding encoding, kv_bytes bytes, struct kv_buffer *text)
 {
     switch (encoding) {
     case KVCTL_ENCODING_UTF8:
@@ -105,7 +105,7 @@ static bool is_space(char c)
     return c == ' ' || c == '\n' || c == '\r' || c == '\t';
 }
 
-bool kvctl_hex_byte(const char *digits, uint8_t *ret)
+bool format_hex_byte(const char *digits, uint8_t *ret)
 {
     return sodium_hex2bin(ret, 1, digits, 2, NULL, NULL, NULL) == 0;
 }
@@ -127,7 +127,7 @@ static bool decode_hex(kv_bytes text, struct kv_buffer *bytes, const char **ret_
         }
         pair[digits++] = c[i];
         if (digits == 2) {
-            bytes->size += kvctl_hex_byte(pair, bytes->data + bytes->size);
+            bytes->size += format_hex_byte(pair, bytes->data + bytes->size);
             digits = 0;
         }
     }
@@ -178,7 +178,7 @@ static bool decode_escape(kv_bytes text, struct kv_buffer *bytes, const char **r
         uint8_t byte = (uint8_t)c[i];
         if (byte == '\\') {
             const char code = i + 1 < text.size ? c[i + 1] : '\0';
-            if (code == 'x' && i + 3 < text.size && kvctl_hex_byte(c + i + 2, &byte)) {
+            if (code == 'x' && i + 3 < text.size && format_hex_byte(c + i + 2, &byte)) {
                 i += 3;
             } else if (code == 'n' || code == 'r' || code == 't' || code == '\\') {
                 byte = code == 'n' ? '\n' : code == 'r' ? '\r' : code == 't' ? '\t' : '\\';
@@ -193,8 +193,8 @@ static bool decode_escape(kv_bytes text, struct kv_buffer *bytes, const char **r
     return true;
 }
 
-bool kvctl_decode(enum kvctl_encoding encoding, kv_bytes text, struct kv_buffer *bytes,
-                  const char **ret_error)
+bool format_decode(enum kvctl_encoding encoding, kv_bytes text, struct kv_buffer *bytes,
+                   const char **ret_error)
 {
     switch (encoding) {
     case KVCTL_ENCODING_UTF8:

@@ -26,18 +26,18 @@ enum kvctl_encoding {
 #undef X
 };
 
-const char *kvctl_encoding_name(enum kvctl_encoding encoding);
-bool kvctl_encoding_parse(const char *name, enum kvctl_encoding *ret);
+const char *format_encoding_name(enum kvctl_encoding encoding);
+bool format_encoding_parse(const char *name, enum kvctl_encoding *ret);
 
 /* Append the text of bytes. */
-void kvctl_encode(enum kvctl_encoding encoding, kv_bytes bytes, struct kv_buffer *text);
+void format_encode(enum kvctl_encoding encoding, kv_bytes bytes, struct kv_buffer *text);
 
 /* Append the bytes of a text. False if it does not have the form; *ret_error is then a fixed
  * text that says why. */
-bool kvctl_decode(enum kvctl_encoding encoding, kv_bytes text, struct kv_buffer *bytes,
-                  const char **ret_error);
+bool format_decode(enum kvctl_encoding encoding, kv_bytes text, struct kv_buffer *bytes,
+                   const char **ret_error);
 
 /* The byte that two hex digits stand for. False if they are none; reads no further than a NUL. */
-bool kvctl_hex_byte(const char *digits, uint8_t *ret);
+bool format_hex_byte(const char *digits, uint8_t *ret);
 
 #endif

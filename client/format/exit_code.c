@@ -6,7 +6,7 @@
 
 #include <string.h>
 
-const char *kvctl_exit_name(enum kvctl_exit code)
+const char *format_exit_name(enum kvctl_exit code)
 {
     switch (code) {
 #define X(name, number, text)                                                                      \
@@ -18,7 +18,7 @@ const char *kvctl_exit_name(enum kvctl_exit code)
     return "FAILURE";
 }
 
-enum kvctl_exit kvctl_exit_of(kv_status status, bool is_write)
+enum kvctl_exit format_exit_of(kv_status status, bool is_write)
 {
     switch (status) {
     case KV_OK:
@@ -61,7 +61,7 @@ enum kvctl_exit kvctl_exit_of(kv_status status, bool is_write)
     return KVCTL_EXIT_FAILURE;
 }
 
-bool kvctl_is_write(kv_op_code code)
+bool format_is_write(kv_op_code code)
 {
     switch (code) {
     case KV_OP_GET:
@@ -97,7 +97,7 @@ bool kvctl_is_write(kv_op_code code)
     return true;
 }
 
-const char *kvctl_hint(kv_status status)
+const char *format_hint(kv_status status)
 {
     switch (status) {
     case KV_UNAVAILABLE:
@@ -146,13 +146,13 @@ const char *kvctl_hint(kv_status status)
     return "";
 }
 
-bool kvctl_blames_level(const char *error)
+bool format_blames_level(const char *error)
 {
     return strstr(error, "feature level") != NULL;
 }
 
-const char *kvctl_hint_after(kv_status status, const char *error)
+const char *format_hint_after(kv_status status, const char *error)
 {
     const bool has_advice = status == KV_NO_SPACE && strstr(error, "for a checkpoint") != NULL;
-    return has_advice || kvctl_blames_level(error) ? "" : kvctl_hint(status);
+    return has_advice || format_blames_level(error) ? "" : format_hint(status);
 }

@@ -32,23 +32,23 @@ enum kvctl_exit {
 };
 
 /* "NOT_FOUND" */
-const char *kvctl_exit_name(enum kvctl_exit code);
+const char *format_exit_name(enum kvctl_exit code);
 
 /* The exit code of an operation that ended with this status. A read has no effect, so it is
  * never in doubt. */
-enum kvctl_exit kvctl_exit_of(kv_status status, bool is_write);
+enum kvctl_exit format_exit_of(kv_status status, bool is_write);
 
 /* Whether a code of operation can change the state. */
-bool kvctl_is_write(kv_op_code code);
+bool format_is_write(kv_op_code code);
 
 /* What the user can do about a status, as the end of a sentence; "" if the text of the status
  * says it all. */
-const char *kvctl_hint(kv_status status);
+const char *format_hint(kv_status status);
 
 /* The same after this text of kv_client_error; "" if the text has better advice of its own. */
-const char *kvctl_hint_after(kv_status status, const char *error);
+const char *format_hint_after(kv_status status, const char *error);
 
 /* Whether this text of kv_client_error says that the cluster's feature level is too low. */
-bool kvctl_blames_level(const char *error);
+bool format_blames_level(const char *error);
 
 #endif

@@ -28,7 +28,7 @@ static const char *encoding_of(const uint8_t *at, size_t size)
     return little ? "UTF-16LE" : big ? "UTF-16BE" : NULL;
 }
 
-bool kvctl_input_assume(struct kvctl_input *input, const char *encoding)
+bool format_input_assume(struct kvctl_input *input, const char *encoding)
 {
     input->decided = true;
     input->encoding = encoding;
@@ -46,7 +46,7 @@ static void maybe_decide(struct kvctl_input *input, bool last)
     input->decided = last || first->size >= FIRST_BYTES ||
                      (first->size >= 2 && encoding == NULL && first->data[0] != 0);
     if (input->decided && encoding != NULL) {
-        (void)kvctl_input_assume(input, encoding);
+        (void)format_input_assume(input, encoding);
     }
 }
 
@@ -78,7 +78,7 @@ static void flush(struct kvctl_input *input, struct kv_buffer *text)
     text->size = (size_t)(to - (char *)text->data);
 }
 
-bool kvctl_input_take(struct kvctl_input *input, kv_slice bytes, bool last, struct kv_buffer *text)
+bool format_input_take(struct kvctl_input *input, kv_slice bytes, bool last, struct kv_buffer *text)
 {
     kv_buffer_append(&input->pending, bytes.data, bytes.size);
     if (!input->decided) {
@@ -102,7 +102,7 @@ bool kvctl_input_take(struct kvctl_input *input, kv_slice bytes, bool last, stru
     return true;
 }
 
-void kvctl_input_close(struct kvctl_input *input)
+void format_input_close(struct kvctl_input *input)
 {
     if (input->converts) {
         iconv_close(input->converter);
@@ -111,18 +111,18 @@ void kvctl_input_close(struct kvctl_input *input)
     *input = (struct kvctl_input){.decided = false};
 }
 
-const char *kvctl_input_whole(struct kv_buffer *text)
+const char *format_input_whole(struct kv_buffer *text)
 {
     struct kvctl_input input = {.pending = *text};
     *text = (struct kv_buffer){0};
     kv_buffer_reserve(text, 1); /* so that an empty text has an address */
-    const bool good = kvctl_input_take(&input, kv_slice_of(NULL, 0), /* last */ true, text);
+    const bool good = format_input_take(&input, kv_slice_of(NULL, 0), /* last */ true, text);
     const char *encoding = input.encoding;
-    kvctl_input_close(&input);
+    format_input_close(&input);
     return good ? NULL : encoding;
 }
 
-size_t kvctl_input_mark(const char *line, size_t size)
+size_t format_input_mark(const char *line, size_t size)
 {
     static const char mark[] = "\xef\xbb\xbf";
     return size >= sizeof mark - 1 && memcmp(line, mark, sizeof mark - 1) == 0 ? sizeof mark - 1

@@ -24,18 +24,19 @@ struct kvctl_input {
 
 /* Before the first bytes: the text has this encoding, whose name is borrowed. False: iconv does not
  * know it. */
-bool kvctl_input_assume(struct kvctl_input *input, const char *encoding);
+bool format_input_assume(struct kvctl_input *input, const char *encoding);
 
 /* Take the next bytes, and append what they complete to *text. False: they are not input->encoding;
  * take no more then. */
-bool kvctl_input_take(struct kvctl_input *input, kv_slice bytes, bool last, struct kv_buffer *text);
-void kvctl_input_close(struct kvctl_input *input);
+bool format_input_take(struct kvctl_input *input, kv_slice bytes, bool last,
+                       struct kv_buffer *text);
+void format_input_close(struct kvctl_input *input);
 
 /* Convert a whole text in place. Returns NULL, or the encoding in which the text is invalid. */
-const char *kvctl_input_whole(struct kv_buffer *text);
+const char *format_input_whole(struct kv_buffer *text);
 
 /* Bytes of a byte order mark in front of a line, or 0. Any line may have one: files are put
  * together. */
-size_t kvctl_input_mark(const char *line, size_t size);
+size_t format_input_mark(const char *line, size_t size);
 
 #endif

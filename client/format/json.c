@@ -8,7 +8,7 @@
 #define PRUNED_NAME "kv: too many values"
 #define PRUNED_TEXT "{\"" PRUNED_NAME "\":true}"
 
-json_t *kvctl_bytes_json(enum kvctl_encoding encoding, kv_bytes bytes)
+json_t *format_bytes_json(enum kvctl_encoding encoding, kv_bytes bytes)
 {
     json_t *json;
     struct kv_buffer text = {0};
@@ -17,18 +17,18 @@ json_t *kvctl_bytes_json(enum kvctl_encoding encoding, kv_bytes bytes)
         if (json != NULL) {
             return json;
         }
-        kvctl_encode(KVCTL_ENCODING_HEX, bytes, &text);
+        format_encode(KVCTL_ENCODING_HEX, bytes, &text);
         json = json_object();
         json_object_set_new(json, "hex", json_stringn((const char *)text.data, text.size));
     } else {
-        kvctl_encode(encoding, bytes, &text);
+        format_encode(encoding, bytes, &text);
         json = json_stringn(text.size == 0 ? "" : (const char *)text.data, text.size);
     }
     kv_buffer_close(&text);
     return json;
 }
 
-json_t *kvctl_text_json(const char *format, ...)
+json_t *format_text_json(const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);

@@ -13,10 +13,10 @@
 
 /* Bytes as JSON: a string in the encoding; with utf8, bytes that are not UTF-8 as {"hex":
  * "..."}. */
-json_t *kvctl_bytes_json(enum kvctl_encoding encoding, kv_bytes bytes);
+json_t *format_bytes_json(enum kvctl_encoding encoding, kv_bytes bytes);
 
 /* A JSON string from "%016llx" and the like. */
-json_t *kvctl_text_json(const char *format, ...) __attribute__((format(printf, 1, 2)));
+json_t *format_text_json(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 /* Follows JSON text byte by byte, so that limits can be checked before a tree is built. It does not
  * validate the text. Zero-initialise it. */

@@ -6,7 +6,7 @@
 
 kv_slice format_line_trim(kv_slice line)
 {
-    const size_t mark = kvctl_input_mark((const char *)line.data, line.size);
+    const size_t mark = format_input_mark((const char *)line.data, line.size);
     size_t blank = mark;
     while (line.size > mark && line.data[line.size - 1] == '\r') {
         line.size--;
@@ -23,7 +23,7 @@ static bool is_blank(uint8_t c)
     return c == ' ' || c == '\t';
 }
 
-kv_slice kvctl_line_of_pipe(kv_slice line)
+kv_slice format_line_of_pipe(kv_slice line)
 {
     kv_slice text = format_line_trim(line);
     while (text.size > 0 && is_blank(text.data[0])) {

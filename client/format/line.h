@@ -9,7 +9,7 @@
 kv_slice format_line_trim(kv_slice line);
 
 /* The same for one of many lines: a JSON array with one request on each is as good as the lines. */
-kv_slice kvctl_line_of_pipe(kv_slice line);
+kv_slice format_line_of_pipe(kv_slice line);
 
 /* Append JSON and a line end; frees it. */
 void format_line_append(struct kv_buffer *lines, json_t *json);

@@ -6,14 +6,14 @@
 #include <stdio.h>
 #include <string.h>
 
-void kvctl_token_text(kv_token token, char text[KVCTL_TOKEN_BYTES_MAX])
+void format_token_text(kv_token token, char text[KVCTL_TOKEN_BYTES_MAX])
 {
     (void)snprintf(text, KVCTL_TOKEN_BYTES_MAX, "%" PRIu64 ".%u", token.clock,
                    (unsigned)token.group % 1000);
 }
 
-bool kvctl_lock_fields(kv_bytes value, char text[KVCTL_LOCK_TEXT_BYTES],
-                       char *fields[KVCTL_LOCK_FIELDS])
+bool format_lock_fields(kv_bytes value, char text[KVCTL_LOCK_TEXT_BYTES],
+                        char *fields[KVCTL_LOCK_FIELDS])
 {
     char *rest = NULL;
     (void)snprintf(text, KVCTL_LOCK_TEXT_BYTES, "%.*s", (int)value.size,
@@ -29,9 +29,9 @@ bool format_locks_have(const kv_result *locks, kv_token token)
 {
     char wanted[KVCTL_TOKEN_BYTES_MAX], text[KVCTL_LOCK_TEXT_BYTES];
     char *fields[KVCTL_LOCK_FIELDS];
-    kvctl_token_text(token, wanted);
+    format_token_text(token, wanted);
     for (uint32_t row = 0; row < kv_result_count(locks); row++) {
-        if (kvctl_lock_fields(kv_result_value(locks, row), text, fields) &&
+        if (format_lock_fields(kv_result_value(locks, row), text, fields) &&
             strcmp(fields[2], wanted) == 0) {
             return true;
         }
@@ -47,11 +47,11 @@ json_t *format_locks_json(const kv_result *locks, enum kvctl_encoding encoding)
     for (uint32_t row = 0; row < kv_result_count(locks); row++) {
         char text[KVCTL_LOCK_TEXT_BYTES];
         char *fields[KVCTL_LOCK_FIELDS];
-        if (!kvctl_lock_fields(kv_result_value(locks, row), text, fields)) {
+        if (!format_lock_fields(kv_result_value(locks, row), text, fields)) {
             continue;
         }
         json_t *lock =
-            json_pack("{so}", "key", kvctl_bytes_json(encoding, kv_result_key(locks, row)));
+            json_pack("{so}", "key", format_bytes_json(encoding, kv_result_key(locks, row)));
         for (int i = 0; i < KVCTL_LOCK_FIELDS; i++) {
             json_object_set_new(lock, names[i],
                                 i < 3 ? json_string(fields[i])

@@ -8,14 +8,14 @@
 #define KVCTL_TOKEN_BYTES_MAX 32
 
 /* As in 1732700000000.1 */
-void kvctl_token_text(kv_token token, char text[KVCTL_TOKEN_BYTES_MAX]);
+void format_token_text(kv_token token, char text[KVCTL_TOKEN_BYTES_MAX]);
 
 /* The fields of a row of KV_OP_LOCKS: state, mode, token, session, age and what is left, the last
  * two in ms. False: it has another form. */
 #define KVCTL_LOCK_FIELDS     6
 #define KVCTL_LOCK_TEXT_BYTES 128
-bool kvctl_lock_fields(kv_bytes value, char text[KVCTL_LOCK_TEXT_BYTES],
-                       char *fields[KVCTL_LOCK_FIELDS]);
+bool format_lock_fields(kv_bytes value, char text[KVCTL_LOCK_TEXT_BYTES],
+                        char *fields[KVCTL_LOCK_FIELDS]);
 
 /* Of a result of KV_OP_LOCKS, which may be NULL. */
 bool format_locks_have(const kv_result *locks, kv_token token);

@@ -47,7 +47,7 @@
     X(CALL, "call", "tag procedure argument keys wait_ms")                                         \
     X(HISTORY, "history", "limit")
 
-const char *kvctl_op_name(kv_op_code code)
+const char *format_op_name(kv_op_code code)
 {
     switch (code) {
 #define X(name, text, fields)                                                                      \
@@ -104,9 +104,9 @@ bool operation_bytes(struct kvctl_operation *operation, const char *field, const
     }
     const size_t before = operation->bytes.size;
     const char *error = "";
-    if (!kvctl_decode(KVCTL_ENCODING_HEX,
-                      kv_bytes_of(json_string_value(hex), json_string_length(hex)),
-                      &operation->bytes, &error)) {
+    if (!format_decode(KVCTL_ENCODING_HEX,
+                       kv_bytes_of(json_string_value(hex), json_string_length(hex)),
+                       &operation->bytes, &error)) {
         return REFUSE(operation, "\"%s\": %s", field, error);
     }
     *ret = kv_bytes_of(operation->bytes.data + before, operation->bytes.size - before);
@@ -117,7 +117,7 @@ static bool field_parse(struct kvctl_operation *operation, const char *field, kv
 {
     const json_t *json = json_object_get(operation->request, field);
     if (json == NULL) {
-        return REFUSE(operation, "%s needs \"%s\"", kvctl_op_name(operation->op.code), field);
+        return REFUSE(operation, "%s needs \"%s\"", format_op_name(operation->op.code), field);
     }
     return operation_bytes(operation, field, json, ret);
 }
@@ -134,7 +134,7 @@ bool operation_integer(struct kvctl_operation *operation, const char *field, con
     const bool valid =
         whole || json_is_integer(json) ||
         (json_is_string(json) && strlen(json_string_value(json)) == json_string_length(json) &&
-         kvctl_integer_parse(json_string_value(json), &number));
+         format_integer_parse(json_string_value(json), &number));
     if (json_is_integer(json)) {
         number = json_integer_value(json);
     }
@@ -160,7 +160,7 @@ static bool keys_parse(struct kvctl_operation *operation)
     const size_t count = json_array_size(keys);
     if (!json_is_array(keys) || count == 0 || count > KV_COMMAND_KEYS_MAX) {
         return REFUSE(operation, "%s needs \"keys\": an array of 1 to %d keys",
-                      kvctl_op_name(operation->op.code), KV_COMMAND_KEYS_MAX);
+                      format_op_name(operation->op.code), KV_COMMAND_KEYS_MAX);
     }
     operation->keys = kv_alloc_zero(count, sizeof(*operation->keys));
     for (size_t i = 0; i < count; i++) {
@@ -238,7 +238,7 @@ static bool key_or_keys_parse(struct kvctl_operation *operation)
     const json_t *keys = json_object_get(operation->request, "keys");
     if (keys != NULL && json_object_get(operation->request, "key") != NULL) {
         return REFUSE(operation, "%s takes \"key\" or \"keys\", not both",
-                      kvctl_op_name(operation->op.code));
+                      format_op_name(operation->op.code));
     }
     return keys != NULL ? keys_parse(operation) : field_parse(operation, "key", &operation->op.key);
 }
@@ -281,8 +281,8 @@ static bool move_parse(struct kvctl_operation *operation)
 static bool policy_parse(struct kvctl_operation *operation)
 {
     const json_t *policy = json_object_get(operation->request, "policy");
-    if (policy != NULL && !(json_is_string(policy) &&
-                            kvctl_policy_parse(json_string_value(policy), &operation->op.policy))) {
+    if (policy != NULL && !(json_is_string(policy) && format_policy_parse(json_string_value(policy),
+                                                                          &operation->op.policy))) {
         return REFUSE(operation, "\"policy\" must be \"exchange\", \"move\" or \"borrow\"");
     }
     const bool has_place =
@@ -375,7 +375,7 @@ static bool ttl_parse(struct kvctl_operation *operation, const json_t *ttl, int6
 {
     uint64_t ms = 0;
     int64_t seconds = 0;
-    if (json_is_string(ttl) && kvctl_ttl_parse(json_string_value(ttl), &ms)) {
+    if (json_is_string(ttl) && format_ttl_parse(json_string_value(ttl), &ms)) {
         *ret_ms = (int64_t)ms;
         return true;
     }
@@ -393,7 +393,7 @@ static bool ttl_parse(struct kvctl_operation *operation, const json_t *ttl, int6
 static bool takes_lease(const struct kvctl_operation *operation)
 {
     const char *text = json_string_value(json_object_get(operation->request, "lease"));
-    return text != NULL && kvctl_token_parse(text, &(kv_token){0}) &&
+    return text != NULL && format_token_parse(text, &(kv_token){0}) &&
            sets_keys(operation->op.code) && json_object_get(operation->request, "session") == NULL;
 }
 
@@ -412,7 +412,7 @@ static bool life_parse(struct kvctl_operation *operation)
     int64_t ttl_ms = 0;
     if (session != NULL &&
         (!json_is_string(session) ||
-         !kvctl_token_parse(json_string_value(session), &operation->op.session))) {
+         !format_token_parse(json_string_value(session), &operation->op.session))) {
         return REFUSE(operation, "\"session\" must be a lease id such as \"1732700000000.0\"");
     }
     if (!integer_parse(operation, "ttl_ms", 1, KVCTL_TTL_MS_MAX, &ttl_ms)) {
@@ -427,7 +427,7 @@ static bool life_parse(struct kvctl_operation *operation)
     operation->op.ttl_ms = (uint32_t)ttl_ms;
     return (session == NULL && ttl_ms == 0) || sets_keys(operation->op.code) ||
            REFUSE(operation, "%s sets no keys, so it takes no \"ttl_ms\" or \"session\"",
-                  kvctl_op_name(operation->op.code));
+                  format_op_name(operation->op.code));
 }
 
 /* What every request may have: {"stale": true, "timeout_ms": 500}. */
@@ -439,7 +439,7 @@ static bool common_parse(struct kvctl_operation *operation)
     }
     const json_t *token = json_object_get(operation->request, "lock_token");
     if (token != NULL && (!json_is_string(token) ||
-                          !kvctl_token_parse(json_string_value(token), &operation->op.token))) {
+                          !format_token_parse(json_string_value(token), &operation->op.token))) {
         return REFUSE(operation, "\"lock_token\" must be a string such as \"1732700000000.1\"");
     }
     operation->op.stale_ok = json_is_true(stale);
@@ -614,13 +614,13 @@ static bool check_pruned(struct kvctl_operation *operation)
     return true;
 }
 
-bool kvctl_operation_parse(struct kvctl_operation *operation, const char *line, size_t size)
+bool format_operation_parse(struct kvctl_operation *operation, const char *line, size_t size)
 {
-    return kvctl_operation_parse_as(operation, /* op */ NULL, line, size);
+    return format_operation_parse_as(operation, /* op */ NULL, line, size);
 }
 
-bool kvctl_operation_parse_as(struct kvctl_operation *operation, const char *op, const char *line,
-                              size_t size)
+bool format_operation_parse_as(struct kvctl_operation *operation, const char *op, const char *line,
+                               size_t size)
 {
     memset(operation, 0, sizeof(*operation));
     operation->id = json_null();
@@ -658,7 +658,7 @@ bool kvctl_operation_parse_as(struct kvctl_operation *operation, const char *op,
     return true;
 }
 
-void kvctl_operation_close(struct kvctl_operation *operation)
+void format_operation_close(struct kvctl_operation *operation)
 {
     json_decref(operation->id);
     json_decref(operation->ignored);
@@ -666,11 +666,11 @@ void kvctl_operation_close(struct kvctl_operation *operation)
     kv_buffer_close(&operation->bytes);
     kv_free(operation->keys);
     kv_free(operation->values);
-    kvctl_txn_close(&operation->txn);
+    format_txn_close(&operation->txn);
     memset(operation, 0, sizeof(*operation));
 }
 
-void kvctl_prefix_end(kv_bytes prefix, struct kv_buffer *end)
+void format_prefix_end(kv_bytes prefix, struct kv_buffer *end)
 {
     const uint8_t *data = prefix.data;
     size_t size = prefix.size;
@@ -684,7 +684,7 @@ void kvctl_prefix_end(kv_bytes prefix, struct kv_buffer *end)
     }
 }
 
-bool kvctl_key_after(kv_bytes key, struct kv_buffer *next)
+bool format_key_after(kv_bytes key, struct kv_buffer *next)
 {
     uint8_t room[KV_KEY_BYTES_MAX];
     const kv_slice given = kv_slice_of(key.data, key.size);

@@ -47,36 +47,36 @@ struct kvctl_operation {
 
 /* Read one line. False if it is not a request; error then says why, and id is what could be
  * found. Close it in any case. */
-bool kvctl_operation_parse(struct kvctl_operation *operation, const char *line, size_t size);
+bool format_operation_parse(struct kvctl_operation *operation, const char *line, size_t size);
 /* The same where a request without "op" is one of that name. Only `op` can ask for a "lock", whose
  * timeout_ms is its time to wait, or a "lease". */
-bool kvctl_operation_parse_as(struct kvctl_operation *operation, const char *op, const char *line,
-                              size_t size);
-void kvctl_operation_close(struct kvctl_operation *operation);
+bool format_operation_parse_as(struct kvctl_operation *operation, const char *op, const char *line,
+                               size_t size);
+void format_operation_close(struct kvctl_operation *operation);
 
 /* The name of an operation's code, "put_if_absent". */
-const char *kvctl_op_name(kv_op_code code);
+const char *format_op_name(kv_op_code code);
 
 /* An answer without id: op, status, result, group, index and the rest; of create, delete and move a
  * verdict for each key. present_or_null:
  * NOT_FOUND of a get is an answer (null), not a failure. result may be NULL. */
-json_t *kvctl_answer_json(kv_op_code code, kv_status status, const kv_result *result,
-                          enum kvctl_encoding encoding, bool present_or_null);
+json_t *format_answer_json(kv_op_code code, kv_status status, const kv_result *result,
+                           enum kvctl_encoding encoding, bool present_or_null);
 
 /* An answer to a line that is no request. */
-json_t *kvctl_bad_request_json(const char *error);
+json_t *format_bad_request_json(const char *error);
 
 /* "ok", "failed" or "in_doubt". */
-const char *kvctl_outcome(kv_op_code code, kv_status status);
+const char *format_outcome(kv_op_code code, kv_status status);
 
 /* The end of the range of keys that begin with prefix: its successor, or empty if there is none
  * (all bytes 0xff). Appended to *end. */
-void kvctl_prefix_end(kv_bytes prefix, struct kv_buffer *end);
+void format_prefix_end(kv_bytes prefix, struct kv_buffer *end);
 
 /* Make *next the least key behind this one. False: there can be none. */
-bool kvctl_key_after(kv_bytes key, struct kv_buffer *next);
+bool format_key_after(kv_bytes key, struct kv_buffer *next);
 
 /* The answer of a scan, out of that for the pages so far (may be NULL) and that for the next one. Takes both. */
-json_t *kvctl_pages_join(json_t *before, json_t *page);
+json_t *format_pages_join(json_t *before, json_t *page);
 
 #endif

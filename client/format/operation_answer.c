@@ -9,12 +9,12 @@
 
 #include <sodium.h>
 
-const char *kvctl_outcome(kv_op_code code, kv_status status)
+const char *format_outcome(kv_op_code code, kv_status status)
 {
     if (status == KV_OK) {
         return "ok";
     }
-    return kvctl_is_write(code) && kv_status_in_doubt(status) ? "in_doubt" : "failed";
+    return format_is_write(code) && kv_status_in_doubt(status) ? "in_doubt" : "failed";
 }
 
 /* Values, or [key, value] for each row; null for what is not there. */
@@ -23,11 +23,11 @@ static json_t *rows_json(bool pairs, const kv_result *result, enum kvctl_encodin
     json_t *rows = json_array();
     for (uint32_t i = 0; i < kv_result_count(result); i++) {
         json_t *value = kv_result_present(result, i)
-                            ? kvctl_bytes_json(encoding, kv_result_value(result, i))
+                            ? format_bytes_json(encoding, kv_result_value(result, i))
                             : json_null();
         if (pairs) {
             json_t *pair = json_array();
-            json_array_append_new(pair, kvctl_bytes_json(encoding, kv_result_key(result, i)));
+            json_array_append_new(pair, format_bytes_json(encoding, kv_result_key(result, i)));
             json_array_append_new(pair, value);
             value = pair;
         }
@@ -38,7 +38,7 @@ static json_t *rows_json(bool pairs, const kv_result *result, enum kvctl_encodin
 
 static json_t *timestamp_json(uint64_t timestamp)
 {
-    return kvctl_text_json("%llu", (unsigned long long)timestamp);
+    return format_text_json("%llu", (unsigned long long)timestamp);
 }
 
 /* What the oracle says of each key. That a key lives away from home shows that it exists; of one at
@@ -75,9 +75,9 @@ static json_t *partitions_json(const kv_result *result)
         json_t *partition = json_object();
         text_of(kv_result_key(result, i), number);
         text_of(kv_result_value(result, i), placed);
-        kvctl_number_parse(number, UINT32_MAX, &parsed);
+        format_number_parse(number, UINT32_MAX, &parsed);
         json_object_set_new(partition, "partition", json_integer((json_int_t)parsed));
-        kvctl_number_parse(placed, INT64_MAX, &parsed);
+        format_number_parse(placed, INT64_MAX, &parsed);
         json_object_set_new(partition, "placed", json_integer((json_int_t)parsed));
         json_array_append_new(partitions, partition);
     }
@@ -106,7 +106,7 @@ static json_t *history_json(const kv_result *result, enum kvctl_encoding encodin
         char text[32];
         json_t *change = json_object();
         text_of(kv_result_value(result, i), text);
-        json_object_set_new(change, "key", kvctl_bytes_json(encoding, kv_result_key(result, i)));
+        json_object_set_new(change, "key", format_bytes_json(encoding, kv_result_key(result, i)));
         set_change(change, text);
         json_object_set_new(change, "timestamp",
                             timestamp_json(kv_result_place(result, i).version));
@@ -140,7 +140,7 @@ static json_t *result_json(kv_op_code code, const kv_result *result, enum kvctl_
     case KV_OP_TTL:
     case KV_OP_CALL:
         return kv_result_count(result) > 0 && kv_result_present(result, 0)
-                   ? kvctl_bytes_json(encoding, kv_result_value(result, 0))
+                   ? format_bytes_json(encoding, kv_result_value(result, 0))
                    : json_null();
     case KV_OP_INCR:
     case KV_OP_COUNT:
@@ -181,14 +181,14 @@ static json_t *result_json(kv_op_code code, const kv_result *result, enum kvctl_
 static void set_versions(json_t *json, kv_op_code code, const kv_result *result)
 {
     json_object_set_new(json, "digest",
-                        kvctl_bytes_json(KVCTL_ENCODING_HEX, kv_result_digest(result)));
+                        format_bytes_json(KVCTL_ENCODING_HEX, kv_result_digest(result)));
     if (code == KV_OP_COUNT) {
         return;
     }
     json_t *versions = json_array();
     for (uint32_t i = 0; i < kv_result_count(result); i++) {
         json_array_append_new(versions,
-                              kvctl_bytes_json(KVCTL_ENCODING_HEX, kv_result_version(result, i)));
+                              format_bytes_json(KVCTL_ENCODING_HEX, kv_result_version(result, i)));
     }
     json_object_set_new(json, "versions", versions);
 }
@@ -200,7 +200,7 @@ static void set_more(json_t *json, kv_op_code code, kv_status status, const kv_r
     if ((status == KV_MISMATCH || status == KV_EXISTS) && kv_result_count(result) > 0 &&
         kv_result_present(result, 0)) {
         json_object_set_new(json, "present",
-                            kvctl_bytes_json(encoding, kv_result_value(result, 0)));
+                            format_bytes_json(encoding, kv_result_value(result, 0)));
     }
     if ((code == KV_OP_SCAN || code == KV_OP_SCAN_REVERSE || code == KV_OP_HISTORY) &&
         status == KV_OK) {
@@ -210,7 +210,7 @@ static void set_more(json_t *json, kv_op_code code, kv_status status, const kv_r
         set_versions(json, code, result);
     }
     if (status == KV_DECLINED) {
-        json_object_set_new(json, "why", kvctl_bytes_json(encoding, kv_result_value(result, 0)));
+        json_object_set_new(json, "why", format_bytes_json(encoding, kv_result_value(result, 0)));
     }
     if (code == KV_OP_TXN && status == KV_OK) {
         json_object_set_new(json, "guards_held", json_boolean(kv_result_number(result) != 0));
@@ -221,16 +221,16 @@ static void set_more(json_t *json, kv_op_code code, kv_status status, const kv_r
     }
 }
 
-json_t *kvctl_answer_json(kv_op_code code, kv_status status, const kv_result *result,
-                          enum kvctl_encoding encoding, bool present_or_null)
+json_t *format_answer_json(kv_op_code code, kv_status status, const kv_result *result,
+                           enum kvctl_encoding encoding, bool present_or_null)
 {
     const bool absent = present_or_null && code == KV_OP_GET && status == KV_NOT_FOUND;
     const bool ok = status == KV_OK || absent;
     json_t *json = json_object();
-    json_object_set_new(json, "op", json_string(kvctl_op_name(code)));
-    json_object_set_new(json, "status", json_string(ok ? "ok" : kvctl_outcome(code, status)));
+    json_object_set_new(json, "op", json_string(format_op_name(code)));
+    json_object_set_new(json, "status", json_string(ok ? "ok" : format_outcome(code, status)));
     json_object_set_new(json, "result",
-                        status == KV_OK && (result != NULL || kvctl_is_write(code))
+                        status == KV_OK && (result != NULL || format_is_write(code))
                             ? result_json(code, result, encoding)
                             : json_null());
     if (!ok) {
@@ -251,7 +251,7 @@ json_t *kvctl_answer_json(kv_op_code code, kv_status status, const kv_result *re
     return json;
 }
 
-json_t *kvctl_bad_request_json(const char *error)
+json_t *format_bad_request_json(const char *error)
 {
     json_t *json = json_object();
     json_object_set_new(json, "status", json_string("failed"));
@@ -283,7 +283,7 @@ static bool add_digest(const json_t *page, struct wire_digest *sum)
     return true;
 }
 
-json_t *kvctl_pages_join(json_t *before, json_t *page)
+json_t *format_pages_join(json_t *before, json_t *page)
 {
     struct wire_digest sum = {0};
     uint8_t bytes[WIRE_DIGEST_BYTES];
@@ -291,8 +291,9 @@ json_t *kvctl_pages_join(json_t *before, json_t *page)
     if (add_digest(before, &sum) && add_digest(page, &sum)) {
         join_arrays(before, page, "versions");
         wire_digest_write(sum, bytes);
-        json_object_set_new(page, "digest",
-                            kvctl_bytes_json(KVCTL_ENCODING_HEX, kv_bytes_of(bytes, sizeof bytes)));
+        json_object_set_new(
+            page, "digest",
+            format_bytes_json(KVCTL_ENCODING_HEX, kv_bytes_of(bytes, sizeof bytes)));
     }
     json_decref(before);
     return page;

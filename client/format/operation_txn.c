@@ -37,7 +37,7 @@ static bool hex_of(struct kvctl_operation *operation, struct step_place place,
     const kv_bytes text = json_is_string(json)
                               ? kv_bytes_of(json_string_value(json), json_string_length(json))
                               : kv_bytes_of("?", 1);
-    const char *wrong = kvctl_step_hex(form->operands, text, &operation->bytes, ret);
+    const char *wrong = format_step_hex(form->operands, text, &operation->bytes, ret);
     return wrong == NULL || REFUSE(operation, "\"%s\"[%zu]: %s", place.field, place.index, wrong);
 }
 
@@ -48,7 +48,8 @@ static bool ttl_of(struct kvctl_operation *operation, struct step_place place, c
         *ret_ms *= 1000;
         return true;
     }
-    const char *wrong = kvctl_step_ttl(json_is_string(json) ? json_string_value(json) : "", ret_ms);
+    const char *wrong =
+        format_step_ttl(json_is_string(json) ? json_string_value(json) : "", ret_ms);
     return wrong == NULL || REFUSE(operation, "\"%s\"[%zu]: %s", place.field, place.index, wrong);
 }
 
@@ -56,7 +57,7 @@ static bool operands_parse(struct kvctl_operation *operation, struct step_place 
                            const struct kvctl_step_form *form, const json_t *json, kv_step *step)
 {
     const size_t size = json_array_size(json);
-    const size_t wanted = 2 + kvctl_operand_count(form->operands);
+    const size_t wanted = 2 + format_operand_count(form->operands);
     const bool optional = form->operands == KVCTL_OPERANDS_NUMBER_OR_ONE && size == 2;
     const json_t *first = json_array_get(json, 2);
     if (size != wanted && !optional) {
@@ -99,14 +100,14 @@ static bool step_parse(struct kvctl_operation *operation, struct step_place plac
         return REFUSE(operation, "\"%s\"[%zu] must be an array: [word, key, operand...]",
                       place.field, place.index);
     }
-    const struct kvctl_step_form *form = kvctl_step_find(guard, json_string_value(word));
+    const struct kvctl_step_form *form = format_step_find(guard, json_string_value(word));
     if (form == NULL) {
         return REFUSE(operation, "\"%s\"[%zu]: there is no %s \"%.40s\"", place.field, place.index,
                       guard ? "guard" : "step", json_string_value(word));
     }
     kv_step step = {.code = form->code};
     return operands_parse(operation, place, form, json, &step) &&
-           (kvctl_txn_add(&operation->txn, part, &step) ||
+           (format_txn_add(&operation->txn, part, &step) ||
             REFUSE(operation, "more than %d guards and steps", KV_TXN_STEPS_MAX));
 }
 
@@ -132,6 +133,6 @@ bool operation_txn(struct kvctl_operation *operation)
     if (counts[KVCTL_TXN_GUARDS] + counts[KVCTL_TXN_THEN] == 0) {
         return REFUSE(operation, "txn needs \"ops\" or \"guards\"");
     }
-    kvctl_txn_fill(&operation->txn, &operation->op);
+    format_txn_fill(&operation->txn, &operation->op);
     return true;
 }

@@ -9,7 +9,7 @@
 
 #include "multicast/base/limits.h"
 
-bool kvctl_number_parse(const char *text, uint64_t max, uint64_t *ret)
+bool format_number_parse(const char *text, uint64_t max, uint64_t *ret)
 {
     if (!isdigit((unsigned char)text[0])) {
         return false;
@@ -24,7 +24,7 @@ bool kvctl_number_parse(const char *text, uint64_t max, uint64_t *ret)
     return true;
 }
 
-bool kvctl_integer_parse(const char *text, int64_t *ret)
+bool format_integer_parse(const char *text, int64_t *ret)
 {
     const bool sign = text[0] == '-' || text[0] == '+';
     if (!isdigit((unsigned char)text[sign ? 1 : 0])) {
@@ -65,17 +65,17 @@ static bool time_parse(const char *text, uint64_t max_ms, uint64_t *ret_ms)
     return false;
 }
 
-bool kvctl_time_parse(const char *text, uint64_t *ret_ms)
+bool format_time_parse(const char *text, uint64_t *ret_ms)
 {
     return time_parse(text, KVCTL_TIME_MS_MAX, ret_ms);
 }
 
-bool kvctl_ttl_parse(const char *text, uint64_t *ret_ms)
+bool format_ttl_parse(const char *text, uint64_t *ret_ms)
 {
     return time_parse(text, KVCTL_TTL_MS_MAX, ret_ms);
 }
 
-bool kvctl_token_parse(const char *text, kv_token *ret)
+bool format_token_parse(const char *text, kv_token *ret)
 {
     char clock[32];
     uint64_t group;
@@ -85,15 +85,15 @@ bool kvctl_token_parse(const char *text, kv_token *ret)
     }
     memcpy(clock, text, (size_t)(point - text));
     clock[point - text] = '\0';
-    if (!kvctl_number_parse(clock, UINT64_MAX, &ret->clock) || ret->clock == 0 ||
-        !kvctl_number_parse(point + 1, KV_GROUPS_MAX - 1, &group)) {
+    if (!format_number_parse(clock, UINT64_MAX, &ret->clock) || ret->clock == 0 ||
+        !format_number_parse(point + 1, KV_GROUPS_MAX - 1, &group)) {
         return false;
     }
     ret->group = (uint32_t)group;
     return true;
 }
 
-bool kvctl_policy_parse(const char *text, kv_policy *ret)
+bool format_policy_parse(const char *text, kv_policy *ret)
 {
     static const char *const names[] = {NULL, "exchange", "move", "borrow"};
     for (unsigned i = KV_POLICY_EXCHANGE; i <= KV_POLICY_BORROW; i++) {

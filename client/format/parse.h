@@ -14,22 +14,22 @@
 #define KVCTL_TTL_MS_MAX  (49U * KVCTL_TIME_MS_MAX)
 
 /* "exchange", "move" or "borrow". */
-bool kvctl_policy_parse(const char *text, kv_policy *ret);
+bool format_policy_parse(const char *text, kv_policy *ret);
 
 /* "500ms", "5s", "2m", "1h" in milliseconds, 1..KVCTL_TIME_MS_MAX; a number without unit is
  * refused. */
-bool kvctl_time_parse(const char *text, uint64_t *ret_ms);
+bool format_time_parse(const char *text, uint64_t *ret_ms);
 
-/* As kvctl_time_parse, up to KVCTL_TTL_MS_MAX. */
-bool kvctl_ttl_parse(const char *text, uint64_t *ret_ms);
+/* As format_time_parse, up to KVCTL_TTL_MS_MAX. */
+bool format_ttl_parse(const char *text, uint64_t *ret_ms);
 
 /* A token such as "1732700000000.1". */
-bool kvctl_token_parse(const char *text, kv_token *ret);
+bool format_token_parse(const char *text, kv_token *ret);
 
 /* A decimal number without sign, at most max. */
-bool kvctl_number_parse(const char *text, uint64_t max, uint64_t *ret);
+bool format_number_parse(const char *text, uint64_t max, uint64_t *ret);
 
 /* A decimal number of 64 bits with an optional sign. */
-bool kvctl_integer_parse(const char *text, int64_t *ret);
+bool format_integer_parse(const char *text, int64_t *ret);
 
 #endif

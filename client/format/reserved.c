@@ -44,7 +44,7 @@ struct wire_range format_above(struct wire_range hidden, struct wire_range range
     return wire_range_common(range, (struct wire_range){.from = hidden.to});
 }
 
-uint32_t kvctl_split_range_delete(const kv_step *step, kv_step ret[2])
+uint32_t format_split_range_delete(const kv_step *step, kv_step ret[2])
 {
     const struct wire_range range = {format_slice(step->key), format_slice(step->value)};
     const bool is_everything = range.from.size == 0 && range.to.size == 0;

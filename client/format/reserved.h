@@ -43,6 +43,6 @@ bool format_skips_reserved(kv_bytes from);
 
 /* Split a KV_STEP_DELETE_RANGE into steps that spare the reserved keys, and return their number.
  * A step without any bound asks for everything, and spares only the receipts. */
-uint32_t kvctl_split_range_delete(const kv_step *step, kv_step ret[2]);
+uint32_t format_split_range_delete(const kv_step *step, kv_step ret[2]);
 
 #endif

@@ -29,7 +29,7 @@ static size_t staying(enum kvctl_shown how, const char *at, size_t left, size_t 
     return size;
 }
 
-size_t kvctl_show(enum kvctl_shown how, kv_bytes bytes, struct kv_buffer *text)
+size_t format_show(enum kvctl_shown how, kv_bytes bytes, struct kv_buffer *text)
 {
     static locale_t utf8; /* where there is none, all but ASCII is escaped */
     if (utf8 == NULL) {
@@ -44,7 +44,7 @@ size_t kvctl_show(enum kvctl_shown how, kv_bytes bytes, struct kv_buffer *text)
         i += size;
         if (size == 0) {
             const size_t had = text->size;
-            kvctl_encode(KVCTL_ENCODING_ESCAPE, kv_bytes_of(data + i++, 1), text);
+            format_encode(KVCTL_ENCODING_ESCAPE, kv_bytes_of(data + i++, 1), text);
             columns += text->size - had;
         }
     }
@@ -52,11 +52,11 @@ size_t kvctl_show(enum kvctl_shown how, kv_bytes bytes, struct kv_buffer *text)
     return columns;
 }
 
-void kvctl_show_encoded(enum kvctl_encoding encoding, kv_bytes bytes, struct kv_buffer *text)
+void format_show_encoded(enum kvctl_encoding encoding, kv_bytes bytes, struct kv_buffer *text)
 {
     if (encoding == KVCTL_ENCODING_UTF8) {
-        kvctl_show(KVCTL_SHOWN_EXACT, bytes, text);
+        format_show(KVCTL_SHOWN_EXACT, bytes, text);
     } else {
-        kvctl_encode(encoding, bytes, text);
+        format_encode(encoding, bytes, text);
     }
 }

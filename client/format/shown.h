@@ -14,10 +14,10 @@ enum kvctl_shown {
 };
 
 /* Append to *text. Returns the columns that it takes. */
-size_t kvctl_show(enum kvctl_shown how, kv_bytes bytes, struct kv_buffer *text);
+size_t format_show(enum kvctl_shown how, kv_bytes bytes, struct kv_buffer *text);
 
 /* Append a key or value for a table or a message: in the encoding, and with utf8 as
  * KVCTL_SHOWN_EXACT. */
-void kvctl_show_encoded(enum kvctl_encoding encoding, kv_bytes bytes, struct kv_buffer *text);
+void format_show_encoded(enum kvctl_encoding encoding, kv_bytes bytes, struct kv_buffer *text);
 
 #endif

@@ -29,7 +29,7 @@ static bool is_word(const char *word, const char *name)
     return *word == '\0';
 }
 
-const struct kvctl_step_form *kvctl_step_find(bool guard, const char *word)
+const struct kvctl_step_form *format_step_find(bool guard, const char *word)
 {
     const struct kvctl_step_form *forms = guard ? guards : steps;
     for (size_t i = 0; i < (guard ? COUNT(guards) : COUNT(steps)); i++) {
@@ -40,7 +40,7 @@ const struct kvctl_step_form *kvctl_step_find(bool guard, const char *word)
     return NULL;
 }
 
-const struct kvctl_step_form *kvctl_step_form_of(kv_step_code code)
+const struct kvctl_step_form *format_step_form_of(kv_step_code code)
 {
     for (size_t i = 0; i < COUNT(guards); i++) {
         if (guards[i].code == code) {
@@ -55,22 +55,22 @@ const struct kvctl_step_form *kvctl_step_form_of(kv_step_code code)
     return NULL;
 }
 
-uint32_t kvctl_operand_count(enum kvctl_operands operands)
+uint32_t format_operand_count(enum kvctl_operands operands)
 {
     return operands == KVCTL_OPERANDS_NONE                                                     ? 0
            : operands == KVCTL_OPERANDS_TWO_VALUES || operands == KVCTL_OPERANDS_TO_AND_DIGEST ? 2
                                                                                                : 1;
 }
 
-const char *kvctl_step_hex(enum kvctl_operands operands, kv_bytes text, struct kv_buffer *bytes,
-                           kv_bytes *ret)
+const char *format_step_hex(enum kvctl_operands operands, kv_bytes text, struct kv_buffer *bytes,
+                            kv_bytes *ret)
 {
     const char *digits = text.data, *why = "";
     const size_t before = bytes->size;
     if (text.size >= 2 && digits[0] == '"' && digits[text.size - 1] == '"') { /* an ETag */
         text = kv_bytes_of(digits + 1, text.size - 2);
     }
-    const bool decoded = kvctl_decode(KVCTL_ENCODING_HEX, text, bytes, &why);
+    const bool decoded = format_decode(KVCTL_ENCODING_HEX, text, bytes, &why);
     *ret = kv_bytes_of(bytes->data + before, bytes->size - before);
     if (operands == KVCTL_OPERANDS_VERSION) {
         return decoded && (ret->size == 0 || ret->size == KV_VERSION_BYTES)
@@ -80,12 +80,12 @@ const char *kvctl_step_hex(enum kvctl_operands operands, kv_bytes text, struct k
     return decoded && ret->size == KV_DIGEST_BYTES ? NULL : "a digest is 48 hex digits";
 }
 
-const char *kvctl_step_ttl(const char *text, int64_t *ret_ms)
+const char *format_step_ttl(const char *text, int64_t *ret_ms)
 {
     uint64_t seconds = 0, ms = 0;
-    if (kvctl_number_parse(text, KVCTL_TTL_MS_MAX / 1000, &seconds)) {
+    if (format_number_parse(text, KVCTL_TTL_MS_MAX / 1000, &seconds)) {
         ms = 1000 * seconds;
-    } else if (!kvctl_ttl_parse(text, &ms)) {
+    } else if (!format_ttl_parse(text, &ms)) {
         ms = 0;
     }
     *ret_ms = (int64_t)ms;
@@ -110,7 +110,7 @@ static bool add_step(struct kvctl_txn *txn, enum kvctl_txn_part part, const kv_s
     return true;
 }
 
-bool kvctl_txn_add(struct kvctl_txn *txn, enum kvctl_txn_part part, const kv_step *step)
+bool format_txn_add(struct kvctl_txn *txn, enum kvctl_txn_part part, const kv_step *step)
 {
     const uint32_t row = txn->counts[part];
     kv_step halves[2];
@@ -121,19 +121,19 @@ bool kvctl_txn_add(struct kvctl_txn *txn, enum kvctl_txn_part part, const kv_ste
     if (step->code != KV_STEP_DELETE_RANGE || row >= WIRE_RANGES_MAX) {
         return add_step(txn, part, step);
     }
-    if (kvctl_split_range_delete(step, halves) == 1) {
+    if (format_split_range_delete(step, halves) == 1) {
         return add_step(txn, part, &halves[0]);
     }
     txn->continued[part] |= UINT32_C(1) << row;
     return add_step(txn, part, &halves[0]) && add_step(txn, part, &halves[1]);
 }
 
-bool kvctl_txn_is_continued(uint32_t continued, uint32_t row)
+bool format_txn_is_continued(uint32_t continued, uint32_t row)
 {
     return row < WIRE_RANGES_MAX && (continued & UINT32_C(1) << row) != 0;
 }
 
-bool kvctl_txn_writes(const struct kvctl_txn *txn)
+bool format_txn_writes(const struct kvctl_txn *txn)
 {
     for (unsigned part = KVCTL_TXN_THEN; part < KVCTL_TXN_PARTS; part++) {
         for (uint32_t i = 0; i < txn->counts[part]; i++) {
@@ -145,7 +145,7 @@ bool kvctl_txn_writes(const struct kvctl_txn *txn)
     return false;
 }
 
-void kvctl_txn_fill(const struct kvctl_txn *txn, kv_op *op)
+void format_txn_fill(const struct kvctl_txn *txn, kv_op *op)
 {
     op->code = KV_OP_TXN;
     op->guards = txn->steps[KVCTL_TXN_GUARDS];
@@ -156,7 +156,7 @@ void kvctl_txn_fill(const struct kvctl_txn *txn, kv_op *op)
     op->otherwise_count = txn->counts[KVCTL_TXN_ELSE];
 }
 
-void kvctl_txn_close(struct kvctl_txn *txn)
+void format_txn_close(struct kvctl_txn *txn)
 {
     for (unsigned part = 0; part < KVCTL_TXN_PARTS; part++) {
         kv_free(txn->steps[part]);

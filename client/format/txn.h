@@ -76,19 +76,19 @@ struct kvctl_step_form {
 };
 
 /* NULL: there is none of that name. '_' stands for '-', too. */
-const struct kvctl_step_form *kvctl_step_find(bool guard, const char *word);
-const struct kvctl_step_form *kvctl_step_form_of(kv_step_code code);
+const struct kvctl_step_form *format_step_find(bool guard, const char *word);
+const struct kvctl_step_form *format_step_form_of(kv_step_code code);
 
 /* How many words follow the key. */
-uint32_t kvctl_operand_count(enum kvctl_operands operands);
+uint32_t format_operand_count(enum kvctl_operands operands);
 
 /* Decode a version or a digest of that form into *bytes, which must have room for it. NULL, or a
  * fixed text that says what is wrong. */
-const char *kvctl_step_hex(enum kvctl_operands operands, kv_bytes text, struct kv_buffer *bytes,
-                           kv_bytes *ret);
+const char *format_step_hex(enum kvctl_operands operands, kv_bytes text, struct kv_buffer *bytes,
+                            kv_bytes *ret);
 
 /* The same for a TTL, in *ret_ms. */
-const char *kvctl_step_ttl(const char *text, int64_t *ret_ms);
+const char *format_step_ttl(const char *text, int64_t *ret_ms);
 
 enum kvctl_txn_part {
     KVCTL_TXN_GUARDS,
@@ -111,21 +111,21 @@ struct kvctl_txn {
 
 /* Append a guard or step, whose bytes are borrowed. False: there are too many. A range delete may
  * become two steps (reserved.h), whose rows are shown as one. */
-bool kvctl_txn_add(struct kvctl_txn *txn, enum kvctl_txn_part part, const kv_step *step);
+bool format_txn_add(struct kvctl_txn *txn, enum kvctl_txn_part part, const kv_step *step);
 
 /* Whether the row after this one belongs to the same step; `continued` is that of the branch. */
-bool kvctl_txn_is_continued(uint32_t continued, uint32_t row);
+bool format_txn_is_continued(uint32_t continued, uint32_t row);
 
 /* Read a text, with keys and values in an encoding. False: error says why, with the line. Close it
  * in any case. */
-bool kvctl_txn_parse(struct kvctl_txn *txn, enum kvctl_encoding encoding, const char *text,
-                     size_t size);
+bool format_txn_parse(struct kvctl_txn *txn, enum kvctl_encoding encoding, const char *text,
+                      size_t size);
 
 /* Whether a branch has a step that is no read. */
-bool kvctl_txn_writes(const struct kvctl_txn *txn);
+bool format_txn_writes(const struct kvctl_txn *txn);
 
 /* Make it what an operation asks for; op borrows the steps. */
-void kvctl_txn_fill(const struct kvctl_txn *txn, kv_op *op);
-void kvctl_txn_close(struct kvctl_txn *txn);
+void format_txn_fill(const struct kvctl_txn *txn, kv_op *op);
+void format_txn_close(struct kvctl_txn *txn);
 
 #endif

@@ -145,7 +145,7 @@ static bool take_words(struct reader *reader)
 {
     const char *newline = memchr(reader->at, reader->line_end, (size_t)(reader->end - reader->at));
     const char *end = newline == NULL ? reader->end : newline;
-    reader->at += kvctl_input_mark(reader->at, (size_t)(end - reader->at));
+    reader->at += format_input_mark(reader->at, (size_t)(end - reader->at));
     reader->line++;
     reader->word_count = 0;
     reader->commented = false;
@@ -183,7 +183,7 @@ static const char *shown(kv_bytes word)
     static char text[4 * SHOWN_BYTES_MAX + 1];
     struct kv_buffer escaped = {0};
     const size_t size = word.size < SHOWN_BYTES_MAX ? word.size : SHOWN_BYTES_MAX;
-    kvctl_encode(KVCTL_ENCODING_ESCAPE, kv_bytes_of(word.data, size), &escaped);
+    format_encode(KVCTL_ENCODING_ESCAPE, kv_bytes_of(word.data, size), &escaped);
     if (escaped.size > 0) {
         memcpy(text, escaped.data, escaped.size);
     }
@@ -207,9 +207,9 @@ static bool decode(struct reader *reader, kv_bytes word, kv_bytes *ret)
     struct kv_buffer *bytes = &reader->txn->bytes;
     const size_t before = bytes->size;
     const char *error = "";
-    if (!kvctl_decode(reader->encoding, word, bytes, &error)) {
+    if (!format_decode(reader->encoding, word, bytes, &error)) {
         return REFUSE(reader, "'%s' is not valid %s: %s", shown(word),
-                      kvctl_encoding_name(reader->encoding), error);
+                      format_encoding_name(reader->encoding), error);
     }
     *ret = kv_bytes_of(bytes->data + before, bytes->size - before);
     return true;
@@ -218,14 +218,14 @@ static bool decode(struct reader *reader, kv_bytes word, kv_bytes *ret)
 static bool number_of(struct reader *reader, kv_bytes word, int64_t *ret)
 {
     const char *text = word.data; /* with a NUL behind it */
-    return (strlen(text) == word.size && kvctl_integer_parse(text, ret)) ||
+    return (strlen(text) == word.size && format_integer_parse(text, ret)) ||
            REFUSE(reader, "'%s' is not a decimal 64-bit integer", shown(word));
 }
 
 static bool hex_of(struct reader *reader, const struct kvctl_step_form *form, kv_bytes word,
                    kv_bytes *ret)
 {
-    const char *wrong = kvctl_step_hex(form->operands, word, &reader->txn->bytes, ret);
+    const char *wrong = format_step_hex(form->operands, word, &reader->txn->bytes, ret);
     return wrong == NULL || REFUSE(reader, "%s", wrong);
 }
 
@@ -234,7 +234,7 @@ static bool take_operands(struct reader *reader, const struct kvctl_step_form *f
 {
     const bool optional = form->operands == KVCTL_OPERANDS_NUMBER_OR_ONE && reader->word_count == 2;
     const kv_bytes *words = reader->words + 2;
-    if (reader->word_count != 2 + kvctl_operand_count(form->operands) && !optional) {
+    if (reader->word_count != 2 + format_operand_count(form->operands) && !optional) {
         return REFUSE(reader, "usage: %s KEY%s%s", form->word, form->synopsis,
                       reader->commented ? "; # starts a comment, so quote such a word" : "");
     }
@@ -251,7 +251,7 @@ static bool take_operands(struct reader *reader, const struct kvctl_step_form *f
     case KVCTL_OPERANDS_TO:
         return decode(reader, words[0], &step->value);
     case KVCTL_OPERANDS_TTL: {
-        const char *wrong = kvctl_step_ttl(words[0].data, &step->number);
+        const char *wrong = format_step_ttl(words[0].data, &step->number);
         return wrong == NULL || REFUSE(reader, "%s: %s", form->word, wrong);
     }
     case KVCTL_OPERANDS_VERSION:
@@ -277,8 +277,8 @@ static bool take_step(struct reader *reader)
     const bool guard = reader->section == SECTION_IF;
     const char *word = reader->words[0].data;
     const bool whole = strlen(word) == reader->words[0].size;
-    const struct kvctl_step_form *form = whole ? kvctl_step_find(guard, word) : NULL;
-    if (form == NULL && whole && kvctl_step_find(!guard, word) != NULL) {
+    const struct kvctl_step_form *form = whole ? format_step_find(guard, word) : NULL;
+    if (form == NULL && whole && format_step_find(!guard, word) != NULL) {
         return guard ? REFUSE(reader, "'%s' is a step; steps go after 'then'", word)
                      : REFUSE(reader, "'%s' is a guard; guards go after 'if'", word);
     }
@@ -293,11 +293,11 @@ static bool take_step(struct reader *reader)
     if (reader->section == SECTION_START) {
         reader->section = SECTION_THEN;
     }
-    return kvctl_txn_add(reader->txn,
-                         guard                             ? KVCTL_TXN_GUARDS
-                         : reader->section == SECTION_THEN ? KVCTL_TXN_THEN
-                                                           : KVCTL_TXN_ELSE,
-                         &step) ||
+    return format_txn_add(reader->txn,
+                          guard                             ? KVCTL_TXN_GUARDS
+                          : reader->section == SECTION_THEN ? KVCTL_TXN_THEN
+                                                            : KVCTL_TXN_ELSE,
+                          &step) ||
            REFUSE(reader, "more than %d guards and steps", KV_TXN_STEPS_MAX);
 }
 
@@ -342,8 +342,8 @@ static bool take_line(struct reader *reader)
                                     : take_step(reader);
 }
 
-bool kvctl_txn_parse(struct kvctl_txn *txn, enum kvctl_encoding encoding, const char *text,
-                     size_t size)
+bool format_txn_parse(struct kvctl_txn *txn, enum kvctl_encoding encoding, const char *text,
+                      size_t size)
 {
     memset(txn, 0, sizeof(*txn));
     struct reader reader = {.txn = txn, .encoding = encoding, .at = text, .end = text + size};

@@ -219,8 +219,8 @@ static void make_gate(struct program *program)
                                                .path = options[OPTION_CLUSTER]};
     struct gate *gate = &program->gate;
     struct kv_endpoints_error error;
-    if (!kvctl_time_parse(options[OPTION_TIMEOUT] == NULL ? "5s" : options[OPTION_TIMEOUT],
-                          &gate->timeout_ms)) {
+    if (!format_time_parse(options[OPTION_TIMEOUT] == NULL ? "5s" : options[OPTION_TIMEOUT],
+                           &gate->timeout_ms)) {
         fail(EXIT_USAGE, "--timeout", "must be a duration with a unit, such as 500ms or 5s");
     }
     if (options[OPTION_PAGING] != NULL) {

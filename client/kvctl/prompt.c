@@ -149,7 +149,7 @@ static void offer_keys(struct prompt *prompt)
     kv_result *page = NULL;
     silent.given[KVCTL_OPTION_QUIET] = true;
     silent.timeout_ms = OFFER_TIMEOUT_MS;
-    kvctl_prefix_end(op.from, &text);
+    format_prefix_end(op.from, &text);
     op.to = kv_bytes_of(text.data, text.size);
     if (op.from.size == 0) { /* The gateway's reserved keys come first, and cannot be typed. */
         op.from = kv_bytes_of(" ", 1);
@@ -160,7 +160,7 @@ static void offer_keys(struct prompt *prompt)
     for (uint32_t row = 0; row < kv_result_count(page); row++) {
         const kv_bytes key = kv_result_key(page, row);
         kv_buffer_clear(&text);
-        kvctl_show(KVCTL_SHOWN_LINE, key, &text);
+        format_show(KVCTL_SHOWN_LINE, key, &text);
         if (text.size == key.size) {
             offer(prompt, "", key.data, key.size);
         }

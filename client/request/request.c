@@ -46,7 +46,7 @@ static json_t *answer_of(const struct kvctl_operation *operation, json_t *rest)
 
 static bool is_in_doubt(const struct kvctl_operation *operation, kv_status status)
 {
-    return kvctl_is_write(operation->op.code) && kv_status_in_doubt(status);
+    return format_is_write(operation->op.code) && kv_status_in_doubt(status);
 }
 
 static json_t *explained(json_t *json, const struct kvctl_operation *operation, kv_status status,
@@ -67,7 +67,7 @@ static void move_versions(json_t *json, const kv_result *result)
     for (uint32_t i = 0; i < count; i++) {
         json_array_remove(values, json_array_size(values) - 1);
         json_array_append_new(
-            versions, kvctl_bytes_json(KVCTL_ENCODING_HEX, kv_result_version(result, count + i)));
+            versions, format_bytes_json(KVCTL_ENCODING_HEX, kv_result_version(result, count + i)));
     }
     json_object_set_new(json, "versions", versions);
 }
@@ -75,8 +75,8 @@ static void move_versions(json_t *json, const kv_result *result)
 static json_t *result_json(const struct kvctl_operation *operation, kv_status status,
                            const kv_result *result)
 {
-    json_t *json = kvctl_answer_json(operation->op.code, status, result, KVCTL_ENCODING_UTF8,
-                                     /* present_or_null */ true);
+    json_t *json = format_answer_json(operation->op.code, status, result, KVCTL_ENCODING_UTF8,
+                                      /* present_or_null */ true);
     kvctl_txn_join_rows(operation->txn.continued, result, KVCTL_ENCODING_UTF8, json);
     if (operation->versions && status == KV_OK) {
         move_versions(json, result);
@@ -92,7 +92,7 @@ json_t *request_failure_json(const struct kvctl_operation *operation, kv_status 
 
 json_t *request_refusal_json(const struct kvctl_operation *operation)
 {
-    return answer_of(operation, kvctl_bad_request_json(operation->error));
+    return answer_of(operation, format_bad_request_json(operation->error));
 }
 
 void request_run(struct request_caller *caller, const struct kvctl_operation *operation,
@@ -129,7 +129,7 @@ json_t *request_outcome_json(const struct kvctl_operation *operation,
 static void finish(struct request *request, kv_status status, json_t *answer)
 {
     request->done(request->context, status, is_in_doubt(&request->operation, status), answer);
-    kvctl_operation_close(&request->operation);
+    format_operation_close(&request->operation);
     kv_free(request->range);
     kv_free(request->failure);
     kv_free(request);

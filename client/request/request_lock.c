@@ -166,12 +166,12 @@ static bool find_obstacle(const kv_result *locks, const kv_op *op, const char *s
     while (*at < kv_result_count(locks)) {
         const uint32_t row = (*at)++;
         const kv_bytes key = kv_result_key(locks, row);
-        if (kvctl_lock_fields(kv_result_value(locks, row), ret->text, ret->fields) &&
+        if (format_lock_fields(kv_result_value(locks, row), ret->text, ret->fields) &&
             strcmp(ret->fields[0], state) == 0 && concerns(op, key) &&
             !(is_read_on_keys(op) && strcmp(ret->fields[1], "read") == 0) &&
-            kvctl_token_parse(ret->fields[2], &ret->token)) {
+            format_token_parse(ret->fields[2], &ret->token)) {
             struct kv_buffer escaped = {0};
-            kvctl_encode(KVCTL_ENCODING_ESCAPE, key, &escaped);
+            format_encode(KVCTL_ENCODING_ESCAPE, key, &escaped);
             snprintf(ret->key, sizeof ret->key, "%.*s", (int)escaped.size,
                      (const char *)escaped.data);
             kv_buffer_close(&escaped);

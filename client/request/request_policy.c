@@ -25,7 +25,7 @@ const char *request_outcome_text(bool in_doubt)
 json_t *request_reason_json(const struct request_reason *reason, kv_status status, bool in_doubt)
 {
     if (reason->held[0] != '\0') {
-        return kvctl_text_json("%s; %s", reason->held, request_outcome_text(in_doubt));
+        return format_text_json("%s; %s", reason->held, request_outcome_text(in_doubt));
     }
     if (reason->is_whole) {
         return json_string(reason->error);
@@ -33,8 +33,8 @@ json_t *request_reason_json(const struct request_reason *reason, kv_status statu
     /* The client keeps its last error, and sets none for the other answers. */
     const bool explains = reason->error[0] != '\0' &&
                           (status < 0 || status == KV_TOO_LARGE || status == KV_SNAPSHOT_TOO_OLD);
-    return kvctl_text_json("%s%s%s%s", kv_status_text(status), explains ? ": " : "",
-                           explains ? reason->error : "", reason->reserved);
+    return format_text_json("%s%s%s%s", kv_status_text(status), explains ? ": " : "",
+                            explains ? reason->error : "", reason->reserved);
 }
 
 void request_caller_note(struct request_caller *caller, const kv_client *client)

@@ -41,9 +41,9 @@ void kvctl_txn_join_rows(const uint32_t continued[KVCTL_TXN_PARTS], const kv_res
     const bool held = json_is_true(json_object_get(answer, "guards_held"));
     const uint32_t of_branch = continued[held ? KVCTL_TXN_THEN : KVCTL_TXN_ELSE];
     for (uint32_t row = (uint32_t)json_array_size(rows); row-- > 0;) {
-        if (kvctl_txn_is_continued(of_branch, row)) {
+        if (format_txn_is_continued(of_branch, row)) {
             char room[KVCTL_DELETED_TEXT_BYTES];
-            json_t *count = kvctl_bytes_json(encoding, kvctl_deleted_text(result, row, room));
+            json_t *count = format_bytes_json(encoding, kvctl_deleted_text(result, row, room));
             json_array_set_new(json_array_get(rows, row), 1, count);
             json_array_remove(rows, row + 1);
         }
@@ -149,8 +149,8 @@ static bool has_reserved(const struct request_range *range, const kv_result *pag
 /* The keys that were left out add only to the digest. */
 static void take_reserved(struct request_range *range, const kv_result *count)
 {
-    json_t *digest = kvctl_bytes_json(KVCTL_ENCODING_HEX, kv_result_digest(count));
-    range->json = kvctl_pages_join(
+    json_t *digest = format_bytes_json(KVCTL_ENCODING_HEX, kv_result_digest(count));
+    range->json = format_pages_join(
         json_pack("{s[] s[] so}", "result", "versions", "digest", digest), range->json);
     begin_second_side(range);
 }
@@ -165,12 +165,12 @@ static void add_page(struct request_range *range, const kv_result *page)
     kv_cursor_pass(&range->cursor, page);
     range->more = range->cursor.more || range->phase == REQUEST_RANGE_FIRST_SIDE;
     if (range->wants_json) {
-        json_t *json = kvctl_answer_json(range->asked.code, KV_OK, page, range->encoding, false);
+        json_t *json = format_answer_json(range->asked.code, KV_OK, page, range->encoding, false);
         json_t *rows = json_object_get(json, "result");
         for (size_t row = 0; range->keys_only && row < json_array_size(rows); row++) {
             json_array_remove(json_array_get(rows, row), 1);
         }
-        range->json = kvctl_pages_join(range->json, json);
+        range->json = format_pages_join(range->json, json);
         json_object_set_new(range->json, counts ? "result" : "more",
                             counts ? json_integer((json_int_t)range->count)
                                    : json_boolean(range->more));
@@ -237,7 +237,7 @@ kv_status request_range_read(struct request_range *range, const kv_op *op, kv_re
 /* It borrows from the query and from `end`. */
 static kv_op bounds_of(const struct request_range_query *query, struct kv_buffer *end)
 {
-    kvctl_prefix_end(query->prefix, end);
+    format_prefix_end(query->prefix, end);
     const struct wire_range range =
         wire_range_common((struct wire_range){format_slice(query->prefix), kv_buffer_slice(end)},
                           (struct wire_range){format_slice(query->from), format_slice(query->to)});
@@ -308,12 +308,12 @@ kv_status request_range_delete(struct request_caller *caller,
     const kv_step asked = kv_step_of(KV_STEP_DELETE_RANGE, range.from, range.to);
     kv_step steps[2];
     const kv_op op = {
-        .code = KV_OP_TXN, .steps = steps, .step_count = kvctl_split_range_delete(&asked, steps)};
+        .code = KV_OP_TXN, .steps = steps, .step_count = format_split_range_delete(&asked, steps)};
     kv_result *result = NULL;
     const kv_status status =
         request_write(caller, &op, &(struct request_branches){.then.met = true}, &result);
     if (status == KV_OK) {
-        *ret = kvctl_answer_json(KV_OP_DELETE_RANGE, status, result, KVCTL_ENCODING_UTF8, false);
+        *ret = format_answer_json(KV_OP_DELETE_RANGE, status, result, KVCTL_ENCODING_UTF8, false);
         json_object_set_new(*ret, "result",
                             json_integer(request_deleted_count(result, 0, op.step_count)));
     }

@@ -50,7 +50,7 @@ struct request_range {
     uint64_t count; /* of rows, or of the keys that were counted */
     size_t bytes;
     bool more;    /* a scan may have further rows */
-    json_t *json; /* as of kvctl_answer_json; the caller frees it */
+    json_t *json; /* as of format_answer_json; the caller frees it */
 
     enum {
         REQUEST_RANGE_WHOLE,

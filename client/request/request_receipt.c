@@ -24,7 +24,7 @@ static kv_bytes bytes_of(const struct kv_buffer *buffer)
 
 static json_t *hex_json(const uint8_t *bytes, size_t size)
 {
-    return kvctl_bytes_json(KVCTL_ENCODING_HEX, kv_bytes_of(bytes, size));
+    return format_bytes_json(KVCTL_ENCODING_HEX, kv_bytes_of(bytes, size));
 }
 
 /* ---- What a receipt says ---- */
@@ -93,9 +93,9 @@ static void read_outcome(const json_t *fields, const struct request_key_state *o
     struct kv_buffer bytes = {0};
     const char *why;
     if (json_is_string(version) &&
-        kvctl_decode(KVCTL_ENCODING_HEX,
-                     kv_bytes_of(json_string_value(version), json_string_length(version)), &bytes,
-                     &why) &&
+        format_decode(KVCTL_ENCODING_HEX,
+                      kv_bytes_of(json_string_value(version), json_string_length(version)), &bytes,
+                      &why) &&
         bytes.size == KV_VERSION_BYTES) {
         memcpy(ret->state.version.bytes, bytes.data, bytes.size);
     }
@@ -328,8 +328,8 @@ enum request_repeat request_once(struct request_caller *caller, struct request_r
     *ret = (struct request_outcome){0};
     kv_buffer_append(&receipt->key, prefix.data, prefix.size);
     kv_buffer_append(&receipt->key, receipt->user, strlen(receipt->user) + 1);
-    kvctl_encode(KVCTL_ENCODING_HEX, kv_bytes_of(receipt->key_hash, REQUEST_HASH_BYTES),
-                 &receipt->key);
+    format_encode(KVCTL_ENCODING_HEX, kv_bytes_of(receipt->key_hash, REQUEST_HASH_BYTES),
+                  &receipt->key);
     const enum request_repeat kind = run(caller, receipt, action, context, ret);
     kv_buffer_close(&receipt->key);
     return kind;

@@ -22,7 +22,7 @@ kv_status request_watch_open(struct request_watch *listing, kv_client *client,
         return kv_watch_open(client, prefix, request->positions, request->position_count,
                              request->timeout_ms, &listing->watch);
     }
-    kvctl_prefix_end(prefix, &end);
+    format_prefix_end(prefix, &end);
     kv_status status = kv_snapshot_open(client, prefix, kv_bytes_of(end.data, end.size),
                                         KV_SNAPSHOT_FOR_WATCH, &listing->snapshot);
     kv_buffer_close(&end);
@@ -147,7 +147,7 @@ json_t *request_watch_positions(const struct request_watch *listing)
 
 json_t *kvctl_row_json(enum kvctl_encoding encoding, const kv_change *row)
 {
-    json_t *json = kvctl_change_json(encoding, row);
+    json_t *json = format_change_json(encoding, row);
     json_object_set_new(json, "event", json_string("row"));
     json_object_del(json, "group");
     json_object_del(json, "index");

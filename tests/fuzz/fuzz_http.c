@@ -18,14 +18,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     kv_buffer_append(&text, "", 1);
     (void)http_decode((const char *)text.data, &output);
     (void)gate_is_loopback((const char *)text.data);
-    (void)kvctl_positions_parse((const char *)text.data, positions, &count);
+    (void)format_positions_parse((const char *)text.data, positions, &count);
     text.size = size;
-    (void)kvctl_input_whole(&text);
+    (void)format_input_whole(&text);
     const kv_slice line = format_line_trim(kv_buffer_slice(&text));
-    if (!kvctl_operation_parse_as(&operation, "txn", (const char *)line.data, line.size)) {
+    if (!format_operation_parse_as(&operation, "txn", (const char *)line.data, line.size)) {
         format_line_append(&output, request_refusal_json(&operation));
     }
-    kvctl_operation_close(&operation);
+    format_operation_close(&operation);
     kv_buffer_close(&text);
     kv_buffer_close(&output);
     return 0;

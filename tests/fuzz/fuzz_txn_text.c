@@ -22,7 +22,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct kvctl_txn txn;
     const enum kvctl_encoding encoding =
         size == 0 ? KVCTL_ENCODING_UTF8 : (enum kvctl_encoding)(data[size - 1] % 4);
-    const bool valid = kvctl_txn_parse(&txn, encoding, (const char *)data, size);
+    const bool valid = format_txn_parse(&txn, encoding, (const char *)data, size);
     KV_ASSERT(valid == (txn.error[0] == '\0'));
     uint32_t all = 0;
     for (unsigned part = 0; part < KVCTL_TXN_PARTS && valid; part++) {
@@ -34,6 +34,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         }
     }
     KV_ASSERT(all <= KV_TXN_STEPS_MAX && (!valid || all > 0));
-    kvctl_txn_close(&txn);
+    format_txn_close(&txn);
     return 0;
 }

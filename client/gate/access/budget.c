@@ -431,7 +431,7 @@ static uint64_t deadline_of(const struct kvctl_operation *operation, uint64_t ar
 static bool parse(kv_slice line, struct gate_line_options options, struct kvctl_operation *ret)
 {
     const bool valid =
-        kvctl_operation_parse_as(ret, options.op, (const char *)line.data, line.size);
+        format_operation_parse_as(ret, options.op, (const char *)line.data, line.size);
     ret->op.deadline_us = deadline_of(ret, options.arrived_us);
     return valid;
 }
@@ -446,7 +446,7 @@ static enum gate_line await_answer_room(struct gate_share *share, size_t before,
     const size_t answer_bytes = answer_bytes_of(&ret->op);
     json_t *id = json_incref(ret->id);
     share->until_us = ret->op.deadline_us;
-    kvctl_operation_close(ret);
+    format_operation_close(ret);
     ret->id = id;
     gate_share_set(share, before + gate_json_bytes(id));
     const bool granted = options.waits && gate_share_add(share, line_bytes + answer_bytes);
@@ -455,7 +455,7 @@ static enum gate_line await_answer_room(struct gate_share *share, size_t before,
         gate_share_set(share, before);
         return GATE_LINE_BUSY;
     }
-    kvctl_operation_close(ret);
+    format_operation_close(ret);
     if (!parse(line, options, ret)) {
         return GATE_LINE_INVALID;
     }

@@ -193,7 +193,7 @@ static kv_status conclude(struct gate_caller *caller, const kv_op *op, struct ga
                           kv_result **ret)
 {
     if (job == NULL) {
-        return kvctl_is_write(op->code) && !kv_is_plain_read(op) ? KV_IN_DOUBT : KV_CLOSED;
+        return format_is_write(op->code) && !kv_is_plain_read(op) ? KV_IN_DOUBT : KV_CLOSED;
     }
     const kv_status status = job->status;
     if (status != KV_OK) {

@@ -66,7 +66,7 @@ static void tell(struct gate_source *source, struct feeds *feeds, const kv_chang
     struct feeds_event event = {FEEDS_MOVED, kv_now_us(), &source->feed, .positions = &positions};
     struct kv_buffer text = {0};
     if (change != NULL) {
-        format_line_append(&text, kvctl_change_json(KVCTL_ENCODING_UTF8, change));
+        format_line_append(&text, format_change_json(KVCTL_ENCODING_UTF8, change));
         kv_buffer_append(&text, "\n", 1);
         event.kind = FEEDS_CHANGE;
         event.change = (struct feeds_change){

@@ -33,7 +33,7 @@ bool http_decode(const char *text, struct kv_buffer *ret)
     for (; *text != '\0'; text++) {
         uint8_t byte = (uint8_t)*text;
         if (byte == '%') {
-            if (!kvctl_hex_byte(text + 1, &byte)) {
+            if (!format_hex_byte(text + 1, &byte)) {
                 return false;
             }
             text += 2;
@@ -88,7 +88,7 @@ static json_t *error_json(const char *outcome, const char *name, json_t *text)
 
 struct MHD_Response *http_error(const char *name, const char *text)
 {
-    return http_json(error_json("failed", name, kvctl_text_json("%s", text)));
+    return http_json(error_json("failed", name, format_text_json("%s", text)));
 }
 
 void http_send(struct http_request *request, unsigned code, struct MHD_Response *response)

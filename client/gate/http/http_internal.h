@@ -159,7 +159,7 @@ void http_send_stream(struct http_request *request, const char *type,
 
 /* ---- http_lines.c ---- */
 
-/* Parse the body as kvctl_operation_parse_as does. False: the request has its response. */
+/* Parse the body as format_operation_parse_as does. False: the request has its response. */
 bool http_parse(struct http_request *request, const char *op, struct kvctl_operation *ret);
 
 /* ---- http_ranges.c ---- */

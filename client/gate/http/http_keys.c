@@ -244,9 +244,9 @@ static bool read_ttl(struct http_request *request, uint64_t *ret_ms)
     if (!http_parameter(request, "ttl", &text)) {
         return true;
     }
-    const bool plain = kvctl_number_parse((const char *)text.data, UINT32_MAX, &seconds);
+    const bool plain = format_number_parse((const char *)text.data, UINT32_MAX, &seconds);
     *ret_ms = 1000 * seconds;
-    const bool good = (plain || kvctl_ttl_parse((const char *)text.data, ret_ms)) && *ret_ms > 0;
+    const bool good = (plain || format_ttl_parse((const char *)text.data, ret_ms)) && *ret_ms > 0;
     kv_buffer_close(&text);
     if (!good) {
         http_send_bad(request,

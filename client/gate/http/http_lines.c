@@ -19,7 +19,7 @@ static bool decode_body(struct http_request *request)
     if (!http_reserve(request, DECODING_COPIES * request->body.size)) {
         return false;
     }
-    const bool decoded = kvctl_input_whole(&request->body) == NULL;
+    const bool decoded = format_input_whole(&request->body) == NULL;
     gate_share_hold(&request->caller.share, ADMISSION_BODIES, request->body.size);
     gate_share_set(&request->caller.share, 0);
     if (!decoded) {
@@ -63,7 +63,7 @@ static void run(struct http_request *request, const struct kvctl_operation *oper
 {
     struct run run = {&request->caller.base, operation};
     struct request_outcome outcome = {0};
-    if (!kvctl_txn_writes(&operation->txn)) {
+    if (!format_txn_writes(&operation->txn)) {
         run_cb(&run, &outcome);
     } else if (!http_once(request, run_cb, &run, &outcome)) {
         return;
@@ -80,7 +80,7 @@ static void on_operation(struct http_request *request, const char *name, const c
 {
     struct kvctl_operation operation = {0};
     if (http_parse(request, name, &operation)) {
-        if (strcmp(kvctl_op_name(operation.op.code), name) != 0 || operation.ignored != NULL) {
+        if (strcmp(format_op_name(operation.op.code), name) != 0 || operation.ignored != NULL) {
             http_send_bad(request, fields);
         } else if (operation.op.number > 0 && /* a call's wait_ms */
                    gate_caller_begin_wait(&request->caller, /* for_lock */ false) != KV_OK) {
@@ -89,7 +89,7 @@ static void on_operation(struct http_request *request, const char *name, const c
             run(request, &operation);
         }
     }
-    kvctl_operation_close(&operation);
+    format_operation_close(&operation);
 }
 
 void http_on_txn(struct http_request *request)
@@ -151,7 +151,7 @@ static bool start_line(struct http_request *request, kv_slice text)
             (void)kv_client_run(request->caller.base.client, -1);
         }
     }
-    kvctl_operation_close(&operation);
+    format_operation_close(&operation);
     return starts;
 }
 
@@ -161,7 +161,7 @@ static bool take_line(struct http_request *request)
     const size_t left = request->body.size - request->body_taken;
     const uint8_t *end = memchr(at, '\n', left);
     const size_t size = end == NULL ? left : (size_t)(end - at);
-    const kv_slice line = kvctl_line_of_pipe(kv_slice_of(at, size));
+    const kv_slice line = format_line_of_pipe(kv_slice_of(at, size));
     const bool taken = line.size == 0 || start_line(request, line);
     request->body_taken += taken ? size + 1 : 0;
     return taken;

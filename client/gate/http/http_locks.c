@@ -10,7 +10,7 @@
 static bool parse_token(struct http_request *request, const struct kv_buffer *text, kv_token *ret)
 {
     if (strlen((const char *)text->data) != text->size ||
-        !kvctl_token_parse((const char *)text->data, ret)) {
+        !format_token_parse((const char *)text->data, ret)) {
         http_send_bad(request, "a lock token or lease must have the form 1732700000000.1");
         return false;
     }
@@ -35,7 +35,7 @@ static void send_grant(struct http_request *request, const char *field,
         http_send_failure(request, status, /* wrote */ false);
         return;
     }
-    kvctl_token_text(token, text);
+    format_token_text(token, text);
     http_send(request, MHD_HTTP_CREATED,
               http_json(json_pack("{ss ss si}", "status", "ok", field, text, "ttl_ms",
                                   (int)operation->op.ttl_ms)));
@@ -73,7 +73,7 @@ void http_on_lock(struct http_request *request)
     if (http_parse(request, "lock", &operation)) {
         lock(request, &operation);
     }
-    kvctl_operation_close(&operation);
+    format_operation_close(&operation);
 }
 
 void http_on_lease(struct http_request *request)
@@ -88,7 +88,7 @@ void http_on_lease(struct http_request *request)
             request_grant(&request->caller.base, &operation, /* waits */ false, &token);
         send_grant(request, "lease", &operation, status, token);
     }
-    kvctl_operation_close(&operation);
+    format_operation_close(&operation);
 }
 
 /* ---- Listing, renewing and ending ---- */

@@ -61,18 +61,18 @@ static void add_next(json_t *answer, bool reverse)
     const struct kv_buffer *next = reverse ? &key : &after;
     const char *error;
     if (json_is_true(json_object_get(answer, "more")) &&
-        kvctl_decode(text == last ? KVCTL_ENCODING_UTF8 : KVCTL_ENCODING_HEX,
-                     kv_bytes_of(json_string_value(text), json_string_length(text)), &key,
-                     &error) &&
-        (reverse || kvctl_key_after(kv_bytes_of(key.data, key.size), &after))) {
+        format_decode(text == last ? KVCTL_ENCODING_UTF8 : KVCTL_ENCODING_HEX,
+                      kv_bytes_of(json_string_value(text), json_string_length(text)), &key,
+                      &error) &&
+        (reverse || format_key_after(kv_bytes_of(key.data, key.size), &after))) {
         for (size_t i = 0; i < next->size; i++) {
             kv_buffer_append(&encoded, "%", 1);
-            kvctl_encode(KVCTL_ENCODING_HEX, kv_bytes_of(next->data + i, 1), &encoded);
+            format_encode(KVCTL_ENCODING_HEX, kv_bytes_of(next->data + i, 1), &encoded);
         }
         json_object_set_new(answer, "next", json_stringn((const char *)encoded.data, encoded.size));
         kv_buffer_clear(&encoded);
         kv_buffer_append(&encoded, reverse ? "r" : "n", 1);
-        kvctl_encode(KVCTL_ENCODING_HEX, kv_bytes_of(next->data, next->size), &encoded);
+        format_encode(KVCTL_ENCODING_HEX, kv_bytes_of(next->data, next->size), &encoded);
         json_object_set_new(answer, "cursor",
                             json_stringn((const char *)encoded.data, encoded.size));
     }
@@ -88,10 +88,10 @@ static bool apply_cursor(struct http_request *request, struct kv_buffer *bound,
     struct kv_buffer text = {0};
     const kv_bytes given = bytes_of(request, "cursor", &text);
     const char *error;
-    const bool valid =
-        given.size == 0 || (given.size > 1 && text.data[0] == (query->reverse ? 'r' : 'n') &&
-                            kvctl_decode(KVCTL_ENCODING_HEX,
-                                         kv_bytes_of(text.data + 1, text.size - 1), bound, &error));
+    const bool valid = given.size == 0 ||
+                       (given.size > 1 && text.data[0] == (query->reverse ? 'r' : 'n') &&
+                        format_decode(KVCTL_ENCODING_HEX, kv_bytes_of(text.data + 1, text.size - 1),
+                                      bound, &error));
     kv_buffer_close(&text);
     if (!valid) {
         http_send_bad(request, "cursor must be the one of the previous page, with the same "
@@ -108,7 +108,7 @@ static void list(struct http_request *request, struct kv_buffer texts[TEXTS])
     json_t *answer = NULL;
     uint64_t limit = 0;
     if (http_parameter(request, "limit", &texts[LIMIT]) &&
-        (!kvctl_number_parse((const char *)texts[LIMIT].data, UINT32_MAX, &limit) || limit == 0)) {
+        (!format_number_parse((const char *)texts[LIMIT].data, UINT32_MAX, &limit) || limit == 0)) {
         http_send_bad(request, "limit must be a number of rows, at least 1");
         return;
     }

@@ -128,10 +128,10 @@ static bool more_events(struct http_request *request)
         }
         add_event(request, listed == REQUEST_WATCHED_ROW
                                ? kvctl_row_json(KVCTL_ENCODING_UTF8, &change)
-                               : kvctl_change_json(KVCTL_ENCODING_UTF8, &change));
+                               : format_change_json(KVCTL_ENCODING_UTF8, &change));
         break;
     case REQUEST_WATCHED_END:
-        add_event(request, kvctl_event_json("listed"));
+        add_event(request, format_event_json("listed"));
         break;
     case REQUEST_WATCHED_HIDDEN:
     case REQUEST_WATCHED_NONE:
@@ -156,7 +156,7 @@ static bool read_request(struct http_request *request)
         last = http_parameter(request, "from", &from) ? (const char *)from.data : NULL;
     }
     const bool valid =
-        last == NULL || kvctl_positions_parse(last, asked->positions, &asked->position_count);
+        last == NULL || format_positions_parse(last, asked->positions, &asked->position_count);
     kv_buffer_close(&from);
     if (!valid) {
         http_send_bad(request, "Last-Event-ID and from must be an event id, such as 1:2048,2:4096");

@@ -206,9 +206,9 @@ static bool read_prefix(const json_t *prefix, struct kv_buffer *ret)
     const char *error;
     return prefix == NULL ||
            (json_is_string(text) &&
-            kvctl_decode(text == prefix ? KVCTL_ENCODING_UTF8 : KVCTL_ENCODING_HEX,
-                         kv_bytes_of(json_string_value(text), json_string_length(text)), ret,
-                         &error));
+            format_decode(text == prefix ? KVCTL_ENCODING_UTF8 : KVCTL_ENCODING_HEX,
+                          kv_bytes_of(json_string_value(text), json_string_length(text)), ret,
+                          &error));
 }
 
 /* The client, which may be NULL, gives the reason. */
@@ -276,8 +276,8 @@ static kv_status watch(const struct envelope *from, const struct kvctl_operation
     const bool valid =
         read_prefix(json_object_get(operation->request, "prefix"), &watcher->prefix) &&
         (last == NULL || (json_is_string(last) &&
-                          kvctl_positions_parse(json_string_value(last), watcher->asked.positions,
-                                                &watcher->asked.position_count)));
+                          format_positions_parse(json_string_value(last), watcher->asked.positions,
+                                                 &watcher->asked.position_count)));
     watcher->asked.all = json_is_true(json_object_get(operation->request, "all"));
     watcher->asked.prefix = gate_bytes(kv_buffer_slice(&watcher->prefix));
     watcher->asked.timeout_ms = server->gate->timeout_ms;
@@ -345,7 +345,7 @@ static json_t *next_event(struct watcher *watcher)
         return NULL;
     }
     json_t *event =
-        changed ? kvctl_change_json(KVCTL_ENCODING_UTF8, &change) : kvctl_event_json("quiet");
+        changed ? format_change_json(KVCTL_ENCODING_UTF8, &change) : format_event_json("quiet");
     json_object_set(event, "id", watcher->id);
     json_object_set_new(event, "positions", request_watch_positions(&watcher->listing));
     watcher->told_us = kv_now_us();
@@ -459,7 +459,7 @@ static void on_request(const struct envelope *from, kv_slice line, struct lane *
         }
     }
     gate_share_set(&share, 0);
-    kvctl_operation_close(&operation);
+    format_operation_close(&operation);
 }
 
 static void start_parked(struct zeromq_server *server)

@@ -126,7 +126,7 @@ enum kvctl_exit kvctl_elastic_number(const struct kvctl_elastic *elastic, const 
                                      uint32_t max, uint32_t *ret)
 {
     uint64_t number = 0;
-    if (!kvctl_number_parse(word, max, &number) || number == 0) {
+    if (!format_number_parse(word, max, &number) || number == 0) {
         return kvctl_fail(elastic->options, KVCTL_EXIT_USAGE,
                           "%s: '%s' is not a number from 1 to %u", elastic->command->name, word,
                           max);

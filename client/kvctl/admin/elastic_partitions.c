@@ -58,7 +58,7 @@ static uint64_t strays(struct kvctl_elastic *elastic)
         uint64_t count = 0;
         (void)snprintf(text, sizeof text, "%.*s", (int)value.size, (const char *)value.data);
         if (kv_group_set_has(elastic->directory.wanted.retired, (kv_group_id){p}) &&
-            kvctl_number_parse(text, UINT64_MAX, &count)) {
+            format_number_parse(text, UINT64_MAX, &count)) {
             sum += count;
         }
     }

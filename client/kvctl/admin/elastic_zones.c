@@ -195,7 +195,7 @@ enum kvctl_exit kvctl_leader_prefer(struct kvctl_elastic *elastic)
     const char *word = elastic->options->group;
     uint64_t group = word == NULL ? KV_ALL_GROUPS : 0;
     if (word != NULL && strcmp(word, "oracle") != 0 &&
-        !kvctl_number_parse(word, KV_GROUPS_MAX - 1, &group)) {
+        !format_number_parse(word, KV_GROUPS_MAX - 1, &group)) {
         return kvctl_fail(
             elastic->options, KVCTL_EXIT_USAGE,
             "leader prefer: '%s' is not a group; give a partition number, 0 or 'oracle'", word);

@@ -159,7 +159,7 @@ static enum kvctl_exit move(struct kvctl_request *request, kv_client **client)
     const bool asked = places != NULL && kv_result_places(places) == request->op.count;
     const bool done =
         dry ? status == KV_OK : moved != NULL && kv_result_places(moved) == request->op.count;
-    enum kvctl_exit code = kvctl_exit_of(status, true);
+    enum kvctl_exit code = format_exit_of(status, true);
     if (!asked || !done) {
         request->op.code = asked ? KV_OP_MOVE : KV_OP_WHERE; /* a question is never in doubt */
         code = kvctl_request_fail(request, *client, status, NULL);
@@ -348,7 +348,7 @@ static enum kvctl_exit print_history(const struct kvctl_request *request, kv_sta
         } else {
             kvctl_print_bytes(options, kv_result_key(result, i));
             struct kv_buffer text = {0};
-            kvctl_show(KVCTL_SHOWN_LINE, change, &text);
+            format_show(KVCTL_SHOWN_LINE, change, &text);
             kv_buffer_append(&text, "", 1);
             printf("\t%s\t%llu\n", (const char *)text.data, timestamp);
             kv_buffer_close(&text);

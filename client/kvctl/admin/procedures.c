@@ -232,7 +232,7 @@ enum kvctl_exit kvctl_procedures_list(struct kvctl_elastic *elastic)
                         names != NULL ? names
                                       : "(the file has changed since 'kvctl procedures use')");
         json_array_append_new(files, json_pack("{ss so ss?}", "name", module->name, "hash",
-                                               kvctl_text_json("%016" PRIx64, module->hash),
+                                               format_text_json("%016" PRIx64, module->hash),
                                                "procedures", names));
     }
     for (const struct wire_mode *mode = procedures->modes;
@@ -240,7 +240,7 @@ enum kvctl_exit kvctl_procedures_list(struct kvctl_elastic *elastic)
         kvctl_table_add(&table, "%s", mode->tag);
         kvctl_table_add(&table, "mode");
         kvctl_table_add(&table, "%s", turns_mode_name(mode->mode));
-        json_array_append_new(modes, json_pack("{so ss}", "tag", kvctl_text_json("%s", mode->tag),
+        json_array_append_new(modes, json_pack("{so ss}", "tag", format_text_json("%s", mode->tag),
                                                "mode", turns_mode_name(mode->mode)));
     }
     json_t *json = json_pack("{sb so so}", "tags", elastic->directory.homes.tags, "files", files,

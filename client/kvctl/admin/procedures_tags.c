@@ -64,7 +64,7 @@ static kv_status look_at_page(struct kvctl_elastic *elastic, const kv_result *pa
         }
         if (strays->count++ < NAMED_MAX) {
             kv_buffer_append(&strays->named, " ", 1);
-            kvctl_show(KVCTL_SHOWN_EXACT, keys[i], &strays->named);
+            format_show(KVCTL_SHOWN_EXACT, keys[i], &strays->named);
         }
         keys[count++] = keys[i];
     }

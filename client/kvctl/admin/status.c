@@ -175,7 +175,7 @@ enum kvctl_exit kvctl_run_checkpoint(const struct kvctl_command *command,
     const struct kvctl_arguments arguments = kvctl_arguments_of(command, options);
     uint64_t node = 0;
     if (arguments.count > 0 &&
-        (!kvctl_number_parse(arguments.words[0], KV_NODES_MAX, &node) || node == 0)) {
+        (!format_number_parse(arguments.words[0], KV_NODES_MAX, &node) || node == 0)) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
                           "checkpoint: '%s' is not a node id; give one, or omit it for all nodes",
                           arguments.words[0]);
@@ -208,7 +208,7 @@ enum kvctl_exit kvctl_run_leader_transfer(const struct kvctl_command *command,
 {
     const char *word = kvctl_arguments_of(command, options).words[0];
     uint64_t group = 0;
-    if (strcmp(word, "oracle") != 0 && !kvctl_number_parse(word, KV_GROUPS_MAX - 1, &group)) {
+    if (strcmp(word, "oracle") != 0 && !format_number_parse(word, KV_GROUPS_MAX - 1, &group)) {
         return kvctl_fail(
             options, KVCTL_EXIT_USAGE,
             "leader transfer: '%s' is not a group; give a partition number, 0 or 'oracle'", word);

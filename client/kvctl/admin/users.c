@@ -25,9 +25,9 @@ static enum kvctl_exit read_password(const struct kvctl_options *options, struct
         kv_buffer_reserve(text, PASSWORD_BYTES_MAX + 1);
         text->size = fread(text->data, 1, PASSWORD_BYTES_MAX + 1, stdin);
     }
-    bool sound = text->size <= PASSWORD_BYTES_MAX && kvctl_input_whole(text) == NULL;
+    bool sound = text->size <= PASSWORD_BYTES_MAX && format_input_whole(text) == NULL;
     kv_buffer_append(text, "", 1);
-    char *line = (char *)text->data + kvctl_input_mark((const char *)text->data, text->size);
+    char *line = (char *)text->data + format_input_mark((const char *)text->data, text->size);
     char *end = line + strcspn(line, "\r\n");
     sound = sound && end + strspn(end, "\r\n") == (char *)text->data + text->size - 1;
     *end = '\0';
@@ -167,7 +167,7 @@ static void on_user(void *rows, const kv_user *user)
 {
     json_t *prefixes = json_array();
     for (uint32_t i = 0; i < user->prefix_count; i++) {
-        json_array_append_new(prefixes, kvctl_bytes_json(KVCTL_ENCODING_UTF8, user->prefixes[i]));
+        json_array_append_new(prefixes, format_bytes_json(KVCTL_ENCODING_UTF8, user->prefixes[i]));
     }
     json_array_append_new(rows, json_pack("{sssssbso}", "name", user->name, "role", user->role,
                                           "password", user->has_password, "prefixes", prefixes));

@@ -82,7 +82,7 @@ static enum kvctl_exit read_words(const struct kvctl_options *options,
     *ret_workers = KV_WORKERS_AUTOMATIC;
     *ret_node = 0;
     if (arguments->count > 0 && strcmp(arguments->words[0], "auto") != 0) {
-        if (!kvctl_number_parse(arguments->words[0], KV_WORKERS_MAX, &number)) {
+        if (!format_number_parse(arguments->words[0], KV_WORKERS_MAX, &number)) {
             return kvctl_fail(options, KVCTL_EXIT_USAGE,
                               "workers: '%s' must be auto or a number from 0 to %u",
                               arguments->words[0], (unsigned)KV_WORKERS_MAX);
@@ -90,7 +90,7 @@ static enum kvctl_exit read_words(const struct kvctl_options *options,
         *ret_workers = (uint32_t)number;
     }
     if (arguments->count > 1) {
-        if (!kvctl_number_parse(arguments->words[1], KV_NODES_MAX, &number) || number == 0) {
+        if (!format_number_parse(arguments->words[1], KV_NODES_MAX, &number) || number == 0) {
             return kvctl_fail(options, KVCTL_EXIT_USAGE,
                               "workers: '%s' is not a node id; give one, or omit it for all nodes",
                               arguments->words[1]);

@@ -182,9 +182,9 @@ static void print_summary(const struct backup *backup)
             json_array_append_new(groups, json_pack("{s:i,s:I}", "group", (int)g, "bytes",
                                                     (json_int_t)backup->snapshots[g].total));
         }
-        json_object_set_new(
-            json, "file",
-            kvctl_bytes_json(KVCTL_ENCODING_UTF8, kv_bytes_of(backup->path, strlen(backup->path))));
+        json_object_set_new(json, "file",
+                            format_bytes_json(KVCTL_ENCODING_UTF8,
+                                              kv_bytes_of(backup->path, strlen(backup->path))));
         json_object_set_new(json, "cluster", json_string(backup->head.cluster));
         json_object_set_new(json, "partitions", json_integer(backup->head.partitions));
         json_object_set_new(json, "timestamp",

@@ -92,7 +92,7 @@ static bool is_awaited(const kv_result *locks, kv_bytes key)
         char *fields[KVCTL_LOCK_FIELDS];
         const kv_bytes other = kv_result_key(locks, i);
         if (other.size == key.size && memcmp(other.data, key.data, key.size) == 0 &&
-            kvctl_lock_fields(kv_result_value(locks, i), text, fields) &&
+            format_lock_fields(kv_result_value(locks, i), text, fields) &&
             strcmp(fields[0], "held") != 0) {
             return true;
         }
@@ -103,7 +103,7 @@ static bool is_awaited(const kv_result *locks, kv_bytes key)
 static void blame_lock(struct backup *backup, uint32_t group, kv_bytes key, const char *token)
 {
     struct kv_buffer escaped = {0};
-    kvctl_encode(KVCTL_ENCODING_ESCAPE, key, &escaped);
+    format_encode(KVCTL_ENCODING_ESCAPE, key, &escaped);
     (void)file_fail(
         &backup->error, STATUS_IO,
         "group %u could not take its snapshot at the backup marker, probably because a "
@@ -128,8 +128,8 @@ static void maybe_blame_lock(struct backup *backup, uint32_t group)
         char text[KVCTL_LOCK_TEXT_BYTES];
         char *fields[KVCTL_LOCK_FIELDS];
         kv_token token;
-        if (!kvctl_lock_fields(kv_result_value(locks, i), text, fields) ||
-            strcmp(fields[0], "held") != 0 || !kvctl_token_parse(fields[2], &token) ||
+        if (!format_lock_fields(kv_result_value(locks, i), text, fields) ||
+            strcmp(fields[0], "held") != 0 || !format_token_parse(fields[2], &token) ||
             token.clock > backup->head.cut.clock.value) {
             continue;
         }

@@ -57,7 +57,7 @@ bool kvctl_restore_time_parse(const char *text, uint64_t *ret_us)
     struct tm date;
     uint64_t unix_s = 0;
     uint64_t fraction_us = 0;
-    if (text[0] == '@' && kvctl_number_parse(text + 1, UNIX_SECONDS_MAX, &unix_s)) {
+    if (text[0] == '@' && format_number_parse(text + 1, UNIX_SECONDS_MAX, &unix_s)) {
         *ret_us = (unix_s + 1) * SECOND_US - 1;
         return true;
     }

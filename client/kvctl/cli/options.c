@@ -56,7 +56,7 @@ static bool set_number(struct value *value, uint32_t max, uint32_t *ret)
 {
     uint64_t parsed = 0;
     snprintf(value->form, sizeof value->form, "a number from 1 to %u", max);
-    const bool valid = kvctl_number_parse(value->text, max, &parsed) && parsed > 0;
+    const bool valid = format_number_parse(value->text, max, &parsed) && parsed > 0;
     *ret = (uint32_t)parsed;
     return valid;
 }
@@ -89,7 +89,7 @@ static bool set_option(struct kvctl_options *options, enum kvctl_option option, 
 #define TEXT(field)                 set_text(value, &options->field)
 #define NUMBER(field, max)          set_number(value, max, &options->field)
 #define PARSED(parser, field, form) expect(value, parser(value->text, &options->field), form)
-#define TIME(field)                 PARSED(kvctl_time_parse, field, TIME_FORM "a day")
+#define TIME(field)                 PARSED(format_time_parse, field, TIME_FORM "a day")
 #define OWN(name)                   set_##name(value, options)
 #define X(name, text, letter, argument, store, help)                                               \
     case KVCTL_OPTION_##name:                                                                      \

@@ -39,7 +39,7 @@
     X(TIMEOUT, "timeout", 0, "TIME", TIME(timeout_ms),                                             \
       "maximum wait, such as 500ms, 5s or 2m; default: 5s")                                        \
     X(ENCODING, "encoding", 0, "NAME",                                                             \
-      PARSED(kvctl_encoding_parse, encoding, "utf8, hex, base64 or escape"),                       \
+      PARSED(format_encoding_parse, encoding, "utf8, hex, base64 or escape"),                      \
       "encoding of keys and values: utf8 (default), hex, base64 or escape")                        \
     X(LITERAL, "literal", 0, NULL, SWITCH, "take values literally: '-' and '@' are not special")   \
     X(STALE, "stale", 0, NULL, SWITCH, "read from any replica: faster, but may be out of date")    \
@@ -72,7 +72,7 @@
     X(CHARSET, "charset", 0, "NAME", TEXT(charset),                                                \
       "character set of the file, such as windows-1252; default: UTF-8")                           \
     X(LEASE_TTL, "lease-ttl", 0, "TIME",                                                           \
-      PARSED(kvctl_ttl_parse, lease_ttl_ms, TIME_FORM "49 days"),                                  \
+      PARSED(format_ttl_parse, lease_ttl_ms, TIME_FORM "49 days"),                                 \
       "import keys that had a lease with this time to live")                                       \
     X(SOURCE_PASSWORD_FILE, "source-password-file", 0, "FILE", TEXT(source_password_file),         \
       "file with the password of the Redis; default: $KV_SOURCE_PASSWORD")                         \
@@ -98,7 +98,8 @@
       "resume a watch from these positions (default: now), or deploy from this backup")            \
     X(COUNT, "count", 0, "N", NUMBER(count, UINT32_MAX),                                           \
       "exit after N events (watch) or refreshes (top)")                                            \
-    X(POLICY, "policy", 0, "NAME", PARSED(kvctl_policy_parse, policy, "exchange, move or borrow"), \
+    X(POLICY, "policy", 0, "NAME",                                                                 \
+      PARSED(format_policy_parse, policy, "exchange, move or borrow"),                             \
       "how to run a multi-partition command: exchange (default), move or borrow")                  \
     X(ON, "on", 0, "PARTITION", NUMBER(on, KV_GROUPS_MAX - 1),                                     \
       "the partition to create the key in, or the target of move and borrow")                      \
@@ -106,16 +107,16 @@
       "create in the partition with the fewest placed keys")                                       \
     X(TO, "to", 0, "PARTITION|NODE", NUMBER(to, KV_NODES_MAX),                                     \
       "the partition to move to, or the node to make leader")                                      \
-    X(TTL, "ttl", 0, "TIME", PARSED(kvctl_ttl_parse, ttl_ms, TIME_FORM "49 days"),                 \
+    X(TTL, "ttl", 0, "TIME", PARSED(format_ttl_parse, ttl_ms, TIME_FORM "49 days"),                \
       "time to live of a key (default: unlimited), or of a lock or lease that is not renewed "     \
       "(default: 10s); such as 500ms, 10s, 5m, 12h or 7d")                                         \
     X(SESSION, "session", 0, "TOKEN",                                                              \
-      PARSED(kvctl_token_parse, session, "a lease id, such as 1732700000000.1"),                   \
+      PARSED(format_token_parse, session, "a lease id, such as 1732700000000.1"),                  \
       "the key expires with this lease; also spelled --lease")                                     \
     X(SHARED, "shared", 0, NULL, SWITCH, "take a shared (read) lock")                              \
     X(NO_WAIT, "no-wait", 0, NULL, SWITCH, "exit with code 4 instead of waiting for a lock")       \
     X(TOKEN, "token", 0, "TOKEN",                                                                  \
-      PARSED(kvctl_token_parse, token, "a lock token, such as 1732700000000.1"),                   \
+      PARSED(format_token_parse, token, "a lock token, such as 1732700000000.1"),                  \
       "run under this lock; default: $KV_LOCK_TOKEN, set by 'kvctl lock'")                         \
     X(KEYS, "keys", 0, "NAME,...", TEXT(keys), "the rows that a call may change")                  \
     X(LOOKS, "looks", 0, "NAME,...", TEXT(looks), "the rows that a call only reads")               \

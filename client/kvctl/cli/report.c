@@ -72,7 +72,7 @@ void kvctl_print_json(FILE *file, json_t *value)
 /* Append a text whose parts may be from the network; returns its columns. */
 static size_t show(const char *text, struct kv_buffer *ret)
 {
-    return kvctl_show(KVCTL_SHOWN_LINE, kv_bytes_of(text, text == NULL ? 0 : strlen(text)), ret);
+    return format_show(KVCTL_SHOWN_LINE, kv_bytes_of(text, text == NULL ? 0 : strlen(text)), ret);
 }
 
 static void say(const char *line)
@@ -111,8 +111,8 @@ enum kvctl_exit kvctl_fail(const struct kvctl_options *options, enum kvctl_exit 
         const kv_bytes text = kv_bytes_of(line, strlen(line));
         json_t *json = json_object();
         json_object_set_new(json, "status", json_string("failed"));
-        json_object_set_new(json, "error", json_string(kvctl_exit_name(code)));
-        json_object_set_new(json, "text", kvctl_bytes_json(KVCTL_ENCODING_UTF8, text));
+        json_object_set_new(json, "error", json_string(format_exit_name(code)));
+        json_object_set_new(json, "text", format_bytes_json(KVCTL_ENCODING_UTF8, text));
         json_object_set_new(json, "exit", json_integer((json_int_t)code));
         kvctl_print_json(stderr, json);
     } else if (!kvctl_given(options, KVCTL_OPTION_QUIET)) {
@@ -130,7 +130,7 @@ void kvctl_warn(const struct kvctl_options *options, const char *format, ...)
     vsnprintf(text, sizeof(line) - (size_t)(text - line), format, arguments);
     va_end(arguments);
     if (options->output == KVCTL_OUTPUT_JSON) {
-        kvctl_print_json(stderr, json_pack("{so}", "warning", kvctl_text_json("%s", text)));
+        kvctl_print_json(stderr, json_pack("{so}", "warning", format_text_json("%s", text)));
     } else {
         say(line);
     }

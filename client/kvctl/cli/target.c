@@ -226,10 +226,10 @@ enum kvctl_exit kvctl_fail_status(const struct kvctl_options *options, const kv_
     const char *specific = status == KV_LOCKED ? kvctl_locked_text(status)
                            : client == NULL    ? ""
                                                : kv_client_error(client);
-    const char *hint = kvctl_hint_after(status, specific);
+    const char *hint = format_hint_after(status, specific);
     const bool has_hint = hint[0] != '\0';
     /* Only what changes something is in doubt; an answer that cannot be understood says nothing of that. */
-    return kvctl_fail(options, kvctl_exit_of(status, status == KV_IN_DOUBT), "%s: %s: %s%s%s%s",
+    return kvctl_fail(options, format_exit_of(status, status == KV_IN_DOUBT), "%s: %s: %s%s%s%s",
                       what, kv_status_name(status),
                       specific[0] == '\0' ? kv_status_text(status) : specific,
                       kvctl_waiter_text(status), has_hint ? "; " : "", hint);

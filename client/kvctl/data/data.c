@@ -46,7 +46,7 @@ static void print_text(const struct kvctl_request *request, kv_status status,
     } else if (code == KV_OP_CALL) {
         kvctl_print_bytes(request->options, kv_result_value(result, 0));
         fputs(kvctl_given(request->options, KVCTL_OPTION_RAW) ? "" : "\n", stdout);
-    } else if (kvctl_is_write(code)) {
+    } else if (format_is_write(code)) {
         if (status == KV_OK && !kvctl_given(request->options, KVCTL_OPTION_QUIET)) {
             printf("OK\n");
         }
@@ -68,7 +68,7 @@ static void print_text(const struct kvctl_request *request, kv_status status,
 static void note_key(const struct kvctl_request *request, uint32_t i, const char *why)
 {
     struct kv_buffer key = {0};
-    kvctl_show(KVCTL_SHOWN_EXACT, request->keys[i], &key);
+    format_show(KVCTL_SHOWN_EXACT, request->keys[i], &key);
     kvctl_note(request->options, "%s: %s: %.*s", request->command->name, why, (int)key.size,
                key.size == 0 ? "" : (const char *)key.data);
     kv_buffer_close(&key);
@@ -79,7 +79,7 @@ static void note_key(const struct kvctl_request *request, uint32_t i, const char
 static enum kvctl_exit note_rows(const struct kvctl_request *request, kv_status status,
                                  const kv_result *result)
 {
-    enum kvctl_exit code = kvctl_exit_of(status, kvctl_is_write(request->op.code));
+    enum kvctl_exit code = format_exit_of(status, format_is_write(request->op.code));
     for (uint32_t i = 0; i < kv_result_count(result) && request->op.code == KV_OP_MGET; i++) {
         if (!kv_result_present(result, i)) {
             note_key(request, i, kv_status_text(KV_NOT_FOUND));

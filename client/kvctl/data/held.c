@@ -120,7 +120,7 @@ int kvctl_run_held(const struct kvctl_options *options, kv_client *client, struc
                    kv_token token, const char *const *words, bool *ret_lost)
 {
     char text[KVCTL_TOKEN_BYTES_MAX];
-    kvctl_token_text(token, text);
+    format_token_text(token, text);
     const pid_t child = start(words, kind.variable, text);
     int status = 0;
     bool unsure = false;
@@ -150,7 +150,7 @@ enum kvctl_exit kvctl_print_token(const struct kvctl_options *options, struct kv
                                   kv_token token)
 {
     char text[KVCTL_TOKEN_BYTES_MAX];
-    kvctl_token_text(token, text);
+    format_token_text(token, text);
     if (options->output == KVCTL_OUTPUT_JSON) {
         json_t *json = json_object();
         json_object_set_new(json, "op", json_string(kind.name));

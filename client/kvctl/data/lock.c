@@ -19,8 +19,8 @@ static enum kvctl_exit read_keys(const struct kvctl_options *options,
     for (uint32_t i = 0; i < count; i++) {
         const char *word = arguments.words[i];
         const char *error = "";
-        if (!kvctl_decode(options->encoding, kv_bytes_of(word, strlen(word)), &buffers[i],
-                          &error)) {
+        if (!format_decode(options->encoding, kv_bytes_of(word, strlen(word)), &buffers[i],
+                           &error)) {
             return kvctl_fail(options, KVCTL_EXIT_USAGE, "key '%s': %s", word, error);
         }
         keys[i] = kv_bytes_of(buffers[i].data, buffers[i].size);
@@ -115,7 +115,7 @@ enum kvctl_exit kvctl_run_unlock(const struct kvctl_command *command,
 {
     kv_op op = {.code = KV_OP_UNLOCK};
     kv_client *client = NULL;
-    if (!kvctl_token_parse(kvctl_arguments_of(command, options).words[0], &op.token)) {
+    if (!format_token_parse(kvctl_arguments_of(command, options).words[0], &op.token)) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE, "expected a token such as 1732700000000.1");
     }
     enum kvctl_exit code = kvctl_connect_any(options, &client);
@@ -148,7 +148,7 @@ static void print_locks(const struct kvctl_options *options, const kv_result *re
     for (uint32_t r = 0; r < kv_result_count(result); r++) {
         char text[KVCTL_LOCK_TEXT_BYTES];
         char *fields[KVCTL_LOCK_FIELDS];
-        if (!kvctl_lock_fields(kv_result_value(result, r), text, fields)) {
+        if (!format_lock_fields(kv_result_value(result, r), text, fields)) {
             continue;
         }
         kvctl_table_add_bytes(&table, options, kv_result_key(result, r));

@@ -72,7 +72,7 @@ static bool submit_parked(struct pipeline *pipeline)
 /* Whether a request may run in spite of the fields that it ignores; each is named on stderr once. */
 static bool passes_over(struct pipeline *pipeline, struct kvctl_operation *operation)
 {
-    const char *name = kvctl_op_name(operation->op.code);
+    const char *name = format_op_name(operation->op.code);
     for (size_t i = 0; i < json_array_size(operation->ignored); i++) {
         const char *field = json_string_value(json_array_get(operation->ignored, i));
         if (kvctl_given(pipeline->options, KVCTL_OPTION_STRICT)) {
@@ -108,11 +108,11 @@ static void hint_at_form(kv_slice text, struct kvctl_operation *operation)
 
 static void take_line(struct pipeline *pipeline, const char *line, size_t size)
 {
-    const kv_slice text = kvctl_line_of_pipe(kv_slice_of(line, size));
+    const kv_slice text = format_line_of_pipe(kv_slice_of(line, size));
     if (text.size == 0) {
         return;
     }
-    if (kvctl_operation_parse(&pipeline->parked, (const char *)text.data, text.size) &&
+    if (format_operation_parse(&pipeline->parked, (const char *)text.data, text.size) &&
         passes_over(pipeline, &pipeline->parked)) {
         if (pipeline->parked.txn.deletes_all) {
             kvctl_delete_all_warn(pipeline->options, "pipe");
@@ -122,7 +122,7 @@ static void take_line(struct pipeline *pipeline, const char *line, size_t size)
     }
     hint_at_form(text, &pipeline->parked);
     pipe_requests_refuse(&pipeline->requests, &pipeline->parked, pipeline->line);
-    kvctl_operation_close(&pipeline->parked);
+    format_operation_close(&pipeline->parked);
 }
 
 /* The next line of the input buffer, or the rest at the end of the input. */
@@ -229,8 +229,8 @@ static void read_input(struct pipeline *pipeline)
     const bool last = size == 0 || (size < 0 && errno != EINTR && errno != EAGAIN);
     pipeline->read_error = last && size < 0 ? errno : 0;
     pipeline->input_broken =
-        !kvctl_input_take(&pipeline->decoder, kv_slice_of(bytes, size > 0 ? (size_t)size : 0), last,
-                          &pipeline->input);
+        !format_input_take(&pipeline->decoder, kv_slice_of(bytes, size > 0 ? (size_t)size : 0),
+                           last, &pipeline->input);
     pipeline->input_ended = last || pipeline->input_broken;
 }
 
@@ -342,9 +342,9 @@ enum kvctl_exit kvctl_run_pipe(const struct kvctl_command *command,
     pipeline.told = json_object();
     code = run_pipeline(&pipeline, options);
     json_decref(pipeline.told);
-    kvctl_input_close(&pipeline.decoder);
+    format_input_close(&pipeline.decoder);
     if (pipeline.has_parked) {
-        kvctl_operation_close(&pipeline.parked);
+        format_operation_close(&pipeline.parked);
     }
     kv_buffer_close(&pipeline.input);
     kv_buffer_close(&pipeline.output);

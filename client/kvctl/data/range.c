@@ -137,7 +137,7 @@ static enum kvctl_exit print_page(struct range *range, const kv_result *page)
 static void advise_word(const char *front, enum kvctl_encoding encoding, kv_bytes bytes)
 {
     struct kv_buffer text = {0};
-    kvctl_encode(encoding, bytes, &text);
+    format_encode(encoding, bytes, &text);
     fprintf(stderr, " %s '", front);
     for (size_t i = 0; i < text.size; i++) {
         if (text.data[i] == '\'') {
@@ -159,7 +159,7 @@ static void advise_text(const char *front, const char *text)
 static bool can_be_typed(kv_bytes bytes)
 {
     struct kv_buffer text = {0};
-    kvctl_show(KVCTL_SHOWN_LINE, bytes, &text);
+    format_show(KVCTL_SHOWN_LINE, bytes, &text);
     const bool same = text.size == bytes.size;
     kv_buffer_close(&text);
     return same;
@@ -190,7 +190,7 @@ static void advise(const struct range *range)
         fprintf(stderr, " --timeout %llums", (unsigned long long)options->timeout_ms);
     }
     if (encoding != KVCTL_ENCODING_UTF8) {
-        fprintf(stderr, " --encoding %s", kvctl_encoding_name(encoding));
+        fprintf(stderr, " --encoding %s", format_encoding_name(encoding));
     }
     if (options->limit != 0) {
         fprintf(stderr, " --limit %u", options->limit);
@@ -328,7 +328,7 @@ static enum kvctl_exit delete_atomically(struct range *range)
     kv_op op = range->request->op;
     const kv_step asked = kv_step_of(KV_STEP_DELETE_RANGE, op.from, op.to);
     kv_step parts[2];
-    const uint32_t count = kvctl_split_range_delete(&asked, parts);
+    const uint32_t count = format_split_range_delete(&asked, parts);
     range->request->op.code = KV_OP_DELETE_RANGE;
     op = count == 1 ? range->request->op
                     : (kv_op){.code = KV_OP_TXN,

@@ -30,10 +30,10 @@ static enum kvctl_exit decode(struct kvctl_request *request, const char *what, k
     const char *error = "";
     struct kv_buffer *buffer = &request->buffers[request->buffer_count++];
     kv_buffer_reserve(buffer, 1); /* so that an empty text has an address */
-    if (!kvctl_decode(request->options->encoding, text, buffer, &error)) {
+    if (!format_decode(request->options->encoding, text, buffer, &error)) {
         return kvctl_fail(request->options, KVCTL_EXIT_USAGE, "%s: the %s is not valid %s: %s",
                           request->command->name, what,
-                          kvctl_encoding_name(request->options->encoding), error);
+                          format_encoding_name(request->options->encoding), error);
     }
     *ret = bytes_of(buffer);
     return KVCTL_EXIT_OK;
@@ -143,7 +143,7 @@ static enum kvctl_exit build_after(struct kvctl_request *request)
             wire_range_common((struct wire_range){.to = kv_slice_of(op->to.data, op->to.size)},
                               (struct wire_range){.to = kv_slice_of(key.data, key.size)});
         op->to = kv_bytes_of(rest.to.data, rest.to.size);
-    } else if (!kvctl_key_after(key, next)) {
+    } else if (!format_key_after(key, next)) {
         op->from = op->to = key;
     } else if (kv_slice_compare(kv_buffer_slice(next), kv_slice_of(op->from.data, op->from.size)) >
                0) {
@@ -165,7 +165,7 @@ static enum kvctl_exit build_scan(struct kvctl_request *request, struct kvctl_ar
         code = key_of(request, prefix, &request->prefix);
         request->op.from = request->prefix;
         struct kv_buffer *end = &request->buffers[request->buffer_count++];
-        kvctl_prefix_end(request->op.from, end);
+        format_prefix_end(request->op.from, end);
         request->op.to = bytes_of(end);
     }
     if (arguments.count > 0) {
@@ -193,13 +193,13 @@ static enum kvctl_exit build_txn(struct kvctl_request *request, struct kvctl_arg
     if (!is_stdin) {
         close(descriptor);
     }
-    const char *broken = code == KVCTL_EXIT_OK ? kvctl_input_whole(&text) : NULL;
+    const char *broken = code == KVCTL_EXIT_OK ? format_input_whole(&text) : NULL;
     if (broken != NULL) {
         code = kvctl_fail(request->options, KVCTL_EXIT_USAGE, "txn: %s " KVCTL_INPUT_BROKEN,
                           is_stdin ? "stdin" : name, broken);
     }
-    if (code == KVCTL_EXIT_OK && !kvctl_txn_parse(&request->txn, request->options->encoding,
-                                                  (const char *)text.data, text.size)) {
+    if (code == KVCTL_EXIT_OK && !format_txn_parse(&request->txn, request->options->encoding,
+                                                   (const char *)text.data, text.size)) {
         code = kvctl_fail(request->options, KVCTL_EXIT_USAGE, "txn: %s: %s",
                           is_stdin ? "stdin" : name, request->txn.error);
     }
@@ -216,7 +216,7 @@ static enum kvctl_exit build_txn(struct kvctl_request *request, struct kvctl_arg
                           "txn: it was not confirmed; nothing was changed");
     }
     kv_buffer_close(&text);
-    kvctl_txn_fill(&request->txn, &request->op);
+    format_txn_fill(&request->txn, &request->op);
     return code;
 }
 
@@ -226,7 +226,7 @@ static enum kvctl_exit build_one(struct kvctl_request *request, struct kvctl_arg
     enum kvctl_exit code = key_of(request, arguments.words[0], &op->key);
     if (op->code == KV_OP_INCR) {
         op->number = 1;
-        if (arguments.count > 1 && !kvctl_integer_parse(arguments.words[1], &op->number)) {
+        if (arguments.count > 1 && !format_integer_parse(arguments.words[1], &op->number)) {
             return kvctl_fail(request->options, KVCTL_EXIT_USAGE,
                               "incr: '%s' is not a decimal 64-bit integer", arguments.words[1]);
         }
@@ -311,7 +311,7 @@ enum kvctl_exit kvctl_request_build(struct kvctl_request *request)
     const char *inherited = getenv("KV_LOCK_TOKEN");
     if (op->token.clock == 0 && inherited != NULL && !op->stale_ok && !op->no_wait &&
         kvctl_command_knows(request->command, KVCTL_OPTION_TOKEN) &&
-        !kvctl_token_parse(inherited, &op->token)) {
+        !format_token_parse(inherited, &op->token)) {
         return kvctl_fail(request->options, KVCTL_EXIT_USAGE,
                           "$KV_LOCK_TOKEN is not a lock token: '%s'", inherited);
     }
@@ -380,7 +380,7 @@ void kvctl_request_destroy(struct kvctl_request **request)
     for (uint32_t i = 0; i < (*request)->buffer_count; i++) {
         kv_buffer_close(&(*request)->buffers[i]);
     }
-    kvctl_txn_close(&(*request)->txn);
+    format_txn_close(&(*request)->txn);
     kv_free(*request);
     *request = NULL;
 }

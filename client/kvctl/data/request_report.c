@@ -21,9 +21,9 @@ void kvctl_print_bytes(const struct kvctl_options *options, kv_bytes bytes)
     terminal = terminal < 0 ? isatty(STDOUT_FILENO) : terminal;
     if (terminal == 1 && options->encoding == KVCTL_ENCODING_UTF8 &&
         !kvctl_given(options, KVCTL_OPTION_RAW)) {
-        kvctl_show(KVCTL_SHOWN_LINES, bytes, &text);
+        format_show(KVCTL_SHOWN_LINES, bytes, &text);
     } else {
-        kvctl_encode(options->encoding, bytes, &text);
+        format_encode(options->encoding, bytes, &text);
     }
     if (text.size > 0) {
         fwrite(text.data, 1, text.size, stdout);
@@ -35,7 +35,7 @@ void kvctl_table_add_bytes(struct kvctl_table *table, const struct kvctl_options
                            kv_bytes bytes)
 {
     struct kv_buffer text = {0};
-    kvctl_show_encoded(options->encoding, bytes, &text);
+    format_show_encoded(options->encoding, bytes, &text);
     kvctl_table_add(table, "%.*s", (int)text.size, text.size == 0 ? "" : (const char *)text.data);
     kv_buffer_close(&text);
 }
@@ -45,19 +45,19 @@ json_t *kvctl_request_json(const struct kvctl_request *request, kv_status status
 {
     const struct kvctl_options *options = request->options;
     const kv_op *op = &request->op;
-    json_t *json = kvctl_answer_json(op->code, status, result, options->encoding, false);
+    json_t *json = format_answer_json(op->code, status, result, options->encoding, false);
     if (op->key.size > 0) {
-        json_object_set_new(json, "key", kvctl_bytes_json(options->encoding, op->key));
+        json_object_set_new(json, "key", format_bytes_json(options->encoding, op->key));
     }
     if (op->count > 0 && op->code != KV_OP_MPUT) {
         json_t *keys = json_array();
         for (uint32_t i = 0; i < op->count; i++) {
-            json_array_append_new(keys, kvctl_bytes_json(options->encoding, request->keys[i]));
+            json_array_append_new(keys, format_bytes_json(options->encoding, request->keys[i]));
         }
         json_object_set_new(json, "keys", keys);
     }
     if (options->encoding != KVCTL_ENCODING_UTF8) {
-        json_object_set_new(json, "encoding", json_string(kvctl_encoding_name(options->encoding)));
+        json_object_set_new(json, "encoding", json_string(format_encoding_name(options->encoding)));
     }
     return json;
 }
@@ -65,19 +65,19 @@ json_t *kvctl_request_json(const struct kvctl_request *request, kv_status status
 enum kvctl_exit kvctl_request_fail(const struct kvctl_request *request, const kv_client *client,
                                    kv_status status, const kv_result *result)
 {
-    const bool write = kvctl_is_write(request->op.code);
+    const bool write = format_is_write(request->op.code);
     const char *locked = kvctl_locked_text(status);
     const char *specific = locked[0] != '\0' ? locked
                            : client == NULL  ? ""
                                              : kv_client_error(client);
-    const char *hint = kvctl_hint_after(status, specific);
+    const char *hint = format_hint_after(status, specific);
     const bool definitive = status > 0 && status != KV_DECLINED && status != KV_SNAPSHOT_TOO_OLD &&
                             status != KV_TOO_LARGE; /* of which the client has the numbers */
     struct kv_buffer present = {0};
     if (definitive && result != NULL && kv_result_count(result) > 0 &&
         kv_result_present(result, 0)) {
         kv_buffer_append(&present, "; current value: ", 17);
-        kvctl_show_encoded(request->options->encoding, kv_result_value(result, 0), &present);
+        format_show_encoded(request->options->encoding, kv_result_value(result, 0), &present);
     }
     char text[1024];
     snprintf(text, sizeof(text), "%s%s%s%s%.*s",
@@ -86,7 +86,7 @@ enum kvctl_exit kvctl_request_fail(const struct kvctl_request *request, const kv
              kvctl_waiter_text(status), hint[0] == '\0' ? "" : "; ", hint, (int)present.size,
              present.size == 0 ? "" : (const char *)present.data);
     kv_buffer_close(&present);
-    enum kvctl_exit code = kvctl_exit_of(status, write);
+    enum kvctl_exit code = format_exit_of(status, write);
     if (kvctl_interrupted()) {
         code = KVCTL_EXIT_INTERRUPTED;
         snprintf(text, sizeof(text), "interrupted; %s",
@@ -96,17 +96,17 @@ enum kvctl_exit kvctl_request_fail(const struct kvctl_request *request, const kv
     }
     if (request->options->output == KVCTL_OUTPUT_JSON) {
         json_t *json = kvctl_request_json(request, status, result);
-        json_object_set_new(json, "text",
-                            kvctl_bytes_json(KVCTL_ENCODING_UTF8, kv_bytes_of(text, strlen(text))));
+        json_object_set_new(
+            json, "text", format_bytes_json(KVCTL_ENCODING_UTF8, kv_bytes_of(text, strlen(text))));
         json_object_set_new(json, "exit", json_integer((json_int_t)code));
         kvctl_print_json(stderr, json);
         return code;
     }
     struct kv_buffer key = {0};
     const bool cut = request->op.key.size > KEY_SHOWN_BYTES_MAX;
-    kvctl_show(KVCTL_SHOWN_EXACT,
-               kv_bytes_of(request->op.key.data, cut ? KEY_SHOWN_BYTES_MAX : request->op.key.size),
-               &key);
+    format_show(KVCTL_SHOWN_EXACT,
+                kv_bytes_of(request->op.key.data, cut ? KEY_SHOWN_BYTES_MAX : request->op.key.size),
+                &key);
     kv_buffer_append(&key, "...", cut ? 3 : 0);
     kvctl_fail(request->options, code, "%s%s%.*s: %s: %s", request->command->name,
                key.size == 0 ? "" : " ", (int)key.size, key.size == 0 ? "" : (const char *)key.data,

@@ -72,7 +72,7 @@ enum kvctl_exit kvctl_run_session_end(const struct kvctl_command *command,
 {
     kv_client *client = NULL;
     kv_token token;
-    if (!kvctl_token_parse(kvctl_arguments_of(command, options).words[0], &token)) {
+    if (!format_token_parse(kvctl_arguments_of(command, options).words[0], &token)) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
                           "expected the id of a lease or client, such as 1732700000000.1");
     }

@@ -95,7 +95,7 @@ static void print_answer(const struct conversation *talk, kv_status status, cons
     const struct kvctl_options *options = talk->request->options;
     const kv_op_code code = talk->request->op.code;
     if (options->output == KVCTL_OUTPUT_JSON) {
-        kvctl_print_json(stdout, kvctl_answer_json(code, status, result, options->encoding, true));
+        kvctl_print_json(stdout, format_answer_json(code, status, result, options->encoding, true));
     } else if (code == KV_OP_COUNT) {
         printf("%lld\n", (long long)kv_result_number(result));
     } else if (code == KV_OP_SCAN) {
@@ -154,7 +154,7 @@ static kv_status execute(const struct conversation *talk)
     if (op.code == KV_OP_DELETE_RANGE) {
         const kv_step asked = kv_step_of(KV_STEP_DELETE_RANGE, op.from, op.to);
         kv_step parts[2];
-        const uint32_t count = kvctl_split_range_delete(&asked, parts);
+        const uint32_t count = format_split_range_delete(&asked, parts);
         for (uint32_t i = 0; i < count && status == KV_OK; i++) {
             op.from = parts[i].key;
             op.to = parts[i].value;
@@ -186,8 +186,8 @@ static enum kvctl_exit run_words(struct conversation *talk, const char **words, 
         struct kv_buffer *bytes = &talk->arguments[i - 1];
         const char *why = "";
         kv_buffer_clear(bytes);
-        if (!kvctl_decode(options->encoding, kv_bytes_of(words[i], strlen(words[i])), bytes,
-                          &why)) {
+        if (!format_decode(options->encoding, kv_bytes_of(words[i], strlen(words[i])), bytes,
+                           &why)) {
             return refuse(talk, why);
         }
         given[i - 1] = kv_bytes_of(bytes->data, bytes->size);
@@ -242,7 +242,7 @@ static enum kvctl_exit run_line(struct conversation *talk, Tokenizer *tokenizer,
     if (strlen(line) != size) {
         return refuse(talk, "it has a NUL byte; save the text as UTF-8");
     }
-    line += kvctl_input_mark(line, size);
+    line += format_input_mark(line, size);
     if (strchr(line, '\r') != NULL) {
         warn(talk, "a CR alone does not end a line; save the text with LF or CR LF");
     }

@@ -51,7 +51,7 @@ static enum kvctl_exit begin(struct tracing *trace, kv_client *client, kv_bytes 
                           "trace: the key must have 1 to %d bytes", KV_KEY_BYTES_MAX);
     }
     struct kv_buffer hex = {0};
-    kvctl_encode(KVCTL_ENCODING_HEX, key, &hex);
+    format_encode(KVCTL_ENCODING_HEX, key, &hex);
     kv_status status = survey_open(&trace->survey, client, trace->options->timeout_ms);
     if (status == KV_OK) {
         status = survey_ask(
@@ -165,10 +165,10 @@ enum kvctl_exit kvctl_trace_key(const struct kvctl_options *options, const char 
     kv_client *client = NULL;
     const char *why = "";
     enum kvctl_exit code =
-        kvctl_decode(options->encoding, kv_bytes_of(word, strlen(word)), &key, &why)
+        format_decode(options->encoding, kv_bytes_of(word, strlen(word)), &key, &why)
             ? kvctl_connect_any(options, &client)
             : kvctl_fail(options, KVCTL_EXIT_USAGE, "trace: '%s' is not %s: %s", word,
-                         kvctl_encoding_name(options->encoding), why);
+                         format_encoding_name(options->encoding), why);
     code = code == KVCTL_EXIT_OK ? begin(&trace, client, kv_bytes_of(key.data, key.size)) : code;
     code = code == KVCTL_EXIT_OK ? await_command(&trace, client) : code;
     end(&trace, client);

@@ -23,16 +23,16 @@ static void print_text(const struct kvctl_request *request, bool held, const kv_
         const bool present = kv_result_present(result, i);
         char room[KVCTL_DELETED_TEXT_BYTES];
         kv_bytes value = present ? kv_result_value(result, i) : kv_bytes_of(NULL, 0);
-        if (i > 0 && kvctl_txn_is_continued(request->txn.continued[part], i - 1)) {
+        if (i > 0 && format_txn_is_continued(request->txn.continued[part], i - 1)) {
             continue;
         }
-        if (kvctl_txn_is_continued(request->txn.continued[part], i)) {
+        if (format_txn_is_continued(request->txn.continued[part], i)) {
             value = kvctl_deleted_text(result, i, room);
         }
         if (options->output == KVCTL_OUTPUT_TABLE) {
             const bool known = i < request->txn.counts[part];
             kvctl_table_add(&table, "%s",
-                            known ? kvctl_step_form_of(request->txn.steps[part][i].code)->word
+                            known ? format_step_form_of(request->txn.steps[part][i].code)->word
                                   : "");
             kvctl_table_add_bytes(&table, options, kv_result_key(result, i));
             kvctl_table_add_bytes(&table, options, value);

@@ -242,7 +242,7 @@ static void print_json(const struct usage *usage)
     json_t *rows = json_array();
     for (size_t i = 0; i < kept_count(usage); i++) {
         const struct name *name = kept_at(usage, i);
-        json_t *text = kvctl_bytes_json(usage->options->encoding, format_bytes(text_of(name)));
+        json_t *text = format_bytes_json(usage->options->encoding, format_bytes(text_of(name)));
         json_array_append_new(
             rows, json_pack("{so sI sI si}", "name", text, "keys", (json_int_t)name->sum.keys,
                             "bytes", (json_int_t)name->sum.bytes, "database", (int)name->database));
@@ -339,9 +339,9 @@ static enum kvctl_exit read_prefix(const struct kvctl_options *options,
         return kvctl_fail(options, KVCTL_EXIT_USAGE, "du: give PREFIX or --prefix, not both");
     }
     if (word != NULL &&
-        !kvctl_decode(options->encoding, kv_bytes_of(word, strlen(word)), ret, &why)) {
+        !format_decode(options->encoding, kv_bytes_of(word, strlen(word)), ret, &why)) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE, "du: the prefix is not valid %s: %s",
-                          kvctl_encoding_name(options->encoding), why);
+                          format_encoding_name(options->encoding), why);
     }
     if (ret->size > KV_KEY_BYTES_MAX) {
         return kvctl_fail(options, KVCTL_EXIT_LIMIT, "du: a prefix can have at most %d bytes",

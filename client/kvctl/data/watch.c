@@ -31,7 +31,7 @@ static void tell_positions(const struct kvctl_options *options, json_t *position
         return;
     }
     if (options->output == KVCTL_OUTPUT_JSON) {
-        json_t *json = kvctl_event_json(event);
+        json_t *json = format_event_json(event);
         json_object_set(json, "positions", positions);
         kvctl_print_json(stdout, json);
     } else {
@@ -44,8 +44,9 @@ static void tell_positions(const struct kvctl_options *options, json_t *position
 static void print_change(const struct kvctl_options *options, const kv_change *change)
 {
     if (options->output == KVCTL_OUTPUT_JSON) {
-        kvctl_print_json(stdout, change->group == 0 ? kvctl_row_json(options->encoding, change)
-                                                    : kvctl_change_json(options->encoding, change));
+        kvctl_print_json(stdout, change->group == 0
+                                     ? kvctl_row_json(options->encoding, change)
+                                     : format_change_json(options->encoding, change));
         return;
     }
     if (change->kind == KV_CHANGE_GAP) { /* also with -q: it is what a watcher must know */
@@ -82,7 +83,7 @@ static void tell_silence(const struct kvctl_options *options, const kv_watch *wa
         }
         *told ^= UINT64_C(1) << group;
         if (options->output == KVCTL_OUTPUT_JSON) {
-            json_t *json = kvctl_event_json(silent ? "silent" : "back");
+            json_t *json = format_event_json(silent ? "silent" : "back");
             json_object_set_new(json, "group", json_integer(group));
             kvctl_print_json(stderr, json);
         }
@@ -165,7 +166,7 @@ enum kvctl_exit kvctl_run_watch(const struct kvctl_command *command,
     struct kv_buffer prefix = {0};
     kv_client *client = NULL;
     if (options->from != NULL &&
-        !kvctl_positions_parse(options->from, request.positions, &request.position_count)) {
+        !format_positions_parse(options->from, request.positions, &request.position_count)) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
                           "watch: --from takes GROUP:INDEX,..., such as 1:2048,2:4096, not '%s'",
                           options->from);
@@ -177,11 +178,12 @@ enum kvctl_exit kvctl_run_watch(const struct kvctl_command *command,
     }
     const char *why = "";
     if (arguments.count > 0 &&
-        !kvctl_decode(options->encoding,
-                      kv_bytes_of(arguments.words[0], strlen(arguments.words[0])), &prefix, &why)) {
+        !format_decode(options->encoding,
+                       kv_bytes_of(arguments.words[0], strlen(arguments.words[0])), &prefix,
+                       &why)) {
         kv_buffer_close(&prefix);
         return kvctl_fail(options, KVCTL_EXIT_USAGE, "watch: '%s' is not %s: %s",
-                          arguments.words[0], kvctl_encoding_name(options->encoding), why);
+                          arguments.words[0], format_encoding_name(options->encoding), why);
     }
     kvctl_catch_signals();
     enum kvctl_exit code = kvctl_connect_any(options, &client);

@@ -83,7 +83,7 @@ enum kvctl_exit kvctl_compact(struct kvctl_inspect *inspect)
     const uint64_t until_us = kv_now_us() + kvctl_timeout_ms(options, TIMEOUT_MS_DEFAULT) * 1000;
     uint64_t only = 0;
     if (arguments.count > 0 &&
-        (!kvctl_number_parse(arguments.words[0], KV_NODES_MAX, &only) || only == 0)) {
+        (!format_number_parse(arguments.words[0], KV_NODES_MAX, &only) || only == 0)) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
                           "compact: '%s' is not a node id; give one, or omit it for all nodes",
                           arguments.words[0]);

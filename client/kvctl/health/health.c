@@ -75,7 +75,7 @@ static json_t *member_json(kv_member_status member)
     set_number(json, "applied", member.applied);
     set_number(json, "delivered", member.delivered);
     json_object_set_new(json, "digest",
-                        kvctl_text_json("%016llx", (unsigned long long)member.digest));
+                        format_text_json("%016llx", (unsigned long long)member.digest));
     set_number(json, "keys", member.keys);
     set_number(json, "sessions", member.sessions);
     set_number(json, "commands", member.commands);
@@ -149,7 +149,7 @@ json_t *kvctl_health_json(const kv_cluster_status *status, const struct health *
     json_object_set_new(json, "warnings", warnings_of(health));
     json_object_set(json, "findings", health->findings);
     const unsigned long long id = kv_cluster_status_id(status);
-    json_object_set_new(json, "id", id == 0 ? json_null() : kvctl_text_json("%016llx", id));
+    json_object_set_new(json, "id", id == 0 ? json_null() : format_text_json("%016llx", id));
     set_number(json, "level", kv_cluster_status_level(status));
     json_object_set_new(json, "last_backup_us", health_backup_json(status));
     for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {

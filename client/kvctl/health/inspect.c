@@ -136,7 +136,7 @@ static enum kvctl_exit change_log(struct kvctl_inspect *inspect)
     for (uint32_t i = 0; i < arguments.count; i++) {
         if (i == 0 && is_level(arguments.words[i])) {
             level = arguments.words[i];
-        } else if (only != 0 || !kvctl_number_parse(arguments.words[i], KV_NODES_MAX, &only) ||
+        } else if (only != 0 || !format_number_parse(arguments.words[i], KV_NODES_MAX, &only) ||
                    only == 0) {
             return kvctl_fail(
                 options, KVCTL_EXIT_USAGE,

@@ -94,7 +94,7 @@ static void print_result(const struct kvctl_cluster *cluster, bool with_export)
         json_t *json = json_object();
         json_object_set_new(
             json, "directory",
-            kvctl_bytes_json(KVCTL_ENCODING_UTF8, kv_bytes_of(directory, strlen(directory))));
+            format_bytes_json(KVCTL_ENCODING_UTF8, kv_bytes_of(directory, strlen(directory))));
         json_object_set_new(json, "cluster", json_string(cluster->file.name));
         json_object_set_new(json, "partitions", json_integer(cluster->file.partitions));
         json_object_set_new(json, "nodes", kvctl_cluster_nodes_json(cluster));
@@ -564,7 +564,7 @@ static enum kvctl_exit place_of(const struct kvctl_cluster *cluster, const char 
                                 uint32_t *ret_place)
 {
     uint64_t id = 0;
-    const bool number = kvctl_number_parse(word, KV_NODES_MAX, &id);
+    const bool number = format_number_parse(word, KV_NODES_MAX, &id);
     if (strcmp(word, "gate") == 0) {
         *ret_place = PLACE_OF_GATE;
         return KVCTL_EXIT_OK;

@@ -125,7 +125,7 @@ static enum kvctl_exit add_user(const struct kvctl_cluster *cluster, kv_client *
     struct kv_buffer password = {0};
     struct file_error error;
     arc4random_buf(random, sizeof random);
-    kvctl_encode(KVCTL_ENCODING_HEX, kv_bytes_of(random, sizeof random), &password);
+    format_encode(KVCTL_ENCODING_HEX, kv_bytes_of(random, sizeof random), &password);
     (void)file_create_directory(kvctl_node_path(&cluster->local, KVCTL_GATE, ""), 0750, NULL);
     const mode_t mask = umask(S_IRWXG | S_IRWXO);
     const bool written =
@@ -229,10 +229,10 @@ json_t *kvctl_gate_json(const struct kvctl_local *local)
     struct addresses at;
     const bool known = read_addresses(local, &at);
     const char *log = kvctl_node_path(local, KVCTL_GATE, "log");
-    json_t *log_json = access(log, F_OK) == 0 ? kvctl_text_json("%s", log) : json_null();
+    json_t *log_json = access(log, F_OK) == 0 ? format_text_json("%s", log) : json_null();
     return json_pack("{so ss so ss? ss? so?}", "pid", pid == 0 ? json_null() : json_integer(pid),
                      "state", state, "log", log_json, "redis", known ? at.redis : NULL, "http",
                      known ? at.http : NULL, "password_file",
                      password_file(local) == NULL ? NULL
-                                                  : kvctl_text_json("%s", password_file(local)));
+                                                  : format_text_json("%s", password_file(local)));
 }

@@ -41,7 +41,7 @@ static void replace_line(kv_slice text, enum node_security security, struct kv_b
 {
     static const char key[] = "security:";
     char line[sizeof "security: keys\n"];
-    for (size_t at = kvctl_input_mark((const char *)text.data, text.size); at < text.size;) {
+    for (size_t at = format_input_mark((const char *)text.data, text.size); at < text.size;) {
         const uint8_t *end = memchr(text.data + at, '\n', text.size - at);
         const size_t size = end == NULL ? text.size - at : (size_t)(end - text.data) - at;
         if (size < strlen(key) || memcmp(text.data + at, key, strlen(key)) != 0) {
@@ -63,7 +63,7 @@ static enum kvctl_exit say(struct kvctl_cluster *cluster, enum node_security sec
         "cannot add a 'security:' line to it; see docs/operations/security.md for the steps"};
     struct node_config_error unread;
     bool done = file_load(NULL, path.text, FILE_BYTES_MAX, &before, &error) == STATUS_OK &&
-                kvctl_input_whole(&before) == NULL;
+                format_input_whole(&before) == NULL;
     replace_line(kv_buffer_slice(&before), security, &after);
     done = done && file_publish(path.text, kv_buffer_slice(&after), &error) == STATUS_OK;
     if (done && (node_config_read(path.text, &cluster->file, &unread) != STATUS_OK ||
@@ -197,8 +197,8 @@ enum kvctl_exit kvctl_run_cluster_secure(const struct kvctl_command *command,
     if (code == KVCTL_EXIT_OK && options->output == KVCTL_OUTPUT_JSON) {
         kvctl_print_json(stdout,
                          json_pack("{ssso}", "security", "keys", "identity",
-                                   kvctl_bytes_json(KVCTL_ENCODING_UTF8,
-                                                    kv_bytes_of(key.text, strlen(key.text)))));
+                                   format_bytes_json(KVCTL_ENCODING_UTF8,
+                                                     kv_bytes_of(key.text, strlen(key.text)))));
     } else if (code == KVCTL_EXIT_OK && !kvctl_given(options, KVCTL_OPTION_QUIET)) {
         printf("mutual TLS is required; the admin's identity file is %s\n", key.text);
         kvctl_gate_print(&cluster->local);

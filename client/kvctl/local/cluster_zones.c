@@ -63,7 +63,7 @@ static bool read_delay(char *item, struct delay *ret)
         *ret = (struct delay){.zones = {item, colon + 1}};
         time = equals + 1;
     }
-    return kvctl_time_parse(time, &ret->ms) && ret->ms <= DELAY_MS_MAX;
+    return format_time_parse(time, &ret->ms) && ret->ms <= DELAY_MS_MAX;
 }
 
 static uint64_t round_trip_ms(const char *delays, const char *a, const char *b)

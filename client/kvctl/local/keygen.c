@@ -118,7 +118,7 @@ static enum kvctl_exit make_named(const struct maker *maker, struct kvctl_argume
     if (strcmp(arguments.words[0], "user") == 0 && wire_user_is_name(kv_slice_of_text(name))) {
         return make(maker, KEYS_USER, name, true);
     }
-    if (strcmp(arguments.words[0], "node") == 0 && kvctl_number_parse(name, KV_NODES_MAX, &node) &&
+    if (strcmp(arguments.words[0], "node") == 0 && format_number_parse(name, KV_NODES_MAX, &node) &&
         node > 0) {
         return make_node(maker, (uint16_t)node, true);
     }
@@ -140,7 +140,7 @@ enum kvctl_exit kvctl_run_keygen_backup(const struct kvctl_command *command,
                           "keygen: %s", error.text);
     }
     if (options->output == KVCTL_OUTPUT_JSON) {
-        json_t *name = kvctl_bytes_json(KVCTL_ENCODING_UTF8, kv_bytes_of(path, strlen(path)));
+        json_t *name = format_bytes_json(KVCTL_ENCODING_UTF8, kv_bytes_of(path, strlen(path)));
         kvctl_print_json(stdout, json_pack("{s[o]}", "files", name));
     } else {
         puts(path);
@@ -171,7 +171,7 @@ static enum kvctl_exit add_identity(const struct maker *maker, const char *path,
     } else {
         json_object_set_new(
             data, strrchr(path, '/') + 1,
-            kvctl_bytes_json(KVCTL_ENCODING_BASE64, kv_bytes_of(text.data, text.size)));
+            format_bytes_json(KVCTL_ENCODING_BASE64, kv_bytes_of(text.data, text.size)));
     }
     kv_buffer_close(&text);
     keys_drop(&keys);

@@ -116,7 +116,7 @@ pid_t kvctl_process_of(const struct kvctl_local *local, uint32_t node)
     uint64_t pid;
     read_file(kvctl_node_path(local, node, "pid"), text, sizeof(text));
     text[strcspn(text, "\n")] = '\0';
-    if (!kvctl_number_parse(text, INT_MAX, &pid) || pid < 2 || !is_ours(local, node, (pid_t)pid)) {
+    if (!format_number_parse(text, INT_MAX, &pid) || pid < 2 || !is_ours(local, node, (pid_t)pid)) {
         return 0;
     }
     return (pid_t)pid;

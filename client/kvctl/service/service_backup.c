@@ -206,7 +206,7 @@ static void print_summary(const struct service *service, const char *path,
         kvctl_print_json(
             piped ? stderr : stdout,
             json_pack("{so ss si sI sI sI}", "file",
-                      kvctl_bytes_json(KVCTL_ENCODING_UTF8, kv_bytes_of(path, strlen(path))),
+                      format_bytes_json(KVCTL_ENCODING_UTF8, kv_bytes_of(path, strlen(path))),
                       "cluster", backup->name, "partitions", 1, "index", (json_int_t)backup->index,
                       "created_us", (json_int_t)backup->created_us, "bytes",
                       (json_int_t)backup->mapped.size));

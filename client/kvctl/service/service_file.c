@@ -96,7 +96,7 @@ static bool read_number(struct reader *reader, const yaml_node_t *node, uint32_t
 {
     uint64_t number = *ret;
     if (node != NULL &&
-        (!kvctl_number_parse(config_yaml_text(node), max, &number) || number < min)) {
+        (!format_number_parse(config_yaml_text(node), max, &number) || number < min)) {
         return WRONG(reader, node, "write a number from %u to %u, not '%s'", min, max,
                      config_yaml_text(node));
     }
@@ -111,7 +111,7 @@ static bool read_time(struct reader *reader, const yaml_node_t *node, uint64_t *
     }
     *ret_ms = 0;
     if (strcmp(config_yaml_text(node), "0") != 0 &&
-        !kvctl_ttl_parse(config_yaml_text(node), ret_ms)) {
+        !format_ttl_parse(config_yaml_text(node), ret_ms)) {
         return WRONG(reader, node,
                      "write a time like 10m or 7d, up to 49d, or 0 for never, not '%s'",
                      config_yaml_text(node));
@@ -311,7 +311,7 @@ static bool read_settings(struct reader *reader, const yaml_node_t *const *value
     const yaml_node_t *delay = values[KEY_DELAY];
     uint64_t delay_ms = BFT_DELAY_MS_DEFAULT;
     if (delay != NULL &&
-        (!kvctl_ttl_parse(config_yaml_text(delay), &delay_ms) || delay_ms > BFT_DELAY_MS_MAX)) {
+        (!format_ttl_parse(config_yaml_text(delay), &delay_ms) || delay_ms > BFT_DELAY_MS_MAX)) {
         return WRONG(reader, delay, "write a time from 1ms to 1s, not '%s'",
                      config_yaml_text(delay));
     }
@@ -426,7 +426,7 @@ static void complete(struct service *service)
 
 static bool parse(struct reader *reader, struct kv_buffer *text)
 {
-    const char *broken = kvctl_input_whole(text);
+    const char *broken = format_input_whole(text);
     struct config_yaml_error problem;
     struct config_yaml_error warning;
     if (broken != NULL) {

@@ -61,7 +61,7 @@ void service_put(struct kv_buffer *script, const char *path, kv_slice bytes)
 {
     quote(script, "put ", path);
     service_say(script, " <<'.'");
-    kvctl_encode(KVCTL_ENCODING_BASE64, kv_bytes_of(bytes.data, bytes.size), script);
+    format_encode(KVCTL_ENCODING_BASE64, kv_bytes_of(bytes.data, bytes.size), script);
     service_say(script, "\n.");
 }
 

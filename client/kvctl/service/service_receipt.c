@@ -19,7 +19,7 @@ static void print_receipt(const struct kvctl_options *options, kv_slice key, kv_
     struct kv_buffer bytes = {0}, text = {0};
     coder_slice(CODER_TO(&bytes), &key, KV_KEY_BYTES_MAX);
     kv_buffer_append(&bytes, frame.data, frame.size);
-    kvctl_encode(KVCTL_ENCODING_BASE64, kv_bytes_of(bytes.data, bytes.size), &text);
+    format_encode(KVCTL_ENCODING_BASE64, kv_bytes_of(bytes.data, bytes.size), &text);
     printf(options->output == KVCTL_OUTPUT_JSON ? "{\"receipt\":\"" PREFIX "%.*s\"}\n"
                                                 : PREFIX "%.*s\n",
            (int)text.size, text.data);
@@ -35,7 +35,8 @@ bool service_probe_as_client(struct service *service, struct service_probe *prob
     if (why != NULL) {
         return service_fail(service, KVCTL_EXIT_AUTH, "the file of KV_CLIENT_KEY: %s", why);
     }
-    if (!kvctl_decode(service->options->encoding, kv_bytes_of(word, strlen(word)), ret_key, &why) ||
+    if (!format_decode(service->options->encoding, kv_bytes_of(word, strlen(word)), ret_key,
+                       &why) ||
         ret_key->size < 1 || ret_key->size > KV_KEY_BYTES_MAX) {
         return service_fail(service, KVCTL_EXIT_USAGE,
                             "a key must have 1 to %d bytes, in the selected encoding",
@@ -78,16 +79,16 @@ void service_print_fact(const struct kvctl_options *options, const struct bft_fa
     if (options->output == KVCTL_OUTPUT_JSON) {
         kvctl_print_json(
             stdout,
-            json_pack("{so so si sI}", "key", kvctl_bytes_json(options->encoding, key), "value",
-                      fact->present ? kvctl_bytes_json(options->encoding, value) : json_null(),
+            json_pack("{so so si sI}", "key", format_bytes_json(options->encoding, key), "value",
+                      fact->present ? format_bytes_json(options->encoding, value) : json_null(),
                       "era", fact->epoch, "index", (json_int_t)fact->index));
         return;
     }
-    kvctl_show_encoded(options->encoding, key, &text);
+    format_show_encoded(options->encoding, key, &text);
     printf("confirmed at index %" PRIu64 " of era %u\nkey: %.*s\n%s", fact->index, fact->epoch,
            (int)text.size, text.data, fact->present ? "value: " : "no value");
     kv_buffer_clear(&text);
-    kvctl_show_encoded(options->encoding, value, &text);
+    format_show_encoded(options->encoding, value, &text);
     kv_buffer_append(&text, "\n", 1);
     fwrite(text.data, 1, text.size, stdout);
     kv_buffer_close(&text);
@@ -123,8 +124,8 @@ static bool verify_text(struct service *service, const struct service_card *card
     }
     const char *prefix = strstr(text, PREFIX);
     const char *encoded = prefix != NULL ? prefix + strlen(PREFIX) : "";
-    if (kvctl_decode(KVCTL_ENCODING_BASE64, kv_bytes_of(encoded, strcspn(encoded, "\" \t\r\n")),
-                     &bytes, &why)) {
+    if (format_decode(KVCTL_ENCODING_BASE64, kv_bytes_of(encoded, strcspn(encoded, "\" \t\r\n")),
+                      &bytes, &why)) {
         why = check(service->options, card->key, kv_buffer_slice(&bytes));
     }
     kv_buffer_close(&bytes);
@@ -147,7 +148,7 @@ bool service_verify(struct service *service, const char *path)
         kv_buffer_close(&text);
         return service_fail(service, KVCTL_EXIT_USAGE, "%s", error.text);
     }
-    (void)kvctl_input_whole(&text);
+    (void)format_input_whole(&text);
     kv_buffer_append(&text, "", 1);
     const bool good = verify_text(service, &card, path, (const char *)text.data);
     kv_buffer_close(&text);

@@ -58,7 +58,7 @@ bool service_publish_receipt_key(struct service *service)
     struct file_error error;
     service_say(&text, "-----BEGIN PUBLIC KEY-----");
     const size_t first_line = text.size;
-    kvctl_encode(KVCTL_ENCODING_BASE64, kv_bytes_of(&der, sizeof der), &text);
+    format_encode(KVCTL_ENCODING_BASE64, kv_bytes_of(&der, sizeof der), &text);
     service_say(&text, "\n-----END PUBLIC KEY-----");
     const bool absent = file_load(NULL, path.text, text.size, &found, NULL) == STATUS_NOT_FOUND;
     bool good = true;

@@ -56,7 +56,7 @@ static int add_dumped(const char *piece, size_t size, void *text)
 
 static void add_json(struct kv_buffer *text, const char *before, kv_bytes bytes)
 {
-    json_t *json = kvctl_bytes_json(KVCTL_ENCODING_UTF8, bytes);
+    json_t *json = format_bytes_json(KVCTL_ENCODING_UTF8, bytes);
     add(text, before);
     (void)json_dump_callback(json, add_dumped, text, JSON_ENCODE_ANY | JSON_COMPACT);
     json_decref(json);
@@ -102,7 +102,7 @@ static enum escape escape_for(kv_bytes bytes)
             return ESCAPE_BACKSLASH;
         }
     }
-    const bool has_mark = kvctl_input_mark(bytes.data, bytes.size) > 0;
+    const bool has_mark = format_input_mark(bytes.data, bytes.size) > 0;
     return has_mark || !rows_is_utf8(kv_slice_of(text, bytes.size)) ? ESCAPE_BACKSLASH
            : begins_formula(text, bytes.size)                       ? ESCAPE_APOSTROPHE
                                                                     : ESCAPE_NONE;
@@ -117,9 +117,9 @@ static void add_cell(struct kv_buffer *text, kv_bytes bytes, enum escape escape)
     for (size_t i = 0; i < bytes.size; i++) {
         if (escape == ESCAPE_BACKSLASH && ((i == 0 && formula) || at[i] == ';')) {
             add(text, "\\x");
-            kvctl_encode(KVCTL_ENCODING_HEX, kv_bytes_of(at + i, 1), text);
+            format_encode(KVCTL_ENCODING_HEX, kv_bytes_of(at + i, 1), text);
         } else if (escape == ESCAPE_BACKSLASH && at[i] != '"') {
-            kvctl_encode(KVCTL_ENCODING_ESCAPE, kv_bytes_of(at + i, 1), text);
+            format_encode(KVCTL_ENCODING_ESCAPE, kv_bytes_of(at + i, 1), text);
         } else {
             kv_buffer_append(text, at[i] == '"' ? (const uint8_t *)"\"\"" : at + i,
                              at[i] == '"' ? 2 : 1);
@@ -313,14 +313,14 @@ enum kvctl_exit kvctl_run_export(const struct kvctl_command *command,
         return kvctl_fail(options, KVCTL_EXIT_USAGE, "export: --format must be json or csv");
     }
     if (options->prefix == NULL ||
-        kvctl_decode(options->encoding, kv_bytes_of(options->prefix, strlen(options->prefix)),
-                     &prefix, &why)) {
+        format_decode(options->encoding, kv_bytes_of(options->prefix, strlen(options->prefix)),
+                      &prefix, &why)) {
         warn_of_ending(&export, ending);
         kvctl_catch_signals();
         code = run(&export, kv_bytes_of(prefix.data, prefix.size), path);
     } else {
         code = kvctl_fail(options, KVCTL_EXIT_USAGE, "export: --prefix is not valid %s: %s",
-                          kvctl_encoding_name(options->encoding), why);
+                          format_encoding_name(options->encoding), why);
     }
     kv_buffer_close(&prefix);
     kv_buffer_close(&export.text);

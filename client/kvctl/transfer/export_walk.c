@@ -122,7 +122,7 @@ static void fail_unreachable(struct walk *walk, kv_slice key)
     const struct kvctl_key_text name = kvctl_key_text_of(key);
     const kv_op probe = {.code = KV_OP_GET, .key = format_bytes(REDIS_OWN_KEY(""))};
     if (kv_execute(walk->client, &probe, NULL) == KV_REFUSED) {
-        walk->code = kvctl_fail(walk->options, kvctl_exit_of(KV_REFUSED, /* is_write */ false),
+        walk->code = kvctl_fail(walk->options, format_exit_of(KV_REFUSED, /* is_write */ false),
                                 "export: key %s is a large Redis collection, and a user with "
                                 "prefixes cannot take a snapshot of its pages; export as a user "
                                 "without prefixes",
@@ -317,7 +317,7 @@ enum kvctl_exit kvctl_export_walk(const struct kvctl_options *options, kv_client
                         .context = context};
     struct kvctl_renewer renewer = {0};
     struct kv_buffer end = {0};
-    kvctl_prefix_end(prefix, &end);
+    format_prefix_end(prefix, &end);
     open_snapshot(&walk, (struct wire_range){walk.prefix, kv_buffer_slice(&end)});
     kvctl_snapshot_keep(options, walk.snapshot, &renewer);
     if (walk.reach == REACH_GATEWAY && !skips_databases(&walk) && names_user_keys(walk.prefix)) {

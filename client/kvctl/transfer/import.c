@@ -470,7 +470,7 @@ static enum kvctl_exit run(struct import *import)
             "import: interrupted at line %" PRIu64 "; the same command can be run again", line);
     }
     if (import->stop != KV_OK) {
-        return kvctl_fail(options, kvctl_exit_of(import->stop, /* is_write */ true),
+        return kvctl_fail(options, format_exit_of(import->stop, /* is_write */ true),
                           "import: %s; nothing was sent from line %" PRIu64
                           " on%s; see 'kvctl status', then run the same command again",
                           kv_client_error(import->client), line,

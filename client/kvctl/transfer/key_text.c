@@ -19,7 +19,7 @@ struct kvctl_key_text kvctl_key_text_of(kv_slice stored)
     char database[32] = "";
     for (size_t size = key.size;; size--) {
         kv_buffer_clear(&shown);
-        kvctl_show(KVCTL_SHOWN_EXACT, kv_bytes_of(key.data, size), &shown);
+        format_show(KVCTL_SHOWN_EXACT, kv_bytes_of(key.data, size), &shown);
         if (shown.size <= SHOWN_BYTES_MAX) {
             kv_buffer_append(&shown, "...", size < key.size ? strlen("...") : 0);
             break;

@@ -103,7 +103,7 @@ static enum kvctl_exit read_password(const struct kvctl_options *options, const 
     const bool read = fgets(end->secret, sizeof end->secret, file) != NULL;
     (void)fclose(file);
     const size_t size = read ? strcspn(end->secret, "\r\n") : 0;
-    const size_t mark = kvctl_input_mark(end->secret, size);
+    const size_t mark = format_input_mark(end->secret, size);
     if (size == mark || size == sizeof end->secret - 1) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
                           "import: the first line of %s must be a password of 1 to %zu bytes", path,

@@ -182,7 +182,7 @@ enum rows_found rows_take_life(struct rows *rows, enum rows_column column, kv_sl
                         "--lease-ttl TIME to store such keys with that time to live");
     }
     const bool ttl = column == ROWS_COLUMN_TTL;
-    if (!kvctl_integer_parse(word, &ms) || ms < 0 || (ttl && ms > KVCTL_TTL_MS_MAX)) {
+    if (!format_integer_parse(word, &ms) || ms < 0 || (ttl && ms > KVCTL_TTL_MS_MAX)) {
         return rows_say(rows, ROWS_BAD_ROW, "%s must be a whole number of milliseconds%s",
                         rows->names[column], ttl ? ", at most 49 days" : ", with all its digits");
     }

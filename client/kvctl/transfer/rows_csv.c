@@ -44,9 +44,9 @@ struct csv_shown_line csv_show_line(kv_slice text)
     struct csv_shown_line result;
     struct kv_buffer shown = {0};
     const size_t size = csv_line_text_size(text);
-    kvctl_show(KVCTL_SHOWN_EXACT,
-               kv_bytes_of(text.data, size < CSV_SHOWN_BYTES_MAX ? size : CSV_SHOWN_BYTES_MAX),
-               &shown);
+    format_show(KVCTL_SHOWN_EXACT,
+                kv_bytes_of(text.data, size < CSV_SHOWN_BYTES_MAX ? size : CSV_SHOWN_BYTES_MAX),
+                &shown);
     kv_buffer_append(&shown, "", 1);
     (void)snprintf(result.text, sizeof result.text, "%s", (const char *)shown.data);
     kv_buffer_close(&shown);
@@ -99,7 +99,7 @@ static size_t take_quoted(struct rows *rows, kv_slice text, size_t at, struct cs
 bool csv_split(struct rows *rows, kv_slice text, struct csv_record *ret)
 {
     const uint8_t separator = (uint8_t)rows->csv.separator;
-    size_t at = kvctl_input_mark((const char *)text.data, text.size);
+    size_t at = format_input_mark((const char *)text.data, text.size);
     *ret = (struct csv_record){0};
     kv_buffer_clear(&rows->csv.bytes);
     kv_buffer_clear(&rows->csv.ends);
@@ -184,7 +184,7 @@ static bool take_cell(const struct rows *rows, enum rows_column column, struct k
     const kv_slice cell = csv_cell_of(rows, rows->csv.place[column]);
     const char *why = "";
     if (kv_slice_equal(escape, kv_slice_of_text("backslash"))) {
-        return kvctl_decode(KVCTL_ENCODING_ESCAPE, kv_bytes_of(cell.data, cell.size), ret, &why);
+        return format_decode(KVCTL_ENCODING_ESCAPE, kv_bytes_of(cell.data, cell.size), ret, &why);
     }
     const bool marked = escape.size > 0 && cell.size > 0 && cell.data[0] == '\'';
     kv_buffer_append(ret, cell.data + marked, cell.size - marked);

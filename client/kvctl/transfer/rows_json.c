@@ -33,7 +33,7 @@ static kv_slice skip(kv_slice text, uint8_t also)
     for (size_t size = 1; size > 0 && text.size > 0; text = rows_after(text, size)) {
         size = is_space(text.data[0]) || text.data[0] == also
                    ? 1
-                   : kvctl_input_mark((const char *)text.data, text.size);
+                   : format_input_mark((const char *)text.data, text.size);
     }
     return text;
 }
@@ -158,8 +158,8 @@ static bool take_bytes(kv_slice value, struct kv_buffer *ret)
     bool taken = json != NULL;
     if (json_is_string(hex)) {
         taken =
-            kvctl_decode(KVCTL_ENCODING_HEX,
-                         kv_bytes_of(json_string_value(hex), json_string_length(hex)), ret, &why);
+            format_decode(KVCTL_ENCODING_HEX,
+                          kv_bytes_of(json_string_value(hex), json_string_length(hex)), ret, &why);
     } else if (json_is_string(json)) {
         kv_buffer_append(ret, json_string_value(json), json_string_length(json));
     } else {
@@ -175,7 +175,7 @@ static bool decode_base64(struct kv_buffer *bytes)
     const char *why = "";
     *bytes = (struct kv_buffer){0};
     const bool decoded =
-        kvctl_decode(KVCTL_ENCODING_BASE64, kv_bytes_of(text.data, text.size), bytes, &why);
+        format_decode(KVCTL_ENCODING_BASE64, kv_bytes_of(text.data, text.size), bytes, &why);
     kv_buffer_close(&text);
     return decoded;
 }
@@ -189,7 +189,7 @@ static enum rows_column column_of_field(struct rows *rows, kv_slice written, kv_
         const kv_slice name = decoded(written, room);
         /* Converters from CSV leave its byte order mark in the first name. */
         column = rows_column_of(
-            rows, rows_after(name, kvctl_input_mark((const char *)name.data, name.size)));
+            rows, rows_after(name, format_input_mark((const char *)name.data, name.size)));
         if (column == ROWS_COLUMNS) {
             rows_check_ignored_value(rows, name, value);
         }

@@ -46,7 +46,7 @@ static kv_slice trim_end(kv_slice text)
 static kv_slice first_line(kv_slice text)
 {
     const kv_slice line = kv_slice_of(text.data, csv_line_text_size(text));
-    return skip_blanks(rows_after(line, kvctl_input_mark((const char *)line.data, line.size)));
+    return skip_blanks(rows_after(line, format_input_mark((const char *)line.data, line.size)));
 }
 
 /* The text from `place` on, which is within it. */

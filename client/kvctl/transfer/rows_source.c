@@ -178,8 +178,8 @@ static void convert(struct rows *rows)
 {
     const size_t before = rows->text.size;
     struct rows_source *source = &rows->source;
-    rows->broken = !kvctl_input_take(&rows->input, kv_buffer_slice(&source->bytes), source->ended,
-                                     &rows->text);
+    rows->broken = !format_input_take(&rows->input, kv_buffer_slice(&source->bytes), source->ended,
+                                      &rows->text);
     rows->ended = source->ended && !rows->broken;
     if (rows->charset != NULL && rows->input.encoding == rows->charset &&
         !is_unicode(rows->charset)) {
@@ -299,11 +299,12 @@ static bool lacks_backslash(const char *charset)
 {
     struct kvctl_input probe = {0};
     struct kv_buffer text = {0};
-    const bool converted = kvctl_input_assume(&probe, charset) &&
-                           kvctl_input_take(&probe, kv_slice_of_text("\\"), /* last */ true, &text);
+    const bool converted =
+        format_input_assume(&probe, charset) &&
+        format_input_take(&probe, kv_slice_of_text("\\"), /* last */ true, &text);
     const bool lacks = converted && text.size > 1;
     kv_buffer_close(&text);
-    kvctl_input_close(&probe);
+    format_input_close(&probe);
     return lacks;
 }
 
@@ -319,7 +320,7 @@ static bool apply_charset(struct rows *rows, kv_slice head)
         }
         return true;
     }
-    if (!kvctl_input_assume(&rows->input, rows->charset)) {
+    if (!format_input_assume(&rows->input, rows->charset)) {
         (void)rows_say(rows, ROWS_BAD_FILE,
                        "--charset '%.40s' is unknown; use a name from 'iconv -l', such as "
                        "windows-1252",
@@ -356,7 +357,7 @@ enum rows_found rows_open_source(struct rows *rows)
                         "this is not text, as it has a NUL byte; the import reads JSON, CSV, "
                         "TSV, .env and .properties, also in gzip files");
     }
-    rows->at = kvctl_input_mark((const char *)rows->text.data, rows->text.size);
+    rows->at = format_input_mark((const char *)rows->text.data, rows->text.size);
     return ROWS_SKIPPED;
 }
 
@@ -368,5 +369,5 @@ void rows_close_source(struct rows *rows)
     }
     kv_buffer_close(&rows->source.packed);
     kv_buffer_close(&rows->source.bytes);
-    kvctl_input_close(&rows->input);
+    format_input_close(&rows->input);
 }

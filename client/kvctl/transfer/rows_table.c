@@ -32,7 +32,7 @@
 static uint32_t given_number(const struct rows *rows, enum rows_column column)
 {
     uint64_t number = 0;
-    return kvctl_number_parse(rows->names[column], UINT16_MAX, &number) ? (uint32_t)number : 0;
+    return format_number_parse(rows->names[column], UINT16_MAX, &number) ? (uint32_t)number : 0;
 }
 
 /* The record that was just split, read as a header. */
@@ -166,7 +166,7 @@ static bool take_later_header(struct rows *rows, struct csv_record *record, kv_s
 static enum rows_found next_record(struct rows *rows)
 {
     const kv_slice text = rows_rest(rows);
-    const size_t mark = kvctl_input_mark((const char *)text.data, text.size);
+    const size_t mark = format_input_mark((const char *)text.data, text.size);
     struct csv_record record;
     if (text.size == 0 && rows->ended) {
         return ROWS_END;
@@ -410,7 +410,7 @@ static enum rows_found next_above_header(struct rows *rows)
 /* The header was just split, and is at the start of the text. */
 static void take_header(struct rows *rows, kv_slice text, const struct csv_record *record)
 {
-    const size_t mark = kvctl_input_mark((const char *)text.data, text.size);
+    const size_t mark = format_input_mark((const char *)text.data, text.size);
     const kv_slice above = kv_slice_of(rows_rest(rows).data, rows_rest(rows).size - text.size);
     use_header(rows, record, kv_slice_of(text.data + mark, record->text_size - mark));
     if (!is_title(rows, above, take_sample(rows, above.size + record->size))) {

@@ -13,7 +13,7 @@ static struct kv_buffer encoded(enum kvctl_encoding encoding, const void *data, 
 {
     struct kv_buffer text = {0};
     kv_buffer_reserve(&text, 1);
-    kvctl_encode(encoding, kv_bytes_of(data, size), &text);
+    format_encode(encoding, kv_bytes_of(data, size), &text);
     return text;
 }
 
@@ -30,7 +30,7 @@ static void assert_refuses(enum kvctl_encoding encoding, const char *text)
 {
     struct kv_buffer bytes = {0};
     const char *error = NULL;
-    assert_false(kvctl_decode(encoding, kv_bytes_of(text, strlen(text)), &bytes, &error));
+    assert_false(format_decode(encoding, kv_bytes_of(text, strlen(text)), &bytes, &error));
     assert_non_null(error);
     kv_buffer_close(&bytes);
 }
@@ -41,7 +41,7 @@ static void assert_decodes(enum kvctl_encoding encoding, const char *text, const
     struct kv_buffer bytes = {0};
     const char *error = NULL;
     kv_buffer_reserve(&bytes, 1);
-    assert_true(kvctl_decode(encoding, kv_bytes_of(text, strlen(text)), &bytes, &error));
+    assert_true(format_decode(encoding, kv_bytes_of(text, strlen(text)), &bytes, &error));
     assert_int_equal(bytes.size, size);
     assert_memory_equal(bytes.data, expected, size);
     kv_buffer_close(&bytes);
@@ -63,8 +63,8 @@ static void every_encoding_gives_back_what_it_was_given(void **state)
             struct kv_buffer back = {0};
             const char *error = NULL;
             kv_buffer_reserve(&back, 1);
-            assert_true(kvctl_decode((enum kvctl_encoding)e, kv_bytes_of(text.data, text.size),
-                                     &back, &error));
+            assert_true(format_decode((enum kvctl_encoding)e, kv_bytes_of(text.data, text.size),
+                                      &back, &error));
             assert_int_equal(back.size, size);
             assert_memory_equal(back.data, data, size);
             kv_buffer_close(&text);
@@ -129,10 +129,10 @@ static void names_of_encodings_are_read_back(void **state)
     (void)state;
     enum kvctl_encoding encoding;
     for (int e = KVCTL_ENCODING_UTF8; e <= KVCTL_ENCODING_ESCAPE; e++) {
-        assert_true(kvctl_encoding_parse(kvctl_encoding_name((enum kvctl_encoding)e), &encoding));
+        assert_true(format_encoding_parse(format_encoding_name((enum kvctl_encoding)e), &encoding));
         assert_int_equal(encoding, e);
     }
-    assert_false(kvctl_encoding_parse("utf-16", &encoding));
+    assert_false(format_encoding_parse("utf-16", &encoding));
 }
 
 int main(void)

@@ -15,8 +15,8 @@ static struct kvctl_operation operation;
 
 static bool parse(const char *line)
 {
-    kvctl_operation_close(&operation);
-    return kvctl_operation_parse(&operation, line, strlen(line));
+    format_operation_close(&operation);
+    return format_operation_parse(&operation, line, strlen(line));
 }
 
 static void assert_bytes(kv_bytes bytes, const char *expected, size_t size)
@@ -36,7 +36,7 @@ static void assert_refused(const char *line, const char *reason)
 static int close_operation(void **state)
 {
     (void)state;
-    kvctl_operation_close(&operation);
+    format_operation_close(&operation);
     return 0;
 }
 
@@ -326,7 +326,7 @@ static void the_end_of_a_prefix_is_its_successor(void **state)
     } cases[] = {{"a", "b"}, {"user:", "user;"}, {"a\xff", "b"}, {"\xff\xff", ""}, {"", ""}};
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         struct kv_buffer end = {0};
-        kvctl_prefix_end(kv_bytes_of(cases[i].prefix, strlen(cases[i].prefix)), &end);
+        format_prefix_end(kv_bytes_of(cases[i].prefix, strlen(cases[i].prefix)), &end);
         assert_int_equal(end.size, strlen(cases[i].end));
         if (end.size > 0) {
             assert_memory_equal(end.data, cases[i].end, end.size);
@@ -338,12 +338,12 @@ static void the_end_of_a_prefix_is_its_successor(void **state)
 static void an_unanswered_write_is_in_doubt_and_an_unanswered_read_is_not(void **state)
 {
     (void)state;
-    assert_string_equal(kvctl_outcome(KV_OP_PUT, KV_IN_DOUBT), "in_doubt");
-    assert_string_equal(kvctl_outcome(KV_OP_PUT, KV_PROTOCOL), "in_doubt");
-    assert_string_equal(kvctl_outcome(KV_OP_PUT, KV_UNAVAILABLE), "failed");
-    assert_string_equal(kvctl_outcome(KV_OP_GET, KV_IN_DOUBT), "failed");
-    assert_int_equal(kvctl_exit_of(KV_IN_DOUBT, true), 6);
-    assert_int_equal(kvctl_exit_of(KV_IN_DOUBT, false), 5);
+    assert_string_equal(format_outcome(KV_OP_PUT, KV_IN_DOUBT), "in_doubt");
+    assert_string_equal(format_outcome(KV_OP_PUT, KV_PROTOCOL), "in_doubt");
+    assert_string_equal(format_outcome(KV_OP_PUT, KV_UNAVAILABLE), "failed");
+    assert_string_equal(format_outcome(KV_OP_GET, KV_IN_DOUBT), "failed");
+    assert_int_equal(format_exit_of(KV_IN_DOUBT, true), 6);
+    assert_int_equal(format_exit_of(KV_IN_DOUBT, false), 5);
 }
 
 int main(void)

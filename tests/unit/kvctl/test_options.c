@@ -141,11 +141,11 @@ static void a_time_needs_a_unit_and_is_bounded(void **state)
                                       "99999999999999999999s"};
     uint64_t ms;
     for (size_t i = 0; i < sizeof(good) / sizeof(good[0]); i++) {
-        assert_true(kvctl_time_parse(good[i].text, &ms));
+        assert_true(format_time_parse(good[i].text, &ms));
         assert_int_equal(ms, good[i].ms);
     }
     for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
-        assert_false(kvctl_time_parse(bad[i], &ms));
+        assert_false(format_time_parse(bad[i], &ms));
     }
 }
 
@@ -153,15 +153,15 @@ static void integers_are_exact_to_64_bits(void **state)
 {
     (void)state;
     int64_t number;
-    assert_true(kvctl_integer_parse("9223372036854775807", &number));
+    assert_true(format_integer_parse("9223372036854775807", &number));
     assert_true(number == INT64_MAX);
-    assert_true(kvctl_integer_parse("-9223372036854775808", &number));
+    assert_true(format_integer_parse("-9223372036854775808", &number));
     assert_true(number == INT64_MIN);
-    assert_true(kvctl_integer_parse("+7", &number));
+    assert_true(format_integer_parse("+7", &number));
     static const char *const bad[] = {"",   "-",  "9223372036854775808",  "1e3", " 1",
                                       "1 ", "0x", "-9223372036854775809", "--1"};
     for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
-        assert_false(kvctl_integer_parse(bad[i], &number));
+        assert_false(format_integer_parse(bad[i], &number));
     }
 }
 

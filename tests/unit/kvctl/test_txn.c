@@ -16,14 +16,14 @@ static struct kvctl_txn txn;
 
 static bool parse(const char *text)
 {
-    kvctl_txn_close(&txn);
-    return kvctl_txn_parse(&txn, KVCTL_ENCODING_UTF8, text, strlen(text));
+    format_txn_close(&txn);
+    return format_txn_parse(&txn, KVCTL_ENCODING_UTF8, text, strlen(text));
 }
 
 static int close_txn(void **state)
 {
     (void)state;
-    kvctl_txn_close(&txn);
+    format_txn_close(&txn);
     return 0;
 }
 
@@ -143,13 +143,13 @@ static void keys_and_values_have_the_encoding_that_is_asked_for(void **state)
 {
     (void)state;
     static const char text[] = "put 00ff 0a\nincr 61 10\n";
-    kvctl_txn_close(&txn);
-    assert_true(kvctl_txn_parse(&txn, KVCTL_ENCODING_HEX, text, strlen(text)));
+    format_txn_close(&txn);
+    assert_true(format_txn_parse(&txn, KVCTL_ENCODING_HEX, text, strlen(text)));
     assert_bytes(step(KVCTL_TXN_THEN, 0)->key, "\x00\xff", 2);
     assert_bytes(step(KVCTL_TXN_THEN, 0)->value, "\n", 1);
     assert_int_equal(step(KVCTL_TXN_THEN, 1)->number, 10);
-    kvctl_txn_close(&txn);
-    assert_false(kvctl_txn_parse(&txn, KVCTL_ENCODING_HEX, "get xx", 6));
+    format_txn_close(&txn);
+    assert_false(format_txn_parse(&txn, KVCTL_ENCODING_HEX, "get xx", 6));
     assert_non_null(strstr(txn.error, "line 1: 'xx' is not valid hex"));
 }
 
@@ -186,8 +186,8 @@ static void what_is_wrong_is_refused_with_its_line(void **state)
     assert_refused("put a \"\\x0\"", "a backslash");
     assert_refused("put a \"\\x0", "a backslash");
     assert_refused("put a \"\\", "a backslash");
-    kvctl_txn_close(&txn);
-    assert_false(kvctl_txn_parse(&txn, KVCTL_ENCODING_UTF8, "get a\0b", 7));
+    format_txn_close(&txn);
+    assert_false(format_txn_parse(&txn, KVCTL_ENCODING_UTF8, "get a\0b", 7));
     assert_non_null(strstr(txn.error, "NUL"));
     assert_refused("\x1b[31m\xff a", "'\\x1b[31m\\xff'");
 }
@@ -196,18 +196,18 @@ static void more_guards_and_steps_than_a_transaction_takes_are_refused(void **st
 {
     (void)state;
     struct kv_buffer text = {0};
-    kvctl_txn_close(&txn);
+    format_txn_close(&txn);
     for (int i = 0; i < KV_TXN_STEPS_MAX; i++) {
         kv_buffer_append(&text, "get a\n", 6);
     }
-    assert_true(kvctl_txn_parse(&txn, KVCTL_ENCODING_UTF8, (const char *)text.data, text.size));
-    kvctl_txn_close(&txn);
+    assert_true(format_txn_parse(&txn, KVCTL_ENCODING_UTF8, (const char *)text.data, text.size));
+    format_txn_close(&txn);
     kv_buffer_append(&text, "get a\n", 6);
-    assert_false(kvctl_txn_parse(&txn, KVCTL_ENCODING_UTF8, (const char *)text.data, text.size));
+    assert_false(format_txn_parse(&txn, KVCTL_ENCODING_UTF8, (const char *)text.data, text.size));
     assert_non_null(strstr(txn.error, "line 16385: more than 16384"));
-    kvctl_txn_close(&txn);
-    assert_false(kvctl_txn_parse(&txn, KVCTL_ENCODING_UTF8, (const char *)text.data,
-                                 KVCTL_TXN_BYTES_MAX + 1));
+    format_txn_close(&txn);
+    assert_false(format_txn_parse(&txn, KVCTL_ENCODING_UTF8, (const char *)text.data,
+                                  KVCTL_TXN_BYTES_MAX + 1));
     kv_buffer_close(&text);
 }
 
@@ -268,7 +268,7 @@ static void append_line(struct kv_buffer *text, unsigned i, bool guard)
     const kv_step_code code =
         guard ? (kv_step_code)kv_prng_between(&prng, KV_GUARD_EXISTS, KV_GUARD_AT_MOST)
               : (kv_step_code)kv_prng_between(&prng, KV_STEP_GET, KV_STEP_APPEND);
-    const struct kvctl_step_form *form = kvctl_step_form_of(code);
+    const struct kvctl_step_form *form = format_step_form_of(code);
     model[i].code = code;
     append(text, form->word);
     append_word(text, &model[i].key, 1);
@@ -345,8 +345,8 @@ static void any_transaction_that_is_written_is_read_as_it_was_meant(void **state
         for (uint32_t i = 0; i < otherwise; i++) {
             append_line(&text, at++, false);
         }
-        kvctl_txn_close(&txn);
-        if (!kvctl_txn_parse(&txn, KVCTL_ENCODING_UTF8, (const char *)text.data, text.size)) {
+        format_txn_close(&txn);
+        if (!format_txn_parse(&txn, KVCTL_ENCODING_UTF8, (const char *)text.data, text.size)) {
             fail_msg("%s in %.*s", txn.error, (int)text.size, (const char *)text.data);
         }
         assert_model(0, KVCTL_TXN_GUARDS, guards);
@@ -379,9 +379,9 @@ static void random_damage_never_does_harm(void **state)
             text[kv_prng_below(&prng, sizeof(seed))] =
                 marks[kv_prng_below(&prng, sizeof(marks) - 1)];
         }
-        kvctl_txn_close(&txn);
+        format_txn_close(&txn);
         const enum kvctl_encoding encoding = (enum kvctl_encoding)kv_prng_below(&prng, 4);
-        if (!kvctl_txn_parse(&txn, encoding, text, kv_prng_below(&prng, sizeof(text)))) {
+        if (!format_txn_parse(&txn, encoding, text, kv_prng_below(&prng, sizeof(text)))) {
             assert_true(txn.error[0] != '\0');
         } else {
             assert_true(txn.error[0] == '\0');

@@ -18,7 +18,7 @@ static kv_status open_snapshot(const struct redis_call *call, kv_client *client,
             last = redis_key(call, i);
         }
     }
-    (void)kvctl_key_after(gate_bytes(last), &to); /* after the last of all keys, it stays empty */
+    (void)format_key_after(gate_bytes(last), &to); /* after the last of all keys, it stays empty */
     const kv_status status = kv_snapshot_open(client, gate_bytes(first),
                                               gate_bytes(kv_buffer_slice(&to)), /* flags */ 0, ret);
     kv_buffer_close(&to);
