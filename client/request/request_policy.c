@@ -13,6 +13,7 @@ struct request_policy request_policy_of(enum request_front front)
         [REQUEST_KVCTL_PIPE] = {REQUEST_QUEUES, .read_is_locked = true},
         [REQUEST_HTTP_KEY] = {REQUEST_REFUSES, .read_is_locked = false},
         [REQUEST_GATE_JSON] = {REQUEST_QUEUES, .read_is_locked = false},
+        [REQUEST_REDIS] = {REQUEST_RETRIES, .read_is_locked = false},
     };
     return policies[front];
 }

@@ -11,8 +11,9 @@
 enum request_front {
     REQUEST_KVCTL,
     REQUEST_KVCTL_PIPE,
-    REQUEST_HTTP_KEY, /* /v1/keys/KEY */
-    REQUEST_GATE_JSON /* the other HTTP routes, and ZeroMQ */
+    REQUEST_HTTP_KEY,  /* /v1/keys/KEY */
+    REQUEST_GATE_JSON, /* the other HTTP routes, and ZeroMQ */
+    REQUEST_REDIS      /* Its batches retry by themselves [gate.md, R19]. */
 };
 
 /* What a write does about a locked key. A read always waits for it. */

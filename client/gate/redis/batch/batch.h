@@ -209,6 +209,9 @@ void gate_recent_add_entry(struct redis_view *view, const struct gate_key *key);
 uint32_t gate_queue_steps_max(const struct gate_queue *queue);
 uint32_t gate_queue_keys_max(const struct gate_queue *queue);
 
+/* [R19] The policy decides whether a write fails at a locked key instead of queueing there. */
+bool gate_write_fails_at_lock(void);
+
 /* [B1] A running batch begins to wait; the callback for that phase continues it. */
 void gate_batch_await(struct gate_batch *batch, enum gate_phase phase);
 void gate_batch_continue(struct gate_batch *batch, enum gate_phase phase);

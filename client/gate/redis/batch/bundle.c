@@ -146,7 +146,7 @@ void gate_bundle_begin(struct gate_batch *batch)
     kv_op op = {.code = KV_OP_TXN,
                 .steps = queue->steps,
                 .step_count = count,
-                .no_wait = has_other_way(batch)};
+                .no_wait = has_other_way(batch) && gate_write_fails_at_lock()};
     if (is_mget(batch)) {
         for (uint32_t i = 0; i < count; i++) {
             queue->keys[i] = queue->steps[i].key;

@@ -224,7 +224,7 @@ static void send_write(struct gate_batch *batch)
                       .otherwise = end,
                       .otherwise_count = (uint32_t)(last - end),
                       .token = batch->lock,
-                      .no_wait = !locked && batch->commit.changes};
+                      .no_wait = !locked && batch->commit.changes && gate_write_fails_at_lock()};
     gate_batch_submit(batch, GATE_PHASE_COMMITTING, &op, on_written);
 }
 

@@ -595,6 +595,11 @@ void gate_batch_split(struct gate_batch *batch, const char *error)
     gate_batch_finish(batch);
 }
 
+bool gate_write_fails_at_lock(void)
+{
+    return request_policy_of(REQUEST_REDIS).write != REQUEST_QUEUES;
+}
+
 struct explanation {
     struct gate_batch *batch;
     struct kv_buffer keys; /* of kv_bytes */
