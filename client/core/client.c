@@ -297,6 +297,19 @@ bool client_has_abandoned(const struct client *client)
     return client->abandoned > 0;
 }
 
+void client_expire(struct client *client)
+{
+    for (uint32_t i = 0; i < client->pool_end; i++) {
+        struct client_operation *operation = client->pool[i];
+        if (operation->role == CLIENT_ROLE_USER || operation->role == CLIENT_ROLE_SCAN ||
+            operation->role == CLIENT_ROLE_PART) {
+            operation->deadline = client->now;
+        }
+    }
+    client->next_pass = client->now;
+    client_wake_at(client, client->now);
+}
+
 bool client_is_idle(const struct client *client)
 {
     for (uint32_t i = 0; i < client->pool_end; i++) {

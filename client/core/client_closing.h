@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* client_closing: what a driver should wait for after CLIENT_EVENT_CLOSE. Threads: the client's. */
+/* client_closing: a driver ends operations early, and learns what to wait for after
+ * CLIENT_EVENT_CLOSE. The client's thread calls these functions. */
 #ifndef CLIENT_CORE_CLIENT_CLOSING_H
 #define CLIENT_CORE_CLIENT_CLOSING_H
 
@@ -8,5 +9,8 @@
 /* Whether operations go on whose callers have gone. After that event, these are only the ends of
  * locks. [locks.md, T10] */
 bool client_has_abandoned(const struct client *client);
+
+/* Every operation that has a caller reaches its deadline with the next TIME event. */
+void client_expire(struct client *client);
 
 #endif

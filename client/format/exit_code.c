@@ -53,6 +53,8 @@ enum kvctl_exit format_exit_of(kv_status status, bool is_write)
         return is_write ? KVCTL_EXIT_IN_DOUBT : KVCTL_EXIT_UNAVAILABLE;
     case KV_REFUSED:
         return KVCTL_EXIT_AUTH;
+    case KV_INTERRUPTED:
+        return KVCTL_EXIT_INTERRUPTED;
     case KV_CROSS_PARTITION:
     case KV_FAILED:
     case KV_CLOSED:
@@ -130,6 +132,7 @@ const char *format_hint(kv_status status)
         return "start again with a new snapshot";
     case KV_FAILED:
         return "see the nodes' logs";
+    case KV_INTERRUPTED:
     case KV_DECLINED:
     case KV_OK:
     case KV_NOT_FOUND:

@@ -68,7 +68,8 @@ extern "C" {
       "no answer could be verified with the service's key; may have been "                         \
       "executed")                                                                                  \
     X(PROTOCOL, -9, "an answer could not be decoded; may have been executed")                      \
-    X(NO_SPACE, -10, "the disk of the group's leader is full, or checkpoints fail; not executed")
+    X(NO_SPACE, -10, "the disk of the group's leader is full, or checkpoints fail; not executed")  \
+    X(INTERRUPTED, -11, "interrupted; not executed")
 
 typedef enum kv_status {
 #define KV_STATUS_ENUM_(name, code, text) KV_##name = code,
@@ -122,6 +123,9 @@ typedef struct kv_client_options {
  * call. keyless: use no key, whatever could be found; a closed cluster turns it away. */
     const kv_client *login_of;
     bool keyless;
+    /* While this returns true, waits and operations end: KV_INTERRUPTED, or KV_IN_DOUBT. */
+    bool (*is_interrupted)(void *interrupt_context);
+    void *interrupt_context;
 } kv_client_options;
 
 /* Prepare a client for the nodes at "host:port,host:port,..." (any subset of the cluster; the first 16 are used to find the others;
@@ -326,7 +330,6 @@ kv_status kv_move(kv_client *client, const kv_bytes *keys, uint32_t count, uint3
 kv_status kv_where(kv_client *client, kv_bytes key, uint32_t *ret_partition);
 
 /* ---- Locks ----
- *
  * A lock of keys that one client holds while others wait, in the order in which they came; renewed by kv_client_run until kv_unlock. Give
  * its token to commands that must not take effect when it is lost (kv_op.token): the cluster checks it. Locks of one
  * call never wait for each other in a circle. */
@@ -494,7 +497,6 @@ kv_status kv_checkpoint(kv_client *client, uint32_t node, uint64_t timeout_ms);
 kv_status kv_set_workers(kv_client *client, uint32_t node, uint32_t workers, uint64_t timeout_ms);
 
 /* ---- Backup ----
- *
  * A backup is the state of all groups at one mark: kv_backup_prepare, then KV_OP_MARK, whose timestamp names the cut, then the image of
  * each group (0 to the number of partitions) in pieces, then kv_backup_drop. Commands go on meanwhile. */
 
@@ -520,7 +522,6 @@ kv_status kv_backup_read(kv_client *client, uint64_t cut, uint32_t group, uint64
 void kv_backup_drop(kv_client *client, uint64_t cut);
 
 /* ---- Watching ----
- *
  * A watch gives every change of the keys with a prefix once, across failures and changes of leaders: those of each partition in the order
  * in which that partition's log has them. The changes of one key are in order also when it moves (which is no change), from feature level 9 on;
  * other changes of different partitions have no order. A kv_client has one watch at a time, and may do anything else beside it; close the watch first. */
@@ -573,7 +574,6 @@ bool kv_client_is_orphaned(const kv_client *client);
 void kv_watch_close(kv_watch **watch);
 
 /* ---- Snapshots (docs/use/transactions.md): these block, for the client's timeout at most ----
- *
  * A snapshot shows a range of keys, on all partitions, as it was at one moment during kv_snapshot_open. It holds no writer up, but
  * opening it pauses the writers of a busy range briefly. It lasts while it is read at least once a minute. Its parts are in the memory
  * of single nodes, so any read may return KV_SNAPSHOT_TOO_OLD. Close or detach it before its client. */
@@ -602,7 +602,6 @@ void kv_snapshot_close(kv_snapshot **snapshot);
 void kv_snapshot_detach(kv_snapshot **snapshot);
 
 /* ---- Interactive transactions (docs/use/transactions.md): these block ----
- *
  * A transaction reads, decides and writes, and is strictly serializable. Its reads see its own writes and are always consistent with
  * each other. It holds nothing in the cluster; instead a read or the commit returns KV_CONFLICT if something that it read has changed.
  * After any status but KV_OK and KV_NOT_FOUND, every later call returns that status. */
@@ -637,7 +636,6 @@ uint32_t kv_client_steps_max(const kv_client *client);
 const char *kv_client_stats_json(kv_client *client);
 
 /* ---- Cursors: a range, page by page ----
- *
  * `op` is a SCAN, SCAN_REVERSE or KEYS, and is copied; its `limit` is the size of a page. Opening
  * reads nothing. After a failure (KV_INVALID, KV_TOO_LARGE, or KV_CLOSED for lack of memory), *ret is
  * NULL. A cursor must not be read once its client, snapshot or transaction is gone. */

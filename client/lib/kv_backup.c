@@ -75,22 +75,36 @@ static uint32_t send_request(kv_client *client, uint32_t group, kv_node_id node,
     return kv_ask(client, node, question);
 }
 
+struct awaited {
+    const bool *answered;
+    kv_node_id node;
+    kv_instant latest;
+    bool has_slept;
+};
+
+/* A node is not silent while bytes are on their way, so its time begins again. */
+static bool has_answered(kv_client *client, struct kv_wait *wait)
+{
+    struct awaited *awaited = wait->context;
+    if (awaited->has_slept && kv_is_slow(client, awaited->node)) {
+        wait->until_us =
+            kv_instant_min(kv_instant_add(kv_now(), BACKUP_ANSWER_US), awaited->latest).us;
+    }
+    awaited->has_slept = true;
+    return *awaited->answered;
+}
+
 /* Wait until the listener has set *answered, or the node has been silent for too long. */
 static bool await_answer(kv_client *client, struct kv_listener *listener, const bool *answered,
                          kv_node_id node, uint64_t until_us, bool is_patient)
 {
     const kv_instant latest = is_patient ? KV_INSTANT_NEVER : (kv_instant){until_us};
     const uint64_t patience_us = kv_now_us() + kv_patience_us(client, BACKUP_ANSWER_US);
-    uint64_t answer_us = patience_us < until_us ? patience_us : until_us;
+    const uint64_t answer_us = patience_us < until_us ? patience_us : until_us;
     client->listener = listener;
     kv_turn(client);
-    while (!*answered && kv_may_wait(client, answer_us)) {
-        kv_wait(client, answer_us);
-        kv_turn(client);
-        if (kv_is_slow(client, node)) {
-            answer_us = kv_instant_min(kv_instant_add(kv_now(), BACKUP_ANSWER_US), latest).us;
-        }
-    }
+    (void)kv_wait(client, answer_us, has_answered,
+                  &(struct awaited){answered, node, .latest = latest});
     client->listener = NULL;
     return *answered && !client->spent;
 }
@@ -199,15 +213,6 @@ static bool read_ahead(kv_client *client, const struct kv_backup_pass *pass, uin
 
 /* ---- Finding the node ---- */
 
-static void pause_until(kv_client *client, uint64_t until_us)
-{
-    const uint64_t pause_us = kv_now_us() + BACKUP_PAUSE_US;
-    while (kv_may_wait(client, pause_us) && kv_may_wait(client, until_us)) {
-        kv_wait(client, pause_us);
-        kv_turn(client);
-    }
-}
-
 /* Ask nodes in turn until one has something to say of the group other than that it is not its business. */
 static bool ask_around(kv_client *client, struct backup_listener *listener,
                        const struct wire_backup_request *request, uint64_t until_us)
@@ -229,7 +234,7 @@ static bool ask_around(kv_client *client, struct backup_listener *listener,
         client->imagers[listener->group] = KV_NODE_NONE;
         node = kv_next_node(client, node);
         if (kv_node_equal(node, first)) {
-            pause_until(client, until_us);
+            kv_run_until(client, BACKUP_PAUSE_US, until_us);
         }
     }
     return false;
@@ -299,9 +304,9 @@ kv_status kv_backup_prepare(kv_client *client, uint64_t timeout_ms)
         return status;
     }
     while (!all_are_ready(client, until_us)) {
-        pause_until(client, until_us);
+        kv_run_until(client, BACKUP_PAUSE_US, until_us);
         if (!kv_may_wait(client, until_us)) {
-            return client->spent || client->refused ? kv_no_answer(client) : KV_BUSY;
+            return kv_is_cut_short(client) ? kv_no_answer(client) : KV_BUSY;
         }
     }
     return KV_OK;
@@ -371,9 +376,9 @@ kv_status kv_backup_read(kv_client *client, uint64_t cut, uint32_t group, uint64
     kv_backup_piece piece = {0};
     kv_status status = fetch(client, &pass, offset, until_us, &piece);
     while (status == KV_BUSY) {
-        pause_until(client, until_us);
+        kv_run_until(client, BACKUP_PAUSE_US, until_us);
         if (!kv_may_wait(client, until_us)) {
-            return client->spent ? KV_CLOSED : KV_BUSY;
+            return client->spent || client->interrupted ? kv_no_answer(client) : KV_BUSY;
         }
         status = fetch(client, &pass, offset, until_us, &piece);
     }

@@ -34,7 +34,7 @@ kv_instant kv_now(void)
 
 void kv_set_error(kv_client *client, const char *format, ...)
 {
-    if (client->spent || client->refused) {
+    if (kv_is_cut_short(client)) {
         return; /* that stays the reason */
     }
     va_list arguments;
@@ -196,6 +196,8 @@ kv_status kv_client_open(const char *endpoints, const kv_client_options *options
     client->timeout_is_default = wanted.timeout_ms == 0;
     client->timeout_ms = client->timeout_is_default ? KV_TIMEOUT_MS_DEFAULT : wanted.timeout_ms;
     client->outstanding_max = wanted.outstanding_max;
+    client->is_interrupted = wanted.is_interrupted;
+    client->interrupt_context = wanted.interrupt_context;
     client->process = getpid();
     if (settings.cluster_name.size > 0) {
         client->cluster = wire_cluster_id(settings.cluster_name);
@@ -283,7 +285,7 @@ void kv_send(kv_client *client, uint32_t slot, const struct wire_message *messag
         message->kind == WIRE_MESSAGE_REQUEST && message->as.request.mode != WIRE_REQUEST_ORDERED;
 }
 
-static void kv_flush(kv_client *client)
+void kv_flush(kv_client *client)
 {
     if (client->sealed != NULL) {
         kv_sealed_flush(client);
@@ -498,27 +500,17 @@ void kv_turn(kv_client *client)
     }
 }
 
-/* When the next turn is due if nothing arrives. */
-static kv_instant kv_deadline(const kv_client *client)
+kv_instant kv_turn_due(const kv_client *client)
 {
     return kv_instant_min(
         kv_instant_min(client_deadline(client->core), client->discovery.due),
         kv_instant_min((kv_instant){kv_locks_deadline(client)}, kv_sealed_deadline(client)));
 }
 
-static void kv_wait_work(kv_client *client, void *until)
+static bool kv_has_run(kv_client *client, struct kv_wait *wait)
 {
-    const uint64_t until_us = *(const uint64_t *)until;
-    const uint64_t wake_us = kv_instant_min(kv_deadline(client), (kv_instant){until_us}).us;
-    const uint64_t now_us = kv_now_us();
-    if (wake_us > now_us) {
-        net_client_wait(client->net, wake_us - now_us);
-    }
-}
-
-void kv_wait(kv_client *client, uint64_t until_us)
-{
-    (void)kv_try(client, kv_wait_work, &until_us); /* the next turn sees to it */
+    return client->completed > 0 ||
+           (wait->until_us == UINT64_MAX && client_outstanding(client->core) == 0);
 }
 
 int kv_client_run(kv_client *client, int timeout_ms)
@@ -529,12 +521,10 @@ int kv_client_run(kv_client *client, int timeout_ms)
     const uint64_t until_us =
         timeout_ms < 0 ? UINT64_MAX : kv_now_us() + (uint64_t)timeout_ms * 1000;
     client->completed = 0;
-    client->refused = false;
+    kv_begin_call(client);
     kv_turn(client);
-    while (client->completed == 0 && timeout_ms != 0 && kv_may_wait(client, until_us) &&
-           (timeout_ms > 0 || client_outstanding(client->core) > 0)) {
-        kv_wait(client, until_us);
-        kv_turn(client);
+    if (timeout_ms != 0) {
+        (void)kv_wait(client, until_us, kv_has_run, NULL);
     }
     return client->completed;
 }
@@ -553,7 +543,7 @@ int kv_client_timeout_ms(const kv_client *client)
     if (client->active || client->dirty_count > 0) {
         return 0;
     }
-    const kv_instant at = kv_deadline(client);
+    const kv_instant at = kv_turn_due(client);
     const uint64_t now_us = kv_now_us();
     if (at.us == KV_INSTANT_NEVER.us) {
         return -1;
@@ -628,6 +618,12 @@ static void kv_close_work(kv_client *client, void *unused)
     kv_feed(client, &(struct client_event){.kind = CLIENT_EVENT_CLOSE, .now = kv_now()});
 }
 
+static bool kv_is_idle(kv_client *client, struct kv_wait *wait)
+{
+    (void)wait;
+    return client_is_idle(client->core);
+}
+
 void kv_client_close(kv_client **client_ref)
 {
     kv_client *client = *client_ref;
@@ -640,16 +636,16 @@ void kv_client_close(kv_client **client_ref)
             client); /* the connections belong to the parent: they must not be touched here */
         return;
     }
+    /* An interrupt is the usual reason to withdraw a lock request, so it must not end this wait. */
+    client->is_interrupted = NULL;
+    client->interrupted = false;
     (void)kv_try(client, kv_close_work, NULL);
     const uint64_t wait_us = client_has_abandoned(client->core)
                                  ? kv_patience_us(client, WITHDRAW_WAIT_US)
                                  : KV_CLOSE_WAIT_US;
     const uint64_t until_us = kv_now_us() + wait_us;
     kv_turn(client);
-    while (!client_is_idle(client->core) && kv_may_wait(client, until_us)) {
-        kv_wait(client, until_us);
-        kv_turn(client);
-    }
+    (void)kv_wait(client, until_us, kv_is_idle, NULL);
     net_client_close(&client->net);
     kv_free_client(client);
 }

@@ -43,9 +43,15 @@ struct kv_cluster_status {
     kv_member_status *members;
 };
 
+static bool kv_has_map(kv_client *client, struct kv_wait *wait)
+{
+    (void)wait;
+    return client_partitions(client->core) > 0;
+}
+
 bool kv_find_cluster(kv_client *client, uint64_t until_us)
 {
-    client->refused = false;
+    kv_begin_call(client);
     if (client->sealed != NULL) {
         kv_set_error(client, KV_SEALED_UNSUPPORTED "; see 'kvctl service status'");
         client->refused = true;
@@ -55,11 +61,7 @@ bool kv_find_cluster(kv_client *client, uint64_t until_us)
         kv_discovery_refresh(client, until_us);
     }
     kv_turn(client);
-    while (client_partitions(client->core) == 0 && kv_may_wait(client, until_us)) {
-        kv_wait(client, until_us);
-        kv_turn(client);
-    }
-    if (client->spent || client_partitions(client->core) == 0) {
+    if (!kv_wait(client, until_us, kv_has_map, NULL) || client->spent) {
         const char *refusal = client_refusal(client->core);
         kv_set_error(client, "%s",
                      refusal[0] != '\0' ? refusal : "no node of the cluster answered");
@@ -279,20 +281,33 @@ struct kv_time_limit {
     uint64_t near_until_us; /* 0: it is not patient */
 };
 
-/* False: the time is over. */
-static bool kv_has_time(const kv_client *client, struct kv_time_limit *limit)
+static uint64_t kv_limit_us(const kv_client *client, struct kv_time_limit *limit)
 {
     if (limit->near_until_us != 0 && kv_now_us() >= limit->until_us) {
         limit->until_us = kv_patience_us(client, limit->near_until_us);
     }
-    return kv_may_wait(client, limit->until_us);
+    return limit->until_us;
+}
+
+struct kv_status_wait {
+    const struct kv_status_listener *listener;
+    struct kv_time_limit limit;
+};
+
+static bool kv_has_all_statuses(kv_client *client, struct kv_wait *wait)
+{
+    struct kv_status_wait *awaited = wait->context;
+    if (awaited->listener->left > 0) {
+        wait->until_us = kv_limit_us(client, &awaited->limit);
+    }
+    return awaited->listener->left == 0;
 }
 
 static kv_status kv_status_of_nodes(kv_client *client, const struct kv_nodes *nodes,
                                     struct kv_time_limit limit, kv_cluster_status **ret)
 {
     while (!kv_find_cluster(client, limit.until_us)) {
-        if (!kv_has_time(client, &limit)) {
+        if (!kv_may_wait(client, kv_limit_us(client, &limit))) {
             return client_refusal(client->core)[0] != '\0' ? KV_REFUSED : kv_no_answer(client);
         }
     }
@@ -307,10 +322,8 @@ static kv_status kv_status_of_nodes(kv_client *client, const struct kv_nodes *no
     const uint32_t asked = listener.left;
     client->listener = &listener.listener;
     kv_turn(client);
-    while (listener.left > 0 && kv_has_time(client, &limit)) {
-        kv_wait(client, limit.until_us);
-        kv_turn(client);
-    }
+    (void)kv_wait(client, limit.until_us, kv_has_all_statuses,
+                  &(struct kv_status_wait){&listener, limit});
     client->listener = NULL;
     for (uint32_t i = 0; i < status->node_count && !client->spent; i++) {
         const kv_node_id node = {(uint16_t)status->nodes[i].node};
@@ -322,7 +335,8 @@ static kv_status kv_status_of_nodes(kv_client *client, const struct kv_nodes *no
     if (listener.left > 0) {
         kv_refresh_map(client, status);
     }
-    if (client->spent || listener.left == asked) {
+    /* After an interrupt, nodes that had no time to answer would seem to be down. */
+    if (client->spent || client->interrupted || listener.left == asked) {
         if (asked == 0) {
             kv_set_error(client, "no such node");
         } else if (asked == 1) {
@@ -501,11 +515,7 @@ static bool kv_ask_transfer(kv_client *client, struct kv_transfer_listener *list
     listener->answered = false;
     listener->slot = kv_ask(client, asked, question);
     kv_turn(client);
-    while (!listener->answered && kv_may_wait(client, answer_us)) {
-        kv_wait(client, answer_us);
-        kv_turn(client);
-    }
-    return listener->answered;
+    return kv_wait(client, answer_us, kv_wait_flag, &listener->answered);
 }
 
 kv_status kv_transfer_leader(kv_client *client, uint32_t group, uint32_t node, uint64_t timeout_ms)
@@ -538,11 +548,7 @@ kv_status kv_transfer_leader(kv_client *client, uint32_t group, uint32_t node, u
                              hint.value != asked.value &&
                              client_node_endpoint(client->core, hint).size > 0;
         if (!is_news) {
-            const uint64_t pause_us = kv_now_us() + KV_TRANSFER_PAUSE_US;
-            while (kv_may_wait(client, pause_us) && kv_may_wait(client, until_us)) {
-                kv_wait(client, pause_us);
-                kv_turn(client);
-            }
+            kv_run_until(client, KV_TRANSFER_PAUSE_US, until_us);
         }
         asked = is_news ? hint : hint.value == asked.value ? asked : kv_next_node(client, asked);
     }
@@ -582,6 +588,12 @@ static uint32_t kv_nodes_first(const struct kv_nodes *nodes)
     return 0;
 }
 
+static bool kv_has_all_answers(kv_client *client, struct kv_wait *wait)
+{
+    (void)client;
+    return kv_nodes_first(wait->context) == 0;
+}
+
 /* Ask these nodes; false: one of them does not answer in time, and the error says which. */
 static bool kv_ask_nodes(kv_client *client, const struct kv_nodes *nodes,
                          const struct wire_message *question, enum wire_message_kind expected,
@@ -604,10 +616,7 @@ static bool kv_ask_nodes(kv_client *client, const struct kv_nodes *nodes,
         asked++;
     }
     kv_turn(client);
-    while (kv_nodes_first(&listener.silent) != 0 && kv_may_wait(client, until_us)) {
-        kv_wait(client, until_us);
-        kv_turn(client);
-    }
+    (void)kv_wait(client, until_us, kv_has_all_answers, &listener.silent);
     client->listener = NULL;
     const uint32_t silent = kv_nodes_first(&listener.silent);
     if (asked == 0) {
@@ -702,11 +711,7 @@ kv_status kv_checkpoint(kv_client *client, uint32_t node, uint64_t timeout_ms)
     }
     while (status == KV_OK && !done && kv_may_wait(client, until_us)) {
         kv_cluster_status *now = NULL;
-        const uint64_t pause_us = kv_now_us() + KV_CHECKPOINT_POLL_US;
-        while (kv_may_wait(client, pause_us)) {
-            kv_wait(client, pause_us);
-            kv_turn(client);
-        }
+        kv_run_for(client, KV_CHECKPOINT_POLL_US);
         status = kv_look_at(client, &nodes, timeout_ms, &down, &now);
         done = status == KV_OK && kv_has_checkpoints(before, now, &nodes);
         kv_cluster_status_free(now);

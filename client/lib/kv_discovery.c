@@ -175,18 +175,19 @@ bool kv_discovery_is_outdated(const kv_client *client)
            kv_instant_reached(kv_instant_add(client->discovery.due, MAP_AGE_US), kv_now());
 }
 
+static bool has_new_map(kv_client *client, struct kv_wait *wait)
+{
+    return client_welcomes(client->core) != *(const uint64_t *)wait->context;
+}
+
 bool kv_discovery_await(kv_client *client, uint64_t until_us)
 {
     kv_turn(client); /* an answer may have waited in the socket since the client last ran */
-    const uint64_t before = client_welcomes(client->core);
+    uint64_t before = client_welcomes(client->core);
     if (!client->discovery.asking) {
         ask(client);
     }
-    while (client_welcomes(client->core) == before && kv_may_wait(client, until_us)) {
-        kv_wait(client, until_us);
-        kv_turn(client);
-    }
-    return client_welcomes(client->core) != before;
+    return kv_wait(client, until_us, has_new_map, &before);
 }
 
 void kv_discovery_refresh(kv_client *client, uint64_t until_us)

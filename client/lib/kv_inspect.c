@@ -27,6 +27,12 @@ static void hear(struct kv_listener *listener, uint32_t slot, const struct wire_
     }
 }
 
+static bool have_all_answered(kv_client *client, struct kv_wait *wait)
+{
+    (void)client;
+    return ((const struct inspection *)wait->context)->left == 0;
+}
+
 kv_status kv_inspect(kv_client *client, const kv_cluster_status *status, uint32_t node,
                      const char *question, uint64_t timeout_ms, kv_inspect_cb each, void *context)
 {
@@ -36,7 +42,7 @@ kv_status kv_inspect(kv_client *client, const kv_cluster_status *status, uint32_
         .kind = WIRE_MESSAGE_INSPECT_REQUEST,
         .as.inspect_request = {inspection.number, kv_slice_of_text(question)}};
     const uint64_t until_us = kv_now_us() + timeout_ms * 1000;
-    client->refused = false;
+    kv_begin_call(client);
     for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
         const kv_node_id id = {(uint16_t)kv_cluster_status_node(status, i).node};
         if ((node == 0 || node == id.value) &&
@@ -48,9 +54,8 @@ kv_status kv_inspect(kv_client *client, const kv_cluster_status *status, uint32_
         }
     }
     client->listener = &inspection.listener;
-    for (kv_turn(client); inspection.left > 0 && kv_may_wait(client, until_us); kv_turn(client)) {
-        kv_wait(client, until_us);
-    }
+    kv_turn(client);
+    (void)kv_wait(client, until_us, have_all_answered, &inspection);
     client->listener = NULL;
     return kv_no_answer(client) == KV_UNAVAILABLE ? KV_OK : kv_no_answer(client);
 }

@@ -11,6 +11,7 @@
 #include "client/lib/kv_discovery.h"
 #include "client/lib/kv_keys.h"
 #include "client/lib/kv_sealed.h"
+#include "client/lib/kv_wait.h"
 #include "multicast/base/assert.h"
 #include "multicast/net/net.h"
 #include "multicast/wire/codec.h"
@@ -117,6 +118,9 @@ struct kv_client {
     struct kv_discovery discovery;
     struct kv_sealed *sealed; /* NULL: its nodes do not lie */
     bool refused;             /* during this call: waiting is of no use, and `error` says why */
+    bool interrupted;         /* The program has ended this call, with the same effect. */
+    bool (*is_interrupted)(void *context);
+    void *interrupt_context;
     uint32_t outstanding_max;
     struct client_effects effects;
     struct wire_frame_writer *writers[CLIENT_SLOTS_MAX]; /* NULL: never sent to */
@@ -223,14 +227,11 @@ void kv_call_back(kv_client *client, struct kv_call *call, kv_status status, kv_
 /* Complete all calls of a spent client. */
 void kv_give_up(kv_client *client);
 
-/* Whether waiting for an answer is still of use; and the status when none has come. */
-static inline bool kv_may_wait(const kv_client *client, uint64_t until_us)
-{
-    return !client->spent && !client->refused && kv_now_us() < until_us;
-}
+/* A wait whose condition has not come to hold ends with this status. */
 static inline kv_status kv_no_answer(const kv_client *client)
 {
-    return client->spent ? KV_CLOSED : client->refused ? KV_REFUSED : KV_UNAVAILABLE;
+    const kv_status cause = client->interrupted ? KV_INTERRUPTED : KV_REFUSED;
+    return client->spent ? KV_CLOSED : kv_is_cut_short(client) ? cause : KV_UNAVAILABLE;
 }
 
 /* kv_links.c */
@@ -247,8 +248,6 @@ void kv_name_unreachable(kv_client *client, kv_node_id node);
 /* kv_operation.c */
 void kv_call_free(kv_client *client, struct kv_call *call);
 uint64_t kv_deadline_of(const kv_client *client, const kv_op *op);
-/* Run the client's work for so long. */
-void kv_run_for(kv_client *client, uint64_t us);
 uint64_t kv_random(void);
 
 /* kv_level.c: after kv_find_cluster, run until the client's map has this feature level. KV_REFUSED:
@@ -285,8 +284,9 @@ void kv_carry_out(kv_client *client);
 void kv_send(kv_client *client, uint32_t slot, const struct wire_message *message);
 /* Receive, let time pass, send: once, without waiting. */
 void kv_turn(kv_client *client);
-/* Wait for something to happen, at most until this time of kv_now_us. */
-void kv_wait(kv_client *client, uint64_t until_us);
+void kv_flush(kv_client *client); /* This sends the frames that are being written. */
+/* The next turn is due at this time if nothing arrives. */
+kv_instant kv_turn_due(const kv_client *client);
 kv_instant kv_now(void);
 
 /* kv_result.c */

@@ -51,7 +51,7 @@ kv_status kv_await_level(kv_client *client, uint16_t level, const char *subject,
     if (client_level(client->core).number >= level) {
         return KV_OK;
     }
-    if (client->spent || client->refused) {
+    if (kv_is_cut_short(client)) {
         return kv_no_answer(client);
     }
     /* In a cluster that runs, a node that is down may be the one that holds the level back. */

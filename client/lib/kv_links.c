@@ -45,7 +45,8 @@ uint64_t kv_patience_us(const kv_client *client, uint64_t near_us)
 
 void kv_name_unreachable(kv_client *client, kv_node_id node)
 {
-    if (node.value == 0 || client->spent || kv_link_why(client, node)[0] != '\0') {
+    if (node.value == 0 || client->spent || client->interrupted ||
+        kv_link_why(client, node)[0] != '\0') {
         return;
     }
     const kv_slice endpoint = client_node_endpoint(client->core, node);
@@ -57,7 +58,7 @@ void kv_name_unreachable(kv_client *client, kv_node_id node)
 
 void kv_explain_silence(kv_client *client)
 {
-    for (uint32_t slot = 0; slot < CLIENT_SLOTS_MAX && !client->spent && !client->refused; slot++) {
+    for (uint32_t slot = 0; slot < CLIENT_SLOTS_MAX && !kv_is_cut_short(client); slot++) {
         const char *why = net_client_why(client->net, slot);
         if (why[0] == '\0') {
             continue;

@@ -186,8 +186,9 @@ static kv_status kv_keep(kv_client *client, kv_token token, kv_bytes key, uint64
         return KV_LOCK_LOST;
     }
     if (confirmed != KV_OK) { /* it may be lost for all that is known: it is given back */
+        const kv_status status = client->interrupted ? KV_INTERRUPTED : KV_UNAVAILABLE;
         (void)!kv_submit(client, &(kv_op){.code = KV_OP_UNLOCK, .token = token}, NULL, NULL);
-        return KV_UNAVAILABLE;
+        return status;
     }
     struct kv_held *held = kv_held_new(client, token, ttl_us, sent_at);
     if (held == NULL) {

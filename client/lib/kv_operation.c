@@ -151,7 +151,7 @@ static void kv_submit_work(kv_client *client, void *context)
 {
     struct kv_submission *submission = context;
     const kv_op *op = submission->op;
-    client->refused = false;
+    kv_begin_call(client);
     const kv_status checked = kv_read_op(client, op);
     if (checked != KV_OK) {
         submission->status = checked;
@@ -180,7 +180,7 @@ static void kv_submit_work(kv_client *client, void *context)
 static void kv_submit_command_work(kv_client *client, void *context)
 {
     struct kv_submission *submission = context;
-    client->refused = false;
+    kv_begin_call(client);
     struct kv_call *call = kv_call_new(client, submission->done, submission->context);
     kv_call_remember_command(client, call, submission->sending.counts);
     const struct client_event event =
@@ -249,15 +249,6 @@ uint64_t kv_random(void)
 
 /* ---- Blocking ---- */
 
-void kv_run_for(kv_client *client, uint64_t us)
-{
-    const uint64_t until_us = kv_now_us() + us;
-    while (!client->spent && kv_now_us() < until_us) {
-        kv_wait(client, until_us);
-        kv_turn(client);
-    }
-}
-
 struct kv_waiter {
     bool done;
     bool wants_result, result_lost;
@@ -307,6 +298,10 @@ kv_status kv_execute(kv_client *client, const kv_op *op, kv_result **ret)
     if (!kv_waiter_init(client, ret, &waiter)) {
         return KV_INVALID;
     }
+    /* Work that nobody will wait for is not begun, unless it frees something. */
+    if (op != NULL && op->code != KV_OP_UNLOCK && kv_take_interrupt(client)) {
+        return KV_INTERRUPTED;
+    }
     const kv_status status = kv_submit(client, op, kv_on_done, &waiter);
     return status != KV_OK ? status : kv_await(client, &waiter, ret);
 }
@@ -316,6 +311,9 @@ kv_status kv_execute_command(kv_client *client, struct kv_sending sending, kv_re
     struct kv_waiter waiter;
     if (!kv_waiter_init(client, ret, &waiter)) {
         return KV_INVALID;
+    }
+    if (kv_take_interrupt(client)) {
+        return KV_INTERRUPTED;
     }
     const kv_status status = kv_submit_command(client, sending, kv_on_done, &waiter);
     return status != KV_OK ? status : kv_await(client, &waiter, ret);

@@ -214,6 +214,7 @@ void kv_complete(kv_client *client, const struct client_completion *completion)
                          KV_VALUE_BYTES_MAX, KV_BODY_BYTES_MAX, KV_SIGNAL_BYTES_MAX);
         }
     } else {
+        status = status == KV_UNAVAILABLE && client->interrupted ? KV_INTERRUPTED : status;
         kv_set_error(client, "%s (requests sent: %u)", completion->why, completion->attempts);
         if (status == KV_UNAVAILABLE || status == KV_IN_DOUBT) {
             kv_name_unreachable(client, completion->unreachable);

@@ -785,6 +785,9 @@ kv_status kv_transact(kv_client *client, kv_status (*body)(kv_tx *tx, void *cont
             return status;
         }
         kv_run_for(client, delay_us);
+        if (client->interrupted) {
+            return KV_INTERRUPTED;
+        }
         if (pause_us < RETRY_US_MAX) {
             pause_us *= 2;
         }

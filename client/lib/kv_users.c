@@ -50,7 +50,8 @@ static kv_status begin(kv_client *client)
 static void await_obeyed(kv_client *client, int64_t version)
 {
     bool all = false;
-    for (uint32_t look = 0; look < OBEY_LOOKS && !all && !client->keys.turned_away; look++) {
+    for (uint32_t look = 0;
+         look < OBEY_LOOKS && !all && !client->keys.turned_away && !client->interrupted; look++) {
         kv_cluster_status *status = NULL;
         (void)kv_client_run(client, OBEY_LOOK_MS);
         all = kv_cluster_status_patiently(client, 0, OBEY_LOOK_MS, &status) == KV_OK;
@@ -80,7 +81,7 @@ static void prepare_change(kv_client *client, void *context)
 static kv_status invalid(kv_client *client, const char *why)
 {
     if (client != NULL) {
-        client->refused = false;
+        kv_begin_call(client);
         kv_set_error(client, "%s", why);
     }
     return KV_INVALID;
@@ -312,6 +313,12 @@ static void hear_audit(struct kv_listener *base, uint32_t slot, const struct wir
     }
 }
 
+static bool has_audit(kv_client *client, struct kv_wait *wait)
+{
+    (void)client;
+    return ((const struct audit_listener *)wait->context)->lines != NULL;
+}
+
 kv_status kv_audit(kv_client *client, uint32_t node,
                    void (*each)(void *context, uint64_t time_us, const char *user,
                                 const char *what),
@@ -331,10 +338,8 @@ kv_status kv_audit(kv_client *client, uint32_t node,
     const uint64_t until_us = kv_now_us() + client->timeout_ms * 1000;
     listener.slot = kv_ask(client, id, &question);
     client->listener = &listener.listener;
-    for (kv_turn(client); listener.lines == NULL && kv_may_wait(client, until_us);
-         kv_turn(client)) {
-        kv_wait(client, until_us);
-    }
+    kv_turn(client);
+    (void)kv_wait(client, until_us, has_audit, &listener);
     client->listener = NULL;
     if (listener.lines == NULL) {
         kv_set_error(client, "node %u does not answer", node);

@@ -341,6 +341,31 @@ static bool has_begun(const kv_watch *watch)
     return true;
 }
 
+/* A wait of a watch wakes when its next question is due, and sends that with its next turn. */
+static void plan_step(const kv_watch *watch, struct kv_wait *wait)
+{
+    const uint64_t step_us = next_step_us(watch);
+    wait->makes_turns = true;
+    wait->has_wake = step_us < wait->until_us;
+    wait->wake_us = step_us;
+}
+
+static void advance(kv_watch *watch, struct kv_wait *wait)
+{
+    step(watch);
+    kv_turn(watch->client);
+    plan_step(watch, wait);
+}
+
+static bool try_to_begin(kv_client *client, struct kv_wait *wait)
+{
+    (void)client;
+    if (!has_begun(wait->context)) {
+        advance(wait->context, wait);
+    }
+    return has_begun(wait->context);
+}
+
 kv_status kv_watch_open(kv_client *client, kv_bytes prefix, const kv_watch_position *positions,
                         uint32_t count, uint64_t timeout_ms, kv_watch **ret)
 {
@@ -373,16 +398,9 @@ kv_status kv_watch_open(kv_client *client, kv_bytes prefix, const kv_watch_posit
     }
     client->watcher = &watch->listener;
     kv_status status = takes_positions(watch, positions, count) ? KV_OK : KV_INVALID;
-    while (status == KV_OK && !has_begun(watch)) {
-        step(watch);
-        kv_turn(client);
-        const uint64_t wake_us = next_step_us(watch);
-        if (!has_begun(watch) && !kv_may_wait(client, until_us)) {
-            kv_set_error(client, "not every partition reported its current position");
-            status = kv_no_answer(client);
-        } else if (!has_begun(watch)) {
-            kv_wait(client, wake_us < until_us ? wake_us : until_us);
-        }
+    if (status == KV_OK && !kv_wait(client, until_us, try_to_begin, watch)) {
+        kv_set_error(client, "not every partition reported its current position");
+        status = kv_no_answer(client);
     }
     if (status != KV_OK) {
         kv_watch_close(&watch);
@@ -392,18 +410,18 @@ kv_status kv_watch_open(kv_client *client, kv_bytes prefix, const kv_watch_posit
     return KV_OK;
 }
 
+static bool try_to_probe(kv_client *client, struct kv_wait *wait)
+{
+    if (next_step_us(wait->context) != UINT64_MAX && kv_may_wait(client, wait->until_us)) {
+        advance(wait->context, wait);
+    }
+    return next_step_us(wait->context) == UINT64_MAX;
+}
+
 void kv_watch_probe(kv_watch *watch, uint64_t wait_us)
 {
-    const uint64_t until_us = kv_now_us() + wait_us;
     watch->probing = true;
-    while (next_step_us(watch) != UINT64_MAX && kv_may_wait(watch->client, until_us)) {
-        step(watch);
-        kv_turn(watch->client);
-        const uint64_t wake_us = next_step_us(watch);
-        if (wake_us != UINT64_MAX) {
-            kv_wait(watch->client, wake_us < until_us ? wake_us : until_us);
-        }
-    }
+    (void)kv_wait(watch->client, kv_now_us() + wait_us, try_to_probe, watch);
     watch->probing = false;
 }
 
@@ -484,6 +502,24 @@ static bool take(kv_watch *watch, kv_change *ret)
     return false;
 }
 
+struct taking {
+    kv_watch *watch;
+    kv_change *change;
+};
+
+static bool try_to_take(kv_client *client, struct kv_wait *wait)
+{
+    const struct taking *taking = wait->context;
+    kv_turn(client); /* what has come counts before anybody is called silent */
+    if (take(taking->watch, taking->change)) {
+        return true;
+    }
+    advance(taking->watch, wait);
+    const bool taken = take(taking->watch, taking->change);
+    plan_step(taking->watch, wait); /* Taking may have emptied a stream. */
+    return taken;
+}
+
 bool kv_watch_next(kv_watch *watch, int timeout_ms, kv_change *ret)
 {
     kv_client *client = watch->client;
@@ -492,23 +528,8 @@ bool kv_watch_next(kv_watch *watch, int timeout_ms, kv_change *ret)
     }
     const uint64_t until_us =
         timeout_ms < 0 ? UINT64_MAX : kv_now_us() + (uint64_t)timeout_ms * 1000;
-    client->refused = false;
-    for (;;) {
-        kv_turn(client); /* what has come counts before anybody is called silent */
-        if (take(watch, ret)) {
-            return true;
-        }
-        step(watch);
-        kv_turn(client);
-        if (take(watch, ret)) {
-            return true;
-        }
-        if (!kv_may_wait(client, until_us)) {
-            return false;
-        }
-        const uint64_t wake_us = next_step_us(watch);
-        kv_wait(client, wake_us < until_us ? wake_us : until_us);
-    }
+    kv_begin_call(client);
+    return kv_wait(client, until_us, try_to_take, &(struct taking){watch, ret});
 }
 
 bool kv_watch_was_expiry(const kv_watch *watch)

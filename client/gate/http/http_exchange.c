@@ -287,6 +287,7 @@ static unsigned code_of(kv_status status)
     case KV_PROTOCOL:
     case KV_UNVERIFIED:
     case KV_NO_SPACE:
+    case KV_INTERRUPTED:
         break;
     }
     return MHD_HTTP_SERVICE_UNAVAILABLE;

@@ -460,6 +460,46 @@ static void closing_completes_what_is_in_flight_and_ends_the_session(void **stat
     assert_int_equal(fake_server_counts(rig->server).ended, 1);
 }
 
+struct interrupter {
+    struct fake_server *server;
+    uint32_t requests; /* The interrupt comes once the server has seen so many. */
+};
+
+static bool has_seen_requests(void *context)
+{
+    const struct interrupter *interrupter = context;
+    return fake_server_counts(interrupter->server).requests >= interrupter->requests;
+}
+
+static void an_interrupt_ends_a_call_and_says_what_is_known(void **state)
+{
+    struct rig *rig = *state;
+    struct interrupter interrupter = {rig->server, UINT32_MAX};
+    kv_client *client = NULL;
+    kv_watch *watch = NULL;
+    const kv_client_options options = {.struct_size = sizeof options,
+                                       .timeout_ms = 3600000,
+                                       .is_interrupted = has_seen_requests,
+                                       .interrupt_context = &interrupter};
+    assert_int_equal(kv_client_open(fake_server_address(rig->server), &options, &client), KV_OK);
+    assert_int_equal(kv_put(client, text("k"), text("v")), KV_OK);
+
+    fake_server_script(rig->server, "dddddddddddddddd");
+    interrupter.requests = fake_server_counts(rig->server).requests + 1;
+    assert_int_equal(kv_put(client, text("k"), text("v")), KV_IN_DOUBT);
+    assert_string_equal(kv_client_error(client), "interrupted");
+    assert_int_equal(kv_put(client, text("k"), text("v")), KV_INTERRUPTED);
+    interrupter.requests = fake_server_counts(rig->server).requests + 1;
+    assert_int_equal(kv_scan(client, text(""), text(""), 1, NULL), KV_INTERRUPTED);
+    assert_int_equal(kv_watch_open(client, text("k"), NULL, 0, 3600000, &watch), KV_INTERRUPTED);
+    assert_int_equal(kv_client_outstanding(client), 0);
+
+    fake_server_script(rig->server, "");
+    interrupter.requests = UINT32_MAX;
+    assert_int_equal(kv_get(client, text("k"), NULL), KV_OK);
+    kv_client_close(&client);
+}
+
 static void a_child_process_may_close_what_it_inherited(void **state)
 {
     struct rig *rig = *state;
@@ -663,6 +703,7 @@ int main(void)
         TEST(a_foreign_loop_needs_only_the_descriptor_and_the_time),
         TEST(no_more_than_the_maximum_is_in_flight),
         TEST(closing_completes_what_is_in_flight_and_ends_the_session),
+        TEST(an_interrupt_ends_a_call_and_says_what_is_known),
         TEST(a_child_process_may_close_what_it_inherited),
         TEST(the_example_of_the_documentation_runs),
         TEST(nodes_tell_their_status),

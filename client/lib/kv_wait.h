@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* kv_wait: the one loop in which libkv waits for the cluster.
+ *
+ * 1. A wait ends when its condition holds, when its time is over, or when the client is spent,
+ *    refused or interrupted. The last two are remembered until the next call begins, so that
+ *    they end the remaining waits of this call too, and stay the reason in kv_client_error.
+ * 2. An interrupt also ends the operations in flight, as their deadlines would. Blocking calls
+ *    keep their callbacks' state on the stack, and so cannot return before that. */
+#ifndef CLIENT_LIB_KV_WAIT_H
+#define CLIENT_LIB_KV_WAIT_H
+
+#include "client/lib/kv.h"
+
+/* A condition may change these fields. */
+struct kv_wait {
+    void *context;
+    uint64_t until_us;
+    bool has_wake; /* The next sleep ends at wake_us instead of until_us. */
+    uint64_t wake_us;
+    bool makes_turns; /* The condition calls kv_turn itself, after it has asked what is due. */
+};
+
+typedef bool kv_wait_condition(kv_client *client, struct kv_wait *wait);
+
+/* This condition holds when its context, a bool, is true. */
+bool kv_wait_flag(kv_client *client, struct kv_wait *wait);
+
+/* kv_wait alternates sleep and turns until the condition holds, and returns whether it does. The
+ * caller makes the first turn, which sends its question. */
+bool kv_wait(kv_client *client, uint64_t until_us, kv_wait_condition *condition, void *context);
+
+/* These do the client's work for so long. kv_run_until stops early once a deadline has passed. */
+void kv_run_for(kv_client *client, uint64_t us);
+void kv_run_until(kv_client *client, uint64_t us, uint64_t until_us);
+
+/* kv_begin_call forgets why the waits of the last call ended. */
+void kv_begin_call(kv_client *client);
+
+/* kv_is_cut_short tells whether waiting is of no use, whatever time is left. */
+bool kv_is_cut_short(const kv_client *client);
+bool kv_may_wait(const kv_client *client, uint64_t until_us);
+
+#endif
