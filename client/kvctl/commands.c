@@ -142,7 +142,7 @@ enum kvctl_exit kvctl_main(int argc, char *const *argv)
     struct kvctl_options *options = kv_alloc(sizeof(*options));
     json_set_alloc_funcs(kv_alloc, kv_free);
     kvctl_options_parse(options, argc, argv, error, sizeof(error));
-    const enum kvctl_exit code = run(options, error);
+    const enum kvctl_exit code = kvctl_exit_after_interrupt(run(options, error));
     kv_free(options);
     return code;
 }

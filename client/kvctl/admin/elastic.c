@@ -240,7 +240,9 @@ enum kvctl_exit kvctl_run_elastic(const struct kvctl_command *command,
         code = kvctl_fail_status(options, elastic->client, status, command->name);
     } else if (code == KVCTL_EXIT_OK) {
         catch_up(elastic);
-        code = act(elastic);
+        /* An interrupt leaves no status, and so all nodes would seem to be down. */
+        code = kvctl_interrupted() ? kvctl_fail_status(options, NULL, KV_INTERRUPTED, command->name)
+                                   : act(elastic);
     }
     if (code == KVCTL_EXIT_OK) {
         advise_on_replicas(elastic);

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <signal.h>
 #include <stdarg.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -13,7 +14,7 @@
 /* Bytes of one line on stderr; longer ones are cut. */
 #define LINE_BYTES_MAX 1024
 
-static volatile sig_atomic_t interrupted;
+static atomic_int interrupted;          /* The threads that renew snapshots read it too. */
 static struct sigaction sigpipe_before; /* all zero is SIG_DFL */
 static bool signals_caught;
 
@@ -44,6 +45,17 @@ void kvctl_restore_sigpipe(void)
 bool kvctl_interrupted(void)
 {
     return interrupted != 0;
+}
+
+bool kvctl_ends_waits(void *unused)
+{
+    (void)unused;
+    return kvctl_interrupted();
+}
+
+enum kvctl_exit kvctl_exit_after_interrupt(enum kvctl_exit code)
+{
+    return code != KVCTL_EXIT_OK && kvctl_interrupted() ? KVCTL_EXIT_INTERRUPTED : code;
 }
 
 /* JSON escapes the control characters of ASCII; terminals obey U+0080 to U+009F, too. Pieces end between characters. */
@@ -107,6 +119,7 @@ enum kvctl_exit kvctl_fail(const struct kvctl_options *options, enum kvctl_exit 
     vsnprintf(line, sizeof(line), format, arguments);
     va_end(arguments);
     hide_passwords(line);
+    code = kvctl_exit_after_interrupt(code);
     if (options->output == KVCTL_OUTPUT_JSON) {
         const kv_bytes text = kv_bytes_of(line, strlen(line));
         json_t *json = json_object();

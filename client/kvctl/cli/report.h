@@ -47,6 +47,10 @@ void kvctl_catch_signals(void);
 /* As it was before kvctl_catch_signals: for a process that is to run something else. */
 void kvctl_restore_sigpipe(void);
 bool kvctl_interrupted(void);
+/* Every client of a command has this function as its kv_client_options.is_interrupted. */
+bool kvctl_ends_waits(void *unused);
+/* A failure after an interrupt says nothing about the cluster, so its exit code is 130. */
+enum kvctl_exit kvctl_exit_after_interrupt(enum kvctl_exit code);
 
 /* A line on stderr, or {"warning": ...}, that --quiet does not hide: rights have grown, or input is lost. */
 void kvctl_warn(const struct kvctl_options *options, const char *format, ...)

@@ -103,7 +103,8 @@ void kvctl_follow_end(void)
 enum kvctl_exit kvctl_connect(const struct kvctl_options *options,
                               const struct kvctl_target *target, kv_client **ret)
 {
-    const kv_client_options client_options = client_options_of(options, target);
+    kv_client_options client_options = client_options_of(options, target);
+    client_options.is_interrupted = kvctl_ends_waits;
     client_timeout_ms = kvctl_timeout_ms(options, KVCTL_TIMEOUT_MS_DEFAULT);
     *ret = NULL;
     const kv_status status = kv_client_open(target->endpoints.list, &client_options, ret);
@@ -162,7 +163,7 @@ static kv_status execute_once(struct request_caller *caller, const kv_op *op,
         while (!completion.done && !kvctl_interrupted()) {
             kv_client_run(caller->client, INTERRUPT_POLL_MS);
         }
-        if (!completion.done) {
+        if (kvctl_interrupted() && completion.status < 0) {
             kv_client_close(&caller->client);
         }
         status = completion.status;

@@ -90,7 +90,9 @@ static pid_t start(const char *const *words, const char *variable, const char *t
     }
     fflush(NULL);
     const pid_t parent = getpid();
-    const pid_t child = fork();
+    /* An interrupted client renews nothing, so the command must not run under it. */
+    errno = EINTR;
+    const pid_t child = kvctl_interrupted() ? -1 : fork();
     if (child == 0) {
         become(words, variable, text, parent, &before);
     }
@@ -138,6 +140,7 @@ int kvctl_run_held(const struct kvctl_options *options, kv_client *client, struc
                        kind.name);
         }
     }
+    kvctl_catch_signals(); /* An interrupt now ends the wait for the release. */
     *ret_lost = told_us != 0;
     if (child < 0) {
         kvctl_note(options, "%s: cannot create a process: %s", kind.name, strerror(errno));

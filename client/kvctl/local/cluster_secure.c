@@ -172,8 +172,13 @@ static bool is_closed(const struct kvctl_cluster *cluster)
 enum kvctl_exit kvctl_cluster_secure(struct kvctl_cluster *cluster)
 {
     enum kvctl_exit code = await_all(cluster, NODE_SECURITY_NONE);
-    if (code == KVCTL_EXIT_OK && cluster->file.security != NODE_SECURITY_KEYS &&
-        !is_closed(cluster)) {
+    const bool is_open = code == KVCTL_EXIT_OK && cluster->file.security != NODE_SECURITY_KEYS &&
+                         !is_closed(cluster);
+    if (code == KVCTL_EXIT_OK && kvctl_interrupted()) { /* The cluster may only seem open. */
+        return kvctl_fail(cluster->options, KVCTL_EXIT_INTERRUPTED,
+                          "cluster secure: interrupted; nothing was changed");
+    }
+    if (is_open) {
         code =
             kvctl_keygen_missing(cluster->options, cluster->local.directory, &cluster->file, NULL);
         code = code == KVCTL_EXIT_OK ? say(cluster, NODE_SECURITY_BOTH) : code;

@@ -184,7 +184,8 @@ bool service_connect(struct service *service, kv_client **ret)
 {
     const struct file_path card = service_path(service, SERVICE_OWN_CARD);
     const struct file_path admin = service_path(service, "keys/user-admin.pem");
-    const kv_client_options options = {.struct_size = sizeof options, .identity = admin.text};
+    const kv_client_options options = {
+        .struct_size = sizeof options, .identity = admin.text, .is_interrupted = kvctl_ends_waits};
     const kv_status status = kv_client_open(card.text, &options, ret);
     if (status != KV_OK) {
         return service_fail(service, KVCTL_EXIT_FAILURE,

@@ -107,7 +107,8 @@ static bool stop(struct service *service)
             "'dir' that it was deployed with",
             service->name);
     }
-    return true;
+    /* An interrupted look finds no replica, even if one runs. */
+    return !kvctl_interrupted() || service_fail(service, KVCTL_EXIT_INTERRUPTED, "interrupted");
 }
 
 static bool destroy(struct service *service)

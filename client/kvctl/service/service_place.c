@@ -121,7 +121,7 @@ static int spawn_and_wait(const struct service_place *place, const int fds[3], u
     }
     /* Replicas outlive this command, and must not keep its caller's pipes open. */
     posix_spawn_file_actions_addclosefrom_np(&actions, STDERR_FILENO + 1);
-    const bool started = fds[0] >= 0 && fds[1] >= 0 && fds[2] >= 0 &&
+    const bool started = !kvctl_interrupted() && fds[0] >= 0 && fds[1] >= 0 && fds[2] >= 0 &&
                          posix_spawn(&pid, "/bin/sh", &actions, NULL,
                                      (char *[]){"sh", "-c", command, NULL}, environ) == 0;
     posix_spawn_file_actions_destroy(&actions);

@@ -16,6 +16,9 @@
 
 #define TIMEOUT_MS_DEFAULT 60000
 
+/* After an interrupt, a server that is silent for this long is not waited for. */
+#define INTERRUPTED_TIMEOUT_S 1
+
 /* Of one read at the source. */
 #define PAGE_KEYS  500
 #define PART_ITEMS 1000
@@ -83,12 +86,28 @@ static void stop(struct copy *copy, const struct redis_end *end, enum kvctl_exit
     }
 }
 
+/* redisGetReply would begin its whole timeout again after a signal. An interrupt leaves a server
+ * that answers a moment, so that the import can remove its temporary keys. */
+static int get_reply(redisContext *context, void **ret)
+{
+    int result = redisGetReplyFromReader(context, ret);
+    for (int sent = 0; result == REDIS_OK && *ret == NULL;) {
+        if (kvctl_interrupted()) {
+            (void)redisSetTimeout(context, (struct timeval){.tv_sec = INTERRUPTED_TIMEOUT_S});
+        }
+        result = sent == 0 ? redisBufferWrite(context, &sent) : redisBufferRead(context);
+        result = result == REDIS_OK ? redisGetReplyFromReader(context, ret) : result;
+    }
+    return result;
+}
+
 /* NULL: the import has stopped. */
 static redisReply *receive(struct copy *copy, const struct redis_end *end)
 {
     void *reply = NULL;
-    if (copy->code == KVCTL_EXIT_OK && redisGetReply(end->context, &reply) != REDIS_OK) {
-        stop(copy, end, KVCTL_EXIT_FAILURE, end->context->errstr);
+    if (copy->code == KVCTL_EXIT_OK && get_reply(end->context, &reply) != REDIS_OK) {
+        stop(copy, end, KVCTL_EXIT_FAILURE,
+             kvctl_interrupted() ? "interrupted; run the import again" : end->context->errstr);
     }
     return reply;
 }
