@@ -11,6 +11,7 @@ kv_library(kv_bench_model
   load/generator_scrambled.c
   load/generator_zipfian.c
   load/histogram.c
+  load/interrupt.c
   report/host.c
   load/keys.c
   load/option_table.c

@@ -8,6 +8,7 @@
 
 #include "bench/apps/bank.h"
 #include "bench/load/driver.h"
+#include "bench/load/interrupt.h"
 #include "bench/report/page.h"
 #include "bench/report/report.h"
 #include "bench/apps/service.h"
@@ -21,24 +22,6 @@ static enum status find_cluster(const struct kv_endpoints_options *options,
         setenv("KV_CLUSTER", options->path, 1);
     }
     return kv_endpoints_find(options, ret, error);
-}
-
-static volatile sig_atomic_t interrupted;
-
-static void on_signal(int number)
-{
-    (void)number;
-    interrupted = 1;
-}
-
-/* The first interrupt ends the run with a report, the second one the process. */
-static void catch_signals(void)
-{
-    struct sigaction action = {.sa_handler = on_signal, .sa_flags = (int)SA_RESETHAND};
-
-    sigemptyset(&action.sa_mask);
-    sigaction(SIGINT, &action, NULL);
-    sigaction(SIGTERM, &action, NULL);
 }
 
 /* The directory of a local cluster, for kvctl: of --cluster, which may name the file in it. NULL: kvctl finds it. */
@@ -148,7 +131,7 @@ static int run(struct bench_settings *settings)
     settings->directory = directory_of(settings->cluster);
     settings->progress |= isatty(STDERR_FILENO) != 0;
     end = bench_run(settings, settings->driver->has_status ? endpoints.list : settings->endpoints,
-                    endpoints.cluster, &interrupted, &result, error);
+                    endpoints.cluster, bench_catch_signals(), &result, error);
     if (error[0] != '\0') {
         fprintf(stderr, "kvbench: %s\n", error);
     }
@@ -192,8 +175,8 @@ static int run_bank(int argc, char **argv)
         fprintf(stderr, "kvbench: %s\n", endpoints_error.text);
         return BENCH_END_USAGE;
     }
-    catch_signals();
-    end = bank_run(&settings, endpoints.list, endpoints.cluster, &interrupted, &result, error);
+    end = bank_run(&settings, endpoints.list, endpoints.cluster, bench_catch_signals(), &result,
+                   error);
     if (error[0] != '\0') {
         fprintf(stderr, "kvbench: %s\n", error);
     }
@@ -233,8 +216,8 @@ static int run_service(enum service_kind kind, int argc, char **argv)
     settings.kvctl = find_kvctl();
     settings.directory = directory_of(settings.cluster);
     settings.progress |= isatty(STDERR_FILENO) != 0;
-    catch_signals();
-    end = service_run(&settings, endpoints.list, endpoints.cluster, &interrupted, &result, error);
+    end = service_run(&settings, endpoints.list, endpoints.cluster, bench_catch_signals(), &result,
+                      error);
     if (error[0] != '\0') {
         fprintf(stderr, "kvbench: %s\n", error);
     }
@@ -281,7 +264,6 @@ int main(int argc, char **argv)
             fwrite(settings.notes.data, 1, settings.notes.size, stderr);
         }
         kv_buffer_close(&settings.notes);
-        catch_signals();
         return run(&settings);
     case BENCH_COMMAND_HELP:
         bench_options_help(stdout);

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "bench/load/interrupt.h"
 #include "bench/load/usage.h"
 #include "multicast/base/assert.h"
 #include "multicast/base/bytes.h"
@@ -509,6 +510,7 @@ enum bench_end bank_run(const struct bank_settings *settings, const char *endpoi
         return BENCH_END_UNAVAILABLE;
     }
     bank.partitions = before.partitions;
+    bench_end_setup();
     play(&bank, interrupt);
     take_usage(&bank, &before);
     if (!final_audit(&bank)) {

@@ -6,6 +6,7 @@
 #include <time.h>
 
 #include "bench/apps/service.h"
+#include "bench/load/interrupt.h"
 #include "bench/load/usage.h"
 #include "multicast/base/assert.h"
 #include "multicast/base/bytes.h"
@@ -191,6 +192,7 @@ enum bench_end service_run(const struct service_settings *settings, const char *
     *ret = (struct service_result){.op_names = service.application->op_names};
     status = open_service(&service, endpoints, cluster);
     if (status == KV_OK) {
+        bench_end_setup();
         play(&service, interrupt);
         status = ret->wrong ? KV_OK : service.application->finish(&service);
     }

@@ -11,6 +11,7 @@
 #include <time.h>
 
 #include "bench/load/driver.h"
+#include "bench/load/interrupt.h"
 #include "bench/load/worker.h"
 #include "client/lib/service_card.h"
 #include "multicast/base/assert.h"
@@ -482,6 +483,7 @@ enum bench_end bench_run(const struct bench_settings *settings, const char *endp
     error[0] = '\0';
     *ret = benchmark.result;
     end = open_all(&benchmark, endpoints, cluster);
+    bench_end_setup();
     if (end == BENCH_END_OK && !settings->no_load) {
         end = load(&benchmark);
     }
