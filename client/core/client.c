@@ -301,8 +301,7 @@ void client_expire(struct client *client)
 {
     for (uint32_t i = 0; i < client->pool_end; i++) {
         struct client_operation *operation = client->pool[i];
-        if (operation->role == CLIENT_ROLE_USER || operation->role == CLIENT_ROLE_SCAN ||
-            operation->role == CLIENT_ROLE_PART) {
+        if (client_has_caller(operation)) {
             operation->deadline = client->now;
         }
     }

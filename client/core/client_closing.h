@@ -13,4 +13,8 @@ bool client_has_abandoned(const struct client *client);
 /* Every operation that has a caller reaches its deadline with the next TIME event. */
 void client_expire(struct client *client);
 
+/* This client is a copy whose original goes on. It forgets its sessions without ending them, and
+ * takes a new seed. Its operations end with the next TIME event; all writes are in doubt. */
+void client_leave_to_parent(struct client *client, uint64_t seed);
+
 #endif

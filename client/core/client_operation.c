@@ -377,6 +377,9 @@ static const char *client_why_sent(const struct client_operation *operation)
 /* Why an operation has no answer at its deadline. */
 static const char *client_why(const struct client *client, const struct client_operation *operation)
 {
+    if (operation->inherited) {
+        return "the operation was in flight at a fork, and another process completes it";
+    }
     if (operation->stuck != NULL) {
         return operation->stuck;
     }

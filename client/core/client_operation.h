@@ -136,8 +136,9 @@ struct client_operation {
     uint32_t noes;     /* answers STALE and PINNED [placement C1] */
     uint32_t pauses;
     uint32_t restarts;
-    bool several; /* counted as one to several partitions */
-    bool changed; /* some of its keys are done: it can no longer not have been executed */
+    bool several;   /* counted as one to several partitions */
+    bool changed;   /* some of its keys are done: it can no longer not have been executed */
+    bool inherited; /* Another process finishes it: client_fork.c. */
     struct client_verdicts *verdicts; /* or NULL */
     char *stuck;                      /* a node's last text about a stuck key; or NULL */
     kv_group_id answered_by;
@@ -156,6 +157,12 @@ struct client_operation {
     struct kv_buffer command; /* encoded as it was submitted, without owners */
     struct kv_buffer body;    /* of the attempt, if it is another one */
 };
+
+static inline bool client_has_caller(const struct client_operation *operation)
+{
+    return operation->role == CLIENT_ROLE_USER || operation->role == CLIENT_ROLE_SCAN ||
+           operation->role == CLIENT_ROLE_PART;
+}
 
 /* Leg i of leg_count. */
 static inline struct client_leg *client_leg_at(struct client_operation *operation, uint32_t i)

@@ -19,7 +19,10 @@
  *            KV_MISMATCH, KV_NOT_A_NUMBER, KV_OVERFLOW, KV_TOO_LARGE) are definitive. Of the
  *            failures, kv_status_in_doubt tells those after which a write may have taken or may yet
  *            take effect from those after which it never will.
- * fork.      A client must not be used in a child process. */
+ * fork.      A child process may use its parent's clients: each gets new connections, and its own
+ *            session. Locks, leases, watches and snapshots go on in both. Operations in flight fail
+ *            in the child, writes with KV_IN_DOUBT, unless the parent exits without using the
+ *            client again. Keep the client's descriptors open. See docs/reference/libkv.md. */
 #ifndef KV_H
 #define KV_H
 

@@ -181,6 +181,7 @@ kv_status kv_client_open(const char *endpoints, const kv_client_options *options
     }
     kv_clear_sparse(client, sizeof *client);
     client->transport = transport;
+    client->spent = !kv_fork_init(&client->fork);
     if (!kv_try(client, kv_open_work, &settings) || client->core == NULL ||
         !kv_keys_open(client, &wanted, texts.texts[0]) ||
         (card.sealed && !kv_try(client, kv_sealed_open, &card))) {
@@ -190,6 +191,7 @@ kv_status kv_client_open(const char *endpoints, const kv_client_options *options
         client_destroy(&client->core);
         wire_command_destroy(&client->command);
         net_client_close(&client->net);
+        kv_fork_close(&client->fork);
         kv_free(client);
         return status;
     }
@@ -198,7 +200,6 @@ kv_status kv_client_open(const char *endpoints, const kv_client_options *options
     client->outstanding_max = wanted.outstanding_max;
     client->is_interrupted = wanted.is_interrupted;
     client->interrupt_context = wanted.interrupt_context;
-    client->process = getpid();
     if (settings.cluster_name.size > 0) {
         client->cluster = wire_cluster_id(settings.cluster_name);
     }
@@ -529,9 +530,31 @@ int kv_client_run(kv_client *client, int timeout_ms)
     return client->completed;
 }
 
+static void kv_fd_work(kv_client *client, void *unused)
+{
+    (void)unused;
+    client->fork.fd_is_known = true;
+    client->fork.fd_is_stale = false;
+}
+
 int kv_client_fd(kv_client *client)
 {
+    (void)kv_try(client, kv_fd_work, NULL); /* A child must not register its parent's epoll. */
     return net_client_fd(client->net);
+}
+
+/* A child's descriptor has the old number, but a registration in an epoll from before the fork does
+ * not follow it. Such a program is told to poll: often for answers, and less often for changes. */
+#define KV_STALE_FD_ANSWER_US 1000
+#define KV_STALE_FD_WATCH_US  20000
+
+static kv_instant kv_poll_due(const kv_client *client)
+{
+    if (!client->fork.fd_is_stale || (client->flying == 0 && client->watcher == NULL)) {
+        return KV_INSTANT_NEVER;
+    }
+    return kv_instant_add(kv_now(),
+                          client->flying > 0 ? KV_STALE_FD_ANSWER_US : KV_STALE_FD_WATCH_US);
 }
 
 int kv_client_timeout_ms(const kv_client *client)
@@ -540,10 +563,10 @@ int kv_client_timeout_ms(const kv_client *client)
         return client->flying > 0 ? 0 : -1;
     }
     /* Sending may have swallowed the signal of a frame that came: one more turn tells. */
-    if (client->active || client->dirty_count > 0) {
+    if (client->active || client->dirty_count > 0 || client->fork.connected_in != kv_forks()) {
         return 0;
     }
-    const kv_instant at = kv_turn_due(client);
+    const kv_instant at = kv_instant_min(kv_turn_due(client), kv_poll_due(client));
     const uint64_t now_us = kv_now_us();
     if (at.us == KV_INSTANT_NEVER.us) {
         return -1;
@@ -595,6 +618,7 @@ static void kv_free_client(kv_client *client)
         kv_free(call->place_of);
         kv_free(call);
     }
+    kv_fork_close(&client->fork);
     kv_locks_close(client);
     kv_sealed_close(&client->sealed);
     wire_frame_reader_close(&client->reader);
@@ -631,7 +655,7 @@ void kv_client_close(kv_client **client_ref)
         return;
     }
     *client_ref = NULL;
-    if (client->process != getpid()) {
+    if (client->fork.process != getpid()) {
         kv_free_client(
             client); /* the connections belong to the parent: they must not be touched here */
         return;

@@ -4,11 +4,10 @@
 #ifndef KV_LIB_KV_INTERNAL_H
 #define KV_LIB_KV_INTERNAL_H
 
-#include <sys/types.h>
-
 #include "client/core/client.h"
 #include "client/lib/kv.h"
 #include "client/lib/kv_discovery.h"
+#include "client/lib/kv_fork.h"
 #include "client/lib/kv_keys.h"
 #include "client/lib/kv_sealed.h"
 #include "client/lib/kv_wait.h"
@@ -156,7 +155,7 @@ struct kv_client {
     bool timeout_is_default; /* the program has not chosen it */
     int completed;           /* since the run began */
     bool in_callback;
-    pid_t process;
+    struct kv_fork fork;
     uint64_t frames_in, frames_out, frames_dropped;
     char error[KV_ERROR_BYTES_MAX];
     char stats[KV_STATS_BYTES_MAX];
@@ -204,6 +203,8 @@ static inline bool kv_reads_range(kv_op_code code)
 void kv_locks_turn(kv_client *client);
 uint64_t kv_locks_deadline(const kv_client *client);
 void kv_locks_close(kv_client *client);
+/* kv_locks_renewals counts the renewals in flight. */
+uint32_t kv_locks_renewals(const kv_client *client);
 
 /* kv_discovery.c */
 /* Inside of kv_try: a WELCOME has been fed to the core; discovery.due has come. */

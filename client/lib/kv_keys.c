@@ -207,7 +207,8 @@ bool kv_keys_on_message(kv_client *client, uint32_t slot, const struct wire_mess
 
 bool kv_keys_may_send(const kv_client *client)
 {
-    return client->keys.path[0] == '\0' || client->keys.loaded != NULL;
+    const bool has_session = client->fork.parent == 0; /* kv_fork.h says why this matters. */
+    return has_session && (client->keys.path[0] == '\0' || client->keys.loaded != NULL);
 }
 
 static void tell_distrust(kv_client *client)

@@ -153,6 +153,15 @@ uint64_t kv_locks_deadline(const kv_client *client)
     return at == UINT64_MAX ? at : kv_now_us() + (at > now ? at - now : 0);
 }
 
+uint32_t kv_locks_renewals(const kv_client *client)
+{
+    uint32_t count = 0;
+    for (const struct kv_held *held = client->held; held != NULL; held = held->next) {
+        count += held->asking;
+    }
+    return count;
+}
+
 void kv_locks_close(kv_client *client)
 {
     while (client->held != NULL) {

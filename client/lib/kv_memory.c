@@ -37,11 +37,16 @@ bool kv_try(kv_client *client, void (*work)(kv_client *client, void *context), v
     }
     way.rescue.leave = kv_leave;
     struct kv_rescue *const outer = kv_rescue_set(&way.rescue);
+    client->fork.depth++;
     if (setjmp(way.place) == 0) {
-        work(client, context);
+        kv_fork_check(client, /* is_between_turns */ client->fork.depth == 1);
+        if (!client->spent) {
+            work(client, context);
+        }
     } else {
         kv_spend(client);
     }
+    client->fork.depth--;
     (void)kv_rescue_set(outer);
     return !client->spent;
 }
@@ -67,6 +72,9 @@ void kv_call_back(kv_client *client, struct kv_call *call, kv_status status, kv_
         done(context, status, result);
         client->in_callback = false;
         (void)kv_rescue_set(ours);
+        if (!client->spent) { /* The callback may have forked. */
+            kv_fork_check(client, /* is_between_turns */ false);
+        }
     }
 }
 

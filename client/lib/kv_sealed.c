@@ -88,6 +88,25 @@ static uint32_t slot_of(kv_client *client, const char *address, size_t size)
     return net_client_connect(client->net, slot, endpoint) == STATUS_OK ? slot : NO_SLOT;
 }
 
+/* Replicas tell the processes that share a key apart by this number. */
+static void choose_instance(struct kv_sealed *bft, bft_secret random)
+{
+    memcpy(&bft->packet.instance, random.seed, sizeof random.seed);
+    bft->self = bft_packet_client(&bft->belief.trust, &bft->packet);
+}
+
+void kv_sealed_leave_to_parent(kv_client *client)
+{
+    struct kv_sealed *bft = client->sealed;
+    if (bft != NULL) {
+        choose_instance(bft, bft_secret_new());
+        kv_buffer_clear(&bft->calls);
+        kv_buffer_clear(&bft->kept);
+        bft->call_count = 0;
+        bft->kept_at = 0;
+    }
+}
+
 void kv_sealed_open(kv_client *client, void *card)
 {
     const struct service_card *given = card;
@@ -97,8 +116,7 @@ void kv_sealed_open(kv_client *client, void *card)
     bft->belief.trust = (struct bft_trust){bft_sodium(), given->key};
     bft->unfit = service_client_secret(&bft->secret);
     bft->packet.key = bft->secret.key;
-    memcpy(&bft->packet.instance, random.seed, sizeof random.seed);
-    bft->self = bft_packet_client(&bft->belief.trust, &bft->packet);
+    choose_instance(bft, random);
     bft->target = NO_SLOT;
     for (const char *at = given->endpoints; *at != '\0'; at += *at == ',') {
         const size_t size = strcspn(at, ",");

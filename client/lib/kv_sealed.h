@@ -24,6 +24,9 @@ struct kv_sealed;
 void kv_sealed_open(kv_client *client, void *card);
 void kv_sealed_close(struct kv_sealed **bft);
 
+/* A child drops the requests of its parent, and signs as another instance. It takes any client. */
+void kv_sealed_leave_to_parent(kv_client *client);
+
 /* Take a HELLO or REQUEST of the core; send what was taken. */
 void kv_sealed_send(kv_client *client, const struct wire_message *message);
 void kv_sealed_flush(kv_client *client);

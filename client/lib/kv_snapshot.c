@@ -41,8 +41,9 @@ struct kv_snapshot {
     unsigned flags;
     struct wire_range range;
     uint64_t opener;
-    uint64_t touched_us;                     /* when every view was last asked */
-    uint32_t count;                          /* of partitions */
+    uint64_t forks;      /* This was kv_forks in the process that opened or attached it. */
+    uint64_t touched_us; /* when every view was last asked */
+    uint32_t count;      /* of partitions */
     struct client_view views[KV_GROUPS_MAX]; /* by group, as are the next three */
     uint64_t positions[KV_GROUPS_MAX];
     bool keeps_date[KV_GROUPS_MAX]; /* while it is opened */
@@ -350,6 +351,7 @@ static kv_status begin(kv_client *client, uint64_t until_us, kv_snapshot **ret)
         return KV_CLOSED;
     }
     (*ret)->client = client;
+    (*ret)->forks = kv_forks();
     return KV_OK;
 }
 
@@ -422,7 +424,9 @@ void kv_snapshot_detach(kv_snapshot **snapshot)
 
 void kv_snapshot_close(kv_snapshot **snapshot)
 {
-    if (*snapshot != NULL && !(*snapshot)->client->in_callback) {
+    /* A child only detaches, because its parent may still be reading. */
+    if (*snapshot != NULL && !(*snapshot)->client->in_callback &&
+        (*snapshot)->forks == kv_forks()) {
         tell_all(*snapshot, WIRE_VIEW_CLOSE);
     }
     kv_snapshot_detach(snapshot);

@@ -18,6 +18,11 @@ void kv_begin_call(kv_client *client)
     client->interrupted = client->interrupted && client->in_callback;
 }
 
+bool kv_is_interrupted(const kv_client *client)
+{
+    return client->is_interrupted != NULL && client->is_interrupted(client->interrupt_context);
+}
+
 bool kv_is_cut_short(const kv_client *client)
 {
     return client->spent || client->refused || client->interrupted;
@@ -31,11 +36,17 @@ bool kv_may_wait(const kv_client *client, uint64_t until_us)
 static void interrupt_work(kv_client *client, void *unused)
 {
     (void)unused;
+    kv_begin_call(client);
     kv_set_error(client, "interrupted");
     client->interrupted = true;
     client_expire(client->core);
     kv_feed(client, &(struct client_event){.kind = CLIENT_EVENT_TIME, .now = kv_now()});
     kv_flush(client); /* The withdrawal of a lock request must not wait for the next call. */
+}
+
+bool kv_take_interrupt(kv_client *client)
+{
+    return kv_is_interrupted(client) && kv_try(client, interrupt_work, NULL);
 }
 
 static void sleep_work(kv_client *client, void *context)
@@ -57,8 +68,7 @@ bool kv_wait(kv_client *client, uint64_t until_us, kv_wait_condition *condition,
         if (!kv_may_wait(client, wait.until_us)) {
             return false;
         }
-        if (client->is_interrupted != NULL && client->is_interrupted(client->interrupt_context)) {
-            (void)kv_try(client, interrupt_work, NULL);
+        if (kv_take_interrupt(client)) {
             return false;
         }
         (void)kv_try(client, sleep_work, &wait); /* The turn deals with a spent client. */

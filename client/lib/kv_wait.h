@@ -36,6 +36,12 @@ void kv_run_until(kv_client *client, uint64_t us, uint64_t until_us);
 /* kv_begin_call forgets why the waits of the last call ended. */
 void kv_begin_call(kv_client *client);
 
+/* kv_is_interrupted asks the program. */
+bool kv_is_interrupted(const kv_client *client);
+
+/* kv_take_interrupt also acts on the answer, by rule 2. */
+bool kv_take_interrupt(kv_client *client);
+
 /* kv_is_cut_short tells whether waiting is of no use, whatever time is left. */
 bool kv_is_cut_short(const kv_client *client);
 bool kv_may_wait(const kv_client *client, uint64_t until_us);

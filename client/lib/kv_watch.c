@@ -63,6 +63,7 @@ struct kv_watch {
     uint32_t turn;   /* the group that is looked at first */
     bool was_expiry; /* the last change that was taken */
     bool probing;    /* within kv_watch_probe */
+    uint64_t forks;  /* The questions that are out were asked by the process with this kv_forks. */
     uint32_t group_count;
     struct watch_group groups[KV_GROUPS_MAX];
     struct kv_stream streams[KV_GROUPS_MAX];
@@ -246,9 +247,16 @@ static bool needs_answer(const kv_watch *watch, const struct watch_group *group)
 /* Ask whoever has to be asked. */
 static void step(kv_watch *watch)
 {
+    const bool has_forked = watch->forks != kv_forks();
+    watch->forks = kv_forks();
     follow_births(watch);
     for (uint32_t i = 0; i < watch->group_count; i++) {
         struct watch_group *group = &watch->groups[i];
+        if (has_forked) { /* The answer goes to the parent. */
+            group->number = 0;
+            group->until_us = 0;
+            group->asked_us = 0;
+        }
         if (!needs_answer(watch, group)) {
             continue; /* the caller has something to take first, here or from a partner */
         }

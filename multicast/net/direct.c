@@ -239,6 +239,12 @@ static void *client_open(void)
     return direct_open(&links);
 }
 
+static bool client_reopen(void *self, char *const endpoints[NET_CLIENT_SLOTS_MAX])
+{
+    (void)endpoints; /* Each link knows its own. */
+    return link_set_reopen(direct_set(self));
+}
+
 static bool client_send(void *self, uint32_t slot, kv_slice frame)
 {
     return link_send(direct_link_in(self, slot), NET_PROMPT, frame);
@@ -262,6 +268,7 @@ static int client_fd(void *self)
 
 const struct net_client_transport direct_client_transport = {
     .open = client_open,
+    .reopen = client_reopen,
     .close = direct_close,
     .connect = direct_connect,
     .disconnect = direct_disconnect,

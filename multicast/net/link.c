@@ -323,6 +323,19 @@ void link_allow_relay(struct link *link, kv_node_id node)
     }
 }
 
+/* The address that worked is tried first: behind a published port it is not the endpoint's. */
+void link_redial(struct link *link)
+{
+    struct link_target *target = link->target;
+    target->guess_waits = link->state == LINK_OPEN && !target->relaying &&
+                          link_peer_address(link->fd, &target->guess);
+    target->guessing = false;
+    target->pause_us = 0;
+    hang_up(link);
+    link_forget_output(link);
+    begin_round(link);
+}
+
 void link_hurry(struct link *link)
 {
     if (link->state == LINK_PAUSE) {

@@ -53,6 +53,9 @@ void link_set_watch(struct link_set *set, int wake_fd);
 bool link_set_wait(struct link_set *set, uint64_t timeout_us);
 int link_set_fd(const struct link_set *set);
 
+/* This is net_client_reopen, for a set that accepts no links. */
+bool link_set_reopen(struct link_set *set);
+
 /* Make a link; `slot` is the caller's name for it. */
 struct link *link_connect(struct link_set *set, const struct names_endpoint *endpoint,
                           uint32_t slot);

@@ -187,6 +187,7 @@ void link_on_event(struct link *link, uint32_t events);
 void link_on_ready(struct link *link);
 void link_on_time(struct link *link);
 void link_fail(struct link *link, const char *why);
+void link_redial(struct link *link);
 const char *link_error_text(int error);
 int link_dial(
     const union names_address *address); /* a socket that is connecting, or -1 and errno */

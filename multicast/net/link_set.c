@@ -99,6 +99,24 @@ void link_set_destroy(struct link_set **set)
     kv_free(closed);
 }
 
+/* The epoll and the timer come first, because ending a link changes both. */
+bool link_set_reopen(struct link_set *set)
+{
+    (void)close(set->timer_fd);
+    set->timer_fd = timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC);
+    set->timer_us = UINT64_MAX;
+    if (set->timer_fd < 0 || !net_replace_epoll(set->epoll_fd) ||
+        !link_set_add(set, set->timer_fd, EPOLLIN, LINK_ID_TIMER)) {
+        return false;
+    }
+    for (uint32_t i = 0; i < set->link_count; i++) {
+        if (set->links[i]->target != NULL) {
+            link_redial(set->links[i]);
+        }
+    }
+    return true;
+}
+
 int link_set_fd(const struct link_set *set)
 {
     return set->epoll_fd;

@@ -4,8 +4,11 @@
 #include "multicast/net/net.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/epoll.h>
+#include <unistd.h>
 
 #include "multicast/base/assert.h"
 #include "multicast/net/link.h"
@@ -358,6 +361,22 @@ void net_client_close(struct net_client **client)
     }
     kv_free(*client);
     *client = NULL;
+}
+
+bool net_replace_epoll(int fd)
+{
+    const int fresh = epoll_create1(EPOLL_CLOEXEC);
+    if (fresh < 0) {
+        return false;
+    }
+    const bool replaced = dup3(fresh, fd, O_CLOEXEC) == fd;
+    (void)close(fresh);
+    return replaced;
+}
+
+bool net_client_reopen(struct net_client *client)
+{
+    return client->transport->reopen(client->self, client->endpoints);
 }
 
 const char *net_client_endpoint(const struct net_client *client, uint32_t slot)

@@ -7,8 +7,8 @@
  *             ZeroMQ's under both transports, so each process chooses for itself (docs/internals/transports.md).
  * Errors.     Sending never blocks: what finds no room, or dies with its connection, is lost, and
  *             all protocols above resend. Whatever strangers send costs at most their connection.
- * Threads.    One thread at a time per object, and no use after fork. With the direct transport
- *             nothing moves outside of the calls: go on waiting and receiving.
+ * Threads.    One thread at a time per object, and after fork only net_client_reopen. With the
+ *             direct transport nothing moves outside of the calls: go on waiting and receiving.
  * Ownership.  Inputs are borrowed until the call returns, a received frame until the next receive,
  *             texts until the object is closed. */
 #ifndef KV_NET_NET_H
@@ -211,6 +211,11 @@ struct net_client;
 /* STATUS_NETWORK (errno), STATUS_INVALID (the transport): *ret is NULL. */
 KV_MUST_CHECK enum status net_client_open(enum net_transport transport, struct net_client **ret);
 void net_client_close(struct net_client **client);
+
+/* A forked child connects all slots again, without disturbing its parent. Queued frames are lost.
+ * The last received frame and the number of net_client_fd stay. After false (errno), the client
+ * must be neither used nor closed. */
+bool net_client_reopen(struct net_client *client);
 
 /* Name a node, or its new endpoint. Returns before it is connected: net_client_why tells of that.
  * STATUS_INVALID, STATUS_NETWORK (errno): the slot is free. */

@@ -63,6 +63,7 @@ struct net_server_transport {
 /* Only free slots are connected; everything else is done to connected ones. */
 struct net_client_transport {
     void *(*open)(void); /* NULL: errno */
+    bool (*reopen)(void *self, char *const endpoints[NET_CLIENT_SLOTS_MAX]);
     void (*close)(void *self);
     enum status (*connect)(void *self, uint32_t slot, const char *endpoint);
     void (*disconnect)(void *self, uint32_t slot);
@@ -84,6 +85,9 @@ struct net_route direct_route_of(const struct link *link);
 
 /* As net_client_move, for a connected and a free slot. False: the endpoint has no valid form. */
 bool direct_move(void *self, uint32_t from, uint32_t to, const char *text);
+
+/* A new epoll takes the number of one that is shared with a parent. False means errno. */
+bool net_replace_epoll(int fd);
 
 static inline struct timespec net_timespec(uint64_t us)
 {

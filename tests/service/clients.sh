@@ -39,6 +39,10 @@ expect 4 service deploy
 has "the zone" "the loss of one zone (this machine)" "$err"
 deploy --anyway
 
+say "the workers of a program that forks lose no write"
+expect 0 forks "$KV_CLUSTER" workers_lose_no_write
+expect 0 kvctl delete workers_lose_no_write --timeout 60s
+
 say "commands on keys work; others are refused"
 expect 0 ask mput a 1 b 2
 expect 0 ask cas a 1 5

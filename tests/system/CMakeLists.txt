@@ -15,10 +15,13 @@ endif()
 # A client of users.sh and keys.sh.
 kv_program(guest guest.c LIBS kv_client)
 
+# The client of forks.sh.
+kv_program(forks forks.c LIBS kv_client)
+
 # Scripts that run real processes on the loopback network.
 foreach(test addresses backup backup_leases
     bank bench checkpoints cli_exit_codes cluster_lifecycle company copies damaged_state dev_store
-    directories disk_full emptied_disk failpoints flipped_bytes full_disks hostile_input keys link_faults lives locks
+    directories disk_full emptied_disk failpoints flipped_bytes forks full_disks hostile_input keys link_faults lives locks
     nodes_down oracle_away own_directory pipe_shapes placement ranges slow_links survive_kills timeline typed_input users watch workers)
   kv_script(system ${test} ${test}.sh)
 endforeach()
@@ -48,10 +51,10 @@ kv_script(system failpoints_long failpoints.sh TIMEOUT 3600 ENV
 nospace@1 nospace@30:lead abort@3 delay:300@1 delay:1500@20+:lead")
 
 # Some of the above once more: with libzmq in every process, and with mutual TLS.
-foreach(test dev_store link_faults)
+foreach(test dev_store forks link_faults)
   kv_script(system zeromq.${test} ${test}.sh ENV KV_TRANSPORT=zeromq)
 endforeach()
-foreach(test placement ranges oracle_away workers link_faults bank)
+foreach(test placement ranges oracle_away workers link_faults bank forks)
   kv_script(system secure.${test} ${test}.sh ENV KV_SECURE=1)
   kv_label(direct system.secure.${test})
 endforeach()

@@ -124,6 +124,23 @@ static enum status zeromq_client_connect(void *self, uint32_t index, const char 
     return status;
 }
 
+/* A context is lost with its threads, and a child cannot even close it. */
+static bool zeromq_client_reopen(void *self, char *const endpoints[NET_CLIENT_SLOTS_MAX])
+{
+    struct zeromq_client *client = self;
+    (void)zmq_msg_init(&client->last);
+    client->hot_count = 0;
+    client->context = net_replace_epoll(client->epoll_fd) ? zeromq_context_new() : NULL;
+    bool connected = client->context != NULL;
+    for (uint32_t i = 0; i < client->slot_end && connected; i++) {
+        kv_buffer_close(&client->slots[i].early);
+        client->slots[i] = (struct zeromq_client_slot){0};
+        connected =
+            endpoints[i] == NULL || zeromq_client_connect(client, i, endpoints[i]) == STATUS_OK;
+    }
+    return connected;
+}
+
 /* Returns whether the slot has an address; the frames that waited for it are then queued. */
 static bool zeromq_client_advance(struct zeromq_client_slot *slot)
 {
@@ -257,6 +274,7 @@ static int zeromq_client_fd(void *self)
 
 const struct net_client_transport zeromq_client_transport = {
     .open = zeromq_client_open,
+    .reopen = zeromq_client_reopen,
     .close = zeromq_client_close,
     .connect = zeromq_client_connect,
     .disconnect = zeromq_client_disconnect,

@@ -319,6 +319,12 @@ static struct link *next_to_read(struct link_set *set, struct link *first)
     return first;
 }
 
+bool link_set_reopen(struct link_set *set)
+{
+    (void)set;
+    os_fail("simulator", "no simulated client forks");
+}
+
 void link_set_look_again(struct link_set *set)
 {
     (void)set;

@@ -248,6 +248,15 @@ OS_WRAP(secure_getenv, char *, (const char *name), (name))
     return getenv(name);
 }
 
+/* No simulated client forks, so libkv has no parent to look for. */
+OS_IGNORE(pthread_atfork, int, (void (*prepare)(void), void (*parent)(void), void (*child)(void)),
+          (prepare, parent, child))
+
+OS_WRAP(syscall, long, (long number, long first, long second), (number, first, second))
+{
+    os_fail("simulator", "system call %ld (%ld, %ld) is not simulated", number, first, second);
+}
+
 OS_WRAP(getpid, pid_t, (void), ())
 {
     return os.self->pid;

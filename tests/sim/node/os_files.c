@@ -369,7 +369,10 @@ OS_WRAP(flock, int, (int fd, int how), (fd, how))
 OS_WRAP(mmap, void *, (void *at, size_t size, int protection, int flags, int fd, off_t offset),
         (at, size, protection, flags, fd, offset))
 {
-    (void)at, (void)size, (void)flags;
+    (void)at;
+    if ((flags & MAP_ANONYMOUS) != 0) { /* No simulated process forks, so nothing is shared. */
+        return kv_alloc_zero(1, size);
+    }
     KV_ASSERT(protection == PROT_READ && offset == 0);
     return disk_map(file_of(fd));
 }
