@@ -28,6 +28,7 @@ endforeach()
 foreach(test elastic_bank elastic_nodes elastic_partitions elastic_planner procedure_bank procedure_faults procedures salvage salvage_fill service_bank)
   kv_script(system ${test} ${test}.sh TIMEOUT 900)
 endforeach()
+kv_python(system interrupts test_interrupts)
 
 if(NOT KV_SANITIZE) # which reserve terabytes
   kv_script(system address_space address_space.sh)
