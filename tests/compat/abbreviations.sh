@@ -15,6 +15,9 @@ kvd_4="$kvd_3 election-ms isolation isolation-ms"
 kvctl_4="$kvctl_3 all charset lease-ttl source-password-file gateway-password-file zone zones delay group"
 kvgate_2="redis http zeromq cluster endpoints timeout identity anonymous tls-cert tls-key allow-origin addresses help version"
 kvgate_3="$kvgate_2 allow-host paging pipeline-order"
+kvd_6="$kvd_4 or-join restore zone machine stop-wait backup-seconds no-relay backup-key"
+kvctl_6="$kvctl_4 keys-only separators skip-databases full-every backup-key fill-from cluster-name"
+kvgate_6="$kvgate_3 plaintext notify-keyspace-events"
 
 # abbreviations NAME...: the proper prefixes that exactly one of the names has.
 abbreviations() {
@@ -47,7 +50,7 @@ check() {
     done
 }
 
-check kvd "$(kvd --help)" "$kvd_1" "$kvd_2" "$kvd_3" "$kvd_4"
-check kvctl "$(kvctl completion bash)" "$kvctl_1" "$kvctl_2" "$kvctl_3" "$kvctl_4"
-check kvgate "$(kvgate --help)" "$kvgate_2" "$kvgate_3"
+check kvd "$(kvd --help)" "$kvd_1" "$kvd_2" "$kvd_3" "$kvd_4" "$kvd_6"
+check kvctl "$(kvctl completion bash)" "$kvctl_1" "$kvctl_2" "$kvctl_3" "$kvctl_4" "$kvctl_6"
+check kvgate "$(kvgate --help)" "$kvgate_2" "$kvgate_3" "$kvgate_6"
 done_

@@ -11,6 +11,7 @@ case "$release" in
     0.3) held=12 ;;
     0.4) held=15 ;;
     0.5) held=19 ;;
+    0.6) held=22 ;;
 esac
 declare -A bins=([old]="$KV_RELEASED/bin" [new]="$KV_BIN")
 started=()

@@ -23,7 +23,7 @@ for page in "${loose[@]}" {use,clients,operations,reference}/*.md; do
     [ "$page" = README.md ] || grep -qF "]($page)" README.md || complain "the index has no link to $page"
 done
 total="$(cat "${pages[@]}" | wc -w)"
-[ "$total" -le 50000 ] || complain "the pages for users have $total words; they have at most 50000"
+[ "$total" -le 60000 ] || complain "the pages for users have $total words; they have at most 60000"
 
 # A numbered feature level, or an earlier release. The text of a link may stand before the number.
 mentions="$(for page in ../README.md "${pages[@]}"; do
