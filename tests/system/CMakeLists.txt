@@ -22,7 +22,7 @@ kv_program(forks forks.c LIBS kv_client)
 foreach(test addresses backup backup_leases
     bank bench checkpoints cli_exit_codes cluster_lifecycle company copies damaged_state dev_store
     directories disk_full emptied_disk failpoints flipped_bytes forks full_disks hostile_input keys link_faults lives locks
-    nodes_down oracle_away own_directory pipe_shapes placement ranges slow_links survive_kills timeline typed_input users watch workers)
+    nodes_down oracle_away own_directory pipe_shapes placement ranges slow_links survive_kills timeline typed_input unread_output users watch workers)
   kv_script(system ${test} ${test}.sh)
 endforeach()
 foreach(test elastic_bank elastic_nodes elastic_partitions elastic_planner procedure_bank procedure_faults procedures salvage salvage_fill service_bank)

@@ -3,25 +3,52 @@
 #include "client/kvctl/cli/report.h"
 
 #include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdarg.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "client/format/shown.h"
 
 /* Bytes of one line on stderr; longer ones are cut. */
 #define LINE_BYTES_MAX 1024
 
+/* After an interrupt, the reader of stdout has this long to make room. */
+#define READER_WAIT_S 1
+
 static atomic_int interrupted;          /* The threads that renew snapshots read it too. */
 static struct sigaction sigpipe_before; /* all zero is SIG_DFL */
 static bool signals_caught;
+
+/* A signal ends at most one write to a full pipe, and the next would wait again. So stdout is
+ * replaced by a descriptor on which every write fails. */
+static void on_alarm(int signal)
+{
+    const int error = errno;
+    (void)signal;
+    if (poll(&(struct pollfd){.fd = STDOUT_FILENO, .events = POLLOUT}, 1, 0) == 0) {
+        (void)dup2(open("/dev/null", O_RDONLY | O_CLOEXEC), STDOUT_FILENO);
+    } else {
+        (void)alarm(READER_WAIT_S);
+    }
+    errno = error;
+}
 
 static void on_signal(int signal)
 {
     (void)signal;
     interrupted = 1;
+    sigaction(SIGALRM, &(struct sigaction){.sa_handler = on_alarm, .sa_flags = SA_RESTART}, NULL);
+    (void)alarm(READER_WAIT_S);
+}
+
+void kvctl_spare_stdout(void)
+{
+    (void)alarm(0);
 }
 
 void kvctl_catch_signals(void)

@@ -47,6 +47,8 @@ void kvctl_catch_signals(void);
 /* As it was before kvctl_catch_signals: for a process that is to run something else. */
 void kvctl_restore_sigpipe(void);
 bool kvctl_interrupted(void);
+/* An interrupt makes a full stdout fail after a second, unless the command calls this then. */
+void kvctl_spare_stdout(void);
 /* Every client of a command has this function as its kv_client_options.is_interrupted. */
 bool kvctl_ends_waits(void *unused);
 /* A failure after an interrupt says nothing about the cluster, so its exit code is 130. */

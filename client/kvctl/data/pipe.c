@@ -296,6 +296,7 @@ static enum kvctl_exit run_pipeline(struct pipeline *pipeline, const struct kvct
     }
     /* Interrupted or unread: everything that has been started still gets its answer, closed or
      * in doubt. */
+    kvctl_spare_stdout();
     kv_client_close(&pipeline->requests.client);
     while (pipeline->output_start < pipeline->output.size && !pipeline->output_lost) {
         struct pollfd writable = {.fd = STDOUT_FILENO, .events = POLLOUT};
