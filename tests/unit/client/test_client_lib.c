@@ -483,6 +483,7 @@ static void an_interrupt_ends_a_call_and_says_what_is_known(void **state)
                                        .interrupt_context = &interrupter};
     assert_int_equal(kv_client_open(fake_server_address(rig->server), &options, &client), KV_OK);
     assert_int_equal(kv_put(client, text("k"), text("v")), KV_OK);
+    assert_int_equal(kv_watch_open(client, text("k"), NULL, 0, 3600000, &watch), KV_OK);
 
     fake_server_script(rig->server, "dddddddddddddddd");
     interrupter.requests = fake_server_counts(rig->server).requests + 1;
@@ -491,7 +492,8 @@ static void an_interrupt_ends_a_call_and_says_what_is_known(void **state)
     assert_int_equal(kv_put(client, text("k"), text("v")), KV_INTERRUPTED);
     interrupter.requests = fake_server_counts(rig->server).requests + 1;
     assert_int_equal(kv_scan(client, text(""), text(""), 1, NULL), KV_INTERRUPTED);
-    assert_int_equal(kv_watch_open(client, text("k"), NULL, 0, 3600000, &watch), KV_INTERRUPTED);
+    assert_false(kv_watch_next(watch, -1, &(kv_change){0}));
+    kv_watch_close(&watch);
     assert_int_equal(kv_client_outstanding(client), 0);
 
     fake_server_script(rig->server, "");
