@@ -8,7 +8,6 @@
  *    grant or the renewal, which is never before that moment's place in the order: so it is late at most, and no part of the state.
  *    What it leads to, a REVOKE, names the renewals that it knows of, and does nothing if there was another one.
  * 3. UNLOCK ends a lease the same way: by a REVOKE, which no renewal beats any more. */
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "oracle/core/oracle_internal.h"
@@ -46,7 +45,7 @@ static uint64_t lease_hash(const struct oracle_lease *lease)
     return oracle_hash(parts, sizeof(parts));
 }
 
-static const struct wire_command *lease_asked(struct oracle_machine *machine,
+const struct wire_command *oracle_lease_asked(struct oracle_machine *machine,
                                               const struct oracle_lease *lease)
 {
     const enum status status =
@@ -66,7 +65,8 @@ static struct oracle_lease *lease_new(struct oracle_machine *machine, kv_timesta
     lease->session = id.session;
     lease->sequence = id.sequence;
     lease->locks = command->op == WIRE_OP_LOCK;
-    oracle_line_add_lease(&machine->line, command);
+    lease->serial = ++leases->serials;
+    oracle_line_add_lease(&machine->line, lease, command);
     lease->since = leases->now;
     kv_buffer_append(&lease->asked, asked.data, asked.size);
     leases->bytes += asked.size;
@@ -99,7 +99,7 @@ static void lease_enlist(struct oracle_leases *leases, struct oracle_lease *leas
 static void lease_free(struct oracle_machine *machine, struct oracle_lease *lease)
 {
     struct oracle_leases *leases = &machine->leases;
-    oracle_line_end_lease(&machine->line, lease_asked(machine, lease));
+    oracle_line_end_lease(&machine->line, lease, oracle_lease_asked(machine, lease));
     if (lease->held) {
         leases->digest -= lease_hash(lease);
         leases->held--;
@@ -209,7 +209,7 @@ enum wire_verdict oracle_lease_address(struct oracle_machine *machine, struct kv
     if (lease == NULL || !lease->held) {
         return WIRE_VERDICT_LOCK_LOST;
     }
-    const struct wire_command *lock = lease_asked(machine, lease);
+    const struct wire_command *lock = oracle_lease_asked(machine, lease);
     for (uint32_t i = 0; i < command->key_count; i++) {
         const kv_slice *held =
             bsearch(&command->keys[i], lock->keys, lock->key_count, sizeof *held, compare_keys);
@@ -422,7 +422,7 @@ void oracle_lease_alone(struct oracle_machine *machine, struct wire_answer *ret)
         lease_end(leases, lease);
     } else {
         lease->renewals++;
-        lease_extend(machine, lease, lease_asked(machine, lease));
+        lease_extend(machine, lease, oracle_lease_asked(machine, lease));
     }
     leases->digest += lease_hash(lease);
 }
@@ -502,7 +502,7 @@ bool oracle_lease_next(struct oracle_machine *machine, uint64_t after, uint64_t 
     const uint64_t births = (uint64_t)(partitions - machine->partitions)
                             << 56; /* other groups, another id */
 
-    (void)lease_asked(machine, next);
+    (void)oracle_lease_asked(machine, next);
     revoke->op = next->locks ? WIRE_OP_REVOKE : WIRE_OP_SESSION_END;
     revoke->token = token_of(next);
     revoke->no_wait = revoke->shared = false;
@@ -547,100 +547,6 @@ bool oracle_lease_tick(struct oracle_machine *machine, uint64_t us, kv_timestamp
 
 /* ---- Questions ---- */
 
-/* Bytes of a row's text that are its key's, if that is one of those texts. */
-#define KEY_TEXT_BYTES 24
-
-/* "held write 1234.1 5678 12 9988": the state, the mode, the token, who asked, age and what is left in ms. A session's: "5678 12 9988". */
-static kv_slice lease_text(const struct oracle_leases *leases, const struct oracle_lease *lease,
-                           const struct wire_command *asked, char *text)
-{
-    const size_t room = ORACLE_LEASE_TEXT_BYTES - KEY_TEXT_BYTES;
-    size_t size = 0;
-    if (asked->op == WIRE_OP_LOCK) {
-        size = (size_t)snprintf(text, room, "%s %s %llu.%u ", lease->held ? "held" : "waits",
-                                asked->shared ? "read" : "write",
-                                (unsigned long long)lease->key.clock, (unsigned)lease->key.group);
-    }
-    size += (size_t)snprintf(text + size, room - size, "%llu %llu %llu",
-                             (unsigned long long)lease->session.registered.clock.value,
-                             (unsigned long long)(leases->now - lease->since) / 1000,
-                             (unsigned long long)(lease->held ? lease->left / 1000 : 0));
-    return kv_slice_of(text, size);
-}
-
-static kv_slice token_text(struct oracle_session_key key, char text[KEY_TEXT_BYTES])
-{
-    const int size = snprintf(text, KEY_TEXT_BYTES, "%llu.%u", (unsigned long long)key.clock,
-                              (unsigned)key.group);
-    return kv_slice_of(text, (size_t)size);
-}
-
-/* A row for the answer, with room for its text; NULL: there is none left. */
-static struct wire_row *next_row(struct oracle_machine *machine, struct wire_answer *ret,
-                                 char **ret_text)
-{
-    if (ret->row_count == machine->command.limit) {
-        ret->more = true;
-        return NULL;
-    }
-    *ret_text = machine->leases.texts[ret->row_count];
-    struct wire_row *row = &ret->rows[ret->row_count++];
-    *row = (struct wire_row){.present = true};
-    return row;
-}
-
-/* Keys borrow from the lease, which does not change before the answer is encoded. */
-static void read_lock(struct oracle_machine *machine, const struct oracle_lease *lease,
-                      const struct wire_command *lock, int64_t *skipped, struct wire_answer *ret)
-{
-    char *text;
-    for (uint32_t i = 0; i < lock->key_count; i++) {
-        if (!wire_command_shows(&machine->command, lock->keys[i]) ||
-            (*skipped)++ < machine->command.number) {
-            continue;
-        }
-        struct wire_row *row = next_row(machine, ret, &text);
-        if (row == NULL) {
-            return;
-        }
-        row->key = lock->keys[i];
-        row->value = lease_text(&machine->leases, lease, lock, text + KEY_TEXT_BYTES);
-    }
-}
-
-/* The `number` of a SESSIONS, unless it is 0, is the only user whose rows are shown. */
-static bool shows_client(const struct oracle_machine *machine, kv_session_id client)
-{
-    return machine->command.number == 0 || machine->command.number == wire_user_of_session(client);
-}
-
-static void read_session(struct oracle_machine *machine, const struct oracle_lease *lease,
-                         const struct wire_command *begin, struct wire_answer *ret)
-{
-    char *text;
-    struct wire_row *row =
-        lease->held && lease->ended.bits == 0 && shows_client(machine, lease->session)
-            ? next_row(machine, ret, &text)
-            : NULL;
-    if (row != NULL) {
-        row->key = token_text(lease->key, text);
-        row->value = lease_text(&machine->leases, lease, begin, text + KEY_TEXT_BYTES);
-    }
-}
-
-static void read_clients(struct oracle_machine *machine, struct wire_answer *ret)
-{
-    const struct oracle_session *session = machine->sessions.by_id;
-    for (; session != NULL && !ret->more; session = session->by_id.next) {
-        const kv_session_id client = {.registered.clock = {session->id.clock}};
-        char *text;
-        struct wire_row *row = shows_client(machine, client) ? next_row(machine, ret, &text) : NULL;
-        if (row != NULL) {
-            row->key = token_text(session->id, text);
-        }
-    }
-}
-
 kv_session_id oracle_machine_holder(const struct machine *machine, kv_timestamp token)
 {
     const struct oracle_lease *lease =
@@ -653,56 +559,6 @@ kv_slice oracle_machine_granted(const struct machine *machine, kv_timestamp toke
     const struct oracle_lease *lease =
         lease_find(&((const struct oracle_machine *)machine->state)->leases, token);
     return lease == NULL ? (kv_slice){0} : kv_slice_of(lease->asked.data, lease->asked.size);
-}
-
-/* It is shown as a lease that waits, with its ticket as the token. */
-static void read_waiter(struct oracle_machine *machine, const struct oracle_waiter *waiter,
-                        int64_t *skipped, struct wire_answer *ret)
-{
-    const struct oracle_lease shown = {.key = key_of(waiter->ticket),
-                                       .session = waiter->id.session,
-                                       .since = waiter->since,
-                                       .asked = waiter->asked};
-    if (waiter->locks && machine->command.number >= 0) {
-        read_lock(machine, &shown, lease_asked(machine, &shown), skipped, ret);
-    }
-}
-
-static bool is_shown_as_waiter(const struct oracle_machine *machine,
-                               const struct oracle_lease *lease)
-{
-    const kv_message_id id = {.session = lease->session, .sequence = lease->sequence};
-    return !lease->held && oracle_line_find(&machine->line, id) != NULL;
-}
-
-void oracle_lease_read(struct oracle_machine *machine, struct wire_answer *ret)
-{
-    struct oracle_leases *leases = &machine->leases;
-    const bool locks = machine->command.op == WIRE_OP_LOCKS;
-    const uint64_t only = machine->command.number < 0 ? (uint64_t)-machine->command.number : 0;
-    int64_t skipped = 0;
-    if (leases->texts == NULL) {
-        leases->texts = kv_alloc_zero(KV_SCAN_ROWS_MAX, sizeof(*leases->texts));
-    }
-    for (const struct oracle_lease *lease = leases->by_token; lease != NULL && !ret->more;
-         lease = lease->hh.next) {
-        if (only != 0 && lease->key.clock != only) {
-            continue;
-        }
-        const struct wire_command *asked = lease_asked(machine, lease);
-        if (locks && asked->op == WIRE_OP_LOCK && !is_shown_as_waiter(machine, lease)) {
-            read_lock(machine, lease, asked, &skipped, ret);
-        } else if (!locks && asked->op == WIRE_OP_SESSION_BEGIN) {
-            read_session(machine, lease, asked, ret);
-        }
-    }
-    for (const struct oracle_waiter *waiter = locks ? TAILQ_FIRST(&machine->line.all) : NULL;
-         waiter != NULL && !ret->more; waiter = TAILQ_NEXT(waiter, by_ticket)) {
-        read_waiter(machine, waiter, &skipped, ret);
-    }
-    if (!locks) {
-        read_clients(machine, ret);
-    }
 }
 
 /* ---- Bytes ---- */

@@ -60,6 +60,8 @@ struct oracle_lease {
     uint64_t number;                  /* of the REVOKE or SESSION_END */
     struct kv_buffer asked;           /* the LOCK, with owners, or the SESSION_BEGIN */
     struct kv_buffer body;            /* of the REVOKE or SESSION_END */
+    uint64_t serial;                  /* Leases are listed in this order; no part of the state. */
+    struct oracle_hold *holds;        /* The line keeps one for each key of a lock. */
     TAILQ_ENTRY(oracle_lease) link;
     UT_hash_handle hh;
 };
@@ -74,6 +76,7 @@ struct oracle_leases {
     kv_group_set silent;
     uint32_t partitions; /* in which sessions could end in part when they were postponed */
     uint32_t held, sent_count[2];
+    uint64_t serials;      /* This many leases have begun here. */
     uint64_t bytes;        /* of `asked`, over all leases */
     uint64_t bytes_max;    /* ORACLE_LEASE_BYTES_MAX, unless a test has lowered it */
     uint64_t now;          /* ordered time, us: all TICKs together */
@@ -118,6 +121,10 @@ bool oracle_lease_next(struct oracle_machine *machine, uint64_t after, uint64_t 
                        struct machine_dispatch *ret);
 bool oracle_lease_tick(struct oracle_machine *machine, uint64_t us, kv_timestamp since,
                        struct machine_dispatch *ret);
+
+/* Decode the lease's LOCK or SESSION_BEGIN into machine->dispatch. */
+const struct wire_command *oracle_lease_asked(struct oracle_machine *machine,
+                                              const struct oracle_lease *lease);
 
 /* LOCKS, or SESSIONS: behind them the clients that are registered. */
 void oracle_lease_read(struct oracle_machine *machine, struct wire_answer *ret);

@@ -7,34 +7,11 @@
  *     u64+u16 client  u64 sequence  u32 attempt  u64 floor  u64+u16 ticket  u32 dispatches
  *     u32 bytes  command
  *   u32 leases, then for each: u64+u16 token  u64 sequence of its LOCK */
-#include <string.h>
-
 #include "oracle/core/oracle_internal.h"
 
 #define LINE_TAG 'L'
 
 /* ---- Keys ---- */
-
-static struct oracle_key *key_find(const struct oracle_line *line, kv_slice bytes)
-{
-    struct oracle_key *key = NULL;
-    HASH_FIND(hh, line->keys, bytes.data, bytes.size, key);
-    return key;
-}
-
-static struct oracle_key *key_of(struct oracle_line *line, kv_slice bytes)
-{
-    struct oracle_key *key = key_find(line, bytes);
-    if (key == NULL) {
-        key = kv_alloc_zero(1, sizeof *key + bytes.size);
-        memcpy(key->bytes, bytes.data, bytes.size);
-        for (unsigned kind = 0; kind < ORACLE_CLAIMS; kind++) {
-            TAILQ_INIT(&key->claims[kind]);
-        }
-        HASH_ADD_KEYPTR(hh, line->keys, key->bytes, (unsigned)bytes.size, key);
-    }
-    return key;
-}
 
 static unsigned kinds_at(const struct oracle_key *key)
 {
@@ -51,8 +28,7 @@ static void key_release(struct oracle_line *line, struct oracle_key *key, unsign
     if (kinds_at(key) != 0) {
         oracle_line_look_at(line, key, freed_kinds);
     } else if (key->leases[false] + key->leases[true] == 0) {
-        HASH_DELETE(hh, line->keys, key);
-        kv_free(key);
+        oracle_keys_remove(line, key);
     }
 }
 
@@ -66,22 +42,30 @@ static unsigned kind_of(const struct wire_command *command, uint32_t i)
     return writes ? ORACLE_CLAIM_WRITES : 0;
 }
 
-void oracle_line_add_lease(struct oracle_line *line, const struct wire_command *lock)
+void oracle_line_add_lease(struct oracle_line *line, struct oracle_lease *lease,
+                           const struct wire_command *lock)
 {
+    lease->holds = kv_alloc_zero(lock->key_count + 1, sizeof *lease->holds);
     for (uint32_t i = 0; i < lock->key_count; i++) {
-        key_of(line, lock->keys[i])->leases[!lock->shared]++;
+        struct oracle_key *key = oracle_keys_ensure(line, lock->keys[i]);
+        key->leases[!lock->shared]++;
+        lease->holds[i].lease = lease;
+        LIST_INSERT_HEAD(&key->holds, &lease->holds[i], link);
     }
 }
 
-void oracle_line_end_lease(struct oracle_line *line, const struct wire_command *lock)
+void oracle_line_end_lease(struct oracle_line *line, struct oracle_lease *lease,
+                           const struct wire_command *lock)
 {
     for (uint32_t i = 0; i < lock->key_count; i++) {
-        struct oracle_key *key = key_find(line, lock->keys[i]);
+        struct oracle_key *key = oracle_keys_find(line, lock->keys[i]);
         KV_ASSERT(key != NULL && key->leases[!lock->shared] > 0); /* LN2 */
         key->leases[!lock->shared]--;
+        LIST_REMOVE(&lease->holds[i], link);
         const bool is_last = key->leases[!lock->shared] == 0;
         key_release(line, key, is_last ? oracle_conflicts_of(kind_of(lock, i)) : 0);
     }
+    kv_free(lease->holds);
 }
 
 /* ---- Waiters ---- */
@@ -140,8 +124,9 @@ static void waiter_add(struct oracle_machine *machine, const struct oracle_waite
     waiter->claim_count = command->key_count;
     waiter->claims = kv_alloc_zero(command->key_count + 1, sizeof *waiter->claims);
     for (uint32_t i = 0; i < command->key_count; i++) {
-        waiter->claims[i] = (struct oracle_claim){
-            .waiter = waiter, .key = key_of(line, command->keys[i]), .kind = kind_of(command, i)};
+        waiter->claims[i] = (struct oracle_claim){.waiter = waiter,
+                                                  .key = oracle_keys_ensure(line, command->keys[i]),
+                                                  .kind = kind_of(command, i)};
         claim_insert(&waiter->claims[i]);
     }
     waiter_insert(line, waiter);
@@ -209,7 +194,7 @@ bool oracle_line_is_full(const struct oracle_machine *machine)
     }
     bool meets = false;
     for (uint32_t i = 0; i < command->key_count && !meets; i++) {
-        meets = key_find(line, command->keys[i]) != NULL;
+        meets = oracle_keys_find(line, command->keys[i]) != NULL;
     }
     return meets;
 }
@@ -234,7 +219,7 @@ bool oracle_line_is_ahead(const struct oracle_machine *machine)
     }
     bool is_ahead = false;
     for (uint32_t i = 0; i < command->key_count && !is_ahead; i++) {
-        is_ahead = (kinds_at(key_find(&machine->line, command->keys[i])) &
+        is_ahead = (kinds_at(oracle_keys_find(&machine->line, command->keys[i])) &
                     oracle_conflicts_of(kind_of(command, i))) != 0;
     }
     return is_ahead;

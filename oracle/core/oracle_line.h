@@ -17,6 +17,7 @@
 #ifndef ORACLE_CORE_ORACLE_LINE_H
 #define ORACLE_CORE_ORACLE_LINE_H
 
+#include <bsd/sys/tree.h>
 #include <sys/queue.h>
 
 #include "multicast/base/hash_table.h"
@@ -24,6 +25,7 @@
 #include "oracle/core/oracle_ids.h"
 #include "partition/engine/machine.h"
 
+struct oracle_lease;
 struct oracle_machine;
 
 /* Beyond these, a request that would wait is answered BUSY. They are checked before ordering, so
@@ -65,12 +67,22 @@ struct oracle_claim {
     TAILQ_ENTRY(oracle_claim) link;
 };
 
+/* A hold links a key to a lease that names it. */
+struct oracle_hold {
+    const struct oracle_lease *lease;
+    LIST_ENTRY(oracle_hold) link;
+};
+
 struct oracle_key {
     TAILQ_HEAD(oracle_claim_list, oracle_claim) claims[ORACLE_CLAIMS];
     uint32_t leases[2]; /* shared and exclusive, held or being voted on; no part of the state */
+    LIST_HEAD(oracle_hold_list, oracle_hold) holds; /* This lists those leases. */
+    RB_ENTRY(oracle_key) in_order;
     UT_hash_handle hh;
+    kv_slice name; /* This points to `bytes`. */
     uint8_t bytes[];
 };
+RB_HEAD(oracle_key_tree, oracle_key);
 
 /*   WAITS -> READY -> SENT -> gone
  *     ^--------'-------'          it must wait after all; it was refused again */
@@ -114,6 +126,7 @@ struct oracle_line {
     uint64_t digest; /* of the waiters */
 
     struct oracle_key *keys;
+    struct oracle_key_tree keys_in_order; /* Prefixes are looked up here. */
     uint64_t bytes;
     struct oracle_waiter_list ready, sent;
     uint32_t sent_count;
@@ -122,6 +135,27 @@ struct oracle_line {
     uint64_t down_at;            /* when the last one went down */
     uint64_t leadership;
 };
+
+/* ---- oracle_keys.c: the entries of keys ---- */
+
+/* The first returns NULL for a key without an entry, and the second makes one. */
+struct oracle_key *oracle_keys_find(const struct oracle_line *line, kv_slice name);
+struct oracle_key *oracle_keys_ensure(struct oracle_line *line, kv_slice name);
+void oracle_keys_remove(struct oracle_line *line, struct oracle_key *key);
+
+/* Exactly one of the two is set. */
+struct oracle_locker {
+    const struct oracle_lease *lease;
+    const struct oracle_waiter *waiter;
+};
+
+/* A search gives up after this many keys and claims, which take a few milliseconds. */
+#define ORACLE_SEARCH_STEPS_MAX 65536
+
+/* Fill the empty *ret with the locks that name a key under any of the prefixes, each once: leases
+ * by serial, then waiters by ticket. Other keys cost nothing. Return false on giving up. */
+bool oracle_keys_find_lockers(struct oracle_line *line, const kv_slice *prefixes, uint32_t count,
+                              struct kv_buffer *ret);
 
 /* ---- oracle_line.c: the replicated state ---- */
 
@@ -149,8 +183,10 @@ enum machine_outcome oracle_line_on_dispatch(struct oracle_machine *machine,
                                              enum wire_verdict *verdict);
 
 /* A lease on the keys of this LOCK begins, or ends. */
-void oracle_line_add_lease(struct oracle_line *line, const struct wire_command *lock);
-void oracle_line_end_lease(struct oracle_line *line, const struct wire_command *lock);
+void oracle_line_add_lease(struct oracle_line *line, struct oracle_lease *lease,
+                           const struct wire_command *lock);
+void oracle_line_end_lease(struct oracle_line *line, struct oracle_lease *lease,
+                           const struct wire_command *lock);
 
 /* Below WIRE_LEVEL_LINE, these add nothing to the digest and the saved bytes. */
 uint64_t oracle_line_digest(const struct oracle_line *line);

@@ -4,3 +4,4 @@ kv_test(unit oracle_planner_model test_planner_model.c
   planner_model.c LIBS kv_oracle kv_service_model)
 kv_test(unit oracle_planner_drive test_planner_drive.c LIBS kv_oracle)
 kv_test(unit oracle_outdated test_outdated.c LIBS kv_support kv_oracle kv_machine)
+kv_test(unit oracle_locks test_locks.c LIBS kv_oracle -Wl,--wrap=wire_command_decode)
