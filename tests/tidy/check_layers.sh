@@ -22,15 +22,20 @@ awk -v page="$page" '
         while (sub(/\/[^\/]*$/, "", path)) if (path in row || path in layer) return path
         return ""
     }
-    # A layer sees all of base, and only one header of any other earlier layer.
-    function may_use_in_node(from, to, header,    name) {
-        name = to
+    function interface_of(folder,    name) {
+        name = folder
         sub(/.*\//, "", name)
-        return layer[to] < layer[from] && (name == "base" || header == to "/node_" name ".h")
+        return folder "/node_" name ".h"
+    }
+    # A layer sees all of base, and only one header of any other earlier layer.
+    function may_use_in_node(from, to, header) {
+        return layer[to] < layer[from] && (to ~ /\/base$/ || header == interface_of(to))
     }
     function may_use(from, to, header) {
         if (header ~ /^tests\//) return from == "bench/micro" && header ~ /^tests\/support\//
         if (from == "" || to == "") return 0
+        # No header of a layer may pass its state on to later layers.
+        if (from in layer && from !~ /\/base$/ && FILENAME ~ /\.h$/ && header ~ from "/[a-z]*_internal") return 0
         if (from == to) return 1
         if (from in layer && to in layer) return may_use_in_node(from, to, header)
         if (header ~ /_internal\.h$/ && from != "oracle/kvd/offline" && from != "bench/micro") return 0
