@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* client_fork: a copy of a client lets go of all that its original will finish. */
+/* client_fork: a copy of a client lets go of all that it leaves to its original. */
 #include "client/core/client_closing.h"
 #include "client/core/client_internal.h"
 

@@ -378,7 +378,8 @@ static const char *client_why_sent(const struct client_operation *operation)
 static const char *client_why(const struct client *client, const struct client_operation *operation)
 {
     if (operation->inherited) {
-        return "the operation was in flight at a fork, and another process completes it";
+        return "the operation was in flight at a fork, and was left to another process, which may "
+               "or may not complete it";
     }
     if (operation->stuck != NULL) {
         return operation->stuck;

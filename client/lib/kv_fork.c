@@ -13,8 +13,8 @@
 #include "client/core/client_closing.h"
 #include "client/lib/kv_internal.h"
 
-/* A daemon may run before its parent has exited, so a child with operations in flight waits this
- * long to learn who will complete them. It looks at the counter at the shorter interval. */
+/* A child with operations in flight leaves its parent this long to go on with them. It looks at
+ * the counter at the shorter interval. */
 #define PARENT_WAIT_US 1000000
 #define PARENT_LOOK_MS 2
 
@@ -83,24 +83,26 @@ static void reconnect(kv_client *client)
     fork->fd_is_stale = fork->fd_is_known;
 }
 
-/* [rule 4] A pidfd also tells of a parent that nobody has reaped. Without one, as before Linux 5.3,
- * the parent counts as running. */
-static bool await_parent_exit(const kv_client *client)
+/* [rule 4] True means that the child may try to claim the session. A pidfd also tells of a parent
+ * that nobody has reaped. Without one, as before Linux 5.3, the parent counts as running. */
+static bool await_parent(const kv_client *client)
 {
     const struct kv_fork *fork = &client->fork;
     const bool waits = client->flying > kv_locks_renewals(client);
     const uint64_t until_us = kv_now_us() + (waits ? PARENT_WAIT_US : 0);
     struct pollfd parent = {.fd = (int)syscall(SYS_pidfd_open, fork->parent, 0), .events = POLLIN};
-    if (parent.fd < 0) {
-        return errno == ESRCH;
+    if (parent.fd < 0 && errno == ESRCH) {
+        return true;
     }
     bool has_exited = false;
     do {
         has_exited = poll(&parent, 1, waits ? PARENT_LOOK_MS : 0) > 0;
     } while (!has_exited && *fork->uses == fork->uses_seen && kv_now_us() < until_us &&
              !kv_is_interrupted(client));
-    (void)close(parent.fd);
-    return has_exited;
+    if (parent.fd >= 0) {
+        (void)close(parent.fd);
+    }
+    return has_exited || (waits && kv_now_us() >= until_us);
 }
 
 static void leave_session(kv_client *client)
@@ -114,16 +116,15 @@ static void leave_session(kv_client *client)
 void kv_fork_check(kv_client *client, bool is_between_turns)
 {
     struct kv_fork *fork = &client->fork;
-    /* A claim fails without a counted fork if a child was made by a bare system call, or could not
-     * see its parent from another namespace. */
-    if (fork->connected_in != forks ||
-        (is_between_turns && fork->parent == 0 && !claim_session(fork))) {
+    /* The claim is made within a turn too, because a callback may have forked. It fails if a child
+     * has taken the session, or in a child that was made by a bare system call. */
+    if (fork->connected_in != forks || (fork->parent == 0 && !claim_session(fork))) {
         reconnect(client);
     }
     if (fork->parent == 0 || !is_between_turns || client->spent) {
         return;
     }
-    if (!await_parent_exit(client) || !claim_session(fork)) {
+    if (!await_parent(client) || !claim_session(fork)) {
         leave_session(client);
     }
     fork->parent = 0;

@@ -6,9 +6,13 @@
  * 3. At most one process continues a session, because two would give different writes the same id,
  *    and the second would be answered without being executed. Each use advances a counter in shared
  *    memory from the value that this process saw last. A process that finds it changed has lost
- *    the session, and the operations that were in flight.
- * 4. A child tries that only after its parent has exited, as the parent of a daemon does. Otherwise
- *    it leaves both to the parent, and registers a session of its own.
+ *    the session, and the operations that were in flight. A use begins wherever control comes from
+ *    the program: in each kv_try, and after each callback. So no id is given and nothing is sent
+ *    between a fork and the next advance. If another thread forks during a use, the child's copy
+ *    stays within that turn for ever, and sends nothing.
+ * 4. A child tries that if its parent has exited, or leaves operations in flight alone for a
+ *    second; the parent of a daemon does either. Otherwise the child leaves both to the parent, and
+ *    registers a session of its own.
  * 5. Locks, leases, watches and snapshots belong to no session or connection, so they go on. */
 #ifndef CLIENT_LIB_KV_FORK_H
 #define CLIENT_LIB_KV_FORK_H

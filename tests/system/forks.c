@@ -80,6 +80,20 @@ static void become_daemon(bool closes)
     await_parent_exit();
 }
 
+/* A process waits at a gate, without using its client, until another one opens it. */
+static int gate[2];
+
+static void open_gate(void)
+{
+    REQUIRE(write(gate[1], "", 1) == 1);
+}
+
+static void await_gate(void)
+{
+    (void)close(gate[1]);
+    REQUIRE(read(gate[0], &(char){0}, 1) == 1);
+}
+
 struct outcome {
     bool done;
     kv_status status;
@@ -168,14 +182,30 @@ static void the_parent_keeps_what_is_in_flight(void)
     REQUIRE(kv_submit(client, &(kv_op){.code = KV_OP_SCAN}, on_done, &scan) == KV_OK);
     if (fork() == 0) {
         struct outcome own = {0};
+        await_gate();
         submit_add(on_done, &own);
         REQUIRE(!write.done && !scan.done);
         REQUIRE(await(&write) == KV_IN_DOUBT && await(&scan) == KV_UNAVAILABLE);
         REQUIRE(await(&own) == KV_OK);
         end_process();
     }
+    (void)kv_client_run(client, 0);
+    open_gate();
     REQUIRE(have_children_succeeded());
     REQUIRE(await(&write) == KV_OK && await(&scan) == KV_OK && add(0) == 2);
+}
+
+static void a_child_completes_what_its_waiting_parent_does_not(void)
+{
+    struct outcome write = {0};
+    (void)add(0);
+    submit_add(on_done, &write);
+    if (fork() == 0) {
+        REQUIRE(await(&write) == KV_OK && add(1) == 2);
+        end_process();
+    }
+    REQUIRE(have_children_succeeded());
+    REQUIRE(await(&write) == KV_IN_DOUBT && add(1) == 3);
 }
 
 static void children_that_clean_up_disturb_nothing(void)
@@ -260,6 +290,7 @@ static void fork_and_submit(void *context, kv_status status, kv_result *result)
     on_done(context, status, result);
     forked_in_callback = fork();
     submit_add(on_done, &after_callback);
+    (forked_in_callback == 0 ? await_gate : open_gate)();
 }
 
 static void a_callback_may_fork(void)
@@ -271,6 +302,45 @@ static void a_callback_may_fork(void)
     work();
     REQUIRE(have_children_succeeded());
     REQUIRE(forked_in_callback == 0 || add(0) == 2 + INT64_C(2) * ROUNDS);
+}
+
+static void fork_and_submit_in_parent(void *context, kv_status status, kv_result *result)
+{
+    on_done(context, status, result);
+    forked_in_callback = fork();
+    if (forked_in_callback != 0) {
+        submit_add(on_done, &after_callback);
+    }
+}
+
+/* The parent sends its write in the rest of the turn, and never calls the library again. */
+static void a_daemon_reuses_no_id_of_the_turn_that_forked_it(void)
+{
+    struct outcome first = {0};
+    submit_add(fork_and_submit_in_parent, &first);
+    REQUIRE(await(&first) == KV_OK);
+    if (forked_in_callback != 0) {
+        _exit(0);
+    }
+    await_parent_exit();
+    REQUIRE(add(ROUNDS) > ROUNDS && add(0) > ROUNDS);
+}
+
+static void fork_and_await_child(void *context, kv_status status, kv_result *result)
+{
+    on_done(context, status, result);
+    forked_in_callback = fork();
+    REQUIRE(have_children_succeeded());
+    submit_add(on_done, &after_callback);
+}
+
+static void a_parent_may_lose_its_session_within_a_callback(void)
+{
+    struct outcome first = {0};
+    submit_add(fork_and_await_child, &first);
+    REQUIRE(await(&first) == KV_OK);
+    REQUIRE(await(&after_callback) == (forked_in_callback == 0 ? KV_OK : KV_IN_DOUBT));
+    REQUIRE(add(0) == 2);
 }
 
 #define SCENARIO(name)                                                                             \
@@ -285,6 +355,7 @@ static const struct {
     SCENARIO(workers_lose_no_write),
     SCENARIO(workers_of_an_unused_client_lose_no_write),
     SCENARIO(the_parent_keeps_what_is_in_flight),
+    SCENARIO(a_child_completes_what_its_waiting_parent_does_not),
     SCENARIO(children_that_clean_up_disturb_nothing),
     SCENARIO(a_daemon_keeps_its_holdings),
     SCENARIO(a_daemon_keeps_its_holdings_if_the_parent_closes),
@@ -292,6 +363,8 @@ static const struct {
     SCENARIO(a_daemon_does_not_repeat_what_its_parent_did),
     SCENARIO(an_event_loop_goes_on),
     SCENARIO(a_callback_may_fork),
+    SCENARIO(a_daemon_reuses_no_id_of_the_turn_that_forked_it),
+    SCENARIO(a_parent_may_lose_its_session_within_a_callback),
 };
 
 /* Without arguments, the program lists the scenarios. */
@@ -307,6 +380,7 @@ int main(int argc, char **argv)
             if (fork() == 0) {
                 key = kv_bytes_of(argv[2], strlen(argv[2]));
                 REQUIRE(kv_client_open(argv[1], &options, &client) == KV_OK);
+                REQUIRE(pipe(gate) == 0);
                 scenarios[i].run();
                 end_process();
             }
