@@ -117,6 +117,21 @@ void client_destroy(struct client **client_ref)
     *client_ref = NULL;
 }
 
+/* An interrupted UNLOCK will still be sent, so its caller is told that it is in doubt. */
+static bool client_maybe_outlive(struct client *client, struct client_operation *operation)
+{
+    if (!operation->outlives || operation->role != CLIENT_ROLE_USER ||
+        client->abandoned + 1 >= CLIENT_ABANDONED_MAX) {
+        return false;
+    }
+    client_tell(client, operation, CLIENT_IN_DOUBT, NULL, "interrupted");
+    client->abandoned++;
+    operation->role = CLIENT_ROLE_GIVE_BACK;
+    operation->context = NULL;
+    operation->deadline = kv_instant_add(client->now, CLIENT_ABANDONED_US);
+    return true;
+}
+
 /* What is due of one operation. */
 static void client_on_operation_time(struct client *client, struct client_operation *operation)
 {
@@ -125,7 +140,8 @@ static void client_on_operation_time(struct client *client, struct client_operat
     if (!alive) {
         return;
     }
-    if (kv_instant_reached(operation->deadline, client->now)) {
+    if (kv_instant_reached(operation->deadline, client->now) &&
+        !client_maybe_outlive(client, operation)) {
         client_give_up(client, operation);
         return;
     }
@@ -303,10 +319,21 @@ void client_expire(struct client *client)
         struct client_operation *operation = client->pool[i];
         if (client_has_caller(operation)) {
             operation->deadline = client->now;
+            operation->outlives = operation->op == WIRE_OP_UNLOCK && !operation->inherited;
         }
     }
     client->next_pass = client->now;
     client_wake_at(client, client->now);
+}
+
+bool client_has_outliving(const struct client *client)
+{
+    for (uint32_t i = 0; i < client->pool_end; i++) {
+        if (client->pool[i]->state != CLIENT_OPERATION_FREE && client->pool[i]->outlives) {
+            return true;
+        }
+    }
+    return false;
 }
 
 bool client_is_idle(const struct client *client)

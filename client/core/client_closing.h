@@ -10,8 +10,13 @@
  * locks. [locks.md, T10] */
 bool client_has_abandoned(const struct client *client);
 
-/* Every operation that has a caller reaches its deadline with the next TIME event. */
+/* Every operation that has a caller reaches its deadline with the next TIME event. An UNLOCK
+ * then goes on without its caller. */
 void client_expire(struct client *client);
+
+/* Such an UNLOCK may need a map and a session, which a closed client no longer gets. So the driver
+ * delays CLIENT_EVENT_CLOSE while this function returns true. */
+bool client_has_outliving(const struct client *client);
 
 /* This client is a copy whose original goes on. It forgets its sessions without ending them, and
  * takes a new seed. Its operations end with the next TIME event; all writes are in doubt. */

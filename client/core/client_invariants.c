@@ -72,7 +72,8 @@ static void client_check_operation(const struct client *client,
         break;
     case CLIENT_OPERATION_PAUSED: /* between attempts: nothing of the last one is open [X2] */
         KV_ASSERT(operation->list == NULL);
-        KV_ASSERT(operation->role == CLIENT_ROLE_USER || operation->role == CLIENT_ROLE_SCAN);
+        KV_ASSERT(operation->role == CLIENT_ROLE_USER || operation->role == CLIENT_ROLE_SCAN ||
+                  operation->outlives);
         KV_ASSERT(!client_is_in_doubt(operation));
         KV_ASSERT(client->next_wake.us <= operation->deadline.us); /* C4 */
         KV_ASSERT(client->next_wake.us <= operation->wake.us);

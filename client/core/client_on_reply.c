@@ -120,7 +120,8 @@ static void client_on_session_ended(struct client *client, struct client_operati
         return;
     }
     const bool in_doubt = client_is_in_doubt(operation);
-    if (operation->role == CLIENT_ROLE_USER && (!in_doubt || operation->read_only)) {
+    if ((operation->role == CLIENT_ROLE_USER || operation->outlives) &&
+        (!in_doubt || operation->read_only)) {
         if (in_doubt) {
             client_leave(client, operation); /* to read twice does no harm, but the id is lost */
         } else {

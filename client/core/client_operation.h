@@ -138,7 +138,8 @@ struct client_operation {
     uint32_t restarts;
     bool several;   /* counted as one to several partitions */
     bool changed;   /* some of its keys are done: it can no longer not have been executed */
-    bool inherited; /* Another process finishes it: client_fork.c. */
+    bool inherited; /* It was left to another process: client_fork.c. */
+    bool outlives;  /* This UNLOCK goes on after an interrupt has taken its caller. */
     struct client_verdicts *verdicts; /* or NULL */
     char *stuck;                      /* a node's last text about a stuck key; or NULL */
     kv_group_id answered_by;

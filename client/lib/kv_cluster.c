@@ -470,6 +470,12 @@ void kv_cluster_status_free(kv_cluster_status *status)
     kv_free(status);
 }
 
+/* A change that was sent may be executed, which KV_INTERRUPTED would deny. */
+static kv_status kv_after_sending(kv_status status)
+{
+    return status == KV_INTERRUPTED ? KV_IN_DOUBT : status;
+}
+
 /* ---- Hand-over ---- */
 
 struct kv_transfer_listener {
@@ -536,6 +542,7 @@ kv_status kv_transfer_leader(kv_client *client, uint32_t group, uint32_t node, u
     if (asked.value == 0 || client_node_endpoint(client->core, asked).size == 0) {
         asked = kv_next_node(client, KV_NODE_NONE);
     }
+    const bool sends = !client->interrupted;
     client->listener = &listener.listener;
     while (asked.value != 0 && kv_may_wait(client, until_us)) {
         const bool answered = kv_ask_transfer(client, &listener, asked, group, node, until_us);
@@ -557,7 +564,7 @@ kv_status kv_transfer_leader(kv_client *client, uint32_t group, uint32_t node, u
                  "no leader of group %u started the leadership transfer; check with 'kvctl status' "
                  "that the group has a leader, and another replica that is up and has disk space",
                  group);
-    return kv_no_answer(client);
+    return sends ? kv_after_sending(kv_no_answer(client)) : kv_no_answer(client);
 }
 
 /* ---- Asking nodes to do something ---- */
@@ -647,7 +654,7 @@ kv_status kv_set_workers(kv_client *client, uint32_t node, uint32_t workers, uin
     }
     const struct kv_nodes nodes = kv_nodes_of(node);
     if (!kv_ask_nodes(client, &nodes, &question, WIRE_MESSAGE_WORKERS_REPLY, until_us)) {
-        return kv_no_answer(client);
+        return kv_after_sending(kv_no_answer(client));
     }
     return KV_OK;
 }
@@ -705,8 +712,10 @@ kv_status kv_checkpoint(kv_client *client, uint32_t node, uint64_t timeout_ms)
         return client_refusal(client->core)[0] != '\0' ? KV_REFUSED : kv_no_answer(client);
     }
     kv_status status = kv_look_at(client, &nodes, timeout_ms, &down, &before);
-    if (status == KV_OK &&
-        !kv_ask_nodes(client, &nodes, &question, WIRE_MESSAGE_CHECKPOINT_REPLY, until_us)) {
+    if (status != KV_OK) {
+        return status;
+    }
+    if (!kv_ask_nodes(client, &nodes, &question, WIRE_MESSAGE_CHECKPOINT_REPLY, until_us)) {
         status = kv_no_answer(client);
     }
     while (status == KV_OK && !done && kv_may_wait(client, until_us)) {
@@ -718,7 +727,7 @@ kv_status kv_checkpoint(kv_client *client, uint32_t node, uint64_t timeout_ms)
     }
     kv_cluster_status_free(before);
     if (status != KV_OK || (done && down == 0)) {
-        return status;
+        return kv_after_sending(status);
     }
     if (done) {
         kv_set_error(client, "node %u does not answer; the other nodes wrote their checkpoints",
@@ -726,5 +735,5 @@ kv_status kv_checkpoint(kv_client *client, uint32_t node, uint64_t timeout_ms)
     } else {
         kv_set_error(client, "not every replica wrote its checkpoint before the timeout");
     }
-    return kv_no_answer(client);
+    return kv_after_sending(kv_no_answer(client));
 }

@@ -197,6 +197,7 @@ static kv_status kv_keep(kv_client *client, kv_token token, kv_bytes key, uint64
     if (confirmed != KV_OK) { /* it may be lost for all that is known: it is given back */
         const kv_status status = client->interrupted ? KV_INTERRUPTED : KV_UNAVAILABLE;
         (void)!kv_submit(client, &(kv_op){.code = KV_OP_UNLOCK, .token = token}, NULL, NULL);
+        (void)kv_take_interrupt(client); /* After an interrupt, closing sees an UNLOCK through. */
         return status;
     }
     struct kv_held *held = kv_held_new(client, token, ttl_us, sent_at);

@@ -5,7 +5,8 @@
  *    refused or interrupted. The last two are remembered until the next call begins, so that
  *    they end the remaining waits of this call too, and stay the reason in kv_client_error.
  * 2. An interrupt also ends the operations in flight, as their deadlines would. Blocking calls
- *    keep their callbacks' state on the stack, and so cannot return before that. */
+ *    keep their callbacks' state on the stack, and so cannot return before that. Only an UNLOCK
+ *    goes on afterwards, without its caller. */
 #ifndef CLIENT_LIB_KV_WAIT_H
 #define CLIENT_LIB_KV_WAIT_H
 

@@ -315,6 +315,7 @@ static char fake_lock_letter(struct fake_server *server)
     const enum wire_op op = server->command.op;
     const char letter = server->lock_script[0];
     server->counts.renewals += op == WIRE_OP_KEEPALIVE;
+    server->counts.unlocks += op == WIRE_OP_UNLOCK;
     if ((op != WIRE_OP_LOCK && op != WIRE_OP_UNLOCK && op != WIRE_OP_KEEPALIVE) || letter == '\0') {
         return 'x';
     }
@@ -440,6 +441,7 @@ static void fake_on_message(struct fake_server *server, const struct net_route *
         fake_send(server, route, &reply);
         return;
     default:
+        server->counts.unanswered++;
         return;
     }
 }

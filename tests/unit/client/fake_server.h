@@ -35,7 +35,8 @@ void fake_server_locks(struct fake_server *server, const char *script);
 /* No group is ready for a backup before all of them have been asked. */
 
 struct fake_counts {
-    uint32_t frames, requests, executed, opened, ended, transfers, renewals;
+    uint32_t frames, requests, executed, opened, ended, transfers, renewals, unlocks;
+    uint32_t unanswered; /* This counts messages of kinds that the server does not know. */
 };
 struct fake_counts fake_server_counts(struct fake_server *server);
 

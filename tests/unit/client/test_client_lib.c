@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "client/lib/kv.h"
+#include "client/lib/kv_inspect.h"
 #include "client/lib/kv_internal.h"
 #include "tests/unit/client/fake_server.h"
 
@@ -471,17 +472,24 @@ static bool has_seen_requests(void *context)
     return fake_server_counts(interrupter->server).requests >= interrupter->requests;
 }
 
+static kv_client *open_interruptible(struct interrupter *interrupter)
+{
+    kv_client *client = NULL;
+    const kv_client_options options = {.struct_size = sizeof options,
+                                       .timeout_ms = 3600000,
+                                       .is_interrupted = has_seen_requests,
+                                       .interrupt_context = interrupter};
+    assert_int_equal(kv_client_open(fake_server_address(interrupter->server), &options, &client),
+                     KV_OK);
+    return client;
+}
+
 static void an_interrupt_ends_a_call_and_says_what_is_known(void **state)
 {
     struct rig *rig = *state;
     struct interrupter interrupter = {rig->server, UINT32_MAX};
-    kv_client *client = NULL;
+    kv_client *client = open_interruptible(&interrupter);
     kv_watch *watch = NULL;
-    const kv_client_options options = {.struct_size = sizeof options,
-                                       .timeout_ms = 3600000,
-                                       .is_interrupted = has_seen_requests,
-                                       .interrupt_context = &interrupter};
-    assert_int_equal(kv_client_open(fake_server_address(rig->server), &options, &client), KV_OK);
     assert_int_equal(kv_put(client, text("k"), text("v")), KV_OK);
     assert_int_equal(kv_watch_open(client, text("k"), NULL, 0, 3600000, &watch), KV_OK);
 
@@ -500,6 +508,62 @@ static void an_interrupt_ends_a_call_and_says_what_is_known(void **state)
     interrupter.requests = UINT32_MAX;
     assert_int_equal(kv_get(client, text("k"), NULL), KV_OK);
     kv_client_close(&client);
+}
+
+/* The client has no session, and in the first round no map either. */
+static void an_interrupted_unlock_is_seen_through(void **state)
+{
+    struct rig *rig = *state;
+    for (uint32_t round = 0; round < 2; round++) {
+        struct interrupter interrupter = {rig->server, UINT32_MAX};
+        kv_client *client = open_interruptible(&interrupter);
+        assert_true(round == 0 || kv_get(client, text("k"), NULL) == KV_NOT_FOUND);
+        interrupter.requests = 0;
+        const uint32_t before = fake_server_counts(rig->server).unlocks;
+        assert_int_equal(kv_unlock(client, (kv_token){.clock = 1, .group = 1}), KV_IN_DOUBT);
+        while (kv_has_abandoned(client)) {
+            (void)kv_client_run(client, 0);
+        }
+        assert_true(fake_server_counts(rig->server).unlocks > before);
+        kv_client_close(&client);
+    }
+}
+
+/* Closing has a bound, so a client that is stalled for longer may give up: it gets more tries. */
+static void closing_sends_an_interrupted_unlock(void **state)
+{
+    struct rig *rig = *state;
+    for (int try = 0; try < 3 && fake_server_counts(rig->server).unlocks == 0; try++) {
+        struct interrupter interrupter = {rig->server, 0};
+        kv_client *client = open_interruptible(&interrupter);
+        assert_true(kv_session_close(client, (kv_token){.clock = 1, .group = 1}) != KV_OK);
+        kv_client_close(&client);
+    }
+    assert_true(fake_server_counts(rig->server).unlocks > 0);
+}
+
+static bool has_seen_change(void *server)
+{
+    return fake_server_counts(server).transfers + fake_server_counts(server).unanswered > 0;
+}
+
+static void a_change_that_was_sent_is_in_doubt_after_an_interrupt(void **state)
+{
+    (void)state;
+    for (int call = 0; call < 3; call++) {
+        struct fake_server *server = fake_server_start("tcp://127.0.0.1:*");
+        kv_client *client = NULL;
+        const kv_client_options options = {.struct_size = sizeof options,
+                                           .is_interrupted = has_seen_change,
+                                           .interrupt_context = server};
+        assert_int_equal(kv_client_open(fake_server_address(server), &options, &client), KV_OK);
+        assert_int_equal(call == 0   ? kv_set_workers(client, 0, 3, 3600000)
+                         : call == 1 ? kv_checkpoint(client, 0, 3600000)
+                                     : kv_transfer_leader(client, 1, 2, 3600000),
+                         KV_IN_DOUBT);
+        kv_client_close(&client);
+        fake_server_stop(&server);
+    }
 }
 
 static void a_child_process_may_close_what_it_inherited(void **state)
@@ -706,6 +770,9 @@ int main(void)
         TEST(no_more_than_the_maximum_is_in_flight),
         TEST(closing_completes_what_is_in_flight_and_ends_the_session),
         TEST(an_interrupt_ends_a_call_and_says_what_is_known),
+        TEST(an_interrupted_unlock_is_seen_through),
+        TEST(closing_sends_an_interrupted_unlock),
+        cmocka_unit_test(a_change_that_was_sent_is_in_doubt_after_an_interrupt),
         TEST(a_child_process_may_close_what_it_inherited),
         TEST(the_example_of_the_documentation_runs),
         TEST(nodes_tell_their_status),
