@@ -90,8 +90,12 @@ enum kvctl_exit kvctl_elastic_wait(struct kvctl_elastic *elastic, const char *fo
 
 void kvctl_elastic_ask(struct kvctl_elastic *elastic)
 {
-    kv_cluster_status_free(elastic->status);
-    (void)survey_status(elastic->client, /* all */ 0, /* the default */ 0, &elastic->status);
+    kv_cluster_status *status = NULL;
+    /* After an interrupt the last status stays, because without one all nodes seem to be down. */
+    if (survey_status(elastic->client, /* all */ 0, /* default */ 0, &status) != KV_INTERRUPTED) {
+        kv_cluster_status_free(elastic->status);
+        elastic->status = status;
+    }
 }
 
 bool kvctl_elastic_is_up(const struct kvctl_elastic *elastic, kv_node_id node)

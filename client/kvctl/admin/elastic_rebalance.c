@@ -78,6 +78,7 @@ static enum kvctl_exit plan(struct kvctl_elastic *elastic)
         tell(elastic);
     }
     elastic->subject = WIRE_REBALANCE_OFF;
+    kvctl_set_grace_ms(KVCTL_GRACE_MS); /* The sampling must end after an interrupt too. */
     const enum kvctl_exit ended = kvctl_elastic_change(elastic, edit_dry);
     return code == KVCTL_EXIT_OK ? ended : code;
 }

@@ -13,34 +13,39 @@
 #include <unistd.h>
 
 #include "client/format/shown.h"
+#include "multicast/base/clock.h"
 
 /* Bytes of one line on stderr; longer ones are cut. */
 #define LINE_BYTES_MAX 1024
 
-/* After an interrupt, the reader of stdout has this long to make room. */
+/* After an interrupt, the reader of stdout or stderr has this long to make room. */
 #define READER_WAIT_S 1
 
-static atomic_int interrupted;          /* The threads that renew snapshots read it too. */
+static atomic_int interrupted;      /* The threads that renew snapshots read it too. */
+static _Atomic uint64_t stopped_us; /* kvctl_stop_waiting was first called then, or it is 0. */
+static _Atomic uint64_t grace_us;
 static struct sigaction sigpipe_before; /* all zero is SIG_DFL */
 static bool signals_caught;
 
-/* A signal ends at most one write to a full pipe, and the next would wait again. So stdout is
- * replaced by a descriptor on which every write fails. */
+/* A signal ends at most one write to a full pipe, and the next would wait again. So a full stdout
+ * or stderr is replaced by a descriptor on which every write fails. */
 static void on_alarm(int signal)
 {
     const int error = errno;
     (void)signal;
-    if (poll(&(struct pollfd){.fd = STDOUT_FILENO, .events = POLLOUT}, 1, 0) == 0) {
-        (void)dup2(open("/dev/null", O_RDONLY | O_CLOEXEC), STDOUT_FILENO);
-    } else {
-        (void)alarm(READER_WAIT_S);
+    for (int fd = STDOUT_FILENO; fd <= STDERR_FILENO; fd++) {
+        if (poll(&(struct pollfd){.fd = fd, .events = POLLOUT}, 1, 0) == 0) {
+            (void)dup2(open("/dev/null", O_RDONLY | O_CLOEXEC), fd);
+        }
     }
+    (void)alarm(READER_WAIT_S);
     errno = error;
 }
 
 static void on_signal(int signal)
 {
     (void)signal;
+    kvctl_stop_waiting();
     interrupted = 1;
     sigaction(SIGALRM, &(struct sigaction){.sa_handler = on_alarm, .sa_flags = SA_RESTART}, NULL);
     (void)alarm(READER_WAIT_S);
@@ -74,10 +79,20 @@ bool kvctl_interrupted(void)
     return interrupted != 0;
 }
 
+void kvctl_stop_waiting(void)
+{
+    (void)atomic_compare_exchange_strong(&stopped_us, &(uint64_t){0}, kv_monotonic_us());
+}
+
+void kvctl_set_grace_ms(uint64_t ms)
+{
+    grace_us = ms * 1000;
+}
+
 bool kvctl_ends_waits(void *unused)
 {
     (void)unused;
-    return kvctl_interrupted();
+    return stopped_us != 0 && kv_monotonic_us() >= stopped_us + grace_us;
 }
 
 enum kvctl_exit kvctl_exit_after_interrupt(enum kvctl_exit code)
@@ -196,7 +211,7 @@ enum kvctl_exit kvctl_flush(const struct kvctl_options *options, enum kvctl_exit
     }
     return kvctl_fail(options, KVCTL_EXIT_FAILURE,
                       "cannot write to stdout: %s; the command itself finished with exit code %d",
-                      strerror(errno), (int)code);
+                      kvctl_interrupted() ? "interrupted" : strerror(errno), (int)code);
 }
 
 void kvctl_table_add(struct kvctl_table *table, const char *format, ...)

@@ -47,10 +47,16 @@ void kvctl_catch_signals(void);
 /* As it was before kvctl_catch_signals: for a process that is to run something else. */
 void kvctl_restore_sigpipe(void);
 bool kvctl_interrupted(void);
-/* An interrupt makes a full stdout fail after a second, unless the command calls this then. */
+/* An interrupt makes a full stdout or stderr fail after a second, unless this is called then. */
 void kvctl_spare_stdout(void);
 /* Every client of a command has this function as its kv_client_options.is_interrupted. */
 bool kvctl_ends_waits(void *unused);
+/* That function turns true so long after an interrupt, which lets work in flight end cleanly. The
+ * grace is 0 at first. KVCTL_GRACE_MS is enough for a change of leader. */
+#define KVCTL_GRACE_MS 2000
+void kvctl_set_grace_ms(uint64_t ms);
+/* This ends waits as an interrupt does, but leaves the exit code. A signal handler may call it. */
+void kvctl_stop_waiting(void);
 /* A failure after an interrupt says nothing about the cluster, so its exit code is 130. */
 enum kvctl_exit kvctl_exit_after_interrupt(enum kvctl_exit code);
 

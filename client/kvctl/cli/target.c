@@ -156,13 +156,16 @@ static kv_status execute_once(struct request_caller *caller, const kv_op *op,
                               kv_result **ret_result)
 {
     struct completion completion = {.status = KV_CLOSED};
-    kv_status status = caller->client == NULL
-                           ? KV_CLOSED
+    kv_status status = caller->client == NULL ? KV_CLOSED
+                       : kvctl_interrupted() && op->code != KV_OP_UNLOCK
+                           ? KV_INTERRUPTED
                            : kv_submit_read(caller->client, op, false, on_done, &completion);
     if (status == KV_OK) {
-        while (!completion.done && !kvctl_interrupted()) {
+        kvctl_set_grace_ms(INTERRUPT_POLL_MS); /* A healthy cluster answers in that time. */
+        while (!completion.done) { /* After the grace, the library ends the operation. */
             kv_client_run(caller->client, INTERRUPT_POLL_MS);
         }
+        kvctl_set_grace_ms(0);
         if (kvctl_interrupted() && completion.status < 0) {
             kv_client_close(&caller->client);
         }
@@ -224,6 +227,11 @@ const char *kvctl_waiter_text(kv_status status)
 enum kvctl_exit kvctl_fail_status(const struct kvctl_options *options, const kv_client *client,
                                   kv_status status, const char *what)
 {
+    if (status == KV_IN_DOUBT && kvctl_interrupted()) {
+        return kvctl_fail(options, KVCTL_EXIT_INTERRUPTED,
+                          "%s: IN_DOUBT: interrupted; it may have been executed, or may still be",
+                          what);
+    }
     const char *specific = status == KV_LOCKED ? kvctl_locked_text(status)
                            : client == NULL    ? ""
                                                : kv_client_error(client);

@@ -20,6 +20,9 @@
 /* How long a command that was told that its lock is lost has to end. */
 #define CHILD_GRACE_US (5 * 1000 * 1000)
 
+/* After SIGINT or SIGTERM, the release is awaited this long. Closing the client waits 2 s more. */
+#define RELEASE_GRACE_MS 500
+
 /* What a shell says of a command that cannot be run. */
 #define EXIT_NOT_RUN 127
 #define EXIT_SIGNAL  128
@@ -29,10 +32,23 @@ static const int passed_on[] = {SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUS
 #define PASSED_ON (sizeof(passed_on) / sizeof(passed_on[0]))
 
 static volatile sig_atomic_t arrived[PASSED_ON];
+static volatile sig_atomic_t is_told_to_end, has_child_ended;
+
+/* While the command runs, waits must not end, because the client would renew nothing. */
+static void maybe_stop_waiting(void)
+{
+    if (is_told_to_end != 0 && has_child_ended != 0) {
+        kvctl_stop_waiting();
+    }
+}
 
 static void on_signal(int number, siginfo_t *info, void *context)
 {
     (void)context;
+    if (number == SIGINT || number == SIGTERM) {
+        is_told_to_end = 1;
+        maybe_stop_waiting();
+    }
     for (size_t i = 0; i < PASSED_ON; i++) {
         /* What comes from the terminal has come to the command as well. */
         if (passed_on[i] == number && info->si_code != SI_KERNEL) {
@@ -140,7 +156,9 @@ int kvctl_run_held(const struct kvctl_options *options, kv_client *client, struc
                        kind.name);
         }
     }
-    kvctl_catch_signals(); /* An interrupt now ends the wait for the release. */
+    kvctl_set_grace_ms(RELEASE_GRACE_MS);
+    has_child_ended = 1;
+    maybe_stop_waiting();
     *ret_lost = told_us != 0;
     if (child < 0) {
         kvctl_note(options, "%s: cannot create a process: %s", kind.name, strerror(errno));

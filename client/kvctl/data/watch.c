@@ -30,7 +30,12 @@ static void tell_positions(const struct kvctl_options *options, json_t *position
     if (positions == NULL) {
         return;
     }
-    if (options->output == KVCTL_OUTPUT_JSON) {
+    if (fflush(stdout) != 0 || ferror(stdout) != 0) { /* The position lies beyond the output. */
+        kvctl_warn(options,
+                   "watch: %s with no position, because not all changes could be written; resume "
+                   "from an earlier position, or use --list",
+                   event);
+    } else if (options->output == KVCTL_OUTPUT_JSON) {
         json_t *json = format_event_json(event);
         json_object_set(json, "positions", positions);
         kvctl_print_json(stdout, json);

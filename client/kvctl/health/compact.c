@@ -47,8 +47,11 @@ static enum kvctl_exit compact_node(struct kvctl_inspect *inspect, uint32_t node
         if (kv_now_us() >= until_us || kvctl_interrupted()) {
             return kvctl_fail(options, KVCTL_EXIT_IN_DOUBT,
                               "compact: node %u is still compacting, and later nodes were not "
-                              "asked; run the command again with a longer --timeout",
-                              node);
+                              "asked; %s",
+                              node,
+                              kvctl_interrupted()
+                                  ? "interrupted"
+                                  : "run the command again with a longer --timeout");
         }
         kvctl_pause(LOOK_MS);
         /* Untouched with nothing pending: the node has restarted, or has a new replica. */

@@ -496,6 +496,9 @@ static enum kvctl_exit print_health(const struct kvctl_cluster *cluster, kv_clie
     const bool taken = kv_endpoints_are_taken(cluster->local.directory, &cluster->file, &other);
     const kv_status got =
         taken ? KV_REFUSED : survey_status(client, /* all */ 0, options->timeout_ms, &status);
+    if (got == KV_INTERRUPTED) {
+        return kvctl_fail_status(options, client, got, cluster->command->name);
+    }
     const bool answered = got == KV_OK;
     if (answered) {
         health_of(status, &cluster->file, &health);

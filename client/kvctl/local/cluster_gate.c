@@ -103,7 +103,8 @@ void kvctl_gate_ensure(struct kvctl_cluster *cluster)
     if (kvctl_gate_find(&program) &&
         (cluster->local.lock >= 0 || kvctl_cluster_lock(cluster) == KVCTL_EXIT_OK) &&
         kvctl_process_of(&cluster->local, KVCTL_GATE) == 0 && !start(cluster, &program, error)) {
-        kvctl_note(cluster->options, "note: the gateway did not start: %s", error);
+        kvctl_note(cluster->options, "note: the gateway did not start: %s",
+                   kvctl_interrupted() ? "interrupted" : error);
     }
 }
 

@@ -285,6 +285,12 @@ static void count_entry(struct import *import, const struct entry *entry)
         entry->status != KV_TOO_LARGE) {
         import->stop = kv_status_in_doubt(import->stop) ? import->stop : entry->status;
     }
+    if (kvctl_interrupted() && (entry->status == KV_IN_DOUBT || entry->status == KV_CLOSED)) {
+        fail_row(import, entry->line, entry->item,
+                 entry->status == KV_IN_DOUBT ? "interrupted; it may have been stored"
+                                              : kv_status_text(KV_INTERRUPTED));
+        return;
+    }
     fail_row(import, entry->line, entry->item,
              entry->status == KV_REFUSED
                  ? "the cluster refused it; check the user's role and prefixes"
@@ -325,7 +331,7 @@ static void land(struct import *import)
 static void flush(struct import *import)
 {
     land(import);
-    if (import->stop == KV_OK) {
+    if (import->stop == KV_OK && !kvctl_interrupted()) {
         struct window *full = import->filling;
         import->filling = import->flying;
         import->flying = full;
@@ -456,6 +462,7 @@ static void print_counts(const struct import *import, bool whole)
 static enum kvctl_exit run(struct import *import)
 {
     const struct kvctl_options *options = import->options;
+    kvctl_set_grace_ms(KVCTL_GRACE_MS);
     const enum rows_found found = read_all(import);
     const struct window *unsent = import->filling;
     const uint64_t line = unsent->count > 0 ? unsent->entries[0].line : import->rows.line;
