@@ -12,7 +12,7 @@
 #define BLOCK_BYTES  4096
 
 /* More than any file of a run. */
-#define FILE_BYTES_MAX ((size_t)256 * 1024 * 1024)
+#define FILE_BYTES_MAX ((size_t)(OS_METERED ? 2048 : 256) * 1024 * 1024)
 
 /* What a call that reaches only the cache takes. */
 #define CALL_US_MAX 40
@@ -269,6 +269,10 @@ static void put_bytes(struct disk_file *file, const uint8_t *data, size_t size, 
     reserve(file, end);
     file->changed_us = os.now;
     file->disk->changes++;
+    if (OS_METERED && data != NULL) { /* no power is cut there, so the old sectors are not kept */
+        memcpy(file->data + offset, data, size);
+        return;
+    }
     if (file->disk->errors > 0 && size > 0) {
         revive(file, offset, end);
     }

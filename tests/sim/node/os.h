@@ -20,8 +20,9 @@
 #define OS_MS     UINT64_C(1000)
 #define OS_SECOND UINT64_C(1000000)
 
-/* 1 in kvsim-scale, whose meter charges time for all work. The system then adds no delays of its
- * own to shake out races, and has room for more machines. */
+/* 1 in kvsim-scale and kvsim-bounds, whose meters charge time for work. The system then adds no
+ * delays of its own to shake out races, has room for more machines and larger files, and cannot cut
+ * a disk's power. */
 #ifndef OS_METERED
 #define OS_METERED 0
 #endif
