@@ -1,0 +1,53 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* budgets: see the header. */
+#include "tests/sim/bounds/budgets.h"
+
+#include "multicast/base/assert.h"
+
+/* These limits are those of docs/limits.md. They are repeated here, so that a change of the product
+ * cannot raise its own budget. */
+#define QUEUE_MIB   (BUDGET_BUFFER_MIB / 4 > 16 ? BUDGET_BUFFER_MIB / 4.0 : 16)
+#define HISTORY_MIB 16 /* for each partition's watches */
+#define VIEWS_MIB   64 /* for each partition's snapshots */
+
+/* Answers that are kept for resends, and a few of the largest commands on their way. */
+#define SPARE_MIB 32
+
+/* The stores are small, so a pass over all their values would fit into the time of an iteration. */
+#define TOUCHED_MIB 128
+
+#define SAVED_MIB   8
+
+/* A write travels three times, to its leader and two followers. */
+#define LINK_BYTES 8
+
+const struct gauge_words GAUGE_WORDS[GAUGES] = {
+#define X(NAME, name, unit, meaning) {#name, unit, meaning},
+    GAUGE_MAP(X)
+#undef X
+};
+
+double budget_of(enum gauge gauge, struct budget_terms terms)
+{
+    const double at_rest = HISTORY_MIB * terms.partitions + SPARE_MIB;
+    const double views = terms.has_snapshot ? VIEWS_MIB * terms.partitions : 0;
+    switch (gauge) {
+    case GAUGE_MEMORY:
+        return 2 * BUDGET_BUFFER_MIB + QUEUE_MIB + at_rest + views;
+    case GAUGE_KEPT:
+        return at_rest;
+    case GAUGE_SAVED:
+        return SAVED_MIB;
+    case GAUGE_STEP:
+        return BUDGET_ELECTION_MS / 10.0;
+    case GAUGE_TOUCHED:
+        return TOUCHED_MIB;
+    case GAUGE_LINKS:
+        return LINK_BYTES;
+    case GAUGE_UNANSWERED:
+        return 0;
+    case GAUGES:
+        break;
+    }
+    KV_UNREACHABLE();
+}
