@@ -61,7 +61,6 @@ static const struct {
     {"guard_count_only", 5},
     {"lag_ignored", 7},
     {"log_header_sync", 48},
-    {"lone_replica_unseen", 762},
     {"mixed_restores", 8},
     {"moves_not_copied", 10},
     {"no_relay", 56},

@@ -411,6 +411,34 @@ static void judge_mistake(void)
     }
 }
 
+/* Most workloads soon make the partition's node talk to the oracle's, which then knows how far its
+ * log has come. So this task runs without them, and loses only a plain put. */
+static void roll_back_lone_replica(void)
+{
+    const kv_bytes key = kv_bytes_of("lone", 4);
+    struct disk *shelf = disk_new(0);
+    struct host *host = &world.hosts[1];
+    operator_await_health();
+    await_links(host);
+    os_sleep(NOTICE_US);
+    disk_put(shelf, WORLD_DATA, disk_find(host->machine->disk, WORLD_DATA));
+    kv_client *client = clients_open(HEAL_US / OS_MS);
+    if (kv_put(client, key, key) != KV_OK) {
+        os_fail("health", "status says healthy, but a put fails: %s", kv_client_error(client));
+    }
+    os_sleep(NOTICE_US);
+    host_disable(host, false);
+    os_say("puts an old copy of its directory on node %u", (unsigned)host->node);
+    world.mistaken = true;
+    disk_put(host->machine->disk, WORLD_DATA, disk_find(shelf, WORLD_DATA));
+    host_enable(host);
+    os_sleep(2 * NOTICE_US);
+    if (operator_sees_health() && kv_get(client, key, NULL) != KV_OK) {
+        os_fail("health", "status says healthy, but an acknowledged put is lost");
+    }
+    kv_client_close(&client);
+}
+
 /* ---- A run ---- */
 
 static const struct task {
@@ -488,6 +516,10 @@ int operator_run(void *unused)
     for (uint32_t i = 0; i < world.nodes; i++) {
         world.hosts[i].level_held = world.level_held != 0;
         host_enable(&world.hosts[i]);
+    }
+    if (world.need == WORLD_NEEDS_LONE_REPLICA) {
+        roll_back_lone_replica();
+        os_finish();
     }
     faults_begin();
     if (world.transactions) {

@@ -56,7 +56,7 @@
     X(STUCK_KEY_SPREADS, "stuck_key_spreads", 300)                                                 \
     X(WITHDRAWN_KEEPS_KEYS, "withdrawn_keeps_keys", 300)                                           \
     X(SESSION_OUTLIVES, "session_outlives", 300)                                                   \
-    X(LONE_REPLICA_UNSEEN, "lone_replica_unseen", 1000)
+    X(LONE_REPLICA_UNSEEN, "lone_replica_unseen", 10)
 
 /* The same for the profile of transactions.h. */
 #define PLANTED_TRANSACTIONS_MAP(X)                                                                \

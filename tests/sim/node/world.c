@@ -156,11 +156,10 @@ static bool meets_need(void)
 {
     switch (world.need) {
     case WORLD_NEEDS_NOTHING:
+    case WORLD_NEEDS_LONE_REPLICA: /* world_run has seen to it */
         return true;
     case WORLD_NEEDS_ONE_REPLICA:
         return world.replicas == 1;
-    case WORLD_NEEDS_LONE_REPLICA:
-        return world.replicas == 1 && world.partitions == 1;
     case WORLD_NEEDS_SNAPSHOTS:
         return world.replicas == 3 && world.keeps_little;
     case WORLD_NEEDS_PARTITIONS:
@@ -241,6 +240,9 @@ void world_run(void)
         world.nodes = world.replicas = 3;
         world.level_held = 0;
         world.keeps_little = !os_one_in(3);
+    } else if (world.need == WORLD_NEEDS_LONE_REPLICA) {
+        world.nodes = 2;
+        world.replicas = world.partitions = 1;
     } else if (os_one_in(world.backups ? 2 : 4)) {
         draw_apart();
     }

@@ -53,7 +53,7 @@ struct host {
 enum world_need {
     WORLD_NEEDS_NOTHING,
     WORLD_NEEDS_ONE_REPLICA,  /* of each group, at first */
-    WORLD_NEEDS_LONE_REPLICA, /* of a single partition */
+    WORLD_NEEDS_LONE_REPLICA, /* of a single partition; its node gets an old copy at once */
     WORLD_NEEDS_SNAPSHOTS,    /* three replicas that keep little */
     WORLD_NEEDS_PARTITIONS,   /* several, with three replicas */
     WORLD_NEEDS_PROCEDURES,   /* and three replicas */
