@@ -75,8 +75,8 @@
  * refused. Large answers are those of ordered reads; a write's answer has at most KV_ANSWER_VALUE_BYTES_MAX. */
 #define KV_SESSION_RECORD_BYTES_MAX (16 * 1024 * 1024)
 
-/* The same for all sessions of a group together: clients that were killed never say that they have
- * their answers. */
+/* Bytes of remembered answers of all sessions of a group, of any size but that of a mere status:
+ * clients that were killed never say that they have their answers. */
 #define KV_GROUP_RECORD_BYTES_MAX (32 * 1024 * 1024)
 
 /* Bytes of a present value that EXISTS and MISMATCH answers carry along; a longer one is left out. */

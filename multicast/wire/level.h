@@ -64,11 +64,13 @@ enum {
     WIRE_LEVEL_READS = WIRE_LEVEL_LINE,
     /* The cluster map may allow splits; edges in decisions, reports and saved states. */
     WIRE_LEVEL_SPLITS = 22,
+    /* A RELEASE may trim answers of up to 8 KiB; a group may ask an errand's author to rest. */
+    WIRE_LEVEL_BOUNDS = 23,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_SPLITS
+#define WIRE_VERSION     WIRE_LEVEL_BOUNDS
 
 /* A level, and the cluster that has it. */
 struct wire_level {

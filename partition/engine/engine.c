@@ -136,7 +136,7 @@ void engine_step(struct engine *engine, const struct engine_event *event,
     if (engine->waiting_count > 0 || engine->releases.look_at.us != KV_INSTANT_NEVER.us) {
         engine_withdraw_look(engine);
     }
-    if (engine->sessions.large_bytes > KV_GROUP_RECORD_BYTES_MAX) {
+    if (engine->sessions.bytes > KV_GROUP_RECORD_BYTES_MAX) {
         engine_release_trim(engine);
     }
     if (event->paused) {

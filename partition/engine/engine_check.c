@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine_check: asserts the invariants of engine.h over the whole state, and that what is kept
  * incrementally is right. */
+#include <string.h>
+
 #include "partition/engine/engine_internal.h"
 
 /* E3, E5; returns the sum of the records' hashes. */
@@ -8,7 +10,7 @@ static uint64_t engine_check_records(const struct engine_session *session)
 {
     const struct engine_records *records = &session->records;
     uint64_t digest = 0;
-    uint64_t competing_bytes = 0;
+    uint64_t bytes_of[ENGINE_ANSWER_SIZES] = {0};
     uint32_t count = 0;
     for (uint32_t i = 0; i < records->capacity; i++) {
         const struct engine_record *record = &records->slots[i];
@@ -21,8 +23,12 @@ static uint64_t engine_check_records(const struct engine_session *session)
         KV_ASSERT(kv_timestamp_compare(record->serial, session->last) <= 0);
         KV_ASSERT(record->size <= KV_BODY_BYTES_MAX);
         KV_ASSERT(!record->running || (record->hash == 0 && record->size == 0));
+        if (record->size > ENGINE_RECORD_NEAR_BYTES) {
+            const enum engine_answer_size size = engine_answer_size_of(record->size);
+            KV_ASSERT((record->trimmed & 1U << size) == 0); /* X14 */
+            bytes_of[size] += record->size;
+        }
         if (record->size > ENGINE_RECORD_FREE_BYTES) {
-            competing_bytes += record->size;
             KV_ASSERT(record->newer_bytes + record->size <= KV_SESSION_RECORD_BYTES_MAX);
         }
         digest += record->hash;
@@ -30,8 +36,10 @@ static uint64_t engine_check_records(const struct engine_session *session)
     }
     KV_ASSERT(count == records->count);
     KV_ASSERT(count <= KV_SESSION_OUTSTANDING_MAX); /* E5 */
-    KV_ASSERT(competing_bytes == records->large_bytes);
-    KV_ASSERT(competing_bytes <= KV_SESSION_RECORD_BYTES_MAX);
+    for (uint32_t size = 0; size < ENGINE_ANSWER_SIZES; size++) {
+        KV_ASSERT(bytes_of[size] == records->bytes_of[size]);
+    }
+    KV_ASSERT(bytes_of[ENGINE_ANSWER_LARGE] <= KV_SESSION_RECORD_BYTES_MAX);
     return digest;
 }
 
@@ -40,7 +48,7 @@ static void engine_check_sessions(const struct engine *engine)
     const struct engine_sessions *sessions = &engine->sessions;
     const struct engine_session *session;
     kv_timestamp last = {0};
-    uint64_t digest = 0, large_bytes = 0;
+    uint64_t digest = 0, bytes = 0, bytes_of[ENGINE_ANSWER_SIZES] = {0};
     uint32_t count = 0;
     TAILQ_FOREACH(session, &sessions->by_age, by_age)
     {
@@ -48,11 +56,15 @@ static void engine_check_sessions(const struct engine *engine)
         KV_ASSERT(kv_timestamp_compare(session->last, last) >= 0);
         last = session->last;
         digest += session->hash + engine_check_records(session);
-        large_bytes += session->records.large_bytes;
+        for (uint32_t size = 0; size < ENGINE_ANSWER_SIZES; size++) {
+            bytes_of[size] += session->records.bytes_of[size];
+            bytes += session->records.bytes_of[size];
+        }
         count++;
     }
+    KV_ASSERT(memcmp(bytes_of, sessions->bytes_of, sizeof bytes_of) == 0);
     KV_ASSERT(kv_timestamp_compare(last, engine->serial) <= 0);
-    KV_ASSERT(digest == sessions->digest && large_bytes == sessions->large_bytes);
+    KV_ASSERT(digest == sessions->digest && bytes == sessions->bytes);
     KV_ASSERT(count == sessions->count && count == HASH_COUNT(sessions->by_id));
     KV_ASSERT(count <= sessions->max); /* E5 */
 }

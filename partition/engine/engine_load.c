@@ -105,8 +105,10 @@ static bool engine_load_record(struct engine *engine, struct engine_session *ses
     const uint64_t newer = kv_le_read_u64(reader);
     reply.answer = engine_load_bytes(reader);
     const bool running = verdict == 0;
+    const unsigned trims =
+        running && engine->level.number >= WIRE_LEVEL_BOUNDS ? ENGINE_SAVED_TRIMMED : 0;
     if (reader->failed || (running ? reply.answer.size > 0 : !engine_load_is_verdict(verdict)) ||
-        (flags & ~(ENGINE_SAVED_COMPLETE | ENGINE_SAVED_PASSED)) != 0 ||
+        (flags & ~(ENGINE_SAVED_COMPLETE | ENGINE_SAVED_PASSED | trims)) != 0 ||
         reply.answer.size > KV_BODY_BYTES_MAX || reply.id.sequence <= above ||
         reply.id.sequence - session->floor > KV_SESSION_OUTSTANDING_MAX ||
         kv_timestamp_compare(reply.serial, session->last) > 0) {
@@ -115,11 +117,13 @@ static bool engine_load_record(struct engine *engine, struct engine_session *ses
     if (reply.answer.size > ENGINE_RECORD_FREE_BYTES &&
         (newer > KV_SESSION_RECORD_BYTES_MAX ||
          newer + reply.answer.size > KV_SESSION_RECORD_BYTES_MAX ||
-         session->records.large_bytes + reply.answer.size > KV_SESSION_RECORD_BYTES_MAX)) {
+         session->records.bytes_of[ENGINE_ANSWER_LARGE] + reply.answer.size >
+             KV_SESSION_RECORD_BYTES_MAX)) {
         return false;
     }
     reply.complete = (flags & ENGINE_SAVED_COMPLETE) != 0;
     engine_record_load(&engine->sessions, session, &reply, (enum wire_verdict)verdict, newer);
+    engine_record_find(session, reply.id.sequence)->trimmed = (uint8_t)(flags & trims);
     return true;
 }
 

@@ -9,7 +9,8 @@
  *    when a burst is over.
  * 3. Small answers sit in the record, others on the heap. A large one is kept while it and all large ones of its session that
  *    were delivered behind it are within KV_SESSION_RECORD_BYTES_MAX: a function of what was delivered and
- *    answered, not of the order in which messages finished; so one counts even if it finishes when nobody needs its record. */
+ *    answered, not of the order in which messages finished; so one counts even if it finishes when nobody needs its record.
+ * 4. A trim (X14) may find a message finished at one replica and running at another. A running record therefore notes the trim. */
 #include <string.h>
 
 #include "partition/engine/engine_internal.h"
@@ -71,17 +72,14 @@ static uint64_t engine_record_hash(const struct engine_session *session,
     return engine_hash(parts, sizeof(parts));
 }
 
-static uint32_t engine_record_large_bytes(const struct engine_record *record)
-{
-    return record->size > ENGINE_RECORD_FREE_BYTES ? record->size : 0;
-}
-
 /* Of a record that is far. */
 static void engine_record_free_answer(struct engine_sessions *sessions,
                                       struct engine_session *session, struct engine_record *record)
 {
-    session->records.large_bytes -= engine_record_large_bytes(record);
-    sessions->large_bytes -= engine_record_large_bytes(record);
+    const enum engine_answer_size size = engine_answer_size_of(record->size);
+    session->records.bytes_of[size] -= record->size;
+    sessions->bytes_of[size] -= record->size;
+    sessions->bytes -= record->size;
     kv_free(record->answer.far);
 }
 
@@ -181,12 +179,19 @@ void engine_record_give_up(struct engine_sessions *sessions, struct engine_sessi
 }
 
 void engine_record_trim(struct engine_sessions *sessions, struct engine_session *session,
-                        kv_timestamp until)
+                        kv_timestamp until, enum engine_answer_size size)
 {
     for (uint32_t i = 0; i < session->records.capacity; i++) {
         struct engine_record *record = &session->records.slots[i];
-        if (record->sequence != 0 && kv_timestamp_compare(record->serial, until) <= 0) {
+        if (record->sequence == 0 || kv_timestamp_compare(record->serial, until) > 0) {
+            continue;
+        }
+        if (size == ENGINE_ANSWER_LARGE) {
             engine_record_give_up(sessions, session, record);
+        } else if (record->running) {
+            record->trimmed |= (uint8_t)(1U << size);
+        } else if (engine_record_is_far(record) && engine_answer_size_of(record->size) == size) {
+            engine_record_lose_body(sessions, session, record);
         }
     }
 }
@@ -208,6 +213,21 @@ static void engine_record_compete(struct engine_sessions *sessions, struct engin
     }
 }
 
+static void engine_record_keep_far(struct engine_sessions *sessions, struct engine_session *session,
+                                   struct engine_record *record, kv_slice answer)
+{
+    const enum engine_answer_size size = engine_answer_size_of(record->size);
+    if ((record->trimmed & 1U << size) != 0) {
+        record->size = 0;
+        return;
+    }
+    record->answer.far = kv_alloc(record->size);
+    memcpy(record->answer.far, answer.data, record->size);
+    session->records.bytes_of[size] += record->size;
+    sessions->bytes_of[size] += record->size;
+    sessions->bytes += record->size;
+}
+
 static void engine_record_fill(struct engine_sessions *sessions, struct engine_session *session,
                                struct engine_record *record, const struct engine_reply *reply,
                                enum wire_verdict verdict)
@@ -217,10 +237,7 @@ static void engine_record_fill(struct engine_sessions *sessions, struct engine_s
     record->complete = reply->complete;
     record->size = (uint32_t)reply->answer.size;
     if (engine_record_is_far(record)) {
-        record->answer.far = kv_alloc(record->size);
-        memcpy(record->answer.far, reply->answer.data, record->size);
-        session->records.large_bytes += engine_record_large_bytes(record);
-        sessions->large_bytes += engine_record_large_bytes(record);
+        engine_record_keep_far(sessions, session, record, reply->answer);
     } else if (record->size > 0) {
         memcpy(record->answer.near, reply->answer.data, record->size);
     }

@@ -8,17 +8,35 @@
 /* A trim that is not delivered after this time was lost. */
 #define AGAIN_US 200000
 
-/* What a trim keeps, of the sessions that were active last. */
-#define KEPT_BYTES (KV_GROUP_RECORD_BYTES_MAX / 2)
-_Static_assert(KEPT_BYTES >= KV_SESSION_RECORD_BYTES_MAX, "the last session keeps its answers");
+/* A trim keeps so much of one size, for the sessions that were active last. The shares leave an
+ * eighth of the budget over, so each trim frees more than a MiB. */
+#define LARGE_SHARE_BYTES  (KV_GROUP_RECORD_BYTES_MAX / 2)
+#define MEDIUM_SHARE_BYTES (KV_GROUP_RECORD_BYTES_MAX / 4)
+#define SMALL_SHARE_BYTES  (KV_GROUP_RECORD_BYTES_MAX / 8)
+_Static_assert(LARGE_SHARE_BYTES >= KV_SESSION_RECORD_BYTES_MAX &&
+                   MEDIUM_SHARE_BYTES >= KV_SESSION_OUTSTANDING_MAX * ENGINE_RECORD_FREE_BYTES &&
+                   SMALL_SHARE_BYTES >= KV_SESSION_OUTSTANDING_MAX * ENGINE_RECORD_SMALL_BYTES,
+               "the last session fits into each share");
 
 #define RECORDS_LEFT_MAX 16
 
 enum release_kind {
-    RELEASE_CLOSE = 1,   /* the session that the timestamp names has ended */
-    RELEASE_TRIM = 2,    /* messages up to the timestamp lose their large answers */
-    RELEASE_WAITERS = 3, /* commands stop waiting for locks; the timestamp is zero */
-    RELEASE_WITHDRAW = 4 /* so do the commands with these timestamps, LOCKs included */
+    RELEASE_CLOSE = 1,       /* the session that the timestamp names has ended */
+    RELEASE_TRIM = 2,        /* messages up to the timestamp lose their large answers */
+    RELEASE_WAITERS = 3,     /* commands stop waiting for locks; the timestamp is zero */
+    RELEASE_WITHDRAW = 4,    /* so do the commands with these timestamps, LOCKs included */
+    RELEASE_TRIM_MEDIUM = 5, /* these two trim the other sizes, from WIRE_LEVEL_BOUNDS on */
+    RELEASE_TRIM_SMALL = 6
+};
+
+static const struct trim {
+    enum engine_answer_size size;
+    enum release_kind kind;
+    int64_t share_bytes;
+} trims[ENGINE_ANSWER_SIZES] = {
+    {ENGINE_ANSWER_LARGE, RELEASE_TRIM, LARGE_SHARE_BYTES},
+    {ENGINE_ANSWER_MEDIUM, RELEASE_TRIM_MEDIUM, MEDIUM_SHARE_BYTES},
+    {ENGINE_ANSWER_SMALL, RELEASE_TRIM_SMALL, SMALL_SHARE_BYTES},
 };
 
 static kv_slice encode(enum release_kind kind, kv_timestamp timestamp, struct kv_buffer *room)
@@ -157,18 +175,36 @@ void engine_release_hear(struct engine *engine, kv_slice body)
     }
 }
 
+/* Returns the trim of the size that exceeds its share most, or NULL if the level allows none. */
+static const struct trim *choose_trim(const struct engine *engine)
+{
+    const uint64_t *bytes_of = engine->sessions.bytes_of;
+    const struct trim *chosen = &trims[ENGINE_ANSWER_LARGE];
+    if (engine->level.number < WIRE_LEVEL_BOUNDS) {
+        return bytes_of[ENGINE_ANSWER_LARGE] > KV_GROUP_RECORD_BYTES_MAX ? chosen : NULL;
+    }
+    for (const struct trim *trim = trims; trim < trims + ENGINE_ANSWER_SIZES; trim++) {
+        if ((int64_t)bytes_of[trim->size] - trim->share_bytes >
+            (int64_t)bytes_of[chosen->size] - chosen->share_bytes) {
+            chosen = trim;
+        }
+    }
+    return chosen;
+}
+
 void engine_release_trim(struct engine *engine)
 {
     const struct engine_session *session = NULL;
-    uint64_t kept = 0;
-    if (!may_order(engine) || !kv_instant_reached(engine->releases.quiet_until, engine->now)) {
+    const struct trim *trim = may_order(engine) ? choose_trim(engine) : NULL;
+    int64_t kept = 0;
+    if (trim == NULL || !kv_instant_reached(engine->releases.quiet_until, engine->now)) {
         return;
     }
     TAILQ_FOREACH_REVERSE(session, &engine->sessions.by_age, engine_session_list, by_age)
     {
-        kept += session->records.large_bytes;
-        if (kept > KEPT_BYTES) {
-            order(engine, encode(RELEASE_TRIM, session->last, &engine->releases.trim));
+        kept += session->records.bytes_of[trim->size];
+        if (kept > trim->share_bytes) {
+            order(engine, encode(trim->kind, session->last, &engine->releases.trim));
             engine->releases.quiet_until = kv_instant_add(engine->now, AGAIN_US);
             return;
         }
@@ -187,11 +223,14 @@ void engine_release_deliver(struct engine *engine, kv_slice body)
         engine_lock_defer_waiters(engine);
     } else if (is_withdrawal(body)) {
         engine_withdraw_deliver(engine, kv_slice_of(body.data + 1, body.size - 1));
-    } else if (kind == RELEASE_TRIM) {
-        engine->releases.quiet_until = engine->now;
-        TAILQ_FOREACH(session, &sessions->by_age, by_age)
-        {
-            engine_record_trim(sessions, session, named);
+    }
+    for (const struct trim *trim = trims; trim < trims + ENGINE_ANSWER_SIZES; trim++) {
+        if (trim->kind == kind) {
+            engine->releases.quiet_until = engine->now;
+            TAILQ_FOREACH(session, &sessions->by_age, by_age)
+            {
+                engine_record_trim(sessions, session, named, trim->size);
+            }
         }
     }
 }

@@ -51,8 +51,7 @@ void engine_release_withdraw(struct engine *engine, kv_group_set groups,
 /* At a partition: one of these has arrived. The leader orders it, if there is something to free. */
 void engine_release_hear(struct engine *engine, kv_slice body);
 
-/* After a step in which large answers exceed KV_GROUP_RECORD_BYTES_MAX: the leader orders a trim.
- */
+/* After a step in which answers exceed KV_GROUP_RECORD_BYTES_MAX: the leader orders a trim. */
 void engine_release_trim(struct engine *engine);
 
 /* A RELEASE is delivered. One that cannot be decoded does nothing. */

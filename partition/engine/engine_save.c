@@ -38,6 +38,7 @@ static void engine_save_record(const struct engine_record *record, struct kv_buf
     kv_le_write_u32(ret, record->attempt);
     kv_le_write_u8(ret, record->running ? 0 : (uint8_t)record->verdict);
     kv_le_write_u8(ret, (uint8_t)((record->complete ? ENGINE_SAVED_COMPLETE : 0u) |
+                                  (record->running ? record->trimmed : 0u) |
                                   (passed ? ENGINE_SAVED_PASSED : 0u)));
     kv_le_write_timestamp(ret, record->timestamp);
     if (passed) {

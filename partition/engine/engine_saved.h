@@ -28,8 +28,11 @@
 /* A flag in the byte of a run's state; from WIRE_LEVEL_LINE on. */
 #define ENGINE_SAVED_LINED 128u
 
-/* The other flag of a record. */
+/* The other flags of a record. From WIRE_LEVEL_BOUNDS on, one that runs has its bits `trimmed`. */
 #define ENGINE_SAVED_COMPLETE 1u
+#define ENGINE_SAVED_TRIMMED  6u
+_Static_assert(ENGINE_SAVED_TRIMMED == (1u << ENGINE_ANSWER_MEDIUM | 1u << ENGINE_ANSWER_SMALL),
+               "the bits are saved as they are");
 
 /* Flags of a vote: it is there; it is in the log, or acknowledged. */
 #define ENGINE_SAVED_PRESENT    1u

@@ -22,7 +22,25 @@ __attribute__((flatten)) static inline uint64_t engine_hash(const void *data, si
 
 /* Answers up to this size do not compete for KV_SESSION_RECORD_BYTES_MAX: those of all writes; a session's records hold a few MiB
  * of them at most. */
-#define ENGINE_RECORD_FREE_BYTES (2 * KV_ANSWER_VALUE_BYTES_MAX)
+#define ENGINE_RECORD_FREE_BYTES  (2 * KV_ANSWER_VALUE_BYTES_MAX)
+
+#define ENGINE_RECORD_SMALL_BYTES 512
+
+/* An answer that does not fit into its record has one of these sizes. Each size has its own share
+ * of KV_GROUP_RECORD_BYTES_MAX, so that a flood of larger answers displaces no smaller ones. */
+enum engine_answer_size {
+    ENGINE_ANSWER_LARGE,  /* above ENGINE_RECORD_FREE_BYTES */
+    ENGINE_ANSWER_MEDIUM, /* above ENGINE_RECORD_SMALL_BYTES */
+    ENGINE_ANSWER_SMALL
+};
+#define ENGINE_ANSWER_SIZES 3
+
+static inline enum engine_answer_size engine_answer_size_of(uint32_t bytes)
+{
+    return bytes > ENGINE_RECORD_FREE_BYTES    ? ENGINE_ANSWER_LARGE
+           : bytes > ENGINE_RECORD_SMALL_BYTES ? ENGINE_ANSWER_MEDIUM
+                                               : ENGINE_ANSWER_SMALL;
+}
 
 /* Slots of a session that has records; a client with one operation in flight needs one. */
 #define ENGINE_RECORD_SLOTS_MIN 4
@@ -42,6 +60,8 @@ struct engine_record {
     uint32_t size; /* of the answer; 0: its body is lost */
     bool running;  /* no verdict yet; no share in the digest */
     bool complete; /* the answer is the client's */
+    uint8_t
+        trimmed; /* while it runs: a bit for each of the two smaller sizes that it may not keep */
     enum wire_verdict verdict;
     union {
         uint8_t near[ENGINE_RECORD_NEAR_BYTES];
@@ -56,8 +76,8 @@ struct engine_records {
     struct engine_record *slots;
     uint32_t capacity;
     uint32_t count;
-    uint64_t highest;     /* no record is above it */
-    uint64_t large_bytes; /* of answers above ENGINE_RECORD_FREE_BYTES */
+    uint64_t highest;                       /* no record is above it */
+    uint32_t bytes_of[ENGINE_ANSWER_SIZES]; /* of the answers outside their records */
 };
 
 /* As the bytes of a hash key: without padding. */
@@ -86,9 +106,10 @@ struct engine_sessions {
     struct engine_session_list by_age; /* oldest delivery first */
     uint32_t count;
     uint32_t max;
-    kv_session_id floor;  /* the largest id that was ever dropped */
-    uint64_t large_bytes; /* of all their records */
-    uint64_t digest;      /* sum of the hashes of sessions and records, modulo 2^64 */
+    kv_session_id floor;                    /* the largest id that was ever dropped */
+    uint64_t bytes_of[ENGINE_ANSWER_SIZES]; /* of all their records */
+    uint64_t bytes;                         /* of all sizes together */
+    uint64_t digest; /* sum of the hashes of sessions and records, modulo 2^64 */
 };
 
 /* ---- engine_session.c ---- */
@@ -148,9 +169,9 @@ void engine_record_load(struct engine_sessions *sessions, struct engine_session 
 void engine_record_give_up(struct engine_sessions *sessions, struct engine_session *session,
                            struct engine_record *record);
 
-/* Messages up to this serial lose their large answers, now or when they finish. */
+/* Messages up to this serial lose their answers of this size, now or when they finish. */
 void engine_record_trim(struct engine_sessions *sessions, struct engine_session *session,
-                        kv_timestamp until);
+                        kv_timestamp until, enum engine_answer_size size);
 
 /* Drop all records up to `floor`, which becomes the session's. */
 void engine_record_prune(struct engine_sessions *sessions, struct engine_session *session,

@@ -254,12 +254,22 @@ void state_extend_mark(struct state *state, kv_slice more)
     kv_buffer_append(&state->mark, more.data, more.size);
 }
 
-static bool is_blob(struct store_lmdb_view *view, const char *name, const struct kv_buffer *bytes,
-                    struct kv_buffer *scratch)
+/* The pieces are compared in place, because a copy could take tens of MiB. */
+static bool is_blob(struct store_lmdb_view *view, const char *name, const struct kv_buffer *bytes)
 {
-    kv_buffer_clear(scratch);
-    return store_lmdb_view_blob(view, name, scratch) == STATUS_OK &&
-           kv_slice_equal(kv_buffer_slice(scratch), kv_buffer_slice(bytes));
+    size_t done = 0;
+    for (uint32_t number = 0; number == 0 || done < bytes->size; number++) {
+        kv_slice piece;
+        uint64_t total = 0;
+        if (store_lmdb_view_piece(view, name, number, &piece, &total) != STATUS_OK ||
+            total != bytes->size || piece.size > total - done ||
+            (total > 0 &&
+             (piece.size == 0 || memcmp(piece.data, bytes->data + done, piece.size) != 0))) {
+            return false;
+        }
+        done += piece.size;
+    }
+    return true;
 }
 
 /* Each row of a layer is in its table as it was written, each tombstone's is not. */
@@ -288,13 +298,11 @@ static bool has_layer(struct store_lmdb_view *view, uint32_t table, const struct
 /* Read back what was written. */
 static bool is_written(const struct state *state)
 {
-    struct kv_buffer scratch = {0};
-    bool same = is_blob(state->written, BLOB_ENGINE, &state->head, &scratch) &&
-                is_blob(state->written, BLOB_MARK, &state->mark, &scratch);
+    bool same = is_blob(state->written, BLOB_ENGINE, &state->head) &&
+                is_blob(state->written, BLOB_MARK, &state->mark);
     for (uint32_t i = 0; same && i < state->count; i++) {
         same = has_layer(state->written, i, state->layers[i].rows);
     }
-    kv_buffer_close(&scratch);
     return same;
 }
 
@@ -378,6 +386,7 @@ enum status state_thaw(struct state *state, bool written)
     lock_stores(state);
     const enum status status = thaw(state, written);
     unlock_stores(state);
+    kv_buffer_close(&state->head); /* with recorded answers, it may take tens of MiB */
     return status;
 }
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Recorded answers are freed when their client closes, and large ones have one budget for the whole
+/* Recorded answers are freed when their client closes, and all have one budget for the whole
  * group; no message runs twice because of that. [docs/internals/execution.md, X13, X14] */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -166,6 +166,101 @@ static void a_state_with_a_small_answer_before_many_large_ones_can_be_loaded(voi
     assert_int_equal(admission_of(together, id_of(2, 1)), ENGINE_RECORDED);
 }
 
+/* ---- Answers of up to 8 KiB ---- */
+
+#define MEDIUM_BYTES 8000
+#define SMALL_BYTES  450
+#define PIPELINE     1000
+
+/* Clients from `first` to `last` each leave a pipeline of transactions that read key 0. */
+static void kill_clients(struct together *together, uint64_t first, uint64_t last)
+{
+    for (uint64_t client = first; client <= last; client++) {
+        for (uint64_t sequence = 1; sequence <= PIPELINE; sequence++) {
+            read_and_count(together, id_of(client, sequence), together_key(1, 0));
+        }
+        apply_all(together, together_leader(together, 1));
+        apply_all(together, together_follower(together, 1));
+        forget_answers(together);
+    }
+}
+
+static void what_an_older_level_kept_is_trimmed_and_never_runs_again(void **state)
+{
+    struct together *together = *state;
+    order_level(together, WIRE_LEVEL_BOUNDS - 1);
+    put_bytes(together, id_of(1, 1), together_key(1, 0), MEDIUM_BYTES);
+    put_bytes(together, id_of(1, 2), together_key(1, 1), SMALL_BYTES);
+    put_bytes(together, id_of(1, 3), together_key(1, 2), MIB);
+    read_and_count(together, id_of(1, 4), together_key(1, 1));
+    read_and_count(together, id_of(1, 5), together_key(1, 2));
+    kill_clients(together, 2, 6);
+    run_for(together, SHORT_US);
+    assert_int_equal(admission_of(together, id_of(2, 1)), ENGINE_RECORDED);
+
+    order_level(together, WIRE_LEVEL_BOUNDS);
+    run_for(together, SHORT_US);
+    assert_true(saved_bytes(together) < (size_t)KV_GROUP_RECORD_BYTES_MAX / 2);
+    together_restart(together, together_leader(together, 1));
+    for (uint64_t sequence = 1; sequence <= 5; sequence++) { /* statuses, and the other sizes */
+        assert_int_equal(admission_of(together, id_of(1, sequence)), ENGINE_RECORDED);
+    }
+    assert_int_equal(admission_of(together, id_of(6, 1)), ENGINE_RECORDED);
+    assert_int_equal(admission_of(together, id_of(2, 1)), ENGINE_REFUSED);
+    read_and_count(together, id_of(2, 1), together_key(1, 0)); /* a late copy */
+    run_for(together, SHORT_US);
+    assert_string_equal(value_at(together, together_key(1, 7), 1), "5002");
+}
+
+/* The leader has the vote before the trim. The follower gets it afterwards, and after a restart. */
+static void replicas_agree_on_a_trim_that_one_of_them_meets_unfinished(void **state)
+{
+    struct together *together = *state;
+    struct together_member *leader = together_leader(together, 1);
+    order_level(together, WIRE_LEVEL_BOUNDS);
+    put_bytes(together, id_of(1, 1), together_key(1, 0), MEDIUM_BYTES);
+    put_bytes(together, id_of(1, 2), together_key(1, 1), MEDIUM_BYTES);
+    order_borrow_two(together, id_of(2, 1), together_key(2, 0), 2, together_key(1, 1), 1);
+    kill_clients(together, 3, 7);
+    apply_all(together, together_leader(together, 2));
+    while (together->packet_count > 0) {
+        if (together->packets[0].to == leader) {
+            together_deliver(together, 0);
+        }
+        together_drop(together, 0);
+    }
+    assert_int_equal(engine_unfinished(leader->engine), 0);
+    assert_int_equal(engine_unfinished(together_follower(together, 1)->engine), 1);
+    together_restart(together, together_follower(together, 1));
+    run_for(together, SHORT_US);
+    assert_int_equal(admission_of(together, id_of(2, 1)), ENGINE_REFUSED);
+    assert_int_equal(engine_digest(together_follower(together, 1)->engine),
+                     engine_digest(leader->engine));
+}
+
+static void the_oracle_trims_its_answers_too(void **state)
+{
+    struct together *together = *state;
+    struct together_member *leader = together_leader(together, 0);
+    struct engine_reply reply;
+    const uint64_t clients = 10;
+    order_level(together, WIRE_LEVEL_BOUNDS);
+    for (uint64_t client = 1; client <= clients; client++) {
+        for (uint64_t sequence = 1; sequence <= PIPELINE; sequence++) {
+            struct wire_command *command = command_begin(together, WIRE_OP_WHERE);
+            while (command->key_count < 700) {
+                command->keys[command->key_count++] = together_key(1, 0);
+            }
+            order_with_floor_zero(together, id_of(client, sequence), 0);
+        }
+        run_for(together, 0);
+        forget_answers(together);
+    }
+    assert_int_equal(engine_admit(leader->engine, id_of(1, 1), 0, &reply), ENGINE_REFUSED);
+    assert_int_equal(engine_admit(leader->engine, id_of(clients, 1), 0, &reply), ENGINE_RECORDED);
+    assert_in_range(reply.answer.size, SMALL_BYTES, MEDIUM_BYTES);
+}
+
 static int setup(void **state)
 {
     static struct wire_directory directory;
@@ -185,6 +280,9 @@ int main(void)
         TEST(nothing_is_released_below_level_9),
         TEST(killed_clients_share_one_budget_and_the_youngest_keep_their_answers),
         TEST(a_state_with_a_small_answer_before_many_large_ones_can_be_loaded),
+        TEST(what_an_older_level_kept_is_trimmed_and_never_runs_again),
+        TEST(replicas_agree_on_a_trim_that_one_of_them_meets_unfinished),
+        TEST(the_oracle_trims_its_answers_too),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
