@@ -70,6 +70,14 @@ static kv_instant send_move(struct oracle_machine *machine, struct machine_erran
     return placement_pace_begin(&drive->pace, ret->number, drive->now);
 }
 
+/* The oracle is a destination of its own MOVEs, so it needs no receipt to see their end. */
+void oracle_drive_receipt(void *state, uint64_t number, kv_instant rest)
+{
+    if (rest.us != 0) {
+        placement_pace_rest(&((struct oracle_machine *)state)->drive.pace, number, rest);
+    }
+}
+
 void oracle_drive_moved(struct oracle_machine *machine, const struct wire_answer *answer)
 {
     struct oracle_drive *drive = &machine->drive;

@@ -344,6 +344,7 @@ static const struct machine_ops oracle_machine_ops = {
     .tick = oracle_machine_tick,
     .decide = oracle_passage_decide,
     .drive = oracle_drive,
+    .receipt = oracle_drive_receipt,
     .hear = oracle_drive_hear,
     .digest = oracle_machine_digest,
     .keys = oracle_machine_keys,

@@ -145,6 +145,9 @@ void engine_destroy(struct engine **engine);
 void engine_step(struct engine *engine, const struct engine_event *event,
                  struct engine_effects *effects);
 
+/* [elastic.md, W6] Say whether the replica's memory is short, so that migrations should yield. */
+void engine_set_strained(struct engine *engine, bool strained);
+
 /* When the next TICK is due. */
 kv_instant engine_deadline(const struct engine *engine);
 

@@ -233,6 +233,9 @@ static void engine_deliver_elastic(struct engine *engine, const struct engine_ev
     if (elastic->bears && engine_birth_counts(engine, event->entry)) {
         engine->sessions.floor.registered = event->timestamp;
     }
+    if (engine->errands.strained) { /* before the receipt, at which the next errand would begin */
+        engine_errand_ask_rest(engine, event->entry);
+    }
     if (elastic->receipt.value != 0 && engine->leads) {
         engine_send_ack(engine, event->entry->id, elastic->receipt, KV_NODE_NONE);
     }

@@ -5,7 +5,26 @@
  * The leader that orders an errand names it, by its own cursor. Once it is delivered the cursor is
  * another one, so no id is ever ordered twice, and no group needs to know another one's clock. An
  * errand that comes twice is two messages, which each of them must bear. */
+#include <sys/param.h>
+
 #include "partition/engine/engine_internal.h"
+
+/* [W6] A rest is short at first, since most checkpoints end soon, and doubles while more are asked
+ * for. */
+#define REST_US_MIN 100000
+#define REST_US_MAX 1000000
+
+/* Returns the end of the rest after this errand. Several groups may ask for the same one. */
+static kv_instant lengthen_rest(struct engine *engine, uint64_t number)
+{
+    struct engine_rest *rest = &engine->errands.rest;
+    if (number != rest->number) {
+        const bool goes_on = engine->now.us < rest->until.us + rest->us;
+        const uint64_t us = goes_on ? MIN(2 * rest->us, REST_US_MAX) : REST_US_MIN;
+        *rest = (struct engine_rest){number, us, kv_instant_add(engine->now, us)};
+    }
+    return rest->until;
+}
 
 void engine_on_errand(struct engine *engine, const struct machine_errand *errand)
 {
@@ -19,6 +38,9 @@ void engine_on_errand(struct engine *engine, const struct machine_errand *errand
             .id = {.session = {name}, .sequence = errand->number, .attempt = KV_ATTEMPT_OWN},
             .destinations = errand->destinations,
             .body = errand->body};
+    } else if (errand->body.size == 0 && machine->ops->receipt != NULL) {
+        machine->ops->receipt(machine->state, errand->number,
+                              lengthen_rest(engine, errand->number));
     } else if (machine->ops->hear != NULL) {
         machine->ops->hear(machine->state, errand->body);
     }
@@ -42,7 +64,31 @@ void engine_on_receipt(struct engine *engine, uint64_t number)
 {
     if (engine->machine.ops->receipt != NULL) {
         engine->errands.unanswered = false;
-        engine->machine.ops->receipt(engine->machine.state, number);
+        engine->machine.ops->receipt(engine->machine.state, number, /* rest */ (kv_instant){0});
+    }
+}
+
+void engine_set_strained(struct engine *engine, bool strained)
+{
+    engine->errands.strained = strained;
+}
+
+/* The request is an errand with that number, and with neither destinations nor a body. */
+void engine_errand_ask_rest(struct engine *engine, const struct wire_entry *entry)
+{
+    const struct machine_elastic *elastic = &engine->footprint.elastic;
+    const struct machine_errand rest = {.number = entry->id.sequence};
+    const kv_group_id author = {(uint16_t)(rest.number % KV_GROUPS_MAX)};
+    const bool moves_rows =
+        elastic->receipt.value != 0 ||
+        ((elastic->fences || elastic->moves) && kv_group_set_has(entry->destinations, author));
+    if (!engine->leads || !kv_message_id_is_own(entry->id) || !moves_rows) {
+        return;
+    }
+    if (kv_group_equal(author, engine->group)) {
+        engine_on_errand(engine, &rest);
+    } else if (engine->level.number >= WIRE_LEVEL_BOUNDS) {
+        send_errand(engine, author, &rest);
     }
 }
 

@@ -8,8 +8,13 @@
 struct engine_errands {
     bool drives;     /* the machine was asked behind the last step */
     bool unanswered; /* a receipt is due */
+    bool strained;   /* see engine_set_strained */
     uint64_t count;  /* ascends, with the time */
     kv_instant at;
+    struct engine_rest {
+        uint64_t number, us; /* the last errand that led to a rest, and its length */
+        kv_instant until;
+    } rest;
 };
 
 /* Behind a step: a leader asks its machine for one. */
@@ -18,5 +23,9 @@ void engine_maybe_drive(struct engine *engine, const struct wire_directory *dire
 /* One is to be ordered here; one of this group has been delivered elsewhere. */
 void engine_on_errand(struct engine *engine, const struct machine_errand *errand);
 void engine_on_receipt(struct engine *engine, uint64_t number);
+
+/* [W6] The open command has been delivered at a strained replica. If it is an errand that moves
+ * rows, the leader asks its author for a rest. */
+void engine_errand_ask_rest(struct engine *engine, const struct wire_entry *entry);
 
 #endif

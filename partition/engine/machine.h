@@ -260,8 +260,8 @@ struct machine_ops {
     kv_instant (*drive)(void *state, const struct wire_directory *directory, kv_instant now,
                         struct machine_errand *ret);
 
-    /* The errand of this number has been delivered at another group; a hint of another group has come. */
-    void (*receipt)(void *state, uint64_t number);
+    /* An errand has been delivered or, if `rest` is not 0, asks for a pause; a hint has come. */
+    void (*receipt)(void *state, uint64_t number, kv_instant rest);
     void (*hear)(void *state, kv_slice hint);
 
     /* Drop views that nobody reads; returns whether any is left. NULL: it has none. */

@@ -38,9 +38,14 @@ void kv_drive_clear(struct kv_drive *drive)
     *drive = (struct kv_drive){0};
 }
 
-void kv_drive_receipt(void *state, uint64_t number)
+void kv_drive_receipt(void *state, uint64_t number, kv_instant rest)
 {
-    placement_pace_end(&((struct kv_machine *)state)->drive.pace, number);
+    struct placement_pace *pace = &((struct kv_machine *)state)->drive.pace;
+    if (rest.us != 0) {
+        placement_pace_rest(pace, number, rest);
+    } else {
+        placement_pace_end(pace, number);
+    }
 }
 
 /* [SP9] The calls of a divided tag wait, so the next walk is for that tag, and begins now. */

@@ -61,7 +61,7 @@ void kv_set_home(struct kv_machine *machine, uint32_t bucket, kv_group_id home);
 /* kv_drive.c */
 kv_instant kv_drive(void *state, const struct wire_directory *directory, kv_instant now,
                     struct machine_errand *ret);
-void kv_drive_receipt(void *state, uint64_t number);
+void kv_drive_receipt(void *state, uint64_t number, kv_instant rest);
 void kv_drive_clear(struct kv_drive *drive);
 
 /* The HANDOVER that is open has executed, here where the bucket was. `edge`: of its decision. */

@@ -333,6 +333,6 @@ enum wire_verdict kv_handover_execute(struct kv_machine *machine, const struct m
         return be_born(machine, votes, count);
     }
     keep_copies(machine, wire_command_passage(&machine->command).bucket);
-    kv_drive_receipt(machine, machine->context.id.sequence);
+    kv_drive_receipt(machine, machine->context.id.sequence, /* rest */ (kv_instant){0});
     return WIRE_VERDICT_OK;
 }

@@ -13,7 +13,7 @@
 struct placement_pace {
     uint64_t number; /* of the errand that is out; 0: none */
     bool done;       /* it is */
-    kv_instant since, until;
+    kv_instant since, until, rests_until;
 };
 
 static inline kv_instant placement_pace_begin(struct placement_pace *pace, uint64_t number,
@@ -29,14 +29,22 @@ static inline void placement_pace_end(struct placement_pace *pace, uint64_t numb
     pace->done = pace->done || number == pace->number;
 }
 
+/* [W6] The pause after this errand lasts at least until then. */
+static inline void placement_pace_rest(struct placement_pace *pace, uint64_t number,
+                                       kv_instant until)
+{
+    pace->rests_until = number == pace->number ? until : pace->rests_until;
+}
+
 /* Whether the next one has to wait, until pace->until. Not `gentle`: there is nobody to make a
  * pause for. */
 static inline bool placement_pace_waits(struct placement_pace *pace, kv_instant now, bool gentle)
 {
     if (pace->done) {
+        const kv_instant paused = kv_instant_add(now, gentle ? 3 * (now.us - pace->since.us) : 0);
         *pace = (struct placement_pace){
-            .until = kv_instant_min(
-                pace->until, kv_instant_add(now, gentle ? 3 * (now.us - pace->since.us) : 0))};
+            .until = kv_instant_min(pace->until,
+                                    paused.us > pace->rests_until.us ? paused : pace->rests_until)};
     }
     return !kv_instant_reached(pace->until, now);
 }

@@ -127,9 +127,9 @@ static kv_instant slow_drive(void *state, const struct wire_directory *directory
     return behind(state)->ops->drive(behind(state)->state, directory, now, ret);
 }
 
-static void slow_receipt(void *state, uint64_t number)
+static void slow_receipt(void *state, uint64_t number, kv_instant rest)
 {
-    behind(state)->ops->receipt(behind(state)->state, number);
+    behind(state)->ops->receipt(behind(state)->state, number, rest);
 }
 
 static uint64_t slow_digest(const void *state)

@@ -154,6 +154,9 @@ struct node_storage_ops {
     struct node_order_mark (*marked)(const void *state);
     /* Go on after a marker that is REACHED. `taken` says whether its state has been frozen. */
     void (*pass_mark)(void *state, bool taken);
+    /* Note whether the rest of the write buffer is needed for clients, so that background work has
+     * to yield. The same value may come many times. */
+    void (*strain)(void *state, bool strained);
 };
 
 /* The application defines this type, which holds what its checkpoints are made of. */

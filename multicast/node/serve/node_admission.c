@@ -7,6 +7,10 @@
 /* The queue may take this part of the write buffer. */
 #define BUFFER_PART 4
 
+/* A window may take this part. When a checkpoint ends, a whole window of waiting writes begins at
+ * once, and exceeds the limit on entries by that much. */
+#define WINDOW_BUFFER_PART 8
+
 /* A request is refused while some of its budget is left, besides the time until a delivery: a
  * tenth, and at least the last part, in which no client resends. But it may always wait for
  * half. */
@@ -44,7 +48,8 @@ void node_admission_close(struct node_backlog *admission)
 
 void node_admission_open_member(const struct node *node, struct node_member *member)
 {
-    node_window_init(&member->serve->window, least_window(node), node->serve->admission.bytes_max);
+    node_window_init(&member->serve->window, least_window(node),
+                     node->settings.memory_bytes / WINDOW_BUFFER_PART);
 }
 
 static uint64_t hash_of(kv_group_id group, kv_message_id id)

@@ -42,7 +42,7 @@ struct node_member;
 struct node_backlog {
     struct node_queue *queue;
     const struct node_queue_counts *counts; /* the queue's counts */
-    uint64_t bytes_max;                     /* limit of the queue, and of a window */
+    uint64_t bytes_max;                     /* limit of the queue */
     uint64_t read_work, read_work_max;      /* work of reads in this turn, and its limit */
     bool reads_left;                        /* the last turn has done its share of reads */
     bool reads_rest;     /* some reads wait for their client to take answers, or for a busy disk */

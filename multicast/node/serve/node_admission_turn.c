@@ -10,6 +10,13 @@
 
 #define SECOND_US 1000000
 
+/* A connection is light if its backlog fits so many times into what is left of the allowance. So
+ * the heavier ones stop early, and leave the rest to the lighter. */
+#define LIGHT_TIMES 8
+
+/* One turn passes over at most this many heavy connections in a lane. */
+#define PASSED_MAX 4
+
 /* Reads that wait for the disk are polled this often. One of them, and all together, may wait for
  * this many pages. After a second's rounds without progress, a read takes its page faults. */
 #define DISK_POLL_US        250
@@ -179,6 +186,30 @@ static void follow_commits(const struct node *node, struct node_member *member)
     }
 }
 
+/* [A20] The checkpoint holds back writes. Without any allowance the connections keep their order,
+ * so that the one that has waited longest goes first when the next checkpoint begins. */
+static void begin_light_writes(struct node *node, struct node_member *member)
+{
+    struct node_backlog *admission = &node->serve->admission;
+    const struct node_window *window = &member->serve->window;
+    for (uint32_t passed = 0; passed < PASSED_MAX && node->failure == STATUS_OK;) {
+        const uint64_t light_bytes = node_checkpoint_allowance(node, member) / LIGHT_TIMES;
+        if (admission->counts->waiting[member->group.value] == 0 || node_window_is_full(window) ||
+            light_bytes < NODE_REQUEST_WORK) {
+            return;
+        }
+        struct node_queued *queued = node_queue_next(admission->queue, member->group.value);
+        if (node_queue_backlog_bytes(queued) <= light_bytes) {
+            const uint64_t before = window->open;
+            begin_write(node, queued);
+            node_checkpoint_spend(member, window->open - before);
+        } else {
+            node_queue_charge(queued, NODE_QUANTUM_WORK); /* which ends its turn */
+            passed++;
+        }
+    }
+}
+
 static void drain_lane(struct node *node, kv_group_id group)
 {
     struct node_backlog *admission = &node->serve->admission;
@@ -194,6 +225,9 @@ static void drain_lane(struct node *node, kv_group_id group)
     while (admission->counts->waiting[group.value] > 0 && has_room(node, member) &&
            node->failure == STATUS_OK) {
         begin_write(node, node_queue_next(admission->queue, group.value));
+    }
+    if (member != NULL && admission->counts->waiting[group.value] > 0) {
+        begin_light_writes(node, member);
     }
 }
 

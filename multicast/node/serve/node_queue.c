@@ -346,6 +346,11 @@ struct node_queued *node_queue_next(struct node_queue *queue, uint32_t lane)
     return NULL;
 }
 
+uint64_t node_queue_backlog_bytes(const struct node_queued *queued)
+{
+    return queued->share->bytes;
+}
+
 void node_queue_charge(struct node_queued *queued, uint64_t work)
 {
     if (queued->share->parent != NULL) {

@@ -97,6 +97,9 @@ struct node_queued *node_queue_find_write(const struct node_queue *queue, kv_gro
  * lane's requests are aside or resting. */
 struct node_queued *node_queue_next(struct node_queue *queue, uint32_t lane);
 
+/* Return the memory of all requests that the connection of this one has in its lane. */
+uint64_t node_queue_backlog_bytes(const struct node_queued *queued);
+
 /* Charge work to the connection and user of the request from `next`. `finish` also removes it. */
 void node_queue_charge(struct node_queued *queued, uint64_t work);
 void node_queue_finish(struct node_queue *queue, struct node_queued *queued, uint64_t work);

@@ -13,7 +13,8 @@
 
 void node_window_init(struct node_window *window, uint64_t least, uint64_t most)
 {
-    KV_ASSERT(least > 0 && FIRST_TIMES * least <= most);
+    KV_ASSERT(least > 0);
+    most = most > FIRST_TIMES * least ? most : FIRST_TIMES * least;
     *window = (struct node_window){.least = least, .most = most, .size = FIRST_TIMES * least};
 }
 

@@ -74,6 +74,15 @@ bool node_mark_decode(kv_slice mark, struct raft_snapshot_point *ret_point, kv_s
 #define ENTRIES_DUE_EIGHTHS 2
 #define ENTRIES_MAX_EIGHTHS 3
 
+/* Background work yields at these pages, or at ENTRIES_DUE_EIGHTHS. Both lie below the points at
+ * which clients begin to wait. */
+#define PAGES_STRAINED_EIGHTHS 2
+
+/* During each checkpoint, the replicas share this part of the buffer as work for light writers. A
+ * put is about a quarter of a page of work, and a replica waits for one checkpoint of each other
+ * at most. So its pages exceed their limit by about an eighth of the buffer at most. */
+#define ALLOWANCE_PART 32
+
 /* A checkpoint with so many pages is large. It is expected to take as long as the last large one,
  * and the first one PAGE_US for each page. */
 #define LARGE_EIGHTHS 1
@@ -122,17 +131,21 @@ bool node_checkpoint_is_full(const struct node *node, kv_group_id group)
            !kv_group_equal(group, KV_GROUP_ORACLE) && node_writer_holds_checkpoints(node);
 }
 
+static bool is_at_limit(const struct node *node, const struct node_member *member)
+{
+    return !kv_group_equal(member->group, KV_GROUP_ORACLE) &&
+           holds_much(node, member, ENTRIES_MAX_EIGHTHS) && node_writer_is_checkpointing(node);
+}
+
 bool node_checkpoint_is_behind(const struct node *node, const struct node_member *member)
 {
     return node_checkpoint_is_full(node, member->group) ||
-           (!kv_group_equal(member->group, KV_GROUP_ORACLE) &&
-            holds_much(node, member, ENTRIES_MAX_EIGHTHS) && node_writer_is_checkpointing(node));
+           (node_checkpoint_has_failed(member) && is_at_limit(node, member));
 }
 
 /* Half of the pages are free at once. The other half is released ever more slowly, so that some are
- * left however long the checkpoint takes: after the expected time, a tenth of all. Once a large
- * write has passed the limit, waiting for a moment no longer helps. */
-bool node_checkpoint_slows_writes(const struct node *node, const struct node_member *member)
+ * left however long the checkpoint takes: after the expected time, a tenth of all. */
+static bool is_ahead_of_pace(const struct node *node, const struct node_member *member)
 {
     const struct node_cut *cut = &member->storage->cut;
     if (cut->expected_us < PACED_US_MIN) {
@@ -143,6 +156,43 @@ bool node_checkpoint_slows_writes(const struct node *node, const struct node_mem
     const double age = (double)(node->now.us - cut->at.us) / (double)cut->expected_us;
     const double released = (1 + age / (age + HALF_RELEASED_AGE)) / 2;
     return used > released && used < 1 && node_writer_is_checkpointing(node);
+}
+
+/* After a failure, writes must not wait for the next attempt to learn of it. */
+bool node_checkpoint_slows_writes(const struct node *node, const struct node_member *member)
+{
+    return is_ahead_of_pace(node, member) ||
+           (is_at_limit(node, member) && !node_checkpoint_has_failed(member));
+}
+
+uint64_t node_checkpoint_allowance(const struct node *node, const struct node_member *member)
+{
+    const uint64_t granted = node->settings.memory_bytes / ALLOWANCE_PART / node->member_count;
+    const uint64_t spent = member->storage->cut.allowance_spent;
+    return granted > spent ? granted - spent : 0;
+}
+
+void node_checkpoint_spend(struct node_member *member, uint64_t work)
+{
+    member->storage->cut.allowance_spent += work;
+}
+
+void node_checkpoint_tell_strain(struct node *node)
+{
+    const bool is_checkpointing = node_writer_is_checkpointing(node);
+    node->storage->may_strain = !node_writer_is_free(node);
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        const struct node_member *member = &node->members[i];
+        const struct node_application *application = &member->application;
+        if (application->storage_ops == NULL || kv_group_equal(member->group, KV_GROUP_ORACLE)) {
+            continue;
+        }
+        const bool is_short = is_checkpointing && (holds_much(node, member, ENTRIES_DUE_EIGHTHS) ||
+                                                   exceeds(node, changed_page_bytes(node, member),
+                                                           PAGES_STRAINED_EIGHTHS));
+        application->storage_ops->strain(application->state,
+                                         is_short || node_checkpoint_is_full(node, member->group));
+    }
 }
 
 /* Of a checkpoint that begins now; 0 if it is not large. */
@@ -267,6 +317,9 @@ void node_checkpoint_freeze(struct node *node, struct node_member *member)
     cut->log_bytes_before += cut->log_bytes;
     cut->at = node->now;
     cut->log_bytes = 0;
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        node->members[i].storage->cut.allowance_spent = 0;
+    }
 }
 
 void node_checkpoint_begin_due(struct node *node, struct node_member *member)

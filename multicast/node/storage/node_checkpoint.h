@@ -29,6 +29,7 @@ struct node_cut {
     uint64_t count;                   /* written since the node was opened */
     uint64_t expected_us;             /* of the one under way, if it has many pages; else 0 */
     uint64_t large_us;                /* how long the last such one took; 0: there was none */
+    uint64_t allowance_spent;         /* work, since the node last began any checkpoint */
 };
 
 /* The mark of a checkpoint: bytes that hold the point and what order_save gave. */
@@ -50,6 +51,9 @@ void node_checkpoint_begin_due(struct node *node, struct node_member *member);
 /* Whether the node holds so many entries that a replica of this group takes no more, even as a
  * follower, until a backup, snapshot, compaction or checkpoint has ended. */
 bool node_checkpoint_is_full(const struct node *node, kv_group_id group);
+
+/* Tell each application whether its background work has to yield. */
+void node_checkpoint_tell_strain(struct node *node);
 
 /* The checkpoint is damaged, or the disk has failed. */
 void node_checkpoint_fail(struct node *node, const struct node_member *member, enum status status);

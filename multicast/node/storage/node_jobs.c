@@ -136,4 +136,7 @@ void node_jobs_turn(struct node *node)
             node->storage->writer_next = (uint32_t)(member - node->members) + 1;
         }
     }
+    if (node->storage->may_strain) {
+        node_checkpoint_tell_strain(node);
+    }
 }

@@ -127,12 +127,15 @@ void node_jobs_turn(struct node *node);
 /* Have every replica write a checkpoint. Return how many of them can. */
 uint32_t node_checkpoint_want_all(struct node *node);
 
-/* Return whether a leader's new writes have to wait for the running checkpoint, or for a long job
- * that delays it. */
+/* Return whether a leader has to refuse new writes, because no checkpoint will make room soon. */
 bool node_checkpoint_is_behind(const struct node *node, const struct node_member *member);
 
-/* Return whether those writes have to wait for a moment, so that the buffer lasts until it ends. */
+/* Return whether those writes have to wait in the queue, because of the running checkpoint. */
 bool node_checkpoint_slows_writes(const struct node *node, const struct node_member *member);
+
+/* Return how much work light writers may still begin meanwhile, and count what they have begun. */
+uint64_t node_checkpoint_allowance(const struct node *node, const struct node_member *member);
+void node_checkpoint_spend(struct node_member *member, uint64_t work);
 
 /* Return whether the last checkpoint has failed, and whether the write buffer is full as well. */
 bool node_checkpoint_has_failed(const struct node_member *member);

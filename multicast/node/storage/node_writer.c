@@ -217,6 +217,7 @@ void node_writer_start(struct node *node, struct node_member *member, enum node_
     if ((job == NODE_JOB_WRITE || job == NODE_JOB_PREPARE) && !node_sync_now(node)) { /* SY2 */
         return;
     }
+    node->storage->may_strain = true;
     pthread_mutex_lock(&writer->mutex);
     KV_ASSERT(writer->state == WRITER_FREE);
     writer->job = job;

@@ -41,6 +41,7 @@ struct node_storage {
     struct node_backup_files backup_files;
     struct node_writer *writer; /* This is NULL while no replica has checkpoints. */
     uint32_t writer_next;       /* This replica is asked first for the next job. */
+    bool may_strain;            /* The writer has had a job since the replicas were relieved. */
     kv_instant trim_at;         /* Free memory goes back to the system then. */
     kv_instant hold_until;      /* No checkpoint begins earlier, as a backup marker is near. */
     kv_instant hold_next;       /* A client may ask for such a hold again then. */

@@ -308,6 +308,11 @@ static void application_pass_mark(void *state, bool taken)
     engine_cut_end(application->engine, taken);
 }
 
+static void application_strain(void *state, bool strained)
+{
+    engine_set_strained(((struct application *)state)->engine, strained);
+}
+
 static enum status application_health(const void *state)
 {
     return ((const struct application *)state)->health;
@@ -350,6 +355,7 @@ static const struct node_storage_ops storage_ops = {
     .health = application_health,
     .marked = application_marked,
     .pass_mark = application_pass_mark,
+    .strain = application_strain,
 };
 
 static const struct node_auth_ops auth_ops = {

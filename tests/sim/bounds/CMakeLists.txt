@@ -12,9 +12,11 @@ kv_simulated(kv_sim_gauged ${os} gauge_work.c LIBS kvctl_commands kvd_daemon kv_
 set_target_properties(kv_sim_gauged PROPERTIES EXPORT_COMPILE_COMMANDS OFF)
 
 kv_program(kvsim-bounds ${sources} LIBS kv_sim_gauged)
+kv_program(kvsim-pacing pacing.c cluster.c gauge_memory.c gauge_work.c LIBS kv_sim_gauged)
 foreach(name malloc calloc realloc free kv_alloc kv_alloc_zero kv_realloc kv_buffer_reserve kv_buffer_append
     XXH3_64bits_withSeed_dispatch)
   target_link_options(kvsim-bounds PRIVATE -Wl,--wrap=${name})
+  target_link_options(kvsim-pacing PRIVATE -Wl,--wrap=${name})
 endforeach()
 
 # Where kvsim-scale counts instructions, so does this program, and also in the oracle.
@@ -29,6 +31,10 @@ endif()
 
 if(KV_TESTS)
   kv_compute(sim bounds kvsim-bounds --share 7/20)
+  foreach(name migration migration_large heavy heavy_large heavy_wide crowd)
+    kv_compute(sim pacing.${name} kvsim-pacing ${name})
+  endforeach()
+  kv_label(slow sim.pacing.migration sim.pacing.heavy sim.pacing.heavy_wide sim.pacing.crowd)
   set(long_shares 2 3 4 9)
   foreach(part RANGE 3)
     kv_compute(sim bounds_all.${part} kvsim-bounds --share ${part}/4)

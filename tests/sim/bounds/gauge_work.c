@@ -34,6 +34,7 @@ struct os_meter {
 struct figures *figures;
 struct gauge_totals gauge_totals;
 const struct os_machine *gauge_stalled_machine;
+uint64_t gauge_disk_bytes_per_us = DISK_BYTES_PER_US;
 bool gauge_is_in_disk;
 uint64_t meter_instructions; /* tests/sim/scale/count.sh makes the product's objects add to it */
 
@@ -195,7 +196,7 @@ OS_WRAP(disk_write, int, (struct disk_file * file, const void *data, size_t size
         gauge_totals.checkpoint_bytes[os.self->machine->number] += size;
         do {
             os_sleep(os.self->machine == gauge_stalled_machine ? OS_SECOND
-                                                               : size / DISK_BYTES_PER_US);
+                                                               : size / gauge_disk_bytes_per_us);
         } while (os.self->machine == gauge_stalled_machine);
     }
     gauge_is_in_disk = true;

@@ -57,6 +57,9 @@ bool gauge_counts_instructions(void);
 /* The writes of this machine's checkpoints wait as long as it is named here. May be NULL. */
 extern const struct os_machine *gauge_stalled_machine;
 
+/* All checkpoints are written at this speed. */
+extern uint64_t gauge_disk_bytes_per_us;
+
 /* The simulated disk is running, whose memory is not the node's. */
 extern bool gauge_is_in_disk;
 

@@ -287,6 +287,35 @@ static void a_key_that_is_placed_at_a_third_partition_expires_during_a_split(voi
     finish(together, token);
 }
 
+/* [elastic.md, W6] Returns how long the bucket takes while this group's leader is strained. */
+static uint64_t migration_us(struct together *together, uint16_t level, unsigned strained)
+{
+    order_level(together, level);
+    engine_set_strained(together_leader(together, strained)->engine, true);
+    const uint64_t began = together->now.us;
+    want(together, Q, WIRE_SPLITS_ON);
+    while (map_of(together)->homes.of[BUCKET] != Q) {
+        assert_true(together->now.us - began < 4 * KEYS * SECOND_US);
+        run_for(together, 0);
+    }
+    return together->now.us - began;
+}
+
+static void a_migration_yields_to_a_strained_source_and_still_ends(void **state)
+{
+    assert_true(migration_us(*state, WIRE_LEVEL_SPLITS, P) >= KEYS / 2 * SECOND_US);
+}
+
+static void a_migration_yields_to_a_strained_target_and_still_ends(void **state)
+{
+    assert_true(migration_us(*state, WIRE_LEVEL_BOUNDS, Q) >= KEYS / 2 * SECOND_US);
+}
+
+static void a_target_asks_for_no_rest_below_its_level(void **state)
+{
+    assert_true(migration_us(*state, WIRE_LEVEL_BOUNDS - 1, Q) < 2 * SECOND_US);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -301,6 +330,9 @@ int main(void)
         TEST(both_homes_name_each_other_without_a_version),
         TEST(a_transaction_with_ranges_deletes_below_the_edge_at_its_second_attempt),
         TEST(a_key_that_is_placed_at_a_third_partition_expires_during_a_split),
+        TEST(a_migration_yields_to_a_strained_source_and_still_ends),
+        TEST(a_migration_yields_to_a_strained_target_and_still_ends),
+        TEST(a_target_asks_for_no_rest_below_its_level),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -88,7 +88,7 @@ static void run_errand(struct retirement *test, const struct machine_errand *err
         .id = {.session = {{{1}, {0}}}, .sequence = errand->number, .attempt = KV_ATTEMPT_OWN}};
     struct kv_buffer decision = {0};
     if (!kv_group_set_has(errand->destinations, script->group)) {
-        ops->receipt(test->machine, errand->number);
+        ops->receipt(test->machine, errand->number, /* rest */ (kv_instant){0});
         return;
     }
     assert_true(ops->open(test->machine, &context, errand->body, &script->footprint));

@@ -98,9 +98,13 @@ static struct node_application application_new(kv_group_id group, void *context)
         .ops = &ops, .state = state, .checkpoint_ops = &checkpoint_ops, .checkpoints = state};
 }
 
+/* Each kind of writer has its own connection. */
+enum writer { HEAVY, LIGHT };
+
 /* Whether a new request gets into the log. */
-static bool takes_write(struct node *node, const struct node_member *member)
+static bool takes_write_of(struct node *node, const struct node_member *member, enum writer writer)
 {
+    static const uint8_t body[MEMORY_BYTES / 256];
     static uint64_t sequence;
     const uint64_t before = raft_last(order_raft(member->order)).value;
     const struct wire_message message = {
@@ -109,10 +113,16 @@ static bool takes_write(struct node *node, const struct node_member *member)
         .as.request = {.mode = WIRE_REQUEST_ORDERED,
                        .id = {.session.registered.clock = {1}, .sequence = ++sequence},
                        .destinations = kv_group_set_of(member->group),
-                       .body = kv_slice_of_text("write")}};
-    node_on_client(node, &(struct net_route){.size = 1, .version = WIRE_VERSION}, &message);
+                       .body = kv_slice_of(body, writer == HEAVY ? sizeof body : 5)}};
+    const struct net_route route = {.size = 1, .bytes = {(uint8_t)writer}, .version = WIRE_VERSION};
+    node_on_client(node, &route, &message);
     (void)node_turn(node);
     return raft_last(order_raft(member->order)).value > before;
+}
+
+static bool takes_write(struct node *node, const struct node_member *member)
+{
+    return takes_write_of(node, member, HEAVY);
 }
 
 static struct node_rig rig;
@@ -158,6 +168,36 @@ static void writes_wait_for_a_checkpoint_that_falls_behind(void **state)
         (void)node_turn(node);
     }
     assert_true(takes_write(node, member));
+    assert_int_equal(sem_post(&may_finish), 0);
+    node_rig_close(&rig);
+}
+
+static void light_writers_pass_heavy_ones_within_an_allowance_for_each_checkpoint(void **state)
+{
+    struct node_member *member = open_node();
+    struct node *node = rig.node;
+    uint64_t *rows = &member->application.checkpoints->changed_rows;
+    (void)state;
+    *rows = MANY_ROWS;
+    assert_true(takes_write(node, member));
+    *rows = MANY_ROWS;
+    assert_false(takes_write(node, member));
+    uint64_t passed = 0;
+    while (passed < MANY_ROWS && takes_write_of(node, member, LIGHT)) {
+        passed++;
+    }
+    assert_in_range(passed, 2 * NODE_QUEUE_JUMPS_MAX, MANY_ROWS / 8);
+    assert_int_equal(node->serve->admission.counts->waiting[member->group.value], 2);
+
+    /* The oracle's checkpoint is next, so the partition's rows stay. */
+    node_member_of(node, KV_GROUP_ORACLE)->storage->cut.wanted = true;
+    assert_int_equal(sem_post(&may_finish), 0);
+    while (node->serve->admission.counts->waiting[member->group.value] == 2) {
+        (void)node_turn(node);
+    }
+    assert_int_equal(node->serve->admission.counts->waiting[member->group.value], 1);
+    assert_int_equal(*rows, MANY_ROWS);
+    assert_int_equal(sem_post(&may_finish), 0);
     assert_int_equal(sem_post(&may_finish), 0);
     node_rig_close(&rig);
 }
@@ -222,6 +262,7 @@ static void entries_are_bounded_while_another_job_keeps_checkpoints_waiting(void
     assert_true(takes_write(node, member));
 
     assert_false(takes_write(node, member));
+    assert_false(takes_write_of(node, member, LIGHT));
     assert_false(takes_entry(node, member->group));
     assert_true(takes_entry(node, KV_GROUP_ORACLE));
     assert_int_equal(sem_post(&may_finish), 0);
@@ -237,6 +278,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(writes_wait_for_a_checkpoint_that_falls_behind),
+        cmocka_unit_test(light_writers_pass_heavy_ones_within_an_allowance_for_each_checkpoint),
         cmocka_unit_test(a_long_checkpoint_releases_the_buffer_gradually),
         cmocka_unit_test(entries_are_bounded_while_another_job_keeps_checkpoints_waiting),
     };
