@@ -66,11 +66,13 @@ enum {
     WIRE_LEVEL_SPLITS = 22,
     /* A RELEASE may trim answers of up to 8 KiB; a group may ask an errand's author to rest. */
     WIRE_LEVEL_BOUNDS = 23,
+    /* Checkpoint files have format 3 or 4, whose large records have a checksum of their header. */
+    WIRE_LEVEL_CHECKED = 24,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_BOUNDS
+#define WIRE_VERSION     WIRE_LEVEL_CHECKED
 
 /* A level, and the cluster that has it. */
 struct wire_level {

@@ -9,7 +9,7 @@ static void alone_single(struct kv_machine *machine, struct wire_answer *ret)
     const struct wire_step step = wire_command_step(command, WIRE_BRANCH_THEN, 0);
     struct kv_state before = {.present = false};
     struct kv_outcome outcome;
-    /* A put does not care what it replaces, and reading a row of the checkpoint hashes its value. */
+    /* A put does not care what it replaces, so it saves a lookup. */
     const bool overwrites = step.kind == WIRE_STEP_PUT &&
                             kv_group_equal(kv_home_of(machine, command->keys[0]), machine->group) &&
                             !kv_has_stub(machine, command->keys[0]);

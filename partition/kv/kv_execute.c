@@ -151,7 +151,7 @@ static void execute_exchange(struct kv_machine *machine)
     struct placement_branch met;
     const enum wire_branch branch = placement_branch_of(&machine->tally);
     kv_branch_run(machine, branch, machine->mine, true, machine->results[branch], &met);
-    KV_ASSERT(met.verdict == WIRE_VERDICT_OK); /* it was, for the vote */
+    KV_ASSERT(met.verdict == WIRE_VERDICT_OK || kv_is_damaged(machine)); /* as for the vote */
     for (uint32_t i = 0; i < machine->command.key_count; i++) {
         const unsigned duties = duties_here(machine, i);
         if ((duties & WIRE_DUTY_OWNER) != 0) {

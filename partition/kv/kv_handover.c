@@ -145,6 +145,7 @@ static size_t pack_item(const struct kv_machine *machine, const struct kv_listed
         wire_pack_nil(ret);
         return 0;
     }
+    kv_read_value(machine, key, &state);
     wire_pack_bytes(ret, state.value);
     return state.value.size;
 }

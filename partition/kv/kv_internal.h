@@ -36,6 +36,7 @@
 struct kv_state {
     bool present;
     kv_slice value;
+    const void *unread; /* as in kv_map_row: the value has no data until kv_read_value */
     kv_timestamp version;
     struct kv_bond bond; /* what it is bound to */
 };
@@ -129,11 +130,11 @@ static inline bool kv_has_plain_votes(const struct kv_machine *machine)
 
 /* ---- kv_step.c ---- */
 
-/* What INCR and APPEND make is in the arena. */
-void kv_step_run(struct kv_machine *machine, const struct wire_step *step,
-                 const struct kv_state *stored, struct kv_outcome *ret);
+/* Both read the stored value if they need it. What INCR and APPEND make is in the arena. */
+void kv_step_run(struct kv_machine *machine, const struct wire_step *step, struct kv_state *stored,
+                 struct kv_outcome *ret);
 bool kv_guard_holds(const struct kv_machine *machine, const struct wire_step *guard,
-                    const struct kv_state *stored);
+                    struct kv_state *stored);
 
 void kv_write_stat(const struct kv_state *state, uint8_t ret[WIRE_STAT_BYTES]);
 
@@ -229,7 +230,8 @@ void kv_bind(struct kv_machine *machine, kv_slice key, kv_timestamp version,
 /* For those who watch only: it was never among the rows here. */
 void kv_note_removed(struct kv_machine *machine, kv_slice key);
 
-/* [P2] What this partition says of a key: it has it, knows it to be absent, or neither. */
+/* [P2] What this partition says of a key: it has it, knows it to be absent, or neither. The value
+ * may be unread. */
 enum kv_presence { KV_OWNED, KV_ABSENT, KV_ELSEWHERE };
 enum kv_presence kv_presence_of(const struct kv_machine *machine, kv_slice key,
                                 struct kv_state *ret);
@@ -237,6 +239,9 @@ enum kv_presence kv_presence_of(const struct kv_machine *machine, kv_slice key,
  * elsewhere counts as absent without a search of the rows. */
 enum kv_presence kv_presence_for_steps(const struct kv_machine *machine, uint32_t i,
                                        struct kv_state *ret);
+
+/* Give a key's state its value, if that is unread. After damage it is empty. */
+void kv_read_value(const struct kv_machine *machine, kv_slice key, struct kv_state *state);
 
 /* Where a key that is elsewhere probably is: stub, then memory, then home. */
 struct wire_place kv_place_of(const struct kv_machine *machine, kv_slice key);

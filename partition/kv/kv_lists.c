@@ -372,7 +372,7 @@ uint32_t kv_lists_walk(struct kv_lists *lists, struct store *rows, struct store 
     store_await(store, &need);
     store_seek(store, need.from, &cursor);
     kv_buffer_clear(&lists->next);
-    for (size_t bytes = 0; store_next(&cursor, &row); count++) {
+    for (size_t bytes = 0; store_next_stat(&cursor, &row); count++) {
         if (count == WALK_ROWS_MAX || bytes >= STORE_STEP_BYTES) {
             kv_buffer_append(&lists->next, row.key.data, row.key.size);
             return count;

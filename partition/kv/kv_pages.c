@@ -63,6 +63,9 @@ static void read_page(struct kv_machine *machine, const struct source *source,
             ret->more = true;
             return;
         }
+        if (row.value.size > 0 && !store_read(machine->rows, &row)) {
+            return;
+        }
         ret->rows[ret->row_count++] = (struct wire_row){
             row.key, row.value, true, kv_row_stat(machine, &state, source->moment)};
     }
@@ -95,7 +98,7 @@ static void read_keys(struct kv_machine *machine, const struct source *source,
                       struct wire_answer *ret)
 {
     size_t bytes = KV_ANSWER_OVERHEAD_MAX;
-    for (uint32_t i = 0; i < machine->command.key_count; i++) {
+    for (uint32_t i = 0; i < machine->command.key_count && bytes <= KV_BODY_BYTES_MAX; i++) {
         struct wire_row *found = &ret->rows[ret->row_count++];
         struct kv_map_row row;
         struct kv_state state;

@@ -73,9 +73,10 @@ enum kv_presence kv_presence_of(const struct kv_machine *machine, kv_slice key,
                                 struct kv_state *ret)
 {
     struct kv_map_row row;
-    if (store_get(machine->rows, key, &row)) {
+    if (store_stat(machine->rows, key, &row)) {
         *ret = (struct kv_state){.present = true,
                                  .value = row.value,
+                                 .unread = row.unread,
                                  .version = row.version,
                                  .bond = machine->keeps ? kv_bond_of(&machine->bonds, key)
                                                         : KV_BOND_NONE};
@@ -85,6 +86,15 @@ enum kv_presence kv_presence_of(const struct kv_machine *machine, kv_slice key,
     return kv_group_equal(kv_home_of(machine, key), machine->group) && !kv_has_stub(machine, key)
                ? KV_ABSENT
                : KV_ELSEWHERE;
+}
+
+void kv_read_value(const struct kv_machine *machine, kv_slice key, struct kv_state *state)
+{
+    struct kv_map_row row = {
+        .key = key, .value = state->value, .version = state->version, .unread = state->unread};
+    (void)store_read(machine->rows, &row);
+    state->value = row.value;
+    state->unread = NULL;
 }
 
 enum kv_presence kv_presence_for_steps(const struct kv_machine *machine, uint32_t i,

@@ -168,7 +168,7 @@ void kv_read_scan(const struct kv_machine *machine, struct wire_answer *ret)
     const bool counts = keys_only && command->value_count == 0; /* rights.h */
     ret->number = counts ? (int64_t)store_count(machine->rows) : 0;
     store_seek(machine->rows, command->keys[0], &cursor);
-    while (store_next(&cursor, &row)) {
+    while (store_next_stat(&cursor, &row)) {
         if (to.size > 0 && kv_slice_compare(row.key, to) >= 0) {
             return;
         }
@@ -194,6 +194,9 @@ void kv_read_scan(const struct kv_machine *machine, struct wire_answer *ret)
         const bool full = ret->row_count >= command->limit || bytes > KV_SCAN_BYTES_MAX;
         if (full && ret->row_count > 0) {
             ret->more = true;
+            return;
+        }
+        if (!keys_only && !store_read(machine->rows, &row)) {
             return;
         }
         ret->rows[ret->row_count] =

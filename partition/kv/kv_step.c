@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kv_step: what one guard or step does to one value. Pure: it decides, and changes nothing. */
+/* kv_step: what one guard or step does to one value. It decides, and changes no row. */
 #include <endian.h>
 #include <string.h>
 
@@ -10,6 +10,7 @@ static void step_set(struct kv_outcome *ret, kv_slice value)
     ret->changed = true;
     ret->after.present = true;
     ret->after.value = value;
+    ret->after.unread = NULL;
 }
 
 /* [K3] What it was bound to does not matter any more. */
@@ -137,9 +138,62 @@ static const struct kv_state *seen(const struct kv_machine *machine, const struc
     return kv_bond_hides(&stored->bond, machine->context.timestamp) ? &absent : stored;
 }
 
-void kv_step_run(struct kv_machine *machine, const struct wire_step *step,
-                 const struct kv_state *stored, struct kv_outcome *ret)
+/* Such a read drops the values from its answer (kv_read.c). */
+static bool omits_values(const struct kv_machine *machine)
 {
+    const struct wire_command *command = &machine->command;
+    return machine->context.read &&
+           ((command->op == WIRE_OP_GET && command->number == WIRE_GET_STAT_ONLY) ||
+            (command->op == WIRE_OP_MGET && command->number == WIRE_MGET_STAMP_ONLY));
+}
+
+/* [Y6] Return whether the step or guard looks at the bytes of a value of this size. */
+static bool needs_value(const struct kv_machine *machine, const struct wire_step *step, size_t size)
+{
+    switch (step->kind) {
+    case WIRE_STEP_GET:
+        return !omits_values(machine);
+    case WIRE_STEP_APPEND:
+    case WIRE_STEP_END:
+    case WIRE_STEP_LAST:
+    case WIRE_GUARD_LT:
+    case WIRE_GUARD_GT:
+        return true;
+    case WIRE_STEP_CAS:
+        return size == step->expected.size || size <= KV_ANSWER_VALUE_BYTES_MAX;
+    case WIRE_STEP_PUT_IF_ABSENT:
+        return size <= KV_ANSWER_VALUE_BYTES_MAX;
+    case WIRE_GUARD_EQ:
+    case WIRE_GUARD_NE:
+        return size == step->value.size;
+    case WIRE_STEP_INCR:
+    case WIRE_GUARD_AT_LEAST:
+    case WIRE_GUARD_AT_MOST:
+        return size <= KV_NUMBER_BYTES_MAX;
+    case WIRE_STEP_PUT:
+    case WIRE_STEP_REPLACE:
+    case WIRE_STEP_DELETE:
+    case WIRE_STEP_STAT:
+    case WIRE_GUARD_VERSION:
+    case WIRE_GUARD_EXISTS:
+    case WIRE_GUARD_ABSENT:
+        return false;
+    }
+    KV_UNREACHABLE();
+}
+
+static inline void read_if_needed(const struct kv_machine *machine, const struct wire_step *step,
+                                  struct kv_state *stored)
+{
+    if (stored->unread != NULL && needs_value(machine, step, stored->value.size)) {
+        kv_read_value(machine, machine->command.keys[step->key], stored);
+    }
+}
+
+void kv_step_run(struct kv_machine *machine, const struct wire_step *step, struct kv_state *stored,
+                 struct kv_outcome *ret)
+{
+    read_if_needed(machine, step, stored);
     const struct kv_state *before = seen(machine, stored);
     *ret = (struct kv_outcome){.verdict = WIRE_VERDICT_OK, .after = *before};
     switch (step->kind) {
@@ -205,8 +259,9 @@ static bool guard_number(const struct kv_state *state, int64_t *ret)
 }
 
 bool kv_guard_holds(const struct kv_machine *machine, const struct wire_step *guard,
-                    const struct kv_state *stored)
+                    struct kv_state *stored)
 {
+    read_if_needed(machine, guard, stored);
     const struct kv_state *state = seen(machine, stored);
     uint8_t stat[WIRE_STAT_BYTES];
     int64_t number;

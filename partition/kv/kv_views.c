@@ -181,7 +181,7 @@ static void drop_at_limit(struct kv_views *views, bool for_memory)
 
 /* A store shows the old row of a key before the new one, so the first sight is the one to keep. The
  * search ends at a view that has the key, because all older views read that row or an older one. */
-static void keep(struct kv_views *views, uint32_t store, const struct kv_map_row *row, bool comes)
+static void keep(struct kv_views *views, uint32_t store, struct kv_map_row *row, bool comes)
 {
     uint64_t added = 0;
     for (uint32_t i = views->count; i > 0; i--) {
@@ -196,6 +196,7 @@ static void keep(struct kv_views *views, uint32_t store, const struct kv_map_row
         }
         if (added == 0) {
             const uint64_t before = bytes_of(kept);
+            (void)store_read(views->stores[store], row); /* damage voids the whole state */
             put_row(kept, row, /* absent */ comes);
             added = bytes_of(kept) - before;
         }
@@ -207,12 +208,12 @@ static void keep(struct kv_views *views, uint32_t store, const struct kv_map_row
     }
 }
 
-static void keep_row(void *views, const struct kv_map_row *row, bool comes)
+static void keep_row(void *views, struct kv_map_row *row, bool comes)
 {
     keep(views, KV_VIEW_ROWS, row, comes);
 }
 
-static void keep_bond(void *views, const struct kv_map_row *row, bool comes)
+static void keep_bond(void *views, struct kv_map_row *row, bool comes)
 {
     keep(views, KV_VIEW_BONDS, row, comes);
 }

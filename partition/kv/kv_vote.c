@@ -236,6 +236,7 @@ static void send_values(struct kv_machine *machine, bool *spoken_of)
             kv_presence_of(machine, machine->command.keys[i], &state) != KV_OWNED) {
             continue;
         }
+        kv_read_value(machine, machine->command.keys[i], &state);
         struct placement_item *item = placement_vote_item(sent, i, WIRE_VERDICT_OK);
         item->has_value = true;
         item->value = state.value;

@@ -30,7 +30,7 @@ static kv_slice first_key(struct store *store, struct wire_range range,
     struct store_cursor cursor;
     struct kv_map_row row;
     store_seek(store, range.from, &cursor);
-    if (!store_next(&cursor, &row) || !wire_range_has(range, row.key)) {
+    if (!store_next_stat(&cursor, &row) || !wire_range_has(range, row.key)) {
         return (kv_slice){0};
     }
     memcpy(room, row.key.data, row.key.size);

@@ -24,7 +24,7 @@ enum wire_verdict placement_first_no(const struct machine_vote *votes, uint32_t 
 
 bool placement_next_tagged(struct store_cursor *cursor, struct kv_map_row *ret)
 {
-    while (store_next(cursor, ret) && ret->key.data[0] == '{') {
+    while (store_next_stat(cursor, ret) && ret->key.data[0] == '{') {
         if (wire_has_tag(ret->key)) {
             return true;
         }

@@ -29,6 +29,8 @@ struct kv_map_row {
     kv_timestamp version; /* final timestamp of the command that wrote the value */
     uint64_t hash;        /* kv_map_row_hash: its share in the digest; of a tombstone: 0 */
     bool tombstone;       /* the key is absent; no value, no version */
+    /* Only a store's base sets this. The value then has a size but no data until store_read. */
+    const void *unread;
 };
 
 /* A row's share in the digest, and its checksum on disk: XXH3-64 over key, value and version. */

@@ -47,6 +47,19 @@ static bool store_in_base(struct store *store, kv_slice key, struct kv_map_row *
     if (status != STATUS_OK && status != STATUS_NOT_FOUND) {
         store_damage(store, status);
     }
+    store->work_bytes += status == STATUS_OK && ret->unread == NULL ? ret->value.size : 0;
+    return status == STATUS_OK;
+}
+
+bool store_read(struct store *store, struct kv_map_row *row)
+{
+    store->work_bytes += row->unread != NULL ? row->value.size : 0;
+    const enum status status = store_base_read(&store->base, row);
+    if (status != STATUS_OK) {
+        store_damage(store, status);
+        row->value = (kv_slice){0};
+        row->unread = NULL;
+    }
     return status == STATUS_OK;
 }
 
@@ -64,7 +77,7 @@ static bool store_below(struct store *store, kv_slice key, struct kv_map_row *re
     return store_in_base(store, key, ret);
 }
 
-bool store_get(struct store *store, kv_slice key, struct kv_map_row *ret)
+bool store_stat(struct store *store, kv_slice key, struct kv_map_row *ret)
 {
     struct kv_map_row row;
     if (kv_map_get(store->live, key, &row)) {
@@ -75,6 +88,16 @@ bool store_get(struct store *store, kv_slice key, struct kv_map_row *ret)
         return true;
     }
     return store_has_below(store) && store_below(store, key, ret);
+}
+
+bool store_get(struct store *store, kv_slice key, struct kv_map_row *ret)
+{
+    struct kv_map_row row;
+    if (!store_stat(store, key, &row) || (row.unread != NULL && !store_read(store, &row))) {
+        return false;
+    }
+    *ret = row;
+    return true;
 }
 
 /* The live layer is about to hide a row. */
@@ -94,7 +117,7 @@ void store_put(struct store *store, kv_slice key, kv_slice value, kv_timestamp v
 {
     struct kv_map_row row;
     if (store->see != NULL) {
-        if (store_get(store, key, &row)) {
+        if (store_stat(store, key, &row)) {
             store->see(store->see_context, &row, /* comes */ false);
         }
         row = (struct kv_map_row){.key = key, .value = value, .version = version};
@@ -103,6 +126,7 @@ void store_put(struct store *store, kv_slice key, kv_slice value, kv_timestamp v
     if (store->spans != NULL) {
         store_spans_split(store, key);
     }
+    store->work_bytes += value.size;
     const uint64_t entries = kv_map_entries(store->live);
     kv_map_put(store->live, key, value, version);
     const bool is_first_change = kv_map_entries(store->live) > entries;
@@ -114,7 +138,7 @@ void store_put(struct store *store, kv_slice key, kv_slice value, kv_timestamp v
 bool store_remove(struct store *store, kv_slice key)
 {
     struct kv_map_row row;
-    if (store->see != NULL && store_get(store, key, &row)) {
+    if (store->see != NULL && store_stat(store, key, &row)) {
         store->see(store->see_context, &row, /* comes */ false);
     }
     if (!store_has_below(store)) {
@@ -152,6 +176,16 @@ uint64_t store_digest(const struct store *store)
 uint64_t store_changes(const struct store *store)
 {
     return kv_map_entries(store->live);
+}
+
+uint64_t store_changed_bytes(const struct store *store)
+{
+    return kv_map_bytes(store->live);
+}
+
+uint64_t store_work_bytes(const struct store *store)
+{
+    return store->work_bytes;
 }
 
 uint64_t store_memory_bytes(const struct store *store)

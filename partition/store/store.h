@@ -25,6 +25,7 @@
  *             Y4 The frozen layer does not change (kv_map_seal).
  *             Y5 The spans of tombstones that cursors jump over hold no row, and do not overlap.
  *             Asserted in store_check.
+ *             Y6 A large value of the base is read only for a caller that asks for it.
  * Ownership.  Keys and values are copied in. A row is valid until its own key changes, or the layers do (freeze, thaw, abandon,
  *             clear, destroy); changes of other keys leave it where it is. Rows of a base stay as long as the base, which its owner
  *             keeps until the store has been given another one. A cursor is valid until the next change.
@@ -66,7 +67,7 @@ struct store_need {
 
 /* The slots of a base. They may block on the disk. What they give is checked: key and value have legal sizes, `hash` is
  * kv_map_row_hash of the row, and it is no tombstone. Rows are valid as long as the base. Any other status than those named
- * says that it is damaged or cannot be read. */
+ * says that it is damaged or cannot be read. A row may be `unread`. */
 struct store_base_ops {
     /* Look a key up: OK or NOT_FOUND. */
     enum status (*get)(void *state, kv_slice key, struct kv_map_row *ret);
@@ -75,6 +76,9 @@ struct store_base_ops {
 
     /* The last row whose key is below `to`, or the last of all if that is empty: OK or END. */
     enum status (*before)(void *state, kv_slice to, struct kv_map_row *ret);
+
+    /* Verify the value of a row that is `unread`, and give it its data. NULL: no row ever is. */
+    enum status (*read)(void *state, struct kv_map_row *row);
 
     /* As store_fetch; it never blocks. NULL: the base is in memory. */
     void (*fetch)(void *state, const struct store_need *need, struct kv_fetch *fetch);
@@ -86,6 +90,12 @@ struct store_base {
     void *state;
     struct store_sum sum; /* known without reading it */
 };
+
+/* Give a row of this base its value, if it has been left unread. */
+static inline enum status store_base_read(const struct store_base *base, struct kv_map_row *row)
+{
+    return row->unread == NULL ? STATUS_OK : base->ops->read(base->state, row);
+}
 
 /* What a checkpoint has to write. */
 struct store_layer {
@@ -110,14 +120,22 @@ static inline enum status store_status(const struct store *store)
 /* Look a key up; false: absent, *ret is untouched. */
 bool store_get(struct store *store, kv_slice key, struct kv_map_row *ret);
 
+/* [Y6] Look a key up for its version and size. The row may be `unread`. */
+bool store_stat(struct store *store, kv_slice key, struct kv_map_row *ret);
+
+/* Give a valid row its value, if it is `unread`. After damage the value is empty, and the result
+ * false. */
+bool store_read(struct store *store, struct kv_map_row *row);
+
 /* Set a key of 1..KV_KEY_BYTES_MAX bytes. The value must not be that of the key's own row. */
 void store_put(struct store *store, kv_slice key, kv_slice value, kv_timestamp version);
 
 /* Remove a key; false: it was absent. */
 bool store_remove(struct store *store, kv_slice key);
 
-/* Show each row that put and remove make or end to `see`, which does not use the store: for a digest that holds against liars. */
-typedef void store_observer(void *context, const struct kv_map_row *row, bool comes);
+/* Show each row that put and remove make or end to `see`. The row may be `unread`, and `see` may
+ * use the store only for store_read. */
+typedef void store_observer(void *context, struct kv_map_row *row, bool comes);
 void store_observe(struct store *store, store_observer *see, void *context);
 
 uint64_t store_count(const struct store *store);
@@ -126,8 +144,12 @@ uint64_t store_digest(const struct store *store);
 /* Memory of rows and tombstones: when this is large, it is time for a checkpoint. */
 uint64_t store_memory_bytes(const struct store *store);
 
-/* Rows and tombstones in the live layer. */
+/* Rows and tombstones in the live layer, and their memory. */
 uint64_t store_changes(const struct store *store);
+uint64_t store_changed_bytes(const struct store *store);
+
+/* Bytes of all values that have been put, or read from a base. */
+uint64_t store_work_bytes(const struct store *store);
 
 /* A position between rows. */
 enum { STORE_LIVE, STORE_FROZEN, STORE_BASE, STORE_LAYERS };
@@ -143,6 +165,9 @@ void store_seek(struct store *store, kv_slice from, struct store_cursor *ret);
 
 /* Step over one row; false: there is none left, *ret is untouched. */
 bool store_next(struct store_cursor *cursor, struct kv_map_row *ret);
+
+/* [Y6] Step over one row, which may be `unread`. */
+bool store_next_stat(struct store_cursor *cursor, struct kv_map_row *ret);
 
 /* Freeze the live layer, which another thread may read from now on. O(1). Not while one is frozen. */
 void store_freeze(struct store *store, struct store_layer *ret);

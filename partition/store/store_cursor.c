@@ -103,7 +103,7 @@ void store_seek(struct store *store, kv_slice from, struct store_cursor *ret)
     (void)cursor_skip(ret, from);
 }
 
-bool store_next(struct store_cursor *cursor, struct kv_map_row *ret)
+bool store_next_stat(struct store_cursor *cursor, struct kv_map_row *ret)
 {
     if (!store_has_below(cursor->store)) {
         return kv_map_next(&cursor->maps[STORE_LIVE], ret);
@@ -117,6 +117,17 @@ bool store_next(struct store_cursor *cursor, struct kv_map_row *ret)
     }
     *ret = cursor->rows[first];
     cursor_pass(cursor, first);
+    return true;
+}
+
+bool store_next(struct store_cursor *cursor, struct kv_map_row *ret)
+{
+    struct kv_map_row row;
+    if (!store_next_stat(cursor, &row) ||
+        (row.unread != NULL && !store_read(cursor->store, &row))) {
+        return false;
+    }
+    *ret = row;
     return true;
 }
 
@@ -155,7 +166,7 @@ bool store_before(struct store *store, kv_slice to, struct kv_map_row *ret)
             passed.low = known.low;
             tombstones = SPAN_TOMBSTONES_MIN;
             found = known.low.size > 0 &&
-                    (store_get(store, known.low, ret) || layers_before(store, known.low, ret));
+                    (store_stat(store, known.low, ret) || layers_before(store, known.low, ret));
         } else {
             tombstones++;
             found = layers_before(store, passed.low, ret);

@@ -13,7 +13,7 @@ struct store {
     struct store_sum below;      /* rows of lower layers that the live one does not hide */
     struct store_sum frozen_sum; /* of the content at the freeze */
     struct kv_map *spans;        /* store_spans.c; NULL: none */
-    uint64_t walked_bytes;
+    uint64_t walked_bytes, work_bytes;
     store_observer *see; /* NULL: nobody looks */
     void *see_context;
 };
@@ -34,7 +34,8 @@ static inline void store_damage(struct store *store, enum status status)
 
 /* ---- store_cursor.c ---- */
 
-/* The last row below `to`, or the last of all if that is empty. False: there is none. */
+/* The last row below `to`, or the last of all if that is empty. It may be `unread`. False: there is
+ * none. */
 bool store_before(struct store *store, kv_slice to, struct kv_map_row *ret);
 
 /* ---- store_spans.c ---- */

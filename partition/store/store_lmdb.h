@@ -97,6 +97,7 @@ void store_lmdb_view_destroy(struct store_lmdb_view **view);
 
 uint64_t store_lmdb_view_generation(const struct store_lmdb_view *view);
 bool store_lmdb_view_is_padded(const struct store_lmdb_view *view);
+bool store_lmdb_view_is_checked(const struct store_lmdb_view *view);
 
 /* All rows will be read, so wait for many pages at once instead of one after another. */
 void store_lmdb_view_read_ahead(struct store_lmdb_view *view);
@@ -150,6 +151,10 @@ KV_MUST_CHECK enum status store_lmdb_write_new(struct store_lmdb *lmdb,
 /* Before anything is put: if the environment is empty, it gets format 2, whose keys are
  * padded (Z5). Any other keeps its format. Releases before 0.6 read only format 1. */
 void store_lmdb_write_pad(struct store_lmdb_write *write);
+
+/* From now on, large records get a checksum of their header (Y6). Format 1 becomes 3, and 2 becomes
+ * 4. Releases before 0.7 read neither. */
+void store_lmdb_write_check(struct store_lmdb_write *write);
 
 /* Put a frozen layer onto its table; a whole one replaces what the table has. */
 void store_lmdb_write_layer(struct store_lmdb_write *write, uint32_t table,

@@ -205,7 +205,8 @@ static void visit_row(struct descent *descent, const struct node *node)
     descent->rows--;
     descent->bytes -= bytes > STORE_LMDB_RECORD_OVERHEAD ? bytes - STORE_LMDB_RECORD_OVERHEAD : 0;
     descent->exact = descent->exact || kv_slice_equal(node->key, descent->need->from);
-    if (node->large != 0 && bytes <= KV_VALUE_BYTES_MAX + STORE_LMDB_RECORD_OVERHEAD) {
+    if (node->large != 0 &&
+        bytes <= KV_VALUE_BYTES_MAX + STORE_LMDB_RECORD_OVERHEAD + STORE_LMDB_CHECK_BYTES) {
         (void)has_pages(descent, node->large,
                         (PAGE_HEAD - 1 + bytes) / descent->view->page_bytes + 1);
     }

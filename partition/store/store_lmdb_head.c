@@ -17,9 +17,10 @@
 #include "partition/store/store_lmdb_internal.h"
 
 #define HEAD_MAGIC      "KVSTHEAD"
-#define HEAD_PLAIN      1u
-#define HEAD_PADDED     2u
 #define HEAD_NAME_BYTES (STORE_LMDB_NAME_BYTES_MAX + 1)
+
+/* The format version is the first one plus these. */
+enum { HEAD_FIRST = 1, HEAD_PADDED = 1, HEAD_CHECKED = 2 };
 
 struct head_fixed {
     char magic[8];
@@ -57,8 +58,10 @@ enum status store_lmdb_head_put(const struct store_lmdb *lmdb, MDB_txn *txn, MDB
                                 const struct store_lmdb_head *head)
 {
     const struct store_lmdb_options *options = &lmdb->options;
+    const uint32_t version =
+        HEAD_FIRST + (head->padded ? HEAD_PADDED : 0U) + (head->checked ? HEAD_CHECKED : 0U);
     struct head_bytes bytes = {
-        .fixed = {.version = htole32(head->padded ? HEAD_PADDED : HEAD_PLAIN),
+        .fixed = {.version = htole32(version),
                   .tables = htole32(options->table_count + 1),
                   .cluster = htole64(options->cluster.value),
                   .group = htole16(options->group.value),
@@ -105,7 +108,7 @@ static enum status head_decode(const struct store_lmdb *lmdb, kv_slice record,
         le64toh(sum) != XXH3_64bits(record.data, size)) {
         return STATUS_CORRUPT;
     }
-    if (le32toh(fixed.version) != HEAD_PLAIN && le32toh(fixed.version) != HEAD_PADDED) {
+    if (le32toh(fixed.version) - HEAD_FIRST > HEAD_PADDED + HEAD_CHECKED) {
         return STATUS_VERSION;
     }
     const enum status status = head_check_owner(lmdb, &fixed);
@@ -144,7 +147,9 @@ enum status store_lmdb_head_get(const struct store_lmdb *lmdb, MDB_txn *txn, MDB
     if (le64toh(bytes.fixed.transaction) != (uint64_t)mdb_txn_id(txn)) {
         return STATUS_CORRUPT;
     }
-    ret->padded = le32toh(bytes.fixed.version) == HEAD_PADDED;
+    const uint32_t features = le32toh(bytes.fixed.version) - HEAD_FIRST;
+    ret->padded = (features & HEAD_PADDED) != 0;
+    ret->checked = (features & HEAD_CHECKED) != 0;
     ret->generation = le64toh(bytes.fixed.generation);
     for (uint32_t t = 0; t <= lmdb->options.table_count; t++) {
         ret->sums[t] =

@@ -32,6 +32,11 @@ _Static_assert(STORE_LMDB_PIECE_BYTES <= KV_VALUE_BYTES_MAX, "a piece is a value
 /* What a record of a row has beside the value. */
 #define STORE_LMDB_RECORD_OVERHEAD 18
 
+/* In formats 3 and 4, a record with a value of at least this size also has a checksum of its
+ * header. Hashing a smaller value costs less than finding it. */
+#define STORE_LMDB_CHECKED_BYTES_MIN 1024
+#define STORE_LMDB_CHECK_BYTES       8
+
 /* Views at a time: the machine's, a walk, a transfer to each of a group's other members, and some that end late. */
 #define STORE_LMDB_VIEWS_MAX 64
 
@@ -86,7 +91,8 @@ struct store_lmdb {
 /* Whose an environment is, and what it has. */
 struct store_lmdb_head {
     uint64_t generation;
-    bool padded;                                /* format 2 */
+    bool padded;                                /* format 2 or 4 */
+    bool checked;                               /* format 3 or 4 */
     struct store_sum sums[STORE_LMDB_SUMS_MAX]; /* by table */
 };
 
@@ -181,7 +187,7 @@ enum status store_lmdb_file_status(const struct store_lmdb *lmdb, MDB_env *env, 
 
 /* ---- store_lmdb_view.c ---- */
 
-/* The slot `next` of a table's base. */
+/* Find the next row as a table's base does, and read its value. */
 enum status store_lmdb_next(void *state, kv_slice from, bool behind, struct kv_map_row *ret);
 
 /* ---- store_lmdb_fetch.c ---- */
@@ -234,11 +240,16 @@ int store_lmdb_cursor_get(const struct store_lmdb_view *view, MDB_cursor *cursor
 
 /* ---- store_lmdb_record.c ---- */
 
-/* The value of a record; ret has STORE_LMDB_RECORD_OVERHEAD + value.size bytes. */
-void store_lmdb_record_encode(uint64_t hash, kv_timestamp version, kv_slice value, uint8_t *ret);
+/* Return the size of a new record for a value. */
+size_t store_lmdb_record_bytes(const struct store_lmdb_head *head, kv_slice value);
 
-/* A record as a row, which borrows from it. CORRUPT: it is not what was written. */
+/* Fill in a record of that size. */
+void store_lmdb_record_encode(const struct kv_map_row *row, MDB_val record);
+
+/* Make a row that borrows from a record. If the header has a checksum, the row is `unread`, and the
+ * second function completes it. CORRUPT: the record is not what was written. */
 enum status store_lmdb_record_decode(kv_slice key, kv_slice record, struct kv_map_row *ret);
+enum status store_lmdb_record_read(struct kv_map_row *row);
 
 /* The hash that a record of at least STORE_LMDB_RECORD_OVERHEAD bytes claims. */
 uint64_t store_lmdb_record_hash(kv_slice record);

@@ -6,8 +6,8 @@
 #include "multicast/file/file_mapped.h"
 #include "partition/store/store_lmdb_internal.h"
 
-/* [Z10] The arguments of a read, which runs in file_mapped_read. Its checksum touches every byte of
- * the row, so the caller cannot fault on it later. */
+/* [Z10] The arguments of a read, which runs in file_mapped_read. Its checksums touch every byte
+ * that the caller gets, so the caller cannot fault on one later. */
 struct lookup {
     struct store_lmdb_table *table;
     kv_slice key;
@@ -75,6 +75,17 @@ static enum status view_get(void *state, kv_slice key, struct kv_map_row *ret)
     return file_mapped_read(read_row, &(struct lookup){.table = state, .key = key, .ret = ret});
 }
 
+static enum status read_value(void *row)
+{
+    return store_lmdb_record_read(row);
+}
+
+static enum status view_read(void *state, struct kv_map_row *row)
+{
+    (void)state;
+    return row->unread == NULL ? STATUS_OK : file_mapped_read(read_value, row);
+}
+
 /* Step `scan` to the wanted key. */
 static int step(struct store_lmdb_table *table, kv_slice from, bool behind, MDB_val *key,
                 MDB_val *value)
@@ -117,7 +128,7 @@ static enum status read_next(void *context)
     return store_lmdb_record_decode(table->at, store_lmdb_slice(value), lookup->ret);
 }
 
-enum status store_lmdb_next(void *state, kv_slice from, bool behind, struct kv_map_row *ret)
+static enum status view_next(void *state, kv_slice from, bool behind, struct kv_map_row *ret)
 {
     struct store_lmdb_table *table = state;
     struct lookup lookup = {.table = table, .key = from, .behind = behind, .ret = ret};
@@ -126,6 +137,12 @@ enum status store_lmdb_next(void *state, kv_slice from, bool behind, struct kv_m
         store_lmdb_read_ahead(table, ret);
     }
     return status;
+}
+
+enum status store_lmdb_next(void *state, kv_slice from, bool behind, struct kv_map_row *ret)
+{
+    const enum status status = view_next(state, from, behind, ret);
+    return status != STATUS_OK ? status : view_read(state, ret);
 }
 
 static enum status read_before(void *context)
@@ -159,8 +176,11 @@ static enum status view_before(void *state, kv_slice to, struct kv_map_row *ret)
     return file_mapped_read(read_before, &(struct lookup){.table = state, .key = to, .ret = ret});
 }
 
-static const struct store_base_ops view_ops = {
-    .get = view_get, .next = store_lmdb_next, .before = view_before, .fetch = store_lmdb_fetch};
+static const struct store_base_ops view_ops = {.get = view_get,
+                                               .next = view_next,
+                                               .before = view_before,
+                                               .read = view_read,
+                                               .fetch = store_lmdb_fetch};
 
 struct store_base store_lmdb_view_base(struct store_lmdb_view *view, uint32_t table)
 {
@@ -254,6 +274,11 @@ bool store_lmdb_view_is_padded(const struct store_lmdb_view *view)
     return view->head.padded;
 }
 
+bool store_lmdb_view_is_checked(const struct store_lmdb_view *view)
+{
+    return view->head.checked;
+}
+
 /* ---- Blobs ---- */
 
 static enum status view_piece(struct store_lmdb_view *view, const char *name, uint32_t number,
@@ -261,8 +286,9 @@ static enum status view_piece(struct store_lmdb_view *view, const char *name, ui
 {
     struct store_lmdb_blob_key key;
     store_lmdb_blob_key(name, number, &key);
-    return view_get(&view->tables[view->lmdb->options.table_count],
-                    kv_slice_of(key.bytes, key.size), ret);
+    struct store_lmdb_table *table = &view->tables[view->lmdb->options.table_count];
+    const enum status status = view_get(table, kv_slice_of(key.bytes, key.size), ret);
+    return status != STATUS_OK ? status : view_read(table, ret);
 }
 
 enum status store_lmdb_view_piece(struct store_lmdb_view *view, const char *name, uint32_t number,

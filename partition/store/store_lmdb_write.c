@@ -113,6 +113,11 @@ void store_lmdb_write_pad(struct store_lmdb_write *write)
     write->head.padded = write->head.padded || write->used_bytes_before == 0;
 }
 
+void store_lmdb_write_check(struct store_lmdb_write *write)
+{
+    write->head.checked = true;
+}
+
 /* Half of a leaf has 16 records of 30 bytes or more, so there is always room for this much. */
 #define LEAF_SAFE_BYTES 256
 
@@ -135,13 +140,15 @@ static int write_record(struct store_lmdb_write *write, uint32_t table, kv_slice
     struct store_lmdb_key room;
     KV_ASSERT(key.size <= KV_KEY_BYTES_MAX); /* Z5 */
     MDB_val at = store_lmdb_key(&write->head, key, &room);
-    MDB_val record = {.mv_size = STORE_LMDB_RECORD_OVERHEAD + value.size};
+    MDB_val record = {.mv_size = store_lmdb_record_bytes(&write->head, value)};
     int code = flags == MDB_APPEND ? MDB_SUCCESS : make_room(write, dbi, at, record.mv_size);
     if (code == MDB_SUCCESS) {
         code = mdb_put(write->txn, dbi, &at, &record, flags | MDB_RESERVE);
     }
     if (code == MDB_SUCCESS) {
-        store_lmdb_record_encode(hash, version, value, record.mv_data);
+        const struct kv_map_row row = {
+            .key = key, .value = value, .version = version, .hash = hash};
+        store_lmdb_record_encode(&row, record);
     }
     return code;
 }

@@ -65,7 +65,7 @@ void store_walk_begin(struct store_walk *walk)
         walk->has_next = store_before(walk->store, walk->to, &walk->next);
     } else {
         store_seek(walk->store, walk->from, &walk->cursor);
-        walk->has_next = store_next(&walk->cursor, &walk->next);
+        walk->has_next = store_next_stat(&walk->cursor, &walk->next);
     }
 }
 
@@ -84,7 +84,7 @@ static bool step(struct store_walk *walk, struct kv_map_row *ret)
     }
     if (!kept || (walk->has_next && kv_slice_equal(walk->next.key, ret->key))) {
         walk->has_next = walk->backward ? store_before(walk->store, ret->key, &walk->next)
-                                        : store_next(&walk->cursor, &walk->next);
+                                        : store_next_stat(&walk->cursor, &walk->next);
     }
     if (kept) {
         advance_kept(walk);

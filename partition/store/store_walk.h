@@ -46,7 +46,7 @@ bool store_get_kept(struct store *store, const struct store_kept *kept, kv_slice
 
 void store_walk_begin(struct store_walk *walk);
 
-/* False: no row is left. */
+/* The row may be `unread` (store_read). False: no row is left. */
 bool store_walk_next(struct store_walk *walk, struct kv_map_row *ret);
 
 /* Of all rows and tombstones that walks of this store have passed, each with so many bytes more. */

@@ -16,9 +16,10 @@
  * machine is faulty. */
 #define LIVES_MAX 4
 
-static void count_row(void *context, const struct kv_map_row *row, bool comes)
+static void count_row(void *context, struct kv_map_row *row, bool comes)
 {
     const struct bft_table *table = context;
+    (void)store_read(table->rows, row); /* damage voids the whole state */
     bft_count_row(table->sum, table->number, row, comes);
 }
 

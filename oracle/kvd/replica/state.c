@@ -27,7 +27,7 @@ struct state {
     char directory[STATE_PATH_BYTES];
     struct store_lmdb *lmdb;
     struct store_lmdb_view *view; /* that the stores stand on; NULL: none yet */
-    bool pads;                    /* new files get format 2 */
+    uint16_t level;               /* the cluster has reached at least this feature level */
     uint64_t copy_bytes_max;
 
     /* While a checkpoint is under way. */
@@ -55,7 +55,7 @@ struct state *state_new(const struct state_settings *settings, struct engine *en
 
 void state_permit(struct state *state, uint16_t level, uint64_t copy_bytes_max)
 {
-    state->pads = state->pads || level >= WIRE_LEVEL_PADDED;
+    state->level = level > state->level ? level : state->level;
     state->copy_bytes_max = copy_bytes_max;
 }
 
@@ -200,7 +200,10 @@ enum status state_open(struct state *state, const char *directory, struct kv_buf
         status = store_lmdb_view_new(state->lmdb, &state->view);
     }
     if (status == STATUS_OK && store_lmdb_view_is_padded(state->view)) {
-        state->pads = true; /* so the cluster has reached that level */
+        state_permit(state, WIRE_LEVEL_PADDED, state->copy_bytes_max);
+    }
+    if (status == STATUS_OK && store_lmdb_view_is_checked(state->view)) {
+        state_permit(state, WIRE_LEVEL_CHECKED, state->copy_bytes_max);
     }
     if (status == STATUS_OK && store_lmdb_view_generation(state->view) > 0) {
         status = read_back(state->lmdb, STATE_WALK_BYTES);
@@ -287,7 +290,8 @@ static bool has_layer(struct store_lmdb_view *view, uint32_t table, const struct
         if (!kv_map_next(&cursor, &row)) {
             break;
         }
-        const enum status status = base.ops->get(base.state, row.key, &found);
+        enum status status = base.ops->get(base.state, row.key, &found);
+        status = status != STATUS_OK ? status : store_base_read(&base, &found);
         same = row.tombstone ? status == STATUS_NOT_FOUND
                              : status == STATUS_OK && kv_slice_equal(row.value, found.value) &&
                                    kv_timestamp_compare(row.version, found.version) == 0;
@@ -310,8 +314,11 @@ static enum status begin_write(const struct state *state, struct store_lmdb *lmd
                                struct store_lmdb_write **ret)
 {
     const enum status status = store_lmdb_write_new(lmdb, ret);
-    if (status == STATUS_OK && state->pads) {
+    if (status == STATUS_OK && state->level >= WIRE_LEVEL_PADDED) {
         store_lmdb_write_pad(*ret);
+    }
+    if (status == STATUS_OK && state->level >= WIRE_LEVEL_CHECKED) {
+        store_lmdb_write_check(*ret);
     }
     return status;
 }

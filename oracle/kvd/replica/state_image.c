@@ -72,6 +72,7 @@ static enum status put_table(struct image_writer *writer, const struct store_bas
     put_name(writer, name);
     put_number(writer, base->sum.count, 8);
     while ((status = base->ops->next(base->state, at, rows > 0, &row)) == STATUS_OK &&
+           (status = store_base_read(base, &row)) == STATUS_OK &&
            (status = file_writer_status(writer->file)) == STATUS_OK) {
         put_number(writer, row.key.size, 2);
         put_number(writer, row.version.clock.value, 8);
