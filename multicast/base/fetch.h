@@ -12,6 +12,7 @@
 struct kv_fetch {
     uint32_t pages_max; /* the round ends when so many are missing; 0: look, but request none */
     uint32_t missing;   /* pages that are not in memory */
+    bool skips_values;  /* the work on the present key or range does not read values */
     const void *last;   /* an address in the last of them, only for `wait` */
     void (*wait)(const void *last);
 };

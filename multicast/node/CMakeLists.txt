@@ -4,7 +4,7 @@ kv_core(kv_node_queue serve/node_queue.c serve/node_window.c LIBS kv_wire)
 kv_library(kv_node
   base/node_base.c base/node_crew.c base/node_fetch.c base/node_load.c base/node_meter.c
   base/node_outbox.c base/node_pace.c base/node_port.c base/node_sync.c base/node_waiters.c
-  storage/node_backup.c storage/node_backup_files.c storage/node_catch_up.c
+  storage/node_backup.c storage/node_backup_files.c storage/node_buffer.c storage/node_catch_up.c
   storage/node_checkpoint.c storage/node_compact.c storage/node_jobs.c storage/node_keep.c
   storage/node_kept.c storage/node_quarantine.c storage/node_records.c storage/node_recover.c
   storage/node_retention.c storage/node_space.c storage/node_staging.c storage/node_storage.c
@@ -18,7 +18,7 @@ kv_library(kv_node
   membership/node_pings.c membership/node_stop.c membership/node_suspension.c
   serve/node_admission.c serve/node_admission_turn.c serve/node_effects.c serve/node_facts.c
   serve/node_problems.c serve/node_reads.c serve/node_requests.c serve/node_serve.c
-  serve/node_status.c serve/node_watch.c
+  serve/node_slices.c serve/node_status.c serve/node_watch.c
   node.c node_receive.c node_replicas.c node_timers.c node_turn.c
   LIBS kv_node_config kv_node_mesh kv_node_queue kv_node_tuner kv_node_peer_record kv_node_workers
     kv_order kv_log kv_net kv_resources PkgConfig::XXHASH)

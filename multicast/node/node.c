@@ -124,6 +124,9 @@ static void fill_in_defaults(struct node_settings *settings)
     if (settings->scrub_us == 0) {
         settings->scrub_us = NODE_SCRUB_US;
     }
+    if (settings->slice_bytes == 0) {
+        settings->slice_bytes = NODE_SLICE_BYTES;
+    }
     if (settings->backup_lease_us == 0) {
         settings->backup_lease_us = NODE_BACKUP_LEASE_US;
     }

@@ -61,6 +61,7 @@ static void make_cores(struct node *node, struct node_member *member)
         settings.raft.seed = node->now.us * KV_NODES_MAX + node->self.value;
     }
     member->order = order_new(&settings, node->now);
+    order_allow(member->order, (kv_index){0});
     order_set_level(member->order, node_level(node));
     order_set_offers(member->order, node_directory_wants_offers(node));
 }

@@ -51,7 +51,7 @@ static bool flush(struct node *node, bool synced)
             continue;
         }
         any = true;
-        node_catch_up_flush(node, member);
+        node_slices_flush(node, member);
         member->touched = false;
         if (!synced && syncs_first(member) && !node_sync_is_beside(node)) {
             node_put_out(node, member);
@@ -106,7 +106,7 @@ static bool has_work_left(const struct node *node)
     for (uint32_t i = 0; i < node->member_count; i++) {
         any = any || node->members[i].touched;
     }
-    return any || node_catch_up_continues(node);
+    return any || node_catch_up_continues(node) || node_slices_continue(node);
 }
 
 bool node_turn(struct node *node)
@@ -133,7 +133,7 @@ bool node_turn(struct node *node)
 
     node_admission_begin_writes(node);
     settle(node, false);
-    if (node_admission_poll_reads(node)) {
+    if (node_admission_has_reads(node)) {
         node_outbox_send(&node->outbox, false); /* nothing waits for the backlog of reads */
         node_admission_run_reads(node);
         settle(node, false);
@@ -152,6 +152,7 @@ bool node_turn(struct node *node)
         node_crew_flush(node);
     }
 
+    node_slices_end_turn(node);
     node_watch_turn(node);
     node_admission_end_turn(node);
     (void)node_timers_run(node, NODE_STAGE_QUEUE);

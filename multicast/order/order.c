@@ -27,6 +27,7 @@ struct order *order_new(const struct order_settings *settings, kv_instant now)
     order->self = settings->raft.self;
     order->now = now;
     order->wake = KV_INSTANT_NEVER;
+    order->allowed.value = UINT64_MAX;
     order->sessions.max = ORDER_SESSIONS_MAX;
     order->own.max = ORDER_OWN_MAX;
     order->trace = settings->raft.trace;
@@ -357,6 +358,24 @@ kv_instant order_deadline(const struct order *order)
 {
     const kv_instant due = order->company.count > 0 ? order->company.due : KV_INSTANT_NEVER;
     return kv_instant_min(kv_instant_min(raft_deadline(order->raft), order->wake), due);
+}
+
+void order_allow(struct order *order, kv_index last)
+{
+    order->allowed = last;
+}
+
+bool order_is_behind(const struct order *order)
+{
+    return order->scanned.value < raft_commit(order->raft).value;
+}
+
+bool order_can_serve(const struct order *order)
+{
+    const kv_index next = {order->scanned.value + 1};
+    return raft_can_serve(order->raft) &&
+           (!order_is_behind(order) ||
+            raft_entry(order->raft, next)->term.value == raft_term(order->raft).value);
 }
 
 void order_set_busy(struct order *order, bool busy)

@@ -206,6 +206,15 @@ void order_set_round_trip(struct order *order, uint64_t us);
 /* [I7] The groups of which this node reaches no majority: they get only the least patience. */
 void order_set_unreached(struct order *order, kv_group_set groups);
 
+/* [I12] Later steps treat no entry after `last` as committed. Initially there is no such limit. */
+void order_allow(struct order *order, kv_index last);
+
+/* Return whether that limit holds committed entries back. */
+bool order_is_behind(const struct order *order);
+
+/* Return whether this replica leads, and has looked at all entries of earlier terms. */
+bool order_can_serve(const struct order *order);
+
 /* [rule 49] Whether the node is short of CPU time. It then omits messages that only save a delay. */
 void order_set_busy(struct order *order, bool busy);
 
@@ -261,8 +270,8 @@ const struct raft *order_raft(const struct order *order);
 
 kv_timestamp order_cursor(const struct order *order); /* everything up to it is delivered */
 uint64_t order_delivered(const struct order *order);  /* length of the delivered sequence */
-kv_index order_delivered_index(
-    const struct order *order); /* the committed prefix that was looked at: the commit index */
+kv_index
+order_delivered_index(const struct order *order); /* the committed prefix that was looked at */
 uint32_t
 order_undelivered(const struct order *order); /* committed messages that wait for their turn */
 uint32_t

@@ -5,7 +5,10 @@
 void order_check(const struct order *order)
 {
     const struct order_message *first = order_candidates_first(&order->candidates);
-    KV_ASSERT(order->scanned.value == raft_commit(order->raft).value);
+    const kv_index commit = raft_commit(order->raft);
+    KV_ASSERT(
+        order->scanned.value == commit.value ||
+        (order->scanned.value < commit.value && order->scanned.value >= order->allowed.value));
     KV_ASSERT(order->scanned_reach.value <= order_tail_reach(order).value); /* O1 */
     KV_ASSERT(order->candidates.count <= order->messages.count);
     KV_ASSERT(order->candidates.offers <= order->candidates.count);

@@ -254,7 +254,8 @@ static bool deliver_at_once(struct order *order, struct order_message *command)
 void order_scan_committed(struct order *order)
 {
     kv_index commit = raft_commit(order->raft);
-    if (order->scanned.value == commit.value) {
+    commit = commit.value < order->allowed.value ? commit : order->allowed;
+    if (order->scanned.value >= commit.value) {
         return;
     }
     struct order_tail_item *item;

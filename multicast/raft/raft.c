@@ -492,7 +492,7 @@ struct wire_entry *raft_entry(const struct raft *raft, kv_index index)
 
 struct raft_snapshot_point raft_snapshot_point_at(const struct raft *raft, kv_index index)
 {
-    KV_ASSERT(index.value > raft->log.base.value && index.value <= raft->commit.value);
+    KV_ASSERT(index.value >= raft->log.base.value && index.value <= raft->commit.value);
     uint32_t position = raft->config_count - 1;
     while (raft->configs[position].index.value > index.value) {
         position--; /* ends at the first one, whose index is at most the snapshot's */

@@ -110,7 +110,7 @@ int64_t wire_read_int(struct wire_reader *reader)
     }
 }
 
-uint64_t wire_read_uint_wide(struct wire_reader *reader)
+__attribute__((noinline)) static uint64_t read_any_uint(struct wire_reader *reader)
 {
     int type = next_type(reader);
     switch (type) {
@@ -136,6 +136,15 @@ uint64_t wire_read_uint_wide(struct wire_reader *reader)
         }
         return corrupt(reader);
     }
+}
+
+/* Most wide numbers are clocks. */
+uint64_t wire_read_uint_wide(struct wire_reader *reader)
+{
+    if (wire_reader_rest(reader) > sizeof(uint64_t) && *reader->at == UINT_64) {
+        return head(reader, sizeof(uint64_t));
+    }
+    return read_any_uint(reader);
 }
 
 bool wire_read_bool(struct wire_reader *reader)

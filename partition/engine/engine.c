@@ -95,11 +95,26 @@ static void engine_on_event(struct engine *engine, const struct engine_event *ev
     }
 }
 
+static void engine_slice_end(struct engine *engine)
+{
+    struct engine_slice *slice = &engine->slice;
+    const bool lags = !TAILQ_EMPTY(&engine->jobs.wanting);
+    slice->queued_bytes = lags ? slice->queued_bytes : 0;
+    if (slice->allowance != NULL) {
+        const uint64_t work = engine_work(engine);
+        engine->effects->work = work - slice->reported + engine->effects->bytes.size;
+        engine->effects->lag = lags + slice->queued_bytes;
+        slice->reported = work;
+    }
+    slice->allowance = NULL;
+}
+
 void engine_step(struct engine *engine, const struct engine_event *event,
                  struct engine_effects *effects)
 {
     engine_effects_clear(effects);
     engine->effects = effects;
+    engine->slice.allowance = event->allowance;
     engine->steps++;
     engine->now = event->now.us > engine->now.us ? event->now : engine->now;
     engine->jobs.max = event->jobs_max < ENGINE_JOBS_MAX ? event->jobs_max : ENGINE_JOBS_MAX;
@@ -144,6 +159,7 @@ void engine_step(struct engine *engine, const struct engine_event *event,
     } else {
         engine_maybe_drive(engine, event->directory);
     }
+    engine_slice_end(engine);
     engine_effects_settle(effects);
     engine->effects = NULL;
 }
@@ -194,6 +210,15 @@ uint32_t engine_runs(const struct engine *engine)
     return engine->run_count;
 }
 
+uint64_t engine_changed_bytes(const struct engine *engine)
+{
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < engine->store_count; i++) {
+        bytes += store_changed_bytes(engine->stores[i].store);
+    }
+    return bytes;
+}
+
 uint64_t engine_keys(const struct engine *engine)
 {
     return engine->machine.ops->keys(engine->machine.state);
@@ -202,7 +227,11 @@ uint64_t engine_keys(const struct engine *engine)
 enum status engine_status(const struct engine *engine)
 {
     const struct machine_store *stores = engine->stores;
-    for (uint32_t i = 0; i < engine->store_count; i++) {
+#pragma GCC unroll 4
+    for (uint32_t i = 0; i < MACHINE_STORES_MAX; i++) {
+        if (stores[i].store == NULL) {
+            break;
+        }
         if (store_status(stores[i].store) != STATUS_OK) {
             return store_status(stores[i].store);
         }

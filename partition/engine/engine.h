@@ -40,6 +40,7 @@
  *             E10 The places of a lock that is held are granted, so nobody else has a turn on what it holds alone.
  *             E11 A command with a token has its turn only inside of that lock, while it is held; one at a time.
  *             E12 A vetoed message awaits no vote, and its own leaves only with the final timestamp.
+ *             E13 A step exceeds its allowance by at most one command that has variables or ranges.
  *             Asserted in engine_check.c, engine_lock.c, engine_queue.c and engine_run.c.
  * Ownership.  Inputs are borrowed until the call returns (entries may be kept by reference); effects until the next step or
  *             engine_load. */
@@ -98,6 +99,7 @@ struct engine_read_answer {
     kv_timestamp timestamp; /* of the last message that it has seen */
     kv_slice answer;        /* encoded wire_answer */
     bool wide;              /* it shows several variables [placement.md, R4] */
+    bool again;             /* there is no answer: the driver has to bring the read again */
 };
 
 /* A computation for whoever has time. Each one comes back by WORKED, once, or the engine is destroyed and it is dropped. */
@@ -129,6 +131,9 @@ struct engine_effects {
     uint32_t wake_count, wake_capacity;
     bool announce; /* the leader waits for followers to run one of them, too: RAFT_EVENT_ANNOUNCE */
     struct kv_buffer bytes; /* of answers */
+    /* A step with an allowance sets these two. While `lag` is not 0, commands wait for a TICK with
+     * more allowance, and it is about the memory of those that have had to queue meanwhile. */
+    uint64_t work, lag;
 };
 
 /* The body of that entry; *ret is cleared first. */
@@ -230,6 +235,9 @@ struct engine_pauses engine_pauses(const struct engine *engine);
 
 /* Batches of the mode `verify` that were settled otherwise than this member had computed. */
 uint64_t engine_outvoted(const struct engine *engine);
+
+/* Memory of the rows that have changed since the stores were last frozen. */
+uint64_t engine_changed_bytes(const struct engine *engine);
 
 uint64_t engine_keys(const struct engine *engine);
 uint64_t engine_sessions(const struct engine *engine);

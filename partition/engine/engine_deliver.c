@@ -99,6 +99,8 @@ static void engine_deliver_run(struct engine *engine, const struct engine_event 
     engine_signal_keep_awaited(engine, run);
     engine_forecast_redeem(engine, run);
     engine_places_enter(engine, run);
+    engine->slice.queued_bytes +=
+        run->body.size + (run->place_count + 1) * (uint64_t)ENGINE_PLACE_BYTES;
     if (run->lined && engine_lock_is_awaited(run)) {
         engine_lock_stop_waiting(engine, run); /* [lock-waits.md, LW1] */
     }
@@ -136,7 +138,8 @@ static void engine_deliver_opened(struct engine *engine, const struct engine_eve
         engine_on_settle(engine, *calls);
     } else if (alone && refusal == WIRE_VERDICT_OK && engine->footprint.token.clock.value == 0 &&
                !engine->gate.closed && (calls == NULL || calls->kind != MACHINE_CALLS_BATCH) &&
-               !engine_job_may_go_out(engine) && engine_queue_is_free(engine)) {
+               !engine_job_may_go_out(engine) && engine_queue_is_free(engine) &&
+               (!engine_slice_is_over(engine) || engine->footprint.count == 0)) {
         engine_deliver_now(engine, session, reply);
     } else {
         if (session != NULL && refusal == WIRE_VERDICT_OK) {

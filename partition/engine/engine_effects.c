@@ -83,9 +83,12 @@ void engine_emit_read(struct engine *engine, uint64_t token, kv_timestamp timest
 {
     struct engine_effects *effects = engine->effects;
     ENGINE_GROW(effects->reads, effects->read_count, effects->read_capacity);
-    effects->reads[effects->read_count++] =
-        (struct engine_read_answer){token, timestamp, engine_effects_copy(effects, answer),
-                                    engine->footprint.everything || engine->footprint.count > 1};
+    effects->reads[effects->read_count++] = (struct engine_read_answer){
+        .token = token,
+        .timestamp = timestamp,
+        .answer = engine_effects_copy(effects, answer),
+        .wide = engine->footprint.everything || engine->footprint.count > 1,
+        .again = answer.size == 0};
 }
 
 struct engine_send *engine_emit_send(struct engine *engine)

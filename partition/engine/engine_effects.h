@@ -8,6 +8,8 @@
 /* Append a zeroed element and return it. */
 struct engine_send *engine_emit_send(struct engine *engine);
 void engine_emit_reply(struct engine *engine, const struct engine_reply *reply);
+
+/* An empty answer gives the read back to the driver. */
 void engine_emit_read(struct engine *engine, uint64_t token, kv_timestamp timestamp,
                       kv_slice answer);
 struct engine_append *engine_emit_append(struct engine *engine);

@@ -20,6 +20,12 @@ enum engine_event_kind {
     ENGINE_EVENT_TICK    /* time has passed, or the member's role may have changed */
 };
 
+/* A step begins no more commands than these allow (engine_slice.h). Either may be negative. */
+struct engine_allowance {
+    int64_t work;         /* about the bytes that commands read, write and answer */
+    int64_t answer_bytes; /* for reads that have waited */
+};
+
 struct engine_event {
     enum engine_event_kind kind;
     kv_instant now;
@@ -27,6 +33,7 @@ struct engine_event {
     /* Computations that may be out, for every kind; 0: they are done inside of the step. May change
      * at any time. */
     uint32_t jobs_max;
+    const struct engine_allowance *allowance; /* for every kind; NULL: no limit */
     bool batch_held; /* for every kind: a batch that is out cannot run until an operator acts */
     bool paused;     /* for every kind: start no errand or expiry [snapshots.md, SN8] */
     const struct wire_directory *directory; /* the node's copy, for every kind; NULL: none */

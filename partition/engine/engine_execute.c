@@ -198,6 +198,10 @@ void engine_read_park(struct engine *engine, struct engine_run *run)
 void engine_read_resume(struct engine *engine, struct engine_run *run)
 {
     struct wire_answer *answer = &engine->answer;
+    if (!engine_slice_takes_answers(engine)) {
+        engine_emit_read(engine, run->token, run->timestamp, (kv_slice){0});
+        return;
+    }
     run->time_us = engine->clock.now_us; /* a remaining ttl must not include the wait */
     engine_run_open(engine, run);
     if (engine->footprint.count <= 1) {

@@ -110,9 +110,21 @@ void engine_job_drop_computed(struct engine *engine)
     }
 }
 
+/* [E13] Only its places, its lock or its fence keep later commands behind a run. Locks and refusals
+ * have no effect worth waiting for. */
+static bool engine_job_may_wait(const struct engine_run *run)
+{
+    return (run->place_count > 0 || run->inside_count > 0 || run->fenced.fence != NULL) &&
+           run->verdict == WIRE_VERDICT_OK && run->lock == NULL && !run->releases;
+}
+
 bool engine_job_begin(struct engine *engine, struct engine_run *run)
 {
     struct engine_jobs *jobs = &engine->jobs;
+    if (engine_slice_is_over(engine) && engine_job_may_wait(run)) {
+        engine_job_want(engine, run);
+        return true;
+    }
     if (jobs->max == 0 || !run->computes || run->verdict != WIRE_VERDICT_OK) {
         return false;
     }
@@ -141,7 +153,7 @@ void engine_jobs_resume(struct engine *engine)
     struct engine_jobs *jobs = &engine->jobs;
     struct engine_run *run;
     while ((run = TAILQ_FIRST(&jobs->wanting)) != NULL &&
-           (jobs->max == 0 || jobs->out < jobs->max)) {
+           (jobs->max == 0 || jobs->out < jobs->max) && !engine_slice_is_over(engine)) {
         engine_job_forget(engine, run);
         engine_run_maybe_finish(engine, run);
     }

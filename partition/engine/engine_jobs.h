@@ -26,7 +26,7 @@ struct engine_jobs {
     struct engine_job_slot *slots; /* up to ENGINE_JOBS_MAX, made when they are needed */
     void *
         computed; /* of the command that is open, in this step: what it has told may borrow from it. NULL: none */
-    struct engine_run_list wanting; /* GRANTED, all votes in: they wait until fewer are out */
+    struct engine_run_list wanting; /* GRANTED, all votes in: they wait for a slot or a slice */
 };
 
 /* A result has come. */
@@ -38,7 +38,8 @@ void *engine_job_take(struct engine *engine, const struct machine_vote *votes, u
 /* Another command is opened, or the engine is emptied. */
 void engine_job_drop_computed(struct engine *engine);
 
-/* The votes are in: its computation goes out, or waits for that. False: it is to be executed now. */
+/* The votes are in. The run's computation goes out, or the run waits for that or for the next
+ * slice. False: it is to be executed now. */
 bool engine_job_begin(struct engine *engine, struct engine_run *run);
 
 /* Those who wanted go on, as far as may be. */

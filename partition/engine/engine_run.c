@@ -232,6 +232,7 @@ void engine_run_finish(struct engine *engine, struct engine_run *run, const void
     const enum machine_outcome outcome =
         job == NULL ? engine_run_execute(engine, run) : engine_apply(engine, job);
     const enum wire_verdict verdict = engine->answer.verdict;
+    engine->slice.run_work += (run->place_count + 1) * (uint64_t)ENGINE_PLACE_WORK;
     for (kv_group_set left = run->reports; left.bits != 0;) {
         engine_owe(engine, run, kv_group_set_take(&left), verdict, true);
     }

@@ -216,7 +216,11 @@ void engine_scan_advance(struct engine *engine)
         }
         engine->opened = NULL; /* what has arrived is worked out when it is opened */
         engine_run_open(engine, run);
-        engine_read_answer(engine, run->token, gate->closed ? gate->timestamp : engine->cursor);
+        if (engine_slice_takes_answers(engine)) {
+            engine_read_answer(engine, run->token, gate->closed ? gate->timestamp : engine->cursor);
+        } else {
+            engine_emit_read(engine, run->token, run->timestamp, (kv_slice){0});
+        }
         engine_run_free(engine, run);
     }
     if (gate->closed && !gate->cuts && !gate_serves) {

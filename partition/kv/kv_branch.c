@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_branch: runs guards and steps on the keys that are here, one after the other, each on what the ones before it left. The
  * machine's maps change only when a key's outcome is applied. */
+#include <sys/param.h>
+
 #include "partition/kv/kv_internal.h"
 
 void kv_branch_reset(struct kv_machine *machine)
@@ -115,6 +117,46 @@ void kv_branch_run(struct kv_machine *machine, enum wire_branch branch, const bo
             pending->state.version = machine->context.timestamp;
         }
     }
+}
+
+/* A longer branch is sampled, because these lookups may have to wait for the disk. */
+#define EFFECT_STEPS_MAX 32
+
+static void add_effect(const struct kv_machine *machine, const struct wire_step *step,
+                       uint64_t times, struct kv_machine_effect *effect)
+{
+    const struct wire_command *command = &machine->command;
+    const bool is_here =
+        command->owner_count == 0 || command->owners[step->key] == machine->group.value;
+    const bool copies = step->kind == WIRE_STEP_APPEND || step->kind == WIRE_STEP_END ||
+                        step->kind == WIRE_STEP_LAST;
+    struct kv_map_row row;
+    if (is_here && (copies || step->kind == WIRE_STEP_GET) &&
+        store_stat(machine->rows, command->keys[step->key], &row)) {
+        *(copies ? &effect->copied_bytes : &effect->answer_bytes) += times * row.value.size;
+    }
+}
+
+/* Both branches count. A command fails when it passes either limit. */
+struct kv_machine_effect kv_machine_effect(const struct machine *machine)
+{
+    const struct kv_machine *kv = machine->state;
+    const struct wire_command *command = &kv->command;
+    struct kv_machine_effect effect = {0};
+    if (!wire_op_is_access(command->op) || wire_op_row(command->op)->step == WIRE_STEP_PUT) {
+        return effect;
+    }
+    for (enum wire_branch branch = 0; branch < WIRE_BRANCHES; branch++) {
+        const uint32_t steps = wire_command_steps(command, branch);
+        const uint32_t stride = howmany(steps, EFFECT_STEPS_MAX);
+        for (uint32_t s = 0; s < steps; s += stride) {
+            const struct wire_step step = wire_command_step(command, branch, s);
+            add_effect(kv, &step, stride, &effect);
+        }
+    }
+    effect.answer_bytes = MIN(effect.answer_bytes, KV_BODY_BYTES_MAX);
+    effect.copied_bytes = MIN(effect.copied_bytes, KV_BRANCH_BYTES_MAX);
+    return effect;
 }
 
 void kv_branch_apply(struct kv_machine *machine, uint32_t i)

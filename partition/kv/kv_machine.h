@@ -28,6 +28,13 @@ struct kv_machine_views {
 };
 struct kv_machine_views kv_machine_views(const struct machine *machine);
 
+/* Estimate what the open command will do beyond its own bytes, if the rows stay as they are. */
+struct kv_machine_effect {
+    uint64_t answer_bytes; /* of the values that it returns */
+    uint64_t copied_bytes; /* of the values that it writes again */
+};
+struct kv_machine_effect kv_machine_effect(const struct machine *machine);
+
 /* Counted since the machine was made. */
 struct kv_machine_migration {
     uint64_t visited; /* rows and stubs that this replica has walked over, as a leader */

@@ -125,15 +125,16 @@ static void request_run(struct descent *descent)
 static bool has_pages(struct descent *descent, uint64_t first, uint64_t count)
 {
     struct store_lmdb_view *view = descent->view;
-    uint64_t *seen = &view->seen[first % STORE_LMDB_SEEN_PAGES];
+    const uint64_t last = first + count - 1;
+    uint64_t *seen = &view->seen[last % STORE_LMDB_SEEN_PAGES];
     if (first == 0 || first >= view->pages || count > view->pages - first) {
         descent->rows = 0;
         return false;
     }
     const void *missing =
-        *seen == first ? NULL : file_pages_missing(page_at(view, first), count * view->page_bytes);
+        *seen == last ? NULL : file_pages_missing(page_at(view, first), count * view->page_bytes);
     if (missing == NULL) {
-        *seen = first;
+        *seen = last;
         return true;
     }
     if (first != descent->run_end) {
@@ -199,12 +200,27 @@ static int64_t first_node(const struct descent *descent, const uint8_t *page, ui
     return leaf && !need->backward ? low : (int64_t)low - 1;
 }
 
+/* [Y6] Return whether a large record's first page is missing, or is all that a lookup will read. */
+static bool needs_no_more(struct descent *descent, const struct node *node)
+{
+    return !has_pages(descent, node->large, 1) ||
+           store_lmdb_record_is_checked(
+               node->key,
+               kv_slice_of(page_at(descent->view, node->large) + PAGE_HEAD, node->bytes));
+}
+
 static void visit_row(struct descent *descent, const struct node *node)
 {
     const uint32_t bytes = descent->need->overwrites ? 1 : node->bytes;
     descent->rows--;
     descent->bytes -= bytes > STORE_LMDB_RECORD_OVERHEAD ? bytes - STORE_LMDB_RECORD_OVERHEAD : 0;
-    descent->exact = descent->exact || kv_slice_equal(node->key, descent->need->from);
+    const bool is_exact = kv_slice_equal(node->key, descent->need->from);
+    const bool is_neighbour = descent->need->rows == 1 && !is_exact;
+    descent->exact = descent->exact || is_exact;
+    if (node->large != 0 && descent->view->head.checked &&
+        (descent->fetch->skips_values || is_neighbour) && needs_no_more(descent, node)) {
+        return;
+    }
     if (node->large != 0 &&
         bytes <= KV_VALUE_BYTES_MAX + STORE_LMDB_RECORD_OVERHEAD + STORE_LMDB_CHECK_BYTES) {
         (void)has_pages(descent, node->large,

@@ -246,6 +246,9 @@ size_t store_lmdb_record_bytes(const struct store_lmdb_head *head, kv_slice valu
 /* Fill in a record of that size. */
 void store_lmdb_record_encode(const struct kv_map_row *row, MDB_val record);
 
+/* Return whether a record has a valid checksum of its header. This reads only the header. */
+bool store_lmdb_record_is_checked(kv_slice key, kv_slice record);
+
 /* Make a row that borrows from a record. If the header has a checksum, the row is `unread`, and the
  * second function completes it. CORRUPT: the record is not what was written. */
 enum status store_lmdb_record_decode(kv_slice key, kv_slice record, struct kv_map_row *ret);

@@ -64,13 +64,18 @@ static enum status verify(const struct kv_map_row *row)
                                                                             : STATUS_CORRUPT;
 }
 
+bool store_lmdb_record_is_checked(kv_slice key, kv_slice record)
+{
+    return record.size >= CHECKED_VALUE_AT + STORE_LMDB_CHECKED_BYTES_MIN &&
+           kv_le_get_u64(record.data + CHECK_AT) == check_of(key, record);
+}
+
 enum status store_lmdb_record_decode(kv_slice key, kv_slice record, struct kv_map_row *ret)
 {
     if (key.size == 0 || key.size > KV_KEY_BYTES_MAX || record.size < CHECK_AT) {
         return STATUS_CORRUPT;
     }
-    const bool checked = record.size >= CHECKED_VALUE_AT + STORE_LMDB_CHECKED_BYTES_MIN &&
-                         kv_le_get_u64(record.data + CHECK_AT) == check_of(key, record);
+    const bool checked = store_lmdb_record_is_checked(key, record);
     const size_t value_at = checked ? CHECKED_VALUE_AT : CHECK_AT;
     if (record.size - value_at > KV_VALUE_BYTES_MAX) {
         return STATUS_CORRUPT;

@@ -136,6 +136,9 @@ struct store_lmdb_write *lmdb_fixture_write(struct lmdb_fixture *fixture)
     struct store_lmdb_write *write = NULL;
     char text[32];
     assert_int_equal(store_lmdb_write_new(fixture->lmdb, &write), STATUS_OK);
+    if (store_lmdb_view_generation(fixture->view) >= 2) { /* so a file has both kinds of records */
+        store_lmdb_write_check(write);
+    }
     for (uint32_t s = 0; s < FIXTURE_STORES; s++) {
         store_lmdb_write_layer(write, s, &fixture->layers[s]);
     }

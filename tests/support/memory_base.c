@@ -50,9 +50,12 @@ void memory_base_damage(struct memory_base *base, kv_slice key)
     kv_buffer_append(&base->damaged, key.data, key.size);
 }
 
-static enum status check_row(struct memory_base *base, const struct kv_map_row *row)
+/* Every value is left unread, so that a caller which forgets to read one crashes (Y6). */
+static enum status check_row(struct memory_base *base, struct kv_map_row *row)
 {
     base->reads++;
+    row->unread = row->value.size > 0 ? row->value.data : NULL;
+    row->value.data = NULL;
     return base->has_damage && kv_slice_equal(row->key, kv_buffer_slice(&base->damaged))
                ? STATUS_CORRUPT
                : STATUS_OK;
@@ -86,9 +89,18 @@ static enum status before(void *state, kv_slice to, struct kv_map_row *ret)
     return kv_map_before(base->rows, to, ret) ? check_row(base, ret) : STATUS_END;
 }
 
+static enum status read_value(void *state, struct kv_map_row *row)
+{
+    (void)state;
+    row->value.data = row->unread;
+    row->unread = NULL;
+    return STATUS_OK;
+}
+
 struct store_base memory_base_of(struct memory_base *base)
 {
-    static const struct store_base_ops ops = {.get = get, .next = next, .before = before};
+    static const struct store_base_ops ops = {
+        .get = get, .next = next, .before = before, .read = read_value};
     return (struct store_base){
         .ops = &ops,
         .state = base,

@@ -30,7 +30,7 @@ static kv_session_id holder_of(struct node *node, uint64_t number)
 static bool leads_oracle(struct node *node)
 {
     const struct node_member *oracle = node_member_of(node, KV_GROUP_ORACLE);
-    return oracle != NULL && raft_can_serve(order_raft(oracle->order));
+    return oracle != NULL && order_can_serve(oracle->order);
 }
 
 static struct node_lease *find(struct node_auth *auth, uint64_t number)

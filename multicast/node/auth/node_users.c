@@ -82,7 +82,7 @@ const struct node_users_change *node_users_tick(struct node *node)
     const struct node_member *oracle = node_member_of(node, KV_GROUP_ORACLE);
     const struct wire_users *own =
         oracle == NULL ? NULL : oracle->application.oracle_ops->users(oracle->application.state);
-    const bool leads = own != NULL && raft_can_serve(order_raft(oracle->order));
+    const bool leads = own != NULL && order_can_serve(oracle->order);
     const bool early = node_level(node) < WIRE_LEVEL_USERS;
     const struct node_users_change *change = NULL;
     if (own != NULL && (auth->keys != NULL || own->version > 0)) {

@@ -71,8 +71,9 @@ struct node_application_status {
     uint64_t digest;
     uint64_t keys;
     uint64_t sessions;
-    uint64_t waiting; /* delivered messages that have not executed */
-    uint64_t held;    /* requests that wait in the state, although the application is at rest */
+    uint64_t waiting;       /* delivered messages that have not executed */
+    uint64_t changed_bytes; /* memory of the rows that have changed since the last freeze */
+    uint64_t held; /* requests that wait in the state, although the application is at rest */
     struct wire_level level; /* level after the last delivered LEVEL; zero if none is known */
     /* These count the replica's parts of clients' snapshots, and the drops since the node was
      * opened. */

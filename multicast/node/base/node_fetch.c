@@ -2,10 +2,10 @@
 /* node_fetch: see the header. */
 #include "multicast/node/base/node_fetch.h"
 
-#define DELIVERIES_MAX 256
+#include "multicast/base/clock.h"
 
-/* Deliveries are awaited together up to this size, so that their pages fit a small cache. */
-#define DELIVERIES_BYTES_MAX (256 * 1024)
+/* The event loop waits for so many pages at a time. A slow disk takes some 40 ms for them. */
+#define ROUND_PAGES_MAX 128
 
 uint32_t node_fetch_round(const struct node_application *application, kv_slice body,
                           struct kv_fetch_progress *progress, uint32_t pages_max)
@@ -17,48 +17,33 @@ uint32_t node_fetch_round(const struct node_application *application, kv_slice b
 
 void node_fetch_entry(const struct node_application *application, const struct wire_entry *entry)
 {
-    const bool has_command = entry->kind == WIRE_ENTRY_CMD || wire_entry_is_proposal(entry->kind);
-    if (has_command && node_fetch_is_due(application, wire_entry_body(entry))) {
+    if (node_fetch_is_entry_due(application, entry)) {
         (void)node_fetch_round(application, wire_entry_body(entry), &(struct kv_fetch_progress){0},
-                               KV_FETCH_WAIT_PAGES_MAX);
+                               ROUND_PAGES_MAX);
     }
 }
 
-struct awaited {
-    kv_slice body;
-    struct kv_fetch_progress progress;
-};
+static bool is_ready(const struct node_awaited *awaited)
+{
+    return awaited->progress.done == KV_FETCH_DONE ||
+           awaited->progress.rounds >= KV_FETCH_WAIT_ROUNDS_MAX;
+}
 
 /* Every round but the last makes progress, or brings a body nearer to its limit of rounds. */
-static void await_bodies(const struct node_application *application, struct awaited *bodies,
-                         uint32_t count)
+uint32_t node_fetch_await(const struct node_application *application, struct node_awaited *bodies,
+                          uint32_t count, kv_instant until)
 {
+    uint32_t ready = 0;
     struct kv_fetch fetch;
     do {
-        fetch = (struct kv_fetch){.pages_max = KV_FETCH_WAIT_PAGES_MAX};
-        for (uint32_t i = 0; i < count && !kv_fetch_is_full(&fetch); i++) {
-            struct kv_fetch_progress *progress = &bodies[i].progress;
-            if (progress->done != KV_FETCH_DONE && progress->rounds < KV_FETCH_WAIT_ROUNDS_MAX) {
-                application->fetch_ops->fetch(application->state, bodies[i].body, progress, &fetch);
+        fetch = (struct kv_fetch){.pages_max = ROUND_PAGES_MAX};
+        for (uint32_t i = ready; i < count && !kv_fetch_is_full(&fetch); i++) {
+            if (!is_ready(&bodies[i])) {
+                application->fetch_ops->fetch(application->state, bodies[i].body,
+                                              &bodies[i].progress, &fetch);
             }
+            ready += ready == i && is_ready(&bodies[i]);
         }
-    } while (kv_fetch_wait(&fetch));
-}
-
-uint32_t node_fetch_deliveries(const struct node_application *application,
-                               const struct order_delivery *deliveries, uint32_t count)
-{
-    struct awaited bodies[DELIVERIES_MAX];
-    uint32_t awaited = 0;
-    uint32_t seen = 0;
-    for (size_t bytes = 0; seen < count && seen < DELIVERIES_MAX && bytes < DELIVERIES_BYTES_MAX;
-         seen++) {
-        const kv_slice body = wire_entry_body(deliveries[seen].entry);
-        bytes += body.size;
-        if (node_fetch_is_due(application, body)) {
-            bodies[awaited++] = (struct awaited){.body = body};
-        }
-    }
-    await_bodies(application, bodies, awaited);
-    return seen;
+    } while (ready < count && kv_monotonic_us() < until.us && kv_fetch_wait(&fetch));
+    return ready;
 }

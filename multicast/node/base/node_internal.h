@@ -54,6 +54,7 @@ struct node_member {
     struct order_effects effects;
     struct order_effects handled; /* being carried out: what follows from it goes into `effects` */
     struct node_application application;
+    struct node_slice slice;
     struct trace *trace; /* owned; the cores borrow it, and members move */
 
     uint64_t appended;   /* persist sequence handed to the log */
@@ -94,6 +95,7 @@ struct node {
     struct node_sync sync;
     struct node_load load;
     struct node_pace pace;
+    struct node_slices slices;
     struct node_member members[KV_GROUPS_MAX]; /* hosted ones, dense */
     uint32_t member_count;
     uint8_t member_of[KV_GROUPS_MAX]; /* group -> position in members + 1; 0: not hosted */
@@ -134,6 +136,26 @@ static inline kv_epoch node_epoch(const struct node *node)
 static inline bool node_is_suspended(const struct node_member *member)
 {
     return member->suspension != NODE_TRUSTED;
+}
+
+/* Return whether committed commands wait for a slice. */
+static inline bool node_is_behind(const struct node_member *member)
+{
+    return member->slice.lag > 0 || order_is_behind(member->order);
+}
+
+/* Return whether they have done so for an election timeout. */
+static inline bool node_lags(const struct node *node, const struct node_member *member)
+{
+    const kv_instant since = member->slice.behind_since;
+    return since.us != 0 && node->now.us - since.us >= node->settings.election_timeout_us;
+}
+
+/* Return whether a follower still lacks much of the log, or has yet to execute it. */
+static inline bool node_is_recovering(const struct node *node, const struct node_member *member)
+{
+    const struct raft *raft = order_raft(member->order);
+    return raft_is_recovering(raft) || (raft_role(raft) != RAFT_LEADER && node_lags(node, member));
 }
 
 /* ---- node_base.c ---- */

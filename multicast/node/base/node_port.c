@@ -19,6 +19,8 @@ struct node_port node_port_of(struct node *node, struct node_member *member)
         .silent = order_silent_groups(member->order),
         .failed = leads ? member->failed : (kv_group_set){0},
         .leads = leads,
+        .slice = &member->slice,
+        .answer_bytes_left = &node->slices.answer_bytes_left,
     };
 }
 
@@ -26,6 +28,16 @@ void node_tick_application(struct node *node, struct node_member *member)
 {
     const struct node_port port = node_port_of(node, member);
     node_step_application(&port, (struct node_event){.kind = NODE_EVENT_TICK});
+}
+
+void node_port_spend(const struct node_port *port, uint64_t work, uint64_t lag)
+{
+    struct node_slice *slice = &port->member->slice;
+    slice->work_left -= (int64_t)work;
+    slice->lag = lag;
+    if (slice->work_left <= 0 || lag > 0) {
+        port->node->slices.due.bits |= kv_group_set_of(port->member->group).bits;
+    }
 }
 
 void node_port_dismiss(const struct node_port *port, kv_message_id id)

@@ -4,6 +4,7 @@
 #ifndef MULTICAST_NODE_NODE_PORT_H
 #define MULTICAST_NODE_NODE_PORT_H
 
+#include "multicast/node/base/node_slice.h"
 #include "multicast/workers/node_workers.h"
 #include "multicast/order/order.h"
 
@@ -45,6 +46,9 @@ struct node_port {
     kv_group_set silent;                    /* node_port_submit refuses messages to these groups */
     kv_group_set failed;    /* groups that seem to be down; empty unless the replica leads */
     uint64_t round_trip_us; /* longest round trip between any nodes, up to the limit above */
+    /* These limit the effect of the callback, if the application chooses to obey them. */
+    const struct node_slice *slice;
+    const int64_t *answer_bytes_left;
 };
 
 /* Inputs are borrowed until the call returns. */
@@ -58,6 +62,13 @@ void node_port_answer_read(const struct node_port *port, const struct node_read_
 /* The body is not a valid read. */
 void node_port_refuse_read(const struct node_port *port, uint64_t token);
 void node_port_refuse_stuck_read(const struct node_port *port, uint64_t token, kv_slice why);
+
+/* Give back a read that has waited, and whose answer has no room in this turn. It comes again. */
+void node_port_return_read(const struct node_port *port, uint64_t token);
+
+/* Deduct work from slice->work_left. `lag` is 0 unless commands wait for more. Then it is about the
+ * memory that they take, and a NODE_EVENT_TICK comes when there is more. */
+void node_port_spend(const struct node_port *port, uint64_t work, uint64_t lag);
 
 /* Return the longest round trip between any nodes, or to the client of this read if that is
  * longer. */

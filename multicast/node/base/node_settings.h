@@ -51,6 +51,7 @@ struct node_settings {
     /* Tests replace this function. NULL means file_free_bytes. */
     int (*free_bytes)(const char *directory, uint64_t *ret);
     uint64_t window_work;     /* 0: NODE_WINDOW_WORK */
+    uint64_t slice_bytes;     /* 0: NODE_SLICE_BYTES; 1 makes slices of one entry */
     uint64_t backup_lease_us; /* 0: NODE_BACKUP_LEASE_US */
     /* Append the hashes of a backup's blocks. If this is NULL, a request for them fails. */
     void (*hash_blocks)(uint64_t seed, kv_slice blocks, struct kv_buffer *ret);
@@ -102,6 +103,9 @@ struct node_settings {
  * quiet node restarts as fast. */
 #define NODE_CHECKPOINT_BYTES (UINT64_C(32) * 1024 * 1024)
 #define NODE_CHECKPOINT_US    60000000
+
+/* A slice has this many bytes of entries. The other limits of slices follow from it. */
+#define NODE_SLICE_BYTES (UINT64_C(256) * 1024)
 
 /* Each replica's checkpoint is read through once in this time: bits rot in places that nobody asks
  * for. */

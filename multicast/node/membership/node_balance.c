@@ -285,6 +285,9 @@ void node_balance_tick(struct node *node)
         const kv_node_id first = preferred[member->group.value];
         const bool asked = kv_group_set_has(named, member->group);
         const kv_node_id to = asked ? or_substitute(node, member, first) : first;
+        if (node_lags(node, member)) {
+            tell_replicas(node, member, node->self); /* like a full node, it is no fit leader */
+        }
         if (!asked && !node->settings.balances_leaders) {
             continue;
         }

@@ -401,7 +401,7 @@ static void follow_oracle(struct node *node)
     }
     const struct wire_directory *truth =
         oracle->application.oracle_ops->directory(oracle->application.state);
-    const bool leads = raft_can_serve(order_raft(oracle->order));
+    const bool leads = order_can_serve(oracle->order);
     if (truth->wanted.version > directory->copy.wanted.version ||
         truth->partitions > directory->copy.partitions ||
         (truth->moves > directory->copy.moves &&

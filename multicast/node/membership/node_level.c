@@ -149,7 +149,7 @@ static void catch_up(struct node *node, struct node_member *member)
     const struct node_port port = node_port_of(node, member);
     struct kv_buffer body = {0};
     if (member->group.value <= node->membership->directory.copy.founded ||
-        !raft_can_serve(order_raft(member->order)) || level_of(member).number >= node_level(node)) {
+        !order_can_serve(member->order) || level_of(member).number >= node_level(node)) {
         return;
     }
     wire_level_encode(node->level, &body);
@@ -181,7 +181,7 @@ static bool is_good_moment(const struct node *node)
         const struct order *order = node->members[i].order;
         const struct raft *raft = order_raft(order);
         if (raft_leader(raft).value == 0 ||
-            (raft_role(raft) == RAFT_LEADER && !raft_can_serve(raft))) {
+            (raft_role(raft) == RAFT_LEADER && !order_can_serve(order))) {
             return false;
         }
     }

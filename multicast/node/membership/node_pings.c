@@ -75,8 +75,8 @@ static void describe_self(const struct node *node, struct wire_ping *own)
     for (uint32_t i = 0; i < node->member_count; i++) {
         const struct node_member *member = &node->members[i];
         const struct raft *raft = order_raft(member->order);
-        if (raft_role(raft) != RAFT_LEARNER && !raft_is_blank(raft) && !raft_is_recovering(raft) &&
-            !node_is_suspended(member)) {
+        if (raft_role(raft) != RAFT_LEARNER && !raft_is_blank(raft) &&
+            !node_is_recovering(node, member) && !node_is_suspended(member)) {
             own->serves.bits |= kv_group_set_of(member->group).bits;
         }
     }

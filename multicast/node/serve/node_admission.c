@@ -80,22 +80,28 @@ bool node_admission_is_named(const struct node *node, const struct node_member *
 
 bool node_admission_has_room(const struct node *node, const struct node_member *member)
 {
-    return !node_window_is_full(&member->serve->window) &&
+    return !node_window_is_full(&member->serve->window) && member->slice.behind_since.us == 0 &&
            !node_checkpoint_slows_writes(node, member);
 }
 
-/* This function decodes nothing, so that refusing a request costs little beside executing it. */
-bool node_admission_holds_write(const struct node *node, const struct node_member *member,
-                                const struct wire_request *request)
+bool node_admission_may_hold(const struct node *node, const struct node_member *member,
+                             const struct wire_request *request)
 {
-    if (node->serve->admission.counts->waiting[member->group.value] == 0 &&
-        node_admission_has_room(node, member)) {
-        return false;
-    }
     return !kv_group_equal(member->group, KV_GROUP_ORACLE) &&
            raft_role(order_raft(member->order)) == RAFT_LEADER &&
            !order_has_seen(member->order, request->id) &&
            !node_admission_is_named(node, member, request);
+}
+
+/* Under load this function decodes nothing, so that refusing a request costs little beside
+ * executing it. */
+bool node_admission_holds_write(const struct node *node, const struct node_member *member,
+                                const struct wire_request *request)
+{
+    const bool waits = node->serve->admission.counts->waiting[member->group.value] > 0 ||
+                       !node_admission_has_room(node, member) ||
+                       node_fetch_is_cold(&member->application, request->body);
+    return waits && node_admission_may_hold(node, member, request);
 }
 
 void node_admission_mark(const struct node *node, struct node_member *member)

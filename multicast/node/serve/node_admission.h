@@ -3,7 +3,7 @@
  * (docs/internals/protocol/admission.md).
  *
  * A write waits before it is ordered, while its group's window is full (node_window.h). A read
- * waits while the turn has done its share of reads, or for the disk. Both wait in one queue
+ * waits while the turn has done its share of reads. Both wait for the disk, and in one queue
  * (node_queue.h). To the protocols that is a delay of the network.
  *
  * Work is counted in units of about the time that one byte of a request takes.
@@ -46,8 +46,9 @@ struct node_backlog {
     uint64_t read_work, read_work_max;      /* work of reads in this turn, and its limit */
     bool reads_left;                        /* the last turn has done its share of reads */
     bool reads_rest;     /* some reads wait for their client to take answers, or for a busy disk */
-    uint32_t disk_pages; /* pages that the reads which are aside wait for */
-    kv_instant disk_at;  /* time of the next poll of those reads */
+    bool writes_rest;    /* some writes wait for either */
+    uint32_t disk_pages; /* pages that the requests which are aside wait for */
+    kv_instant disk_at;  /* time of the next poll of those requests */
     uint64_t *named;     /* hashes of commands that other groups have begun; NULL: none yet */
 
     uint64_t refusals;           /* copies refused since the node was opened */
@@ -64,7 +65,11 @@ void node_admission_open_member(const struct node *node, struct node_member *mem
 /* Return whether the group's window and its running checkpoint allow another write now. */
 bool node_admission_has_room(const struct node *node, const struct node_member *member);
 
-/* Return whether a write has to wait for such room (AD3). */
+/* [AD3] Return whether a write is new work, which may be made to wait. */
+bool node_admission_may_hold(const struct node *node, const struct node_member *member,
+                             const struct wire_request *request);
+
+/* Return whether a write has to wait for room, or for its pages. */
 bool node_admission_holds_write(const struct node *node, const struct node_member *member,
                                 const struct wire_request *request);
 

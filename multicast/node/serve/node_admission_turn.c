@@ -17,8 +17,8 @@
 /* One turn passes over at most this many heavy connections in a lane. */
 #define PASSED_MAX 4
 
-/* Reads that wait for the disk are polled this often. One of them, and all together, may wait for
- * this many pages. After a second's rounds without progress, a read takes its page faults. */
+/* Requests that wait for the disk are polled this often. One of them, and all together, may wait
+ * for this many pages. After a second's rounds without progress, a request goes on anyway. */
 #define DISK_POLL_US        250
 #define DISK_READ_PAGES_MAX 128
 #define DISK_PAGES_MAX      512
@@ -90,6 +90,74 @@ static struct node_member *member_for(struct node *node, struct node_queued *que
         return NULL;
     }
     return member;
+}
+
+/* ---- Waiting for the client or the disk ---- */
+
+static void rest(struct node_backlog *admission, struct node_queued *queued)
+{
+    node_queue_rest(admission->queue, queued);
+    const bool is_write = queued->arrival.request.mode == WIRE_REQUEST_ORDERED;
+    admission->writes_rest |= is_write;
+    admission->reads_rest |= !is_write;
+}
+
+/* [A19] Return whether the request has to wait. While the disk is busy, its connection rests, so that
+ * connections take turns at the disk too. */
+static bool maybe_await_disk(struct node *node, const struct node_member *member,
+                             struct node_queued *queued)
+{
+    struct node_backlog *admission = &node->serve->admission;
+    struct kv_fetch_progress *progress = &queued->fetched;
+    const kv_slice body = queued->arrival.request.body;
+    if (progress->rounds >= DISK_ROUNDS_MAX ||
+        (!queued->was_aside && !node_fetch_is_due(&member->application, body))) {
+        return false;
+    }
+    const bool has_room = admission->disk_pages < DISK_PAGES_MAX;
+    const uint32_t missing =
+        node_fetch_round(&member->application, body, progress, has_room ? DISK_READ_PAGES_MAX : 0);
+    if (missing == 0) {
+        return false;
+    }
+    admission->read_work += NODE_READ_WORK + body.size;
+    if (!has_room) {
+        rest(admission, queued);
+        return true;
+    }
+    if (admission->disk_pages == 0) {
+        admission->disk_at = kv_instant_add(node->now, DISK_POLL_US);
+    }
+    admission->disk_pages += missing;
+    note_wait(node, queued);
+    node_queue_charge(queued, (uint64_t)missing * DISK_PAGE_WORK);
+    node_queue_step_aside(admission->queue, queued, CAUSE_DISK);
+    return true;
+}
+
+/* [A9] The answer to a request would only take memory while its client does not read. */
+static bool maybe_postpone(struct node *node, const struct node_member *member,
+                           struct node_queued *queued)
+{
+    if (net_server_is_backed_up(node->net, &queued->arrival.route)) {
+        rest(&node->serve->admission, queued);
+        return true;
+    }
+    return maybe_await_disk(node, member, queued);
+}
+
+static void maybe_poll_disk(struct node *node)
+{
+    struct node_backlog *admission = &node->serve->admission;
+    if (admission->disk_pages == 0 || !kv_instant_reached(admission->disk_at, node->now)) {
+        return;
+    }
+    admission->disk_pages = 0;
+    for (uint32_t lane = 0; lane <= NODE_LANE_READS; lane++) {
+        if (admission->counts->aside[lane] > 0) {
+            node_queue_resume(admission->queue, lane, CAUSE_DISK);
+        }
+    }
 }
 
 /* ---- Writes ---- */
@@ -186,6 +254,16 @@ static void follow_commits(const struct node *node, struct node_member *member)
     }
 }
 
+/* [A23] A write whose pages are missing would hold up its group once it was ordered. */
+static void offer_next(struct node *node, const struct node_member *member,
+                       struct node_queued *queued)
+{
+    if (member == NULL || !node_admission_may_hold(node, member, &queued->arrival.request) ||
+        !maybe_postpone(node, member, queued)) {
+        begin_write(node, queued);
+    }
+}
+
 /* [A20] The checkpoint holds back writes. Without any allowance the connections keep their order,
  * so that the one that has waited longest goes first when the next checkpoint begins. */
 static void begin_light_writes(struct node *node, struct node_member *member)
@@ -199,9 +277,12 @@ static void begin_light_writes(struct node *node, struct node_member *member)
             return;
         }
         struct node_queued *queued = node_queue_next(admission->queue, member->group.value);
+        if (queued == NULL) {
+            return;
+        }
         if (node_queue_backlog_bytes(queued) <= light_bytes) {
             const uint64_t before = window->open;
-            begin_write(node, queued);
+            offer_next(node, member, queued);
             node_checkpoint_spend(member, window->open - before);
         } else {
             node_queue_charge(queued, NODE_QUANTUM_WORK); /* which ends its turn */
@@ -224,9 +305,14 @@ static void drain_lane(struct node *node, kv_group_id group)
     }
     while (admission->counts->waiting[group.value] > 0 && has_room(node, member) &&
            node->failure == STATUS_OK) {
-        begin_write(node, node_queue_next(admission->queue, group.value));
+        struct node_queued *queued = node_queue_next(admission->queue, group.value);
+        if (queued == NULL) {
+            break;
+        }
+        offer_next(node, member, queued);
     }
-    if (member != NULL && admission->counts->waiting[group.value] > 0) {
+    if (member != NULL && admission->counts->waiting[group.value] > 0 &&
+        node_checkpoint_slows_writes(node, member)) {
         begin_light_writes(node, member);
     }
 }
@@ -239,6 +325,11 @@ void node_port_resume(const struct node_port *port, kv_timestamp cause)
 
 void node_admission_begin_writes(struct node *node)
 {
+    maybe_poll_disk(node);
+    if (node->serve->admission.writes_rest) {
+        node_queue_wake(node->serve->admission.queue);
+        node->serve->admission.writes_rest = false;
+    }
     for (uint16_t g = 0; node->serve->admission.counts->bytes > 0 && g < KV_GROUPS_MAX; g++) {
         if (node->serve->admission.counts->waiting[g] > 0 ||
             node->serve->admission.counts->aside[g] > 0) {
@@ -249,53 +340,9 @@ void node_admission_begin_writes(struct node *node)
 
 /* ---- Reads ---- */
 
-static void rest(struct node_backlog *admission, struct node_queued *queued)
+bool node_admission_has_reads(const struct node *node)
 {
-    node_queue_rest(admission->queue, queued);
-    admission->reads_rest = true;
-}
-
-/* [A19] Return whether the read has to wait. While the disk is busy, its connection rests, so that
- * connections take turns at the disk too. */
-static bool maybe_await_disk(struct node *node, const struct node_member *member,
-                             struct node_queued *queued)
-{
-    struct node_backlog *admission = &node->serve->admission;
-    struct kv_fetch_progress *progress = &queued->fetched;
-    const kv_slice body = queued->arrival.request.body;
-    if (progress->rounds >= DISK_ROUNDS_MAX ||
-        (!queued->was_aside && !node_fetch_is_due(&member->application, body))) {
-        return false;
-    }
-    const bool has_room = admission->disk_pages < DISK_PAGES_MAX;
-    const uint32_t missing =
-        node_fetch_round(&member->application, body, progress, has_room ? DISK_READ_PAGES_MAX : 0);
-    if (missing == 0) {
-        return false;
-    }
-    admission->read_work += NODE_READ_WORK + body.size;
-    if (!has_room) {
-        rest(admission, queued);
-        return true;
-    }
-    if (admission->disk_pages == 0) {
-        admission->disk_at = kv_instant_add(node->now, DISK_POLL_US);
-    }
-    admission->disk_pages += missing;
-    note_wait(node, queued);
-    node_queue_charge(queued, (uint64_t)missing * DISK_PAGE_WORK);
-    node_queue_step_aside(admission->queue, queued, CAUSE_DISK);
-    return true;
-}
-
-bool node_admission_poll_reads(struct node *node)
-{
-    struct node_backlog *admission = &node->serve->admission;
-    if (admission->disk_pages > 0 && kv_instant_reached(admission->disk_at, node->now)) {
-        admission->disk_pages = 0;
-        node_queue_resume(admission->queue, NODE_LANE_READS, CAUSE_DISK);
-    }
-    return admission->counts->waiting[NODE_LANE_READS] > 0;
+    return node->serve->admission.counts->waiting[NODE_LANE_READS] > 0;
 }
 
 static void run_read(struct node *node, struct node_queued *queued)
@@ -303,15 +350,7 @@ static void run_read(struct node *node, struct node_queued *queued)
     struct node_backlog *admission = &node->serve->admission;
     const struct node_arrival *arrival = &queued->arrival;
     struct node_member *member = member_for(node, queued);
-    if (member == NULL) {
-        return;
-    }
-    /* The read's answer would only take memory. */
-    if (net_server_is_backed_up(node->net, &arrival->route)) {
-        rest(admission, queued);
-        return;
-    }
-    if (maybe_await_disk(node, member, queued)) {
+    if (member == NULL || maybe_postpone(node, member, queued)) {
         return;
     }
     const uint64_t before = admission->read_work;
@@ -415,7 +454,8 @@ kv_instant node_admission_deadline(const struct node *node)
     }
     for (uint32_t i = 0; i < node->member_count; i++) {
         const struct node_member *member = &node->members[i];
-        if ((counts->waiting[member->group.value] > 0 && has_room(node, member)) ||
+        if ((counts->waiting[member->group.value] > 0 && !admission->writes_rest &&
+             has_room(node, member)) ||
             (counts->aside[member->group.value] > 0 && may_resume(node, member))) {
             return node->now;
         }
@@ -423,5 +463,6 @@ kv_instant node_admission_deadline(const struct node *node)
     if (admission->disk_pages > 0) {
         return admission->disk_at;
     }
-    return kv_instant_add(node->now, admission->reads_rest ? REST_US : NODE_QUEUE_TICK_US);
+    return kv_instant_add(
+        node->now, admission->reads_rest || admission->writes_rest ? REST_US : NODE_QUEUE_TICK_US);
 }

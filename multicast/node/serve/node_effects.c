@@ -47,12 +47,8 @@ static void execute_deliveries(struct node *node, struct node_member *member,
 {
     const struct node_port port = node_port_of(node, member);
     hand_over_votes(member, &port, effects, true);
-    for (uint32_t i = 0, fetched = 0; i < effects->delivery_count; i++) {
+    for (uint32_t i = 0; i < effects->delivery_count; i++) {
         const struct order_delivery *delivery = &effects->deliveries[i];
-        if (i == fetched) {
-            fetched +=
-                node_fetch_deliveries(&member->application, delivery, effects->delivery_count - i);
-        }
         member->commands++;
         member->executed = delivery->entry->index;
         member->coming = delivery + 1;
@@ -81,9 +77,11 @@ static void execute_deliveries(struct node *node, struct node_member *member,
     }
 }
 
-static bool is_caught_up(const struct raft *raft)
+static bool is_caught_up(const struct node_member *member)
 {
-    return raft_role(raft) == RAFT_LEADER ? raft_can_serve(raft) : !raft_is_recovering(raft);
+    const struct raft *raft = order_raft(member->order);
+    return !node_is_behind(member) &&
+           (raft_role(raft) == RAFT_LEADER ? raft_can_serve(raft) : !raft_is_recovering(raft));
 }
 
 static void carry_images(struct node *node, struct node_member *member,
@@ -182,7 +180,7 @@ void node_carry_out(struct node *node, struct node_member *member)
             node_links_note_crowds(node);
         }
         execute_deliveries(node, member, effects);
-        member->has_caught_up = member->has_caught_up || is_caught_up(order_raft(member->order));
+        member->has_caught_up = member->has_caught_up || is_caught_up(member);
         node_reads_unpark(node, member);
         for (uint32_t i = 0; i < effects->raft.read_count; i++) {
             const struct raft_read *read = &effects->raft.reads[i];

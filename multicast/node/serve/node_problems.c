@@ -38,7 +38,7 @@ static void note_recovering(const struct node *node, struct kv_buffer *ret)
     kv_group_set groups = {0};
     for (uint32_t i = 0; i < node->member_count; i++) {
         const struct node_member *member = &node->members[i];
-        if (raft_is_recovering(order_raft(member->order)) && !is_isolated(node, member)) {
+        if (node_is_recovering(node, member) && !is_isolated(node, member)) {
             groups.bits |= kv_group_set_of(member->group).bits;
         }
     }

@@ -177,6 +177,7 @@ void node_port_answer_read(const struct node_port *port, const struct node_read_
     member->serve->reads_running--;
     const uint64_t work = NODE_READ_WORK + read->body.size + answer->work + answer->body.size;
     port->node->serve->admission.read_work += work;
+    port->node->slices.answer_bytes_left -= (int64_t)answer->body.size;
     node_meter_work(port->node, &(struct node_begun){member->group, read->route.user,
                                                      kv_buffer_slice(&read->body), work});
     if (answer->leads_at.us <= read->arrived.us) {
@@ -232,7 +233,8 @@ static inline void run_read(struct node *node, struct node_member *member, struc
 }
 
 /* It gives up its slot, so that one client's backlog does not take those of the others. */
-static void queue_read(struct node *node, struct node_member *member, struct node_read *read)
+static void queue_read(struct node *node, struct node_member *member, struct node_read *read,
+                       bool was_aside)
 {
     const struct wire_request request = {.id = read->id,
                                          .mode = WIRE_REQUEST_READ,
@@ -241,10 +243,20 @@ static void queue_read(struct node *node, struct node_member *member, struct nod
     if (read->recalled) {
         node_answer_outcome(node, &read->route, member->group, read->id, WIRE_OUTCOME_BUSY);
     } else {
-        node_admission_add(node, member, &read->route, &request, read->arrived)->arrival.round =
-            read->round;
+        struct node_queued *queued =
+            node_admission_add(node, member, &read->route, &request, read->arrived);
+        queued->arrival.round = read->round;
+        queued->was_aside = was_aside;
     }
     slot_give(member, read);
+}
+
+void node_port_return_read(const struct node_port *port, uint64_t token)
+{
+    struct node_read *read = running_read(port->member, token);
+    port->member->serve->reads_running--;
+    read->round = port->member->serve->round_confirmed; /* it has run, so it was confirmed */
+    queue_read(port->node, port->member, read, /* was_aside */ true);
 }
 
 static void on_confirmed(struct node *node, struct node_member *member, struct node_read *read)
@@ -253,7 +265,7 @@ static void on_confirmed(struct node *node, struct node_member *member, struct n
         member->serve->round_confirmed = read->round;
     }
     if (node_admission_holds_reads(&node->serve->admission)) {
-        queue_read(node, member, read);
+        queue_read(node, member, read, /* was_aside */ false);
     } else {
         run_read(node, member, read);
     }

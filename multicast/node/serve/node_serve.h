@@ -38,7 +38,11 @@ bool node_admission_has_backlog(const struct node *node);
 /* Refuse the reads that the application has held too long, or all if the replica does not lead. */
 void node_reads_give_up(struct node *node, struct node_member *member);
 
+/* Resume the requests that wait for the disk, if it is time, and order the writes that have room. */
 void node_admission_begin_writes(struct node *node);
+
+/* Flush a replica's cores, and let them deliver a slice of what is committed. */
+void node_slices_flush(struct node *node, struct node_member *member);
 
 /* Carry out and clear the effects of a replica's cores: records, sends, deliveries and reads. */
 void node_carry_out(struct node *node, struct node_member *member);
@@ -46,14 +50,20 @@ void node_carry_out(struct node *node, struct node_member *member);
 /* Carry out only the records and sends. */
 void node_put_out(struct node *node, struct node_member *member);
 
-/* Resume the reads that wait for the disk, if it is time. Return whether any read can run. */
-bool node_admission_poll_reads(struct node *node);
+/* Return whether any read in the queue can run. */
+bool node_admission_has_reads(const struct node *node);
 void node_admission_run_reads(struct node *node);
+
+/* Execute more of what the flushes have left, for a bounded time. */
+void node_slices_end_turn(struct node *node);
 
 /* Answer the watch requests that have changes, or have waited long enough. */
 void node_watch_turn(struct node *node);
 
 void node_admission_end_turn(struct node *node);
+
+/* Return whether the next turn can execute more. */
+bool node_slices_continue(const struct node *node);
 
 /* These return when the next turn is due for the queue and for the watches, which may be now. */
 kv_instant node_admission_deadline(const struct node *node);

@@ -40,8 +40,8 @@ static struct node_watch *place_for(struct node_watches *watches, const struct n
 static bool is_beyond(const struct node_member *member, uint64_t from)
 {
     const struct raft *raft = order_raft(member->order);
-    const uint64_t to_come =
-        order_undelivered(member->order) + raft_last(raft).value - raft_commit(raft).value;
+    const uint64_t to_come = order_undelivered(member->order) + raft_last(raft).value -
+                             order_delivered_index(member->order).value;
     return from > wire_watch_index(order_delivered(member->order) + to_come + 1);
 }
 
@@ -80,7 +80,7 @@ static struct wire_watch_reply look(struct node *node, struct node_watch *watch,
         return reply; /* cut off, it does not know what it does not know */
     }
     const bool beyond = is_beyond(member, watch->from);
-    if ((beyond || watch->from == 0) && !raft_can_serve(order_raft(member->order))) {
+    if ((beyond || watch->from == 0) && !order_can_serve(member->order)) {
         return reply; /* only a leader can tell which; and a follower's "now" may be in the past */
     }
     if (!member->application.serve_ops->changes(

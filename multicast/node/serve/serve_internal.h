@@ -14,6 +14,7 @@
 
 struct node_member_serve {
     struct node_window window;
+    int64_t allowance; /* The replica gets this work for a turn (node_slices.c). */
     uint64_t rounds_begun, round_confirmed; /* These count confirmations of reads. */
     struct node_read *reads;
     uint32_t read_capacity;

@@ -214,7 +214,7 @@ bool node_checkpoint_has_failed(const struct node_member *member)
 bool node_checkpoint_refuses_writes(const struct node *node, const struct node_member *member)
 {
     return member->storage->cut.failed != STATUS_OK &&
-           holds_much(node, member, ENTRIES_MAX_EIGHTHS);
+           (holds_much(node, member, ENTRIES_MAX_EIGHTHS) || node_buffer_is_full(node, member));
 }
 
 /* A failure after which the checkpoint before is still the last one, so the replica goes on. */
@@ -261,9 +261,13 @@ bool node_checkpoint_can_begin(const struct node_member *member)
     const bool between = !member->touched && member->effects.delivery_count == 0 &&
                          member->effects.remote_count == 0;
     /* Before that it does not know who the members were. */
-    const bool admitted = raft_commit(raft).value >= raft_roll(raft)->admitted.value;
-    return member->application.checkpoint_ops != NULL && between && admitted &&
-           order_delivered_index(member->order).value > raft_snapshot_index(raft).value;
+    const kv_index index = order_delivered_index(member->order);
+    const bool admitted = index.value >= raft_roll(raft)->admitted.value;
+    const struct node_application *application = &member->application;
+    /* Commands that the last checkpoint has saved as waiting may have changed rows since. */
+    return application->checkpoint_ops != NULL && between && admitted && index.value > 0 &&
+           (index.value > raft_snapshot_index(raft).value ||
+            application->checkpoint_ops->changed_rows(application->checkpoints) > 0);
 }
 
 static bool is_due(const struct node *node, const struct node_member *member)

@@ -127,9 +127,21 @@ bool node_storage_log_is_full(const struct node *node)
     return node->storage->entry_bytes > node->settings.log_bytes_max;
 }
 
+/* Entries stay in memory until they are executed, so a follower that is behind must not take any
+ * number of them. */
+static bool is_full(struct node *node, kv_group_id group)
+{
+    if (node->storage->entry_bytes <= node->storage->entry_bytes_max) {
+        return false;
+    }
+    const struct node_member *member = node_member_of(node, group);
+    return node_checkpoint_is_full(node, group) ||
+           (member != NULL && order_is_behind(member->order));
+}
+
 bool node_storage_takes_message(struct node *node, struct wire_message *message)
 {
-    if (message->kind == WIRE_MESSAGE_APPEND && node_checkpoint_is_full(node, message->group)) {
+    if (message->kind == WIRE_MESSAGE_APPEND && is_full(node, message->group)) {
         message->as.append.count = 0;
     }
     return node_space_takes_message(node, message);

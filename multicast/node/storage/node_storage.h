@@ -156,6 +156,15 @@ void node_backup_on_confirmed(struct node_member *member, uint64_t token, bool l
 /* Return whether a backup keeps the replica's checkpoints from beginning. */
 bool node_backup_holds(const struct node *node, const struct node_member *member);
 
+/* ---- Changed rows (node_buffer.c) ---- */
+
+/* Ask for a checkpoint of each replica whose changed rows take much of the write buffer. */
+void node_buffer_want_checkpoints(struct node *node);
+
+/* Return whether a replica's rows fill it, and whether its commands must wait for a checkpoint. */
+bool node_buffer_is_full(const struct node *node, const struct node_member *member);
+bool node_buffer_stops_execution(const struct node *node, const struct node_member *member);
+
 /* ---- Replicas that catch up ---- */
 
 /* Flush the replica's cores, and tell them what its disk can offer to others. */

@@ -6,6 +6,7 @@
 
 #include <malloc.h>
 #include <pthread.h>
+#include <sys/eventfd.h>
 #include <unistd.h>
 
 #include "multicast/file/resources.h"
@@ -153,6 +154,7 @@ static void *run_writer(void *context)
         pthread_mutex_lock(&writer->mutex);
         writer->state = WRITER_DONE;
         pthread_cond_broadcast(&writer->changed);
+        (void)eventfd_write(writer->bell_fd, 1); /* execution may wait for this job */
     }
     pthread_mutex_unlock(&writer->mutex);
     return NULL;
@@ -162,6 +164,7 @@ void node_writer_open(struct node *node)
 {
     node->storage->writer = kv_alloc_zero(1, sizeof *node->storage->writer);
     node->storage->writer->log = node->log;
+    node->storage->writer->bell_fd = node->bell_fd;
     node->storage->writer->scrub_bytes = 1 + node->settings.memory_bytes / SCRUB_BUFFER_PART;
     pthread_mutex_init(&node->storage->writer->mutex, NULL);
     pthread_cond_init(&node->storage->writer->changed, NULL);

@@ -43,6 +43,7 @@ struct node_writer {
     bool gentle;
     enum status result; /* DONE */
     struct log *log;
+    int bell_fd;       /* the node's */
     int released_file; /* of NODE_JOB_RELEASE */
     uint64_t scrub_bytes;
     uint16_t level;

@@ -158,12 +158,28 @@ static enum node_admission decide(struct application *application,
     KV_UNREACHABLE();
 }
 
+/* [admission.md, A24] An answer is kept for resends, and takes room on its connection. Counting it
+ * so many times lets the largest window hold a quarter of what a connection may. */
+#define ANSWER_TIMES 4
+
+static uint64_t work_of_effect(struct application *application)
+{
+    if (application->partition.ops == NULL) {
+        return 0;
+    }
+    calls_seat_enter(&application->seat);
+    const struct kv_machine_effect effect = kv_machine_effect(&application->partition);
+    calls_seat_leave(&application->seat);
+    return effect.copied_bytes + ANSWER_TIMES * effect.answer_bytes;
+}
+
 struct node_verdict application_admit(void *state, const struct wire_request *request,
                                       struct node_answer *ret)
 {
     const enum node_admission admission = decide(state, request, ret);
     const bool may_be_ordered = admission == NODE_ADMIT || admission == NODE_PAUSED;
-    return (struct node_verdict){admission, may_be_ordered ? application_work(state) : 0};
+    return (struct node_verdict){
+        admission, may_be_ordered ? application_work(state) + work_of_effect(state) : 0};
 }
 
 void application_permit(void *state, struct node_permit *permit)

@@ -73,6 +73,10 @@ static void carry_out(struct application *application, const struct node_port *p
         }
     }
     for (uint32_t i = 0; i < effects->read_count; i++) {
+        if (effects->reads[i].again) {
+            node_port_return_read(port, effects->reads[i].token);
+            continue;
+        }
         node_port_answer_read(
             port, &(struct node_read_answer){
                       .token = effects->reads[i].token,
@@ -139,6 +143,10 @@ static void drop_jobs(const struct engine_effects *effects)
 void application_step_engine(struct application *application, const struct node_port *port,
                              struct engine_event *event)
 {
+    /* Other machines keep no large values, and the order of the oracle's steps is part of its
+     * state. */
+    const struct engine_allowance allowance = {port->slice->work_left, *port->answer_bytes_left};
+    event->allowance = application->partition.ops != NULL ? &allowance : NULL;
     event->now = port->now;
     event->leads = port->leads;
     event->directory = port->directory;
@@ -154,6 +162,10 @@ void application_step_engine(struct application *application, const struct node_
     engine_step(application->engine, event, &application->effects);
     const bool sound = application_is_sound(application);
     calls_seat_leave(&application->seat);
+    if ((application->effects.work | application->effects.lag | port->slice->lag) != 0) {
+        node_port_spend(port, application->effects.work, application->effects.lag);
+    }
+    event->allowance = NULL;
     for (uint32_t i = 0; i < application->effects.batch_count;
          i++) { /* sound or not: the engine knows of them */
         calls_seat_add(&application->seat, application->effects.batches[i], node_port_bell(port));

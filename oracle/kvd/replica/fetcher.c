@@ -45,12 +45,26 @@ static bool is_here(const struct fetcher *fetcher, uint32_t key)
            kv_group_equal(fetcher->group, KV_GROUP_ORACLE);
 }
 
+/* [Y6] A transaction counts as reading the values of all its keys, but not of its ranges. */
+static bool skips_values(const struct wire_command *command, uint32_t item)
+{
+    if (command->op == WIRE_OP_SCAN) {
+        return (command->number & (WIRE_SCAN_KEYS | WIRE_SCAN_COUNT)) != 0;
+    }
+    if (command->op == WIRE_OP_TXN) {
+        return item >= command->key_count;
+    }
+    const unsigned step = wire_op_row(command->op)->step;
+    return step == WIRE_STEP_PUT || (step == 0 && command->op != WIRE_OP_MOVE);
+}
+
 /* Return whether pages of the item are missing. */
 static bool fetch_item(struct fetcher *fetcher, uint32_t item, struct kv_fetch *fetch)
 {
     const struct wire_command *command = fetcher->command;
     const struct machine *machine = &fetcher->machine;
     const uint32_t missing = fetch->missing;
+    fetch->skips_values = skips_values(command, item);
     if (command->op != WIRE_OP_SCAN && item < command->key_count) {
         if (!is_here(fetcher, item)) {
             return false;

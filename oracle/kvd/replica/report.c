@@ -21,6 +21,7 @@ struct node_application_status application_status(const void *state)
         .keys = engine_keys(application->engine),
         .sessions = engine_sessions(application->engine),
         .waiting = engine_unfinished(application->engine),
+        .changed_bytes = engine_changed_bytes(application->engine),
         .held = application->oracle.ops == NULL ? 0 : oracle_machine_waiters(&application->oracle),
         .level = engine_level(application->engine),
         .backup_us =

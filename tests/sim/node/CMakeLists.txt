@@ -2,7 +2,7 @@
 set(sources ${KV_SIM_OS} procedures.c world.c hosts.c check_nodes.c faults.c
   record.c workload.c clients.c operator.c operator_nodes.c operator_backups.c operator_return.c
   operator_isolation.c operator_planner.c operator_zones.c outage.c expiry.c large.c limits.c serial.c transactions.c)
-list(APPEND sources serial_search.c watched.c backups.c operator_minority.c shared.c overload.c operator_locks.c splits.c os_sockets.c bft_hosts.c bft_operator.c)
+list(APPEND sources serial_search.c watched.c backups.c operator_minority.c shared.c overload.c slices.c operator_locks.c splits.c os_sockets.c bft_hosts.c bft_operator.c)
 foreach(name garbage gateways isolation libc loop model requests run scripts session streams watchers)
   list(APPEND sources ../gate/${name}.c)
 endforeach()
@@ -34,6 +34,7 @@ target_compile_definitions(kvsim-node-mutants PRIVATE PLANTED_IN_CORES)
 if(KV_TESTS AND NOT KV_SANITIZE MATCHES thread)
   kv_compute(sim node_few kvsim-node --seeds 10 --first 1)
   kv_compute(sim node_more kvsim-node --seeds 70 --first 11)
+  kv_compute(sim node_slices kvsim-node --slices --seeds 20 --first 1)
   kv_compute(sim catch_up kvsim-node --catch-up --seeds 20 --first 1 --counts)
   kv_compute(sim node kvsim-node --seeds 100 --first 81 --counts)
   kv_compute(sim node_planted kvsim-node-planted --all-planted --first 1)

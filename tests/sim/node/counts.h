@@ -26,6 +26,9 @@ enum count_scope {
     X(REFUSED_WRITES, BOTH, "checkpoints that LMDB has refused")                                   \
     X(SHORT_OF_MEMORY, CLUSTER, "checkpoints that had no memory to read back")                     \
     X(MISSING_PAGES, CLUSTER, "pages of a checkpoint that had to be fetched")                      \
+    X(DEFERRED_COMMANDS, CLUSTER, "iterations in which commands waited for a slice")               \
+    X(FULL_BUFFERS, CLUSTER, "times that they had to wait for a checkpoint")                       \
+    X(LAGGING_LEADERS, CLUSTER, "iterations of a new leader with old entries left to execute")     \
     X(SUSPENDED_TURNS, CLUSTER, "iterations of a node with a suspended replica")                   \
     X(SERIAL, CLUSTER, "operations in histories that were found strictly serializable")            \
     X(LEASED, BOTH, "keys bound to lease sessions")                                                \

@@ -119,7 +119,7 @@ static enum world_need need_of(uint32_t bug)
 #endif
 
 static struct sim_command options;
-static bool prints_counts;
+static bool prints_counts, slices_all;
 
 /* For each profile of a bug that states no number of seeds. */
 static uint64_t search_cpu_seconds = 5;
@@ -162,6 +162,7 @@ static void start(struct job *job)
     world.bft = options.profile == PROFILE_BFT;
     world.gateways = options.profile == PROFILE_GATEWAYS;
     world.catch_up = options.profile == PROFILE_CATCH_UP;
+    world.sliced = slices_all ? WORLD_SLICED_EVERYWHERE : WORLD_SLICED_UNDECIDED;
     world.need = need_of(sim_planted);
     if (job->repeats && options.all_planted) {
         sim_planted = 0;
@@ -221,8 +222,9 @@ static bool judge(struct job *job, int ended, struct totals *totals)
         totals->seeds_with[count] += result->counts[count] > 0;
     }
     if (result->report.failed && (totals->violations++ == 0 || !options.all_planted)) {
-        printf("seed %" PRIu64 ": VIOLATION of %s: %s\n  %s\n", job->seed, result->report.checker,
-               result->report.text, sim_command_replay(&options, job->seed).text);
+        printf("seed %" PRIu64 ": VIOLATION of %s: %s\n  %s%s\n", job->seed, result->report.checker,
+               result->report.text, sim_command_replay(&options, job->seed).text,
+               slices_all ? " --slices" : "");
     }
     return true;
 }
@@ -369,6 +371,7 @@ int main(int argc, char **argv)
         {"decisions", "trace, with the decisions of the cores", &world.tells_decisions, NULL},
         {"counts", "print how often rare events happen; each must, if need be in more seeds",
          &prints_counts, NULL},
+        {"slices", "let every node execute in slices of one entry", &slices_all, NULL},
         {"cpu-seconds", "how long kvsim-node-mutants searches each profile for a bug", NULL,
          take_cpu_seconds},
         {0}};

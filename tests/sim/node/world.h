@@ -88,7 +88,14 @@ extern struct world {
     bool mistaken;
     /* Failures of all replicas (shared.c). Faults of one kind may overlap, so they are counted. */
     uint32_t lmdb_refuses, memory_is_short;
-    uint32_t cold_one_in;   /* of pages that are looked for, which are missing; 0: none */
+    uint32_t cold_one_in; /* of pages that are looked for, which are missing; 0: none */
+    /* Which nodes execute in slices of one entry (slices.c). */
+    enum {
+        WORLD_SLICED_UNDECIDED,
+        WORLD_SLICED_NOWHERE,
+        WORLD_SLICED_MOSTLY,
+        WORLD_SLICED_EVERYWHERE
+    } sliced;
     bool lacks_checkpoints; /* alarms are in order */
     bool transactions;      /* the profile of transactions.h */
     bool backups;           /* that of backups.h, which includes it */

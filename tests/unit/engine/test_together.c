@@ -714,6 +714,9 @@ static void every_execution_is_what_the_reference_does(void **state)
     for (uint32_t seed = first; seed < first + runs; seed++) {
         struct random run = {.together = together_new(), .restarts = seed % 2 == 0};
         kv_prng_init(&run.prng, seed);
+        for (unsigned g = 1; g < TOGETHER_GROUPS; g++) {
+            together_leader(run.together, g)->is_sliced = seed % 3 == 0;
+        }
         for (uint32_t i = 0; i < RANDOM_STEPS; i++) {
             random_step(&run);
         }

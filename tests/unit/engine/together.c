@@ -284,6 +284,8 @@ static void step(struct together *together, struct together_member *member,
     event.failed = event.silent;
     event.directory = together->directory;
     event.round_trip_us = together->round_trip_us;
+    const struct engine_allowance allowance = {event.kind == ENGINE_EVENT_TICK, INT64_MAX};
+    event.allowance = member->is_sliced ? &allowance : NULL;
     engine_step(member->engine, &event, &member->effects);
     engine_check(member->engine);
     const struct engine_effects *effects = &member->effects;
@@ -478,6 +480,10 @@ void together_settle(struct together *together)
                 }
                 if (kv_instant_reached(engine_deadline(member->engine), together->now)) {
                     together_tick(together, member);
+                }
+                while (member->effects.lag > 0) {
+                    together_tick(together, member);
+                    any = true;
                 }
                 any = any || engine_deadline(member->engine).us != KV_INSTANT_NEVER.us;
             }

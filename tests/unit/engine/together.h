@@ -24,6 +24,7 @@ struct together_member {
     struct engine_effects effects;
     uint32_t applied; /* entries of the log */
     uint64_t delivered;
+    bool is_sliced; /* it executes a command only in a TICK, and only one (E13) */
 };
 
 /* Of a partition's changes (together_watch.h). */

@@ -125,6 +125,7 @@ static void write_checkpoint(bool padded)
     assert_int_equal(store_lmdb_write_new(files->lmdb, &write), STATUS_OK);
     if (padded) {
         store_lmdb_write_pad(write);
+        store_lmdb_write_check(write);
     }
     for (uint32_t i = 0; i < MACHINE_STORES_MAX; i++) {
         struct store_layer layer;
@@ -230,6 +231,24 @@ static void commands_on_keys_meet_no_missing_page(void **state)
             wire_op_is_read_only(op) ? script_read(script) : script_execute(script);
         assert_in_range(verdict, WIRE_VERDICT_OK, WIRE_VERDICT_NOT_FOUND);
     }
+}
+
+/* [Y6] Returns the pages that a command on a value of five pages has had fetched. */
+static uint32_t pages_for(enum wire_op op)
+{
+    cache_nothing();
+    script_command(script, op);
+    script_key(script, key_of(0, UINT64_C(202) * 100));
+    fetch_command();
+    return requests;
+}
+
+static void a_delete_fetches_only_the_header_of_a_checked_value(void **state)
+{
+    (void)state;
+    const uint32_t saved = pages_for(WIRE_OP_GET) - pages_for(WIRE_OP_DELETE);
+    assert_int_equal(saved > 0, files->view->head.checked && files->view->page_bytes <= 16384);
+    assert_int_equal(script_execute(script), WIRE_VERDICT_OK);
 }
 
 static void scans_meet_no_missing_page(void **state)
@@ -343,6 +362,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(commands_on_keys_meet_no_missing_page, &padded),
         TEST(commands_on_keys_meet_no_missing_page, &plain),
+        TEST(a_delete_fetches_only_the_header_of_a_checked_value, &padded),
+        TEST(a_delete_fetches_only_the_header_of_a_checked_value, &plain),
         TEST(scans_meet_no_missing_page, &padded),
         TEST(scans_meet_no_missing_page, &plain),
         TEST(a_bucket_leaves_without_meeting_a_missing_page, &padded),

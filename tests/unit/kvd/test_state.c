@@ -465,6 +465,101 @@ static void a_committed_layer_is_not_written_again(void **state)
     end(&replica);
 }
 
+/* ---- Values that are not read (Y6) ---- */
+
+#define LARGE_BYTES 16000
+
+static kv_slice key_of(uint8_t number)
+{
+    static uint8_t keys[4][2];
+    keys[number][1] = number;
+    return kv_slice_of(keys[number], 2);
+}
+
+/* Key 1 is written before the level, and keys 2 and 3 from it on. */
+static void begin_with_both_records(struct replica *replica)
+{
+    page_bytes = 0;
+    begin(replica, WIRE_LEVEL_CHECKED - 1);
+    put(replica, 1, 2, LARGE_BYTES);
+    assert_int_equal(checkpoint(replica), STATUS_OK);
+    state_permit(replica->state, WIRE_LEVEL_CHECKED, UINT64_MAX);
+    put(replica, 2, 2, LARGE_BYTES);
+    put(replica, 3, 2, LARGE_BYTES);
+    assert_int_equal(checkpoint(replica), STATUS_OK);
+}
+
+static bool is_unread(struct replica *replica, uint8_t number)
+{
+    struct kv_map_row row;
+    assert_true(store_stat(replica->rows, key_of(number), &row));
+    assert_int_equal(row.value.size, LARGE_BYTES);
+    return row.unread != NULL;
+}
+
+static void old_records_stay_readable_and_a_compaction_converts_them(void **state)
+{
+    struct replica replica;
+    (void)state;
+    begin_with_both_records(&replica);
+    reopen(&replica); /* the file says that the level has been reached */
+    check_rows(&replica);
+    assert_false(is_unread(&replica, 1));
+    assert_true(is_unread(&replica, 2));
+    assert_int_equal(state_pack(replica.state), STATUS_OK);
+    state_use_packed(replica.state);
+    state_sweep(replica.state);
+    check_rows(&replica);
+    assert_true(is_unread(&replica, 1));
+    end(&replica);
+}
+
+/* Invert a byte of key 2's record, under the open replica. */
+static void damage_record(struct replica *replica, size_t offset)
+{
+    struct kv_buffer bytes = {0};
+    struct kv_map_row row;
+    assert_true(store_get(replica->model, key_of(2), &row));
+    assert_int_equal(file_load(NULL, replica->file, 1 << 20, &bytes, NULL), STATUS_OK);
+    const uint8_t *record = memmem(bytes.data, bytes.size, &row.hash, sizeof row.hash);
+    assert_non_null(record);
+    const int file = open(replica->file, O_WRONLY | O_CLOEXEC);
+    const uint8_t byte = (uint8_t)~record[offset];
+    assert_int_equal(pwrite(file, &byte, 1, record + offset - bytes.data), 1);
+    assert_int_equal(close(file), 0);
+    kv_buffer_close(&bytes);
+}
+
+static void a_damaged_value_is_met_only_by_whoever_reads_it(void **state)
+{
+    struct replica replica;
+    struct kv_map_row row;
+    (void)state;
+    begin_with_both_records(&replica);
+    damage_record(&replica, LARGE_BYTES / 2);
+    assert_true(is_unread(&replica, 2));
+    assert_false(store_stat(replica.rows, kv_slice_of("\0\2x", 3), &row)); /* its neighbour */
+    assert_int_equal(store_status(replica.rows), STATUS_OK);
+    assert_int_equal(state_scrub(replica.state, 1 << 20), STATUS_CORRUPT);
+    assert_false(store_get(replica.rows, key_of(2), &row));
+    assert_int_equal(store_status(replica.rows), STATUS_CORRUPT);
+    end(&replica);
+}
+
+static void every_damaged_byte_of_a_header_is_met_by_a_lookup(void **state)
+{
+    enum { HEADER_BYTES = 26 };
+    (void)state;
+    for (size_t offset = 0; offset < HEADER_BYTES; offset++) {
+        struct replica replica;
+        begin_with_both_records(&replica);
+        damage_record(&replica, offset);
+        assert_false(store_stat(replica.rows, key_of(2), &(struct kv_map_row){0}));
+        assert_int_equal(store_status(replica.rows), STATUS_CORRUPT);
+        end(&replica);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -474,6 +569,9 @@ int main(void)
         cmocka_unit_test(the_copy_finds_damage),
         cmocka_unit_test(a_copy_that_fails_or_is_killed_at_any_point_loses_nothing),
         cmocka_unit_test(a_committed_layer_is_not_written_again),
+        cmocka_unit_test(old_records_stay_readable_and_a_compaction_converts_them),
+        cmocka_unit_test(a_damaged_value_is_met_only_by_whoever_reads_it),
+        cmocka_unit_test(every_damaged_byte_of_a_header_is_met_by_a_lookup),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A read whose pages are missing waits in the queue, and holds back no other client (A19). */
+/* A request whose pages are missing waits in the queue, and holds back no other (A19, A23). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -16,6 +16,8 @@
 static enum { ABSENT, REQUESTED, CACHED, SERVED } reads[READS];
 static uint32_t served;
 static struct node_rig rig;
+static enum wire_request_mode mode;
+static bool is_backed_up; /* the connection of client 1 */
 
 static void ignore(const char *line, void *context)
 {
@@ -28,6 +30,13 @@ bool __wrap_net_server_has_lost(const struct net_server *server, const struct ne
 {
     (void)server, (void)route;
     return false;
+}
+
+bool __wrap_net_server_is_backed_up(const struct net_server *server, const struct net_route *route);
+bool __wrap_net_server_is_backed_up(const struct net_server *server, const struct net_route *route)
+{
+    (void)server;
+    return is_backed_up && route->bytes[0] == 1;
 }
 
 static uint32_t number_of(kv_slice body)
@@ -69,6 +78,17 @@ static uint64_t read_now(void *state, const struct node_port *port, uint64_t tok
     return 0;
 }
 
+/* A write counts as served when it would be ordered. */
+static struct node_verdict admit(void *state, const struct wire_request *request,
+                                 struct node_answer *ret)
+{
+    (void)state, (void)ret;
+    assert_int_equal(reads[number_of(request->body)], CACHED);
+    reads[number_of(request->body)] = SERVED;
+    served++;
+    return (struct node_verdict){.admission = NODE_ELSEWHERE};
+}
+
 static struct node_application application_new(kv_group_id group, void *context)
 {
     static const struct node_fetch_ops fetch_ops = {.is_due = wants_fetch, .fetch = fetch};
@@ -76,12 +96,14 @@ static struct node_application application_new(kv_group_id group, void *context)
     (void)group, (void)context;
     ops = node_rig_ops();
     ops.read = read_now;
+    ops.admit = admit;
     return (struct node_application){.ops = &ops, .fetch_ops = &fetch_ops, .state = kv_alloc(1)};
 }
 
 static int setup(void **state)
 {
-    (void)state;
+    mode = *(const enum wire_request_mode *)*state;
+    is_backed_up = false;
     memset(reads, 0, sizeof reads);
     served = 0;
     node_rig_open(&rig, 1,
@@ -106,9 +128,8 @@ static void ask(uint8_t client, uint32_t number)
     const struct wire_message message = {
         .kind = WIRE_MESSAGE_REQUEST,
         .group = {1},
-        .as.request = {.mode = WIRE_REQUEST_READ,
-                       .id.sequence = 1 + number,
-                       .body = kv_slice_of(&number, sizeof number)}};
+        .as.request = {
+            .mode = mode, .id.sequence = 1 + number, .body = kv_slice_of(&number, sizeof number)}};
     node_on_client(rig.node,
                    &(struct net_route){.size = 1, .bytes = {client}, .version = WIRE_VERSION},
                    &message);
@@ -133,7 +154,7 @@ static uint32_t complete(void)
     return count;
 }
 
-static void a_cached_read_passes_those_that_wait_for_the_disk(void **state)
+static void a_cached_request_passes_those_that_wait_for_the_disk(void **state)
 {
     enum { COLD = 64 };
     (void)state;
@@ -174,6 +195,25 @@ static void clients_take_turns_at_a_busy_disk(void **state)
     }
 }
 
+/* [A9] */
+static void a_request_waits_while_its_client_takes_no_answers(void **state)
+{
+    (void)state;
+    ask(1, 0);
+    ask(2, 1);
+    turn();
+    is_backed_up = true;
+    assert_int_equal(complete(), 2);
+    turn();
+    turn(); /* a read needs a second one for its confirmation */
+    assert_int_equal(reads[0], CACHED);
+    assert_int_equal(reads[1], SERVED);
+    assert_in_range(node_deadline(rig.node).us - rig.node->now.us, 0, 1000);
+    is_backed_up = false;
+    turn();
+    assert_int_equal(reads[0], SERVED);
+}
+
 static void a_read_is_served_although_its_pages_never_come(void **state)
 {
     (void)state;
@@ -184,14 +224,19 @@ static void a_read_is_served_although_its_pages_never_come(void **state)
     }
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+#define TEST(name, mode) cmocka_unit_test_prestate_setup_teardown(name, setup, teardown, mode)
 
 int main(void)
 {
+    static enum wire_request_mode reading = WIRE_REQUEST_READ, writing = WIRE_REQUEST_ORDERED;
     const struct CMUnitTest tests[] = {
-        TEST(a_cached_read_passes_those_that_wait_for_the_disk),
-        TEST(clients_take_turns_at_a_busy_disk),
-        TEST(a_read_is_served_although_its_pages_never_come),
+        TEST(a_cached_request_passes_those_that_wait_for_the_disk, &reading),
+        TEST(a_cached_request_passes_those_that_wait_for_the_disk, &writing),
+        TEST(clients_take_turns_at_a_busy_disk, &reading),
+        TEST(clients_take_turns_at_a_busy_disk, &writing),
+        TEST(a_request_waits_while_its_client_takes_no_answers, &reading),
+        TEST(a_request_waits_while_its_client_takes_no_answers, &writing),
+        TEST(a_read_is_served_although_its_pages_never_come, &reading),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,168 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A node executes its committed entries in slices, and serves in between (SL1, SL2). */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "tests/support/node_layers.h"
+#include "tests/unit/node/node_rig.h"
+
+/* A command's body is its number, and it needs one page of its own. */
+enum { COMMANDS = 20, TURNS_MAX = 1000 };
+
+static struct node_rig rig;
+static struct node_member *member;
+static bool is_cold[COMMANDS];
+static uint32_t delivered;
+
+static void ignore(const char *line, void *context)
+{
+    (void)line, (void)context;
+}
+
+static uint32_t number_of(kv_slice body)
+{
+    uint32_t number = 0;
+    memcpy(&number, body.data, sizeof number);
+    return number;
+}
+
+static bool wants_fetch(void *state, kv_slice body)
+{
+    (void)state;
+    return body.size == sizeof(uint32_t);
+}
+
+static void wait_for_page(const void *page)
+{
+    (void)page;
+}
+
+/* A cold command stays so, and is not given up: its disk makes progress all the time. */
+static void fetch(void *state, kv_slice body, struct kv_fetch_progress *progress,
+                  struct kv_fetch *round)
+{
+    (void)state;
+    if (is_cold[number_of(body)]) {
+        round->missing++;
+        round->wait = wait_for_page;
+    } else {
+        progress->done = KV_FETCH_DONE;
+    }
+}
+
+static void step(void *state, const struct node_port *port, struct node_event event)
+{
+    (void)state, (void)port;
+    if (event.kind == NODE_EVENT_DELIVER) {
+        const uint32_t number = number_of(wire_entry_body(event.as.delivery->entry));
+        assert_int_equal(number, delivered++);
+        assert_false(is_cold[number]);
+    }
+}
+
+static struct node_application application_new(kv_group_id group, void *context)
+{
+    static const struct node_fetch_ops fetch_ops = {.is_due = wants_fetch, .fetch = fetch};
+    static struct node_application_ops ops;
+    (void)group, (void)context;
+    ops = node_rig_ops();
+    ops.step = step;
+    return (struct node_application){.ops = &ops, .fetch_ops = &fetch_ops, .state = kv_alloc(1)};
+}
+
+static int setup(void **state)
+{
+    (void)state;
+    memset(is_cold, 0, sizeof is_cold);
+    delivered = 0;
+    node_rig_open(&rig, 1,
+                  (struct node_settings){.application = application_new,
+                                         .report = ignore,
+                                         .election_timeout_us = 10000});
+    member = node_member_of(rig.node, (kv_group_id){1});
+    while (!order_can_serve(member->order) || node_is_behind(member)) {
+        (void)node_turn(rig.node);
+    }
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    (void)state;
+    node_rig_close(&rig);
+    return 0;
+}
+
+static void commit_all(void)
+{
+    const struct raft *raft = order_raft(member->order);
+    const struct node_port port = node_port_of(rig.node, member);
+    for (uint32_t i = 0; i < COMMANDS; i++) {
+        node_port_submit(&port,
+                         &(struct order_submit){.id = {.session = {{{1}, {0}}}, .sequence = 1 + i},
+                                                .destinations = kv_group_set_of(member->group),
+                                                .body = kv_slice_of(&i, sizeof i)});
+    }
+    while (raft_commit(raft).value < raft_last(raft).value) {
+        (void)node_turn(rig.node);
+    }
+}
+
+/* Until all is executed, the loop must not sleep, and no write is admitted. */
+static uint32_t turns_to_finish(void)
+{
+    uint32_t turns = 0;
+    for (; delivered < COMMANDS; turns++) {
+        assert_in_range(turns, 0, TURNS_MAX);
+        assert_false(node_admission_has_room(rig.node, member));
+        assert_true(node_turn(rig.node) || delivered == COMMANDS);
+    }
+    assert_true(node_admission_has_room(rig.node, member));
+    return turns;
+}
+
+static void one_turn_executes_a_small_backlog(void **state)
+{
+    (void)state;
+    commit_all();
+    assert_int_equal(delivered, COMMANDS);
+}
+
+static void a_backlog_of_many_slices_takes_many_turns(void **state)
+{
+    (void)state;
+    rig.node->settings.slice_bytes = 1;
+    commit_all();
+    assert_true(turns_to_finish() >= COMMANDS / 2);
+}
+
+static void a_missing_page_ends_the_slice_and_the_turn(void **state)
+{
+    enum { COLD = 7 };
+    (void)state;
+    is_cold[COLD] = true;
+    commit_all();
+    while (!node_lags(rig.node, member)) {
+        assert_true(node_turn(rig.node));
+        assert_int_equal(delivered, COLD);
+    }
+    is_cold[COLD] = false;
+    (void)turns_to_finish();
+    assert_false(node_lags(rig.node, member));
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(one_turn_executes_a_small_backlog),
+        TEST(a_backlog_of_many_slices_takes_many_turns),
+        TEST(a_missing_page_ends_the_slice_and_the_turn),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
