@@ -11,6 +11,7 @@ endforeach()
 kv_label(direct system.gate_secure system.gate_container system.gate_memory_limit system.gate_failures system.gate_once)
 kv_label(slow system.gate_memory system.gate_memory_limit)
 kv_long(5 system.gate_reshaped)
+kv_heavy(system.gate_overload) # a thousand TLS handshakes
 
 # Libraries for Redis, of which some come from npm and Debian 13.
 set(libraries ${PROJECT_BINARY_DIR}/redis-apps)

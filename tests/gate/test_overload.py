@@ -71,17 +71,21 @@ class Overload(WebCase):
 
     def test_a_user_gets_a_place_beside_the_backlog_of_another(self):
         def is_full():
-            """A request is refused while earlier ones have not yet waited long enough to leave their places."""
-            for refused, _ in answers.poll(0):
+            """A request is refused while earlier ones have not yet waited long enough to leave their places. Those have to
+            connect to the cluster first, so a flood of further ones would only take their CPU time."""
+            nonlocal batch
+            refusals = answers.poll(0)
+            for refused, _ in refusals:
                 answers.unregister(refused)
                 backlog.pop(refused).close()
-            for _ in range(min(64, 512 + 1024 - len(backlog))):
+            batch = max(1, batch // 2) if refusals else min(64, 2 * batch)
+            for _ in range(min(batch, 512 + 1024 - len(backlog))):
                 connection = self.send("GET", "/v1/keys/" + self.locked)
                 backlog[connection.sock.fileno()] = connection
                 answers.register(connection.sock, select.POLLIN)
             return self.in_flight() == 512 + 1024
 
-        answers, backlog = select.poll(), {}
+        answers, backlog, batch = select.poll(), {}, 64
         until(is_full)
         response = self.send("GET", "/v1/keys/free").getresponse()
         self.assertEqual((response.status, response.headers["Retry-After"], json.load(response)["error"]), (503, "1", "BUSY"))
