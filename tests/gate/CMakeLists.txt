@@ -10,6 +10,13 @@ foreach(test failures requests once)
 endforeach()
 kv_label(direct system.gate_secure system.gate_container system.gate_memory_limit system.gate_failures system.gate_once)
 kv_label(slow system.gate_memory system.gate_memory_limit)
+kv_python(system gate_bounds test_bounds ENV KV_SHARE=0/40)
+kv_label(slow system.gate_bounds)
+foreach(share RANGE 2)
+  math(EXPR long "${share} + 4")
+  kv_python(system gate_bounds_all.${share} test_bounds TIMEOUT 1800 ENV KV_SHARE=${share}/3)
+  kv_long(${long} system.gate_bounds_all.${share})
+endforeach()
 kv_long(5 system.gate_reshaped)
 kv_heavy(system.gate_overload) # a thousand TLS handshakes
 
