@@ -111,6 +111,7 @@ static bool fill_copy(struct kv_machine *machine, struct kv_list *list, struct k
     struct kv_listed *taken[WIRE_COPY_ROWS_MAX];
     uint32_t count = 0;
     size_t bytes = 0;
+    size_t new_bytes = 0;
     size_t number = 0;
     kv_buffer_reserve(versions,
                       (size_t)WIRE_COPY_ROWS_MAX * VERSION_BYTES_MAX); /* so it does not move */
@@ -124,6 +125,7 @@ static bool fill_copy(struct kv_machine *machine, struct kv_list *list, struct k
         }
         const size_t at = versions->size;
         wire_pack_timestamp(versions, row.version);
+        new_bytes += listed->copied.clock.value == 0 ? row.value.size : 0;
         listed->copied = row.version;
         taken[count++] = listed;
         copy->keys[copy->key_count++] = row.key;
@@ -132,6 +134,7 @@ static bool fill_copy(struct kv_machine *machine, struct kv_list *list, struct k
         bytes += row.value.size;
         if (count == machine->copy_rows || bytes >= KV_COPY_BYTES_MAX) {
             list->behind = listed;
+            list->copied_value_bytes += new_bytes;
             return true;
         }
     }
@@ -262,6 +265,10 @@ static void send_next(struct kv_machine *machine, const struct wire_directory *d
         if (!list->kept || !is_to_leave(machine, directory, passage.bucket) ||
             passage.to.value > directory->partitions) {
             continue;
+        }
+        if (drive->lists->may_split && !list->parted &&
+            list->copied_value_bytes > KV_WHOLE_VALUE_BYTES) {
+            kv_lists_part(drive->lists, passage.bucket); /* [SP6] it has grown since the walk */
         }
         wire_command_begin_passage(&machine->dispatch, WIRE_OP_COPY, passage);
         if (list->overflows ||

@@ -115,6 +115,7 @@ static void close_table(struct kv_lists *lists, struct kv_list *list, bool keeps
     }
     list->open = false;
     list->open_bytes = 0;
+    list->copied_value_bytes = 0;
     list->behind = NULL;
     kv_buffer_close(&list->part_end);
 }
@@ -309,7 +310,7 @@ void kv_lists_add(struct kv_lists *lists, kv_slice key)
     drop_excess(lists);
 }
 
-static void add_walked(struct kv_lists *lists, kv_slice key)
+static void add_walked(struct kv_lists *lists, kv_slice key, size_t value_bytes)
 {
     const uint32_t bucket = wire_bucket_in(lists->homes, key);
     struct kv_list *list = &lists->of[bucket];
@@ -317,6 +318,10 @@ static void add_walked(struct kv_lists *lists, kv_slice key)
         return;
     }
     list->walked_bytes += key.size + ITEM_BYTES_MIN;
+    list->walked_value_bytes += value_bytes;
+    if (lists->may_split && list->walked_value_bytes > KV_WHOLE_VALUE_BYTES) {
+        list->parted = true;
+    }
     if (!list->parted && list->walked_bytes > lists->limits.whole_bytes) {
         list->parted = lists->may_split;
         list->overflows = !lists->may_split;
@@ -377,7 +382,7 @@ uint32_t kv_lists_walk(struct kv_lists *lists, struct store *rows, struct store 
             kv_buffer_append(&lists->next, row.key.data, row.key.size);
             return count;
         }
-        add_walked(lists, row.key);
+        add_walked(lists, row.key, row.value.size);
         bytes += row.value.size;
     }
     lists->stage++;

@@ -59,6 +59,8 @@ struct kv_list {
     struct kv_buffer end;      /* it has no key from this one on; empty: it has no end */
     struct kv_buffer part_end; /* likewise for `keys`, while it is open */
     size_t walked_bytes;       /* that the keys from the walk take in a decision, at least */
+    size_t walked_value_bytes; /* of their rows */
+    size_t copied_value_bytes; /* of the open keys, when each was first copied */
     size_t put_bytes;          /* of `packed` that may be repetitions */
     size_t open_bytes;         /* that `keys` would take if they were packed */
     struct kv_listed *keys;    /* uthash */

@@ -42,7 +42,7 @@ static size_t count_within(struct kv_run run, struct kv_cut_limits limits)
 }
 
 /* [SP9] Cut before the tag; or after it, if nothing precedes it and it is small enough. */
-static size_t count_sparing_tag(struct kv_run run, size_t count, size_t tag_weight)
+static size_t count_sparing_tag(struct kv_run run, size_t count, struct kv_cut_limits limits)
 {
     size_t before = count;
     while (is_inside_tag(run, before)) {
@@ -53,17 +53,21 @@ static size_t count_sparing_tag(struct kv_run run, size_t count, size_t tag_weig
     }
     size_t after = 0;
     size_t weight = 0;
+    size_t values = 0;
+    bool fits;
     do {
+        values += limits.machine == NULL ? 0 : value_bytes_of(limits.machine, run, after);
         weight += run.keys[after++].size + KV_PART_KEY_BYTES;
-    } while (weight <= tag_weight && is_inside_tag(run, after));
-    return weight <= tag_weight ? after : count;
+        fits = weight <= limits.tag_weight && values <= KV_WHOLE_VALUE_BYTES;
+    } while (fits && is_inside_tag(run, after));
+    return fits ? after : count;
 }
 
 struct kv_cut kv_run_cut(struct kv_run run, struct kv_cut_limits limits)
 {
     struct kv_cut cut = {.count = count_within(run, limits)};
     if (is_inside_tag(run, cut.count)) {
-        cut.count = count_sparing_tag(run, cut.count, limits.tag_weight);
+        cut.count = count_sparing_tag(run, cut.count, limits);
     }
     if (cut.count == run.count) {
         return cut;

@@ -13,6 +13,10 @@
  * size of its name plus this. */
 #define KV_PART_KEY_BYTES 48
 
+/* [SP6, SP9] A bucket or tag with more bytes of values moves in parts, where that is allowed. One
+ * HANDOVER copies all its values in one step, and keeps them in memory until a checkpoint. */
+#define KV_WHOLE_VALUE_BYTES ((size_t)8 * 1024 * 1024)
+
 struct kv_machine;
 
 struct kv_run {

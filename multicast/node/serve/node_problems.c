@@ -10,6 +10,12 @@
  * two. */
 #define ISOLATED_TIMEOUTS 5
 
+/* A bucket that migrates whole takes about twice its size in memory, beyond the write buffer. */
+#define BUCKET_MIB_MAX 16
+
+/* A partition with fewer buckets is being filled or emptied, so its file may be out of date. */
+#define BUCKETS_MIN 32
+
 void node_problems_tick(struct node *node)
 {
     for (uint32_t i = 0; i < node->member_count; i++) {
@@ -116,6 +122,33 @@ static void note_member(const struct node *node, const struct node_member *membe
     }
 }
 
+/* Write one note, about the first such partition that this node leads. */
+static void note_large_buckets(const struct node *node, struct kv_buffer *ret)
+{
+    if (node->map->wanted.splits == WIRE_SPLITS_ON || node_level(node) < WIRE_LEVEL_SPLITS) {
+        return;
+    }
+    uint32_t buckets[KV_GROUPS_MAX] = {0};
+    for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
+        buckets[node->map->homes.of[bucket]]++;
+    }
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        const struct node_member *member = &node->members[i];
+        const uint32_t count = buckets[member->group.value];
+        struct node_member_facts facts = {0};
+        node_storage_member_facts(member, &facts);
+        const uint64_t mib = (facts.state_bytes - facts.state_free_bytes) >> 20;
+        if (count >= BUCKETS_MIN && mib / count > BUCKET_MIB_MAX &&
+            raft_role(order_raft(member->order)) == RAFT_LEADER) {
+            node_problem(ret, PROBLEM_LARGE_BUCKETS,
+                         "a bucket of partition %u has %" PRIu64 " MiB on average, and needs twice "
+                         "that in memory when it migrates; run 'kvctl partition split on'",
+                         (unsigned)member->group.value, mib / count);
+            return;
+        }
+    }
+}
+
 /* An unheard peer is a problem only if it answers clients; otherwise it is simply down. */
 static void note_unheard(const struct node *node, kv_node_id peer, struct kv_buffer *ret)
 {
@@ -162,6 +195,7 @@ void node_problems_notes(const struct node *node, struct kv_buffer *ret)
     }
     node_pings_problems(node, ret);
     node_directory_notes(node, ret);
+    note_large_buckets(node, ret);
     for (uint32_t i = 0; i < node->member_count; i++) {
         const struct node_application *application = &node->members[i].application;
         if (application->serve_ops != NULL) {

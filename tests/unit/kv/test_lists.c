@@ -255,6 +255,60 @@ static void a_part_ends_after_4_mib_of_values(void **state)
     assert_in_range(test->given_max, 4, 5);
 }
 
+static const uint8_t largest_value[KV_VALUE_BYTES_MAX];
+
+static void retire(struct retirement *test, enum wire_splits splits)
+{
+    test->directory.wanted.splits = splits;
+    while (step(test)) {
+    }
+    assert_int_equal(store_count(test->machine->rows), 0);
+}
+
+static void a_bucket_of_few_large_values_moves_in_parts(void **state)
+{
+    struct retirement *test = *state;
+    test->value = kv_slice_of(largest_value, sizeof largest_value);
+    put_into_bucket_0(test, 9);
+    retire(test, WIRE_SPLITS_ON);
+    assert_in_range(test->given_max, 4, 5);
+}
+
+static void without_splits_a_bucket_of_large_values_moves_whole(void **state)
+{
+    struct retirement *test = *state;
+    test->value = kv_slice_of(largest_value, sizeof largest_value);
+    put_into_bucket_0(test, 12);
+    retire(test, WIRE_SPLITS_OFF);
+    assert_int_equal(test->given_max, 12);
+}
+
+static void a_bucket_whose_values_grow_after_the_walk_moves_in_parts(void **state)
+{
+    struct retirement *test = *state;
+    test->directory.wanted.splits = WIRE_SPLITS_ON;
+    put_into_bucket_0(test, 12);
+    walk(test);
+    test->value = kv_slice_of(largest_value, sizeof largest_value);
+    put_into_bucket_0(test, 12);
+    retire(test, WIRE_SPLITS_ON);
+    assert_in_range(test->given_max, 4, 5);
+}
+
+static void a_tag_of_large_values_is_divided_until_8_mib_are_left(void **state)
+{
+    struct retirement *test = *state;
+    kv_tags_begin(test->machine);
+    for (char name[] = "{t}a"; name[3] <= 'm'; name[3]++) {
+        script_command(test->script, WIRE_OP_PUT);
+        script_key(test->script, kv_slice_of_text(name));
+        script_value(test->script, kv_slice_of(largest_value, sizeof largest_value));
+        assert_int_equal(script_execute(test->script), WIRE_VERDICT_OK);
+    }
+    retire(test, WIRE_SPLITS_ON);
+    assert_int_equal(test->given_max, 8);
+}
+
 static void open_calls_end_with_the_part_that_takes_their_tag(void **state)
 {
     struct retirement *test = *state;
@@ -293,6 +347,10 @@ int main(void)
         TEST(a_bucket_that_is_too_large_keeps_the_leader_walking_a_tenth_of_the_time),
         TEST(a_part_has_at_most_4096_keys_and_a_walk_reads_only_its_stretch),
         TEST(a_part_ends_after_4_mib_of_values),
+        TEST(a_bucket_of_few_large_values_moves_in_parts),
+        TEST(without_splits_a_bucket_of_large_values_moves_whole),
+        TEST(a_bucket_whose_values_grow_after_the_walk_moves_in_parts),
+        TEST(a_tag_of_large_values_is_divided_until_8_mib_are_left),
         TEST(open_calls_end_with_the_part_that_takes_their_tag),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
