@@ -45,6 +45,9 @@ struct order;
  * cheap, and spare a retry when a group has missed the request. (rule 45) */
 #define ORDER_BARE_BYTES 512
 
+/* If they would take this much, repeated SOFTs bring a body only where it is missing. (rule 51) */
+#define ORDER_BULKY_BYTES 65536
+
 /* How long a first attempt's offer waits for a group that sends no fact. It is long for a commit,
  * and short for the commands that share a key with the offer. (I7) */
 #define ORDER_PATIENCE_US 250000

@@ -130,8 +130,8 @@ enum status order_on_submit(struct order *order, const struct order_submit *subm
 enum status order_propose(struct order *order, const struct order_submit *submit, kv_clock at_least,
                           kv_clock oracle);
 
-/* order_log.c [rule 47]: how long the other groups' copies of the trimmed request that is being
- * appended may still be on their way. */
+/* order_log.c [rules 47, 51]: how long the other groups' copies of a bulky message, or of the
+ * trimmed request that is being appended, may still be on their way. */
 uint64_t order_arrival_us(const struct order *order, const struct order_message *message);
 
 /* order_submit.c */
@@ -160,6 +160,13 @@ static inline bool order_is_lean(const struct order *order, const struct wire_en
 {
     return order->settings.company_us != 0 && !kv_message_id_is_execution(entry->id) &&
            !kv_group_set_has(entry->destinations, KV_GROUP_ORACLE);
+}
+
+/* Return whether rule 51 applies to a message. */
+static inline bool order_is_bulky(const struct order *order, const struct order_message *message)
+{
+    return (uint64_t)message->entry->body_size * message->fact_count >= ORDER_BULKY_BYTES &&
+           order->level >= WIRE_LEVEL_WIDE && order->settings.company_us != 0;
 }
 
 /* Whether this group is among the destinations and all of them exist. */

@@ -12,7 +12,10 @@
 
 uint64_t order_arrival_us(const struct order *order, const struct order_message *message)
 {
-    const uint64_t us = (uint64_t)order->request_bytes * message->fact_count / CLIENT_BYTES_PER_US;
+    const uint64_t bytes = order->request_bytes == 0 && order_is_bulky(order, message)
+                               ? message->entry->body_size
+                               : order->request_bytes;
+    const uint64_t us = bytes * message->fact_count / CLIENT_BYTES_PER_US;
     return us < KV_ROUND_TRIP_RETRY_US_MAX ? us : KV_ROUND_TRIP_RETRY_US_MAX;
 }
 

@@ -66,6 +66,8 @@ struct order_message {
     kv_instant proposed_at; /* by this member; 0: by another */
     kv_instant retry_at;
     uint32_t retries;
+    uint32_t body_rounds; /* in which a bulky body was due (rule 51) */
+    kv_instant body_at;   /* when it is due next; 0: this member has sent no SOFT yet */
     struct order_offer offer;
     struct order_claims *claims; /* of a candidate that order_pass.c has looked at; else NULL */
     struct order_message *later,

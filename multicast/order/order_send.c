@@ -126,10 +126,93 @@ static bool may_omit_soft(const struct order *order, const struct order_message 
                     2 * order_retry_us(order) <= order->settings.patience_us);
 }
 
+static void emit_soft(struct order *order, struct order_message *message, kv_group_id group,
+                      kv_node_id to, bool bare)
+{
+    struct wire_soft *soft = &order_emit(order, WIRE_MESSAGE_SOFT, group, to, 0)->as.soft;
+    soft->id = message->id;
+    soft->destinations = message->entry->destinations;
+    soft->floor = message->entry->floor;
+    soft->lts = message->entry->timestamp;
+    soft->now = order_now(order);
+    soft->oracle = oracle_fact(order, message);
+    soft->bare = bare;
+    soft->body = bare ? (kv_slice){0} : wire_entry_body(message->entry);
+}
+
+/* [rule 51] These rounds bring a bulky body to the groups that seem to lack it. */
+enum body_round {
+    BODY_NOT_DUE,
+    BODY_TO_LEADERS,  /* from the first group that has it */
+    BODY_TO_REPLICAS, /* from the same group */
+    BODY_FROM_ALL
+};
+
+static bool is_first_holder(const struct order *order, const struct order_message *message)
+{
+    for (uint32_t f = 0; f < message->fact_count; f++) {
+        const struct order_fact *fact = &message->facts[f];
+        if (fact->group.value < order->group.value && (fact->fixed || fact->soft.value != 0)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static enum body_round begin_body_round(struct order *order, struct order_message *message)
+{
+    const bool is_first_soft = message->body_at.us == 0;
+    if (!kv_instant_reached(message->body_at, order->now)) {
+        return BODY_NOT_DUE;
+    }
+    message->body_at =
+        kv_instant_add(order->now, order_retry_us(order) + order_arrival_us(order, message));
+    if (is_first_soft) {
+        return BODY_NOT_DUE;
+    }
+    message->body_rounds += message->body_rounds < BODY_FROM_ALL;
+    return message->body_rounds == BODY_FROM_ALL || is_first_holder(order, message)
+               ? (enum body_round)message->body_rounds
+               : BODY_NOT_DUE;
+}
+
+static bool gets_body(const struct order *order, enum body_round round,
+                      const struct order_fact *fact, kv_node_id to)
+{
+    const kv_node_id leader = order->peers[fact->group.value].leader;
+    if (round == BODY_TO_LEADERS && !fact->fixed) {
+        return fact->soft.value == 0 && (leader.value == 0 || kv_node_equal(leader, to));
+    }
+    return round != BODY_NOT_DUE && !fact->fixed;
+}
+
+/* [rule 51] The client, or else the oracle's first SOFT, gives each group the body. */
+static void send_bulky_soft(struct order *order, struct order_message *message, bool everyone)
+{
+    kv_node_id to[KV_MEMBERS_MAX];
+    const enum body_round round = begin_body_round(order, message);
+    const bool is_source = !everyone && !order_is_lean(order, message->entry) &&
+                           !order_waits_for_oracle(order, message->entry->destinations);
+    for (uint32_t f = 0; f < message->fact_count; f++) {
+        const struct order_fact *fact = &message->facts[f];
+        const uint32_t count = order_receivers(
+            order, fact->group, everyone || introduces(order, message, fact->group), to);
+        for (uint32_t i = 0; i < count; i++) {
+            emit_soft(order, message, fact->group, to[i],
+                      !is_source && !gets_body(order, round, fact, to[i]));
+        }
+    }
+    hold(order->effects, message->entry);
+}
+
 void order_send_soft(struct order *order, struct order_message *message, bool everyone)
 {
     kv_node_id to[KV_MEMBERS_MAX];
     if (order_waits_for_commit(order) && !message->committed) {
+        return;
+    }
+    if (order_is_bulky(order, message)) {
+        send_bulky_soft(order, message, everyone);
         return;
     }
     const bool large =
@@ -146,16 +229,7 @@ void order_send_soft(struct order *order, struct order_message *message, bool ev
         uint32_t count =
             order_receivers(order, group, everyone || introduces(order, message, group), to);
         for (uint32_t i = 0; i < count; i++) {
-            struct wire_soft *soft =
-                &order_emit(order, WIRE_MESSAGE_SOFT, group, to[i], 0)->as.soft;
-            soft->id = message->id;
-            soft->destinations = message->entry->destinations;
-            soft->floor = message->entry->floor;
-            soft->lts = message->entry->timestamp;
-            soft->now = order_now(order);
-            soft->oracle = oracle_fact(order, message);
-            soft->bare = bare;
-            soft->body = bare ? (kv_slice){0} : wire_entry_body(message->entry);
+            emit_soft(order, message, group, to[i], bare);
         }
     }
     hold(order->effects, message->entry);

@@ -9,6 +9,10 @@
  * 4. FORWARD has the oracle's leader order something of this group's own, which it may not begin itself. */
 #include "partition/engine/engine_internal.h"
 
+/* [S4] A vote of this size is repeated only after the time to send and log it at this rate. */
+#define LARGE_VOTE_BYTES        ((size_t)256 * 1024)
+#define LARGE_VOTE_BYTES_PER_US 4
+
 struct engine_signal *engine_signal_of(struct engine_run *run, kv_group_id group)
 {
     for (uint32_t i = 0; i < run->signal_count; i++) {
@@ -131,11 +135,24 @@ static struct wire_message *engine_signal_send(struct engine *engine, enum wire_
     return &send->message;
 }
 
+/* Return whether a large vote is due. If so, it is taken to be on its way. */
+static bool engine_pace_vote(const struct engine *engine, struct engine_owed *owed)
+{
+    const bool is_due = kv_instant_reached(owed->again_at, engine->now);
+    if (is_due) {
+        owed->again_at = kv_instant_add(engine->now, owed->payload.size / LARGE_VOTE_BYTES_PER_US);
+    }
+    return is_due;
+}
+
 void engine_send_signal(struct engine *engine, struct engine_run *run, struct engine_owed *owed,
                         bool everyone, kv_node_id to)
 {
     if (run->veto.phase == ENGINE_VETO_WITHHELD) {
         return; /* E12 */
+    }
+    if (owed->payload.size >= LARGE_VOTE_BYTES && !engine_pace_vote(engine, owed)) {
+        return;
     }
     struct wire_signal *signal =
         &engine_signal_send(engine, WIRE_MESSAGE_SIGNAL, owed->group, everyone, to)->as.signal;
@@ -181,6 +198,8 @@ void engine_owe(struct engine *engine, struct engine_run *run, kv_group_id group
     run->voted_at = engine->leads ? engine->now : (kv_instant){0};
     if (!engine_forecast_was_said(engine, run, owed) && engine->leads) {
         engine_send_signal(engine, run, owed, false, KV_NODE_NONE);
+    } else if (owed->payload.size >= LARGE_VOTE_BYTES) {
+        (void)engine_pace_vote(engine, owed); /* the leader has sent it */
     }
 }
 

@@ -28,7 +28,8 @@ struct engine_owed {
     kv_group_id group;
     bool ready;
     bool acknowledged;
-    uint64_t sent; /* the step that sent it last; its effects borrow the payload */
+    uint64_t sent;       /* the step that sent it last; its effects borrow the payload */
+    kv_instant again_at; /* a large payload is not sent before this time [placement.md, S4] */
     uint8_t verdict;
     struct kv_buffer payload;
 };

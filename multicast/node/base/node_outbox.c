@@ -25,6 +25,9 @@ void node_outbox_close(struct node_outbox *outbox)
         wire_frame_writer_close(&outbox->after_sync[i]);
         wire_frame_writer_close(&outbox->held[i]);
     }
+    for (uint32_t i = 0; i < outbox->filled_count; i++) {
+        wire_frame_writer_close(&outbox->filled[i]);
+    }
     for (uint32_t i = 0; i < NODE_OUTBOX_ROUTES_MAX; i++) {
         wire_frame_writer_close(&outbox->routes[i].frame);
     }
@@ -169,8 +172,12 @@ static enum status add_direct(struct node_outbox *outbox, const struct wire_mess
     if (may_leave && is_bulk(outbox, message)) {
         return send_bulk(outbox, message, inner);
     }
-    if (may_leave && frame->bytes.size >= NET_FRAME_BYTES_WANTED) {
+    if (frame->bytes.size >= NET_FRAME_BYTES_WANTED && may_leave) {
         send_to_peer(outbox, peer, frame);
+    } else if (frame->bytes.size >= NODE_OUTBOX_LOCAL_BYTES && frame->count > 0 && !after_sync &&
+               outbox->filled_count < NODE_OUTBOX_FILLED_MAX) {
+        outbox->filled[outbox->filled_count++] = *frame;
+        *frame = (struct wire_frame_writer){0};
     }
 
     if (!after_sync && (frame->count == 0 || !can_wait(message->kind))) {
@@ -300,6 +307,12 @@ bool node_outbox_take_local(struct node_outbox *outbox, bool synced, struct wire
                                                                                         : NULL;
     if (taken == NULL) {
         return false;
+    }
+    if (outbox->filled_count > 0) {
+        wire_frame_writer_close(ret);
+        *ret = outbox->filled[0];
+        memmove(outbox->filled, outbox->filled + 1, --outbox->filled_count * sizeof *ret);
+        return true;
     }
     struct wire_frame_writer empty = *ret;
     *ret = *taken;

@@ -21,6 +21,11 @@
 /* Large messages between groups that are remembered: more than fill a link. */
 #define NODE_OUTBOX_LEAVING_MAX 64
 
+/* A frame to this node itself is set aside at this size, so that the largest message still fits.
+ * There may be one such frame for each group. */
+#define NODE_OUTBOX_LOCAL_BYTES ((size_t)1024 * 1024)
+#define NODE_OUTBOX_FILLED_MAX  KV_GROUPS_MAX
+
 struct node_outbox {
     struct net_server *net;
     kv_cluster_id cluster;
@@ -56,6 +61,9 @@ struct node_outbox {
         uint64_t end;    /* of it, in the bytes of its lane */
     } leaving[NODE_OUTBOX_LEAVING_MAX];
     uint32_t leaving_next;
+    /* These frames to this node precede the one in at_once, which is then not empty. */
+    struct wire_frame_writer filled[NODE_OUTBOX_FILLED_MAX];
+    uint32_t filled_count;
 };
 
 void node_outbox_open(struct node_outbox *outbox, struct net_server *net, kv_cluster_id cluster,

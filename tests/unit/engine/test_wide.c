@@ -66,6 +66,32 @@ static void put_bytes(struct together *together, uint64_t sequence, kv_slice key
     (void)together_order(together, command_id(sequence, 0), kv_group_set_of(group_of(1)));
 }
 
+/* Let time pass while all packets are lost, and return how many large votes were among them. */
+static uint32_t lose_votes(struct together *together, uint64_t us)
+{
+    uint32_t votes = 0;
+    together->now.us += us;
+    together_tick(together, together_leader(together, 1));
+    for (uint32_t i = 0; i < together->packet_count; i++) {
+        votes += together->packets[i].payload.size > KV_VALUE_BYTES_MAX;
+    }
+    drop_all(together);
+    return votes;
+}
+
+static void a_large_vote_is_repeated_only_when_it_has_had_time_to_arrive(void **state)
+{
+    struct together *together = *state;
+    put_bytes(together, 1, together_key(1, 0), KV_VALUE_BYTES_MAX);
+    order_move(together, command_id(2, 0), together_key(1, 0), 1, 2);
+    apply_all(together, together_leader(together, 1));
+    assert_int_equal(lose_votes(together, 0), 1);
+    assert_int_equal(lose_votes(together, SHORT_US), 0);
+    assert_true(lose_votes(together, 3 * SHORT_US) > 0);
+    together_settle(together);
+    assert_int_equal(verdict_of(together, command_id(2, 0)), WIRE_VERDICT_OK);
+}
+
 /* Partition 1 has the values, and partition 2 an absent key, whose row decides. */
 static void all_groups_count_the_rows_of_a_plain_vote_towards_the_limit(void **state)
 {
@@ -290,6 +316,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(a_follower_keeps_an_acknowledgement_that_comes_before_its_vote),
         TEST(a_plain_vote_has_no_payload_from_level_10),
+        TEST(a_large_vote_is_repeated_only_when_it_has_had_time_to_arrive),
         TEST(all_groups_count_the_rows_of_a_plain_vote_towards_the_limit),
         TEST(the_stamp_of_a_key_changes_with_that_key_alone),
         TEST(the_stamp_of_an_absent_key_changes_if_it_has_come_and_gone),

@@ -149,6 +149,30 @@ static void the_end_of_a_sync_releases_only_what_waited_when_it_began(void **sta
     assert_sent("p");
 }
 
+static void large_messages_to_the_node_itself_all_arrive_in_their_order(void **state)
+{
+    enum { COUNT = 2 * KV_FRAME_BYTES_MAX / LARGE };
+    static struct wire_frame_reader reader;
+    struct wire_frame_writer frame = {0};
+    struct wire_message message = {.kind = WIRE_MESSAGE_SIGNAL,
+                                   .to = {1},
+                                   .as.signal = {.verdict = 1, .payload = {body, LARGE}}};
+    uint64_t arrived = 0;
+    (void)state;
+    for (; message.as.signal.id.sequence < COUNT; message.as.signal.id.sequence++) {
+        assert_int_equal(node_outbox_add(&outbox, &message, false), STATUS_OK);
+    }
+    while (node_outbox_take_local(&outbox, false, &frame)) {
+        assert_int_equal(wire_frame_open(&reader, wire_frame_finish(&frame)), STATUS_OK);
+        while (wire_frame_next(&reader, &message) == STATUS_OK) {
+            assert_int_equal(message.as.signal.id.sequence, arrived++);
+        }
+    }
+    assert_int_equal(arrived, COUNT);
+    wire_frame_writer_close(&frame);
+    wire_frame_reader_close(&reader);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -156,6 +180,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_long_turn_is_cut_into_frames, begin, end),
         cmocka_unit_test_setup_teardown(a_large_message_is_repeated_only_when_it_has_left, begin,
                                         end),
+        cmocka_unit_test_setup_teardown(large_messages_to_the_node_itself_all_arrive_in_their_order,
+                                        begin, end),
         cmocka_unit_test_setup_teardown(that_also_holds_through_a_relay, begin, end),
         cmocka_unit_test_setup_teardown(the_end_of_a_sync_releases_only_what_waited_when_it_began,
                                         begin, end),

@@ -647,6 +647,76 @@ static void the_body_of_a_trimmed_request_is_sent_only_when_the_request_is_overd
     assert_int_equal(message->as.soft.body.size, 4);
 }
 
+/* Return how many SOFTs with a body a leader sends within this time. */
+static uint32_t bodies_within(struct fixture *f, uint64_t us)
+{
+    uint32_t bodies = 0;
+    for (const uint64_t end_us = f->now.us + us; f->now.us < end_us; f->now.us += 1000) {
+        step_raft(f, (struct raft_event){.kind = RAFT_EVENT_TICK});
+        sync_all(f);
+        for (uint32_t i = 0; i < f->effects.send_count; i++) {
+            const struct wire_message *message = &f->effects.sends[i].message;
+            bodies += message->kind == WIRE_MESSAGE_SOFT && !message->as.soft.bare;
+        }
+        order_effects_clear(&f->effects);
+    }
+    return bodies;
+}
+
+/* The body takes 100 ms to arrive at each other group. Group 2 has three replicas. */
+static void submit_bulky(struct fixture *f, kv_group_set destinations)
+{
+    static const uint8_t body[2000000];
+    const struct order_submit bulky = {
+        .id = id_of(1), .destinations = destinations, .body = {body, sizeof body}};
+    groups[2] = (struct wire_config){3, {{OTHER_NODE, true}, {{13}, true}, {{14}, true}}};
+    f->order->settings.company_us = ORDER_COMPANY_US;
+    order_set_level(f->order, WIRE_VERSION);
+    lead(f);
+    hear(f, say(WIRE_MESSAGE_FIX, 9)); /* it names the leader */
+    assert_int_equal(step(f, (struct order_event){.kind = ORDER_EVENT_SUBMIT, .submit = bulky}),
+                     STATUS_OK);
+    /* No client gives the others a message that includes the oracle. */
+    assert_int_equal(bodies_within(f, 1), kv_group_set_has(destinations, KV_GROUP_ORACLE) ? 2 : 0);
+}
+
+static void a_bulky_body_goes_late_to_the_leader_and_then_to_all_replicas(void **state)
+{
+    submit_bulky(*state, BOTH);
+    assert_int_equal(bodies_within(*state, 140000), 0);
+    assert_int_equal(bodies_within(*state, 140000), 1);
+    assert_int_equal(bodies_within(*state, 140000), 3);
+}
+
+static void a_bulky_body_is_not_sent_to_a_group_that_has_committed_it(void **state)
+{
+    struct wire_message fix = say(WIRE_MESSAGE_FIX, 1);
+    fix.as.fix.lts = (kv_timestamp){{100}, OTHER_GROUP};
+    submit_bulky(*state, kv_group_set_up_to(2));
+    hear(*state, fix);
+    groups[0].count = 0; /* its fact stays missing, and it gets no SOFT */
+    assert_int_equal(bodies_within(*state, 3000000), 0);
+}
+
+static void a_group_that_has_lost_its_proposal_gets_the_bulky_body_again(void **state)
+{
+    submit_bulky(*state, BOTH);
+    hear(*state, soft(1));
+    assert_int_equal(bodies_within(*state, 280000), 0);
+    assert_int_equal(bodies_within(*state, 140000), 3);
+}
+
+static void a_later_group_sends_a_bulky_body_only_if_the_first_does_not(void **state)
+{
+    struct wire_message fix = say(WIRE_MESSAGE_FIX, 1);
+    fix.as.fix.speaker.group = KV_GROUP_ORACLE;
+    fix.as.fix.lts = (kv_timestamp){{100}, KV_GROUP_ORACLE};
+    submit_bulky(*state, kv_group_set_up_to(2));
+    hear(*state, fix);
+    assert_int_equal(bodies_within(*state, 900000), 0);
+    assert_true(bodies_within(*state, 1000000) >= 3);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -666,6 +736,10 @@ int main(void)
         ORDER_TEST(the_application_may_order_what_a_floor_covers_but_nothing_twice),
         ORDER_TEST(a_forwarded_own_message_is_ordered_however_old_its_name),
         ORDER_TEST(the_body_of_a_trimmed_request_is_sent_only_when_the_request_is_overdue),
+        ORDER_TEST(a_bulky_body_goes_late_to_the_leader_and_then_to_all_replicas),
+        ORDER_TEST(a_bulky_body_is_not_sent_to_a_group_that_has_committed_it),
+        ORDER_TEST(a_group_that_has_lost_its_proposal_gets_the_bulky_body_again),
+        ORDER_TEST(a_later_group_sends_a_bulky_body_only_if_the_first_does_not),
         ORDER_TEST(own_messages_displace_no_session_of_a_client),
         ORDER_TEST(an_own_message_is_proposed_at_once_unless_it_may_have_been_here_long_ago),
         ORDER_TEST(ids_of_own_messages_from_before_a_snapshot_are_asked_about),
