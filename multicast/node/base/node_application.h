@@ -42,6 +42,7 @@ struct node_verdict {
     enum node_admission admission;
     /* For ADMIT and PAUSED, this is the request's work beyond its bytes (node_admission.h). */
     uint64_t work;
+    uint64_t moved_bytes; /* and the most bytes of values that it may move between its groups */
 };
 
 enum node_event_kind {

@@ -17,6 +17,9 @@
 #define MARGIN_PART 10
 #define MARGIN_US   200000
 
+/* A request that travels with large copies for other groups may be older than its budget says. */
+#define COPY_BYTES_PER_US 10
+
 /* A request that the application holds is refused only when its caller has gone. An earlier refusal
  * would look like overload, and the cause may end at the last moment. */
 #define HELD_AFTER_US 500000
@@ -133,8 +136,12 @@ static kv_instant expiry_of(const struct node_member *member, const struct wire_
     }
     const uint64_t budget_us = UINT64_C(1000) * request->budget_ms;
     const uint64_t part_us = budget_us / MARGIN_PART;
+    const uint64_t copies_bytes =
+        request->body.size * (uint64_t)(kv_group_set_count(request->destinations) - 1);
+    const uint64_t copies_us =
+        copies_bytes >= NODE_HEAVY_BYTES ? copies_bytes / COPY_BYTES_PER_US : 0;
     const uint64_t margin_us =
-        (part_us > MARGIN_US ? part_us : MARGIN_US) + member->serve->window.lag_us;
+        (part_us > MARGIN_US ? part_us : MARGIN_US) + member->serve->window.lag_us + copies_us;
     return kv_instant_add(arrived,
                           margin_us < budget_us / 2 ? budget_us - margin_us : budget_us / 2);
 }
@@ -154,9 +161,12 @@ struct node_queued *node_admission_add(struct node *node, const struct node_memb
 void node_admission_set_aside(struct node *node, struct node_queued *queued, uint64_t cause)
 {
     const struct node_arrival *arrival = &queued->arrival;
+    const bool was_aside = queued->was_aside;
     node_queue_step_aside(node->serve->admission.queue, queued, cause);
-    if (cause != NODE_CAUSE_PAUSE && arrival->expires.us != 0 &&
-        arrival->expires.us != KV_INSTANT_NEVER.us) {
+    if (cause == NODE_CAUSE_HEAVY) {
+        queued->was_aside = was_aside; /* this wait is a sign of load */
+    } else if (cause != NODE_CAUSE_PAUSE && arrival->expires.us != 0 &&
+               arrival->expires.us != KV_INSTANT_NEVER.us) {
         node_queue_postpone(node->serve->admission.queue, queued,
                             kv_instant_add(node_deadline_of(arrival), HELD_AFTER_US));
     }

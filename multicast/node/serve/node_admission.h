@@ -11,11 +11,12 @@
  * Invariants. AD1 A copy that is refused is never ordered, and every copy gets its own refusal.
  *             AD2 A request is not begun after it has expired, or after its connection has closed.
  *             AD3 Only new work waits: not a resend of what is ordered, not a command that another
- *                 group has begun, and no write to the oracle unless it is paused.
+ *                 group has begun, and no write to the oracle unless it is paused or heavy.
  * Threads.    The node's own. */
 #ifndef KV_NODE_NODE_ADMISSION_H
 #define KV_NODE_NODE_ADMISSION_H
 
+#include "multicast/node/serve/node_heavy.h"
 #include "multicast/node/serve/node_queue.h"
 #include "multicast/node/serve/node_window.h"
 #include "multicast/node/base/node_observer.h"
@@ -50,6 +51,7 @@ struct node_backlog {
     uint32_t disk_pages; /* pages that the requests which are aside wait for */
     kv_instant disk_at;  /* time of the next poll of those requests */
     uint64_t *named;     /* hashes of commands that other groups have begun; NULL: none yet */
+    struct node_heavy heavy;
 
     uint64_t refusals;           /* copies refused since the node was opened */
     uint64_t longest_wait_us[2]; /* longest wait in this second, and in the last */
@@ -90,9 +92,10 @@ struct node_queued *node_admission_add(struct node *node, const struct node_memb
                                        const struct net_route *route,
                                        const struct wire_request *request, kv_instant arrived);
 
-/* A request is aside for this cause during a snapshot's pause. Any other cause is the clock of the
- * timestamp of NODE_HELD. */
+/* A request is aside for these causes during a snapshot's pause, and while it is too heavy. Any
+ * other cause is the clock of the timestamp of NODE_HELD. */
 #define NODE_CAUSE_PAUSE UINT64_MAX
+#define NODE_CAUSE_HEAVY (UINT64_MAX - 1)
 
 void node_admission_set_aside(struct node *node, struct node_queued *queued, uint64_t cause);
 

@@ -254,7 +254,7 @@ static void follow_commits(const struct node *node, struct node_member *member)
     }
 }
 
-/* [A23] A write whose pages are missing would hold up its group once it was ordered. */
+/* [A25] A write whose pages are missing would hold up its group once it was ordered. */
 static void offer_next(struct node *node, const struct node_member *member,
                        struct node_queued *queued)
 {
@@ -264,7 +264,7 @@ static void offer_next(struct node *node, const struct node_member *member,
     }
 }
 
-/* [A20] The checkpoint holds back writes. Without any allowance the connections keep their order,
+/* [A24] The checkpoint holds back writes. Without any allowance the connections keep their order,
  * so that the one that has waited longest goes first when the next checkpoint begins. */
 static void begin_light_writes(struct node *node, struct node_member *member)
 {
@@ -323,6 +323,21 @@ void node_port_resume(const struct node_port *port, kv_timestamp cause)
                       cause.clock.value);
 }
 
+static void begin_heavy_writes(struct node *node)
+{
+    struct node_heavy *heavy = &node->serve->admission.heavy;
+    struct node_queued *queued;
+    node_heavy_prune(node);
+    while ((queued = node_heavy_late(node)) != NULL) {
+        give_up(node, queued);
+    }
+    heavy->has_turn = true;
+    while (node->failure == STATUS_OK && (queued = node_heavy_next(node)) != NULL) {
+        begin_write(node, queued);
+    }
+    heavy->has_turn = false;
+}
+
 void node_admission_begin_writes(struct node *node)
 {
     maybe_poll_disk(node);
@@ -330,6 +345,10 @@ void node_admission_begin_writes(struct node *node)
         node_queue_wake(node->serve->admission.queue);
         node->serve->admission.writes_rest = false;
     }
+    if (node->serve->admission.counts->bytes == 0) {
+        return;
+    }
+    begin_heavy_writes(node);
     for (uint16_t g = 0; node->serve->admission.counts->bytes > 0 && g < KV_GROUPS_MAX; g++) {
         if (node->serve->admission.counts->waiting[g] > 0 ||
             node->serve->admission.counts->aside[g] > 0) {
@@ -422,6 +441,7 @@ void node_admission_end_turn(struct node *node)
     }
     if (admission->counts->bytes > 0) {
         shed(node);
+        node_heavy_prune(node);
     }
     admission->reads_left = admission->read_work >= admission->read_work_max;
     admission->read_work = 0;
@@ -459,6 +479,9 @@ kv_instant node_admission_deadline(const struct node *node)
             (counts->aside[member->group.value] > 0 && may_resume(node, member))) {
             return node->now;
         }
+    }
+    if (node_heavy_next(node) != NULL) {
+        return node->now;
     }
     if (admission->disk_pages > 0) {
         return admission->disk_at;

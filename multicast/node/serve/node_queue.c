@@ -396,6 +396,14 @@ bool node_queue_has_aside(const struct node_queue *queue, uint32_t lane, uint64_
     return queue->counts.aside[lane] > 0 && aside_for(queue, lane, cause) != NULL;
 }
 
+struct node_queued *node_queue_first_aside(const struct node_queue *queue, uint32_t lane,
+                                           uint64_t cause)
+{
+    const struct node_share *share =
+        queue->counts.aside[lane] > 0 ? aside_for(queue, lane, cause) : NULL;
+    return share == NULL ? NULL : TAILQ_FIRST(&share->requests);
+}
+
 static void resume(struct node_queue *queue, const struct node_share *share)
 {
     struct node_share *resumed = &queue->resumed[share->key.lane];

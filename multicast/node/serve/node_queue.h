@@ -109,6 +109,8 @@ void node_queue_remove(struct node_queue *queue, struct node_queued *queued);
  * resumed. They then go first, in their order. A cause is not 0. */
 void node_queue_step_aside(struct node_queue *queue, struct node_queued *queued, uint64_t cause);
 bool node_queue_has_aside(const struct node_queue *queue, uint32_t lane, uint64_t cause);
+struct node_queued *node_queue_first_aside(const struct node_queue *queue, uint32_t lane,
+                                           uint64_t cause); /* NULL: there is none */
 void node_queue_resume(struct node_queue *queue, uint32_t lane, uint64_t cause);
 void node_queue_resume_all(struct node_queue *queue, uint32_t lane);
 

@@ -151,12 +151,26 @@ static struct node_fate answer_delivered(struct node *node, struct node_member *
                       : WIRE_OUTCOME_REFUSED);
 }
 
+/* Give *submit the body that this group logs, and return the request's weight if it is heavy. */
+static uint64_t trim_and_weigh(const struct node_member *member, const struct wire_request *request,
+                               const struct node_verdict *verdict, struct order_submit *submit)
+{
+    const struct node_application *application = &member->application;
+    if (application->serve_ops == NULL) {
+        return 0;
+    }
+    submit->body = application->serve_ops->trim(application->state, request);
+    submit->request_bytes =
+        submit->body.size < request->body.size ? (uint32_t)request->body.size : 0;
+    return node_heavy_weigh(request, submit->body.size, verdict->moved_bytes);
+}
+
 static struct node_fate order_request(struct node *node, struct node_member *member,
-                                      const struct offer *offer, uint64_t application_work)
+                                      const struct offer *offer, const struct node_verdict *verdict)
 {
     const struct net_route *route = offer->route;
     const struct wire_request *request = offer->request;
-    const uint64_t work = NODE_REQUEST_WORK + request->body.size + application_work;
+    const uint64_t work = NODE_REQUEST_WORK + request->body.size + verdict->work;
     struct order_event event = {
         .kind = ORDER_EVENT_SUBMIT,
         .raft = {.now = node->now},
@@ -178,21 +192,26 @@ static struct node_fate order_request(struct node *node, struct node_member *mem
         node->settings.level_max != 0 &&
         request->destinations.bits >
             kv_group_set_up_to(node->config->partitions).bits; /* or not heard of yet */
-    if (unborn || node_storage_log_is_full(node) || node_checkpoint_is_behind(node, member)) {
+    const bool is_shared = (request->destinations.bits & (request->destinations.bits - 1)) != 0;
+    const uint64_t weight = is_shared ? trim_and_weigh(member, request, verdict, &event.submit) : 0;
+    /* [A22] A heavy command waits for checkpoints instead, before any of its groups begins it. */
+    if (unborn || node_storage_log_is_full(node) ||
+        (weight == 0 && node_checkpoint_is_behind(node, member))) {
         return refuse(node, member, offer, WIRE_OUTCOME_BUSY);
+    }
+    if (weight != 0 && node_heavy_holds(node, member, request)) {
+        return (struct node_fate){.kind = NODE_FATE_PAUSED, .cause = NODE_CAUSE_HEAVY};
     }
     if (kv_session_is_none(request->id.session) && order_delivered(member->order) == 0) {
         node_level_maybe_raise(node); /* a new cluster has its level before its first client */
-    }
-    if (member->application.serve_ops != NULL) {
-        event.submit.body = member->application.serve_ops->trim(member->application.state, request);
-        event.submit.request_bytes =
-            event.submit.body.size < request->body.size ? (uint32_t)request->body.size : 0;
     }
     member->touched = true;
     const enum status status = order_step(member->order, &event, &member->effects);
     if (status == STATUS_OK) {
         (void)await_answer(node, member, offer);
+        if (weight != 0) {
+            node_heavy_take(node, member, request, weight);
+        }
         const uint64_t taken = node_admission_take(node, member, request, work);
         node_meter_work(node,
                         &(struct node_begun){member->group, route->user, request->body, taken});
@@ -229,11 +248,11 @@ struct node_fate node_on_ordered(struct node *node, struct node_member *member,
         if (!node_admission_is_named(node, member, request)) {
             return (struct node_fate){.kind = NODE_FATE_PAUSED, .cause = NODE_CAUSE_PAUSE};
         }
-        return order_request(node, member, &offer, verdict.work);
+        return order_request(node, member, &offer, &verdict);
     case NODE_HELD:
         return (struct node_fate){.kind = NODE_FATE_PAUSED, .cause = answer.timestamp.clock.value};
     case NODE_ADMIT:
-        return order_request(node, member, &offer, verdict.work);
+        return order_request(node, member, &offer, &verdict);
     case NODE_RECORDED:
         return answer_recorded(node, member, &offer, &answer);
     case NODE_RUNNING:

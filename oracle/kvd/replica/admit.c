@@ -4,6 +4,8 @@
  * 1. A request's body is checked here, so everything in a log can be executed.
  * 2. Only the oracle takes a message that has the oracle among its destinations
  *    (docs/internals/decisions/0006-oracle-first.md). */
+#include <sys/param.h>
+
 #include "multicast/base/assert.h"
 #include "multicast/wire/codec.h"
 #include "oracle/kvd/replica/application_internal.h"
@@ -13,6 +15,10 @@
 #include "partition/command/trim.h"
 #include "partition/engine/waits/engine_stuck.h"
 #include "partition/engine/waits/engine_withdraw.h"
+
+/* [placement.md, H1] Trimming must save this part of a body, because a group that misses a trimmed
+ * request makes all of them log the command again. */
+#define TRIM_PART 16
 
 static bool is_well_formed(struct application *application, const struct wire_request *request)
 {
@@ -158,8 +164,8 @@ static enum node_admission decide(struct application *application,
     KV_UNREACHABLE();
 }
 
-/* [admission.md, A24] An answer is kept for resends, and takes room on its connection. Counting it
- * so many times lets the largest window hold a quarter of what a connection may. */
+/* [admission.md, A26] An answer is kept for resends, and takes room on its connection. It counts so
+ * many times, so that the answers of one window are a small part of what a connection may hold. */
 #define ANSWER_TIMES 4
 
 static uint64_t work_of_effect(struct application *application)
@@ -173,13 +179,36 @@ static uint64_t work_of_effect(struct application *application)
     return effect.copied_bytes + ANSWER_TIMES * effect.answer_bytes;
 }
 
+/* [A20] The oracle does not know the sizes of values, so each counts as the largest. */
+static uint64_t moved_bytes(struct application *application, const struct wire_request *request)
+{
+    struct wire_command *command = &application->command;
+    if (application->oracle.ops == NULL || kv_group_set_count(request->destinations) < 2 ||
+        wire_command_decode(request->body, command) != STATUS_OK || command->op != WIRE_OP_MOVE) {
+        return 0;
+    }
+    uint64_t keys = 0;
+    kv_group_set sources = {0};
+    for (uint32_t i = 0; i < command->owner_count; i++) {
+        if (command->owners[i] != command->target.value) {
+            sources.bits |= kv_group_set_of((kv_group_id){command->owners[i]}).bits;
+            keys++;
+        }
+    }
+    return MIN(keys * (uint64_t)KV_VALUE_BYTES_MAX,
+               (uint64_t)kv_group_set_count(sources) * (uint64_t)KV_SIGNAL_BYTES_MAX);
+}
+
 struct node_verdict application_admit(void *state, const struct wire_request *request,
                                       struct node_answer *ret)
 {
     const enum node_admission admission = decide(state, request, ret);
-    const bool may_be_ordered = admission == NODE_ADMIT || admission == NODE_PAUSED;
-    return (struct node_verdict){
-        admission, may_be_ordered ? application_work(state) + work_of_effect(state) : 0};
+    struct node_verdict verdict = {.admission = admission};
+    if (admission == NODE_ADMIT || admission == NODE_PAUSED) {
+        verdict.work = application_work(state) + work_of_effect(state);
+        verdict.moved_bytes = moved_bytes(state, request);
+    }
+    return verdict;
 }
 
 void application_permit(void *state, struct node_permit *permit)
@@ -199,11 +228,12 @@ bool application_frees(void *state, const struct wire_request *request)
 kv_slice application_trim(void *state, const struct wire_request *request)
 {
     struct application *application = state;
-    const struct wire_trim trim = {.body = request->body,
-                                   .destinations = request->destinations,
-                                   .group = application->group,
-                                   .level = engine_level(application->engine).number,
-                                   .saves_least = WIRE_TRIM_BYTES};
+    const struct wire_trim trim = {
+        .body = request->body,
+        .destinations = request->destinations,
+        .group = application->group,
+        .level = engine_level(application->engine).number,
+        .saves_least = (uint32_t)MAX(WIRE_TRIM_BYTES, request->body.size / TRIM_PART)};
     return wire_command_trim(&trim, &application->command, &application->trimmed)
                ? kv_buffer_slice(&application->trimmed)
                : request->body;

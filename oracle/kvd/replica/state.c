@@ -393,7 +393,9 @@ enum status state_thaw(struct state *state, bool written)
     lock_stores(state);
     const enum status status = thaw(state, written);
     unlock_stores(state);
-    kv_buffer_close(&state->head); /* with recorded answers, it may take tens of MiB */
+    /* With recorded answers and running commands, these may take tens of MiB. */
+    kv_buffer_close(&state->head);
+    kv_buffer_close(&state->mark);
     return status;
 }
 

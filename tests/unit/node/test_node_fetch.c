@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A request whose pages are missing waits in the queue, and holds back no other (A19, A23). */
+/* A request whose pages are missing waits in the queue, and holds back no other (A19, A25). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,0 +1,255 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A node begins only so many heavy commands. No turn runs during a test, so nothing is executed and
+ * the clock stands still. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "tests/support/node_layers.h"
+#include "tests/unit/node/node_rig.h"
+
+#define PARTITIONS 8
+#define BUDGET_MS  8000
+#define MIB        (UINT64_C(1024) * 1024)
+
+/* The limit is 4 MiB, and so has room for two commands of this size on all partitions. */
+#define WIDE_BYTES (2 * MIB / PARTITIONS)
+
+static struct node_rig rig;
+static kv_group_id behind; /* the partition whose checkpoint is behind; 0: none */
+static uint64_t state_bytes;
+
+bool __wrap_net_server_has_lost(const struct net_server *server, const struct net_route *route);
+bool __wrap_node_checkpoint_is_behind(const struct node *node, const struct node_member *member);
+void __wrap_node_storage_member_facts(const struct node_member *member,
+                                      struct node_member_facts *ret);
+
+/* The clients have no sockets. */
+bool __wrap_net_server_has_lost(const struct net_server *server, const struct net_route *route)
+{
+    (void)server, (void)route;
+    return false;
+}
+
+bool __wrap_node_checkpoint_is_behind(const struct node *node, const struct node_member *member)
+{
+    (void)node;
+    return behind.value != 0 && kv_group_equal(member->group, behind);
+}
+
+void __wrap_node_storage_member_facts(const struct node_member *member,
+                                      struct node_member_facts *ret)
+{
+    (void)member;
+    ret->state_bytes = state_bytes;
+}
+
+static void ignore(const char *line, void *context)
+{
+    (void)line, (void)context;
+}
+
+static struct node_verdict admit(void *state, const struct wire_request *request,
+                                 struct node_answer *ret)
+{
+    (void)state, (void)ret;
+    const bool moves = kv_group_set_has(request->destinations, KV_GROUP_ORACLE);
+    return (struct node_verdict){.admission = NODE_ADMIT, .moved_bytes = moves ? MIB : 0};
+}
+
+static bool pauses(const void *state)
+{
+    (void)state;
+    return false;
+}
+
+static kv_slice trim(void *state, const struct wire_request *request)
+{
+    (void)state;
+    return request->body;
+}
+
+static void notes(void *state, const struct order_silence *silence, struct kv_buffer *ret)
+{
+    (void)state, (void)silence, (void)ret;
+}
+
+static struct node_application application_new(kv_group_id group, void *context)
+{
+    static const struct node_serve_ops serve_ops = {.pauses = pauses, .trim = trim, .notes = notes};
+    static struct node_application_ops ops;
+    (void)group, (void)context;
+    ops = node_rig_ops();
+    ops.admit = admit;
+    return (struct node_application){.ops = &ops, .serve_ops = &serve_ops};
+}
+
+static int open_node(void **state)
+{
+    (void)state;
+    behind.value = 0;
+    node_rig_open(&rig, PARTITIONS,
+                  (struct node_settings){.application = application_new,
+                                         .report = ignore,
+                                         .election_timeout_us = 10000,
+                                         .window_work = MIB,
+                                         .memory_bytes = 32 * MIB});
+    for (uint32_t i = 0; i < rig.node->member_count; i++) {
+        while (!raft_can_serve(order_raft(rig.node->members[i].order))) {
+            (void)node_turn(rig.node);
+        }
+    }
+    return 0;
+}
+
+static int close_node(void **state)
+{
+    (void)state;
+    node_rig_close(&rig);
+    return 0;
+}
+
+static kv_message_id id_of(uint64_t sequence)
+{
+    return (kv_message_id){.session.registered.clock = {1}, .sequence = sequence};
+}
+
+static struct node_member *member_of(uint16_t group)
+{
+    return node_member_of(rig.node, (kv_group_id){group});
+}
+
+static bool is_ordered(uint16_t group, uint64_t sequence)
+{
+    node_admission_begin_writes(rig.node);
+    return order_has_seen(member_of(group)->order, id_of(sequence));
+}
+
+/* Send a request for all partitions to one group, and return whether that has ordered it. */
+static bool offer(uint16_t group, uint64_t sequence, size_t bytes)
+{
+    static const uint8_t body[WIDE_BYTES];
+    const kv_group_set all = kv_group_set_up_to(PARTITIONS);
+    const struct wire_message message = {
+        .kind = WIRE_MESSAGE_REQUEST,
+        .group = {group},
+        .as.request = {.mode = WIRE_REQUEST_ORDERED,
+                       .id = id_of(sequence),
+                       .budget_ms = BUDGET_MS,
+                       .destinations =
+                           group == 0 ? all : kv_group_set_without(all, KV_GROUP_ORACLE),
+                       .body = kv_slice_of(body, bytes)}};
+    rig.node->now.us++;
+    node_on_client(rig.node, &(struct net_route){.size = 1, .version = WIRE_VERSION}, &message);
+    return is_ordered(group, sequence);
+}
+
+static void finish(uint16_t group, uint64_t sequence)
+{
+    const struct node_port port = node_port_of(rig.node, member_of(group));
+    node_port_dismiss(&port, id_of(sequence));
+}
+
+static void heavy_commands_wait_in_their_order_and_hold_back_no_light_one(void **state)
+{
+    (void)state;
+    assert_true(offer(1, 1, WIDE_BYTES) && offer(2, 2, WIDE_BYTES));
+    assert_false(offer(3, 3, WIDE_BYTES) || offer(1, 4, WIDE_BYTES));
+    assert_true(offer(1, 5, 100));
+    finish(1, 1);
+    assert_false(offer(1, 6, WIDE_BYTES));
+    assert_true(is_ordered(3, 3));
+    assert_false(is_ordered(1, 4));
+}
+
+static void a_heavy_command_that_a_group_has_begun_does_not_wait(void **state)
+{
+    (void)state;
+    assert_true(offer(1, 1, WIDE_BYTES) && offer(1, 2, WIDE_BYTES));
+    behind.value = 2;
+    assert_true(offer(2, 1, WIDE_BYTES));
+    assert_false(offer(2, 3, WIDE_BYTES));
+    node_admission_on_proposal(rig.node, member_of(2), id_of(3));
+    assert_true(is_ordered(2, 3));
+}
+
+static void a_heavy_command_waits_for_the_checkpoints_of_all_its_groups(void **state)
+{
+    (void)state;
+    behind.value = 2;
+    assert_false(offer(1, 1, WIDE_BYTES) || offer(2, 2, WIDE_BYTES));
+    behind.value = 0;
+    assert_true(is_ordered(1, 1) && is_ordered(2, 2));
+}
+
+static void stuck_commands_hold_back_others_only_for_a_while(void **state)
+{
+    (void)state;
+    assert_true(offer(1, 1, WIDE_BYTES) && offer(1, 2, WIDE_BYTES));
+    assert_false(offer(1, 3, WIDE_BYTES));
+    rig.node->now.us += 3000000;
+    assert_true(is_ordered(1, 3));
+}
+
+static void a_heavy_command_that_would_end_too_late_is_refused(void **state)
+{
+    (void)state;
+    assert_true(offer(1, 1, WIDE_BYTES) && offer(1, 2, WIDE_BYTES));
+    assert_false(offer(1, 3, WIDE_BYTES));
+    rig.node->now.us += BUDGET_MS * 1000 * 2 / 3;
+    finish(1, 1);
+    assert_false(is_ordered(1, 3));
+    assert_int_equal(rig.node->serve->admission.refusals, 1);
+}
+
+static void the_oracle_counts_the_values_that_may_move(void **state)
+{
+    (void)state;
+    for (uint64_t sequence = 1; sequence <= 4; sequence++) {
+        assert_true(offer(0, sequence, 100));
+    }
+    assert_false(offer(0, 5, 100));
+    finish(0, 2);
+    assert_true(is_ordered(0, 5));
+}
+
+static bool advises_splits(void)
+{
+    bool problems[PROBLEMS] = {false};
+    node_problems_find(rig.node, problems);
+    return problems[PROBLEM_LARGE_BUCKETS];
+}
+
+static void splits_are_advised_for_large_buckets_until_they_are_allowed(void **state)
+{
+    static struct wire_directory map;
+    (void)state;
+    map = *rig.node->map;
+    rig.node->map = &map;
+    rig.node->level.number = WIRE_LEVEL_SPLITS;
+    state_bytes = 16 * MIB * KV_BUCKETS / PARTITIONS;
+    assert_false(advises_splits());
+    state_bytes *= 2;
+    assert_true(advises_splits());
+    map.wanted.splits = WIRE_SPLITS_ON;
+    assert_false(advises_splits());
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, open_node, close_node)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(heavy_commands_wait_in_their_order_and_hold_back_no_light_one),
+        TEST(a_heavy_command_that_a_group_has_begun_does_not_wait),
+        TEST(a_heavy_command_waits_for_the_checkpoints_of_all_its_groups),
+        TEST(stuck_commands_hold_back_others_only_for_a_while),
+        TEST(a_heavy_command_that_would_end_too_late_is_refused),
+        TEST(the_oracle_counts_the_values_that_may_move),
+        TEST(splits_are_advised_for_large_buckets_until_they_are_allowed),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
