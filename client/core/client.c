@@ -8,6 +8,7 @@
  *    their bodies. */
 #include "client/core/client_closing.h"
 #include "client/core/client_internal.h"
+#include "client/core/client_large.h"
 
 /* Effects that one step is likely to have; more is fine. */
 #define CLIENT_EFFECTS_INITIAL 32
@@ -86,6 +87,7 @@ void client_make(const struct client_settings *settings, kv_instant now, struct 
     TAILQ_INIT(&client->waiting_map);
     TAILQ_INIT(&client->waiting_session);
     TAILQ_INIT(&client->waiting_loads);
+    TAILQ_INIT(&client->waiting_room);
     TAILQ_INIT(&client->sessions);
     wire_command_new(&client->command);
     wire_answer_new(&client->answer);
@@ -185,6 +187,7 @@ static void client_on_time(struct client *client)
         return;
     }
     client_pump(client); /* a window may have been full for too long */
+    client_large_pump(client);
     if (kv_instant_reached(client->hello_at, client->now)) {
         client_say_hello(client);
     }

@@ -48,6 +48,9 @@ void client_try_again(struct client *client, struct client_operation *operation,
     if (client_maybe_end_stuck(client, operation)) {
         return;
     }
+    if (operation->verdicts != NULL) {
+        operation->verdicts->probes = false; /* an answer shows that no key is forbidden */
+    }
     const bool failed_exec = no && operation->exec;
     const bool used_up = failed_exec || operation->id.attempt >= KV_ATTEMPT_LAST;
     if (operation->session != NULL && used_up) {

@@ -88,6 +88,7 @@ struct client {
     struct client_counters counters;
     struct client_effects *effects; /* of the step that runs */
     bool closed;
+    bool has_user; /* nodes may check its rights to each key */
 
     bool map_known;
     uint32_t partitions;
@@ -129,6 +130,7 @@ struct client {
     uint32_t ending;
     uint64_t read_count;
     struct kv_round_trip response_times[CLIENT_EXCHANGES]; /* from a launch to its answer */
+    uint64_t wide_us; /* that time for the last large attempt on several groups */
     struct client_operation *pool[CLIENT_POOL_MAX];
     uint32_t pool_end; /* places in use or used before */
     struct client_operation_list free_operations;
@@ -136,6 +138,7 @@ struct client {
     struct client_operation_list waiting_map; /* for the first WELCOME */
     struct client_operation_list waiting_session; /* for an id, in order */
     struct client_operation_list waiting_loads;   /* creates */
+    struct client_operation_list waiting_room;    /* client_large.h */
 
     struct client_session *session; /* gives ids, or NULL */
     struct client_operation *opening;
@@ -221,6 +224,7 @@ void client_restart(struct client *client, struct client_operation *operation);
 bool client_verdicts_on_answer(struct client *client, struct client_operation *operation,
                                const struct wire_reply *reply);
 bool client_verdict_is_final(enum wire_verdict verdict);
+bool client_verdict_is_awaited(const struct wire_place *place); /* from the present attempt */
 
 /* client_learn.c: what answers, in client->answer, teach about places */
 void client_learn_no(struct client *client, const struct client_operation *operation);

@@ -109,9 +109,12 @@ void client_learn_verdicts(struct client *client, const struct client_operation 
 {
     const struct wire_answer *answer = client->answer;
     const struct wire_command *command = client_decode(client, client_body_of(operation));
+    /* A partition knows less about the homes of foreign keys than the map does. */
+    const bool probed = operation->verdicts != NULL && operation->verdicts->probes;
     for (uint32_t i = 0; i < answer->place_count; i++) {
         const struct wire_place *place = &answer->places[i];
-        if (!client_is_sensible(client, command, place)) {
+        if ((probed && place->verdict == WIRE_VERDICT_STALE) ||
+            !client_is_sensible(client, command, place)) {
             continue;
         }
         const kv_slice key = command->keys[place->key];

@@ -11,6 +11,9 @@
 /* Bytes by which naming the owners makes a body larger, at most, beside one for each key. */
 #define CLIENT_PLACEMENT_BYTES_MAX 16
 
+/* A command below this size is light even on all groups (client_large.h). */
+#define CLIENT_SMALL_BYTES 4096
+
 /* Endpoints to begin with; more are learnt from the cluster. */
 #define CLIENT_ENDPOINTS_MAX 16
 

@@ -342,6 +342,10 @@ static const char *client_why_waiting(const struct client *client,
     if (!client->map_known) {
         return client->refusal[0] != '\0' ? client->refusal : "no node of the cluster answered";
     }
+    if (operation->list == &client->waiting_room) {
+        return "earlier large commands of this client left no time for this one; submit fewer at "
+               "once, or allow more time";
+    }
     if (operation->list == &client->waiting_loads) {
         return "the oracle did not report which partition has the fewest keys";
     }

@@ -93,8 +93,13 @@ struct client_leg {
 /* What is known of each key of a CREATE, DELETE or MOVE that needed more than one attempt. */
 struct client_verdicts {
     uint32_t count;
+    bool in_parts, probes;      /* client_parts.h */
+    bool has_later;             /* the present attempt leaves out some keys that are not final */
     struct wire_place places[]; /* in the order of the command; not final: to be tried again */
 };
+
+/* The place of a key that is left out has this as its `key`. */
+#define CLIENT_KEY_LATER UINT32_MAX
 
 TAILQ_HEAD(client_operation_list, client_operation);
 struct client_operation {

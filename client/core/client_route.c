@@ -9,6 +9,9 @@
 
 #include <string.h>
 
+#include "client/core/client_large.h"
+#include "client/core/client_parts.h"
+
 struct wire_command *client_decode(struct client *client, kv_slice body)
 {
     const enum status status = wire_command_decode(body, client->command);
@@ -68,7 +71,7 @@ void client_route_alone(struct client_operation *operation, kv_group_id group)
     operation->exec = false;
 }
 
-/* Leave out the keys that have a final verdict. */
+/* Leave out the keys that have a final verdict, or belong to a later part. */
 static void client_keep_pending(const struct client_operation *operation,
                                 struct wire_command *command)
 {
@@ -77,7 +80,7 @@ static void client_keep_pending(const struct client_operation *operation,
     uint32_t kept = 0;
     KV_ASSERT(verdicts->count == command->key_count && values <= 1);
     for (uint32_t i = 0; i < verdicts->count; i++) {
-        if (!client_verdict_is_final(verdicts->places[i].verdict)) {
+        if (client_verdict_is_awaited(&verdicts->places[i])) {
             command->keys[kept] = command->keys[i];
             command->values[kept] = command->values[i];
             kept++;
@@ -107,7 +110,8 @@ static void client_apply_policy(const struct client *client,
                                                    : client_majority(client, command->key_count);
 }
 
-/* The attempt of client->command, whose owners are found. False: it cannot be, and the operation has ended. */
+/* The attempt of client->command, whose owners are found. False: it waits for room; or it cannot
+ * be, and the operation has ended. */
 static bool client_route_over(struct client *client, struct client_operation *operation)
 {
     struct wire_command *command = client->command;
@@ -157,14 +161,25 @@ static bool client_route_over(struct client *client, struct client_operation *op
         operation->several = true;
         client->counters.multi_partition++;
     }
-    return true;
+    return operation->command.size < CLIENT_SMALL_BYTES || !client_large_holds(client, operation);
 }
 
 /* Everything else than a command of one partition that goes there as it is. */
 static bool client_route_keys(struct client *client, struct client_operation *operation)
 {
     struct wire_command *command = client_decode(client, kv_buffer_slice(&operation->command));
+    if (operation->verdicts == NULL && command->key_count > 1 && operation->sendings == 0 &&
+        wire_op_is_per_key(command->op)) {
+        client_parts_consider(client, operation);
+    }
     if (operation->verdicts != NULL) {
+        if (operation->verdicts->probes) {
+            client_parts_route_probe(client, operation);
+            return true;
+        }
+        if (operation->verdicts->in_parts) {
+            client_parts_choose(client, operation);
+        }
         client_keep_pending(operation, command);
     }
     client_find_owners(client, command);

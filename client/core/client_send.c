@@ -9,7 +9,10 @@
  *    IN_DOUBT and not executed.
  * 4. A message to several groups may be answered late because of any of them, and most of them never
  *    answer it: its silence says nothing about the node that was asked. */
+#include <sys/param.h>
+
 #include "client/core/client_internal.h"
+#include "client/core/client_large.h"
 #include "client/core/client_overload.h"
 
 /* `first` doubled `times` times, at most `max`. */
@@ -283,7 +286,7 @@ static bool client_is_too_late(const struct client *client,
 {
     const uint64_t part_us = (operation->deadline.us - operation->began.us) / CLIENT_QUIET_PARTS;
     const uint64_t most_us = CLIENT_QUIET_US_MAX + client->round_trip_us;
-    const uint64_t quiet_us = part_us < most_us ? part_us : most_us;
+    const uint64_t quiet_us = MAX(MIN(part_us, most_us), client_large_needs_us(client, operation));
     return operation->role == CLIENT_ROLE_USER && !operation->read_only && !operation->doubt &&
            !client_is_unresolved(leg) && leg->wake.us + quiet_us > operation->deadline.us;
 }
@@ -329,8 +332,18 @@ void client_pause_busy(struct client *client, struct client_operation *operation
                        struct client_leg *leg)
 {
     const uint64_t response_us = client_response_us(client, operation);
-    const uint64_t pause_us = client_backoff(CLIENT_BUSY_US, CLIENT_BUSY_US_MAX, leg->busy++);
-    client_pause_for(client, operation, leg, pause_us > response_us ? pause_us : response_us);
+    const uint64_t pause_us = client_large_busy_us(operation, leg);
+    leg->busy++;
+    const uint64_t usual_us = pause_us > response_us ? pause_us : response_us;
+    const uint64_t rest_us = client_large_patience_us(operation);
+    /* A group that has the attempt may begin it, and then waits for the others. If none has it, a
+     * large attempt can rest, and go to all of them together. */
+    const bool rests =
+        operation->leg_count > 1 && rest_us > usual_us && !client_is_in_doubt(operation);
+    client_pause_for(client, operation, leg, rests ? rest_us : usual_us);
+    for (uint32_t i = 0; rests && i < operation->leg_count; i++) {
+        client_leg_at(operation, i)->wake = leg->wake;
+    }
 }
 
 static void client_on_timeout(struct client *client, struct client_operation *operation,
@@ -353,6 +366,10 @@ static void client_on_timeout(struct client *client, struct client_operation *op
                  leg->target.value, (unsigned long long)leg->timeout_us);
     leg->avoid = leg->target;
     leg->around = !alone;
+    if (node->heard.us > leg->sent_at.us && client_large_patience_us(operation) > 0) {
+        leg->avoid = KV_NODE_NONE; /* a node that speaks says so itself if it no longer leads */
+        leg->around = false;
+    }
     leg->timeout_us = client_backoff(leg->timeout_us, CLIENT_TIMEOUT_US_MAX, 1);
     client_send(client, operation, leg);
 }
@@ -382,12 +399,15 @@ void client_note_response(struct client *client, const struct client_operation *
     if (operation->op != WIRE_OP_LOCK && operation->op != WIRE_OP_CALL) { /* they wait by design */
         kv_round_trip_note(&client->response_times[client_exchange_of(operation)],
                            client->now.us - operation->launched.us, CLIENT_TIMEOUT_US);
+        if (operation->leg_count > 1) {
+            client_large_on_answer(client, operation);
+        }
     }
 }
 
 /* [multicast rule 43] Resending to a cluster that is merely busy adds to its load. So an
  * attempt gets four response times, unless its group has another leader by now, or only that node
- * can answer and has gone silent. */
+ * can answer and has gone silent. A large attempt also gets the time for its weight. */
 static bool client_maybe_wait_for_load(struct client *client,
                                        const struct client_operation *operation,
                                        struct client_leg *leg)
@@ -398,7 +418,10 @@ static bool client_maybe_wait_for_load(struct client *client,
     const kv_instant due =
         kv_instant_add(leg->sent_at, kv_round_trip_retry_us(client->response_times[exchange], 0));
     const kv_instant look = kv_instant_add(several ? client->now : heard, CLIENT_TIMEOUT_US);
-    const kv_instant wake = kv_instant_min(due, look);
+    const kv_instant large = kv_instant_min(client_large_resend_at(client, operation, leg),
+                                            kv_instant_add(client->now, CLIENT_TIMEOUT_US));
+    const kv_instant usual = kv_instant_min(due, look);
+    const kv_instant wake = large.us > usual.us ? large : usual;
     const bool deposed = operation->mode != WIRE_REQUEST_STALE &&
                          !kv_node_equal(client->groups[leg->group.value].leader, leg->target);
     if (deposed || kv_instant_reached(wake, client->now)) {

@@ -39,6 +39,11 @@ bool client_verdict_is_final(enum wire_verdict verdict)
     KV_UNREACHABLE();
 }
 
+bool client_verdict_is_awaited(const struct wire_place *place)
+{
+    return !client_verdict_is_final(place->verdict) && place->key != CLIENT_KEY_LATER;
+}
+
 /* A verdict on the message as a whole. */
 static bool client_verdict_is_of_message(enum wire_verdict verdict)
 {
@@ -136,14 +141,14 @@ static void client_merge(struct client_operation *operation, const struct wire_a
     struct client_verdicts *verdicts = operation->verdicts;
     if (verdicts == NULL) {
         verdicts = kv_alloc(sizeof *verdicts + answer->place_count * sizeof *verdicts->places);
-        verdicts->count = answer->place_count;
+        *verdicts = (struct client_verdicts){.count = answer->place_count};
         memcpy(verdicts->places, answer->places, answer->place_count * sizeof *verdicts->places);
         operation->verdicts = verdicts;
         return;
     }
     uint32_t next = 0;
     for (uint32_t i = 0; i < verdicts->count; i++) {
-        if (!client_verdict_is_final(verdicts->places[i].verdict)) {
+        if (client_verdict_is_awaited(&verdicts->places[i])) {
             KV_ASSERT(next < answer->place_count);
             verdicts->places[i] = answer->places[next++];
             verdicts->places[i].key = i;
@@ -191,8 +196,14 @@ static void client_verdicts_take(struct client *client, struct client_operation 
     if (operation->verdicts != NULL || (again > 0 && answer->place_count > 1)) {
         client_merge(operation, answer);
     }
-    if (again == 0) {
+    const struct client_verdicts *verdicts = operation->verdicts;
+    if (again == 0 && (verdicts == NULL || !verdicts->has_later)) {
         client_verdicts_complete(client, operation, reply);
+        return;
+    }
+    if (again == 0 || (verdicts != NULL && verdicts->probes)) {
+        operation->noes = 0; /* the next part has met no obstacle yet */
+        client_try_again(client, operation, /* no */ false, /* pause */ false);
         return;
     }
     client->counters.stale += tally.stale > 0;

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/core/client_parts.h"
 #include "client/lib/kv_internal.h"
 #include "multicast/file/file_stamp.h"
 
@@ -89,6 +90,7 @@ static bool try_file(kv_client *client, const char *path, uint64_t authority)
                        "the zeromq transport does not support TLS; use the direct transport");
         return false;
     }
+    client_parts_expect_rights(client->core);
     keys_drop(&keys->loaded);
     keys->loaded = keys_keep(keys->tried);
     memmove(keys->path, path, strlen(path) + 1);
@@ -112,6 +114,7 @@ bool kv_keys_open(kv_client *client, const kv_client_options *options, const cha
     if (options->login_of != NULL) {
         memcpy(keys->login, options->login_of->keys.login, sizeof keys->login);
         keys->generation = options->login_of->keys.generation;
+        client_parts_expect_rights(client->core);
     }
     (void)snprintf(keys->cluster_path, PATH_MAX, "%s",
                    options->cluster_path == NULL ? "" : options->cluster_path);

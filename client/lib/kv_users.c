@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "client/lib/kv_inspect.h"
+#include "client/core/client_parts.h"
 #include "client/lib/kv_internal.h"
 #include "multicast/base/clock.h"
 
@@ -277,6 +278,7 @@ kv_status kv_client_login(kv_client *client, const char *name, const char *passw
         user != NULL && user->role != WIRE_USER_NONE) {
         KV_ASSERT(client->dirty_count ==
                   0); /* every turn ends its frames, so the next ones are the user's */
+        client_parts_expect_rights(client->core);
         memcpy(client->keys.login, user->name.data, user->name.size);
         client->keys.generation = user->generation;
     } else if (status == KV_OK && client->spent) {

@@ -22,7 +22,7 @@ kv_program(forks forks.c LIBS kv_client)
 foreach(test addresses backup backup_leases
     bank bench checkpoints cli_exit_codes cluster_lifecycle company copies damaged_state dev_store
     directories disk_full emptied_disk failpoints flipped_bytes forks full_disks hostile_input interrupted_work keys link_faults lives locks
-    nodes_down oracle_away own_directory pipe_shapes placement ranges slow_links survive_kills timeline typed_input unread_output users watch workers)
+    large_delete nodes_down oracle_away own_directory pipe_shapes placement ranges slow_links survive_kills timeline typed_input unread_output users watch workers)
   kv_script(system ${test} ${test}.sh)
 endforeach()
 foreach(test elastic_bank elastic_nodes elastic_partitions elastic_planner procedure_bank procedure_faults procedures salvage salvage_fill service_bank)
@@ -70,7 +70,7 @@ kv_label(direct system.secure.documented)
 kv_long(4 system.failpoints_long)
 kv_long(5 system.elastic_bank)
 kv_label(slow system.failpoints system.full_disks system.elastic_partitions system.elastic_planner)
-kv_label(direct system.addresses system.slow_links system.keys system.users)
+kv_label(direct system.addresses system.slow_links system.keys system.users system.large_delete)
 kv_label(check system.dev_store system.cli_exit_codes system.emptied_disk)
 
 # Examples of the documentation, and procedures, which the scripts run.
