@@ -44,7 +44,8 @@ struct order_message *order_messages_add(struct order_messages *messages, struct
     message->hash->message = message;
     message->id = entry->id;
     message->entry = wire_entry_keep(entry);
-    HASH_ADD(hh, messages->by_id, key, sizeof message->hash->key, message->hash);
+    const unsigned hash = kv_message_key_hash(&message->hash->key);
+    HASH_ADD_BYHASHVALUE(hh, messages->by_id, key, sizeof message->hash->key, hash, message->hash);
     messages->count++;
     if (entry->kind == WIRE_ENTRY_CMD) {
         message->has_final = true;
@@ -74,7 +75,8 @@ struct order_message *order_messages_find(const struct order_messages *messages,
 {
     struct kv_message_key key = kv_message_key_of(id);
     struct order_message_hash *found = NULL;
-    HASH_FIND(hh, messages->by_id, &key, sizeof key, found);
+    const unsigned hash = kv_message_key_hash(&key);
+    HASH_FIND_BYHASHVALUE(hh, messages->by_id, &key, sizeof key, hash, found);
     return found == NULL ? NULL : found->message;
 }
 

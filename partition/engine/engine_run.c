@@ -13,7 +13,8 @@ struct engine_run *engine_run_find(const struct engine *engine, kv_message_id id
     const struct kv_message_key key = kv_message_key_of(id);
     struct engine_run *run = NULL;
     if (engine->by_id != NULL) {
-        HASH_FIND(hh, engine->by_id, &key, sizeof(key), run);
+        const unsigned hash = kv_message_key_hash(&key);
+        HASH_FIND_BYHASHVALUE(hh, engine->by_id, &key, sizeof(key), hash, run);
     }
     return run;
 }
@@ -37,7 +38,8 @@ struct engine_run *engine_run_new(struct engine *engine, kv_message_id id)
 {
     struct engine_run *run = engine_run_alloc(id);
     run->state = ENGINE_RUN_EXPECTED;
-    HASH_ADD(hh, engine->by_id, key, sizeof(run->key), run);
+    const unsigned hash = kv_message_key_hash(&run->key);
+    HASH_ADD_BYHASHVALUE(hh, engine->by_id, key, sizeof(run->key), hash, run);
     TAILQ_INSERT_TAIL(&engine->expected, run, link);
     engine->expected_count++;
     engine->run_count++;
