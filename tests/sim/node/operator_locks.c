@@ -7,6 +7,7 @@
  * 4. Locks that follow each other without a gap starve no write and no other lock. */
 #include <string.h>
 
+#include "client/lib/kv_read.h"
 #include "tests/sim/node/operator.h"
 
 /* For one command: ten election timeouts. */
@@ -99,18 +100,26 @@ static int wait_in_line(void *slot)
     return 0;
 }
 
-/* The holder and the waiters of the first key. */
-static uint32_t count_listed(void)
+static void count_rows(void *count, kv_status status, kv_result *result)
 {
-    kv_result *result = NULL;
-    uint32_t count = 0;
-    (void)kv_execute(scene.client, &(kv_op){.code = KV_OP_LOCKS}, &result);
+    (void)status;
     for (uint32_t i = 0; i < kv_result_count(result); i++) {
         const kv_bytes key = kv_result_key(result, i);
-        count += key.size == scene.keys[FIRST].size &&
-                 memcmp(key.data, scene.keys[FIRST].data, key.size) == 0;
+        *(uint32_t *)count += key.size == scene.keys[FIRST].size &&
+                              memcmp(key.data, scene.keys[FIRST].data, key.size) == 0;
     }
-    kv_result_free(result);
+}
+
+/* Count the holder and the waiters of the first key. Other clients' locks can fill a whole page of
+ * the list, so the question names the key. */
+static uint32_t count_listed(void)
+{
+    const kv_op op = {.code = KV_OP_LOCKS, .keys = &scene.keys[FIRST], .count = 1};
+    uint32_t count = 0;
+    if (kv_submit_read(scene.client, &op, false, count_rows, &count) == KV_OK) {
+        while (kv_client_run(scene.client, -1) == 0) {
+        }
+    }
     return count;
 }
 
