@@ -43,11 +43,11 @@ mutate(multicast/order/order_deliver.c
 
 # f_of_tail
 mutate(multicast/order/order_log.c
-  "    if (order->scanned.value == commit.value) {"
+  "    if (order->scanned.value >= commit.value) {"
   "    if (PLANTED(F_OF_TAIL)) {
         order->scanned_reach = order_tail_reach(order);
     }
-    if (order->scanned.value == commit.value) {")
+    if (order->scanned.value >= commit.value) {")
 mutate(multicast/order/order_log.c
   "        order->scanned_reach = last->reach; /* rule 22 */"
   "        order->scanned_reach = PLANTED(F_OF_TAIL) ? order_tail_reach(order) : last->reach;")
