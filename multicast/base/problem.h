@@ -82,6 +82,8 @@ enum problem_flag {
     X(NODE_IDS_LOW, "node_ids_low", ADVICE, NODE, PLAIN, "most node ids are used up")              \
     X(LARGE_BUCKETS, "large_buckets", ADVICE, NODE, NOTE,                                          \
       "a partition's buckets are large, and splits are not allowed")                               \
+    X(BUFFER_FULL, "buffer_full", ADVICE, NODE, PLAIN,                                             \
+      "writes wait for a backup, a snapshot or a compaction")                                      \
     X(BAD_LINK, "bad_link", ADVICE, NODE, PLAIN,                                                   \
       "a link between nodes loses packets, or has lately failed")                                  \
     X(ORACLE_RETRIED, "oracle_retried", ADVICE, NODE, ALARM,                                       \

@@ -203,6 +203,10 @@ struct engine_size engine_size(const struct engine *engine);
  */
 kv_slice engine_read(struct engine *engine, kv_slice bytes);
 
+/* [E13] Return whether such a read names a key that has commands left while some wait for a slice.
+ * Later commands on other keys may have run, so it could see a state that no prefix of the log has. */
+bool engine_read_is_early(struct engine *engine, kv_slice bytes);
+
 /* It was given every message up to this timestamp, and later ones only if they have passed. */
 kv_timestamp engine_cursor(const struct engine *engine);
 

@@ -152,6 +152,12 @@ static kv_slice engine_read_opened(struct engine *engine, bool opened)
     return kv_buffer_slice(&engine->answer_bytes);
 }
 
+bool engine_read_is_early(struct engine *engine, kv_slice bytes)
+{
+    return !TAILQ_EMPTY(&engine->jobs.wanting) && engine_open_read(engine, bytes) &&
+           !engine->footprint.everything && !engine_queue_is_free(engine);
+}
+
 kv_slice engine_read(struct engine *engine, kv_slice bytes)
 {
     return engine_read_opened(engine, engine_open_read(engine, bytes));

@@ -159,6 +159,13 @@ struct kv_machine_effect kv_machine_effect(const struct machine *machine)
     return effect;
 }
 
+size_t kv_machine_value_bytes(const struct machine *machine, kv_slice key)
+{
+    const struct kv_machine *kv = machine->state;
+    struct kv_map_row row;
+    return store_stat(kv->rows, key, &row) ? row.value.size : 0;
+}
+
 void kv_branch_apply(struct kv_machine *machine, uint32_t i)
 {
     const struct kv_pending *pending = &machine->pending[i];

@@ -35,6 +35,9 @@ struct kv_machine_effect {
 };
 struct kv_machine_effect kv_machine_effect(const struct machine *machine);
 
+/* Return the size of a key's value, or 0 if the key is not here. */
+size_t kv_machine_value_bytes(const struct machine *machine, kv_slice key);
+
 /* Counted since the machine was made. */
 struct kv_machine_migration {
     uint64_t visited; /* rows and stubs that this replica has walked over, as a leader */

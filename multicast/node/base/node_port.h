@@ -27,6 +27,7 @@ struct node_read_answer {
      * arrival. */
     kv_instant leads_at;
     uint64_t work; /* The read has cost this beyond its bytes and those of its answer. */
+    bool is_early; /* A stale read has no answer until no command waits for a slice. */
 };
 
 /* [mesh.md, M7] A replica that has lost its leader stays silent for NODE_DEFER_US. That is longer

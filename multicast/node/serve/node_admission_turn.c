@@ -26,6 +26,9 @@
 #define DISK_PAGE_WORK      4096
 #define CAUSE_DISK          1
 
+/* A stale read waits for this cause, plus the number of its group, while commands wait for a slice. */
+#define CAUSE_SLICE 2
+
 static bool leads(const struct node_member *member)
 {
     return raft_role(order_raft(member->order)) == RAFT_LEADER;
@@ -280,6 +283,9 @@ static void begin_light_writes(struct node *node, struct node_member *member)
         if (queued == NULL) {
             return;
         }
+        if (node_queue_rejoin(admission->queue, queued)) {
+            continue; /* it is judged with the backlog of its own connection */
+        }
         if (node_queue_backlog_bytes(queued) <= light_bytes) {
             const uint64_t before = window->open;
             offer_next(node, member, queued);
@@ -373,10 +379,13 @@ static void run_read(struct node *node, struct node_queued *queued)
         return;
     }
     const uint64_t before = admission->read_work;
-    if (arrival->request.mode == WIRE_REQUEST_STALE) {
-        node_on_stale_read(node, member, &arrival->route, &arrival->request, arrival->arrived);
-    } else {
+    if (arrival->request.mode != WIRE_REQUEST_STALE) {
         node_read_resume(node, member, arrival);
+    } else if (!node_on_stale_read(node, member, &arrival->route, &arrival->request,
+                                   arrival->arrived)) {
+        admission->read_work += NODE_READ_WORK + arrival->request.body.size;
+        node_queue_step_aside(admission->queue, queued, CAUSE_SLICE + member->group.value);
+        return;
     }
     note_wait(node, queued);
     node_queue_finish(admission->queue, queued, admission->read_work - before);
@@ -437,6 +446,9 @@ void node_admission_end_turn(struct node *node)
         if (member->serve->window.probe.value != 0 &&
             order_has_delivered(member->order, member->serve->window.probe)) {
             node_window_deliver(&member->serve->window, node->now);
+        }
+        if (admission->counts->aside[NODE_LANE_READS] > 0 && member->slice.lag == 0) {
+            node_queue_resume(admission->queue, NODE_LANE_READS, CAUSE_SLICE + member->group.value);
         }
     }
     if (admission->counts->bytes > 0) {

@@ -58,8 +58,10 @@ static bool has_room(const struct node *node, kv_group_set destinations)
         weight < admission->bytes_max / NODE_HEAVY_PART && admission->heavy.count < NODE_HEAVY_MAX;
     for (uint32_t i = 0; room && i < node->member_count; i++) {
         const struct node_member *member = &node->members[i];
+        const bool lags = member->slice.behind_since.us != 0 &&
+                          raft_role(order_raft(member->order)) == RAFT_LEADER;
         room = !kv_group_set_has(destinations, member->group) ||
-               (!node_checkpoint_is_behind(node, member) &&
+               (!lags && !node_checkpoint_is_behind(node, member) &&
                 !node_checkpoint_slows_writes(node, member));
     }
     return room;

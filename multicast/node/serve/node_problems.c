@@ -149,6 +149,20 @@ static void note_large_buckets(const struct node *node, struct kv_buffer *ret)
     }
 }
 
+static void note_full_buffer(const struct node *node, struct kv_buffer *ret)
+{
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        if (node_buffer_awaits_job(node, &node->members[i])) {
+            node_problem(ret, PROBLEM_BUFFER_FULL,
+                         "writes to group %u wait, because its changes fill the memory and no "
+                         "checkpoint can begin during a backup, a snapshot or a compaction; wait "
+                         "for that to end, or give the node more memory",
+                         (unsigned)node->members[i].group.value);
+            return;
+        }
+    }
+}
+
 /* An unheard peer is a problem only if it answers clients; otherwise it is simply down. */
 static void note_unheard(const struct node *node, kv_node_id peer, struct kv_buffer *ret)
 {
@@ -196,6 +210,7 @@ void node_problems_notes(const struct node *node, struct kv_buffer *ret)
     node_pings_problems(node, ret);
     node_directory_notes(node, ret);
     note_large_buckets(node, ret);
+    note_full_buffer(node, ret);
     for (uint32_t i = 0; i < node->member_count; i++) {
         const struct node_application *application = &node->members[i].application;
         if (application->serve_ops != NULL) {

@@ -448,12 +448,19 @@ void node_queue_postpone(struct node_queue *queue, struct node_queued *queued, k
     schedule(queue, queued);
 }
 
-void node_queue_rest(struct node_queue *queue, struct node_queued *queued)
+bool node_queue_rejoin(struct node_queue *queue, struct node_queued *queued)
 {
-    if (queued->share->parent == NULL) { /* the request was resumed */
+    const bool was_resumed = queued->share->parent == NULL;
+    if (was_resumed) {
         detach(queue, queued);
         attach(queue, queued, connection_of(queue, &queued->arrival));
     }
+    return was_resumed;
+}
+
+void node_queue_rest(struct node_queue *queue, struct node_queued *queued)
+{
+    (void)node_queue_rejoin(queue, queued);
     struct node_share *connection = queued->share;
     leave_list(queue, connection);
     TAILQ_INSERT_TAIL(&queue->resting, connection, in_list);

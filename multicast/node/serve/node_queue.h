@@ -114,6 +114,9 @@ struct node_queued *node_queue_first_aside(const struct node_queue *queue, uint3
 void node_queue_resume(struct node_queue *queue, uint32_t lane, uint64_t cause);
 void node_queue_resume_all(struct node_queue *queue, uint32_t lane);
 
+/* If the next request is a resumed one, return it to its connection's turn, and return true. */
+bool node_queue_rejoin(struct node_queue *queue, struct node_queued *queued);
+
 void node_queue_postpone(struct node_queue *queue, struct node_queued *queued, kv_instant expires);
 
 /* Keep a request whose copies have all been refused, until it expires again or comes again. */

@@ -306,21 +306,24 @@ static bool serves_stale_reads(const struct node *node, const struct node_member
                                      node->now.us - member->serve->led_at.us >= search_us);
 }
 
-void node_on_stale_read(struct node *node, struct node_member *member,
+bool node_on_stale_read(struct node *node, struct node_member *member,
                         const struct net_route *route, const struct wire_request *request,
                         kv_instant arrived)
 {
     struct node_read_answer answer = {0};
     if (!serves_stale_reads(node, member)) {
         node_answer_outcome(node, route, member->group, request->id, WIRE_OUTCOME_NOT_LEADER);
-        return; /* clients of every release then ask another replica */
+        return true; /* clients of every release then ask another replica */
     }
     struct node_timing timing = {0};
     node_meter_take(node, &timing, request->body, arrived);
     node_meter_step(node);
     if (!member->application.ops->stale_read(member->application.state, request->body, &answer)) {
         node_answer_outcome(node, route, member->group, request->id, WIRE_OUTCOME_MALFORMED);
-        return;
+        return true;
+    }
+    if (answer.is_early) {
+        return false;
     }
     member->reads_served++;
     const uint64_t work = NODE_READ_WORK + request->body.size + answer.work + answer.body.size;
@@ -334,6 +337,7 @@ void node_on_stale_read(struct node *node, struct node_member *member,
                                       .timestamp = answer.timestamp,
                                       .index = member->executed,
                                       .body = answer.body});
+    return true;
 }
 
 static void on_request(struct node *node, const struct net_route *route, kv_group_id group,
@@ -355,10 +359,9 @@ static void on_request(struct node *node, const struct net_route *route, kv_grou
         return;
     case WIRE_REQUEST_STALE:
         if (node_admission_holds_reads(&node->serve->admission) ||
-            node_fetch_is_cold(&member->application, request->body)) {
+            node_fetch_is_cold(&member->application, request->body) ||
+            !node_on_stale_read(node, member, route, request, node->now)) {
             (void)node_admission_add(node, member, route, request, node->now);
-        } else {
-            node_on_stale_read(node, member, route, request, node->now);
         }
         return;
     }

@@ -45,7 +45,8 @@ struct node_fate {
 struct node_fate node_on_ordered(struct node *node, struct node_member *member,
                                  const struct net_route *route, const struct wire_request *request,
                                  kv_instant arrived);
-void node_on_stale_read(struct node *node, struct node_member *member,
+/* Return false if the read has to wait until no command waits for a slice. */
+bool node_on_stale_read(struct node *node, struct node_member *member,
                         const struct net_route *route, const struct wire_request *request,
                         kv_instant arrived);
 

@@ -41,6 +41,11 @@ static void fail(struct node *node, struct node_member *member, const char *why)
     member->storage->backup.phase = NODE_BACKUP_FAILED;
 }
 
+bool node_backup_is_busy(const struct node_member *member)
+{
+    return is_busy(&member->storage->backup);
+}
+
 bool node_backup_holds(const struct node *node, const struct node_member *member)
 {
     return is_busy(&member->storage->backup) || node->now.us < node->storage->hold_until.us;

@@ -45,8 +45,22 @@ bool node_buffer_is_full(const struct node *node, const struct node_member *memb
     return exceeds(node, member, node->settings.memory_bytes / 8 * FULL_EIGHTHS);
 }
 
+/* A backup that is only announced must not make commands wait: its marker comes after them. */
+bool node_buffer_yields_to_backup(const struct node *node, const struct node_member *member)
+{
+    return node_backup_holds(node, member) &&
+           (node_backup_is_busy(member) || !exceeds(node, member, node->storage->entry_bytes_max));
+}
+
+static bool is_delayed(const struct node *node, const struct node_member *member)
+{
+    return node_backup_holds(node, member) ||
+           (node_writer_holds_checkpoints(node) && !node_writer_is_checkpointing(node));
+}
+
 /* Waiting helps only if a checkpoint can end it. After a failed one, deletes must go on. A backup,
- * snapshot or compaction may take hours, so rows then get as much memory as entries do. */
+ * snapshot or compaction may take hours, so rows then get as much memory as entries do. The commands
+ * before a backup's marker get half as much again, because the backup waits for them. */
 bool node_buffer_stops_execution(const struct node *node, const struct node_member *member)
 {
     const struct raft *raft = order_raft(member->order);
@@ -54,8 +68,14 @@ bool node_buffer_stops_execution(const struct node *node, const struct node_memb
         order_delivered_index(member->order).value < raft_roll(raft)->admitted.value) {
         return false;
     }
-    const bool is_delayed =
-        node_backup_holds(node, member) ||
-        (node_writer_holds_checkpoints(node) && !node_writer_is_checkpointing(node));
-    return !is_delayed || exceeds(node, member, node->storage->entry_bytes_max);
+    const uint64_t most = node->storage->entry_bytes_max;
+    const bool is_cutting = member->storage->backup.phase == NODE_BACKUP_CUTTING;
+    return !is_delayed(node, member) || exceeds(node, member, is_cutting ? most + most / 2 : most);
+}
+
+bool node_buffer_awaits_job(const struct node *node, const struct node_member *member)
+{
+    return is_delayed(node, member) && !node_writer_is_checkpointing(node) &&
+           (node_checkpoint_is_full(node, member->group) ||
+            (node_lags(node, member) && node_buffer_stops_execution(node, member)));
 }

@@ -266,7 +266,7 @@ bool node_checkpoint_can_begin(const struct node_member *member)
     const struct node_application *application = &member->application;
     /* Commands that the last checkpoint has saved as waiting may have changed rows since. */
     return application->checkpoint_ops != NULL && between && admitted && index.value > 0 &&
-           (index.value > raft_snapshot_index(raft).value ||
+           (index.value > raft_snapshot_index(raft).value || member->storage->cut.is_partial ||
             application->checkpoint_ops->changed_rows(application->checkpoints) > 0);
 }
 
@@ -289,7 +289,8 @@ static bool is_due(const struct node *node, const struct node_member *member)
     const uint64_t lead_us = cut->count > 0 ? 0 : node_stagger_lead(members, node->self, pause_us);
     return cut->wanted || pins || holds_much(node, member, ENTRIES_DUE_EIGHTHS) ||
            node_stagger_is_due(lead, period, cut->log_bytes_before, cut->log_bytes) ||
-           (cut->log_bytes > 0 &&
+           (cut->is_partial && member->storage->compact.wanted && !node_is_behind(member)) ||
+           ((cut->log_bytes > 0 || cut->is_partial) &&
             kv_instant_reached(kv_instant_add(cut->at, pause_us - lead_us), node->now));
 }
 
@@ -317,6 +318,7 @@ void node_checkpoint_freeze(struct node *node, struct node_member *member)
     kv_buffer_close(&order);
     kv_buffer_close(&mark);
     cut->wanted = false;
+    cut->is_partial = node_is_behind(member);
     cut->hurries = true;
     cut->log_bytes_before += cut->log_bytes;
     cut->at = node->now;
@@ -330,7 +332,7 @@ void node_checkpoint_begin_due(struct node *node, struct node_member *member)
 {
     struct node_cut *cut = &member->storage->cut;
     if (is_due(node, member) && node_checkpoint_can_begin(member) &&
-        !node_backup_holds(node, member)) {
+        !node_buffer_yields_to_backup(node, member)) {
         const bool hurries = cut->wanted || node->storage->space.is_low ||
                              holds_much(node, member, ENTRIES_DUE_EIGHTHS) ||
                              cut->log_bytes / PERIODS_BEHIND_MAX >= node->settings.checkpoint_bytes;

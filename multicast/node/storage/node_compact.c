@@ -36,7 +36,7 @@ void node_want_compaction(struct node *node)
         struct node_member *member = &node->members[i];
         if (member->application.checkpoint_ops != NULL && !member->storage->compact.wanted) {
             member->storage->compact.wanted = member->storage->cut.wanted = true;
-            member->storage->compact.after = order_delivered_index(member->order);
+            member->storage->compact.after = raft_commit(order_raft(member->order));
         }
     }
 }
@@ -62,8 +62,9 @@ static bool is_worthwhile(const struct node *node, const struct node_member *mem
 /* Data that was deleted before the operator's request has to be deleted in the checkpoint too. */
 static bool awaits_checkpoint(const struct node_member *member)
 {
-    return member->storage->cut.last.value < member->storage->compact.after.value &&
-           member->storage->cut.failed == STATUS_OK;
+    const struct node_cut *cut = &member->storage->cut;
+    return (cut->last.value < member->storage->compact.after.value || cut->is_partial) &&
+           cut->failed == STATUS_OK;
 }
 
 void node_compact_begin_due(struct node *node, struct node_member *member)

@@ -128,7 +128,7 @@ bool node_storage_log_is_full(const struct node *node)
 }
 
 /* Entries stay in memory until they are executed, so a follower that is behind must not take any
- * number of them. */
+ * number of them. The oracle takes all, as in node_checkpoint_is_full. */
 static bool is_full(struct node *node, kv_group_id group)
 {
     if (node->storage->entry_bytes <= node->storage->entry_bytes_max) {
@@ -136,7 +136,8 @@ static bool is_full(struct node *node, kv_group_id group)
     }
     const struct node_member *member = node_member_of(node, group);
     return node_checkpoint_is_full(node, group) ||
-           (member != NULL && order_is_behind(member->order));
+           (member != NULL && member->slice.behind_since.us != 0 &&
+            order_is_behind(member->order) && !kv_group_equal(group, KV_GROUP_ORACLE));
 }
 
 bool node_storage_takes_message(struct node *node, struct wire_message *message)

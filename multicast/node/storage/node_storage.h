@@ -155,6 +155,7 @@ void node_backup_on_confirmed(struct node_member *member, uint64_t token, bool l
 
 /* Return whether a backup keeps the replica's checkpoints from beginning. */
 bool node_backup_holds(const struct node *node, const struct node_member *member);
+bool node_backup_is_busy(const struct node_member *member); /* and not only announced */
 
 /* ---- Changed rows (node_buffer.c) ---- */
 
@@ -164,6 +165,12 @@ void node_buffer_want_checkpoints(struct node *node);
 /* Return whether a replica's rows fill it, and whether its commands must wait for a checkpoint. */
 bool node_buffer_is_full(const struct node *node, const struct node_member *member);
 bool node_buffer_stops_execution(const struct node *node, const struct node_member *member);
+
+/* Return whether a backup keeps the replica's checkpoint from beginning. */
+bool node_buffer_yields_to_backup(const struct node *node, const struct node_member *member);
+
+/* Return whether its writes wait for a backup, a snapshot or a compaction to end. */
+bool node_buffer_awaits_job(const struct node *node, const struct node_member *member);
 
 /* ---- Replicas that catch up ---- */
 

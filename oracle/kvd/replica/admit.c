@@ -179,7 +179,25 @@ static uint64_t work_of_effect(struct application *application)
     return effect.copied_bytes + ANSWER_TIMES * effect.answer_bytes;
 }
 
-/* [A20] The oracle does not know the sizes of values, so each counts as the largest. */
+/* The sizes of so many keys of a MOVE are looked up, each of which may have to wait for the disk. */
+#define SIZED_KEYS_MAX 32
+
+/* [A20] The oracle does not know the sizes of values, but this node may have a replica of their
+ * owner. Otherwise each counts as the largest. */
+static uint64_t value_bytes(const struct application *application, uint32_t i)
+{
+    const struct wire_command *command = &application->command;
+    struct application *owner = application->hosted[command->owners[i]];
+    if (owner == NULL || owner->partition.ops == NULL || owner->health != STATUS_OK ||
+        command->key_count > SIZED_KEYS_MAX) {
+        return KV_VALUE_BYTES_MAX;
+    }
+    calls_seat_enter(&owner->seat);
+    const size_t bytes = kv_machine_value_bytes(&owner->partition, command->keys[i]);
+    calls_seat_leave(&owner->seat);
+    return bytes;
+}
+
 static uint64_t moved_bytes(struct application *application, const struct wire_request *request)
 {
     struct wire_command *command = &application->command;
@@ -187,16 +205,15 @@ static uint64_t moved_bytes(struct application *application, const struct wire_r
         wire_command_decode(request->body, command) != STATUS_OK || command->op != WIRE_OP_MOVE) {
         return 0;
     }
-    uint64_t keys = 0;
+    uint64_t bytes = 0;
     kv_group_set sources = {0};
     for (uint32_t i = 0; i < command->owner_count; i++) {
         if (command->owners[i] != command->target.value) {
             sources.bits |= kv_group_set_of((kv_group_id){command->owners[i]}).bits;
-            keys++;
+            bytes += value_bytes(application, i);
         }
     }
-    return MIN(keys * (uint64_t)KV_VALUE_BYTES_MAX,
-               (uint64_t)kv_group_set_count(sources) * (uint64_t)KV_SIGNAL_BYTES_MAX);
+    return MIN(bytes, (uint64_t)kv_group_set_count(sources) * (uint64_t)KV_SIGNAL_BYTES_MAX);
 }
 
 struct node_verdict application_admit(void *state, const struct wire_request *request,

@@ -333,6 +333,9 @@ static enum status application_health(const void *state)
 static void application_destroy(void *state)
 {
     struct application *application = state;
+    if (application->hosted[application->group.value] == application) {
+        application->hosted[application->group.value] = NULL;
+    }
     calls_seat_enter(&application->seat);
     engine_destroy(&application->engine); /* its stores stand on what is closed next */
     calls_seat_leave(&application->seat);
@@ -393,7 +396,7 @@ static const struct node_oracle_ops oracle_ops = {
 
 struct node_application application_new(kv_group_id group, void *context)
 {
-    const struct application_context *given = context;
+    struct application_context *given = context;
     const struct node_config *config = given->config;
     const uint32_t founded = given->founded != 0 ? given->founded : config->partitions;
     struct application *application = kv_alloc_zero(1, sizeof *application);
@@ -408,6 +411,8 @@ struct node_application application_new(kv_group_id group, void *context)
             &machine, getrandom(&seed, sizeof seed, 0) == sizeof seed ? seed : kv_unix_us());
     }
     application->group = group;
+    application->hosted = given->hosted;
+    application->hosted[group.value] = application;
     application->fetcher =
         (struct fetcher){.machine = machine, .group = group, .command = &application->command};
     application->pause.cap_us = given->pause_us;

@@ -22,9 +22,12 @@ struct application_context {
     uint64_t pause_us;        /* kv_pause.cap_us */
     struct machine (*machine)(kv_group_id group,
                               uint32_t partitions); /* of a partition; NULL: the KV machine */
+
+    /* The applications that exist, by group. They enter and remove themselves. */
+    struct application *hosted[KV_GROUPS_MAX];
 };
 
-/* The application of a group: the oracle machine for group 0, else a KV machine, or what the context makes; context is a struct application_context. */
+/* The application of a group: the oracle machine for group 0, else a KV machine, or what the context makes; context is a struct application_context, which must outlive it. */
 struct node_application application_new(kv_group_id group, void *context);
 
 /* What a node asks of the host of its calls. */

@@ -16,6 +16,7 @@
 
 struct application {
     kv_group_id group;
+    struct application **hosted; /* all of this node, by group; NULL for other groups */
     struct engine *engine;
     struct machine oracle;     /* the engine's machine, if it is the oracle's; else zero */
     struct machine partition;  /* the engine's machine, if it is the KV machine; else zero */

@@ -77,6 +77,33 @@ static void a_read_waits_for_the_commands_on_its_key_only(void **state)
     assert_true(kv_slice_equal(together->answer.rows[0].value, kv_slice_of_text("5")));
 }
 
+static bool is_early(struct together *together, kv_slice key)
+{
+    struct kv_buffer body = {0};
+    command_begin(together, WIRE_OP_GET)->keys[0] = key;
+    together->command.key_count = 1;
+    wire_command_encode(&together->command, &body);
+    const bool early =
+        engine_read_is_early(together_leader(together, 1)->engine, kv_buffer_slice(&body));
+    kv_buffer_close(&body);
+    return early;
+}
+
+/* The last command passes those on the first key, which a stale read must not show. */
+static void a_stale_read_of_a_key_with_commands_left_is_early(void **state)
+{
+    struct together *together = *state;
+    struct together_member *member = order_increments(together, 1);
+    order_incr(together, command_id(1 + COMMANDS, 1), together_key(1, 1), 1);
+    apply_all(together, member);
+    together_tick(together, member);
+    together_tick(together, member);
+    assert_true(is_early(together, together_key(1, 0)));
+    assert_false(is_early(together, together_key(1, 1)));
+    together_settle(together);
+    assert_false(is_early(together, together_key(1, 0)));
+}
+
 static void the_lag_counts_commands_that_queue_for_one_key(void **state)
 {
     struct together *together = *state;
@@ -115,6 +142,7 @@ int main(void)
         TEST(each_slice_executes_one_command),
         TEST(a_saved_state_keeps_the_commands_that_wait_for_a_slice),
         TEST(a_read_waits_for_the_commands_on_its_key_only),
+        TEST(a_stale_read_of_a_key_with_commands_left_is_early),
         TEST(the_lag_counts_commands_that_queue_for_one_key),
         TEST(reads_that_have_waited_go_back_when_their_answers_have_no_room),
     };

@@ -10,20 +10,22 @@
 #include <endian.h>
 
 #include "oracle/core/oracle_internal.h"
-#include "oracle/kvd/replica/application.h"
+#include "oracle/kvd/replica/application_internal.h"
 #include "partition/command/footprint.h"
+#include "partition/store/store.h"
 
 /* With keys of about 260 bytes, so many make the largest command. */
 #define KEYS 16000
 
+static struct node_config config;
+static struct application_context context = {
+    .config = &config, .self = {1}, .state_bytes = 1 << 20};
 static struct node_application oracle;
 static struct wire_command command;
 static struct kv_buffer body;
 
 static int setup(void **state)
 {
-    static struct node_config config;
-    struct application_context context = {.config = &config, .self = {1}, .state_bytes = 1 << 20};
     (void)state;
     node_config_single(&config, "tcp://127.0.0.1:*", 1);
     oracle = application_new(KV_GROUP_ORACLE, &context);
@@ -186,6 +188,42 @@ static void a_read_of_a_snapshot_without_room_for_its_user_is_forbidden(void **s
     }
 }
 
+static uint64_t moved_bytes(void)
+{
+    struct node_answer answer;
+    const struct wire_request request = {.id = {.session = {{.clock = {1}}}, .sequence = 1},
+                                         .destinations = kv_group_set_up_to(2),
+                                         .body = kv_buffer_slice(&body)};
+    const struct node_verdict verdict = oracle.ops->admit(oracle.state, &request, &answer);
+    assert_int_equal(verdict.admission, NODE_ADMIT);
+    return verdict.moved_bytes;
+}
+
+/* A20. Otherwise moves of small values would wait for each other. */
+static void a_move_weighs_its_value_if_the_node_has_a_replica_of_the_source(void **state)
+{
+    static const char value[] = "small";
+    struct machine_store stores[MACHINE_STORES_MAX];
+    (void)state;
+    oracle.ops->destroy(oracle.state);
+    config.partitions = 2;
+    oracle = application_new(KV_GROUP_ORACLE, &context);
+    wire_command_begin(&command, WIRE_OP_MOVE);
+    command.keys[command.key_count++] = kv_slice_of_text("k");
+    command.owners[command.owner_count++] = 1;
+    command.target = (kv_group_id){2};
+    encode();
+    assert_int_equal(moved_bytes(), KV_VALUE_BYTES_MAX);
+
+    const struct node_application source = application_new((kv_group_id){1}, &context);
+    const struct machine *machine = &context.hosted[1]->partition;
+    assert_true(machine->ops->stores(machine->state, stores) >= 1);
+    store_put(stores[0].store, command.keys[0], kv_slice_of_text(value), (kv_timestamp){{1}, {1}});
+    assert_int_equal(moved_bytes(), strlen(value));
+    source.ops->destroy(source.state);
+    assert_int_equal(moved_bytes(), KV_VALUE_BYTES_MAX);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -194,6 +232,7 @@ int main(void)
         TEST(a_lock_beyond_the_bytes_of_all_leases_is_refused_with_the_reason),
         TEST(the_end_of_every_admitted_lock_can_be_encoded),
         TEST(a_read_of_a_snapshot_without_room_for_its_user_is_forbidden),
+        TEST(a_move_weighs_its_value_if_the_node_has_a_replica_of_the_source),
 #undef TEST
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

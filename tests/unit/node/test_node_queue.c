@@ -144,6 +144,19 @@ static void what_is_aside_or_rests_holds_back_nobody(void **state)
     assert_int_equal(serve(*state, 1).request.id.sequence, 1);
 }
 
+static void a_resumed_request_can_rejoin_its_connection(void **state)
+{
+    node_queue_step_aside(*state, add(*state, 1, 0, 1), 7);
+    node_queue_step_aside(*state, add(*state, 1, 1, 2), 7);
+    node_queue_resume(*state, LANE, 7);
+    struct node_queued *first = node_queue_next(*state, LANE);
+    const uint64_t both = node_queue_backlog_bytes(first);
+    assert_true(node_queue_rejoin(*state, first));
+    assert_int_equal(node_queue_backlog_bytes(first), both / 2);
+    assert_int_equal(serve(*state, 1).request.id.sequence, 2);
+    assert_false(node_queue_rejoin(*state, node_queue_next(*state, LANE)));
+}
+
 static void a_cause_resumes_its_own_requests_first_and_in_their_order(void **state)
 {
     for (uint8_t connection = 1; connection <= 20; connection++) {
@@ -243,6 +256,7 @@ int main(void)
         TEST(requests_are_served_by_their_ids_however_they_arrive),
         TEST(a_copy_is_counted_and_one_of_a_kept_request_waits_again),
         TEST(what_is_aside_or_rests_holds_back_nobody),
+        TEST(a_resumed_request_can_rejoin_its_connection),
         TEST(a_cause_resumes_its_own_requests_first_and_in_their_order),
         TEST(each_request_expires_within_a_tick_of_its_time),
         TEST(a_changed_user_loses_only_its_own_requests),
