@@ -155,7 +155,8 @@ static kv_slice engine_read_opened(struct engine *engine, bool opened)
 bool engine_read_is_early(struct engine *engine, kv_slice bytes)
 {
     return !TAILQ_EMPTY(&engine->jobs.wanting) && engine_open_read(engine, bytes) &&
-           !engine->footprint.everything && !engine_queue_is_free(engine);
+           !(engine->footprint.everything ? engine_scan_is_free(engine)
+                                          : engine_queue_is_free(engine));
 }
 
 kv_slice engine_read(struct engine *engine, kv_slice bytes)

@@ -21,7 +21,7 @@ kv_program(forks forks.c LIBS kv_client)
 # Scripts that run real processes on the loopback network.
 foreach(test addresses backup backup_leases
     bank bench checkpoints cli_exit_codes cluster_lifecycle company copies damaged_state dev_store
-    directories disk_full emptied_disk failpoints flipped_bytes forks full_disks hostile_input interrupted_work keys link_faults lives locks
+    directories disk_full emptied_disk failpoints flipped_bytes forks full_buffer full_disks hostile_input interrupted_work keys link_faults lives locks
     large_delete nodes_down oracle_away own_directory pipe_shapes placement ranges slow_links survive_kills timeline typed_input unread_output users watch workers)
   kv_script(system ${test} ${test}.sh)
 endforeach()
@@ -69,7 +69,7 @@ kv_label(direct system.secure.documented)
 
 kv_long(4 system.failpoints_long)
 kv_long(5 system.elastic_bank)
-kv_label(slow system.failpoints system.full_disks system.elastic_partitions system.elastic_planner)
+kv_label(slow system.failpoints system.full_buffer system.full_disks system.elastic_partitions system.elastic_planner)
 kv_label(direct system.addresses system.slow_links system.keys system.users system.large_delete)
 kv_label(check system.dev_store system.cli_exit_codes system.emptied_disk)
 

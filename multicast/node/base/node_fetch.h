@@ -3,8 +3,8 @@
  * it (docs/internals/cache.md).
  *
  * A request waits in the leader's queue until they have come (node_admission.h). Every replica must
- * execute a write, so its pages are also requested when it is logged, and its slice begins only when
- * they have come (node_slice.h). */
+ * execute a write, so its pages are also requested when it is logged, and its slice begins only
+ * when they have come (node_slice.h). */
 #ifndef KV_NODE_NODE_FETCH_H
 #define KV_NODE_NODE_FETCH_H
 

@@ -26,7 +26,8 @@
 #define DISK_PAGE_WORK      4096
 #define CAUSE_DISK          1
 
-/* A stale read waits for this cause, plus the number of its group, while commands wait for a slice. */
+/* A stale read waits for this cause, plus the number of its group, while commands wait for a
+ * slice. */
 #define CAUSE_SLICE 2
 
 static bool leads(const struct node_member *member)
@@ -105,8 +106,8 @@ static void rest(struct node_backlog *admission, struct node_queued *queued)
     admission->reads_rest |= !is_write;
 }
 
-/* [A19] Return whether the request has to wait. While the disk is busy, its connection rests, so that
- * connections take turns at the disk too. */
+/* [A19] Return whether the request has to wait. While the disk is busy, its connection rests, so
+ * that connections take turns at the disk too. */
 static bool maybe_await_disk(struct node *node, const struct node_member *member,
                              struct node_queued *queued)
 {

@@ -38,7 +38,8 @@ bool node_admission_has_backlog(const struct node *node);
 /* Refuse the reads that the application has held too long, or all if the replica does not lead. */
 void node_reads_give_up(struct node *node, struct node_member *member);
 
-/* Resume the requests that wait for the disk, if it is time, and order the writes that have room. */
+/* Resume the requests that wait for the disk, if it is time, and order the writes that have
+ * room. */
 void node_admission_begin_writes(struct node *node);
 
 /* Flush a replica's cores, and let them deliver a slice of what is committed. */

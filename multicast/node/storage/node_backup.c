@@ -13,6 +13,10 @@
 #define HOLD_US      5000000
 #define HOLD_NEXT_US 10000000
 
+/* Commands that wait for a checkpoint end a hold so long after the last PREPARE. A client that waits
+ * for the writer asks again sooner. */
+#define FIRM_US 500000
+
 /* Long enough for the client of another backup to turn out dead. */
 #define ROOM_WAIT_US   (NODE_BACKUP_SILENT_US + 5000000)
 
@@ -227,6 +231,7 @@ static enum wire_backup_state prepare(struct node *node, const struct node_membe
         node->storage->hold_until = kv_instant_add(node->now, HOLD_US);
         node->storage->hold_next = kv_instant_add(node->now, HOLD_NEXT_US);
     }
+    node->storage->firm_until = kv_instant_add(node->now, FIRM_US);
     return node_writer_is_free(node) ? WIRE_BACKUP_READY : WIRE_BACKUP_WORKING;
 }
 

@@ -2,6 +2,7 @@
 /* node_backup: images of the state at a mark, for a client that makes a backup.
  *
  * 1. PREPARE: no checkpoint begins on this node for a moment, so that the state can be frozen when the mark comes.
+ *    If the write buffer is full, that moment is short.
  * 2. The application of a leader says that the mark is reached: its rows are those of the cut, and stay so until it is told to go on.
  *    Between two turns its state is frozen as for any checkpoint, and commands go on. What is behind the mark is in that checkpoint as
  *    what waits, and can be left out by whoever begins with it.

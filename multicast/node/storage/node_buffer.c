@@ -3,8 +3,8 @@
  * that carry their values; one byte appended to a value makes a copy of all of it. */
 #include "multicast/node/storage/storage_internal.h"
 
-/* These are eighths of the write buffer, for the rows of all replicas that no checkpoint has begun to
- * write. Such a checkpoint holds as much again, and LMDB's copy of that. */
+/* These are eighths of the write buffer, for the rows of all replicas that no checkpoint has begun
+ * to write. Such a checkpoint holds as much again, and LMDB's copy of that. */
 #define DUE_EIGHTHS  2
 #define FULL_EIGHTHS 3
 
@@ -45,11 +45,13 @@ bool node_buffer_is_full(const struct node *node, const struct node_member *memb
     return exceeds(node, member, node->settings.memory_bytes / 8 * FULL_EIGHTHS);
 }
 
-/* A backup that is only announced must not make commands wait: its marker comes after them. */
+/* A backup that is only announced must not make commands wait for long: its marker comes after
+ * them. */
 bool node_buffer_yields_to_backup(const struct node *node, const struct node_member *member)
 {
     return node_backup_holds(node, member) &&
-           (node_backup_is_busy(member) || !exceeds(node, member, node->storage->entry_bytes_max));
+           (node_backup_is_busy(member) || node->now.us < node->storage->firm_until.us ||
+            !exceeds(node, member, node->storage->entry_bytes_max));
 }
 
 static bool is_delayed(const struct node *node, const struct node_member *member)
@@ -59,8 +61,8 @@ static bool is_delayed(const struct node *node, const struct node_member *member
 }
 
 /* Waiting helps only if a checkpoint can end it. After a failed one, deletes must go on. A backup,
- * snapshot or compaction may take hours, so rows then get as much memory as entries do. The commands
- * before a backup's marker get half as much again, because the backup waits for them. */
+ * snapshot or compaction may take hours, so rows then get as much memory as entries do. The
+ * commands before a backup's marker get half as much again, because the backup waits for them. */
 bool node_buffer_stops_execution(const struct node *node, const struct node_member *member)
 {
     const struct raft *raft = order_raft(member->order);

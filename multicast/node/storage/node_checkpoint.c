@@ -266,7 +266,8 @@ bool node_checkpoint_can_begin(const struct node_member *member)
     const struct node_application *application = &member->application;
     /* Commands that the last checkpoint has saved as waiting may have changed rows since. */
     return application->checkpoint_ops != NULL && between && admitted && index.value > 0 &&
-           (index.value > raft_snapshot_index(raft).value || member->storage->cut.is_partial ||
+           (index.value > raft_snapshot_index(raft).value ||
+            member->storage->cut.behind_since.us != 0 ||
             application->checkpoint_ops->changed_rows(application->checkpoints) > 0);
 }
 
@@ -289,8 +290,8 @@ static bool is_due(const struct node *node, const struct node_member *member)
     const uint64_t lead_us = cut->count > 0 ? 0 : node_stagger_lead(members, node->self, pause_us);
     return cut->wanted || pins || holds_much(node, member, ENTRIES_DUE_EIGHTHS) ||
            node_stagger_is_due(lead, period, cut->log_bytes_before, cut->log_bytes) ||
-           (cut->is_partial && member->storage->compact.wanted && !node_is_behind(member)) ||
-           ((cut->log_bytes > 0 || cut->is_partial) &&
+           (node_compact_awaits_slices(member) && !node_is_behind(member)) ||
+           ((cut->log_bytes > 0 || cut->behind_since.us != 0) &&
             kv_instant_reached(kv_instant_add(cut->at, pause_us - lead_us), node->now));
 }
 
@@ -318,7 +319,10 @@ void node_checkpoint_freeze(struct node *node, struct node_member *member)
     kv_buffer_close(&order);
     kv_buffer_close(&mark);
     cut->wanted = false;
-    cut->is_partial = node_is_behind(member);
+    cut->behind_since = member->slice.behind_since;
+    if (cut->behind_since.us == 0 && node_is_behind(member)) {
+        cut->behind_since = node->now;
+    }
     cut->hurries = true;
     cut->log_bytes_before += cut->log_bytes;
     cut->at = node->now;

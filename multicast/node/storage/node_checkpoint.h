@@ -20,7 +20,7 @@ struct node_cut {
     uint64_t log_bytes;        /* appended since */
     uint64_t log_bytes_before; /* appended before, in this life */
     bool hurries;              /* somebody waits for the one under way, or they do not keep up */
-    bool is_partial;           /* committed commands still waited for a slice when it began */
+    kv_instant behind_since;   /* it has saved commands that waited for a slice since then; or 0 */
     bool wanted;               /* somebody has asked for one */
     struct raft_snapshot_point point; /* of the one that is under way, or was last */
     kv_instant not_before;            /* the last one failed */

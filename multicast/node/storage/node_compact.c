@@ -37,6 +37,7 @@ void node_want_compaction(struct node *node)
         if (member->application.checkpoint_ops != NULL && !member->storage->compact.wanted) {
             member->storage->compact.wanted = member->storage->cut.wanted = true;
             member->storage->compact.after = raft_commit(order_raft(member->order));
+            member->storage->compact.asked = node->now;
         }
     }
 }
@@ -59,11 +60,19 @@ static bool is_worthwhile(const struct node *node, const struct node_member *mem
     return quiet || compact->free_bytes > compact->file_bytes - compact->file_bytes / 8;
 }
 
+bool node_compact_awaits_slices(const struct node_member *member)
+{
+    const struct node_compact *compact = &member->storage->compact;
+    const kv_instant since = member->storage->cut.behind_since;
+    return compact->wanted && since.us != 0 && since.us <= compact->asked.us;
+}
+
 /* Data that was deleted before the operator's request has to be deleted in the checkpoint too. */
 static bool awaits_checkpoint(const struct node_member *member)
 {
     const struct node_cut *cut = &member->storage->cut;
-    return (cut->last.value < member->storage->compact.after.value || cut->is_partial) &&
+    return (cut->last.value < member->storage->compact.after.value ||
+            node_compact_awaits_slices(member)) &&
            cut->failed == STATUS_OK;
 }
 

@@ -19,6 +19,7 @@ struct node_compact {
     uint64_t file_bytes, free_bytes; /* size of the last checkpoint's file, and its unused part */
     bool wanted;                     /* an operator has asked for a compaction */
     kv_index after;     /* that compaction waits until a checkpoint has reached this index */
+    kv_instant asked;   /* and holds the effects of the commands that were waiting at this time */
     enum status result; /* result of the last compaction */
     kv_instant began;
     kv_instant not_before; /* earliest time of the next automatic compaction */
@@ -31,6 +32,10 @@ void node_compact_measure(struct node_member *member);
 
 /* Begin a compaction if one is due. The writer must be free. */
 void node_compact_begin_due(struct node *node, struct node_member *member);
+
+/* Return whether the last checkpoint has saved commands as waiting that an operator's compaction
+ * must see executed. */
+bool node_compact_awaits_slices(const struct node_member *member);
 
 void node_compact_on_done(struct node *node, struct node_member *member, enum status result);
 

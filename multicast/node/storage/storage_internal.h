@@ -44,6 +44,7 @@ struct node_storage {
     bool may_strain;            /* The writer has had a job since the replicas were relieved. */
     kv_instant trim_at;         /* Free memory goes back to the system then. */
     kv_instant hold_until;      /* No checkpoint begins earlier, as a backup marker is near. */
+    kv_instant firm_until;      /* After this, that hold yields to a full write buffer. */
     kv_instant hold_next;       /* A client may ask for such a hold again then. */
     uint64_t entry_bytes;       /* This is the sum of the replicas' held_bytes. */
     uint64_t entry_bytes_max;   /* This limits entry_bytes while checkpoints wait for a long job. */

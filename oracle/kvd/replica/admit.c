@@ -179,7 +179,8 @@ static uint64_t work_of_effect(struct application *application)
     return effect.copied_bytes + ANSWER_TIMES * effect.answer_bytes;
 }
 
-/* The sizes of so many keys of a MOVE are looked up, each of which may have to wait for the disk. */
+/* The sizes of so many keys of a MOVE are looked up, each of which may have to wait for the
+ * disk. */
 #define SIZED_KEYS_MAX 32
 
 /* [A20] The oracle does not know the sizes of values, but this node may have a replica of their
