@@ -12,6 +12,10 @@
 #define WATCHERS 5
 #define TURN_US  (50 * OS_MS)
 
+/* The library reports a gap only after it has asked all nodes, paused, and asked again. The real
+ * gateway keeps its watch open meanwhile; here a watcher waits that long only at the end. */
+#define GAP_US (500 * OS_MS)
+
 struct watcher {
     struct feeds_watcher core; /* first: effects name it by that */
     const char *prefix;
@@ -115,9 +119,10 @@ static void catch_up(struct watcher *watcher)
     struct request_watch listing = {0};
     kv_client *client = NULL;
     kv_change change;
+    const int patience_ms = (watchers.last_values == NULL ? TURN_US : GAP_US) / OS_MS;
     if (gate_account_take(watchers.gate->anonymous, &client) == KV_OK &&
         request_watch_open(&listing, client, &query) == KV_OK) {
-        while (request_watch_next(&listing, TURN_US / OS_MS, &change) == REQUEST_WATCHED_CHANGE) {
+        while (request_watch_next(&listing, patience_ms, &change) == REQUEST_WATCHED_CHANGE) {
             const struct world_text value =
                 world_format("%.*s", (int)change.value.size,
                              change.value.size == 0 ? "" : (const char *)change.value.data);
