@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine: construction, the door, and the questions that have short answers. */
 #include "partition/engine/engine_internal.h"
+#include "partition/engine/engine_slice.h"
 
 struct engine *engine_new(kv_group_id group, struct machine machine, uint32_t sessions_max)
 {

@@ -13,6 +13,7 @@
  *    nothing to vote about.
  * 4. execute, record, reply: verdict and answer are remembered, NO as well as OK (X4). */
 #include "partition/engine/engine_internal.h"
+#include "partition/engine/engine_slice.h"
 
 static void engine_reply_from_record(kv_message_id id, const struct engine_record *record,
                                      struct engine_reply *ret)

@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "partition/engine/engine_internal.h"
+#include "partition/engine/engine_slice.h"
 #include "partition/store/store_walk.h"
 
 void engine_answer_encode(struct engine *engine)

@@ -24,7 +24,6 @@
 #include "partition/engine/engine_queue.h"
 #include "partition/engine/engine_release.h"
 #include "partition/engine/engine_session.h"
-#include "partition/engine/engine_slice.h"
 #include "partition/engine/waits/engine_stuck.h"
 #include "partition/engine/engine_timer.h"
 #include "partition/engine/engine_veto.h"
@@ -206,28 +205,6 @@ static inline bool engine_job_is_possible(const struct engine *engine)
 static inline bool engine_job_may_go_out(const struct engine *engine)
 {
     return engine_job_is_possible(engine) && engine->jobs.max > 0;
-}
-
-/* Return all work so far, except for answers. A machine's first store holds its values. */
-static inline uint64_t engine_work(const struct engine *engine)
-{
-    return store_work_bytes(engine->stores[0].store) + engine->slice.run_work;
-}
-
-/* [E13] */
-static inline bool engine_slice_is_over(const struct engine *engine)
-{
-    const struct engine_slice *slice = &engine->slice;
-    return slice->allowance != NULL &&
-           (int64_t)(engine_work(engine) - slice->reported + engine->effects->bytes.size) >=
-               slice->allowance->work;
-}
-
-/* Return whether a read that has waited is answered, and not given back. */
-static inline bool engine_slice_takes_answers(const struct engine *engine)
-{
-    return engine->slice.allowance == NULL ||
-           (int64_t)engine->effects->bytes.size < engine->slice.allowance->answer_bytes;
 }
 
 /* ---- engine_deliver.c ---- */

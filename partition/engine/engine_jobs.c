@@ -9,6 +9,7 @@
  * 3. A job that is out comes back once, whatever has become of its run: a run that is gone leaves its slot, and its result is dropped.
  * 4. If no jobs may be out the engine computes itself, between take and apply, in the same step. */
 #include "partition/engine/engine_internal.h"
+#include "partition/engine/engine_slice.h"
 
 /* A number is a slot below these bits and a count above them. */
 #define JOB_SLOT_BITS   10

@@ -29,6 +29,18 @@ struct engine_jobs {
     struct engine_run_list wanting; /* GRANTED, all votes in: they wait for a slot or a slice */
 };
 
+/* A run and each of its places cost this work, and take about this memory. */
+#define ENGINE_PLACE_WORK  64
+#define ENGINE_PLACE_BYTES 256
+
+/* engine_slice.h explains this. */
+struct engine_slice {
+    const struct engine_allowance *allowance; /* the running step's; NULL: no limit */
+    uint64_t run_work;                        /* work of all runs that have been finished */
+    uint64_t reported;                        /* engine_work after the last step */
+    uint64_t queued_bytes; /* memory of the runs that have come since jobs.wanting was empty */
+};
+
 /* A result has come. */
 void engine_on_worked(struct engine *engine, uint64_t number, void *job);
 

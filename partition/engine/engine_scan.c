@@ -15,6 +15,7 @@
  *    commands behind it and answer their resends. After a few exchanges a read waits for those
  *    too. Until then, followers stay silent [mesh.md, M7]. */
 #include "partition/engine/engine_internal.h"
+#include "partition/engine/engine_slice.h"
 
 /* [locks.md, L11] How long a read waits, beyond a few exchanges, before lock waiters lose their
  * places for it. A snapshot must open within one pause of its writers (kv_pause.h). */

@@ -8,17 +8,28 @@
 #ifndef PARTITION_ENGINE_ENGINE_SLICE_H
 #define PARTITION_ENGINE_ENGINE_SLICE_H
 
-#include "partition/engine/engine.h"
+#include "partition/engine/engine_internal.h"
 
-/* A run and each of its places cost this work, and take about this memory. */
-#define ENGINE_PLACE_WORK  64
-#define ENGINE_PLACE_BYTES 256
+/* Return all work so far, except for answers. A machine's first store holds its values. */
+static inline uint64_t engine_work(const struct engine *engine)
+{
+    return store_work_bytes(engine->stores[0].store) + engine->slice.run_work;
+}
 
-struct engine_slice {
-    const struct engine_allowance *allowance; /* of the running step; NULL: no limit */
-    uint64_t run_work;                        /* work of all runs that have been finished */
-    uint64_t reported;                        /* engine_work after the last step */
-    uint64_t queued_bytes; /* memory of the runs that have come since jobs.wanting was empty */
-};
+/* [E13] */
+static inline bool engine_slice_is_over(const struct engine *engine)
+{
+    const struct engine_slice *slice = &engine->slice;
+    return slice->allowance != NULL &&
+           (int64_t)(engine_work(engine) - slice->reported + engine->effects->bytes.size) >=
+               slice->allowance->work;
+}
+
+/* Return whether a read that has waited is answered, and not given back. */
+static inline bool engine_slice_takes_answers(const struct engine *engine)
+{
+    return engine->slice.allowance == NULL ||
+           (int64_t)engine->effects->bytes.size < engine->slice.allowance->answer_bytes;
+}
 
 #endif

@@ -18,6 +18,7 @@
 #include "partition/kv/kv_elastic.h"
 #include "partition/kv/kv_expire.h"
 #include "partition/kv/kv_machine.h"
+#include "partition/kv/kv_number.h"
 #include "partition/store/store.h"
 #include "partition/kv/kv_moved.h"
 #include "partition/kv/kv_views.h"
@@ -275,18 +276,6 @@ void kv_lives_execute(struct kv_machine *machine);
 struct placement_bond kv_bond_sent(const struct kv_machine *machine, const struct kv_bond *bond);
 struct kv_bond kv_bond_received(const struct kv_machine *machine,
                                 const struct placement_bond *bond);
-
-/* ---- kv_number.c ---- */
-
-#define KV_NUMBER_BYTES_MAX 20 /* "-9223372036854775808" */
-
-/* A canonical decimal number: an optional minus, digits without leading zeros, no "-0", within 64
- * bits. Those and only those are numbers, so that the text of a number and its value are one to
- * one. */
-bool kv_number_parse(kv_slice text, int64_t *ret);
-
-/* Write the canonical form; returns its size. */
-size_t kv_number_format(int64_t number, char ret[KV_NUMBER_BYTES_MAX]);
 
 /* ---- kv_save.c ---- */
 

@@ -9,7 +9,7 @@
 
 /* Each replica has one of these. */
 struct node_slice {
-    int64_t work_left; /* Its application begins a command only while this is positive. */
+    int64_t work_left; /* The application begins a command only while this is positive. */
     uint64_t lag;      /* The application's last report (node_port_spend). */
     kv_instant
         behind_since; /* Committed commands have waited for a slice since then; 0: none do. */

@@ -285,7 +285,7 @@ static void begin_light_writes(struct node *node, struct node_member *member)
             return;
         }
         if (node_queue_rejoin(admission->queue, queued)) {
-            continue; /* it is judged with the backlog of its own connection */
+            continue; /* the backlog of its own connection decides */
         }
         if (node_queue_backlog_bytes(queued) <= light_bytes) {
             const uint64_t before = window->open;

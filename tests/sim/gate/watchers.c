@@ -119,7 +119,7 @@ static void catch_up(struct watcher *watcher)
     struct request_watch listing = {0};
     kv_client *client = NULL;
     kv_change change;
-    const int patience_ms = (watchers.last_values == NULL ? TURN_US : GAP_US) / OS_MS;
+    const int patience_ms = watchers.last_values == NULL ? TURN_US / OS_MS : GAP_US / OS_MS;
     if (gate_account_take(watchers.gate->anonymous, &client) == KV_OK &&
         request_watch_open(&listing, client, &query) == KV_OK) {
         while (request_watch_next(&listing, patience_ms, &change) == REQUEST_WATCHED_CHANGE) {

@@ -100,7 +100,9 @@ static void deliver(kv_message_id id, kv_group_set destinations, kv_slice bytes)
     entry->id = id;
     entry->destinations = destinations;
     const struct order_delivery delivery = {.entry = entry, .timestamp.clock = {++clock}};
-    oracle.ops->step(oracle.state, &(struct node_port){.leads = false},
+    const struct node_port port = {.slice = &(struct node_slice){0},
+                                   .answer_bytes_left = &(int64_t){0}};
+    oracle.ops->step(oracle.state, &port,
                      (struct node_event){NODE_EVENT_DELIVER, {.delivery = &delivery}});
     wire_entry_drop(&entry);
 }

@@ -232,6 +232,7 @@ static void check_before(struct bench *bench, uint32_t i, uint64_t most)
     for (; i > 0 && most > 0; i--) {
         if (bench->rows[i - 1].present) {
             assert_true(store_walk_next(&walk, &row));
+            assert_true(store_read(bench->store, &row));
             check_row(&bench->rows[i - 1], &row);
             most--;
         }

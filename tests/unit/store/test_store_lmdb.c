@@ -364,7 +364,7 @@ static void other_formats_and_damaged_heads_are_told_apart(void **state)
 {
     (void)state;
     struct lmdb_fixture *fixture = lmdb_fixture_new(9, MAP_BYTES);
-    patch_head(fixture, 8, 3, true);
+    patch_head(fixture, 8, 5, true);
     lmdb_fixture_close(fixture);
     assert_int_equal(try_open(&fixture->options), STATUS_VERSION);
     lmdb_fixture_destroy(&fixture);
