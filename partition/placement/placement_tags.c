@@ -36,7 +36,8 @@ bool placement_tagged_behind(struct store *store, struct kv_buffer *key, struct 
 {
     struct store_cursor cursor;
     store_seek(store, key->size == 0 ? kv_slice_of_text("{") : kv_buffer_slice(key), &cursor);
-    if (!placement_next_tagged(&cursor, ret) || store_status(store) != STATUS_OK) {
+    if (!placement_next_tagged(&cursor, ret) || !store_read(store, ret) ||
+        store_status(store) != STATUS_OK) {
         kv_buffer_close(key);
         return false;
     }
