@@ -19,9 +19,10 @@
 #define TURN_FRAMES_QUEUED_MAX 4096
 
 /* A turn also takes at most this many bytes of clients' frames. Each message counts as
- * CLIENT_MESSAGE_BYTES more. */
+ * CLIENT_MESSAGE_BYTES more, and a request of a backup as the piece that it reads and sends. */
 #define TURN_CLIENT_BYTES_MAX (UINT64_C(16) * 1024 * 1024)
 #define CLIENT_MESSAGE_BYTES  2048
+#define BACKUP_MESSAGE_BYTES  (2 * WIRE_BACKUP_PIECE_BYTES)
 
 /* Pass a message from another group's application to this replica's. */
 static bool on_application_message(struct node *node, struct node_member *member,
@@ -350,7 +351,8 @@ static uint64_t on_frame(struct node *node, struct net_route *route, kv_slice by
     struct wire_message message;
     while ((status = wire_frame_next(reader, &message)) == STATUS_OK) {
         if (reader->from.value == 0) {
-            client_bytes += CLIENT_MESSAGE_BYTES;
+            client_bytes += message.kind == WIRE_MESSAGE_BACKUP_REQUEST ? BACKUP_MESSAGE_BYTES
+                                                                        : CLIENT_MESSAGE_BYTES;
             if (node_guard_message(node, route, &message)) {
                 reads = reads || (message.kind == WIRE_MESSAGE_REQUEST &&
                                   message.as.request.mode == WIRE_REQUEST_READ);
