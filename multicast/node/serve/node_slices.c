@@ -177,6 +177,18 @@ static void note_who_is_due(struct node *node)
     }
 }
 
+static void check_who_is_due(const struct node *node)
+{
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        const struct node_member *member = &node->members[i];
+        if (node_is_behind(member)) {
+            KV_ASSERT(is_due(node, member) && member->slice.behind_since.us != 0); /* SL1 */
+            KV_ASSERT(node_buffer_stops_execution(node, member) ||
+                      node_slices_continue(node)); /* SL2 */
+        }
+    }
+}
+
 void node_slices_end_turn(struct node *node)
 {
     if (node->slices.due.bits != 0) {
@@ -184,6 +196,7 @@ void node_slices_end_turn(struct node *node)
         node_crew_flush(node);
         note_who_is_due(node);
         node_buffer_want_checkpoints(node);
+        check_who_is_due(node);
     }
     node->slices.bytes = 0;
     node->slices.answer_bytes_left = (int64_t)(ANSWER_SLICES * node->settings.slice_bytes);

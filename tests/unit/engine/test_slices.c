@@ -77,16 +77,30 @@ static void a_read_waits_for_the_commands_on_its_key_only(void **state)
     assert_true(kv_slice_equal(together->answer.rows[0].value, kv_slice_of_text("5")));
 }
 
-static bool is_early(struct together *together, kv_slice key)
+static bool is_command_early(struct together *together)
 {
     struct kv_buffer body = {0};
-    command_begin(together, WIRE_OP_GET)->keys[0] = key;
-    together->command.key_count = 1;
     wire_command_encode(&together->command, &body);
     const bool early =
         engine_read_is_early(together_leader(together, 1)->engine, kv_buffer_slice(&body));
     kv_buffer_close(&body);
     return early;
+}
+
+static bool is_early(struct together *together, kv_slice key)
+{
+    command_begin(together, WIRE_OP_GET)->keys[0] = key;
+    together->command.key_count = 1;
+    return is_command_early(together);
+}
+
+static bool is_scan_early(struct together *together)
+{
+    struct wire_command *command = command_begin(together, WIRE_OP_SCAN);
+    command->limit = 10;
+    command->keys[0] = command->keys[1] = (kv_slice){0}; /* no bounds */
+    command->key_count = 2;
+    return is_command_early(together);
 }
 
 /* The last command passes those on the first key, which a stale read must not show. */
@@ -100,7 +114,9 @@ static void a_stale_read_of_a_key_with_commands_left_is_early(void **state)
     together_tick(together, member);
     assert_true(is_early(together, together_key(1, 0)));
     assert_false(is_early(together, together_key(1, 1)));
+    assert_true(is_scan_early(together));
     together_settle(together);
+    assert_false(is_scan_early(together));
     assert_false(is_early(together, together_key(1, 0)));
 }
 
