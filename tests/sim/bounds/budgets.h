@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* budgets: what is measured in a case, and how much of it is allowed (docs/internals/bounds.md).
- * No budget depends on the operation. */
+ * A budget grows with an operation only where a limit of docs/limits.md allows more. */
 #ifndef KV_SIM_BOUNDS_BUDGETS_H
 #define KV_SIM_BOUNDS_BUDGETS_H
 
@@ -34,10 +34,19 @@ extern const struct gauge_words {
     const char *name, *unit, *meaning;
 } GAUGE_WORDS[GAUGES];
 
+/* The callers of a case have used so much of what docs/limits.md grants them. */
+struct budget_grants {
+    uint64_t result_bytes;   /* values that ordered commands have returned */
+    uint64_t locked_bytes;   /* names of the keys of locks */
+    uint64_t compared_bytes; /* stored values whose order one transaction compares */
+    double further_names;    /* key names for a command's further groups, per answered byte */
+};
+
 /* The terms of the formulas that differ between cases. */
 struct budget_terms {
     uint32_t partitions; /* on each node */
     bool has_snapshot;
+    struct budget_grants granted;
 };
 
 /* Return the highest figure that is allowed, in the gauge's unit. */

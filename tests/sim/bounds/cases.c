@@ -119,10 +119,8 @@ const struct bounds_case *cases_all(uint32_t *ret_count)
     return cases;
 }
 
-double case_budget(const struct bounds_case *bounds_case, enum gauge gauge)
+struct budget_terms case_terms(const struct bounds_case *bounds_case, struct budget_grants granted)
 {
-    const struct budget_terms terms = {bounds_case->store->partitions +
-                                           bounds_case->row->adds_partition,
-                                       bounds_case->circumstance == CIRCUMSTANCE_SNAPSHOT};
-    return budget_of(gauge, terms);
+    return (struct budget_terms){bounds_case->store->partitions + bounds_case->row->adds_partition,
+                                 bounds_case->circumstance == CIRCUMSTANCE_SNAPSHOT, granted};
 }

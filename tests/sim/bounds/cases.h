@@ -43,6 +43,6 @@ struct bounds_case {
 /* Return all cases, in which those of one store follow each other. The array stays valid. */
 const struct bounds_case *cases_all(uint32_t *ret_count);
 
-double case_budget(const struct bounds_case *bounds_case, enum gauge gauge);
+struct budget_terms case_terms(const struct bounds_case *bounds_case, struct budget_grants granted);
 
 #endif

@@ -18,6 +18,7 @@ extern struct figures {
     double of[GAUGES];
     const void *sites[GAUGES]; /* the code that had allocated most; NULL for other gauges */
     bool is_cut_short;         /* a figure became so large that the case was ended */
+    struct budget_grants granted;
     uint32_t commands, succeeded;
     int other_status; /* the last kv_status that was not KV_OK */
 } * figures;

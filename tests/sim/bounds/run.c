@@ -30,7 +30,7 @@ static struct {
     uint32_t commands, submitted, answered, succeeded, callers, connected;
     kv_status other_status;
     uint64_t request_bytes; /* all commands of a case have the same size */
-    uint64_t answered_bytes;
+    uint64_t answered_bytes, returned_bytes;
 } run;
 
 /* ---- Callers ---- */
@@ -68,6 +68,7 @@ static void on_done(void *context, kv_status status, kv_result *result)
     for (uint32_t row = 0; row < kv_result_count(result); row++) {
         run.answered_bytes +=
             ITEM_BYTES + kv_result_key(result, row).size + kv_result_value(result, row).size;
+        run.returned_bytes += kv_result_value(result, row).size;
     }
 }
 
@@ -218,6 +219,31 @@ static void read_answers(void)
     (void)gauge_raise(GAUGE_UNANSWERED, run.commands - run.answered);
 }
 
+/* The names of an atomic write are logged by each of its partitions. Those of a lock are also logged
+ * by the oracle, and once more by all of them when the lock is revoked. */
+static uint32_t count_logs(const struct bounds_case *of)
+{
+    if (of->row->code == KV_OP_LOCK) {
+        return 2 * (of->store->partitions + 1);
+    }
+    return of->row->code == KV_OP_MPUT ? of->store->partitions : 1;
+}
+
+static void read_grants(uint64_t answered_bytes)
+{
+    const struct bounds_case *of = run.of;
+    const struct row *row = of->row;
+    const uint64_t span = row_span(row, of->width, &cluster.keys);
+    const uint64_t name_bytes = run.answered * span * of->store->key_bytes;
+    const bool compares = row->step == KV_GUARD_LT || row->step == KV_GUARD_GT;
+    figures->granted = (struct budget_grants){
+        .result_bytes = row->writes || row->code == KV_OP_TXN ? run.returned_bytes : 0,
+        .locked_bytes = row->code == KV_OP_LOCK ? name_bytes : 0,
+        .compared_bytes = compares ? span * of->store->value_bytes : 0,
+        .further_names =
+            span > 1 ? (double)(name_bytes * (count_logs(of) - 1)) / (double)answered_bytes : 0};
+}
+
 static void read_links(void)
 {
     const struct bounds_case *of = run.of;
@@ -226,6 +252,7 @@ static void read_links(void)
         bytes += (uint64_t)of->store->keys * of->store->value_bytes;
     }
     (void)gauge_raise(GAUGE_LINKS, (double)gauge_totals.link_bytes / (double)bytes);
+    read_grants(bytes);
 }
 
 static void read_checkpoints(void)
