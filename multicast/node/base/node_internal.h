@@ -155,7 +155,8 @@ static inline bool node_lags(const struct node *node, const struct node_member *
 static inline bool node_is_recovering(const struct node *node, const struct node_member *member)
 {
     const struct raft *raft = order_raft(member->order);
-    return raft_is_recovering(raft) || (raft_role(raft) != RAFT_LEADER && node_lags(node, member));
+    const bool lags = member->has_caught_up ? node_lags(node, member) : node_is_behind(member);
+    return raft_is_recovering(raft) || (raft_role(raft) != RAFT_LEADER && lags);
 }
 
 /* ---- node_base.c ---- */
