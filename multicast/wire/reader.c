@@ -138,11 +138,20 @@ __attribute__((noinline)) static uint64_t read_any_uint(struct wire_reader *read
     }
 }
 
-/* Most wide numbers are clocks. */
+/* Most wide numbers are clocks. A request also has a sequence number and a time budget. */
 uint64_t wire_read_uint_wide(struct wire_reader *reader)
 {
-    if (wire_reader_rest(reader) > sizeof(uint64_t) && *reader->at == UINT_64) {
-        return head(reader, sizeof(uint64_t));
+    if (wire_reader_rest(reader) > sizeof(uint64_t)) {
+        switch (*reader->at) {
+        case UINT_64:
+            return head(reader, sizeof(uint64_t));
+        case UINT_32:
+            return head(reader, sizeof(uint32_t));
+        case UINT_16:
+            return head(reader, sizeof(uint16_t));
+        default:
+            break;
+        }
     }
     return read_any_uint(reader);
 }
