@@ -195,7 +195,6 @@ static bool read_ahead(kv_client *client, const struct kv_backup_pass *pass, uin
            ahead->asked - offset < KV_READ_AHEAD_MAX * WIRE_BACKUP_PIECE_BYTES) {
         const struct wire_backup_request request = request_at(pass, ahead->asked);
         (void)send_request(client, group, node, &request);
-        kv_flush(client); /* A node can serve others between two frames, but not within one. */
         ahead->asked += WIRE_BACKUP_PIECE_BYTES;
     }
     struct kv_buffer *chunk = &ahead->chunks[place_of(offset)];

@@ -20,6 +20,9 @@ BUFFER_MIB = 16
 BUDGET_MIB = 2 * BUFFER_MIB + max(16, BUFFER_MIB // 4) + (16 + 32) + 64
 assert KEYS * len(LARGE) > BUDGET_MIB * MIB
 
+# The node compacts its file now and then. Meanwhile only its memory limit bounds the changes, to half of that.
+LIMIT_MIB = BUDGET_MIB
+
 # For each type, what fills a key K, and then the cases. L is the large value, and D a key that does not exist.
 FORMS = {
     "set K L": """get K; getdel K; getex K ex 1000; getset K x; mget K; set K x get; setex K 1000 x; psetex K 1000000 x; setnx K x; mset K x;
@@ -65,7 +68,7 @@ class Bounds(Case):
     def setUpClass(cls):
         kvd = cls.enterClassContext(tempfile.TemporaryDirectory(prefix="kv-bounds-")) + "/kvd"
         with open(kvd, "w") as file:
-            file.write(f'#!/bin/sh\nexec {shlex.quote(program("kvd"))} "$@" --write-buffer-mib {BUFFER_MIB}\n')
+            file.write(f'#!/bin/sh\nKV_MEMORY_MIB={LIMIT_MIB} exec {shlex.quote(program("kvd"))} "$@" --write-buffer-mib {BUFFER_MIB}\n')
         os.chmod(kvd, 0o700)
         cls.cluster = ("--nodes", 1, "--partitions", 1, "--kvd", kvd)
         super().setUpClass()

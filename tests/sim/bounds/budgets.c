@@ -13,6 +13,9 @@
 #define VIEWS_MIB   64 /* for each partition's snapshots */
 #define RESULTS_MIB 32 /* for each group's results, of which a checkpoint has a copy */
 
+/* A locked key has a queue and a place in it, at its partition and at the oracle. */
+#define LOCKED_KEY_BYTES 500
+
 /* Answers that are kept for resends, and a few of the largest commands on their way. */
 #define SPARE_MIB 32
 
@@ -37,7 +40,9 @@ double budget_of(enum gauge gauge, struct budget_terms terms)
     const double views = terms.has_snapshot ? VIEWS_MIB * terms.partitions : 0;
     const double results = MIN((double)terms.granted.result_bytes / MIB, RESULTS_MIB);
     /* The oracle and every partition keep the whole request of a lock while it is held. */
-    const double locks = (terms.partitions + 1) * (double)terms.granted.locked_bytes / MIB;
+    const uint64_t lock_bytes = (terms.partitions + 1) * terms.granted.locked_bytes +
+                                LOCKED_KEY_BYTES * terms.granted.locked_keys;
+    const double locks = (double)lock_bytes / MIB;
     switch (gauge) {
     case GAUGE_MEMORY:
         return 2 * BUDGET_BUFFER_MIB + QUEUE_MIB + at_rest + views + results + locks;

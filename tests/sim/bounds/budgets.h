@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* budgets: what is measured in a case, and how much of it is allowed (docs/internals/bounds.md).
- * A budget grows with an operation only where a limit of docs/limits.md allows more. */
+ * A budget grows with an operation only where docs/limits.md allows more. */
 #ifndef KV_SIM_BOUNDS_BUDGETS_H
 #define KV_SIM_BOUNDS_BUDGETS_H
 
@@ -36,10 +36,10 @@ extern const struct gauge_words {
 
 /* The callers of a case have used so much of what docs/limits.md grants them. */
 struct budget_grants {
-    uint64_t result_bytes;   /* values that ordered commands have returned */
-    uint64_t locked_bytes;   /* names of the keys of locks */
-    uint64_t compared_bytes; /* stored values whose order one transaction compares */
-    double further_names;    /* key names for a command's further groups, per answered byte */
+    uint64_t result_bytes;              /* values that ordered commands have returned */
+    uint64_t locked_keys, locked_bytes; /* the keys of locks, and their names */
+    uint64_t compared_bytes;            /* stored values whose order one transaction compares */
+    double further_names; /* key names for a command's further groups, per answered byte */
 };
 
 /* The terms of the formulas that differ between cases. */

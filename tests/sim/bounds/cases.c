@@ -18,6 +18,7 @@ static const struct store BUCKET = {"bucket", 2, 176, 16, 1000000, 1, true};
 static const struct store MEDIUM = {"medium", 1, 512, 16, 8000, 24, false};
 static const struct store MANY = {"many", 2, 16384, 16, 8, 1, false};
 static const struct store NAMES = {"names", 4, 55000, 200, 0, 1, false};
+static const struct store SHORT = {"short", 2, 14 * 16384, 8, 0, 1, false};
 
 static bool is_any(const struct row *row)
 {
@@ -47,6 +48,11 @@ static bool is_reading_step(const struct row *row)
 static bool reads_keys(const struct row *row)
 {
     return is_reading_step(row) || (row->driver == DRIVER_KEYS && !row->writes);
+}
+
+static bool is_lock(const struct row *row)
+{
+    return row->code == KV_OP_LOCK;
 }
 
 static bool is_no_transaction(const struct row *row)
@@ -85,6 +91,7 @@ static const struct plan {
     {&MEDIUM, CIRCUMSTANCE_PLAIN, ONE, is_reading_step},
     {&MANY, CIRCUMSTANCE_PLAIN, WIDE, is_any},
     {&NAMES, CIRCUMSTANCE_PLAIN, WIDE, is_no_transaction},
+    {&SHORT, CIRCUMSTANCE_PLAIN, WIDE, is_lock},
 };
 
 static struct bounds_case cases[CASES_MAX];

@@ -219,8 +219,8 @@ static void read_answers(void)
     (void)gauge_raise(GAUGE_UNANSWERED, run.commands - run.answered);
 }
 
-/* The names of an atomic write are logged by each of its partitions. Those of a lock are also logged
- * by the oracle, and once more by all of them when the lock is revoked. */
+/* The names of an atomic write are logged by each of its partitions. Those of a lock are also
+ * logged by the oracle, and once more by all of them when the lock is revoked. */
 static uint32_t count_logs(const struct bounds_case *of)
 {
     if (of->row->code == KV_OP_LOCK) {
@@ -238,6 +238,7 @@ static void read_grants(uint64_t answered_bytes)
     const bool compares = row->step == KV_GUARD_LT || row->step == KV_GUARD_GT;
     figures->granted = (struct budget_grants){
         .result_bytes = row->writes || row->code == KV_OP_TXN ? run.returned_bytes : 0,
+        .locked_keys = row->code == KV_OP_LOCK ? run.answered * span : 0,
         .locked_bytes = row->code == KV_OP_LOCK ? name_bytes : 0,
         .compared_bytes = compares ? span * of->store->value_bytes : 0,
         .further_names =
