@@ -97,9 +97,12 @@ void link_allow_relay(struct link *link, kv_node_id node);
 /* Send a frame; only what the kernel does not take at once is copied. False: dropped. */
 bool link_send(struct link *link, enum net_lane lane, kv_slice frame);
 
+/* Return whether so many answers wait on an accepted link that it is not read any more. */
+bool link_is_backed_up(const struct link *link);
+
 /* As net_server_waiting, net_server_is_backed_up, struct net_flow and net_server_why. */
 size_t link_waiting(const struct link *link);
-bool link_is_backed_up(const struct link *link);
+bool link_is_congested(struct link *link);
 bool link_is_behind(struct link *link);
 bool link_is_arriving(const struct link *link);
 const char *link_why(const struct link *link);

@@ -84,6 +84,7 @@ struct link_output {
     uint64_t confirmed_us;
     uint64_t period;          /* time in halves of NET_BEHIND_US */
     uint64_t given_before[2]; /* when that period began, and the one before it */
+    struct net_pace pace;
 };
 
 /* What only a link has that we make. */

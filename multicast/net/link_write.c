@@ -224,6 +224,23 @@ size_t link_waiting(const struct link *link)
     return link->output.bytes;
 }
 
+/* The kernel is asked only when the bytes since the last question could be too many. */
+bool link_is_congested(struct link *link)
+{
+    struct link_output *output = &link->output;
+    int unsent = 0;
+    if (output->given - output->pace.left <= NET_CONGESTED_BYTES) {
+        return false;
+    }
+    net_pace_note_time(&output->pace, link->set->now_us);
+    if (net_pace_is_exceeded(&output->pace, output->given) && link->state == LINK_OPEN &&
+        ioctl(link->fd, SIOCOUTQNSD, &unsent) == 0 &&
+        output->written > output->pace.left + (uint64_t)unsent) {
+        output->pace.left = output->written - (uint64_t)unsent;
+    }
+    return net_pace_is_exceeded(&output->pace, output->given) || link_is_backed_up(link);
+}
+
 static bool has_old_bytes(const struct link_output *output)
 {
     return output->given_before[1] >= output->confirmed + BEHIND_BYTES_MIN;

@@ -497,8 +497,15 @@ bool net_server_has_lost(const struct net_server *server, const struct net_route
 
 bool net_server_is_backed_up(const struct net_server *server, const struct net_route *route)
 {
-    const struct link *link = link_of(server, route);
-    return link != NULL && link_is_backed_up(link);
+    struct link *link = link_of(server, route);
+    return link != NULL && link_is_congested(link);
+}
+
+bool net_client_is_backed_up(const struct net_client *client, uint32_t slot)
+{
+    struct link *link =
+        client->transport == &direct_client_transport ? direct_link_in(client->self, slot) : NULL;
+    return link != NULL && link_is_congested(link);
 }
 
 void net_server_look_again(struct net_server *server)

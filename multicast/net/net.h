@@ -135,8 +135,8 @@ struct net_flow net_server_flow(struct net_server *server, kv_node_id peer);
 struct net_quality net_server_quality(const struct net_server *server, kv_node_id peer);
 uint64_t net_server_round_trip_us(const struct net_server *server, const struct net_route *route);
 
-/* Whether the connection of a route has ended; and whether so many answers wait there that it is
- * not read any more. Both cost next to nothing, and are false under libzmq. */
+/* Return whether the connection of a route has ended; and whether more answers wait there than it
+ * has lately carried in 0.2 s. Both cost next to nothing, and are false under libzmq. */
 bool net_server_has_lost(const struct net_server *server, const struct net_route *route);
 bool net_server_is_backed_up(const struct net_server *server, const struct net_route *route);
 
@@ -239,6 +239,7 @@ const char *net_client_endpoint(const struct net_client *client, uint32_t slot);
 KV_MUST_CHECK enum status net_client_send(struct net_client *client, uint32_t slot, kv_slice frame);
 
 /* As those of a server. */
+bool net_client_is_backed_up(const struct net_client *client, uint32_t slot);
 struct net_flow net_client_flow(struct net_client *client, uint32_t slot);
 uint64_t net_client_round_trip_us(const struct net_client *client, uint32_t slot);
 const char *net_client_why(const struct net_client *client, uint32_t slot);

@@ -36,6 +36,32 @@
 
 #define NET_US_PER_MS UINT64_C(1000)
 
+/* A link is *congested* while more bytes wait for it than have left in the last 100 to 200 ms, and
+ * more than this. Bytes have left when the kernel has sent them, so distance does not count. */
+#define NET_CONGESTED_BYTES ((uint64_t)32 * 1024)
+
+struct net_pace {
+    uint64_t left;
+    uint64_t period;         /* time in halves of NET_BEHIND_US */
+    uint64_t left_before[2]; /* when that period began, and the one before it */
+};
+
+static inline void net_pace_note_time(struct net_pace *pace, uint64_t now_us)
+{
+    const uint64_t period = now_us / (NET_BEHIND_US / 2);
+    if (period != pace->period) {
+        pace->left_before[1] = period == pace->period + 1 ? pace->left_before[0] : pace->left;
+        pace->left_before[0] = pace->left;
+        pace->period = period;
+    }
+}
+
+static inline bool net_pace_is_exceeded(const struct net_pace *pace, uint64_t given)
+{
+    const uint64_t waiting = given - pace->left;
+    return waiting > NET_CONGESTED_BYTES && waiting > pace->left - pace->left_before[1];
+}
+
 /* What a transport can tell of the link in a slot, or to a peer, if it sees its connections. */
 struct net_insight {
     size_t (*waiting)(const void *self, uint32_t slot);
