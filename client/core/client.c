@@ -9,6 +9,7 @@
 #include "client/core/client_closing.h"
 #include "client/core/client_internal.h"
 #include "client/core/client_large.h"
+#include "client/core/client_links.h"
 
 /* Effects that one step is likely to have; more is fine. */
 #define CLIENT_EFFECTS_INITIAL 32
@@ -65,6 +66,7 @@ void client_make(const struct client_settings *settings, kv_instant now, struct 
     client->hello_us = CLIENT_HELLO_US;
     client->trace = settings->trace;
     client->policy = settings->policy;
+    client->watches_links = settings->watches_links;
     client->level.number = WIRE_LEVEL_FIRST;
     client->outstanding_max = settings->outstanding_max;
     client->limits =
@@ -88,6 +90,7 @@ void client_make(const struct client_settings *settings, kv_instant now, struct 
     TAILQ_INIT(&client->waiting_session);
     TAILQ_INIT(&client->waiting_loads);
     TAILQ_INIT(&client->waiting_room);
+    TAILQ_INIT(&client->held);
     TAILQ_INIT(&client->sessions);
     wire_command_new(&client->command);
     wire_answer_new(&client->answer);
@@ -290,6 +293,10 @@ enum status client_step(struct client *client, const struct client_event *event,
         client->slow = event->slow;
         client_recycle(client);
         client_on_time(client);
+        break;
+    case CLIENT_EVENT_ROOM:
+        client_recycle(client);
+        client_links_on_room(client, event->node);
         break;
     case CLIENT_EVENT_CLOSE:
         client_recycle(client);

@@ -103,6 +103,7 @@ struct client_settings {
     kv_slice
         endpoints[CLIENT_ENDPOINTS_MAX]; /* "tcp://host:port", at most WIRE_ENDPOINT_BYTES_MAX */
     bool greets_all;     /* at once: most endpoints are places that a node may come to */
+    bool watches_links;  /* its owner does what client_links.h asks */
     struct trace *trace; /* may be NULL */
 };
 
@@ -135,6 +136,7 @@ enum client_event_kind {
     CLIENT_EVENT_SUBMIT,
     CLIENT_EVENT_MESSAGE, /* `message` came in through `slot` */
     CLIENT_EVENT_TIME,    /* `now` has come */
+    CLIENT_EVENT_ROOM,    /* the link to `node` is nearly empty (client_links.h) */
     CLIENT_EVENT_CLOSE    /* complete everything now, end the session */
 };
 
@@ -143,6 +145,7 @@ struct client_event {
     kv_instant now;
     struct client_submit submit;
     uint32_t slot;
+    kv_node_id node;
     const struct wire_message *message;
     kv_epoch epoch;         /* of its frame */
     uint64_t round_trip_us; /* of a WELCOME: of its connection, by the kernel; 0: not known */

@@ -39,6 +39,7 @@ static void client_check_attempt(const struct client *client,
         KV_ASSERT(!kv_group_set_has(legs, leg->group));
         legs.bits |= kv_group_set_of(leg->group).bits;
         KV_ASSERT(client->next_wake.us <= leg->wake.us);
+        KV_ASSERT(leg->state != CLIENT_LEG_HELD || operation->list == &client->held);
     }
     KV_ASSERT(operation->leg_count >= 1);
     KV_ASSERT(legs.bits ==
@@ -66,7 +67,7 @@ static void client_check_operation(const struct client *client,
         KV_ASSERT(client->next_wake.us <= operation->deadline.us); /* C4 */
         break;
     case CLIENT_OPERATION_SENT:
-        KV_ASSERT(operation->list == NULL);
+        KV_ASSERT(operation->list == NULL || operation->list == &client->held);
         KV_ASSERT(client->next_wake.us <= operation->deadline.us); /* C4 */
         client_check_attempt(client, operation, scratch);
         break;

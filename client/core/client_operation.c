@@ -359,11 +359,17 @@ static const char *client_why_sent(const struct client_operation *operation)
     bool sent = false;
     bool busy = false;
     bool overloaded = false;
+    bool held = false;
     for (uint32_t i = 0; i < operation->leg_count; i++) {
         const struct client_leg *leg = client_leg_see(operation, i);
         sent = sent || leg->state == CLIENT_LEG_SENT;
         busy = busy || leg->busy > 0;
         overloaded = overloaded || leg->overloaded;
+        held = held || leg->state == CLIENT_LEG_HELD;
+    }
+    if (held && !client_is_in_doubt(operation)) {
+        return "earlier requests of this client kept its connection busy, so this one was not "
+               "sent; submit fewer at once, or allow more time";
     }
     if (overloaded && !client_is_in_doubt(operation)) {
         return CLIENT_WHY_OVERLOADED;

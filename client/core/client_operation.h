@@ -66,8 +66,9 @@ struct client_target {
 /* Sending an attempt to one of its groups.
  *
  *   SENT -> SENT, PAUSED   [client_send, client_pause]  a resend; refused for now, or nobody to send to
- *   PAUSED -> SENT, PAUSED [client_send] */
-enum client_leg_state { CLIENT_LEG_SENT, CLIENT_LEG_PAUSED };
+ *   PAUSED -> SENT, PAUSED [client_send]
+ *   any -> HELD -> any     [client_send]                its link has no room (client_links.h) */
+enum client_leg_state { CLIENT_LEG_SENT, CLIENT_LEG_PAUSED, CLIENT_LEG_HELD };
 
 struct client_leg {
     enum client_leg_state state;
@@ -104,7 +105,7 @@ struct client_verdicts {
 TAILQ_HEAD(client_operation_list, client_operation);
 struct client_operation {
     TAILQ_ENTRY(client_operation) link; /* WAITING: in `list`; FREE: in the free or released ones */
-    struct client_operation_list *list; /* WAITING: where */
+    struct client_operation_list *list; /* WAITING: where; SENT: `held`, or NULL */
     enum client_operation_state state;
     enum client_operation_role role;
     void *context;

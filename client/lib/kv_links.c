@@ -4,11 +4,15 @@
 #include <string.h>
 
 #include "client/core/client_distance.h"
+#include "client/core/client_links.h"
 #include "client/lib/kv_inspect.h"
 #include "client/lib/kv_internal.h"
 
 /* A new client connects, gets the map, connects to another node, and asks it. */
 #define QUESTION_ROUND_TRIPS 8
+
+/* A link for which requests are held is looked at so often. It has enough to send meanwhile. */
+#define LOOK_US 2000
 
 static uint32_t slot_of(kv_node_id node)
 {
@@ -21,6 +25,24 @@ bool kv_is_slow(kv_client *client, kv_node_id node)
         client->net,
         client->sealed != NULL && node.value == 1 ? kv_sealed_slot(client) : slot_of(node));
     return flow.behind || flow.arriving;
+}
+
+/* The links take turns, so that the copies of a command on several groups leave together. */
+void kv_send_held(kv_client *client)
+{
+    for (bool has_sent = true; has_sent && !client->spent;) {
+        has_sent = false;
+        for (kv_node_id node = {1}; node.value <= KV_NODES_MAX && !client->spent; node.value++) {
+            if (client_links_hold_for(client->core, node) &&
+                !net_client_is_backed_up(client->net, slot_of(node))) {
+                kv_feed(client, &(struct client_event){
+                                    .kind = CLIENT_EVENT_ROOM, .now = kv_now(), .node = node});
+                has_sent = has_sent || client->dirty_count > 0;
+                kv_flush(client);
+            }
+        }
+    }
+    client->links_due = kv_instant_add(kv_now(), LOOK_US);
 }
 
 const char *kv_link_why(const kv_client *client, kv_node_id node)

@@ -199,6 +199,11 @@ void bench_advance(struct bench *bench, uint64_t us)
     bench->now = until;
 }
 
+void bench_give_room(struct bench *bench, kv_node_id node)
+{
+    (void)bench_step(bench, (struct client_event){.kind = CLIENT_EVENT_ROOM, .node = node});
+}
+
 void bench_message(struct bench *bench, uint32_t slot, uint16_t from, struct wire_message *message)
 {
     message->from = (kv_node_id){from};

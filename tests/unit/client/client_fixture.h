@@ -104,6 +104,9 @@ void bench_destroy(struct bench **bench);
 /* Advance time by so much, through every deadline on the way. */
 void bench_advance(struct bench *bench, uint64_t us);
 
+/* Say that the link to a node is nearly empty. */
+void bench_give_room(struct bench *bench, kv_node_id node);
+
 /* Step a message from a node (through its slot; node 0: through endpoint `slot`). */
 void bench_message(struct bench *bench, uint32_t slot, uint16_t from, struct wire_message *message);
 void bench_welcome(struct bench *bench, uint32_t partitions, uint32_t window);

@@ -1,0 +1,127 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A request waits in the client until its link has room, and is not in doubt meanwhile (A27,
+ * A28). */
+#include "tests/unit/client/client_fixture.h"
+
+#include <string.h>
+
+#include "client/core/client_internal.h"
+#include "client/core/client_links.h"
+
+#define MS     UINT64_C(1000)
+#define SECOND (1000 * MS)
+
+static const kv_node_id LEADER = {1};
+
+static int open_bench(void **state)
+{
+    struct bench *bench = *state = bench_new(42, CLIENT_OUTSTANDING_MAX);
+    (void)bench_begin_session(bench, 1);
+    bench_skip(bench);
+    bench->client->watches_links = true;
+    bench->slow[LEADER.value] = true;
+    client_links_note(bench->client, LEADER, true);
+    return 0;
+}
+
+static int close_bench(void **state)
+{
+    bench_destroy((struct bench **)state);
+    return 0;
+}
+
+/* Two of these fill a link. */
+static void put(struct bench *bench, uintptr_t tag, const char *key, uint64_t deadline_us)
+{
+    static char value[CLIENT_LINK_BYTES / 2 + 1];
+    memset(value, 'x', sizeof value - 1);
+    const struct wire_command *command =
+        bench_command(WIRE_OP_PUT, (const char *[]){key, NULL}, value);
+    assert_int_equal(bench_submit_command(bench, tag, command, deadline_us, false), STATUS_OK);
+}
+
+static void expect_key(struct bench *bench, const char *key)
+{
+    assert_string_equal(bench_next_request(bench, 0).keys[0], key);
+}
+
+static void held_requests_leave_in_their_order_as_the_link_has_room(void **state)
+{
+    struct bench *bench = *state;
+    put(bench, 1, "a", 9 * SECOND);
+    put(bench, 2, "b", 9 * SECOND);
+    client_links_note(bench->client, LEADER, false);
+    put(bench, 3, "c", 9 * SECOND);
+    bench_expect_nothing(bench);
+    bench_give_room(bench, LEADER);
+    expect_key(bench, "a");
+    expect_key(bench, "b");
+    bench_expect_nothing(bench);
+    bench_give_room(bench, LEADER);
+    expect_key(bench, "c");
+    assert_false(client_links_hold_any(bench->client));
+}
+
+static void a_held_write_ends_as_not_executed(void **state)
+{
+    struct bench *bench = *state;
+    put(bench, 1, "a", 2 * SECOND);
+    bench_advance(bench, 2 * SECOND);
+    bench_assert_completed(bench, 1, CLIENT_UNAVAILABLE);
+    assert_non_null(strstr(bench_completion(bench, 1)->why, "was not sent"));
+    assert_false(client_links_hold_any(bench->client));
+}
+
+static void a_request_says_how_much_time_is_left_when_it_leaves(void **state)
+{
+    struct bench *bench = *state;
+    put(bench, 1, "a", 3 * SECOND);
+    bench_advance(bench, SECOND);
+    bench_give_room(bench, LEADER);
+    assert_in_range(bench_next_request(bench, 0).budget_ms, 2000, 2001);
+}
+
+static void a_late_request_gets_only_what_the_others_leave(void **state)
+{
+    struct bench *bench = *state;
+    put(bench, 1, "late", 2 * SECOND);
+    bench_advance(bench, 1900 * MS);
+    put(bench, 2, "fresh", 2 * SECOND);
+    bench_give_room(bench, LEADER);
+    expect_key(bench, "fresh");
+    bench_expect_nothing(bench);
+    bench_give_room(bench, LEADER);
+    expect_key(bench, "late");
+}
+
+static void a_link_on_which_nothing_moves_holds_no_request(void **state)
+{
+    struct bench *bench = *state;
+    bench->slow[LEADER.value] = false;
+    put(bench, 1, "a", 9 * SECOND);
+    assert_int_not_equal(bench_next_request(bench, SECOND).to.value, LEADER.value);
+}
+
+static void an_unlock_is_not_held(void **state)
+{
+    struct bench *bench = *state;
+    struct wire_command *unlock = bench_command(WIRE_OP_UNLOCK, (const char *[]){NULL}, NULL);
+    unlock->token = (kv_timestamp){{7}, {0}};
+    assert_int_equal(bench_submit_command(bench, 1, unlock, SECOND, false), STATUS_OK);
+    assert_int_equal(bench_expect_send(bench).op, WIRE_OP_UNLOCK);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, open_bench, close_bench)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(held_requests_leave_in_their_order_as_the_link_has_room),
+        TEST(a_held_write_ends_as_not_executed),
+        TEST(a_request_says_how_much_time_is_left_when_it_leaves),
+        TEST(a_late_request_gets_only_what_the_others_leave),
+        TEST(a_link_on_which_nothing_moves_holds_no_request),
+        TEST(an_unlock_is_not_held),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
