@@ -2,7 +2,10 @@
 /* node_admission: what happens when a request arrives. */
 #include "multicast/node/serve/node_admission.h"
 
+#include <sys/param.h>
+
 #include "multicast/node/serve/serve_internal.h"
+#include "multicast/order/order_offer.h"
 
 /* The queue may take this part of the write buffer. */
 #define BUFFER_PART 4
@@ -16,6 +19,12 @@
  * half. */
 #define MARGIN_PART 10
 #define MARGIN_US   200000
+
+/* A command on several groups waits for votes after its delivery. */
+#define SHARED_LAGS 2
+
+/* An answer may take so long on a connection that is backed up. */
+#define BACKED_UP_US 1000000
 
 /* A request that travels with large copies for other groups may be older than its budget says. */
 #define COPY_BYTES_PER_US 10
@@ -96,30 +105,66 @@ bool node_admission_may_hold(const struct node *node, const struct node_member *
            !node_admission_is_named(node, member, request);
 }
 
+static uint64_t lag_of(const struct node_member *member, const struct wire_request *request)
+{
+    const bool is_shared = request->mode == WIRE_REQUEST_ORDERED &&
+                           request->destinations.bits != kv_group_set_of(member->group).bits;
+    return (is_shared ? SHARED_LAGS : 1) * member->serve->window.lag_us;
+}
+
+/* [A30] Return the time that a write must have left. While requests are given up, one that is too
+ * late would take the place of one that is not. An idle group takes any, and so measures again. */
+static uint64_t needs_of(const struct node *node, const struct node_member *member,
+                         const struct wire_request *request)
+{
+    const struct node_window *window = &member->serve->window;
+    const bool sheds = node->now.us < window->sheds_until.us && window->open > 0;
+    return sheds && request->mode == WIRE_REQUEST_ORDERED && request->budget_ms != 0
+               ? lag_of(member, request)
+               : 0;
+}
+
+/* [A29] A group cannot refuse what another has begun, so the slower one's backlog would only
+ * grow. */
+bool node_admission_awaits_partner(const struct node_member *member,
+                                   const struct wire_request *request, kv_instant now)
+{
+    return now.us < member->serve->window.sheds_until.us && request->mode == WIRE_REQUEST_ORDERED &&
+           request->body.size >= ORDER_BULKY_BYTES &&
+           order_offer_lags(member->order,
+                            kv_group_set_without(request->destinations, member->group), now);
+}
+
 /* Under load this function decodes nothing, so that refusing a request costs little beside
  * executing it. */
 bool node_admission_holds_write(const struct node *node, const struct node_member *member,
-                                const struct wire_request *request)
+                                const struct net_route *route, const struct wire_request *request)
 {
     const bool waits = node->serve->admission.counts->waiting[member->group.value] > 0 ||
                        !node_admission_has_room(node, member) ||
-                       node_fetch_is_cold(&member->application, request->body);
+                       node_fetch_is_cold(&member->application, request->body) ||
+                       net_server_is_backed_up(node->net, route) ||
+                       needs_of(node, member, request) > UINT64_C(1000) * request->budget_ms ||
+                       node_admission_awaits_partner(member, request, node->now);
     return waits && node_admission_may_hold(node, member, request);
+}
+
+struct node_window_time node_admission_time(const struct node *node, kv_instant now)
+{
+    return (struct node_window_time){now, node->load.slept_us, node->meter.sync_us};
 }
 
 void node_admission_mark(const struct node *node, struct node_member *member)
 {
     node_window_mark(&member->serve->window, raft_last(order_raft(member->order)),
-                     (struct node_window_time){node->now, node->load.slept_us});
+                     node_admission_time(node, node->now));
 }
 
 uint64_t node_admission_take(struct node *node, struct node_member *member,
                              const struct wire_request *request, uint64_t work)
 {
     work += (uint64_t)(kv_group_set_count(request->destinations) - 1) * NODE_PARTNER_WORK;
-    if (!node_admission_is_named(node, member, request)) {
-        node_window_take(&member->serve->window, work);
-    }
+    node_window_take(&member->serve->window, work);
     if (node_window_wants_mark(&member->serve->window)) {
         node_admission_mark(node, member);
     }
@@ -128,34 +173,35 @@ uint64_t node_admission_take(struct node *node, struct node_member *member,
 
 /* A request is refused as late as its client still learns of that in time. Any earlier refusal
  * would let later requests overtake it, and a deep pipeline that is merely slow would fail. */
-static kv_instant expiry_of(const struct node_member *member, const struct wire_request *request,
-                            kv_instant arrived)
+static kv_instant expiry_of(const struct node *node, const struct node_member *member,
+                            const struct node_arrival *arrival)
 {
+    const struct wire_request *request = &arrival->request;
     if (request->budget_ms == 0 || request->budget_ms == UINT32_MAX) {
         return KV_INSTANT_NEVER;
     }
     const uint64_t budget_us = UINT64_C(1000) * request->budget_ms;
-    const uint64_t part_us = budget_us / MARGIN_PART;
-    const uint64_t copies_bytes =
-        request->body.size * (uint64_t)(kv_group_set_count(request->destinations) - 1);
+    const uint64_t others = (uint64_t)(kv_group_set_count(request->destinations) - 1);
+    const uint64_t copies_bytes = request->body.size * others;
     const uint64_t copies_us =
         copies_bytes >= NODE_HEAVY_BYTES ? copies_bytes / COPY_BYTES_PER_US : 0;
+    const uint64_t answer_us =
+        net_server_is_backed_up(node->net, &arrival->route) ? BACKED_UP_US : 0;
     const uint64_t margin_us =
-        (part_us > MARGIN_US ? part_us : MARGIN_US) + member->serve->window.lag_us + copies_us;
-    return kv_instant_add(arrived,
-                          margin_us < budget_us / 2 ? budget_us - margin_us : budget_us / 2);
+        MAX(budget_us / MARGIN_PART, MARGIN_US) + lag_of(member, request) + copies_us + answer_us;
+    const uint64_t needs_us = MIN(needs_of(node, member, request), budget_us);
+    const uint64_t kept_us = MAX(MIN(margin_us, budget_us / 2), needs_us);
+    return kv_instant_add(arrival->arrived, budget_us - kept_us);
 }
 
 struct node_queued *node_admission_add(struct node *node, const struct node_member *member,
                                        const struct net_route *route,
                                        const struct wire_request *request, kv_instant arrived)
 {
-    return node_queue_add(node->serve->admission.queue,
-                          &(struct node_arrival){.route = *route,
-                                                 .group = member->group,
-                                                 .request = *request,
-                                                 .arrived = arrived,
-                                                 .expires = expiry_of(member, request, arrived)});
+    struct node_arrival arrival = {
+        .route = *route, .group = member->group, .request = *request, .arrived = arrived};
+    arrival.expires = expiry_of(node, member, &arrival);
+    return node_queue_add(node->serve->admission.queue, &arrival);
 }
 
 void node_admission_set_aside(struct node *node, struct node_queued *queued, uint64_t cause)

@@ -71,15 +71,20 @@ bool node_admission_has_room(const struct node *node, const struct node_member *
 bool node_admission_may_hold(const struct node *node, const struct node_member *member,
                              const struct wire_request *request);
 
-/* Return whether a write has to wait for room, or for its pages. */
-bool node_admission_holds_write(const struct node *node, const struct node_member *member,
-                                const struct wire_request *request);
+/* Return whether a write has to wait because another of its groups lags. */
+bool node_admission_awaits_partner(const struct node_member *member,
+                                   const struct wire_request *request, kv_instant now);
 
-/* Count a write that has been ordered, and return its whole work. That counts against the window
- * unless another group has admitted the write. `work` excludes NODE_PARTNER_WORK. */
+/* Return whether a write has to wait for room, for its pages, or for its connection. */
+bool node_admission_holds_write(const struct node *node, const struct node_member *member,
+                                const struct net_route *route, const struct wire_request *request);
+
+/* Count a write that has been ordered, and return its whole work, which counts against the window.
+ * `work` excludes NODE_PARTNER_WORK. */
 uint64_t node_admission_take(struct node *node, struct node_member *member,
                              const struct wire_request *request, uint64_t work);
 void node_admission_mark(const struct node *node, struct node_member *member);
+struct node_window_time node_admission_time(const struct node *node, kv_instant now);
 
 static inline bool node_admission_holds_reads(const struct node_backlog *admission)
 {

@@ -5,7 +5,8 @@
 /* A client that has not taken its answers is checked again after this time. */
 #define REST_US 1000
 
-/* A refused command on several groups is kept this long: another group may have just begun it. */
+/* A refused command on several groups is kept while another group may still begin it, at most for a
+ * second, and then for this time, in which that group says so. */
 #define KEPT_US   500000
 
 #define SECOND_US 1000000
@@ -71,13 +72,20 @@ static bool is_recalled(const struct node_queued *queued)
 /* Without the body, a group that has begun the command would stall until the client resends. */
 static void give_up(struct node *node, struct node_queued *queued)
 {
+    struct node_member *member = node_member_of(node, queued->arrival.group);
+    if (member != NULL && queued->copies > 0 && !queued->was_aside && !is_recalled(queued)) {
+        member->serve->window.sheds_until = kv_instant_add(node->now, SECOND_US);
+    }
     if (queued->copies == 0 || is_recalled(queued) ||
         kv_group_set_count(queued->arrival.request.destinations) < 2) {
         refuse(node, queued, WIRE_OUTCOME_BUSY);
         return;
     }
+    const kv_instant latest =
+        kv_instant_min(node_deadline_of(&queued->arrival), kv_instant_add(node->now, SECOND_US));
+    const kv_instant begins_by = latest.us > node->now.us ? latest : node->now;
     answer_copies(node, queued, WIRE_OUTCOME_BUSY);
-    node_queue_keep(node->serve->admission.queue, queued, kv_instant_add(node->now, KEPT_US));
+    node_queue_keep(node->serve->admission.queue, queued, kv_instant_add(begins_by, KEPT_US));
 }
 
 /* [AD2] Return the replica that is to serve the request, or NULL if the request has been
@@ -143,7 +151,8 @@ static bool maybe_await_disk(struct node *node, const struct node_member *member
 static bool maybe_postpone(struct node *node, const struct node_member *member,
                            struct node_queued *queued)
 {
-    if (net_server_is_backed_up(node->net, &queued->arrival.route)) {
+    if (net_server_is_backed_up(node->net, &queued->arrival.route) ||
+        node_admission_awaits_partner(member, &queued->arrival.request, node->now)) {
         rest(&node->serve->admission, queued);
         return true;
     }
@@ -253,8 +262,7 @@ static void follow_commits(const struct node *node, struct node_member *member)
     if (!leads(member)) {
         node_window_forget(&member->serve->window);
     } else if (node_window_awaits(&member->serve->window, commit)) {
-        node_window_commit(&member->serve->window, commit,
-                           (struct node_window_time){node_clock(), node->load.slept_us});
+        node_window_commit(&member->serve->window, commit, node_admission_time(node, node_clock()));
     }
 }
 
@@ -433,6 +441,9 @@ void node_admission_end_second(struct node *node)
     }
     admission->longest_wait_us[1] = admission->longest_wait_us[0];
     admission->longest_wait_us[0] = 0;
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        node_window_note_distance(&node->members[i].serve->window, node->round_trip_us);
+    }
 }
 
 void node_admission_end_turn(struct node *node)

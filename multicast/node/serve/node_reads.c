@@ -17,6 +17,9 @@
 
 #define READS_FIRST 64
 
+/* After so much work of reads in a turn, each further one checks its connection. */
+#define UNASKED_WORK_MAX 32768
+
 /* Bytes of a body buffer that a free slot keeps: most reads name a key or a few. */
 #define READ_BODY_KEPT_MAX 1024
 
@@ -259,12 +262,22 @@ void node_port_return_read(const struct node_port *port, uint64_t token)
     queue_read(port->node, port->member, read, /* was_aside */ true);
 }
 
+/* [A9] Small reads would pay noticeably for asking about their connection, so only the first of a
+ * turn does. Once one read waits, the others follow it into the queue, where each is asked about. */
+static bool has_to_wait(const struct node *node, const struct net_route *route)
+{
+    const struct node_backlog *admission = &node->serve->admission;
+    const bool asks = admission->read_work == 0 || admission->read_work >= UNASKED_WORK_MAX;
+    return node_admission_holds_reads(admission) ||
+           (asks && net_server_is_backed_up(node->net, route));
+}
+
 static void on_confirmed(struct node *node, struct node_member *member, struct node_read *read)
 {
     if (read->round > member->serve->round_confirmed) {
         member->serve->round_confirmed = read->round;
     }
-    if (node_admission_holds_reads(&node->serve->admission)) {
+    if (has_to_wait(node, &read->route)) {
         queue_read(node, member, read, /* was_aside */ false);
     } else {
         run_read(node, member, read);

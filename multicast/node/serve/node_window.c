@@ -2,6 +2,8 @@
 /* node_window: see the header. */
 #include "multicast/node/serve/node_window.h"
 
+#include <sys/param.h>
+
 #include "multicast/base/assert.h"
 
 /* A new window is this many times the least, so that a first burst is not spread over many
@@ -43,12 +45,23 @@ void node_window_mark(struct node_window *window, kv_index last, struct node_win
     }
 }
 
-/* Only time in which the loop slept can raise the base. Otherwise load would count as distance, and
- * justify more load. */
-static void learn_base(struct node_window *window, uint64_t took_us, uint64_t slept_us)
+void node_window_note_distance(struct node_window *window, uint64_t round_trip_us)
 {
-    const uint64_t raised_us = slept_us > window->base_us ? slept_us : window->base_us;
-    const uint64_t sample_us = raised_us < took_us ? raised_us : took_us;
+    if (window->open == 0 || window->distance_us == 0 || round_trip_us < window->distance_us) {
+        window->distance_us = round_trip_us;
+    }
+}
+
+/* Only time in which the loop slept can raise the base, and only as far as distance and disks
+ * explain it. Otherwise load on the CPU or on the links would count as distance, and justify more
+ * load. */
+static void learn_base(struct node_window *window, struct node_window_time from,
+                       struct node_window_time to)
+{
+    const uint64_t explained_us =
+        NODE_WINDOW_SLACK_US + window->distance_us + (to.synced_us - from.synced_us);
+    const uint64_t waited_us = MIN(to.slept_us - from.slept_us, explained_us);
+    const uint64_t sample_us = MIN(MAX(waited_us, window->base_us), to.now.us - from.now.us);
     window->base_us = (window->base_us * (BASE_PARTS - 1) + sample_us) / BASE_PARTS;
 }
 
@@ -58,7 +71,7 @@ static void adapt(struct node_window *window, const struct node_window_mark *mar
 {
     const uint64_t took_us = time.now.us - mark->at.now.us;
     if (mark->is_light) {
-        learn_base(window, took_us, time.slept_us - mark->at.slept_us);
+        learn_base(window, mark->at, time);
     }
     if (took_us <= target_us(window) && was_full) {
         const uint64_t grown = window->size + mark->work / 4;

@@ -19,18 +19,21 @@
 /* A commit may take this much longer than three times its time without load. */
 #define NODE_WINDOW_SLACK_US 20000
 
-/* This is the current time, and the total time that the event loop has been idle. */
+/* This is the current time, and the total times that the event loop has been idle and that the log
+ * has been synced. */
 struct node_window_time {
     kv_instant now;
-    uint64_t slept_us;
+    uint64_t slept_us, synced_us;
 };
 
 struct node_window {
     uint64_t least, most; /* bounds of `size` */
     uint64_t size, open, unmarked;
-    uint64_t base_us; /* smoothed time of a commit without load */
-    uint64_t lag_us;  /* a recent peak of the time from a mark to its delivery */
-    kv_index probe;   /* the mark that measures lag_us; 0: none */
+    uint64_t base_us;       /* smoothed time of a commit without load */
+    uint64_t distance_us;   /* a round trip between the nodes without load */
+    kv_instant sheds_until; /* a second after the queue last gave up a request */
+    uint64_t lag_us;        /* a recent peak of the time from a mark to its delivery */
+    kv_index probe;         /* the mark that measures lag_us; 0: none */
     kv_instant probe_at;
     uint32_t first, count;
     struct node_window_mark {
@@ -70,6 +73,9 @@ static inline bool node_window_awaits(const struct node_window *window, kv_index
 }
 
 void node_window_commit(struct node_window *window, kv_index commit, struct node_window_time time);
+
+/* Note the round trip that was measured lately, which a queue on the links may have lengthened. */
+void node_window_note_distance(struct node_window *window, uint64_t round_trip_us);
 
 /* Note that the log is delivered up to `probe`. */
 void node_window_deliver(struct node_window *window, kv_instant now);

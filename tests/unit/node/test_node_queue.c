@@ -219,20 +219,23 @@ static void the_heaviest_connection_loses_its_newest_requests(void **state)
 #define MOST  (1024 * LEAST)
 
 /* A group that commits `per_us` work, and then needs `distance_us`, during which the leader's loop
- * sleeps unless it is busy. Returns the time of a commit after many, with a window that is full. */
-static uint64_t settled_us(uint64_t per_us, uint64_t distance_us, bool sleeps)
+ * sleeps unless it is busy. It also sleeps during the work if the links are the limit. Returns the
+ * time of a commit after many, with a window that is full. */
+static uint64_t settled_us(uint64_t per_us, uint64_t distance_us, bool sleeps, bool on_links)
 {
     struct node_window window;
     struct node_window_time time = {0};
     uint64_t took_us = 0;
     node_window_init(&window, LEAST, MOST);
+    node_window_note_distance(&window, distance_us);
     for (uint64_t index = 1; index <= 1000; index++) {
         const uint64_t work = index <= 20 ? 1024 : window.size;
         node_window_take(&window, work);
         node_window_mark(&window, (kv_index){index}, time);
+        node_window_note_distance(&window, distance_us + (on_links ? work / per_us : 0));
         took_us = distance_us + work / per_us;
         time.now.us += took_us;
-        time.slept_us += sleeps ? distance_us : 0;
+        time.slept_us += on_links ? took_us : sleeps ? distance_us : 0;
         node_window_commit(&window, (kv_index){index}, time);
         assert_int_equal(window.open, 0);
     }
@@ -242,9 +245,10 @@ static uint64_t settled_us(uint64_t per_us, uint64_t distance_us, bool sleeps)
 static void the_window_follows_distance_but_not_load(void **state)
 {
     (void)state;
-    assert_in_range(settled_us(100, 0, true), 10 * MS, 30 * MS);
-    assert_in_range(settled_us(100, 60 * MS, true), 120 * MS, 260 * MS);
-    assert_in_range(settled_us(100, 60 * MS, false), 60 * MS, 65 * MS);
+    assert_in_range(settled_us(100, 0, true, false), 10 * MS, 30 * MS);
+    assert_in_range(settled_us(100, 60 * MS, true, false), 120 * MS, 260 * MS);
+    assert_in_range(settled_us(100, 60 * MS, false, false), 60 * MS, 65 * MS);
+    assert_in_range(settled_us(1, MS, true, true), LEAST, LEAST + MS);
 }
 
 int main(void)
