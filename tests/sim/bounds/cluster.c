@@ -19,7 +19,7 @@
 /* The store is filled by commands of about this size, which leave no large buffers behind. */
 #define FILL_BYTES 65536
 
-struct cluster cluster;
+struct cluster cluster = {.buffer_mib = BUDGET_BUFFER_MIB};
 
 static const struct store *wanted;
 static void (*when_filled)(void);
@@ -38,7 +38,7 @@ static void start_node(uint32_t node, const char *options)
                    "kvd --config cluster.yaml --node %u --dir data --security none --monitor off "
                    "--write-buffer-mib %d --election-ms %d --checkpoint-mib 4 --segment-mib 8 "
                    "--slow-ms 60000 --workers 0 --keep-leaders %s",
-                   node, BUDGET_BUFFER_MIB, BUDGET_ELECTION_MS, options);
+                   node, cluster.buffer_mib, BUDGET_ELECTION_MS, options);
     cluster.nodes[node] = os_exec(&cluster.machines[node], "node", kvd_main, line);
     gauge_memory_attach(cluster.nodes[node]);
     os_sleep(OS_MS); /* getopt serves one process at a time */
@@ -51,12 +51,18 @@ void cluster_restart_node(uint32_t node)
     start_node(node, "");
 }
 
-kv_client *cluster_open_client(void)
+kv_client *cluster_connect(void)
 {
     const kv_client_options options = {.struct_size = sizeof options,
                                        .timeout_ms = CLUSTER_PATIENCE_MS};
     kv_client *client = NULL;
     cluster_require(kv_client_open(ENDPOINTS, &options, &client), "open a client");
+    return client;
+}
+
+kv_client *cluster_open_client(void)
+{
+    kv_client *client = cluster_connect();
     cluster_require(kv_put(client, kv_bytes_of("first", 5), kv_bytes_of("1", 1)), "put a key");
     return client;
 }

@@ -18,6 +18,7 @@
 extern struct cluster {
     struct os_machine machines[CLUSTER_NODES + 1]; /* the first runs all clients */
     struct os_process *nodes[CLUSTER_NODES + 1];   /* by node id */
+    int buffer_mib; /* the write buffer; set it before cluster_run, if at all */
     struct row_keys keys;
     kv_client *client; /* the first process uses it */
 } cluster;
@@ -27,7 +28,8 @@ _Noreturn void cluster_run(const struct store *store, uint64_t seed, void (*then
 
 void cluster_restart_node(uint32_t node);
 
-/* Return a client of the running process that has a session already. */
+/* Return a client of the running process. That of the second function has a session already. */
+kv_client *cluster_connect(void);
 kv_client *cluster_open_client(void);
 
 /* Run kvctl to its end. */

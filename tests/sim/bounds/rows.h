@@ -71,4 +71,7 @@ uint32_t row_span(const struct row *row, enum width width, const struct row_keys
 kv_op row_command(const struct row *row, enum width width, const struct row_keys *keys,
                   uint32_t number, bool raises_counter);
 
+/* Give each key or step of a command from row_command this operand. */
+void row_enlarge_operands(kv_op *op, kv_bytes operand);
+
 #endif
