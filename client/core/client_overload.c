@@ -21,8 +21,9 @@ void client_overload_on_busy(struct client *client, const struct client_operatio
                              struct client_leg *leg)
 {
     const uint64_t waited_us = client->now.us - operation->launched.us;
-    if (leg->busy > 0 || operation->stuck != NULL || kv_group_equal(leg->group, KV_GROUP_ORACLE) ||
-        waited_us < CLIENT_TIMEOUT_US ||
+    /* A call has waited for its own tag or procedure, which says nothing about the group. */
+    if (operation->op == WIRE_OP_CALL || leg->busy > 0 || operation->stuck != NULL ||
+        kv_group_equal(leg->group, KV_GROUP_ORACLE) || waited_us < CLIENT_TIMEOUT_US ||
         waited_us < (operation->deadline.us - operation->launched.us) / 2) {
         return;
     }

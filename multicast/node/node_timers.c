@@ -64,6 +64,7 @@ static void judge_load(struct node *node)
     X(CATCH_UP, LINKS, MS(100), node_catch_up_tick)                                                \
     X(CLUSTER_FILE, LINKS, MS(100), node_links_read_files)                                         \
     X(AUTH, LINKS, MS(100), follow_auth)                                                           \
+    X(QUEUE_LIMIT, LINKS, MS(100), node_limit_tick)                                                \
     X(BOOTSTRAP, PEERS, NODE_PEERS_TICK_US, node_bootstrap_tick)                                   \
     X(KNOWN_LEADERS, PEERS, NODE_PEERS_TICK_US, node_problems_tick)                                \
     X(LEVEL, PEERS, NODE_PEERS_TICK_US, node_level_tick)                                           \

@@ -1,4 +1,5 @@
-kv_core(kv_calls calls_batch.c calls_closer.c calls_table.c LIBS kv_engine kv_turns PkgConfig::XXHASH)
+kv_core(kv_calls calls_batch.c calls_closer.c calls_table.c calls_window.c
+  LIBS kv_engine kv_turns PkgConfig::XXHASH)
 kv_library(kv_calls_host calls_crash.c calls_host.c calls_inside.c calls_modules.c calls_run.c calls_strikes.c
   LIBS kv_calls kv_turns_runner kv_file kv_resources ${CMAKE_DL_LIBS})
 if(KV_SANITIZE)

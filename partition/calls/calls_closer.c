@@ -4,10 +4,9 @@
 
 /* Between two looks at all tags, for CLOSEs that are lost and calls whose time is over: that of a
  * TICK. */
-#define SWEEP_US 100000
-/* One runs, and the next is ready. */
-#define BATCHES_AHEAD 2
-#define STEPS_FIRST   2
+#define SWEEP_US    100000
+
+#define STEPS_FIRST 2
 
 static struct turns_choice *choice_of(struct calls_closer *closer, kv_slice tag)
 {
@@ -34,7 +33,7 @@ static void sweep(struct calls_table *table, const struct machine_lead *lead)
 /* [waiting.md, SK5] A batch that waits for one key would hold all others of its tag. */
 static bool wants_close(const struct calls_tag *tag, const struct engine *engine)
 {
-    return tag->closing.batches < BATCHES_AHEAD &&
+    return tag->closing.batches < CALLS_BATCHES_AHEAD &&
            (tag->closing.expected > 0 || (tag->open > 0 && tag->closing.batches == 0)) &&
            !engine_tag_is_stuck(engine, calls_tag_name(tag));
 }
@@ -75,6 +74,17 @@ static struct wire_plan plan_of(struct calls_closer *closer, const struct calls_
     return plan;
 }
 
+/* [CW1] The calls of a slow tag wait until just before their CLOSE. A setting that is tried again
+ * must get a full batch, or it could never prove to be better. */
+static void foresee(struct calls_closer *closer, const struct calls_tag *tag,
+                    const struct wire_procedures *procedures)
+{
+    struct turns_choice copy = *choice_of(closer, calls_tag_name(tag));
+    const struct turns_setting next =
+        turns_choose(&copy, modes_of(tag, procedures), closer->cores == 0 ? 1 : closer->cores);
+    calls_window_foresee(&closer->window, tag, next.width);
+}
+
 const struct calls_tag *calls_closer_next(struct calls_closer *closer, struct calls_table *table,
                                           const struct machine_lead *lead, struct wire_plan *ret)
 {
@@ -82,15 +92,20 @@ const struct calls_tag *calls_closer_next(struct calls_closer *closer, struct ca
     if (kv_instant_reached(closer->sweep_at, lead->now)) {
         closer->sweep_at = kv_instant_add(lead->now, SWEEP_US);
         sweep(table, lead);
+        calls_window_sweep(&closer->window);
     }
     /* A copy of the directory that does not know of tags is too old to name the files. */
     while ((tag = TAILQ_FIRST(&table->stirred)) != NULL &&
            !(lead->directory->homes.tags && wants_close(tag, lead->engine))) {
+        if (tag->closing.is_slow) {
+            foresee(closer, tag, &lead->directory->wanted.procedures);
+        }
         calls_table_stir(table, tag, false);
         calls_table_tidy(table, tag);
     }
     if (tag != NULL) {
         *ret = plan_of(closer, tag, &lead->directory->wanted.procedures);
+        calls_window_close(tag, ret);
         tag->closing.expected -=
             tag->closing.expected < ret->count ? tag->closing.expected : ret->count;
         tag->closing.batches++;

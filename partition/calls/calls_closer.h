@@ -6,7 +6,7 @@
 #define PARTITION_CALLS_CALLS_CLOSER_H
 
 #include "multicast/turns/turns_choice.h"
-#include "partition/calls/calls_table.h"
+#include "partition/calls/calls_window.h"
 #include "partition/engine/machine_calls.h"
 
 /* Tags share what is learnt by their hash: there may be millions, and few of them have batches of
@@ -19,6 +19,7 @@ struct calls_closer {
     uint32_t cores; /* 0: not known yet */
     uint8_t steps[WIRE_PLAN_STEPS];
     struct turns_choice choices[CALLS_CHOICES];
+    struct calls_window window;
 };
 
 /* The next tag that is to have a CLOSE, and all of its plan but `spares_all`. NULL: none before

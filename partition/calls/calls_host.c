@@ -3,6 +3,7 @@
 #include "partition/calls/calls_host.h"
 
 #include <sys/eventfd.h>
+#include <sys/param.h>
 #include <time.h>
 #include <unistd.h>
 #include <xxhash.h>
@@ -52,6 +53,7 @@ struct calls_host {
     uint64_t calls, redone, batches[TURNS_VERIFY + 1];
 
     /* The node's thread alone has these. */
+    uint32_t out, seats_out; /* batches that have not been taken back, and their seats */
     struct missing_file {
         uint64_t hash, asked_ns;
         char name[WIRE_NAME_BYTES_MAX + 1]; /* "": the log needs it, and it is no longer in use */
@@ -208,12 +210,15 @@ static void work(void *context)
     pthread_mutex_unlock(&host->mutex);
 }
 
+static uint32_t threads_max(const struct calls_host *host)
+{
+    return MIN(THREADS_PER_CORE * host->cores, THREADS_MAX);
+}
+
 /* Under the mutex. True: the caller starts a thread. */
 static bool wants_thread(struct calls_host *host)
 {
-    const bool wants = !TAILQ_EMPTY(&host->queued) &&
-                       host->threads < THREADS_PER_CORE * host->cores &&
-                       host->threads < THREADS_MAX;
+    const bool wants = !TAILQ_EMPTY(&host->queued) && host->threads < threads_max(host);
     host->threads += wants;
     return wants;
 }
@@ -417,12 +422,22 @@ void calls_seat_open(struct calls_seat *seat, struct calls_host *host)
     *seat = (struct calls_seat){.host = host, .latch = PTHREAD_MUTEX_INITIALIZER};
 }
 
+uint32_t calls_seat_threads(const struct calls_seat *seat)
+{
+    const struct calls_host *host = seat->host;
+    const uint32_t all = threads_max(host);
+    const uint32_t share = all / (host->seats_out + (seat->out == 0));
+    const uint32_t left = all - MIN(all, host->out - seat->out);
+    return MAX(1, MAX(share, left)) + seat->held;
+}
+
 void calls_seat_add(struct calls_seat *seat, struct calls_batch *batch, int bell_fd)
 {
     struct calls_host *host = seat->host;
     struct job *job = kv_alloc(sizeof *job);
     *job = (struct job){.batch = batch, .seat = seat, .bell_fd = bell_fd};
-    seat->out++;
+    host->seats_out += seat->out++ == 0;
+    host->out++;
     begin_keeping(host, true);
     pthread_mutex_lock(&host->mutex);
     TAILQ_INSERT_TAIL(&host->queued, job, link);
@@ -445,7 +460,8 @@ static struct calls_batch *take_from(struct jobs *jobs, struct calls_seat *seat)
     struct calls_batch *batch = job->batch;
     TAILQ_REMOVE(jobs, job, link);
     kv_free(job);
-    seat->out--;
+    seat->host->seats_out -= --seat->out == 0;
+    seat->host->out--;
     return batch;
 }
 

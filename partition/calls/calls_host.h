@@ -78,6 +78,10 @@ static inline void calls_seat_leave(struct calls_seat *seat)
     }
 }
 
+/* [CW2] Return the threads that the seat can count on: an equal share, or all that the others
+ * leave. A batch that is held takes none, and so counts as a further thread. */
+uint32_t calls_seat_threads(const struct calls_seat *seat);
+
 /* `bell_fd` is an eventfd, and is rung when it is done. */
 void calls_seat_add(struct calls_seat *seat, struct calls_batch *batch, int bell_fd);
 /* NULL: none is done. */

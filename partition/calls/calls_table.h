@@ -35,6 +35,8 @@ struct calls_tag {
         uint32_t expected; /* calls that no CLOSE was ordered for */
         uint32_t batches;  /* that it has ordered, and that are not over */
         kv_instant at;     /* of the last one */
+        uint64_t call_ns;  /* mean time of the expected calls (calls_window.h) */
+        bool is_slow;      /* the last batch is likely to take long */
         bool named;        /* the last call had named its rows */
         bool stirred;
         TAILQ_ENTRY(calls_tag) link;

@@ -137,6 +137,25 @@ static void check_cores(struct doctor *doctor, const struct patient *patient)
     }
 }
 
+/* The last row is for nodes before version 0.7, which do not name their limit. */
+static const struct limit {
+    const char *name, *text, *advice;
+} limits[] = {
+    {"cpu", "; the limit is its CPU",
+     "see 'kvctl top'; reduce that load, or add partitions (docs/operations/overload.md)"},
+    {"disk", "; the limit is its disk",
+     "see 'kvctl top'; reduce that load, or give the node a faster disk or more memory "
+     "(docs/operations/overload.md)"},
+    {"links", "; the limit is its links, or the nodes at their other ends",
+     "see 'kvctl top'; reduce that load, or check the bandwidth to the other replicas and to "
+     "clients (docs/operations/overload.md)"},
+    {"procedures", "; the limit is the time that procedure calls take",
+     "see 'kvctl top'; make fewer or shorter calls, or spread them over more tags and nodes "
+     "(docs/use/procedures.md)"},
+    {NULL, "",
+     "see 'kvctl top'; reduce that load, or add partitions (docs/operations/overload.md)"},
+};
+
 static void check_queue(struct doctor *doctor, const struct patient *patient)
 {
     const double lasted_us = survey_number(patient->report, "queue_lasted_us");
@@ -149,11 +168,16 @@ static void check_queue(struct doctor *doctor, const struct patient *patient)
                                                    survey_word(heaviest, "user"),
                                                    survey_number(heaviest, "percent_of_group"),
                                                    survey_number(heaviest, "group"));
-    find(doctor, PROBLEM_OVERLOADED,
-         "see 'kvctl top'; reduce that load, or add partitions (docs/operations/overload.md)",
-         "node %u: for %.0f s, requests have waited for their turn, now up to %.0f ms; %s",
+    const char *name = survey_word(patient->report, "queue_limit");
+    const struct limit *limit = limits;
+    while (limit->name != NULL && strcmp(limit->name, name) != 0) {
+        limit++;
+    }
+    find(doctor, PROBLEM_OVERLOADED, limit->advice,
+         "node %u: for %.0f s, requests have waited for their turn, now up to %.0f ms; %s%s",
          patient->node.node, lasted_us / 1e6,
-         survey_number(patient->report, "queue_delay_us") / 1e3, json_string_value(user));
+         survey_number(patient->report, "queue_delay_us") / 1e3, json_string_value(user),
+         limit->text);
     json_decref(user);
 }
 

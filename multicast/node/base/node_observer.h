@@ -139,6 +139,7 @@ struct node_facts {
         uint64_t bytes, refusals;
         uint64_t delay_us;  /* the longest wait that ended in the last second */
         uint64_t lasted_us; /* for this long, each second has had a long wait */
+        const char *limit;  /* the cause of those waits (node_limit.h), or NULL without any */
     } queue;
     uint32_t member_count;
     struct node_member_facts {

@@ -96,13 +96,22 @@ bool node_admission_has_room(const struct node *node, const struct node_member *
            !node_checkpoint_slows_writes(node, member);
 }
 
+/* [A4] Renewals, unlocks and registrations are among the writes that free space or are needed for
+ * that, so no lease is lost to a queue. */
+static bool is_urgent(const struct node_member *member, const struct wire_request *request)
+{
+    const struct node_application *application = &member->application;
+    return kv_group_equal(member->group, KV_GROUP_ORACLE) &&
+           (application->serve_ops == NULL ||
+            application->serve_ops->frees(application->state, request));
+}
+
 bool node_admission_may_hold(const struct node *node, const struct node_member *member,
                              const struct wire_request *request)
 {
-    return !kv_group_equal(member->group, KV_GROUP_ORACLE) &&
-           raft_role(order_raft(member->order)) == RAFT_LEADER &&
+    return raft_role(order_raft(member->order)) == RAFT_LEADER &&
            !order_has_seen(member->order, request->id) &&
-           !node_admission_is_named(node, member, request);
+           !node_admission_is_named(node, member, request) && !is_urgent(member, request);
 }
 
 static uint64_t lag_of(const struct node_member *member, const struct wire_request *request)
@@ -206,6 +215,10 @@ struct node_queued *node_admission_add(struct node *node, const struct node_memb
 
 void node_admission_set_aside(struct node *node, struct node_queued *queued, uint64_t cause)
 {
+    if (node_cause_is_line(cause)) {
+        node_lines_hold(node, queued, cause);
+        return;
+    }
     const struct node_arrival *arrival = &queued->arrival;
     const bool was_aside = queued->was_aside;
     node_queue_step_aside(node->serve->admission.queue, queued, cause);

@@ -11,12 +11,14 @@
  * Invariants. AD1 A copy that is refused is never ordered, and every copy gets its own refusal.
  *             AD2 A request is not begun after it has expired, or after its connection has closed.
  *             AD3 Only new work waits: not a resend of what is ordered, not a command that another
- *                 group has begun, and no write to the oracle unless it is paused or heavy.
+ *                 group has begun, and no renewal, unlock or registration.
  * Threads.    The node's own. */
 #ifndef KV_NODE_NODE_ADMISSION_H
 #define KV_NODE_NODE_ADMISSION_H
 
 #include "multicast/node/serve/node_heavy.h"
+#include "multicast/node/serve/node_limit.h"
+#include "multicast/node/serve/node_lines.h"
 #include "multicast/node/serve/node_queue.h"
 #include "multicast/node/serve/node_window.h"
 #include "multicast/node/base/node_observer.h"
@@ -52,6 +54,8 @@ struct node_backlog {
     kv_instant disk_at;  /* time of the next poll of those requests */
     uint64_t *named;     /* hashes of commands that other groups have begun; NULL: none yet */
     struct node_heavy heavy;
+    struct node_lines lines;
+    struct node_limit_watch limit;
 
     uint64_t refusals;           /* copies refused since the node was opened */
     uint64_t longest_wait_us[2]; /* longest wait in this second, and in the last */
@@ -98,9 +102,14 @@ struct node_queued *node_admission_add(struct node *node, const struct node_memb
                                        const struct wire_request *request, kv_instant arrived);
 
 /* A request is aside for these causes during a snapshot's pause, and while it is too heavy. Any
- * other cause is the clock of the timestamp of NODE_HELD. */
+ * other cause is the clock of the timestamp of NODE_HELD, or a line. */
 #define NODE_CAUSE_PAUSE UINT64_MAX
 #define NODE_CAUSE_HEAVY (UINT64_MAX - 1)
+
+static inline bool node_cause_is_line(uint64_t cause)
+{
+    return cause >> 62 == 2; /* node_line_of */
+}
 
 void node_admission_set_aside(struct node *node, struct node_queued *queued, uint64_t cause);
 

@@ -364,6 +364,7 @@ void node_admission_begin_writes(struct node *node)
         return;
     }
     begin_heavy_writes(node);
+    node_lines_offer(node, begin_write);
     for (uint16_t g = 0; node->serve->admission.counts->bytes > 0 && g < KV_GROUPS_MAX; g++) {
         if (node->serve->admission.counts->waiting[g] > 0 ||
             node->serve->admission.counts->aside[g] > 0) {
@@ -464,6 +465,7 @@ void node_admission_end_turn(struct node *node)
         }
     }
     if (admission->counts->bytes > 0) {
+        node_lines_offer(node, begin_write); /* before the next arrivals can take their room */
         shed(node);
         node_heavy_prune(node);
     }
@@ -482,6 +484,7 @@ struct node_queue_facts node_admission_facts(const struct node *node)
     return (struct node_queue_facts){
         .bytes = admission->counts->bytes,
         .refusals = admission->refusals,
+        .limit = admission->slow_since.us == 0 ? NULL : node_limit_name(&admission->limit),
         .delay_us = admission->longest_wait_us[1],
         .lasted_us = admission->slow_since.us == 0 ? 0 : node->now.us - admission->slow_since.us};
 }

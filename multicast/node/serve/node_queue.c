@@ -404,6 +404,18 @@ struct node_queued *node_queue_first_aside(const struct node_queue *queue, uint3
     return share == NULL ? NULL : TAILQ_FIRST(&share->requests);
 }
 
+struct node_queued *node_queue_previous(const struct node_queued *queued)
+{
+    struct node_queued *previous = TAILQ_PREV(queued, queued_list, in_share);
+    return previous != NULL ? previous : TAILQ_LAST(&queued->share->requests, queued_list);
+}
+
+void node_queue_put_first(struct node_queued *queued)
+{
+    TAILQ_REMOVE(&queued->share->requests, queued, in_share);
+    TAILQ_INSERT_HEAD(&queued->share->requests, queued, in_share);
+}
+
 static void resume(struct node_queue *queue, const struct node_share *share)
 {
     struct node_share *resumed = &queue->resumed[share->key.lane];

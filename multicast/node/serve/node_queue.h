@@ -67,6 +67,7 @@ struct node_queued {
     struct node_arrival arrival; /* the request's body is `body` */
     uint32_t copies;             /* copies that have had no answer; 0: the request is kept */
     bool was_aside;              /* the request has been aside, so its wait is no sign of load */
+    bool was_in_line;            /* node_lines has counted its arrival */
     struct kv_fetch_progress fetched;
 
     struct node_share *share;
@@ -113,6 +114,10 @@ struct node_queued *node_queue_first_aside(const struct node_queue *queue, uint3
                                            uint64_t cause); /* NULL: there is none */
 void node_queue_resume(struct node_queue *queue, uint32_t lane, uint64_t cause);
 void node_queue_resume_all(struct node_queue *queue, uint32_t lane);
+
+/* Return the request before this one in its list. Before the first one comes the last. */
+struct node_queued *node_queue_previous(const struct node_queued *queued);
+void node_queue_put_first(struct node_queued *queued);
 
 /* If the next request is a resumed one, return it to its connection's turn, and return true. */
 bool node_queue_rejoin(struct node_queue *queue, struct node_queued *queued);

@@ -75,6 +75,9 @@ kv_instant node_watch_deadline(const struct node *node);
 /* Judge whether the queue has been slow in the last second. */
 void node_admission_end_second(struct node *node);
 
+/* Take a sample of what the queue waits for (node_limit.h). */
+void node_limit_tick(struct node *node);
+
 /* Note which replicas know a leader. */
 void node_problems_tick(struct node *node);
 

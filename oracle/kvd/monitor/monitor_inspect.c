@@ -125,6 +125,7 @@ static void add_load(const struct monitor *monitor, const struct node *node, jso
                                              monitor_heavy_rows(monitor, node, false),
                                              "queue_delay_us", (json_int_t)queue->delay_us,
                                              "queue_lasted_us", (json_int_t)queue->lasted_us));
+    json_object_update_new(answer, json_pack("{ss*}", "queue_limit", queue->limit));
 }
 
 /* Returns whether the question had anything to change. */

@@ -299,6 +299,15 @@ static void write_suspensions(const struct node_facts *facts, FILE *out)
     }
 }
 
+static void write_limit(const struct node_facts *facts, FILE *out)
+{
+    write_head(out, "kv_queue_limit", "gauge",
+               "1 for the resource that requests wait for, while they wait for over 100 ms.");
+    if (facts->queue.limit != NULL) {
+        fprintf(out, "kv_queue_limit{resource=\"%s\"} 1\n", facts->queue.limit);
+    }
+}
+
 /* Without a backup there is no sample, so no rule can take it for a very old one. */
 static void write_backup(const struct node_facts *facts, FILE *out)
 {
@@ -323,6 +332,7 @@ static void write_facts(const struct monitor *monitor, const struct node_facts *
     write_suspensions(facts, out);
     write_problems(facts, out);
     write_backup(facts, out);
+    write_limit(facts, out);
     write_catch_up(facts, out);
     write_links(facts, out);
 #define X(name, number, help) write_number(out, name, (double)(number), help);

@@ -14,6 +14,7 @@ kv_test(unit node_fetch test_node_fetch.c node_rig.c
 kv_test(unit node_slices test_node_slices.c node_rig.c LIBS kv_node Threads::Threads)
 kv_test(unit node_heavy test_node_heavy.c node_rig.c LIBS kv_node
   -Wl,--wrap=net_server_has_lost,--wrap=node_checkpoint_is_behind,--wrap=node_storage_member_facts)
+kv_test(unit node_lines test_node_lines.c node_rig.c LIBS kv_node -Wl,--wrap=net_server_has_lost)
 kv_test(unit node_load test_node_load.c LIBS kv_node)
 kv_test(unit node_queue test_node_queue.c LIBS kv_node_queue)
 kv_test(unit node_pace test_node_pace.c LIBS kv_node)

@@ -16,7 +16,9 @@
 #define MIB        (UINT64_C(1024) * 1024)
 
 /* The limit is 4 MiB, and so has room for two commands of this size on all partitions. */
-#define WIDE_BYTES (2 * MIB / PARTITIONS)
+#define WIDE_BYTES    (2 * MIB / PARTITIONS)
+
+#define RENEWAL_BYTES 1
 
 static struct node_rig rig;
 static kv_group_id behind; /* the partition whose checkpoint is behind; 0: none */
@@ -66,6 +68,12 @@ static bool pauses(const void *state)
     return false;
 }
 
+static bool frees(void *state, const struct wire_request *request)
+{
+    (void)state;
+    return request->body.size == RENEWAL_BYTES;
+}
+
 static kv_slice trim(void *state, const struct wire_request *request)
 {
     (void)state;
@@ -79,7 +87,8 @@ static void notes(void *state, const struct order_silence *silence, struct kv_bu
 
 static struct node_application application_new(kv_group_id group, void *context)
 {
-    static const struct node_serve_ops serve_ops = {.pauses = pauses, .trim = trim, .notes = notes};
+    static const struct node_serve_ops serve_ops = {
+        .frees = frees, .pauses = pauses, .trim = trim, .notes = notes};
     static struct node_application_ops ops;
     (void)group, (void)context;
     ops = node_rig_ops();
@@ -216,6 +225,14 @@ static void the_oracle_counts_the_values_that_may_move(void **state)
     assert_true(is_ordered(0, 5));
 }
 
+static void new_work_waits_for_the_window_of_the_oracle_and_a_renewal_does_not(void **state)
+{
+    (void)state;
+    node_window_take(&member_of(0)->serve->window, 64 * MIB);
+    assert_false(offer(0, 1, 100));
+    assert_true(offer(0, 2, RENEWAL_BYTES));
+}
+
 static bool advises_splits(void)
 {
     bool problems[PROBLEMS] = {false};
@@ -249,6 +266,7 @@ int main(void)
         TEST(stuck_commands_hold_back_others_only_for_a_while),
         TEST(a_heavy_command_that_would_end_too_late_is_refused),
         TEST(the_oracle_counts_the_values_that_may_move),
+        TEST(new_work_waits_for_the_window_of_the_oracle_and_a_renewal_does_not),
         TEST(splits_are_advised_for_large_buckets_until_they_are_allowed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

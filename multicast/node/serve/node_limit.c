@@ -1,0 +1,96 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_limit: see the header. */
+#include "multicast/node/serve/node_limit.h"
+
+#include <sys/param.h>
+
+#include "multicast/node/serve/serve_internal.h"
+
+/* The loop is the limit if it computes for this part of the time, and else the disk is if it syncs
+ * for this part. A loop that syncs does nothing else, so the two add up to the whole. */
+#define CPU_PERCENT  55
+#define SYNC_PERCENT 45
+
+/* A sample adds VOTE, and every vote loses 1/FADING of its weight. */
+#define VOTE   1024
+#define FADING 16
+
+/* A node that neither computes nor syncs waits for other nodes or for its clients. */
+enum node_limit node_limit_of(const struct node_limit_sample *sample)
+{
+    const uint64_t idle_us = sample->slept_us + (sample->syncs_beside ? 0 : sample->sync_us);
+    if (sample->awaits_lines) {
+        return NODE_LIMIT_PROCEDURES;
+    }
+    if (sample->awaits_disk) {
+        return NODE_LIMIT_DISK;
+    }
+    if (100 * idle_us <= (100 - CPU_PERCENT) * sample->period_us) {
+        return NODE_LIMIT_CPU;
+    }
+    return 100 * sample->sync_us >= SYNC_PERCENT * sample->period_us ? NODE_LIMIT_DISK
+                                                                     : NODE_LIMIT_LINKS;
+}
+
+static bool awaits_disk(const struct node *node)
+{
+    const struct node_backlog *admission = &node->serve->admission;
+    bool awaits = admission->disk_pages > 0;
+    for (uint32_t i = 0; i < node->member_count && !awaits; i++) {
+        const struct node_member *member = &node->members[i];
+        const uint16_t lane = member->group.value;
+        awaits = admission->counts->waiting[lane] + admission->counts->aside[lane] > 0 &&
+                 (node_checkpoint_slows_writes(node, member) ||
+                  node_buffer_stops_execution(node, member) ||
+                  member->slice.cold.value > order_delivered_index(member->order).value);
+    }
+    return awaits;
+}
+
+/* A slow sync spans several samples, so the one that runs counts too. */
+static uint64_t sync_total_us(const struct node *node)
+{
+    const uint64_t running_us = node->sync.running ? node->now.us - node->sync.began.us : 0;
+    return MAX(node->meter.sync_us + running_us, node->serve->admission.limit.sync_us);
+}
+
+static void vote(struct node *node)
+{
+    struct node_backlog *admission = &node->serve->admission;
+    struct node_limit_watch *watch = &admission->limit;
+    const struct node_lines_backlog lines = node_lines_backlog(node);
+    const enum node_limit limit = node_limit_of(
+        &(struct node_limit_sample){.period_us = node->now.us - watch->at.us,
+                                    .slept_us = node->load.slept_us - watch->slept_us,
+                                    .sync_us = sync_total_us(node) - watch->sync_us,
+                                    .syncs_beside = node_sync_is_beside(node),
+                                    .awaits_disk = awaits_disk(node),
+                                    .awaits_lines = 2 * lines.bytes > admission->counts->bytes});
+    for (uint32_t i = 0; i < NODE_LIMITS; i++) {
+        watch->votes[i] -= watch->votes[i] / FADING;
+    }
+    watch->votes[limit] += VOTE;
+    /* Behind calls that take seconds, some seconds see no wait end. */
+    admission->longest_wait_us[0] = MAX(admission->longest_wait_us[0], lines.waited_us);
+}
+
+void node_limit_tick(struct node *node)
+{
+    struct node_limit_watch *watch = &node->serve->admission.limit;
+    if (node_admission_has_backlog(node)) {
+        vote(node);
+    }
+    watch->at = node->now;
+    watch->slept_us = node->load.slept_us;
+    watch->sync_us = sync_total_us(node);
+}
+
+const char *node_limit_name(const struct node_limit_watch *watch)
+{
+    static const char *const names[NODE_LIMITS] = {"cpu", "disk", "links", "procedures"};
+    uint32_t most = 0;
+    for (uint32_t i = 1; i < NODE_LIMITS; i++) {
+        most = watch->votes[i] > watch->votes[most] ? i : most;
+    }
+    return names[most];
+}

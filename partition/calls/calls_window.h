@@ -1,0 +1,57 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* calls_window: decides whether a leader orders another call now, from the time that calls have
+ * taken. A call without room waits before it is ordered, where it can still be refused. Only speed
+ * depends on these figures, and they are not replicated. Pure.
+ * [docs/internals/protocol/calls.md, CW1 to CW4]
+ *
+ * A tag runs one batch at a time, and a node has a fixed number of threads for all tags. So there
+ * are two limits: on the calls of a tag, and on the batches of a procedure. */
+#ifndef PARTITION_CALLS_CALLS_WINDOW_H
+#define PARTITION_CALLS_CALLS_WINDOW_H
+
+#include "partition/calls/calls_table.h"
+
+/* Either limit allows a backlog of this time: ten ordinary batches. */
+#define CALLS_WINDOW_NS UINT64_C(50000000)
+
+/* One batch of a tag runs, and the next is ready. */
+#define CALLS_BATCHES_AHEAD 2
+
+/* Procedures share their figures by the hash of their names, and tags their widths. */
+#define CALLS_WINDOW_SLOTS 256
+
+/* Zero-initialise this struct. */
+struct calls_window {
+    uint32_t threads; /* the partition's share of the node's threads; 0: every call has room */
+    uint8_t widths[CALLS_WINDOW_SLOTS]; /* width of a tag's next plan; 0: not known */
+    struct calls_cost {
+        uint64_t call_ns, batch_ns; /* smoothed times; 0: not known yet */
+        uint32_t out;               /* batches that are with the threads */
+        uint32_t starting;          /* batches that will be there after a commit */
+    } costs[CALLS_WINDOW_SLOTS];
+};
+
+enum calls_room { CALLS_ROOM, CALLS_TAG_FULL, CALLS_THREADS_FULL };
+
+/* Return whether a call may be ordered now. `tag` is NULL if the table does not have it. */
+enum calls_room calls_window_room(const struct calls_window *window,
+                                  const struct calls_table *table, const struct calls_tag *tag,
+                                  kv_slice procedure);
+
+/* Count a call that is about to be ordered. */
+void calls_window_expect(struct calls_window *window, struct calls_tag *tag, kv_slice procedure);
+
+/* Note that a CLOSE with this plan is ordered, before it is deducted from the tag's calls. */
+void calls_window_close(struct calls_tag *tag, const struct wire_plan *plan);
+
+/* Note the width that the tag's next plan is likely to have. */
+void calls_window_foresee(struct calls_window *window, const struct calls_tag *tag, uint32_t width);
+
+/* Note that a batch goes to the threads, and that it has come back or was cancelled. */
+void calls_window_begin(struct calls_window *window, const struct calls_batch *batch);
+void calls_window_end(struct calls_window *window, const struct calls_batch *batch);
+
+/* [CW4] Forget the batches that were to start. They may wait for a lock, or have been lost. */
+void calls_window_sweep(struct calls_window *window);
+
+#endif

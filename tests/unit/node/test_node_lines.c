@@ -1,0 +1,268 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Writes wait in lines until their application has room. No turn runs during a test, so only the
+ * test moves the clock. [docs/internals/protocol/calls.md, CW5 to CW7] */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "tests/support/node_layers.h"
+#include "tests/unit/node/node_rig.h"
+
+#define BUDGET_MS 5000
+#define STEP_US   100000 /* the application takes one write in this time */
+
+static struct node_rig rig;
+static uint32_t room;
+static uint64_t sent, taken; /* sequences of the last writes */
+static uint32_t budget_ms;
+static uint8_t lost_below; /* connections with lower numbers have closed */
+
+bool __wrap_net_server_has_lost(const struct net_server *server, const struct net_route *route);
+
+bool __wrap_net_server_has_lost(const struct net_server *server, const struct net_route *route)
+{
+    (void)server;
+    return route->bytes[0] < lost_below;
+}
+
+static void ignore(const char *line, void *context)
+{
+    (void)line, (void)context;
+}
+
+/* The body is the number of a line. All lines need the same room, and line 0 needs none. */
+static struct node_verdict admit(void *state, const struct wire_request *request,
+                                 struct node_answer *ret)
+{
+    uint64_t line = 0;
+    (void)state;
+    memcpy(&line, request->body.data, sizeof line);
+    if (line != 0 && room == 0) {
+        ret->timestamp.clock.value = node_line_of(line, false);
+        return (struct node_verdict){.admission = NODE_QUEUED};
+    }
+    room -= line != 0;
+    taken = request->id.sequence;
+    return (struct node_verdict){.admission = NODE_ADMIT};
+}
+
+static struct node_application application_new(kv_group_id group, void *context)
+{
+    static struct node_application_ops ops;
+    (void)group, (void)context;
+    ops = node_rig_ops();
+    ops.admit = admit;
+    return (struct node_application){.ops = &ops};
+}
+
+static int open_node(void **state)
+{
+    (void)state;
+    node_rig_open(&rig, 1,
+                  (struct node_settings){.application = application_new,
+                                         .report = ignore,
+                                         .election_timeout_us = 10000});
+    for (uint32_t i = 0; i < rig.node->member_count; i++) {
+        while (!raft_can_serve(order_raft(rig.node->members[i].order))) {
+            (void)node_turn(rig.node);
+        }
+    }
+    room = 0;
+    sent = taken = 0;
+    lost_below = 0;
+    budget_ms = BUDGET_MS;
+    return 0;
+}
+
+static int close_node(void **state)
+{
+    (void)state;
+    node_rig_close(&rig);
+    return 0;
+}
+
+static void send_as(uint64_t sequence, uint8_t connection, uint64_t line)
+{
+    const kv_group_id group = {1};
+    const struct wire_message message = {
+        .kind = WIRE_MESSAGE_REQUEST,
+        .group = group,
+        .as.request = {.mode = WIRE_REQUEST_ORDERED,
+                       .id = {.session.registered.clock = {1U + connection}, .sequence = sequence},
+                       .budget_ms = budget_ms,
+                       .destinations = kv_group_set_of(group),
+                       .body = kv_slice_of(&line, sizeof line)}};
+    node_on_client(rig.node,
+                   &(struct net_route){.size = 1, .bytes = {connection}, .version = WIRE_VERSION},
+                   &message);
+}
+
+static void send_writes(uint32_t count, uint8_t connection, uint64_t line)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        send_as(++sent, connection, line);
+    }
+}
+
+/* Return the sequence of the write that gets the next room. */
+static uint64_t step(void)
+{
+    rig.node->now.us += STEP_US;
+    room = 1;
+    node_admission_begin_writes(rig.node);
+    node_admission_end_turn(rig.node);
+    return taken;
+}
+
+static void a_line_holds_back_no_other_write_and_no_resend(void **state)
+{
+    (void)state;
+    send_writes(1, 0, 1);
+    assert_int_equal(taken, 0);
+    assert_int_equal(step(), 1);
+    send_as(1, 0, 1);
+    assert_false(node_admission_has_backlog(rig.node));
+    send_writes(1, 0, 1);
+    send_writes(1, 0, 0);
+    assert_int_equal(taken, 3);
+}
+
+static void lines_take_turns_at_the_same_room(void **state)
+{
+    (void)state;
+    send_writes(10, 0, 1);
+    send_writes(10, 0, 2);
+    assert_int_equal(step(), 1);
+    assert_int_equal(step(), 11);
+    assert_int_equal(step(), 2);
+}
+
+/* The pipeline would take longer than its writes have, at the rate of its first seconds. */
+static void a_deep_pipeline_keeps_its_order(void **state)
+{
+    (void)state;
+    send_writes(60, 0, 1);
+    for (uint64_t i = 1; i <= 30; i++) {
+        assert_int_equal(step(), i);
+        send_writes(1, 0, 1);
+    }
+}
+
+static void a_line_that_grows_keeps_its_order_while_all_have_time(void **state)
+{
+    (void)state;
+    budget_ms = 60000;
+    for (uint64_t i = 1; i <= 30; i++) {
+        send_writes(4, 0, 1);
+        assert_int_equal(step(), i);
+    }
+}
+
+static void an_overloaded_line_serves_its_newest_until_its_backlog_has_gone(void **state)
+{
+    (void)state;
+    for (uint32_t i = 0; i < 100; i++) {
+        send_writes(4, 0, 1);
+        assert_true(step() == sent || i < 25);
+    }
+    for (uint32_t i = 0; i < 40; i++) {
+        send_writes(1, 0, 1);
+        assert_int_equal(step(), sent);
+    }
+    rig.node->now.us += BUDGET_MS * 1000;
+    (void)step();
+    assert_false(node_admission_has_backlog(rig.node));
+    room = 0;
+    send_writes(2, 0, 1);
+    assert_int_equal(step(), sent - 1);
+}
+
+static void a_write_that_was_refused_does_not_come_back_as_the_newest(void **state)
+{
+    (void)state;
+    for (uint32_t i = 0; i < 100; i++) {
+        send_writes(2, 0, 1);
+        send_writes(2, 1, 1);
+        (void)step();
+    }
+    send_writes(1, 1, 1);
+    send_as(161, 0, 1);
+    assert_int_equal(step(), sent);
+}
+
+static void closed_connections_show_an_overload_without_a_deadline(void **state)
+{
+    (void)state;
+    budget_ms = UINT32_MAX;
+    for (uint8_t i = 0; i < 60; i++) {
+        send_writes(4, i, 1);
+        lost_below = i < 10 ? 0 : (uint8_t)(i - 10);
+        assert_true(step() == sent || i < 25);
+    }
+    assert_true(node_queue_counts(rig.node->serve->admission.queue)->aside[1] <= 4 * 11);
+}
+
+static void a_light_connection_passes_the_backlog_of_another(void **state)
+{
+    (void)state;
+    send_writes(20, 0, 1);
+    send_writes(1, 1, 1);
+    for (uint64_t i = 1; i <= 4; i++) {
+        assert_int_equal(step(), i);
+    }
+    assert_int_equal(step(), 21);
+    assert_int_equal(step(), 5);
+}
+
+static void the_writes_of_a_line_too_many_are_refused(void **state)
+{
+    (void)state;
+    for (uint64_t line = 1; line <= NODE_LINES_MAX + 1; line++) {
+        send_writes(1, 0, line);
+    }
+    rig.node->now.us += STEP_US;
+    node_admission_end_turn(rig.node);
+    assert_int_equal(rig.node->serve->admission.refusals, 1);
+}
+
+static enum node_limit limit_of(uint64_t slept_percent, uint64_t sync_percent, bool beside)
+{
+    return node_limit_of(&(struct node_limit_sample){.period_us = 100,
+                                                     .slept_us = slept_percent,
+                                                     .sync_us = sync_percent,
+                                                     .syncs_beside = beside});
+}
+
+static void the_limit_of_a_queue_follows_from_where_the_time_goes(void **state)
+{
+    (void)state;
+    assert_int_equal(limit_of(0, 20, false), NODE_LIMIT_CPU);
+    assert_int_equal(limit_of(5, 95, true), NODE_LIMIT_CPU);
+    assert_int_equal(limit_of(0, 80, false), NODE_LIMIT_DISK);
+    assert_int_equal(limit_of(90, 95, true), NODE_LIMIT_DISK);
+    assert_int_equal(limit_of(90, 5, false), NODE_LIMIT_LINKS);
+    assert_int_equal(node_limit_of(&(struct node_limit_sample){.awaits_disk = true}),
+                     NODE_LIMIT_DISK);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, open_node, close_node)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(a_line_holds_back_no_other_write_and_no_resend),
+        TEST(lines_take_turns_at_the_same_room),
+        TEST(a_deep_pipeline_keeps_its_order),
+        TEST(a_line_that_grows_keeps_its_order_while_all_have_time),
+        TEST(an_overloaded_line_serves_its_newest_until_its_backlog_has_gone),
+        TEST(a_write_that_was_refused_does_not_come_back_as_the_newest),
+        TEST(closed_connections_show_an_overload_without_a_deadline),
+        TEST(a_light_connection_passes_the_backlog_of_another),
+        TEST(the_writes_of_a_line_too_many_are_refused),
+        cmocka_unit_test(the_limit_of_a_queue_follows_from_where_the_time_goes),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
