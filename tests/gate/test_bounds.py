@@ -20,8 +20,9 @@ BUFFER_MIB = 16
 BUDGET_MIB = 2 * BUFFER_MIB + max(16, BUFFER_MIB // 4) + (16 + 32) + 64
 assert KEYS * len(LARGE) > BUDGET_MIB * MIB
 
-# The node compacts its file now and then. Meanwhile only its memory limit bounds the changes, to half of that.
-LIMIT_MIB = BUDGET_MIB
+# The node compacts its file now and then. Meanwhile its changes may take a quarter of its memory limit
+# instead of the write buffer, so this limit makes the two equal.
+LIMIT_MIB = 4 * BUFFER_MIB
 
 # For each type, what fills a key K, and then the cases. L is the large value, and D a key that does not exist.
 FORMS = {

@@ -40,6 +40,11 @@ void node_port_spend(const struct node_port *port, uint64_t work, uint64_t lag)
     }
 }
 
+void node_port_count_keys(const struct node_port *port, uint64_t keys)
+{
+    port->node->slices.keys += keys;
+}
+
 void node_port_dismiss(const struct node_port *port, kv_message_id id)
 {
     struct net_route route;

@@ -71,6 +71,9 @@ void node_port_return_read(const struct node_port *port, uint64_t token);
  * memory that they take, and a NODE_EVENT_TICK comes when there is more. */
 void node_port_spend(const struct node_port *port, uint64_t work, uint64_t lag);
 
+/* Note that a large entry with so many keys has been delivered. */
+void node_port_count_keys(const struct node_port *port, uint64_t keys);
+
 /* Return the longest round trip between any nodes, or to the client of this read if that is
  * longer. */
 uint64_t node_port_read_round_trip_us(const struct node_port *port, uint64_t token);

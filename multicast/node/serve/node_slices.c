@@ -27,6 +27,10 @@
 #define ALLOWANCE_SLICES 32
 #define ANSWER_SLICES    16
 
+/* A short key takes far longer than its bytes. The keys of a turn count for this much each, and
+ * have the same limit as the entries in its flushes. */
+#define KEY_BYTES 64
+
 /* The allowances together are also at most this part of the write buffer. */
 #define ALLOWANCE_BUFFER_PART 4
 
@@ -52,6 +56,11 @@ static bool is_due(const struct node *node, const struct node_member *member)
 static bool takes_entries(const struct node *node, const struct node_member *member)
 {
     return member->slice.lag < LAG_SLICES * node->settings.slice_bytes;
+}
+
+static bool takes_keys(const struct node *node)
+{
+    return node->slices.keys * KEY_BYTES < FLUSH_SLICES * node->settings.slice_bytes;
 }
 
 /* Return the last entry of the next slice, whose pages are in memory. */
@@ -99,7 +108,7 @@ static void make_due(struct node *node, struct node_member *member)
 void node_slices_flush(struct node *node, struct node_member *member)
 {
     if (order_is_behind(member->order) && member->slice.behind_since.us == 0 &&
-        takes_entries(node, member) &&
+        takes_entries(node, member) && takes_keys(node) &&
         node->slices.bytes < FLUSH_SLICES * node->settings.slice_bytes) {
         const kv_instant until = kv_instant_add(node->now, time_us(node));
         order_allow(member->order, choose_entries(node, member, until));
@@ -155,7 +164,7 @@ static void run_slices(struct node *node)
             renew_allowance(node, member);
         }
         idle = run_slice(node, member, until) ? 0 : idle;
-        if (kv_instant_reached(until, node_clock())) {
+        if (kv_instant_reached(until, node_clock()) || !takes_keys(node)) {
             return;
         }
     }
@@ -199,6 +208,7 @@ void node_slices_end_turn(struct node *node)
         check_who_is_due(node);
     }
     node->slices.bytes = 0;
+    node->slices.keys = 0;
     node->slices.answer_bytes_left = (int64_t)(ANSWER_SLICES * node->settings.slice_bytes);
 }
 

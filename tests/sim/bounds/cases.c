@@ -50,9 +50,9 @@ static bool reads_keys(const struct row *row)
     return is_reading_step(row) || (row->driver == DRIVER_KEYS && !row->writes);
 }
 
-static bool is_lock(const struct row *row)
+static bool is_lock_or_mput(const struct row *row)
 {
-    return row->code == KV_OP_LOCK;
+    return row->code == KV_OP_LOCK || (row->code == KV_OP_MPUT && row->ttl_ms == 0);
 }
 
 static bool is_no_transaction(const struct row *row)
@@ -91,7 +91,7 @@ static const struct plan {
     {&MEDIUM, CIRCUMSTANCE_PLAIN, ONE, is_reading_step},
     {&MANY, CIRCUMSTANCE_PLAIN, WIDE, is_any},
     {&NAMES, CIRCUMSTANCE_PLAIN, WIDE, is_no_transaction},
-    {&SHORT, CIRCUMSTANCE_PLAIN, WIDE, is_lock},
+    {&SHORT, CIRCUMSTANCE_PLAIN, WIDE, is_lock_or_mput},
 };
 
 static struct bounds_case cases[CASES_MAX];

@@ -9,6 +9,7 @@
 #include <cmocka.h>
 #include <endian.h>
 
+#include "multicast/node/base/node_internal.h"
 #include "oracle/core/oracle_internal.h"
 #include "oracle/kvd/replica/application_internal.h"
 #include "partition/command/footprint.h"
@@ -100,8 +101,9 @@ static void deliver(kv_message_id id, kv_group_set destinations, kv_slice bytes)
     entry->id = id;
     entry->destinations = destinations;
     const struct order_delivery delivery = {.entry = entry, .timestamp.clock = {++clock}};
-    const struct node_port port = {.slice = &(struct node_slice){0},
-                                   .answer_bytes_left = &(int64_t){0}};
+    static struct node node;
+    const struct node_port port = {
+        .node = &node, .slice = &(struct node_slice){0}, .answer_bytes_left = &(int64_t){0}};
     oracle.ops->step(oracle.state, &port,
                      (struct node_event){NODE_EVENT_DELIVER, {.delivery = &delivery}});
     wire_entry_drop(&entry);
