@@ -112,6 +112,7 @@ static void hang_up(struct link *link)
     link->trusted = false;
     link->expires = false;
     link->screened = false;
+    link->buffer_bytes = 0;
     link_forget_input(link);
 }
 

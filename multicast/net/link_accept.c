@@ -9,7 +9,9 @@
 #include <unistd.h>
 #include <xxhash.h>
 
+#include "multicast/file/resources.h"
 #include "multicast/net/link_internal.h"
+#include "multicast/net/socket_buffer.h"
 
 /* Connections accepted at one look: those that are there already are served in between. */
 #define ACCEPTS_MAX 32
@@ -22,6 +24,9 @@
 
 /* Links expire together, at most this often: that bounds the rate at which they come back. */
 #define EXPIRE_US (NET_RECONNECT_MS_MAX * NET_US_PER_MS)
+
+/* Between two looks at the clients' buffers. A node has usually named itself by the first. */
+#define FIT_US 100000
 
 /* One line for each address, user and reason in this time. */
 #define STRANGER_QUIET_US (60 * KV_US_PER_S)
@@ -127,6 +132,35 @@ static void pause_accepting(struct link_set *set)
     report_once(set, "out of file descriptors, so new connections must wait; raise ulimit -n");
 }
 
+static void fit_buffers_soon(struct link_set *set)
+{
+    if (set->fit_us == 0 && resources_memory_bytes() != 0) {
+        set->fit_us = set->now_us + FIT_US;
+        link_set_wake_at(set, set->fit_us);
+    }
+}
+
+/* While any buffer is limited, this repeats: clients leave, and a link may turn out to be a node's.
+ * A link in its handshake has sent too little for its buffer to grow. */
+static void fit_buffers(struct link_set *set)
+{
+    struct link *link;
+    uint64_t count = 0;
+    TAILQ_FOREACH(link, &set->accepted, by_state)
+    {
+        count += !link->trusted;
+    }
+    const uint32_t share = socket_buffer_share(resources_memory_bytes(), count);
+    TAILQ_FOREACH(link, &set->accepted, by_state)
+    {
+        socket_buffer_fit(link->fd, link->trusted ? 0 : share, &link->buffer_bytes);
+    }
+    set->fit_us = 0;
+    if (share != 0 || set->greeting_count > 0) {
+        fit_buffers_soon(set);
+    }
+}
+
 void link_accept(struct link_set *set, int listener)
 {
     for (uint32_t i = 0; i < ACCEPTS_MAX; i++) {
@@ -146,6 +180,7 @@ void link_accept(struct link_set *set, int listener)
             return;
         }
         link_adopt(set, fd);
+        fit_buffers_soon(set);
     }
 }
 
@@ -164,6 +199,11 @@ void link_expire(struct link *link, const char *why)
 
 void link_accept_on_time(struct link_set *set)
 {
+    if (set->fit_us > set->now_us) {
+        link_set_wake_at(set, set->fit_us);
+    } else if (set->fit_us != 0) {
+        fit_buffers(set);
+    }
     if (set->expire_us > set->now_us) {
         link_set_wake_at(set, set->expire_us);
     } else if (set->expire_us != 0) {

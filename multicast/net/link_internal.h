@@ -121,6 +121,7 @@ struct link {
     bool trusted;
     bool expires;
     bool screened;          /* its first bytes have been checked for a preface */
+    uint32_t buffer_bytes;  /* of socket_buffer_fit */
     uint32_t reserved;      /* of the set's unfinished_bytes */
     uint64_t due_us;        /* when its state has lasted too long */
     uint64_t read_us;       /* when bytes came last */
@@ -168,6 +169,7 @@ struct link_set {
     int listeners[NAMES_ADDRESSES_MAX];
     uint32_t listener_count;
     uint64_t accept_us; /* accepting pauses until then; 0: it does not */
+    uint64_t fit_us;    /* when the clients' buffers are fitted to the memory limit; 0: never */
     uint64_t expire_us; /* when the links that expire are closed; 0: there are none */
     struct link_stranger {
         uint64_t digest; /* of the line */
