@@ -244,6 +244,23 @@ static enum kvctl_exit start_gateway(struct run *run)
                : fail(run, "there is no kvgate next to kvctl", "install kv-server");
 }
 
+/* The kernel ends a process with SIGKILL when its cgroup is out of memory. */
+static enum kvctl_exit fail_for_child(const struct run *run, const char *what, int status)
+{
+    const unsigned long long mib = resources_memory_bytes() >> 20;
+    char why[TEXT_BYTES_MAX];
+    if (!WIFSIGNALED(status)) {
+        return fail(run, what, "see its messages above");
+    }
+    if (WTERMSIG(status) != SIGKILL || mib == 0) {
+        return fail(run, what, strsignal(WTERMSIG(status)));
+    }
+    snprintf(why, sizeof why,
+             "%s, probably for exceeding the memory limit of %llu MiB; raise that limit",
+             strsignal(SIGKILL), mib);
+    return fail(run, what, why);
+}
+
 /* It waits for any child, because process 1 inherits orphans. */
 static enum kvctl_exit supervise(struct run *run)
 {
@@ -255,9 +272,7 @@ static enum kvctl_exit supervise(struct run *run)
         } else if (pid == run->children[NODE] || pid == run->children[KVCTL_GATE]) {
             const bool is_node = pid == run->children[NODE];
             run->children[is_node ? NODE : KVCTL_GATE] = 0;
-            return fail(run, is_node ? "kvd has exited" : "kvgate has exited",
-                        WIFSIGNALED(status) ? strsignal(WTERMSIG(status))
-                                            : "see its messages above");
+            return fail_for_child(run, is_node ? "kvd has exited" : "kvgate has exited", status);
         }
     }
     return KVCTL_EXIT_OK;
