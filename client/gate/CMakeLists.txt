@@ -2,7 +2,7 @@ pkg_check_modules(MICROHTTPD REQUIRED IMPORTED_TARGET libmicrohttpd)
 pkg_check_modules(LUA REQUIRED IMPORTED_TARGET lua5.1 lua5.1-cjson lua5.1-bitop libseccomp)
 find_library(KV_EV_LIBRARY ev REQUIRED)
 
-kv_core(gate_admission admission/admission.c LIBS kv_base)
+kv_core(gate_admission admission/admission.c admission/window.c LIBS kv_base)
 kv_core(gate_feeds feeds/feeds.c LIBS kv_base PkgConfig::XXHASH)
 
 # The protocol and its commands: no I/O, no clock, no client.
@@ -28,7 +28,7 @@ kv_library(gate_servers
   redis/batch/recent.c redis/batch/room.c redis/batch/script.c redis/batch/task.c
   redis/scripts/cmsgpack.c redis/scripts/pool.c redis/scripts/process.c redis/scripts/struct.c redis/scripts/values.c
   redis/server/census.c redis/server/pubsub.c redis/server/scripts.c redis/server/sweeper.c redis/server/waiters.c redis/server/wide.c
-  redis/server/channels.c redis/server/connection.c redis/server/server.c redis/server/jobs.c redis/server/greeting.c
+  redis/server/backlog.c redis/server/channels.c redis/server/connection.c redis/server/server.c redis/server/jobs.c redis/server/greeting.c
   redis/server/keyspace.c redis/server/paging.c redis/server/procedures.c redis/server/info.c redis/server/session.c
   http/http.c http/http_connections.c http/http_exchange.c http/http_head.c http/http_health.c http/http_keys.c http/http_lines.c http/http_ranges.c http/http_writer.c
   http/http_locks.c http/http_once.c http/http_watch.c http/hub.c http/outlet.c

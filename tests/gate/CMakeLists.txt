@@ -3,7 +3,7 @@ foreach(test redis promises same_as_redis faults http locks watches reshaped mem
 endforeach()
 kv_python(system inputs test_inputs)
 kv_python(system usage test_usage)
-kv_python(system gate_memory_limit test_memory_limit)
+kv_python(system gate_memory_limit test_memory_limit TIMEOUT 900)
 foreach(test failures requests once)
   kv_python(system gate_${test} test_${test})
   kv_label(slow system.gate_${test})
@@ -18,6 +18,9 @@ foreach(share RANGE 2)
 endforeach()
 kv_long(5 system.gate_reshaped)
 kv_heavy(system.gate_overload) # a thousand TLS handshakes
+kv_script(story impatient_callers impatient.sh TIMEOUT 900)
+kv_long(2 story.impatient_callers)
+kv_heavy(story.impatient_callers)
 
 # Libraries for Redis, of which some come from npm and Debian 13.
 set(libraries ${PROJECT_BINARY_DIR}/redis-apps)

@@ -52,6 +52,7 @@ struct gate_account {
     atomic_bool admin, reader, has_prefixes, reads_messages, ended;
     _Atomic uint64_t reviewed_us; /* of kv_now_us */
     struct admission_user holdings;
+    struct gate_windows windows;
     pthread_mutex_t mutex; /* of what follows */
     kv_client *model;      /* the one that has logged in */
     struct idle_client {
@@ -288,6 +289,7 @@ void gate_accounts_close(struct gate *gate)
          account = next) {
         next = account->next;
         end(account);
+        gate_windows_close(&account->windows);
         kv_free(account);
     }
     kv_free(gate->accounts);
@@ -347,6 +349,11 @@ const char *gate_account_name(const struct gate_account *account)
 struct admission_user *gate_account_holdings(struct gate_account *account)
 {
     return account == NULL ? NULL : &account->holdings;
+}
+
+struct gate_windows *gate_account_windows(struct gate_account *account)
+{
+    return &account->windows;
 }
 
 /* ---- Clients ---- */

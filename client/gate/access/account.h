@@ -13,7 +13,7 @@
 #ifndef CLIENT_GATE_ACCOUNT_H
 #define CLIENT_GATE_ACCOUNT_H
 
-#include "client/gate/access/gate.h"
+#include "client/gate/access/lane.h"
 #include "client/gate/admission/admission.h"
 
 /* What is under way for a revoked user has this long to get the nodes' refusal, which says that it
@@ -63,6 +63,9 @@ bool gate_account_is_fresh(const struct gate_account *account);
 
 /* What its requests hold of the gateway's budgets; for budget.c. NULL for NULL. */
 struct admission_user *gate_account_holdings(struct gate_account *account);
+
+/* The windows of its HTTP requests; for shared.c. */
+struct gate_windows *gate_account_windows(struct gate_account *account);
 
 /* Empty on a cluster without users. It lasts as long as the account. */
 const char *gate_account_name(const struct gate_account *account);

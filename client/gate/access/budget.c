@@ -3,12 +3,15 @@
 #include "client/gate/access/budget.h"
 
 #include <malloc.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <stdio.h>
 #include <sys/param.h>
 #include <unistd.h>
 
 #include "client/gate/access/account.h"
 #include "multicast/base/limits.h"
+#include "multicast/net/socket_buffer.h"
 
 /* Without a limit, all budgets and caches together take about FULL_BYTES. Beside them the process
  * needs FIXED_BYTES to check a password. Below 1 / SCALE_MAX they would cost too much speed. */
@@ -34,8 +37,8 @@
 #define CONNECTIONS_MAX 2048
 #define WORKING_MAX     512
 
-/* Between two calls of is_wanted, which may run a client. */
-#define WAIT_LOOK_US 20000
+/* Between two calls of is_wanted that run a client. Other waits are many, and look less often. */
+#define RUN_LOOK_MS 20
 
 /* Between two log lines about one limit. */
 #define LOG_PAUSE_US 60000000
@@ -120,6 +123,16 @@ size_t gate_scaled(const struct gate *gate, size_t full)
 size_t gate_capped(const struct gate *gate, size_t full)
 {
     return gate->memory_bytes == 0 ? full : MIN(full, gate->memory_bytes / 4 * 3);
+}
+
+/* A bound on unsent bytes does not slow a long link, as one on the send buffer would. */
+void gate_fit_socket(const struct gate *gate, int socket, uint32_t *present)
+{
+    const uint32_t share = socket_buffer_share(gate->memory_bytes, gate->client_sockets);
+    if (share != *present) {
+        (void)setsockopt(socket, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &(int){(int)share}, sizeof(int));
+        socket_buffer_fit(socket, share, present);
+    }
 }
 
 /* With the mutex. */
@@ -212,7 +225,8 @@ static void await_verdict(struct gate_share *share)
         pthread_mutex_unlock(&budget->mutex);
         wanted = is_wanted(share) && kv_now_us() < ticket->claim.until_us;
         pthread_mutex_lock(&budget->mutex);
-        const uint64_t look_us = kv_now_us() + WAIT_LOOK_US;
+        const uint64_t look_us =
+            kv_now_us() + UINT64_C(1000) * (share->runs_client ? RUN_LOOK_MS : GATE_LOOK_MS);
         if (ticket->verdict == ADMISSION_WAITS && wanted) {
             (void)pthread_cond_clockwait(
                 &decided, &budget->mutex, CLOCK_MONOTONIC,

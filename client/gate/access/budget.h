@@ -43,6 +43,10 @@ size_t gate_scaled(const struct gate *gate, size_t full);
  * would otherwise be killed. */
 size_t gate_capped(const struct gate *gate, size_t full);
 
+/* [R58] Fit the kernel's buffers of a client's connection to the memory limit. *present begins as
+ * 0. Buffers grow only while they are used, so it is enough to call this before each use. */
+void gate_fit_socket(const struct gate *gate, int socket, uint32_t *present);
+
 /* What one request holds. */
 struct gate_share {
     struct admission_ticket ticket; /* first: the driver finds the share by it */
@@ -51,6 +55,7 @@ struct gate_share {
     /* Called now and then during a wait, and at its end. False: give up. May be NULL. */
     bool (*is_wanted)(void *context);
     void *context;
+    bool runs_client;    /* is_wanted does */
     const char *refusal; /* a static text that says why its last claim has failed */
     pthread_cond_t *decided;
 };

@@ -14,9 +14,17 @@
 #define KEPT_REQUESTS_MAX 64
 #define KEPT_MEMORY_PARTS 4
 
+/* Nor are they served for this long after a caller has left a window's line. Dead requests may then
+ * still wait to be accepted. */
+#define QUIET_AFTER_US 5000000
+
 /* For a read that had no room for its value: the largest one, in the client's frame, as a result,
  * and in the response. */
 #define VALUE_ROOM_BYTES ((size_t)3 * KV_VALUE_BYTES_MAX)
+
+#define DESERTED_TEXT                                                                              \
+    "not executed: the gateway is busy, and the caller has closed its connection or its sending "  \
+    "side"
 
 static kv_status refuse(struct gate_caller *caller, const char *why)
 {
@@ -32,7 +40,9 @@ static bool is_deserted(const struct gate_caller *caller)
     const struct gate *gate = caller->gate;
     const uint64_t requests =
         gate_budget_used(gate, ADMISSION_REQUESTS) + gate_budget_used(gate, ADMISSION_STALLED);
+    const uint64_t given_up_us = gate->given_up_us;
     return (requests > KEPT_REQUESTS_MAX ||
+            (given_up_us != 0 && kv_now_us() < given_up_us + QUIET_AFTER_US) ||
             gate_budget_used(gate, ADMISSION_MEMORY) >
                 gate_budget_limit(gate, ADMISSION_MEMORY) / KEPT_MEMORY_PARTS) &&
            caller->has_gone(caller->context);
@@ -41,8 +51,7 @@ static bool is_deserted(const struct gate_caller *caller)
 kv_status gate_caller_begin(struct gate_caller *caller)
 {
     if (is_deserted(caller)) {
-        return refuse(caller, "not executed: the gateway is busy, and the caller has closed its "
-                              "connection or its sending side");
+        return refuse(caller, DESERTED_TEXT);
     }
     return gate_share_await(&caller->share, ADMISSION_REQUESTS, 1, ADMISSION_WHOLE)
                ? KV_OK
@@ -162,6 +171,9 @@ static void on_executed(void *context, kv_status status, kv_result *result)
 static void run_alone(struct gate_caller *caller, struct gate_job *job)
 {
     struct own_job own = {caller, job, false};
+    if (!gate_job_enter(job, caller->base.client)) {
+        return;
+    }
     const kv_status status =
         kv_submit_read(caller->base.client, job->op, /* shared */ false, on_executed, &own);
     if (status != KV_OK) {
@@ -175,11 +187,11 @@ static void run_alone(struct gate_caller *caller, struct gate_job *job)
 /* *job is NULL if it was abandoned. The shared client sees to a revoked user. */
 static void run_shared(struct gate_caller *caller, struct gate_job **job)
 {
-    if (caller->waits_since_us == 0) {
-        caller->waits_since_us = kv_now_us();
-    }
     gate_job_submit(*job);
     while (!gate_job_await(*job, GATE_LOOK_MS)) {
+        if (caller->has_gone(caller->context)) {
+            gate_job_note_gone(*job);
+        }
         if ((note_wait(caller, GATE_PATIENCE_US) || caller->gate->stopping) &&
             gate_job_abandon(job)) {
             caller->abandoned = true;
@@ -188,12 +200,75 @@ static void run_shared(struct gate_caller *caller, struct gate_job **job)
     }
 }
 
+/* [R56] Only plain data waits for a window. A lock's holder passes, since others wait for it. */
+static bool yields(const struct gate_caller *caller, const kv_op *op)
+{
+    const bool is_data = op->code == KV_OP_GET || op->code == KV_OP_PUT ||
+                         op->code == KV_OP_DELETE || op->code == KV_OP_TXN ||
+                         op->code == KV_OP_SCAN;
+    return is_data && op->token.clock == 0 && !caller->frees && !caller->has_written;
+}
+
+/* [R57] Returns why the held job is not begun, or NULL. */
+static const char *await_window(struct gate_caller *caller, struct gate_job *job)
+{
+    const uint64_t until_us = kv_now_us() + 1000 * caller->gate->timeout_ms;
+    for (;;) {
+        const bool runs = gate_job_await_window(job, GATE_LOOK_MS);
+        const uint64_t now_us = kv_now_us();
+        if (caller->has_gone(caller->context)) {
+            gate_job_note_gone(job);
+            caller->gate->given_up_us = now_us;
+            return DESERTED_TEXT;
+        }
+        if (job->op->deadline_us != 0 && now_us >= job->op->deadline_us) {
+            gate_job_note_gone(job);
+            return GATE_BACKLOG_TEXT;
+        }
+        if (now_us >= until_us || caller->gate->stopping) {
+            gate_log_limit(&caller->gate->backlog_logged_us, GATE_BACKLOG_TEXT);
+            return GATE_BACKLOG_TEXT;
+        }
+        if (runs) {
+            return NULL;
+        }
+        (void)note_wait(caller, GATE_PATIENCE_US);
+    }
+}
+
+static void run_once(struct gate_caller *caller, struct gate_job **job)
+{
+    if (caller->base.client != NULL) {
+        run_alone(caller, *job);
+    } else {
+        run_shared(caller, job);
+    }
+}
+
+/* False: it was not begun, and the caller has the reason. *job is NULL if it was abandoned. */
+static bool run(struct gate_caller *caller, struct gate_job **job)
+{
+    if (caller->waits_since_us == 0) {
+        caller->waits_since_us = kv_now_us();
+    }
+    run_once(caller, job);
+    if (*job != NULL && (*job)->end == GATE_JOB_HELD) {
+        const char *refusal = await_window(caller, *job);
+        if (refusal != NULL) {
+            (void)refuse(caller, refusal);
+            return false;
+        }
+        run_once(caller, job);
+    }
+    return true;
+}
+
 /* Takes the job, which may be NULL. */
 static kv_status conclude(struct gate_caller *caller, const kv_op *op, struct gate_job *job,
                           kv_result **ret)
 {
     if (job == NULL) {
-        return format_is_write(op->code) && !kv_is_plain_read(op) ? KV_IN_DOUBT : KV_CLOSED;
+        return gate_is_write(op) ? KV_IN_DOUBT : KV_CLOSED;
     }
     const kv_status status = job->status;
     if (status != KV_OK) {
@@ -221,13 +296,14 @@ static kv_status execute(struct request_caller *base, const kv_op *op, kv_result
         struct gate_job *job = gate_job_new(caller->gate, caller->account, op);
         job->frees = caller->frees;
         job->pays = pays;
-        if (base->client != NULL) {
-            run_alone(caller, job);
-        } else {
-            run_shared(caller, &job);
+        job->yields = yields(caller, op);
+        if (!run(caller, &job)) {
+            gate_job_destroy(&job);
+            return KV_BUSY;
         }
         const enum gate_job_end end = job == NULL ? GATE_JOB_ANSWERED : job->end;
         if (end == GATE_JOB_ANSWERED) {
+            caller->has_written = caller->has_written || gate_is_write(op);
             return conclude(caller, op, job, ret);
         }
         gate_job_destroy(&job);

@@ -51,7 +51,10 @@ struct gate {
     size_t memory_bytes;     /* that the process may use; 0: no limit */
     struct gate_budget *budget;
     struct gate_shared *shared;
+    atomic_uint client_sockets;     /* connections of the Redis and HTTP listeners */
     atomic_uint client_descriptors; /* that a client of the store takes, at most */
+    _Atomic uint64_t given_up_us;   /* when an HTTP caller last left a window's line; 0: never */
+    _Atomic uint64_t backlog_logged_us; /* of gate_log_limit */
     struct gate_counters counters;
 };
 

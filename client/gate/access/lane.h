@@ -8,6 +8,7 @@
 #define CLIENT_GATE_LANE_H
 
 #include "client/gate/access/gate.h"
+#include "client/gate/admission/window.h"
 #include "multicast/base/limits.h"
 
 /* Each partition has a lane. Sets of several share a prime number of lanes, which keeps all of them
@@ -53,6 +54,34 @@ static inline uint32_t gate_lane_of_operation(const kv_client *client, const kv_
         partitions |= gate_partition_set(client, op->keys[i]);
     }
     return gate_lane_of(partitions);
+}
+
+/* One user's windows. Zero has none. [gate.md, R56] */
+struct gate_windows {
+    struct window *of[GATE_LANES][2];
+};
+
+#define GATE_BACKLOG_TEXT                                                                          \
+    "the cluster is overloaded, and the request has waited too long in the gateway; not "          \
+    "executed, try again later"
+
+static inline struct window *gate_window_of(struct gate_windows *windows, uint32_t lane,
+                                            bool writes)
+{
+    struct window **window = &windows->of[lane][writes];
+    if (*window == NULL) {
+        *window = kv_alloc(sizeof **window);
+        window_init(*window);
+    }
+    return *window;
+}
+
+static inline void gate_windows_close(struct gate_windows *windows)
+{
+    for (uint32_t lane = 0; lane < GATE_LANES; lane++) {
+        kv_free(windows->of[lane][0]);
+        kv_free(windows->of[lane][1]);
+    }
 }
 
 /* An operation that takes longer probably waits for a lock, a stuck key or a failed partition. */

@@ -29,6 +29,9 @@
 #define RESULT_COPIES    3
 #define UNPAID_BYTES_MAX ((size_t)4096)
 
+/* What a request costs the links beside its keys and values, as at the nodes' admission. */
+#define REQUEST_BYTES 256
+
 enum job_state { JOB_QUEUED, JOB_SUBMITTED, JOB_ABANDONED, JOB_DONE };
 
 STAILQ_HEAD(jobs, gate_job);
@@ -54,6 +57,8 @@ struct gate_shared {
     uint64_t wakes_at; /* the count at which the thread must be woken; 0: it is awake */
     bool stopping;
 
+    pthread_mutex_t windows_mutex; /* of all accounts' windows, and the jobs' tickets */
+
     /* The thread's own. */
     LIST_HEAD(, gate_shared_client) clients;
     struct jobs finished;
@@ -62,6 +67,109 @@ struct gate_shared {
     uint64_t gathers_until_us, gathers_count;
 };
 
+static struct timespec time_after(uint64_t ms)
+{
+    const uint64_t end_us = kv_now_us() + 1000 * ms;
+    return (struct timespec){(time_t)(end_us / 1000000), (long)(end_us % 1000000 * 1000)};
+}
+
+/* ---- Windows ---- */
+
+static size_t bytes_of_steps(const kv_step *steps, uint32_t count)
+{
+    size_t bytes = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        bytes += steps[i].key.size + steps[i].value.size;
+    }
+    return bytes;
+}
+
+static size_t bytes_of_request(const kv_op *op)
+{
+    return REQUEST_BYTES + op->key.size + op->value.size +
+           bytes_of_steps(op->guards, op->guard_count) + bytes_of_steps(op->steps, op->step_count) +
+           bytes_of_steps(op->otherwise, op->otherwise_count);
+}
+
+static size_t bytes_of_reply(const kv_result *result)
+{
+    size_t bytes = 0;
+    for (uint32_t row = 0; row < kv_result_count(result); row++) {
+        bytes += kv_result_key(result, row).size + kv_result_value(result, row).size;
+    }
+    return bytes;
+}
+
+static pthread_mutex_t *windows_mutex_of(const struct gate_job *job)
+{
+    return &job->share.gate->shared->windows_mutex;
+}
+
+/* With the mutex, which keeps the owners from freeing the jobs. */
+static void serve_line(struct window *window, uint64_t now_us)
+{
+    struct window_ticket *ticket;
+    while ((ticket = window_next(window, now_us)) != NULL) {
+        struct gate_job *job =
+            (struct gate_job *)((uint8_t *)ticket - offsetof(struct gate_job, ticket));
+        sem_post(&job->admitted);
+    }
+}
+
+bool gate_job_enter(struct gate_job *job, const kv_client *client)
+{
+    bool runs = true;
+    if (job->yields) {
+        job->begun_us = kv_now_us();
+        pthread_mutex_lock(windows_mutex_of(job));
+        if (job->ticket.state == WINDOW_OUTSIDE) {
+            window_enter(gate_window_of(gate_account_windows(job->account),
+                                        gate_lane_of_operation(client, job->op),
+                                        gate_is_write(job->op)),
+                         &job->ticket, bytes_of_request(job->op), job->begun_us);
+        }
+        runs = job->ticket.state == WINDOW_RUNS;
+        pthread_mutex_unlock(windows_mutex_of(job));
+    }
+    job->end = runs ? GATE_JOB_ANSWERED : GATE_JOB_HELD;
+    return runs;
+}
+
+bool gate_job_await_window(struct gate_job *job, uint64_t ms)
+{
+    const struct timespec end = time_after(ms);
+    (void)sem_clockwait(&job->admitted, CLOCK_MONOTONIC, &end);
+    pthread_mutex_lock(windows_mutex_of(job));
+    serve_line(job->ticket.window, kv_now_us());
+    const bool runs = job->ticket.state == WINDOW_RUNS;
+    pthread_mutex_unlock(windows_mutex_of(job));
+    return runs;
+}
+
+void gate_job_note_gone(struct gate_job *job)
+{
+    pthread_mutex_lock(windows_mutex_of(job));
+    if (job->ticket.state != WINDOW_OUTSIDE) {
+        window_note_gone(&job->ticket, kv_now_us());
+    }
+    pthread_mutex_unlock(windows_mutex_of(job));
+}
+
+static void leave_window(struct gate_job *job, const struct window_answer *answer)
+{
+    if (!job->yields) {
+        return;
+    }
+    const uint64_t now_us = kv_now_us();
+    pthread_mutex_lock(windows_mutex_of(job));
+    if (job->ticket.state != WINDOW_OUTSIDE) {
+        window_leave(&job->ticket, answer, now_us);
+        serve_line(job->ticket.window, now_us);
+    }
+    pthread_mutex_unlock(windows_mutex_of(job));
+    job->yields = false;
+}
+
 /* ---- Jobs ---- */
 
 struct gate_job *gate_job_new(struct gate *gate, struct gate_account *account, const kv_op *op)
@@ -69,12 +177,15 @@ struct gate_job *gate_job_new(struct gate *gate, struct gate_account *account, c
     struct gate_job *job = kv_alloc(sizeof *job);
     *job = (struct gate_job){.account = account, .op = op, .share = gate_share_of(gate, account)};
     sem_init(&job->done, /* pshared */ 0, 0);
+    sem_init(&job->admitted, /* pshared */ 0, 0);
     return job;
 }
 
 void gate_job_destroy(struct gate_job **job)
 {
     if (*job != NULL) {
+        leave_window(*job, /* answer */ NULL);
+        sem_destroy(&(*job)->admitted);
         kv_result_free((*job)->result);
         gate_share_set(&(*job)->share, 0);
         sem_destroy(&(*job)->done);
@@ -86,6 +197,7 @@ void gate_job_destroy(struct gate_job **job)
 void gate_job_submit(struct gate_job *job)
 {
     struct gate_shared *shared = job->share.gate->shared;
+    job->state = JOB_QUEUED;
     pthread_mutex_lock(&shared->mutex);
     const bool wakes = ++shared->queued_count == shared->wakes_at;
     STAILQ_INSERT_TAIL(&shared->queued, job, in_list);
@@ -97,8 +209,7 @@ void gate_job_submit(struct gate_job *job)
 
 bool gate_job_await(struct gate_job *job, uint64_t ms)
 {
-    const uint64_t end_us = kv_now_us() + 1000 * ms;
-    const struct timespec end = {(time_t)(end_us / 1000000), (long)(end_us % 1000000 * 1000)};
+    const struct timespec end = time_after(ms);
     if (sem_clockwait(&job->done, CLOCK_MONOTONIC, &end) != 0) {
         return false;
     }
@@ -122,6 +233,10 @@ void gate_job_take(struct gate_job *job, const kv_client *client, kv_status stat
                    kv_result *result)
 {
     const size_t size = kv_result_value(result, 0).size;
+    const struct window_answer answer = {
+        kv_now_us() - job->begun_us, client == NULL ? GATE_PATIENCE_US : gate_patience_us(client),
+        bytes_of_reply(result)};
+    leave_window(job, status == KV_OK || status == KV_NOT_FOUND ? &answer : NULL);
     if (job->pays && size > UNPAID_BYTES_MAX &&
         !gate_share_try_add(&job->share, RESULT_COPIES * size)) {
         job->end = GATE_JOB_NO_ROOM;
@@ -177,6 +292,11 @@ static void begin(struct gate_shared *shared, struct gate_job *job, uint64_t now
 {
     kv_status status = find_client(shared, job);
     kv_client *client = status == KV_OK ? job->runner->client : NULL;
+    if (client != NULL && !gate_job_enter(job, client)) {
+        job->state = JOB_SUBMITTED;
+        STAILQ_INSERT_TAIL(&shared->finished, job, in_list);
+        return;
+    }
     if (client != NULL) {
         job->runner->due = true;
         job->runner->used_us = now_us;
@@ -320,6 +440,7 @@ bool gate_shared_open(struct gate *gate)
     *shared = (struct gate_shared){.gate = gate,
                                    .wake = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK),
                                    .mutex = PTHREAD_MUTEX_INITIALIZER,
+                                   .windows_mutex = PTHREAD_MUTEX_INITIALIZER,
                                    .descriptors = gate_share_of(gate, /* account */ NULL)};
     STAILQ_INIT(&shared->queued);
     STAILQ_INIT(&shared->finished);

@@ -11,6 +11,8 @@
 #include <semaphore.h>
 
 #include "client/gate/access/budget.h"
+#include "client/gate/admission/window.h"
+#include "client/lib/kv_read.h"
 #include "client/request/request_policy.h"
 
 /* Set gate->shared. False: the system has no thread or descriptor for it. */
@@ -19,16 +21,23 @@ bool gate_shared_open(struct gate *gate);
 /* When no job has an owner any more. It does nothing if it was not opened. */
 void gate_shared_close(struct gate *gate);
 
+static inline bool gate_is_write(const kv_op *op)
+{
+    return format_is_write(op->code) && !kv_is_plain_read(op);
+}
+
 struct gate_job {
     /* The owner sets these. The operation is borrowed until the job is done or abandoned. */
     struct gate_account *account;
     const kv_op *op;
-    bool frees; /* it renews or ends a lock or lease */
-    bool pays;  /* a large value needs a reservation before it is copied */
+    bool frees;  /* it renews or ends a lock or lease */
+    bool pays;   /* a large value needs a reservation before it is copied */
+    bool yields; /* in overload it waits for its window [gate.md, R56] */
 
     /* When it is done. */
     enum gate_job_end {
         GATE_JOB_ANSWERED,
+        GATE_JOB_HELD,    /* not begun: await its window, and submit it again */
         GATE_JOB_CROWDED, /* not begun: use a client of your own */
         GATE_JOB_NO_ROOM  /* its value was dropped: reserve memory, and read again */
     } end;
@@ -41,7 +50,9 @@ struct gate_job {
     struct gate_shared_client *runner;
     STAILQ_ENTRY(gate_job) in_list;
     atomic_int state;
-    sem_t done;
+    sem_t done, admitted;
+    struct window_ticket ticket;
+    uint64_t begun_us;
 };
 
 struct gate_job *gate_job_new(struct gate *gate, struct gate_account *account, const kv_op *op);
@@ -56,7 +67,15 @@ bool gate_job_await(struct gate_job *job, uint64_t ms);
 /* True: *job is NULL, and its operation runs on until its deadline. False: await it once more. */
 bool gate_job_abandon(struct gate_job **job);
 
-/* For the same on a client of one's own: keep an operation's outcome in the job. */
+/* Whether a job that was held may begin within this time. */
+bool gate_job_await_window(struct gate_job *job, uint64_t ms);
+
+/* The job's caller has given up. */
+void gate_job_note_gone(struct gate_job *job);
+
+/* For a client of one's own: whether the job may begin, or else is held; and keep an operation's
+ * outcome in the job. */
+bool gate_job_enter(struct gate_job *job, const kv_client *client);
 void gate_job_take(struct gate_job *job, const kv_client *client, kv_status status,
                    kv_result *result);
 

@@ -5,6 +5,7 @@
 
 #include <stddef.h>
 
+#include "client/gate/admission/window.h"
 #include "multicast/base/assert.h"
 
 /* [GA2] In units of ADMISSION_WHOLE. */
@@ -112,14 +113,15 @@ static void grant(struct admission_stock *pool, struct admission_ticket *ticket,
     ticket->verdict = ADMISSION_GRANTED;
 }
 
-/* Of the claims that can be granted, the oldest of the user who holds least. NULL: none. */
-static struct admission_ticket *next_in_line(const struct admission_stock *pool)
+/* The oldest or newest grantable claim of the user who holds least. NULL: there is none. */
+static struct admission_ticket *next_in_line(const struct admission_stock *pool, bool newest)
 {
     const uint64_t least_held = least_held_in_line(pool);
     struct admission_ticket *ticket, *best = NULL;
     TAILQ_FOREACH(ticket, &pool->line, in_list)
     {
-        if ((best == NULL || held_by_user(ticket) < held_by_user(best)) &&
+        if ((best == NULL || held_by_user(ticket) < held_by_user(best) ||
+             (newest && ticket->user == best->user)) &&
             can_grant(pool, ticket, least_held)) {
             best = ticket;
         }
@@ -132,7 +134,8 @@ static void serve_line(struct admission_stock *pool, uint64_t now_us,
                        struct admission_tickets *decided)
 {
     struct admission_ticket *ticket;
-    while ((ticket = next_in_line(pool)) != NULL) {
+    const bool newest = window_is_impatient(pool->given_up_us, now_us); /* [gate.md, R57] */
+    while ((ticket = next_in_line(pool, newest)) != NULL) {
         KV_ASSERT(ticket->verdict == ADMISSION_WAITS);
         TAILQ_REMOVE(&pool->line, ticket, in_list);
         TAILQ_INSERT_TAIL(decided, ticket, in_list);
@@ -193,6 +196,9 @@ void admission_step(struct admission *admission, const struct admission_event *e
         KV_ASSERT(ticket->verdict == ADMISSION_WAITS && ticket->claim.pool == event->claim.pool);
         TAILQ_REMOVE(&pool->line, ticket, in_list);
         ticket->verdict = ADMISSION_REFUSED;
+        if (event->now_us < ticket->claim.until_us) {
+            pool->given_up_us = event->now_us;
+        }
         break;
     case ADMISSION_EVENT_LIMIT:
         KV_ASSERT(event->limit.soft <= event->limit.most);
@@ -218,5 +224,5 @@ void admission_check(const struct admission *admission, enum admission_pool pool
         exempt_held += tickets[i]->exempt[pool] ? tickets[i]->held[pool] : 0;
     }
     KV_ASSERT(used == stock->used && exempt_held == stock->exempt_held); /* [GA1] */
-    KV_ASSERT(next_in_line(stock) == NULL);                              /* [GA5] */
+    KV_ASSERT(next_in_line(stock, /* newest */ false) == NULL);          /* [GA5] */
 }

@@ -76,6 +76,7 @@ struct admission {
         struct admission_limit limit;
         uint64_t used;
         uint64_t exempt_held; /* GA3; 0: no ticket is exempt */
+        uint64_t given_up_us; /* when a claim last quit before its deadline; 0: never */
         struct admission_tickets line;
     } pools[ADMISSION_POOLS];
 };

@@ -99,8 +99,10 @@ static struct http_connection *connection_new(struct http *http, int socket)
         return NULL;
     }
     struct http_connection *own = kv_alloc(sizeof *own);
-    *own = (struct http_connection){descriptor, gate_share_of(http->gate, /* account */ NULL)};
+    *own = (struct http_connection){.descriptor = descriptor,
+                                    .place = gate_share_of(http->gate, /* account */ NULL)};
     http->connections++;
+    http->gate->client_sockets++;
     return own;
 }
 
@@ -133,6 +135,7 @@ static void connection_cb(void *context, struct MHD_Connection *connection, void
         hand_to_refuser(http, socket_of(connection));
     }
     http->connections--;
+    http->gate->client_sockets--;
     gate_share_close(&own->descriptor);
     gate_share_close(&own->place);
     kv_free(own);

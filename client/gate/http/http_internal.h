@@ -38,6 +38,7 @@ struct http {
 struct http_connection {
     struct gate_share descriptor;
     struct gate_share place; /* among the connections of its last request's user */
+    uint32_t buffer_bytes;   /* of gate_fit_socket */
 };
 
 struct http_request {

@@ -438,6 +438,7 @@ static void on_request(const struct envelope *from, kv_slice line, struct lane *
         .arrived_us = from->arrived_us, .waits = true, .sends_at_once = true};
     share.is_wanted = run_client_cb;
     share.context = client;
+    share.runs_client = true;
     const enum gate_line parsed = gate_line_parse(&share, line, options, &operation);
     struct lane *lane = turn == NULL && parsed == GATE_LINE_READY
                             ? &from->server->lanes[gate_lane_of_operation(client, &operation.op)]

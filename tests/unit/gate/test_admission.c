@@ -110,6 +110,20 @@ static void nothing_is_granted_after_its_deadline(void **state)
     assert_int_equal(claim(3, 100, ADMISSION_WHOLE, LATER), ADMISSION_REFUSED);
 }
 
+static void the_newest_claim_goes_first_once_a_caller_has_given_up(void **state)
+{
+    (void)state;
+    begin(/* most */ 1, /* soft */ 1, /* waits_at_most */ true);
+    for (uint32_t i = 0; i < 5; i++) {
+        (void)claim(i * USERS, 1, ADMISSION_WHOLE, LATER);
+    }
+    hold(0, 0);
+    assert_int_equal(tickets[USERS].verdict, ADMISSION_GRANTED);
+    step((struct admission_event){.kind = ADMISSION_EVENT_QUIT, .ticket = &tickets[2 * USERS]});
+    hold(USERS, 0);
+    assert_int_equal(tickets[4 * USERS].verdict, ADMISSION_GRANTED);
+}
+
 static void random_claims_keep_the_invariants(void **state)
 {
     (void)state;
@@ -138,6 +152,7 @@ int main(void)
         cmocka_unit_test(a_backlog_does_not_overtake_a_user_who_holds_less),
         cmocka_unit_test(one_ticket_at_a_time_exceeds_the_soft_limit),
         cmocka_unit_test(nothing_is_granted_after_its_deadline),
+        cmocka_unit_test(the_newest_claim_goes_first_once_a_caller_has_given_up),
         cmocka_unit_test(random_claims_keep_the_invariants),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

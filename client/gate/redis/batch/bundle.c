@@ -7,6 +7,9 @@
 #include "client/gate/redis/batch/batch.h"
 #include "client/gate/redis/batch/direct.h"
 
+/* [R56] While a window limits, answers take about the patience, and are not worth asking again. */
+#define LIMITED_PATIENCES 4
+
 static bool is_mget(const struct gate_batch *batch)
 {
     return !batch->writes && batch->kind == GATE_BUNDLE;
@@ -152,7 +155,9 @@ void gate_bundle_begin(struct gate_batch *batch)
             queue->keys[i] = queue->steps[i].key;
         }
         /* With no_wait it would go through the log, so a shared read has a short deadline. */
-        const uint64_t patience_us = queue->patience_us;
+        const struct window *window = TAILQ_FIRST(&batch->tasks)->ticket.window;
+        const uint64_t patience_us =
+            queue->patience_us * (window != NULL && window->limits ? LIMITED_PATIENCES : 1);
         op = (kv_op){.code = KV_OP_MGET,
                      .keys = queue->keys,
                      .count = count,

@@ -44,6 +44,10 @@ struct gate_queue *gate_queue_new(kv_client *client, const struct gate_queue_opt
 /* Closes the client; all tasks are done then. */
 void gate_queue_destroy(struct gate_queue **queue);
 
+/* Find the task's partitions, and start its timeout. gate_queue_add does that itself, unless the
+ * task has a place in a window. */
+void gate_queue_prepare(struct gate_queue *queue, struct gate_task *task, uint64_t now_us);
+
 /* Borrow a task that was surveyed and needs the queue. */
 void gate_queue_add(struct gate_queue *queue, struct gate_task *task);
 

@@ -24,19 +24,9 @@ void gate_room_init(struct gate_room *room, size_t bytes_max, size_t connection_
     TAILQ_INIT(&room->line);
 }
 
-static size_t used_bytes(const struct gate_room *room)
-{
-    return room->connection_bytes + room->reply_bytes + room->work_bytes + room->round_bytes;
-}
-
-bool gate_room_fits(const struct gate_room *room, size_t bytes)
-{
-    return used_bytes(room) + bytes <= room->bytes_max;
-}
-
 bool gate_room_bears(const struct gate_room *room, size_t bytes)
 {
-    return used_bytes(room) + bytes <= room->connection_bytes_max;
+    return gate_room_used(room) + bytes <= room->connection_bytes_max;
 }
 
 size_t gate_room_work_bytes(size_t request_bytes, size_t key_count)

@@ -21,8 +21,10 @@
 /* A round of up to this size never waits. */
 #define GATE_ROOM_SMALL_BYTES ((size_t)1024 * 1024)
 
-/* A connection whose requests need up to so much work memory never waits for it. */
+/* A connection whose requests need up to so much work memory waits only if the room is full; with
+ * a tiny need it never does. */
 #define GATE_ROOM_SMALL_WORK_BYTES ((size_t)256 * 1024)
+#define GATE_ROOM_TINY_WORK_BYTES  ((size_t)12 * 1024)
 
 /* What one user has. Zero is nothing. */
 struct gate_room_user {
@@ -58,8 +60,17 @@ struct gate_room {
 void gate_room_init(struct gate_room *room, size_t bytes_max, size_t connection_bytes_max,
                     uint64_t patience_us);
 
+static inline size_t gate_room_used(const struct gate_room *room)
+{
+    return room->connection_bytes + room->reply_bytes + room->work_bytes + room->round_bytes;
+}
+
 /* Whether so many more bytes are within bytes_max; and within connection_bytes_max. */
-bool gate_room_fits(const struct gate_room *room, size_t bytes);
+static inline bool gate_room_fits(const struct gate_room *room, size_t bytes)
+{
+    return gate_room_used(room) + bytes <= room->bytes_max;
+}
+
 bool gate_room_bears(const struct gate_room *room, size_t bytes);
 
 /* About the memory that a request of this size takes beside itself, while it is executed. */

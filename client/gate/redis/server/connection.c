@@ -7,6 +7,7 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "client/gate/redis/server/server_internal.h"
@@ -33,6 +34,15 @@
 
 /* Input that is parsed between two looks at the room, while that is short. */
 #define CAREFUL_BYTES 1024
+
+/* Bytes of one read while the room is full. TLS always takes a whole record from the socket. */
+#define SHORT_READ_BYTES     4096
+#define TLS_SHORT_READ_BYTES (16 * 1024)
+
+/* In a full room, so many of a user's connections finish their requests at once. Senders may be
+ * slow, so one more does after this pause for each of them. */
+#define RESUMED_MAX      4
+#define RESUMED_PAUSE_US 20000
 
 static size_t unsent(const struct server_connection *connection)
 {
@@ -76,6 +86,9 @@ void server_connection_drop(struct server_connection *connection)
     ev_timer_stop(connection->server->loop, &connection->stalled);
     ev_timer_stop(connection->server->loop, &connection->nameless);
     server_session_on_gone(connection);
+    if (connection->held != NULL) {
+        server_backlog_leave(connection->held);
+    }
     gate_stream_close(&connection->stream);
     kv_buffer_close(&connection->output);
     connection->output_sent = 0;
@@ -90,12 +103,35 @@ void server_connection_send(struct server_connection *connection, const struct r
     }
 }
 
+static bool is_full(const struct server_connection *connection)
+{
+    return !gate_room_fits(&connection->server->room, 0);
+}
+
+/* [R49] Whether the connection may hold only tiny requests. */
+static bool is_confined(const struct server_connection *connection)
+{
+    return connection->resumed_in == NULL && is_full(connection);
+}
+
+/* In a full room, little is read beyond the request that may be finished. */
+static size_t bytes_to_read(const struct server_connection *connection)
+{
+    const size_t rest = connection->resumed_in == NULL ? 0 : connection->reader.bytes_left;
+    const size_t more =
+        connection->stream.session == NULL ? SHORT_READ_BYTES : TLS_SHORT_READ_BYTES;
+    return is_full(connection) ? MIN(READ_BYTES, rest + more) : READ_BYTES;
+}
+
+/* Input is counted at once, because all connections are read before any has its turn. */
 static void receive(struct server_connection *connection)
 {
     uint8_t bytes[READ_BYTES];
-    const ssize_t size = gate_stream_receive(&connection->stream, bytes, sizeof bytes);
+    gate_fit_socket(connection->server->gate, connection->stream.socket, &connection->buffer_bytes);
+    const ssize_t size = gate_stream_receive(&connection->stream, bytes, bytes_to_read(connection));
     if (size > 0) {
         kv_buffer_append(&connection->input, bytes, (size_t)size);
+        count_memory(connection);
     } else if (size == 0 || (errno != EAGAIN && errno != EINTR)) {
         connection->ending = true;
         if (size < 0) { /* an orderly end may be that of the sending side only */
@@ -172,6 +208,7 @@ void server_connection_open(struct server *server, int socket)
     STAILQ_INIT(&connection->tasks);
     LIST_INSERT_HEAD(&server->connections, connection, in_server);
     server->connection_count++;
+    server->gate->client_sockets++;
     (void)setsockopt(socket, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
     (void)setsockopt(socket, SOL_SOCKET, SO_KEEPALIVE, &(int){1}, sizeof(int));
     (void)setsockopt(socket, IPPROTO_TCP, TCP_KEEPIDLE, &(int){KEEPALIVE_S}, sizeof(int));
@@ -188,8 +225,17 @@ void server_connection_open(struct server *server, int socket)
     ev_io_start(server->loop, &connection->io);
 }
 
+static void end_resumption(struct server_connection *connection)
+{
+    if (connection->resumed_in != NULL) {
+        connection->resumed_in->resumed_count--;
+        connection->resumed_in = NULL;
+    }
+}
+
 static void free_connection(struct server_connection *connection)
 {
+    end_resumption(connection);
     server_channels_leave(connection);
     server_session_discard(connection);
     gate_task_destroy(&connection->held);
@@ -198,6 +244,7 @@ static void free_connection(struct server_connection *connection)
     kv_buffer_close(&connection->name);
     LIST_REMOVE(connection, in_server);
     connection->server->connection_count--;
+    connection->server->gate->client_sockets--;
     kv_free(connection);
 }
 
@@ -210,11 +257,35 @@ static bool is_busy(const struct server_connection *connection)
 static bool lacks_room(const struct server_connection *connection)
 {
     const struct redis_reader *reader = &connection->reader;
-    return is_busy(connection) &&
-           gate_room_work_bytes(reader->bytes.size + connection->task_bytes +
-                                    connection->queued_bytes,
-                                reader->sizes.size / sizeof(uint32_t) + connection->watched_count) >
-               GATE_ROOM_SMALL_WORK_BYTES;
+    if ((!is_busy(connection) && !is_full(connection)) || connection->resumed_in != NULL) {
+        return false;
+    }
+    const size_t bytes =
+        gate_room_work_bytes(reader->bytes.size + connection->task_bytes + connection->queued_bytes,
+                             reader->sizes.size / sizeof(uint32_t) + connection->watched_count);
+    return bytes > (is_full(connection) ? GATE_ROOM_TINY_WORK_BYTES : GATE_ROOM_SMALL_WORK_BYTES);
+}
+
+/* One in each iteration: together they would all read a part of a request. The order is R57's. */
+void server_connection_resume_next(struct server_tenant *tenant)
+{
+    if (TAILQ_EMPTY(&tenant->paused) || gate_room_is_busy(&tenant->server->room, &tenant->room)) {
+        return;
+    }
+    const uint64_t now_us = kv_now_us();
+    struct server_connection *next = window_is_impatient(tenant->given_up_us, now_us)
+                                         ? TAILQ_LAST(&tenant->paused, server_paused)
+                                         : TAILQ_FIRST(&tenant->paused);
+    if (is_confined(next)) {
+        if (tenant->resumed_count >= RESUMED_MAX &&
+            now_us < tenant->resumed_us + (uint64_t)RESUMED_PAUSE_US * tenant->resumed_count) {
+            return;
+        }
+        next->resumed_in = tenant;
+        tenant->resumed_count++;
+        tenant->resumed_us = now_us;
+    }
+    server_touch(next);
 }
 
 static void set_paused(struct server_connection *connection, bool paused)
@@ -241,10 +312,11 @@ static bool can_take_request(const struct server_connection *connection)
 static void take_requests(struct server_connection *connection)
 {
     struct kv_buffer *input = &connection->input;
+    bool has_taken = false;
     while (can_take_request(connection) && !lacks_room(connection)) {
         kv_slice rest = {input->data + connection->input_taken,
                          input->size - connection->input_taken};
-        if (rest.size > CAREFUL_BYTES && is_busy(connection)) {
+        if (rest.size > CAREFUL_BYTES && (is_busy(connection) || is_confined(connection))) {
             rest.size = CAREFUL_BYTES;
         }
         const size_t end = connection->input_taken + rest.size;
@@ -253,7 +325,14 @@ static void take_requests(struct server_connection *connection)
         if (read != REDIS_READ_MORE) {
             server_session_on_request(connection, read);
             redis_reader_clear(&connection->reader);
+            if (is_full(connection)) { /* or the next request would keep this one's memory */
+                redis_reader_close(&connection->reader);
+            }
+            has_taken = true;
         }
+    }
+    if (has_taken || connection->stream.socket < 0) {
+        end_resumption(connection);
     }
     compact(input, &connection->input_taken);
     if (redis_reader_is_idle(&connection->reader)) {
@@ -263,7 +342,8 @@ static void take_requests(struct server_connection *connection)
 
 static void await(struct server_connection *connection)
 {
-    const size_t ahead_max = unsent(connection) > 0 ? INPUT_BYTES_MAX : READ_BYTES;
+    const size_t usual_max = is_confined(connection) && !connection->blocked ? 1 : READ_BYTES;
+    const size_t ahead_max = unsent(connection) > 0 ? INPUT_BYTES_MAX : usual_max;
     const bool reads =
         !connection->ending && connection->input.size - connection->input_taken < ahead_max;
     const int events =
@@ -291,7 +371,8 @@ void server_connection_turn(struct server_connection *connection)
         if (connection->paused_in == NULL) {
             server_touch(connection);
         }
-    } else if (connection->ending && connection->task_count == 0 && unsent(connection) == 0) {
+    } else if (connection->ending && connection->task_count == 0 && connection->held == NULL &&
+               unsent(connection) == 0) {
         server_connection_drop(connection);
     }
     if (connection->stream.socket >= 0) {

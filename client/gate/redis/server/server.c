@@ -247,14 +247,6 @@ static void turn_connections(struct server *server)
     }
 }
 
-/* Oldest first, one in each iteration: together they would all read a part of a request. */
-static void resume_connections(struct server_tenant *tenant)
-{
-    if (!TAILQ_EMPTY(&tenant->paused) && !gate_room_is_busy(&tenant->server->room, &tenant->room)) {
-        server_touch(TAILQ_FIRST(&tenant->paused));
-    }
-}
-
 static void turn_cb(struct ev_loop *loop, ev_prepare *turn, int events)
 {
     (void)events;
@@ -278,7 +270,7 @@ static void turn_cb(struct ev_loop *loop, ev_prepare *turn, int events)
     server_channels_settle(server);
     LIST_FOREACH(tenant, &server->tenants, in_server)
     {
-        resume_connections(tenant);
+        server_connection_resume_next(tenant);
     }
     gate_share_hold(&server->share, ADMISSION_DESCRIPTORS, server->connection_count);
     struct gate_counters *counters = &server->gate->counters;
@@ -298,10 +290,11 @@ static void again_cb(struct ev_loop *loop, ev_idle *again, int events)
     ev_idle_stop(loop, again);
 }
 
-/* The timer only causes an iteration, in which turn_cb does the work. */
+/* The timer causes an iteration, in which turn_cb does the work. */
 static void look_cb(struct ev_loop *loop, ev_timer *look, int events)
 {
-    (void)loop, (void)look, (void)events;
+    (void)loop, (void)events;
+    server_backlog_look(look->data);
 }
 
 /* ---- Accepting ---- */
@@ -381,6 +374,7 @@ struct server *server_new(struct gate *gate, struct ev_loop *loop, int listener)
     ev_set_priority(&server->again, EV_MAXPRI);
     server->listener.data = server;
     server->listener_pause.data = server;
+    server->look.data = server;
     server->turn.data = server;
     ev_io_start(loop, &server->listener);
     ev_prepare_start(loop, &server->turn);
@@ -431,6 +425,7 @@ void server_destroy(struct server **server)
         tenant = next;
         next = LIST_NEXT(tenant, in_server);
         server_channels_turn(tenant);
+        gate_windows_close(&tenant->windows);
         kv_free(tenant);
     }
     server_waiters_destroy(&closed->waiters);

@@ -4,6 +4,7 @@
  *   server.c      accepts connections; before the loop waits, it serves them and then the queues
  *   connection.c  bytes in and out, and their limits
  *   session.c     which command may begin; MULTI and WATCH; replies in order
+ *   backlog.c     which connection goes next in overload
  *   jobs.c        threads for commands that block
  *
  * Each of the other files has a family of commands, or work in the background.
@@ -17,12 +18,15 @@
 
 #include "client/gate/access/account.h"
 #include "client/gate/access/budget.h"
+#include "client/gate/access/lane.h"
 #include "client/gate/redis/batch/queue.h"
+#include "client/gate/redis/server/backlog.h"
 #include "client/gate/redis/server/jobs.h"
 #include "client/gate/redis/server/pubsub.h"
 #include "client/gate/redis/server/server.h"
 #include "client/gate/redis/server/paging.h"
 #include "client/gate/redis/server/sweeper.h"
+#include "client/gate/redis/server/waiters.h"
 #include "client/gate/access/tls.h"
 #include "client/gate/redis/server/census.h"
 
@@ -46,7 +50,12 @@ struct server_tenant {
     struct server_link link;
     struct gate_queue *queue;
     struct gate_room_user room;
-    TAILQ_HEAD(, server_connection) paused;
+    struct gate_windows windows;
+    const struct window *limiting; /* the last one that was seen to limit; may be NULL */
+    uint64_t given_up_us;          /* when a client last left a task behind; 0: never */
+    TAILQ_HEAD(server_paused, server_connection) paused;
+    uint32_t resumed_count;              /* of its connections */
+    uint64_t resumed_us;                 /* when the last one was */
     uint32_t waiting_calls;              /* procedures.c */
     uint32_t call_counts[KV_GROUPS_MAX]; /* its other calls in flight, by partition */
     struct gate_tasks held_calls;
@@ -85,7 +94,7 @@ struct server_job {
 };
 
 struct server_connection {
-    LIST_ENTRY(server_connection) in_server, in_subscribers;
+    LIST_ENTRY(server_connection) in_server, in_subscribers, in_backlog;
     STAILQ_ENTRY(server_connection) in_touched;
     TAILQ_ENTRY(server_connection) in_paused;
     struct server *server;
@@ -94,8 +103,10 @@ struct server_connection {
     ev_io io;
     ev_timer stalled, nameless;
     bool touched;
-    struct server_tenant *paused_in; /* its next request waits for room there; NULL: it does not */
-    bool ending;                     /* nothing more is read; it closes when all is answered */
+    struct server_tenant *paused_in;  /* its next request waits for room there; NULL: it does not */
+    struct server_tenant *resumed_in; /* that lets it finish a request in a full room; or NULL */
+    uint32_t buffer_bytes;            /* of gate_fit_socket */
+    bool ending;                      /* nothing more is read; it closes when all is answered */
     bool deaf; /* its client has gone: its writes still run, and replies are discarded */
     struct kv_buffer input, output;
     size_t input_taken, output_sent;
@@ -107,7 +118,8 @@ struct server_connection {
     struct gate_task *held;         /* the next task, which has to wait for earlier ones */
     uint32_t task_count, unordered_count, reading_count;
     size_t task_bytes;
-    bool blocked; /* by the last task */
+    bool waits_for_window; /* `held` does */
+    bool blocked;          /* by the last task */
     bool in_multi, multi_failed;
     struct redis_call *queued, **queued_end;
     size_t queued_bytes;
@@ -140,7 +152,7 @@ struct server {
     ev_timer look; /* makes a turn, in which revoked accounts are noticed */
     ev_prepare turn;
     ev_idle again;
-    LIST_HEAD(, server_connection) connections;
+    LIST_HEAD(, server_connection) connections, backlog;
     STAILQ_HEAD(server_touched, server_connection) touched;
     LIST_HEAD(, server_tenant) tenants;
     struct server_jobs *jobs;
@@ -201,6 +213,9 @@ void server_connection_open(struct server *server, int socket);
 /* Read requests, start commands and send replies as far as possible. This may free the
  * connection. */
 void server_connection_turn(struct server_connection *connection);
+
+/* Let one of the tenant's paused connections go on, if there is room for that. */
+void server_connection_resume_next(struct server_tenant *tenant);
 
 /* Close the socket now, and discard unsent replies. */
 void server_connection_drop(struct server_connection *connection);
@@ -269,24 +284,6 @@ void server_procedures_turn(struct server_tenant *tenant);
 /* Make a job of a bound call that is an MGET with too many keys for one command of the
  * store. */
 void server_maybe_widen(struct redis_call *call);
-
-/* ---- waiters.c ---- */
-
-struct server_waiters *server_waiters_new(struct server *server);
-void server_waiters_destroy(struct server_waiters **waiters);
-
-/* Add a task that may block before it goes to the queue, and park it when it is back. True: the
- * task waits, and is not done. */
-void server_waiters_add(struct gate_task *task);
-bool server_waiters_park(struct gate_task *task);
-
-void server_waiters_on_change(void *server, kv_slice key);
-
-/* End the wait of a connection whose client or user has gone. */
-void server_waiters_check(struct server_connection *connection);
-
-/* Give the waiters of keys that have changed to their queues. */
-void server_waiters_turn(struct server_waiters *waiters);
 
 /* ---- scripts.c: true if they have taken the task. ---- */
 

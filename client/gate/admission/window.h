@@ -1,0 +1,82 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* window: keeps the backlog of an overloaded store in the gateway, where a request can still be
+ * withdrawn, and decides who goes next. [gate.md, R56, R57]
+ *
+ * A window covers one user's reads or writes of one lane. Normally it is open, and only counts. It
+ * begins to limit when answers keep coming late, and then lets the store have as many bytes as that
+ * has answered within the target time. A lock or a failed partition gives no answers at all, so
+ * neither makes it limit.
+ *
+ * The line is served in order while all callers stay: the oldest would otherwise starve. Once they
+ * begin to give up, the newest goes first, because it is the likeliest to wait for its answer.
+ *
+ * Model.      No I/O, clock or allocation; one thread at a time. After window_leave, and now and
+ *             then while a ticket waits, call window_next until it returns NULL.
+ * Invariants. GW1 `running_bytes` and `running_count` are those of the tickets that run.
+ *             GW2 A ticket waits only while the window limits and is full, or behind another.
+ *             GW3 A ticket whose caller has gone leaves the line after all others.
+ * Ownership.  The caller owns windows and tickets. Both stay in place until the ticket has left. */
+#ifndef CLIENT_GATE_ADMISSION_WINDOW_H
+#define CLIENT_GATE_ADMISSION_WINDOW_H
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/queue.h>
+
+/* A line serves its newest caller first for this long after one has given up. */
+#define WINDOW_IMPATIENT_US 1000000
+
+enum window_state { WINDOW_OUTSIDE, WINDOW_WAITS, WINDOW_RUNS };
+
+/* Zero is outside. */
+struct window_ticket {
+    struct window *window;
+    enum window_state state;
+    bool gone;      /* the caller has given up */
+    uint64_t bytes; /* the request, and once it runs also the expected reply */
+    TAILQ_ENTRY(window_ticket) in_line;
+};
+
+struct window {
+    TAILQ_HEAD(window_line, window_ticket) line; /* the oldest first */
+    bool limits;
+    uint32_t running_count;
+    uint64_t running_bytes;
+    uint64_t answered_bytes; /* within about the last target time */
+    uint64_t reply_bytes;    /* a moving average */
+    uint64_t late_bytes;     /* by which late answers outweigh prompt ones */
+    uint64_t least_us;       /* the shortest time that an answer has taken */
+    uint64_t patience_us;    /* the least that an answer has come with */
+    /* The last answer, the first of `late_bytes`, the last wait, and the last caller to give up. */
+    uint64_t answered_us, late_us, full_us, given_up_us;
+};
+
+struct window_answer {
+    uint64_t took_us;     /* at the store */
+    uint64_t patience_us; /* the least target time */
+    uint64_t reply_bytes;
+};
+
+void window_init(struct window *window);
+
+/* The ticket then runs or waits. */
+void window_enter(struct window *window, struct window_ticket *ticket, uint64_t request_bytes,
+                  uint64_t now_us);
+
+/* The caller of a ticket that waits or runs has given up. */
+void window_note_gone(struct window_ticket *ticket, uint64_t now_us);
+
+/* `answer` is NULL if the store has given none, or the request has failed. */
+void window_leave(struct window_ticket *ticket, const struct window_answer *answer,
+                  uint64_t now_us);
+
+/* A ticket that has waited, and runs from now on. NULL: there is none, or no room. */
+struct window_ticket *window_next(struct window *window, uint64_t now_us);
+
+/* True while a line serves its newest caller first. A `given_up_us` of 0 means never. */
+static inline bool window_is_impatient(uint64_t given_up_us, uint64_t now_us)
+{
+    return given_up_us != 0 && now_us < given_up_us + WINDOW_IMPATIENT_US;
+}
+
+#endif

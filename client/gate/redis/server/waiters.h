@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* waiters: commands that block until a key changes. The loop's thread. */
+#ifndef CLIENT_GATE_REDIS_SERVER_WAITERS_H
+#define CLIENT_GATE_REDIS_SERVER_WAITERS_H
+
+#include "client/gate/redis/batch/task.h"
+
+struct server;
+struct server_connection;
+
+struct server_waiters *server_waiters_new(struct server *server);
+void server_waiters_destroy(struct server_waiters **waiters);
+
+/* Add a task that may block before it goes to the queue, and park it when it is back. True: the
+ * task waits, and is not done. */
+void server_waiters_add(struct gate_task *task);
+bool server_waiters_park(struct gate_task *task);
+
+void server_waiters_on_change(void *server, kv_slice key);
+
+/* End the wait of a connection whose client or user has gone. */
+void server_waiters_check(struct server_connection *connection);
+
+/* Give the waiters of keys that have changed to their queues. */
+void server_waiters_turn(struct server_waiters *waiters);
+
+#endif
