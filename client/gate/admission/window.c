@@ -102,9 +102,14 @@ static void note_answer(struct window *window, uint64_t bytes, const struct wind
         window->late_bytes -= MIN(window->late_bytes, bytes);
         return;
     }
+    /* A queue gives late answers all the time. A lock gives none for most of its callers' wait. */
+    if (now_us - MIN(now_us, window->last_late_us) > answer->took_us / 2) {
+        window->late_bytes = 0;
+    }
     if (window->late_bytes == 0) {
         window->late_us = now_us;
     }
+    window->last_late_us = now_us;
     window->late_bytes += bytes;
     if (!window->limits && now_us >= window->late_us + LATE_US) {
         window->limits = true;

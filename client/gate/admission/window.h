@@ -4,8 +4,8 @@
  *
  * A window covers one user's reads or writes of one lane. Normally it is open, and only counts. It
  * begins to limit when answers keep coming late, and then lets the store have as many bytes as that
- * has answered within the target time. A lock or a failed partition gives no answers at all, so
- * neither makes it limit.
+ * has answered within the target time. One lock or a failed partition gives no answers meanwhile,
+ * so neither makes it limit. Many locks that end at different times can.
  *
  * The line is served in order while all callers stay: the oldest would otherwise starve. Once they
  * begin to give up, the newest goes first, because it is the likeliest to wait for its answer.
@@ -45,6 +45,7 @@ struct window {
     uint64_t answered_bytes; /* within about the last target time */
     uint64_t reply_bytes;    /* a moving average */
     uint64_t late_bytes;     /* by which late answers outweigh prompt ones */
+    uint64_t last_late_us;   /* when the last late answer came */
     uint64_t least_us;       /* the shortest time that an answer has taken */
     uint64_t patience_us;    /* the least that an answer has come with */
     /* The last answer, the first of `late_bytes`, the last wait, and the last caller to give up. */

@@ -85,6 +85,17 @@ static void the_end_of_a_stall_limits_nothing(void **state)
     assert_int_equal(enter_all(), TICKETS);
 }
 
+static void a_lock_that_is_taken_again_and_again_limits_nothing(void **state)
+{
+    (void)state;
+    serve(1, 0, 1000);
+    for (uint32_t i = 0; i < 5; i++) {
+        now_us += SECOND_US;
+        serve(6, 100, SECOND_US);
+    }
+    assert_int_equal(enter_all(), TICKETS);
+}
+
 static void requests_without_an_answer_keep_nobody_out(void **state)
 {
     (void)state;
@@ -140,6 +151,7 @@ int main(void)
         cmocka_unit_test_setup(late_answers_limit_the_store_to_what_it_answers_in_time, begin),
         cmocka_unit_test_setup(a_distant_store_is_not_limited, begin),
         cmocka_unit_test_setup(the_end_of_a_stall_limits_nothing, begin),
+        cmocka_unit_test_setup(a_lock_that_is_taken_again_and_again_limits_nothing, begin),
         cmocka_unit_test_setup(requests_without_an_answer_keep_nobody_out, begin),
         cmocka_unit_test_setup(prompt_answers_make_room_for_more_than_themselves, begin),
         cmocka_unit_test_setup(the_newest_goes_first_only_while_callers_give_up, begin),

@@ -40,10 +40,12 @@ static void serve_line(struct window *window, uint64_t now_us)
     }
 }
 
+/* Without a backlog, a client that sends its commands and closes has not given up. */
 static void maybe_note_gone(struct server_connection *connection, struct gate_task *task,
                             uint64_t now_us)
 {
-    if ((connection->ending || connection->deaf) && !task->ticket.gone) {
+    if ((connection->ending || connection->deaf) && !task->ticket.gone &&
+        task->ticket.window->limits) {
         window_note_gone(&task->ticket, now_us);
         connection->tenant->given_up_us = now_us;
     }

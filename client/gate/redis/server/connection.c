@@ -40,9 +40,9 @@
 #define TLS_SHORT_READ_BYTES (16 * 1024)
 
 /* In a full room, so many of a user's connections finish their requests at once. Senders may be
- * slow, so one more does after this pause for each of them. */
+ * slow or have stopped, so those that take longer than this pause no longer count. */
 #define RESUMED_MAX      4
-#define RESUMED_PAUSE_US 20000
+#define RESUMED_PAUSE_US 80000
 
 static size_t unsent(const struct server_connection *connection)
 {
@@ -228,7 +228,8 @@ void server_connection_open(struct server *server, int socket)
 static void end_resumption(struct server_connection *connection)
 {
     if (connection->resumed_in != NULL) {
-        connection->resumed_in->resumed_count--;
+        connection->resumed_in->resumed_count -=
+            connection->resumed_round == connection->resumed_in->resumed_round;
         connection->resumed_in = NULL;
     }
 }
@@ -277,10 +278,14 @@ void server_connection_resume_next(struct server_tenant *tenant)
                                          ? TAILQ_LAST(&tenant->paused, server_paused)
                                          : TAILQ_FIRST(&tenant->paused);
     if (is_confined(next)) {
-        if (tenant->resumed_count >= RESUMED_MAX &&
-            now_us < tenant->resumed_us + (uint64_t)RESUMED_PAUSE_US * tenant->resumed_count) {
-            return;
+        if (tenant->resumed_count >= RESUMED_MAX) {
+            if (now_us < tenant->resumed_us + RESUMED_PAUSE_US) {
+                return;
+            }
+            tenant->resumed_count = 0;
+            tenant->resumed_round++;
         }
+        next->resumed_round = tenant->resumed_round;
         next->resumed_in = tenant;
         tenant->resumed_count++;
         tenant->resumed_us = now_us;

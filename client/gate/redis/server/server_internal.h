@@ -55,6 +55,7 @@ struct server_tenant {
     uint64_t given_up_us;          /* when a client last left a task behind; 0: never */
     TAILQ_HEAD(server_paused, server_connection) paused;
     uint32_t resumed_count;              /* of its connections */
+    uint32_t resumed_round;              /* only those of this round count */
     uint64_t resumed_us;                 /* when the last one was */
     uint32_t waiting_calls;              /* procedures.c */
     uint32_t call_counts[KV_GROUPS_MAX]; /* its other calls in flight, by partition */
@@ -105,6 +106,7 @@ struct server_connection {
     bool touched;
     struct server_tenant *paused_in;  /* its next request waits for room there; NULL: it does not */
     struct server_tenant *resumed_in; /* that lets it finish a request in a full room; or NULL */
+    uint32_t resumed_round;           /* of that tenant, at the time */
     uint32_t buffer_bytes;            /* of gate_fit_socket */
     bool ending;                      /* nothing more is read; it closes when all is answered */
     bool deaf; /* its client has gone: its writes still run, and replies are discarded */
