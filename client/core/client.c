@@ -293,6 +293,7 @@ enum status client_step(struct client *client, const struct client_event *event,
         client->slow = event->slow;
         client_recycle(client);
         client_on_time(client);
+        client->slow = NULL;
         break;
     case CLIENT_EVENT_ROOM:
         client_recycle(client);

@@ -100,8 +100,7 @@ struct client_settings {
     uint32_t outstanding_max; /* 1..CLIENT_OUTSTANDING_MAX */
     kv_slice cluster_name;    /* refuse any other cluster; empty: the first one that answers */
     uint32_t endpoint_count;  /* 1..CLIENT_ENDPOINTS_MAX */
-    kv_slice
-        endpoints[CLIENT_ENDPOINTS_MAX]; /* "tcp://host:port", at most WIRE_ENDPOINT_BYTES_MAX */
+    kv_slice endpoints[CLIENT_ENDPOINTS_MAX]; /* "tcp://host:port"; see WIRE_ENDPOINT_BYTES_MAX */
     bool greets_all;     /* at once: most endpoints are places that a node may come to */
     bool watches_links;  /* its owner does what client_links.h asks */
     struct trace *trace; /* may be NULL */
@@ -115,8 +114,7 @@ struct client_submit {
     kv_instant deadline;
     bool stale_ok;             /* read-only: any member's state will do, if one group has it all */
     enum client_policy policy; /* of an ACCESS command (footprint.h) on several partitions */
-    kv_group_id
-        target; /* of MOVE and BORROW; 0: the partition with most of the keys, or the lowest of those */
+    kv_group_id target;        /* for MOVE and BORROW; 0: the lowest partition with the most keys */
     bool
         least_loaded; /* CREATE with target 0: the partition with the fewest placed keys, as the oracle counts */
     bool map_is_old; /* a target that the map lacks is judged by the next map, and REFUSED then */
@@ -149,8 +147,7 @@ struct client_event {
     const struct wire_message *message;
     kv_epoch epoch;         /* of its frame */
     uint64_t round_trip_us; /* of a WELCOME: of its connection, by the kernel; 0: not known */
-    const bool *
-        slow; /* TIME: by node id, whether bytes are still on their way to or from it; NULL: none are */
+    const bool *slow;       /* TIME: true by node id if bytes are under way; may be NULL */
 };
 
 /* What became of an operation. */

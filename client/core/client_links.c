@@ -62,13 +62,16 @@ bool client_links_hold(struct client *client, struct client_operation *operation
     return true;
 }
 
+bool client_links_moves(const struct client *client, const struct client_leg *leg)
+{
+    return (client->slow != NULL && client->slow[leg->target.value]) ||
+           client->now.us - client->nodes[leg->target.value].heard.us < CLIENT_TIMEOUT_US;
+}
+
 bool client_links_wait_on(struct client *client, const struct client_operation *operation,
                           struct client_leg *leg)
 {
-    const kv_instant heard = client->nodes[leg->target.value].heard;
-    const bool moves = (client->slow != NULL && client->slow[leg->target.value]) ||
-                       client->now.us - heard.us < CLIENT_TIMEOUT_US;
-    leg->slow_looks = moves ? 0 : (uint16_t)(leg->slow_looks + 1);
+    leg->slow_looks = client_links_moves(client, leg) ? 0 : (uint16_t)(leg->slow_looks + 1);
     look_later(client, operation, leg);
     return leg->slow_looks < IDLE_LOOKS_MAX;
 }
@@ -117,7 +120,7 @@ static bool release_all(struct client *client, kv_node_id id, bool also_late)
             return true;
         }
         next = TAILQ_NEXT(operation, link);
-        node->holds = false; /* it is this operation's turn */
+        node->holds = false; /* The operation has its turn. */
         holds = release(client, operation, id, also_late || !is_late(client, operation)) || holds;
     }
     return holds;
@@ -125,10 +128,10 @@ static bool release_all(struct client *client, kv_node_id id, bool also_late)
 
 /* [A28] Late requests get only what the others leave, so a deep pipeline can use all of its
  * time. */
-void client_links_on_room(struct client *client, kv_node_id id)
+void client_links_on_room(struct client *client, kv_node_id node)
 {
-    struct client_node *node = &client->nodes[id.value];
-    node->link_bytes = 0;
-    const bool holds = release_all(client, id, /* also_late */ false);
-    node->holds = holds && (node->link_bytes > 0 || release_all(client, id, /* also_late */ true));
+    struct client_node *of = &client->nodes[node.value];
+    of->link_bytes = 0;
+    const bool holds = release_all(client, node, /* also_late */ false);
+    of->holds = holds && (of->link_bytes > 0 || release_all(client, node, /* also_late */ true));
 }

@@ -32,6 +32,9 @@ struct client_leg;
 bool client_links_hold(struct client *client, struct client_operation *operation,
                        struct client_leg *leg);
 
+/* During a TIME event, return whether bytes have lately moved to or from the leg's node. */
+bool client_links_moves(const struct client *client, const struct client_leg *leg);
+
 /* The time of a held leg has come. Return false if it should try another node. */
 bool client_links_wait_on(struct client *client, const struct client_operation *operation,
                           struct client_leg *leg);

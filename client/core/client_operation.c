@@ -7,6 +7,7 @@
  * 3. What the caller is told is decided in one place, from two questions: may a sending have been
  *    ordered, and would that have changed anything. */
 #include "client/core/client_internal.h"
+#include "client/core/client_links.h"
 
 #include <stddef.h>
 #include <string.h>
@@ -354,7 +355,8 @@ static const char *client_why_waiting(const struct client *client,
 }
 
 /* Why an attempt that is under way has no answer. */
-static const char *client_why_sent(const struct client_operation *operation)
+static const char *client_why_sent(const struct client *client,
+                                   const struct client_operation *operation)
 {
     bool sent = false;
     bool busy = false;
@@ -362,10 +364,10 @@ static const char *client_why_sent(const struct client_operation *operation)
     bool held = false;
     for (uint32_t i = 0; i < operation->leg_count; i++) {
         const struct client_leg *leg = client_leg_see(operation, i);
-        sent = sent || leg->state == CLIENT_LEG_SENT;
+        sent = sent || leg->state != CLIENT_LEG_PAUSED;
         busy = busy || leg->busy > 0;
         overloaded = overloaded || leg->overloaded;
-        held = held || leg->state == CLIENT_LEG_HELD;
+        held = held || (leg->state == CLIENT_LEG_HELD && client_links_moves(client, leg));
     }
     if (held && !client_is_in_doubt(operation)) {
         return "earlier requests of this client kept its connection busy, so this one was not "
@@ -402,7 +404,7 @@ static const char *client_why(const struct client *client, const struct client_o
     case CLIENT_OPERATION_WAITING:
         return client_why_waiting(client, operation);
     case CLIENT_OPERATION_SENT:
-        return client_why_sent(operation);
+        return client_why_sent(client, operation);
     case CLIENT_OPERATION_PAUSED:
         return "the last attempt was rejected, and no time was left to retry";
     case CLIENT_OPERATION_FREE:

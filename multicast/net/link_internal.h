@@ -212,6 +212,9 @@ void link_step_tls(struct link *link);
 void link_shake_on_time(struct link_set *set);
 void link_turn_away(struct link *link, const char *why);
 
+/* link_quality.c: return whether the other side has no room, because its program does not read. */
+bool link_receiver_is_full(const struct link *link);
+
 /* link_read.c */
 void link_note_input(struct link *link, enum link_input input);
 void link_forget_input(struct link *link);

@@ -20,3 +20,11 @@ struct net_quality link_quality(const struct link *link)
                                 .packets = info.tcpi_data_segs_out,
                                 .retransmissions = info.tcpi_total_retrans - needless};
 }
+
+/* A kernel before 5.4 does not tell, and leaves the field as it is. */
+bool link_receiver_is_full(const struct link *link)
+{
+    struct tcp_info info = {.tcpi_snd_wnd = UINT32_MAX};
+    return getsockopt(link->fd, IPPROTO_TCP, TCP_INFO, &info, &(socklen_t){sizeof info}) == 0 &&
+           info.tcpi_snd_wnd <= info.tcpi_snd_mss;
+}

@@ -238,7 +238,9 @@ bool link_is_congested(struct link *link)
         output->written > output->pace.left + (uint64_t)unsent) {
         output->pace.left = output->written - (uint64_t)unsent;
     }
-    return net_pace_is_exceeded(&output->pace, output->given) || link_is_backed_up(link);
+    /* A client may collect its answers later. That says nothing about its link. */
+    return link_is_backed_up(link) || (net_pace_is_exceeded(&output->pace, output->given) &&
+                                       (link->target != NULL || !link_receiver_is_full(link)));
 }
 
 static bool has_old_bytes(const struct link_output *output)

@@ -73,7 +73,9 @@ static bool is_recalled(const struct node_queued *queued)
 static void give_up(struct node *node, struct node_queued *queued)
 {
     struct node_member *member = node_member_of(node, queued->arrival.group);
-    if (member != NULL && queued->copies > 0 && !queued->was_aside && !is_recalled(queued)) {
+    if (member != NULL && queued->copies > 0 && !queued->was_aside && !is_recalled(queued) &&
+        queued->arrival.request.mode == WIRE_REQUEST_ORDERED &&
+        !net_server_is_backed_up(node->net, &queued->arrival.route)) {
         member->serve->window.sheds_until = kv_instant_add(node->now, SECOND_US);
     }
     if (queued->copies == 0 || is_recalled(queued) ||

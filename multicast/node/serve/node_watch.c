@@ -6,6 +6,9 @@
 
 #include "multicast/node/serve/serve_internal.h"
 
+/* A watch that has yielded is looked at again after this time. */
+#define YIELD_US 2000
+
 static void answer(struct node *node, const struct net_route *route, kv_group_id group,
                    const struct wire_watch_reply *reply)
 {
@@ -148,11 +151,27 @@ void node_watch_on_request(struct node *node, const struct net_route *route, kv_
     }
 }
 
+/* [A9] A watch that catches up would keep its client's own requests waiting for the link. */
+static bool maybe_yield(const struct node *node, struct node_watch *watch)
+{
+    const struct node_backlog *admission = &node->serve->admission;
+    if (!(admission->reads_rest || admission->writes_rest) ||
+        !net_server_is_backed_up(node->net, &watch->route)) {
+        return false;
+    }
+    watch->until = kv_instant_add(node->now, YIELD_US);
+    return true;
+}
+
 void node_watch_turn(struct node *node)
 {
     struct node_watches *watches = &node->serve->watches;
     for (uint32_t i = 0; i < watches->count;) {
         struct node_watch *watch = &watches->parked[i];
+        if (maybe_yield(node, watch)) {
+            i++;
+            continue;
+        }
         bool more;
         const struct wire_watch_reply reply = look(node, watch, &more);
         if (may_wait(node, watch, &reply, more)) {

@@ -46,7 +46,7 @@ static const struct callers {
     uint32_t clients;    /* that they share; 0: each try has one, and closes it when it gives up */
     uint64_t timeout_us; /* that they state */
     uint32_t tries;
-    bool is_narrow; /* their own link is the limit, and not those of the nodes */
+    bool is_narrow; /* the callers' link is the limit, and not the nodes' */
 } CALLERS[] = {
     {"stating", CLIENTS_MAX, PATIENCE_US, 3, false},
     {"leaving", 0, 5 * OS_SECOND, 3, false},
@@ -61,7 +61,7 @@ static const struct form {
     const char *name;
     const struct store *store;
     enum width width;
-    uint32_t keys; /* of one command */
+    uint32_t keys; /* in one command */
 } FORMS[] = {
     {"one", &VALUES, WIDTH_ONE, 1},
     {"heavy", &VALUES, WIDTH_HEAVY, 1},

@@ -102,6 +102,17 @@ static void a_link_on_which_nothing_moves_holds_no_request(void **state)
     assert_int_not_equal(bench_next_request(bench, SECOND).to.value, LEADER.value);
 }
 
+static void a_held_request_goes_to_a_new_leader_that_has_refused_it_before(void **state)
+{
+    struct bench *bench = *state;
+    const kv_node_id elected = {2};
+    put(bench, 1, "a", 9 * SECOND);
+    client_links_note(bench->client, (kv_node_id){3}, true);
+    TAILQ_FIRST(&bench->client->held)->leg.avoid = elected;
+    bench->client->groups[1].leader = elected;
+    assert_int_equal(bench_next_request(bench, SECOND).to.value, elected.value);
+}
+
 static void an_unlock_is_not_held(void **state)
 {
     struct bench *bench = *state;
@@ -121,6 +132,7 @@ int main(void)
         TEST(a_request_says_how_much_time_is_left_when_it_leaves),
         TEST(a_late_request_gets_only_what_the_others_leave),
         TEST(a_link_on_which_nothing_moves_holds_no_request),
+        TEST(a_held_request_goes_to_a_new_leader_that_has_refused_it_before),
         TEST(an_unlock_is_not_held),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
