@@ -69,6 +69,8 @@ OS_WRAP(node_turn, bool, (struct node * node), (node))
     for (uint32_t i = 0; i < node->member_count; i++) {
         if (node_is_suspended(&node->members[i])) {
             os_count(COUNT_SUSPENDED_TURNS);
+            /* A replica that went on from its log alone may ask for its files at a later start. */
+            hosts_own()->resumed.bits &= ~kv_group_set_of(node->members[i].group).bits;
         } else {
             hosts_own()->resumed.bits |= kv_group_set_of(node->members[i].group).bits;
         }

@@ -26,7 +26,8 @@ static struct flood_command {
 
 void overload_draw(void)
 {
-    window_work = !world.bft && os_one_in(WORLDS_ONE_IN) ? os_spread(1, 8192) : 0;
+    const bool is_needed = world.need == WORLD_NEEDS_OVERLOAD;
+    window_work = !world.bft && (is_needed || os_one_in(WORLDS_ONE_IN)) ? os_spread(1, 8192) : 0;
 }
 
 OS_WRAP(node_admission_open, void, (struct node * node), (node))

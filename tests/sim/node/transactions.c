@@ -475,11 +475,14 @@ static void run_delete_range(kv_client *client)
     kv_result_free(result);
 }
 
+/* A split is hardest on keys that are away from their home. */
 static void run_move(kv_client *client)
 {
-    const kv_bytes key = key_of(any_key());
-    run.moved |= 1u << index_of(key);
-    (void)kv_move(client, &key, 1, (uint32_t)os_between(1, world.partitions + 1), NULL);
+    for (uint32_t left = world.splits ? 6 : 1; left > 0; left--) {
+        const kv_bytes key = key_of(any_key());
+        run.moved |= 1u << index_of(key);
+        (void)kv_move(client, &key, 1, (uint32_t)os_between(1, world.partitions + 1), NULL);
+    }
 }
 
 static void run_locked(kv_client *client)

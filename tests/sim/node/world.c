@@ -156,6 +156,7 @@ static bool meets_need(void)
 {
     switch (world.need) {
     case WORLD_NEEDS_NOTHING:
+    case WORLD_NEEDS_OVERLOAD:
     case WORLD_NEEDS_LONE_REPLICA: /* world_run has seen to it */
         return true;
     case WORLD_NEEDS_ONE_REPLICA:

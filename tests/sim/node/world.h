@@ -59,7 +59,8 @@ enum world_need {
     WORLD_NEEDS_PROCEDURES,   /* and three replicas */
     WORLD_NEEDS_BROKEN_LINK,  /* between such partitions; the operator breaks one more often */
     WORLD_NEEDS_OLD_WAITS,
-    WORLD_NEEDS_APART /* a group on nodes of its own */
+    WORLD_NEEDS_OVERLOAD, /* every world then has it */
+    WORLD_NEEDS_APART     /* a group on nodes of its own */
 };
 
 extern struct world {
