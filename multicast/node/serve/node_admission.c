@@ -173,7 +173,11 @@ uint64_t node_admission_take(struct node *node, struct node_member *member,
                              const struct wire_request *request, uint64_t work)
 {
     work += (uint64_t)(kv_group_set_count(request->destinations) - 1) * NODE_PARTNER_WORK;
-    node_window_take(&member->serve->window, work);
+    /* [A5] Light writers need the room, unless the links are the limit. */
+    if (!node_admission_is_named(node, member, request) ||
+        (request->body.size >= ORDER_BULKY_BYTES && !node_checkpoint_slows_writes(node, member))) {
+        node_window_take(&member->serve->window, work);
+    }
     if (node_window_wants_mark(&member->serve->window)) {
         node_admission_mark(node, member);
     }
