@@ -270,7 +270,8 @@ static void an_event_loop_goes_on(void)
     REQUIRE(kv_client_timeout_ms(client) == 0);
     submit_add(on_done, &write);
     while (!write.done) { /* An epoll from before the fork would never report the descriptor. */
-        REQUIRE(kv_client_timeout_ms(client) == 0 || kv_client_timeout_ms(client) == 1);
+        const int timeout_ms = kv_client_timeout_ms(client);
+        REQUIRE(timeout_ms == 0 || timeout_ms == 1);
         (void)kv_client_run(client, 0);
     }
     REQUIRE(write.status == KV_OK && kv_client_fd(client) == descriptor.fd);
