@@ -18,7 +18,7 @@
 #include "multicast/base/assert.h"
 #include "tests/sim/node/network.h"
 
-#define FIBERS_MAX  1024
+#define FIBERS_MAX  4096
 #define STACK_BYTES ((size_t)4 * 1024 * 1024)
 
 /* A run that takes longer has a process that never comes to rest. */

@@ -12,23 +12,24 @@ static struct uplink {
     TAILQ_HEAD(, uplink_flow) flows;
 } uplinks[OS_MACHINES];
 
+/* Small frames share a turn, as they share a packet. */
 static size_t move_bytes(struct uplink *uplink)
 {
     struct uplink_flow *flow = TAILQ_FIRST(&uplink->flows);
-    struct uplink_frame *frame = STAILQ_FIRST(&flow->frames);
-    const size_t bytes = MIN(frame->size - flow->begun, TURN_BYTES);
-    flow->begun += bytes;
-    flow->left += bytes;
+    const size_t moved = MIN(flow->given - flow->left, TURN_BYTES);
+    flow->begun += moved;
+    flow->left += moved;
     TAILQ_REMOVE(&uplink->flows, flow, next);
     if (flow->left < flow->given) {
         TAILQ_INSERT_TAIL(&uplink->flows, flow, next);
     }
-    if (flow->begun == frame->size) {
-        flow->begun = 0;
+    for (struct uplink_frame *frame;
+         (frame = STAILQ_FIRST(&flow->frames)) != NULL && flow->begun >= frame->size;) {
+        flow->begun -= frame->size;
         STAILQ_REMOVE_HEAD(&flow->frames, next);
         flow->on_left(flow->owner, frame);
     }
-    return bytes;
+    return moved;
 }
 
 static int run_uplink(void *context)
