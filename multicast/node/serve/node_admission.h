@@ -16,6 +16,7 @@
 #ifndef KV_NODE_NODE_ADMISSION_H
 #define KV_NODE_NODE_ADMISSION_H
 
+#include "multicast/node/serve/node_crowd.h"
 #include "multicast/node/serve/node_heavy.h"
 #include "multicast/node/serve/node_limit.h"
 #include "multicast/node/serve/node_lines.h"
@@ -53,6 +54,9 @@ struct node_backlog {
     uint32_t disk_pages; /* pages that the requests which are aside wait for */
     kv_instant disk_at;  /* time of the next poll of those requests */
     uint64_t *named;     /* hashes of commands that other groups have begun; NULL: none yet */
+    struct node_crowd crowd;
+    kv_instant crowd_at; /* time of the next look at its replies */
+    bool crowd_waits;    /* some reads may be waiting for it */
     struct node_heavy heavy;
     struct node_lines lines;
     struct node_limit_watch limit;

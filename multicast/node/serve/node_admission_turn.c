@@ -3,7 +3,9 @@
 #include "multicast/node/serve/serve_internal.h"
 
 /* A client that has not taken its answers is checked again after this time. */
-#define REST_US 1000
+#define REST_US       1000
+
+#define CROWD_LOOK_US 4000
 
 /* A refused command on several groups is kept while another group may still begin it, at most for a
  * second, and then for this time, in which that group says so. */
@@ -172,6 +174,37 @@ static void maybe_poll_disk(struct node *node)
         if (admission->counts->aside[lane] > 0) {
             node_queue_resume(admission->queue, lane, CAUSE_DISK);
         }
+    }
+}
+
+static bool has_crowd(const struct node_backlog *admission)
+{
+    return admission->crowd.count > 0 || admission->crowd_waits;
+}
+
+/* [A32] A look may ask the kernel about each connection, so not every turn has one. */
+static void maybe_look_at_crowd(struct node *node)
+{
+    struct node_backlog *admission = &node->serve->admission;
+    struct node_crowd *crowd = &admission->crowd;
+    if (!has_crowd(admission) || !kv_instant_reached(admission->crowd_at, node->now)) {
+        return;
+    }
+    admission->crowd_at = kv_instant_add(node->now, CROWD_LOOK_US);
+    for (uint32_t i = crowd->count; i > 0; i--) {
+        const struct net_route *route = &crowd->replies[i - 1].route;
+        const enum node_crowd_link link = net_server_has_lost(node->net, route) ? NODE_CROWD_LOST
+                                          : net_server_is_backed_up(node->net, route)
+                                              ? NODE_CROWD_BACKED_UP
+                                              : NODE_CROWD_FREE;
+        node_crowd_look(crowd, i - 1, link, node->now);
+    }
+    admission->crowd_waits = false;
+    const uint64_t first = node->now.us / CROWD_LOOK_US; /* The groups take turns. */
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        struct node_member *member = &node->members[(first + i) % node->member_count];
+        node_reads_serve_crowded(node, member);
+        admission->crowd_waits |= member->serve->reads_crowded > 0;
     }
 }
 
@@ -358,6 +391,7 @@ static void begin_heavy_writes(struct node *node)
 void node_admission_begin_writes(struct node *node)
 {
     maybe_poll_disk(node);
+    maybe_look_at_crowd(node);
     if (node->serve->admission.writes_rest) {
         node_queue_wake(node->serve->admission.queue);
         node->serve->admission.writes_rest = false;
@@ -469,6 +503,8 @@ void node_admission_end_turn(struct node *node)
     if (admission->counts->bytes > 0) {
         node_lines_offer(node, begin_write); /* before the next arrivals can take their room */
         shed(node);
+    }
+    if (admission->heavy.count > 0) {
         node_heavy_prune(node);
     }
     admission->reads_left = admission->read_work >= admission->read_work_max;
@@ -491,7 +527,7 @@ struct node_queue_facts node_admission_facts(const struct node *node)
         .lasted_us = admission->slow_since.us == 0 ? 0 : node->now.us - admission->slow_since.us};
 }
 
-kv_instant node_admission_deadline(const struct node *node)
+static kv_instant queue_deadline(const struct node *node)
 {
     const struct node_backlog *admission = &node->serve->admission;
     const struct node_queue_counts *counts = admission->counts;
@@ -517,4 +553,11 @@ kv_instant node_admission_deadline(const struct node *node)
     }
     return kv_instant_add(
         node->now, admission->reads_rest || admission->writes_rest ? REST_US : NODE_QUEUE_TICK_US);
+}
+
+kv_instant node_admission_deadline(const struct node *node)
+{
+    const struct node_backlog *admission = &node->serve->admission;
+    const kv_instant deadline = queue_deadline(node);
+    return has_crowd(admission) ? kv_instant_min(deadline, admission->crowd_at) : deadline;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* node_heavy: bounds the bytes of the commands on several groups that a node has begun
- * (docs/internals/protocol/admission.md, A20 to A23).
+ * (docs/internals/protocol/admission.md, A20 to A23, and A33).
  *
  * A window counts one copy of a command, until it is committed. But every group of the command
  * keeps a copy until all have executed it, and their votes may carry values. The sum is the
@@ -13,7 +13,7 @@
 #include "multicast/node/serve/node_queue.h"
 
 /* A command is heavy if it weighs this much more than one copy. */
-#define NODE_HEAVY_BYTES (UINT64_C(256) * 1024)
+#define NODE_HEAVY_BYTES (UINT64_C(64) * 1024)
 
 /* The weight of the heavy commands that run may reach this part of the queue's limit. */
 #define NODE_HEAVY_PART 4
@@ -27,11 +27,15 @@ struct node_member;
 struct node_heavy {
     bool has_turn; /* the request that is being begun has waited, and goes before all others */
     uint32_t count;
-    uint64_t took_us; /* the time of the last command that has ended */
+    uint64_t took_us;        /* the time of the last command that has ended */
+    uint32_t late_count;     /* commands in a row that have ended after their target time */
+    uint32_t count_max;      /* the limit that follows from that; 0: there is none */
+    kv_instant limited;      /* when `count` was last at that limit */
+    kv_instant newest_until; /* the newest request goes first until then */
     struct node_heavy_command {
         kv_message_id id;
         kv_group_id group; /* the first group that has ordered it on this node */
-        uint64_t weight;
+        uint64_t weight, target_us;
         kv_instant began;
     } running[NODE_HEAVY_MAX];
 };
@@ -52,10 +56,10 @@ void node_heavy_take(struct node *node, const struct node_member *member,
 /* Forget the commands that have ended. */
 void node_heavy_prune(struct node *node);
 
-/* Return the request that has been aside longest if it would end too late, or else NULL. */
-struct node_queued *node_heavy_late(const struct node *node);
+/* Return a request that is aside, and would end too late or has no caller; or else NULL. */
+struct node_queued *node_heavy_late(struct node *node);
 
-/* Return the request that has been aside longest if there is room for it now, or else NULL. */
+/* Return the request whose turn it is if there is room for it now, or else NULL. */
 struct node_queued *node_heavy_next(const struct node *node);
 
 #endif

@@ -20,6 +20,12 @@
 /* After so much work of reads in a turn, each further one checks its connection. */
 #define UNASKED_WORK_MAX 32768
 
+/* So many reads may wait for a crowd, which leaves the other slots to small ones. */
+#define CROWDED_MAX (NODE_READS_MAX / 2)
+
+/* So many of them go on after one look, because each takes a search. */
+#define CROWDED_AT_ONCE_MAX 16
+
 /* Bytes of a body buffer that a free slot keeps: most reads name a key or a few. */
 #define READ_BODY_KEPT_MAX 1024
 
@@ -55,6 +61,8 @@ static void slot_give(struct node_member *member, struct node_read *read)
     if (read->body.capacity > READ_BODY_KEPT_MAX) {
         kv_buffer_close(&read->body);
     }
+    member->serve->reads_crowded -= read->is_crowded;
+    read->is_crowded = false;
     read->used = false;
     read->next_free = member->serve->read_free;
     member->serve->read_free = (uint32_t)(read - member->serve->reads) + 1;
@@ -161,9 +169,36 @@ static void send_answer(struct node *node, struct node_member *member, struct no
     reply.as.reply = read->reply;
     reply.as.reply.body = body;
     node_outbox_answer(&node->outbox, &read->route, &reply);
+    if (body.size >= NODE_CROWD_REPLY_BYTES) {
+        node_crowd_add(&node->serve->admission.crowd, &read->route, read->give_up, node->now);
+    }
     member->reads_served++;
     node_meter_answer(node, member->group, read->id, &read->timing);
     slot_give(member, read);
+}
+
+/* [A32] The reply is dropped, and the read runs again later. One reply serves all of its copies. */
+static void await_crowd(struct node *node, struct node_member *member, struct node_read *read)
+{
+    for (uint32_t i = 0; i < member->serve->read_capacity; i++) {
+        const struct node_read *other = &member->serve->reads[i];
+        if (other->is_crowded && kv_message_id_equal(other->id, read->id) &&
+            node_crowd_is_route(&other->route, &read->route)) {
+            slot_give(member, read);
+            return;
+        }
+    }
+    if (member->serve->reads_crowded == CROWDED_MAX) {
+        node_answer_outcome(node, &read->route, member->group, read->id, WIRE_OUTCOME_BUSY);
+        slot_give(member, read);
+        return;
+    }
+    read->runs = false;
+    read->index = (kv_index){0};
+    read->reply.outcome = 0;
+    read->is_crowded = true;
+    member->serve->reads_crowded++;
+    node->serve->admission.crowd_waits = true;
 }
 
 void node_port_answer_read(const struct node_port *port, const struct node_read_answer *answer)
@@ -183,6 +218,11 @@ void node_port_answer_read(const struct node_port *port, const struct node_read_
     port->node->slices.answer_bytes_left -= (int64_t)answer->body.size;
     node_meter_work(port->node, &(struct node_begun){member->group, read->route.user,
                                                      kv_buffer_slice(&read->body), work});
+    if (answer->body.size >= NODE_CROWD_REPLY_BYTES &&
+        node_crowd_holds(&port->node->serve->admission.crowd, port->node->now)) {
+        await_crowd(port->node, member, read);
+        return;
+    }
     if (answer->leads_at.us <= read->arrived.us) {
         send_answer(port->node, member, read, answer->body);
         return;
@@ -269,7 +309,8 @@ static bool has_to_wait(const struct node *node, const struct net_route *route)
     const struct node_backlog *admission = &node->serve->admission;
     const bool asks = admission->read_work == 0 || admission->read_work >= UNASKED_WORK_MAX;
     return node_admission_holds_reads(admission) ||
-           (asks && net_server_is_backed_up(node->net, route));
+           (asks &&
+            (net_server_is_backed_up(node->net, route) || net_server_has_lost(node->net, route)));
 }
 
 static void on_confirmed(struct node *node, struct node_member *member, struct node_read *read)
@@ -329,6 +370,35 @@ void node_reads_unpark(struct node *node, struct node_member *member)
                 node, member,
                 &(struct raft_read){.token = i, .index = read->index, .ready = leads(member)});
         }
+    }
+}
+
+/* Refuse the reads that wait in vain for the crowd, and return the one with the most time left. */
+static struct node_read *best_crowded(struct node *node, struct node_member *member)
+{
+    struct node_read *best = NULL;
+    for (uint32_t i = 0; i < member->serve->read_capacity; i++) {
+        struct node_read *read = &member->serve->reads[i];
+        if (read->is_crowded && (!leads(member) || kv_instant_reached(read->give_up, node->now))) {
+            node_answer_outcome(node, &read->route, member->group, read->id, WIRE_OUTCOME_BUSY);
+            slot_give(member, read);
+        } else if (read->is_crowded && (best == NULL || read->give_up.us > best->give_up.us)) {
+            best = read;
+        }
+    }
+    return best;
+}
+
+void node_reads_serve_crowded(struct node *node, struct node_member *member)
+{
+    for (uint32_t i = 0; i < CROWDED_AT_ONCE_MAX && member->serve->reads_crowded > 0; i++) {
+        struct node_read *read = best_crowded(node, member);
+        if (read == NULL || node_crowd_holds(&node->serve->admission.crowd, node->now)) {
+            return;
+        }
+        read->is_crowded = false;
+        member->serve->reads_crowded--;
+        on_confirmed(node, member, read);
     }
 }
 

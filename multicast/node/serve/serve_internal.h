@@ -20,6 +20,7 @@ struct node_member_serve {
     uint32_t read_capacity;
     uint32_t read_free;     /* This is the first free slot plus 1, or 0 if there is none. */
     uint32_t reads_parked;  /* This many reads are confirmed, and wait for deliveries. */
+    uint32_t reads_crowded; /* This many wait until a large reply may leave. */
     uint32_t reads_running; /* The application has this many reads. */
     kv_instant led_at;      /* The replica last knew a leader then, or needed none. */
     /* The operator's log has last reported these three. */

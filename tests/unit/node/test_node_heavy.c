@@ -214,6 +214,57 @@ static void a_heavy_command_that_would_end_too_late_is_refused(void **state)
     assert_int_equal(rig.node->serve->admission.refusals, 1);
 }
 
+/* Eight of these have room in the limit on weights. */
+#define BULKY_BYTES (WIDE_BYTES / 4)
+
+static void end_late(uint64_t first, uint64_t last)
+{
+    for (uint64_t sequence = first; sequence <= last; sequence++) {
+        assert_true(offer(1, sequence, BULKY_BYTES));
+    }
+    rig.node->now.us += 1500000;
+    for (uint64_t sequence = first; sequence <= last; sequence++) {
+        finish(1, sequence);
+    }
+}
+
+static void after_late_commands_only_two_run_and_prompt_ones_raise_that(void **state)
+{
+    (void)state;
+    end_late(1, 4);
+    assert_true(offer(1, 5, BULKY_BYTES) && offer(1, 6, BULKY_BYTES));
+    assert_false(offer(1, 7, BULKY_BYTES) || offer(1, 8, BULKY_BYTES) || offer(1, 9, BULKY_BYTES));
+    finish(1, 5);
+    assert_true(is_ordered(1, 7) && is_ordered(1, 8));
+    assert_false(is_ordered(1, 9));
+}
+
+static void stuck_commands_are_no_sign_of_load(void **state)
+{
+    (void)state;
+    assert_true(offer(1, 1, BULKY_BYTES) && offer(1, 2, BULKY_BYTES));
+    rig.node->now.us += 3000000;
+    for (uint64_t sequence = 3; sequence <= 8; sequence++) {
+        assert_true(offer(1, sequence, BULKY_BYTES));
+    }
+}
+
+static void the_newest_goes_first_once_a_command_has_waited_in_vain(void **state)
+{
+    (void)state;
+    end_late(1, 2);
+    assert_true(offer(1, 3, BULKY_BYTES) && offer(1, 4, BULKY_BYTES));
+    assert_false(offer(1, 5, BULKY_BYTES));
+    rig.node->now.us += BUDGET_MS * 1000 * 2 / 3;
+    assert_false(offer(1, 6, BULKY_BYTES) || offer(1, 7, BULKY_BYTES));
+    assert_int_equal(rig.node->serve->admission.refusals, 1);
+    rig.node->serve->admission.heavy.running[0].began = rig.node->now;
+    rig.node->serve->admission.heavy.running[0].target_us = 0; /* so the limit stays at two */
+    finish(1, 3);
+    assert_true(is_ordered(1, 7));
+    assert_false(is_ordered(1, 6));
+}
+
 static void the_oracle_counts_the_values_that_may_move(void **state)
 {
     (void)state;
@@ -265,6 +316,9 @@ int main(void)
         TEST(a_heavy_command_waits_for_the_checkpoints_of_all_its_groups),
         TEST(stuck_commands_hold_back_others_only_for_a_while),
         TEST(a_heavy_command_that_would_end_too_late_is_refused),
+        TEST(after_late_commands_only_two_run_and_prompt_ones_raise_that),
+        TEST(stuck_commands_are_no_sign_of_load),
+        TEST(the_newest_goes_first_once_a_command_has_waited_in_vain),
         TEST(the_oracle_counts_the_values_that_may_move),
         TEST(new_work_waits_for_the_window_of_the_oracle_and_a_renewal_does_not),
         TEST(splits_are_advised_for_large_buckets_until_they_are_allowed),
