@@ -91,6 +91,7 @@ void client_make(const struct client_settings *settings, kv_instant now, struct 
     TAILQ_INIT(&client->waiting_loads);
     TAILQ_INIT(&client->waiting_room);
     TAILQ_INIT(&client->held);
+    TAILQ_INIT(&client->spanning.line);
     TAILQ_INIT(&client->sessions);
     wire_command_new(&client->command);
     wire_answer_new(&client->answer);
@@ -191,6 +192,7 @@ static void client_on_time(struct client *client)
     }
     client_pump(client); /* a window may have been full for too long */
     client_large_pump(client);
+    client_spanning_pump(client);
     if (kv_instant_reached(client->hello_at, client->now)) {
         client_say_hello(client);
     }

@@ -337,7 +337,7 @@ static void client_on_answered(struct client *client, struct client_operation *o
     }
     client_note_response(client, operation);
     if (leg != NULL) {
-        client_overload_on_answer(&client->groups[leg->group.value]);
+        client_overload_on_answer(client, operation, leg);
     }
     if (operation->gather != NULL) {
         client_gather_on_answer(client, operation, leg, response);

@@ -347,6 +347,9 @@ static const char *client_why_waiting(const struct client *client,
         return "earlier large commands of this client left no time for this one; submit fewer at "
                "once, or allow more time";
     }
+    if (operation->list == &client->spanning.line) {
+        return CLIENT_WHY_OVERLOADED;
+    }
     if (operation->list == &client->waiting_loads) {
         return "the oracle did not report which partition has the fewest keys";
     }

@@ -9,7 +9,8 @@
 /* A refusal, an answer, and whether a sending is to be treated as refused. */
 void client_overload_on_busy(struct client *client, const struct client_operation *operation,
                              struct client_leg *leg);
-void client_overload_on_answer(struct client_group *group);
+void client_overload_on_answer(struct client *client, const struct client_operation *operation,
+                               const struct client_leg *leg);
 bool client_overload_holds(struct client *client, const struct client_operation *operation,
                            struct client_leg *leg);
 

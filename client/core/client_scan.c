@@ -118,6 +118,10 @@ void client_scan_start(struct client *client, struct client_operation *operation
     const uint32_t count = operation->aimed
                                ? (uint32_t)(operation->body.size / sizeof(struct client_view))
                                : client->partitions;
+    if (client_spanning_holds(client, operation,
+                              kv_group_set_without(kv_group_set_up_to(count), KV_GROUP_ORACLE))) {
+        return;
+    }
     if (client->parts + count > CLIENT_PARTS_MAX) {
         client_fail(client, operation, CLIENT_UNAVAILABLE, "too many scans are in progress");
         return;
@@ -332,6 +336,7 @@ static void client_scan_finish(struct client *client, struct client_operation *o
     memcpy(client->answer->rows, scan->rows, scan->row_count * sizeof *scan->rows);
     const bool alone = scan->part_count == 1;
     operation->answered_by = (kv_group_id){alone ? 1 : 0};
+    client_spanning_on_answer(client, operation);
     client_tell(client, operation, CLIENT_ANSWERED, alone ? reply : NULL, "");
     client_release(client, operation);
 }

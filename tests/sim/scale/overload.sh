@@ -43,4 +43,5 @@ expect "executed for each answered one" "$executed" "<= 1.2"
 overload "PUTs" 2 0.75 connections=64
 overload "MGETs" 2 0.75 keys=10 get=1 connections=64
 overload "MPUTs on two partitions" 2 0.5 partitions=2 apart=1 keys=2 span=100 connections=16
+overload "Locks" 4 0.6 locks=1 records=50000 connections=16
 exit "$missed"

@@ -91,12 +91,93 @@ static void a_read_is_not_sent_again_to_a_node_that_answers_slowly(void **state)
     assert_int_equal(resent, 0);
 }
 
+static uint32_t sent_by(struct bench *bench, uintptr_t tag, const struct wire_command *command,
+                        uint64_t time_us)
+{
+    bench_skip(bench);
+    assert_int_equal(bench_submit_command(bench, tag, command, time_us, false), STATUS_OK);
+    return bench->send_count - bench->send_next;
+}
+
+static struct wire_command *lock_command(void)
+{
+    struct wire_command *lock = bench_command(WIRE_OP_LOCK, (const char *[]){"a", NULL}, "");
+    lock->ttl_ms = 1000;
+    return lock;
+}
+
+static void an_overloaded_oracle_gets_fewer_locks_and_every_unlock(void **state)
+{
+    struct bench *bench = *state;
+    uint32_t locks = 0;
+    assert_int_equal(sent_by(bench, 1, lock_command(), 300 * MS), 1);
+    const struct bench_send send = bench_expect_send(bench);
+    bench->now.us += 250 * MS;
+    bench_refuse(bench, &send, WIRE_OUTCOME_BUSY, 0);
+    for (uintptr_t tag = 2; tag < 20; tag++) {
+        locks += sent_by(bench, tag, lock_command(), SECOND);
+        struct wire_command *unlock = bench_command(WIRE_OP_UNLOCK, (const char *[]){NULL}, "");
+        unlock->token.clock.value = tag;
+        assert_int_equal(sent_by(bench, 100 + tag, unlock, SECOND), 1);
+    }
+    assert_int_equal(locks, 1);
+}
+
+/* Its limit tells a scan from the others. */
+static uint32_t scan(struct bench *bench, uint32_t limit, uint64_t time_us)
+{
+    struct wire_command *command =
+        bench_command(WIRE_OP_SCAN, (const char *[]){"a", "z", NULL}, "");
+    command->limit = limit;
+    return sent_by(bench, limit, command, time_us);
+}
+
+static void overload_with_a_scan(struct bench *bench)
+{
+    assert_int_equal(scan(bench, 100, 300 * MS), 2);
+    const struct bench_send send = bench_expect_send(bench);
+    bench->now.us += 250 * MS;
+    bench_refuse(bench, &send, WIRE_OUTCOME_BUSY, 0);
+    bench_advance(bench, 2 * CLIENT_OVERLOAD_US);
+    bench_assert_completed(bench, 100, CLIENT_UNAVAILABLE);
+    bench_welcome(bench, 2, CLIENT_OUTSTANDING_MAX);
+}
+
+static void after_an_overload_two_scans_run_and_the_newest_go_first(void **state)
+{
+    struct bench *bench = *state;
+    overload_with_a_scan(bench);
+    for (uint32_t limit = 1; limit <= 3; limit++) {
+        assert_int_equal(scan(bench, limit, 100 * MS), 0);
+    }
+    bench_advance(bench, MS);
+    for (uint32_t part = 0; part < 4; part++) {
+        assert_int_equal(bench_next_request(bench, 0).limit, 3 - part / 2);
+    }
+    assert_int_equal(offer(bench, 1, 100), 100);
+    bench_advance(bench, 100 * MS);
+    assert_non_null(strstr(bench_completion(bench, 1)->why, "overloaded"));
+}
+
+static void the_limit_on_scans_ends_by_itself(void **state)
+{
+    struct bench *bench = *state;
+    overload_with_a_scan(bench);
+    bench->now.us += 10 * SECOND;
+    for (uint32_t limit = 1; limit <= 10; limit++) {
+        assert_int_equal(scan(bench, limit, SECOND), 2);
+    }
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, open_bench, close_bench)
     const struct CMUnitTest tests[] = {
         TEST(an_overloaded_group_gets_little_more_than_it_answers),
         TEST(a_prompt_refusal_slows_only_its_own_operation),
+        TEST(an_overloaded_oracle_gets_fewer_locks_and_every_unlock),
+        TEST(after_an_overload_two_scans_run_and_the_newest_go_first),
+        TEST(the_limit_on_scans_ends_by_itself),
         TEST(a_read_is_not_sent_again_to_a_node_that_answers_slowly),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
