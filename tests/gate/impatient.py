@@ -1,21 +1,23 @@
 """The callers of impatient.sh. They arrive at a fixed rate, close their connection after their patience, and try again twice."""
 import collections
+import json
 import os
 import random
 import re
 import select
 import socket
+import subprocess
 import time
 import unittest
 
-from rig import PATIENCE_S, Gate, Wire, pack, place, until
+from rig import PATIENCE_S, Gate, Wire, pack, place, program, until
 
 KEYS = 300
 TRIES = 3
 CAPACITY_S, BURST_S, RECOVERY_S, CALM_S = 4, 10, 10, 6
 BURST, CALM = 3.5, 0.5  # of the capacity
 RUNS = 3  # a stall of the machine can spoil one; without shedding, all fail
-PAIRS = [(f"k{i:03}", os.urandom(random.randint(40000, 50000)).hex().encode()) for i in range(KEYS)]
+PAIRS = [(f"k{i:03}", os.urandom(45000).hex().encode()) for i in range(KEYS)]
 
 
 def http(target, body=b""):
@@ -24,6 +26,9 @@ def http(target, body=b""):
 
 def reply_size(start):
     """The size of a good Redis or HTTP reply that starts with these bytes; 0 for an error; None if it is too early to tell."""
+    if start.startswith(b"*2\r\n"):  # two values of one size
+        first = reply_size(start[4:])
+        return first and 4 + 2 * first
     found = re.match(rb"\+OK\r\n()|\$(\d+)\r\n|HTTP/1.1 2.*?Content-Length: (\d+).*?\r\n\r\n", start, re.S)
     if found:
         return found.end() + (int(found[2]) + 2 if found[2] else int(found[3] or 0))
@@ -148,6 +153,13 @@ class Impatient(unittest.TestCase):
     def test_redis_reads(self):
         self.assert_overload_ends(self.gate.redis, [pack("get", key) for key, _ in PAIRS])
 
+    def test_redis_writes_to_two_partitions(self):
+        halves = [(key, value[:len(value) // 2]) for key, value in PAIRS]
+        self.assert_overload_ends(self.gate.redis, [pack("mset", *a, *b) for a, b in zip(halves, halves[1:])])
+
+    def test_redis_reads_of_two_partitions(self):
+        self.assert_overload_ends(self.gate.redis, [pack("mget", a[0], b[0]) for a, b in zip(PAIRS, PAIRS[1:])])
+
     def test_http_writes(self):
         self.assert_overload_ends(self.gate.http, [http("PUT /v1/keys/" + key, value) for key, value in PAIRS])
 
@@ -174,3 +186,36 @@ class Impatient(unittest.TestCase):
         """The line is a second or two long, for longer than the gateway's timeout."""
         requests = [pack("set", *pair) for pair in PAIRS]
         self.assertTrue(any(max(closed_loop(self.gate.redis, requests, 40, 8)) < float("inf") for _ in range(RUNS)))
+
+
+class Library(unittest.TestCase):
+    """Callers of libkv state a timeout of 2 s, and stay connected. KV_RELEASED has an older release to take them from."""
+
+    def bench(self, *options):
+        released = os.environ.get("KV_RELEASED")
+        words = [os.path.join(released, "bin/kvbench") if released else program("kvbench"), "run", "-o", "json"]
+        words += ["--records", "200", "--value-bytes", "90000", *map(str, options)]
+        return subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
+
+    def story(self, *workload):
+        until(links_are_quiet)
+        closed = self.bench(*workload, "--no-load", "--clients", 12, "--timeout", "60s", "--seconds", CAPACITY_S)
+        capacity = json.loads(closed.communicate()[0])["run"]["throughput"]
+        common = (*workload, "--no-load", "--clients", 1000, "--connections", 4, "--timeout", "2s", "--arrivals", "constant")
+        runs = [self.bench(*common, "--rate", round(capacity * CALM), "--seconds", BURST_S + RECOVERY_S + CALM_S),
+                self.bench(*common, "--rate", round(capacity * (BURST - CALM)), "--seconds", BURST_S, "--seed", 2)]
+        calm, burst = [json.loads(run.communicate()[0])["run"]["timeline"] for run in runs]
+        in_burst = sum(second["operations"] - second["failed"] for second in calm[:BURST_S] + burst[:BURST_S])
+        later = sum(second["operations"] - second["failed"] for second in calm[BURST_S + RECOVERY_S:])
+        print(f"capacity {capacity:.0f}/s; answered {in_burst / BURST_S:.0f}/s in the burst, and {later / CALM_S:.0f}/s later", flush=True)
+        return in_burst / (capacity * BURST_S), later / (round(capacity * CALM) * CALM_S)
+
+    def test_overload_ends(self):
+        loader = self.bench("--workload", "put", "--load-only", "--clients", 4, "--timeout", "60s")
+        loader.communicate()
+        self.assertEqual(loader.returncode, 0)
+        for workload in (["put"], ["get"], ["put", "--multi", 100]):
+            with self.subTest(workload):
+                print(*workload, flush=True)
+                results = (self.story("--workload", *workload) for _ in range(RUNS))
+                self.assertTrue(any(in_burst >= 0.6 and later >= 0.9 for in_burst, later in results))

@@ -19,6 +19,7 @@
 #define NODE_BYTES_PER_SECOND   2500000
 #define CLIENT_BYTES_PER_SECOND 1000000
 
+#define WARMING_US              (6 * OS_SECOND) /* until links are full, and locks and keys expire */
 #define CAPACITY_US             (6 * OS_SECOND)
 #define BURST_US                (10 * OS_SECOND)
 #define CALMING_US              (10 * OS_SECOND)
@@ -138,7 +139,8 @@ static void count_try(struct request *request, kv_status status)
 static void try_once(struct request *request, kv_done done)
 {
     kv_op op = next_command();
-    op.deadline_us = kv_now_us() + run.callers->timeout_us;
+    op.deadline_us =
+        kv_now_us() + (run.began == 0 ? CLUSTER_PATIENCE_MS * OS_MS : run.callers->timeout_us);
     request->tries++;
     const kv_status status = kv_submit(request->client, &op, done, request);
     cluster_require(status, "submit the row's command");
@@ -219,24 +221,25 @@ static int offer_through_client(void *unused)
     return offer_load(client);
 }
 
-/* The first third of the time fills the links. */
 static double measure_capacity(void)
 {
     kv_client *client = cluster_open_client();
     const uint64_t began = os.now;
     uint32_t before = 0;
-    while (os.now < began + CAPACITY_US && run.answers < CAPACITY_MAX * CAPACITY_US / OS_SECOND) {
-        before = os.now < began + CAPACITY_US / 3 ? run.answers : before;
+    bool is_light = false;
+    while (os.now < began + WARMING_US + CAPACITY_US && !is_light) {
+        before = os.now < began + WARMING_US ? run.answers : before;
         while (kv_client_outstanding(client) < CAPACITY_DEPTH) {
             begin_shared(client);
         }
         (void)kv_client_run(client, 50);
+        is_light = run.answers > CAPACITY_MAX * (1 + (os.now - began) / OS_SECOND);
     }
-    const bool is_light = os.now < began + CAPACITY_US;
-    const double capacity = 1.5 * (run.answers - before) * OS_SECOND / CAPACITY_US;
+    const double capacity = (double)(run.answers - before) * OS_SECOND / CAPACITY_US;
     while (kv_client_outstanding(client) > 0) {
         (void)kv_client_run(client, 50);
     }
+    KV_ASSERT(is_light || capacity > 0);
     return is_light ? 0 : capacity;
 }
 
@@ -321,7 +324,7 @@ static void maybe_run_case(void)
     struct os_process *const self = os.self;
     char name[64];
     (void)snprintf(name, sizeof name, "%s/%s/%s", run.callers->name, run.form->name, run.row->name);
-    if (fnmatch(options.pattern, name, 0) != 0 ||
+    if (fnmatch(options.pattern, name, FNM_EXTMATCH) != 0 ||
         shared->numbered++ % options.shares != options.share) {
         return;
     }
