@@ -56,9 +56,10 @@ static inline uint32_t gate_lane_of_operation(const kv_client *client, const kv_
     return gate_lane_of(partitions);
 }
 
-/* One user's windows. Zero has none. [gate.md, R56] */
+/* One user's windows. Zero has none. All lanes of several partitions share one, because the least
+ * size of many windows would add up to more than the store can do in time. [gate.md, R56] */
 struct gate_windows {
-    struct window *of[GATE_LANES][2];
+    struct window *of[KV_GROUPS_MAX + 1][2];
 };
 
 #define GATE_BACKLOG_TEXT                                                                          \
@@ -68,7 +69,7 @@ struct gate_windows {
 static inline struct window *gate_window_of(struct gate_windows *windows, uint32_t lane,
                                             bool writes)
 {
-    struct window **window = &windows->of[lane][writes];
+    struct window **window = &windows->of[lane < KV_GROUPS_MAX ? lane : KV_GROUPS_MAX][writes];
     if (*window == NULL) {
         *window = kv_alloc(sizeof **window);
         window_init(*window);
@@ -78,7 +79,7 @@ static inline struct window *gate_window_of(struct gate_windows *windows, uint32
 
 static inline void gate_windows_close(struct gate_windows *windows)
 {
-    for (uint32_t lane = 0; lane < GATE_LANES; lane++) {
+    for (uint32_t lane = 0; lane <= KV_GROUPS_MAX; lane++) {
         kv_free(windows->of[lane][0]);
         kv_free(windows->of[lane][1]);
     }

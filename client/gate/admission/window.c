@@ -22,6 +22,9 @@
  * because then its requests wait for a lock or a failure, and must not keep others out. */
 #define OPEN_AFTER_US 2000000
 
+/* Requests whose callers have gone may fill this part of a window that limits. */
+#define GONE_PART 2
+
 /* The newest reply has this part in the average. */
 #define REPLY_PARTS 4
 
@@ -159,6 +162,11 @@ struct window_ticket *window_next(struct window *window, uint64_t now_us)
     }
     struct window_ticket *ticket = choose(window, now_us);
     KV_ASSERT(ticket->state == WINDOW_WAITS);
+    /* [GW3] A full window would make the next caller wait, and then give up too. */
+    if (ticket->gone && window->limits && window->running_count > 0 &&
+        window->running_bytes >= window->answered_bytes / GONE_PART) {
+        return NULL;
+    }
     TAILQ_REMOVE(&window->line, ticket, in_line);
     run(window, ticket);
     return ticket;

@@ -14,7 +14,8 @@
  *             then while a ticket waits, call window_next until it returns NULL.
  * Invariants. GW1 `running_bytes` and `running_count` are those of the tickets that run.
  *             GW2 A ticket waits only while the window limits and is full, or behind another.
- *             GW3 A ticket whose caller has gone leaves the line after all others.
+ *             GW3 A ticket whose caller has gone leaves the line after all others. While the
+ *                 window limits, half of it counts as full for such a ticket.
  * Ownership.  The caller owns windows and tickets. Both stay in place until the ticket has left. */
 #ifndef CLIENT_GATE_ADMISSION_WINDOW_H
 #define CLIENT_GATE_ADMISSION_WINDOW_H

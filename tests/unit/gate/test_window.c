@@ -138,11 +138,17 @@ static void a_caller_who_has_gone_is_served_last(void **state)
     const uint32_t running = overload();
     struct window_ticket *last = &tickets[0];
     window_note_gone(&tickets[TICKETS - 1], now_us);
-    for (uint32_t i = running; i < TICKETS; i++) {
+    for (uint32_t i = running; i < TICKETS - 1; i++) {
         window_leave(last, /* answer */ NULL, now_us);
         last = window_next(&window, now_us);
-        assert_int_equal(last->gone, i == TICKETS - 1);
+        assert_false(last->gone);
     }
+    window_leave(last, /* answer */ NULL, now_us);
+    assert_null(window_next(&window, now_us)); /* The free place is for a caller who waits. */
+    for (uint32_t i = 1; i < running; i++) {
+        window_leave(&tickets[i], /* answer */ NULL, now_us);
+    }
+    assert_ptr_equal(window_next(&window, now_us), &tickets[TICKETS - 1]);
 }
 
 int main(void)
