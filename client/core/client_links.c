@@ -17,11 +17,6 @@
 /* A request needs so many response times, and CLIENT_TIMEOUT_US more. */
 #define NEEDED_ANSWERS 2
 
-/* For this time after a request was too late, all that have waited for this part of their time are
- * too. Otherwise every request would leave at its last moment, and many would just miss it. */
-#define HURRIED_US   2000000
-#define HURRIED_PART 4
-
 void client_links_note(struct client *client, kv_node_id node, bool is_backed_up)
 {
     client->nodes[node.value].link_bytes = is_backed_up ? CLIENT_LINK_BYTES : 0;
@@ -83,23 +78,16 @@ bool client_links_wait_on(struct client *client, const struct client_operation *
 
 /* [A28] A request that one of its groups may have begun is needed in any case. So is the rest of an
  * MGET, whose first parts would have been sent in vain. */
-static bool is_late(const struct client *client, const struct client_operation *operation,
-                    struct client_node *node)
+static bool is_late(const struct client *client, const struct client_operation *operation)
 {
-    if (!client_has_caller(operation) || client_is_in_doubt(operation) ||
-        (operation->gather != NULL && operation->sendings > 0)) {
-        return false;
-    }
     const uint64_t time_us =
         operation->deadline.us - MIN(operation->submitted.us, operation->deadline.us);
     const uint64_t needs_us =
         NEEDED_ANSWERS * client_response_us(client, operation) + CLIENT_TIMEOUT_US;
-    if (client->now.us + MIN(needs_us, time_us / 2) > operation->deadline.us) {
-        node->hurried_until = kv_instant_add(client->now, HURRIED_US);
-        return true;
-    }
-    return client->now.us < node->hurried_until.us &&
-           client->now.us - operation->submitted.us > time_us / HURRIED_PART;
+    const bool has_begun =
+        client_is_in_doubt(operation) || (operation->gather != NULL && operation->sendings > 0);
+    return client_has_caller(operation) && !has_begun &&
+           client->now.us + MIN(needs_us, time_us / 2) > operation->deadline.us;
 }
 
 /* Return whether any of the operation's legs is still held for this node. */
@@ -136,8 +124,7 @@ static bool release_all(struct client *client, kv_node_id id, bool also_late)
         }
         next = TAILQ_NEXT(operation, link);
         node->holds = false; /* The operation has its turn. */
-        holds =
-            release(client, operation, id, also_late || !is_late(client, operation, node)) || holds;
+        holds = release(client, operation, id, also_late || !is_late(client, operation)) || holds;
     }
     return holds;
 }

@@ -17,9 +17,8 @@ struct client_node {
     bool known;
     enum wire_refusal_reason foreign; /* its last word was such a refusal; 0: it was none */
     bool connected;
-    bool holds;               /* client_links.c: requests may be held for it */
-    uint32_t link_bytes;      /* that have been sent since its link last had room */
-    kv_instant hurried_until; /* Until then, only fresh ones leave while others are held. */
+    bool holds;          /* client_links.c: requests may be held for it */
+    uint32_t link_bytes; /* that have been sent since its link last had room */
     kv_instant heard;
     kv_instant silent_until;
     struct client_distance distance;

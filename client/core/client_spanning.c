@@ -3,6 +3,8 @@
  * next to nothing without overload. */
 #include "client/core/client_spanning.h"
 
+#include <sys/param.h>
+
 #include "client/core/client_internal.h"
 
 /* Only a node's refusal begins or prolongs the limit. If the line itself did, a limit that is too
@@ -28,6 +30,11 @@ static bool is_running(const struct client_operation *operation)
     return (operation->state == CLIENT_OPERATION_GATHERING ||
             (operation->state == CLIENT_OPERATION_SENT && operation->gather != NULL)) &&
            kv_group_set_count(operation->destinations) > 1;
+}
+
+static uint64_t prompt_us_of(const struct client_operation *operation)
+{
+    return (operation->deadline.us - operation->submitted.us) / PROMPT_PART;
 }
 
 void client_spanning_on_overload(struct client *client, const struct client_operation *operation,
@@ -69,7 +76,7 @@ void client_spanning_on_answer(struct client *client, const struct client_operat
         return; /* It has not come through the line. */
     }
     const uint64_t took_us = client->now.us - operation->began.us;
-    const uint64_t prompt_us = (operation->deadline.us - operation->submitted.us) / PROMPT_PART;
+    const uint64_t prompt_us = prompt_us_of(operation);
     if (took_us < prompt_us) {
         spanning->running_max++;
     } else if (took_us / 2 > prompt_us && spanning->running_max > RUNNING_MIN) {
@@ -77,12 +84,14 @@ void client_spanning_on_answer(struct client *client, const struct client_operat
     }
 }
 
+/* A slow read may wait for a failed group, and must not keep the others out. */
 static uint32_t count_running(const struct client *client)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < client->pool_end; i++) {
         const struct client_operation *operation = client->pool[i];
-        count += is_running(operation) &&
+        const uint64_t age_us = client->now.us - MAX(operation->began.us, operation->submitted.us);
+        count += is_running(operation) && age_us / 2 <= prompt_us_of(operation) &&
                  (operation->destinations.bits & client->spanning.groups.bits) != 0;
     }
     return count;

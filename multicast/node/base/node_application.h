@@ -53,7 +53,8 @@ struct node_verdict {
     enum node_admission admission;
     /* For ADMIT and PAUSED, this is the request's work beyond its bytes (node_admission.h). */
     uint64_t work;
-    uint64_t moved_bytes; /* and the most bytes of values that it may move between its groups */
+    uint64_t moved_bytes;  /* and the most bytes of values that it may move between its groups */
+    uint64_t answer_bytes; /* and of the values that this group would return */
 };
 
 enum node_event_kind {

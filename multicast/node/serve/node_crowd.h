@@ -26,6 +26,9 @@
 #define NODE_CROWD_LEAVING_MAX 4
 #define NODE_CROWD_US          10000000
 
+/* Meanwhile a reply counts only for this time, so that slow clients cannot keep the others out. */
+#define NODE_CROWD_LEAVING_US 500000
+
 /* A reply is prompt if it was not seen waiting after this time. Such a reply cannot have failed,
  * because its caller may have read it, and closed the connection, between two looks. */
 #define NODE_CROWD_PROMPT_US 250000
@@ -55,10 +58,15 @@ void node_crowd_add(struct node_crowd *crowd, const struct net_route *route, kv_
 void node_crowd_look(struct node_crowd *crowd, uint32_t i, enum node_crowd_link link,
                      kv_instant now);
 
+static inline bool node_crowd_limits(const struct node_crowd *crowd, kv_instant now)
+{
+    return now.us < crowd->limits_until.us;
+}
+
 /* Return whether a large reply has to wait. */
 static inline bool node_crowd_holds(const struct node_crowd *crowd, kv_instant now)
 {
-    return now.us < crowd->limits_until.us && crowd->count >= NODE_CROWD_LEAVING_MAX;
+    return node_crowd_limits(crowd, now) && crowd->count >= NODE_CROWD_LEAVING_MAX;
 }
 
 #endif

@@ -121,9 +121,13 @@ static bool has_room(const struct node *node, kv_group_set destinations)
     for (uint32_t i = 0; i < admission->heavy.count; i++) {
         weight += admission->heavy.running[i].weight;
     }
+    /* [A32] */
+    const bool is_crowded =
+        node_crowd_limits(&admission->crowd, node->now) &&
+        admission->heavy.count + admission->crowd.count >= NODE_CROWD_LEAVING_MAX;
     bool room = weight < admission->bytes_max / NODE_HEAVY_PART &&
                 admission->heavy.count < NODE_HEAVY_MAX && !is_at_limit(&admission->heavy) &&
-                !node_crowd_holds(&admission->crowd, node->now);
+                !is_crowded;
     for (uint32_t i = 0; room && i < node->member_count; i++) {
         const struct node_member *member = &node->members[i];
         const bool lags = member->slice.behind_since.us != 0 &&
@@ -212,7 +216,7 @@ struct node_queued *node_heavy_late(struct node *node)
     if (!is_in_vain(node, late)) {
         return NULL;
     }
-    if (heavy->count_max != 0) {
+    if (heavy->count_max != 0 || node_crowd_limits(&node->serve->admission.crowd, node->now)) {
         heavy->newest_until = kv_instant_add(node->now, CALM_US);
     }
     return late;

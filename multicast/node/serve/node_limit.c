@@ -77,7 +77,7 @@ static void vote(struct node *node)
 void node_limit_tick(struct node *node)
 {
     struct node_limit_watch *watch = &node->serve->admission.limit;
-    if (node_admission_has_backlog(node)) {
+    if (node_admission_has_backlog(node) || node->serve->admission.crowd_waits) {
         vote(node);
     }
     watch->at = node->now;

@@ -13,6 +13,8 @@
  *
  * [admission.md] A confirmation serves every read that had arrived when it was asked for. So reads
  * that wait in the queue need none of their own, once a later one has had its. */
+#include <sys/param.h>
+
 #include "multicast/node/serve/serve_internal.h"
 
 #define READS_FIRST 64
@@ -20,8 +22,12 @@
 /* After so much work of reads in a turn, each further one checks its connection. */
 #define UNASKED_WORK_MAX 32768
 
-/* So many reads may wait for a crowd, which leaves the other slots to small ones. */
-#define CROWDED_MAX (NODE_READS_MAX / 2)
+/* So many reads may wait for a crowd, which leaves the other slots to small ones. Their
+ * bodies have at most READ_BODY_KEPT_MAX. */
+#define CROWDED_MAX (NODE_READS_MAX / 4)
+
+/* They are refused when only this time, or half of theirs, is left (A13). */
+#define CROWDED_MARGIN_US 400000
 
 /* So many of them go on after one look, because each takes a search. */
 #define CROWDED_AT_ONCE_MAX 16
@@ -177,6 +183,20 @@ static void send_answer(struct node *node, struct node_member *member, struct no
     slot_give(member, read);
 }
 
+static void note_crowded_wait(struct node *node, const struct node_read *read)
+{
+    uint64_t *longest_us = &node->serve->admission.longest_wait_us[0];
+    *longest_us = MAX(*longest_us, node->now.us - read->arrived.us);
+}
+
+static void refuse_crowded(struct node *node, struct node_member *member, struct node_read *read)
+{
+    node->serve->admission.refusals++;
+    note_crowded_wait(node, read);
+    node_answer_outcome(node, &read->route, member->group, read->id, WIRE_OUTCOME_BUSY);
+    slot_give(member, read);
+}
+
 /* [A32] The reply is dropped, and the read runs again later. One reply serves all of its copies. */
 static void await_crowd(struct node *node, struct node_member *member, struct node_read *read)
 {
@@ -188,9 +208,8 @@ static void await_crowd(struct node *node, struct node_member *member, struct no
             return;
         }
     }
-    if (member->serve->reads_crowded == CROWDED_MAX) {
-        node_answer_outcome(node, &read->route, member->group, read->id, WIRE_OUTCOME_BUSY);
-        slot_give(member, read);
+    if (member->serve->reads_crowded == CROWDED_MAX || read->body.size > READ_BODY_KEPT_MAX) {
+        refuse_crowded(node, member, read);
         return;
     }
     read->runs = false;
@@ -354,6 +373,7 @@ void node_read_resume(struct node *node, struct node_member *member,
     }
     struct node_read *read = take_read(node, member, &arrival->route, &arrival->request);
     if (read != NULL) {
+        read->round = arrival->round;
         keep_request(node, read, &arrival->request, arrival->arrived);
         run_read(node, member, read);
     }
@@ -379,10 +399,13 @@ static struct node_read *best_crowded(struct node *node, struct node_member *mem
     struct node_read *best = NULL;
     for (uint32_t i = 0; i < member->serve->read_capacity; i++) {
         struct node_read *read = &member->serve->reads[i];
-        if (read->is_crowded && (!leads(member) || kv_instant_reached(read->give_up, node->now))) {
-            node_answer_outcome(node, &read->route, member->group, read->id, WIRE_OUTCOME_BUSY);
-            slot_give(member, read);
-        } else if (read->is_crowded && (best == NULL || read->give_up.us > best->give_up.us)) {
+        if (!read->is_crowded) {
+            continue;
+        }
+        const uint64_t margin_us = MIN(CROWDED_MARGIN_US, node->now.us - read->arrived.us);
+        if (!leads(member) || node->now.us + margin_us >= read->give_up.us) {
+            refuse_crowded(node, member, read);
+        } else if (best == NULL || read->give_up.us > best->give_up.us) {
             best = read;
         }
     }
@@ -398,6 +421,7 @@ void node_reads_serve_crowded(struct node *node, struct node_member *member)
         }
         read->is_crowded = false;
         member->serve->reads_crowded--;
+        note_crowded_wait(node, read);
         on_confirmed(node, member, read);
     }
 }

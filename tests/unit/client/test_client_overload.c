@@ -148,7 +148,7 @@ static void after_an_overload_two_scans_run_and_the_newest_go_first(void **state
     struct bench *bench = *state;
     overload_with_a_scan(bench);
     for (uint32_t limit = 1; limit <= 3; limit++) {
-        assert_int_equal(scan(bench, limit, 100 * MS), 0);
+        assert_int_equal(scan(bench, limit, limit == 1 ? 100 * MS : SECOND), 0);
     }
     bench_advance(bench, MS);
     for (uint32_t part = 0; part < 4; part++) {
@@ -157,6 +157,16 @@ static void after_an_overload_two_scans_run_and_the_newest_go_first(void **state
     assert_int_equal(offer(bench, 1, 100), 100);
     bench_advance(bench, 100 * MS);
     assert_non_null(strstr(bench_completion(bench, 1)->why, "overloaded"));
+}
+
+static void scans_without_an_answer_keep_others_out_only_briefly(void **state)
+{
+    struct bench *bench = *state;
+    overload_with_a_scan(bench);
+    assert_int_equal(scan(bench, 1, 400 * MS) + scan(bench, 2, 400 * MS), 0);
+    bench_advance(bench, MS);
+    assert_int_equal(scan(bench, 3, 400 * MS), 0);
+    assert_int_equal(bench_next_request(bench, 150 * MS).limit, 3);
 }
 
 static void the_limit_on_scans_ends_by_itself(void **state)
@@ -177,6 +187,7 @@ int main(void)
         TEST(a_prompt_refusal_slows_only_its_own_operation),
         TEST(an_overloaded_oracle_gets_fewer_locks_and_every_unlock),
         TEST(after_an_overload_two_scans_run_and_the_newest_go_first),
+        TEST(scans_without_an_answer_keep_others_out_only_briefly),
         TEST(the_limit_on_scans_ends_by_itself),
         TEST(a_read_is_not_sent_again_to_a_node_that_answers_slowly),
     };

@@ -97,6 +97,30 @@ static void callers_that_close_after_a_prompt_reply_are_no_crowd(void **state)
     assert_false(holds_beside(NODE_CROWD_LEAVING_MAX));
 }
 
+static void slow_replies_keep_others_out_only_briefly(void **state)
+{
+    (void)state;
+    end_slowly(NODE_CROWD_FAILURES, NODE_CROWD_LOST);
+    const kv_instant ends = crowd.limits_until;
+    assert_true(holds_beside(NODE_CROWD_WATCHED_MAX));
+    look_after(NODE_CROWD_LEAVING_US, NODE_CROWD_BACKED_UP);
+    assert_false(node_crowd_holds(&crowd, now));
+    end_slowly(NODE_CROWD_FAILURES, NODE_CROWD_LOST);
+    assert_int_equal(crowd.limits_until.us, ends.us);
+}
+
+static void patient_callers_have_not_failed_however_slow_they_are(void **state)
+{
+    (void)state;
+    send_replies(NODE_CROWD_FAILURES);
+    for (uint32_t i = 0; i < crowd.count; i++) {
+        crowd.replies[i].deadline = KV_INSTANT_NEVER;
+    }
+    look_after(NODE_CROWD_US, NODE_CROWD_BACKED_UP);
+    assert_int_equal(crowd.count, 0);
+    assert_false(holds_beside(NODE_CROWD_LEAVING_MAX));
+}
+
 static void a_reply_is_not_judged_before_its_link_has_it(void **state)
 {
     (void)state;
@@ -114,6 +138,8 @@ int main(void)
         TEST(slow_clients_of_which_some_fail_are_no_crowd),
         TEST(one_prompt_reply_shows_that_the_link_has_room),
         TEST(callers_that_close_after_a_prompt_reply_are_no_crowd),
+        TEST(slow_replies_keep_others_out_only_briefly),
+        TEST(patient_callers_have_not_failed_however_slow_they_are),
         TEST(a_reply_is_not_judged_before_its_link_has_it),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
