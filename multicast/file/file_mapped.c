@@ -2,6 +2,8 @@
 /* file_mapped: see the header. */
 #include "multicast/file/file_mapped.h"
 
+#include <errno.h>
+#include <fcntl.h>
 #include <limits.h>
 #include <setjmp.h>
 #include <stdbool.h>
@@ -9,7 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
+#include <unistd.h>
 
 /* A read needs less stack than this. A fault so close below its frame is a stack overflow, which
  * a procedure can cause on all replicas at once, and says nothing about the file. */
@@ -18,10 +20,14 @@
 /* A line of /proc/self/maps: six fields, the last of them a path. */
 #define MAPS_LINE_BYTES (PATH_MAX + 128)
 
+/* More than a signal's name, an address and a few words. */
+#define REPORT_BYTES 128
+
 struct attempt {
     sigjmp_buf way_out;
-    uintptr_t frame;              /* on the real stack, where a sanitizer may not keep this */
-    volatile uintptr_t bus_error; /* the address of a SIGBUS, or 0 */
+    uintptr_t frame;     /* on the real stack, where a sanitizer may not keep this */
+    volatile int signal; /* that has ended it, or 0 */
+    volatile uintptr_t address;
 };
 
 static _Thread_local struct attempt *volatile current;
@@ -31,30 +37,61 @@ static const int faults[] = {SIGBUS, SIGSEGV, SIGFPE};
 
 static struct sigaction former[FAULT_COUNT];
 
-/* The kernel sends the same SIGBUS for a page that the file does not have as for one that the disk
- * fails to read. In doubt it is the disk, because that costs no state. */
-static bool is_past_end_of_file(uintptr_t address)
+bool file_is_unreadable(int error)
+{
+    return error == EIO || error == EBADMSG || error == EUCLEAN;
+}
+
+static bool lacks_byte(const char *path, uint64_t offset)
+{
+    char byte;
+    const int file = open(path, O_RDONLY | O_CLOEXEC);
+    if (file < 0) {
+        return false;
+    }
+    const ssize_t size = pread(file, &byte, 1, (off_t)offset);
+    const bool lacks = size == 0 || (size < 0 && file_is_unreadable(errno));
+    (void)close(file);
+    return lacks;
+}
+
+/* The kernel sends the same SIGBUS for a page that the file does not have, for one that the disk
+ * has lost, and for a passing shortage. Only reading it again tells them apart. */
+static bool is_lost(uintptr_t address)
 {
     char line[MAPS_LINE_BYTES];
-    bool past = false;
+    bool lost = false;
     FILE *maps = fopen("/proc/self/maps", "re");
     if (maps == NULL) {
         return false;
     }
     while (fgets(line, sizeof line, maps) != NULL) {
         char *at = line;
-        struct stat file;
         line[strcspn(line, "\n")] = '\0';
         const char *path = strchr(line, '/');
         const uint64_t from = strtoull(at, &at, 16);
         const uint64_t to = strtoull(at + 1, &at, 16);
-        if (address >= from && address < to && path != NULL && stat(path, &file) == 0) {
+        if (address >= from && address < to && path != NULL) {
             const uint64_t offset = strtoull(at + strlen(" r--s "), NULL, 16);
-            past = offset + (address - from) >= (uint64_t)file.st_size;
+            lost = lacks_byte(path, offset + (address - from));
         }
     }
     (void)fclose(maps);
-    return past;
+    return lost;
+}
+
+/* A signal handler calls this too, so it uses no stdio. */
+static void report(int number, uintptr_t address, const char *context)
+{
+    char digits[2 * sizeof address + 1] = "";
+    char line[REPORT_BYTES] = "kvd: ";
+    for (size_t i = sizeof digits - 1; i > 0; i--, address /= 16) {
+        digits[i - 1] = "0123456789abcdef"[address % 16];
+    }
+    const char *name = number == SIGBUS ? "SIGBUS" : number == SIGSEGV ? "SIGSEGV" : "SIGFPE";
+    char *end = stpcpy(stpcpy(line + strlen(line), name), " at address 0x");
+    end = stpcpy(stpcpy(end, digits), context);
+    (void)!write(STDERR_FILENO, line, (size_t)(end - line));
 }
 
 /* Saving the signal mask would cost each read a system call, so it is repaired here. */
@@ -67,17 +104,21 @@ static enum status status_of_fault(const struct attempt *attempt)
         (void)sigaddset(&blocked, faults[i]);
     }
     (void)pthread_sigmask(SIG_UNBLOCK, &blocked, NULL);
-    if (attempt->bus_error != 0 && !is_past_end_of_file(attempt->bus_error)) {
-        return STATUS_IO;
+    if (attempt->signal == 0) {
+        return STATUS_CORRUPT;
     }
-    return STATUS_CORRUPT;
+    report(attempt->signal, attempt->address, " while reading a checkpoint\n");
+    if (attempt->signal != SIGBUS) {
+        return STATUS_INVALID;
+    }
+    return is_lost(attempt->address) ? STATUS_CORRUPT : STATUS_IO;
 }
 
 enum status file_mapped_read(enum status (*read)(void *context), void *context)
 {
     struct attempt attempt;
     attempt.frame = (uintptr_t)__builtin_frame_address(0);
-    attempt.bus_error = 0;
+    attempt.signal = 0;
     if (sigsetjmp(attempt.way_out, /* save the mask */ 0) != 0) {
         return status_of_fault(&attempt);
     }
@@ -105,12 +146,11 @@ void file_mapped_on_signal(const siginfo_t *signal)
     if (current == NULL || was_sent(signal)) {
         return;
     }
-    if (signal->si_signo == SIGBUS) {
-        current->bus_error = address;
-        file_mapped_abandon();
-    }
     const bool overflow = current->frame - address <= STACK_BYTES_MAX;
-    if (signal->si_signo == SIGFPE || (signal->si_signo == SIGSEGV && !overflow)) {
+    if (signal->si_signo == SIGBUS || signal->si_signo == SIGFPE ||
+        (signal->si_signo == SIGSEGV && !overflow)) {
+        current->signal = signal->si_signo;
+        current->address = address;
         file_mapped_abandon();
     }
 }
@@ -127,6 +167,8 @@ static void on_signal(int number, siginfo_t *signal, void *context)
     }
     if (was_sent(signal)) {
         (void)raise(number);
+    } else {
+        report(number, (uintptr_t)signal->si_addr, " ends this process\n");
     }
 }
 

@@ -8,6 +8,7 @@
 #define KV_FILE_FILE_MAPPED_H
 
 #include <signal.h>
+#include <stdbool.h>
 
 #include "multicast/base/status.h"
 
@@ -18,9 +19,15 @@ void file_mapped_watch(void);
 /* Return what `read` returns. It may be abandoned at any point, so it must not take a lock. No
  * address that it writes to may depend on the file. Any thread; calls do not nest.
  *
- * CORRUPT: it read outside the file, or divided by zero.
- * IO: the disk could not read a page of the file. */
+ * A signal and its address are written to stderr.
+ *
+ * CORRUPT: it read past the end of the file, or a page that the disk cannot read.
+ * IO: a page could not be read, but a second try did not confirm that.
+ * INVALID: it read unmapped memory or divided by zero, because of either damage or a bug. */
 enum status file_mapped_read(enum status (*read)(void *context), void *context);
+
+/* Return whether a read's errno means a bad sector, or one that fails the file system's checksum. */
+bool file_is_unreadable(int error);
 
 /* End this thread's file_mapped_read with CORRUPT. Returns if there is none. */
 void file_mapped_abandon(void);

@@ -61,6 +61,14 @@ void file_pages_request(const void *at, size_t bytes)
     }
 }
 
+void file_pages_release(const void *at, size_t bytes)
+{
+    char *first = page_of(at);
+    const size_t end = (size_t)((const char *)at - first) + bytes;
+    (void)madvise(first, end, MADV_POPULATE_READ); /* the kernel drops only pages that are mapped */
+    (void)madvise(first, end, MADV_PAGEOUT);
+}
+
 void file_page_wait(const void *at)
 {
     if (madvise(page_of(at), 1, MADV_POPULATE_READ) != 0 && errno == EINVAL) {

@@ -15,6 +15,9 @@ const void *file_pages_missing(const void *at, size_t bytes);
 /* Start reading those that are missing, without waiting. The kernel may ignore it. */
 void file_pages_request(const void *at, size_t bytes);
 
+/* Drop pages that were requested from the cache, once they have come. The kernel may ignore it. */
+void file_pages_release(const void *at, size_t bytes);
+
 /* Wait until this page is in memory. Before Linux 5.14 it only waits for a moment, so a caller
  * must limit its tries. */
 void file_page_wait(const void *at);

@@ -7,7 +7,8 @@
  * 2. A disk that takes a part of a write is full, but LMDB calls it an input/output error. The disk
  *    is asked.
  * 3. The file never shrinks. What is free in it for good is given back as holes, which LMDB fills
- *    when it needs them. */
+ *    when it needs them.
+ * 4. After a read has crashed, a child process tells whether the file is to blame. */
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -18,7 +19,8 @@
 #include <unistd.h>
 
 #include "multicast/file/file.h"
-#include "partition/store/store_lmdb_internal.h"
+#include "multicast/file/file_mapped.h"
+#include "partition/store/store_lmdb_page.h"
 
 /* Room that a disk must have so that it was not full a moment ago: more than LMDB writes at
  * once. */
@@ -74,6 +76,30 @@ static int visit_free_pages(MDB_txn *txn, uint64_t last,
 
 /* ---- Is it whole? ---- */
 
+int store_lmdb_file_check_metas(const char *directory)
+{
+    struct store_lmdb_meta metas[STORE_LMDB_META_PAGES] = {0};
+    struct file_path path;
+    struct stat about = {0};
+    const int file = file_path_join(&path, directory, "data.mdb", NULL) == STATUS_OK
+                         ? open(path.text, O_RDONLY | O_CLOEXEC)
+                         : -1;
+    if (file < 0) {
+        return 0; /* LMDB reports what is wrong */
+    }
+    const bool is_read =
+        fstat(file, &about) == 0 && pread(file, &metas[0], sizeof metas[0], 0) >= 0 &&
+        pread(file, &metas[1], sizeof metas[1], metas[0].free_pages.page_bytes) >= 0;
+    const int error = is_read ? 0 : errno;
+    (void)close(file);
+    if (error != 0) {
+        return file_is_unreadable(error) ? MDB_CORRUPTED : error;
+    }
+    return about.st_size == 0 || store_lmdb_metas_agree(metas, (uint64_t)about.st_size)
+               ? 0
+               : MDB_CORRUPTED;
+}
+
 struct missing {
     size_t from;    /* the first page that the file does not have */
     uint64_t pages; /* of those that are missing: found to be free */
@@ -88,7 +114,7 @@ static void count_missing(void *context, const size_t *pages, size_t count)
 }
 
 /* How the child exits. */
-enum { LOOK_WHOLE, LOOK_TRUNCATED, LOOK_FAILED };
+enum { LOOK_WHOLE, LOOK_DAMAGED, LOOK_FAILED };
 
 /* In a child, which reads what may not be there. */
 static int look_at_free_pages(const struct store_lmdb *lmdb, size_t has, size_t wants)
@@ -106,11 +132,11 @@ static int look_at_free_pages(const struct store_lmdb *lmdb, size_t has, size_t 
     if (code != 0 && store_lmdb_status(code) != STATUS_CORRUPT) {
         return LOOK_FAILED;
     }
-    return code == 0 && missing.pages == wants - has ? LOOK_WHOLE : LOOK_TRUNCATED;
+    return code == 0 && missing.pages == wants - has ? LOOK_WHOLE : LOOK_DAMAGED;
 }
 
 /* What ends a process that reads a missing or wrong page. */
-static const int deadly[] = {SIGBUS, SIGSEGV, SIGABRT};
+static const int deadly[] = {SIGBUS, SIGSEGV, SIGABRT, SIGFPE};
 
 /* [Z6] A child that lacked memory or files, or was killed from outside, has found nothing. */
 static enum status finding_of(int ended)
@@ -120,7 +146,7 @@ static enum status finding_of(int ended)
             return STATUS_CORRUPT;
         }
     }
-    if (WIFEXITED(ended) && WEXITSTATUS(ended) == LOOK_TRUNCATED) {
+    if (WIFEXITED(ended) && WEXITSTATUS(ended) == LOOK_DAMAGED) {
         return STATUS_CORRUPT;
     }
     return ended == LOOK_WHOLE ? STATUS_OK : STATUS_IO;
@@ -160,6 +186,44 @@ enum status store_lmdb_file_check(const struct store_lmdb *lmdb)
     while (child > 0 && waitpid(child, &ended, 0) < 0 && errno == EINTR) {
     }
     return child < 0 ? STATUS_IO : finding_of(ended);
+}
+
+/* ---- Is it to blame for a crash? ---- */
+
+/* The node serves nothing meanwhile. The scrub after its restart reads what this has not reached. */
+#define JUDGE_SECONDS_MAX 10
+
+static bool is_judge; /* this process is the child */
+
+static _Noreturn void judge(const struct store_lmdb *crashed)
+{
+    struct store_lmdb_options options = crashed->options;
+    struct store_lmdb *lmdb = NULL;
+    struct store_lmdb_view *view = NULL;
+    struct store_lmdb_walk walk;
+    is_judge = true;
+    options.directory = crashed->directory;
+    options.read_only = true;
+    (void)signal(SIGALRM, SIG_DFL);
+    (void)alarm(JUDGE_SECONDS_MAX);
+    enum status status = store_lmdb_open(&options, &lmdb);
+    status = status != STATUS_OK ? status : store_lmdb_view_new(lmdb, &view);
+    status = status != STATUS_OK ? status : store_lmdb_view_walk(view, &walk);
+    _exit(status == STATUS_CORRUPT ? LOOK_DAMAGED : LOOK_WHOLE);
+}
+
+/* A bug may have overwritten this process's memory, and may crash the child as well. So only the
+ * child's failed check counts. */
+enum status store_lmdb_file_judge(const struct store_lmdb *lmdb)
+{
+    int ended = 0;
+    const pid_t child = is_judge ? -1 : fork();
+    if (child == 0) {
+        judge(lmdb);
+    }
+    while (child > 0 && waitpid(child, &ended, 0) < 0 && errno == EINTR) {
+    }
+    return WIFEXITED(ended) && WEXITSTATUS(ended) == LOOK_DAMAGED ? STATUS_CORRUPT : STATUS_INVALID;
 }
 
 /* ---- Is there room? ---- */

@@ -22,6 +22,12 @@
 /* With so many periods of log to write, a checkpoint no longer gives way to commands: memory would grow without end. */
 #define PERIODS_BEHIND_MAX 2
 
+/* A scrub reads this part of the write buffer's size at a time. Checkpoints wait only so long. */
+#define SCRUB_BUFFER_PART 8
+
+/* A node's scrubs read at most this, about 64 MB/s, so that they leave the disk to the clients. */
+#define SCRUB_BYTES_PER_US 64
+
 /* ---- Marks ----
  *
  *   u64 index  u64 term  u64 reach  u32 bytes of the configuration  configuration  state of the order, to the end
@@ -361,17 +367,42 @@ void node_checkpoint_fail(struct node *node, const struct node_member *member, e
         node_distrust(node, member, "its checkpoint is damaged");
         return;
     }
+    if (status == STATUS_INVALID) {
+        node_fail(node, status,
+                  "reading the checkpoint of group %u in %s has crashed, but another process finds "
+                  "no damage in it; this is a bug; nothing was changed, so restart the node, and "
+                  "report this log",
+                  (unsigned)member->group.value, node->settings.directory);
+        return;
+    }
     node_fail(node, status,
               "the checkpoint of group %u in %s: %s; check the disk and the limits on memory, "
               "and restart the node with the same directory",
               (unsigned)member->group.value, node->settings.directory, status_text(status));
 }
 
+uint64_t node_checkpoint_scrub_bytes(const struct node *node)
+{
+    return 1 + node->settings.memory_bytes / SCRUB_BUFFER_PART;
+}
+
+static void pause_scrubs(struct node *node)
+{
+    const kv_instant until =
+        kv_instant_add(node->now, node_checkpoint_scrub_bytes(node) / SCRUB_BYTES_PER_US);
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        kv_instant *at = &node->members[i].storage->cut.scrub_at;
+        *at = at->us < until.us ? until : *at;
+    }
+}
+
 void node_checkpoint_on_scrubbed(struct node *node, struct node_member *member, enum status result)
 {
     if (result == STATUS_END) {
         member->storage->cut.scrub_at = kv_instant_add(node->now, node->settings.scrub_us);
-    } else if (result != STATUS_OK) {
+    } else if (result == STATUS_OK) {
+        pause_scrubs(node);
+    } else {
         node_checkpoint_fail(node, member, result);
     }
 }

@@ -30,9 +30,6 @@
 /* Freeing a block of this size makes glibc trim the calling thread's arena. */
 #define TRIMMING_BLOCK_BYTES (128 * 1024)
 
-/* A scrub reads this part of the write buffer's size at a time. Checkpoints wait only so long. */
-#define SCRUB_BUFFER_PART 8
-
 /* Not before the first checkpoint, because calloc touches kept memory, and a node starts with large
  * tables that it hardly uses. */
 static void keep_free_memory(void)
@@ -165,7 +162,7 @@ void node_writer_open(struct node *node)
     node->storage->writer = kv_alloc_zero(1, sizeof *node->storage->writer);
     node->storage->writer->log = node->log;
     node->storage->writer->bell_fd = node->bell_fd;
-    node->storage->writer->scrub_bytes = 1 + node->settings.memory_bytes / SCRUB_BUFFER_PART;
+    node->storage->writer->scrub_bytes = node_checkpoint_scrub_bytes(node);
     pthread_mutex_init(&node->storage->writer->mutex, NULL);
     pthread_cond_init(&node->storage->writer->changed, NULL);
     const int failed =

@@ -21,7 +21,9 @@
 #include "partition/engine/engine.h"
 
 /* A fifth of a second of a warm cache: how long a restart takes must not grow with the state. */
-#define STATE_WALK_BYTES (UINT64_C(256) * 1024 * 1024)
+#define STATE_WALK_BYTES  (UINT64_C(256) * 1024 * 1024)
+
+#define STATE_BLOB_ENGINE "engine"
 
 struct calls_seat;
 

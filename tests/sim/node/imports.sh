@@ -12,7 +12,7 @@ harmless='^(_GLOBAL_OFFSET_TABLE_|__(asan|ubsan|sanitizer|gcov|ctype|errno|isoc|
 |v?(f|s|sn)?printf|f?put[cs]|putchar|f(close|error|flush|gets|read|write)|std(in|out|err)|open_memstream
 |sem_(init|destroy)|getopt_long|opt(arg|ind)|XXH.*|yaml_.*|json_.*|sodium_.*|crypto_(pwhash|shorthash|generichash|aead).*
 |pthread_(mutex|cond)(attr)?_(init|destroy|set.*|consistent)|pthread_(once|self)|sig(add|empty|fill)set|dlerror
-|pipe|waitpid|setrlimit|uname|gettid|__libc_current_sigrtmin)$'
+|stpcpy|alarm|pipe|waitpid|setrlimit|uname|gettid|__libc_current_sigrtmin)$'
 
 # Only on paths that a run does not take: btrfs, crash handlers, the writeback timer, LMDB's
 # lock file and copying, file systems that cannot sync a directory, denied access, and

@@ -62,10 +62,12 @@ static enum status touch(void *address)
     return *(volatile char *)address == 0 ? STATUS_END : STATUS_OK;
 }
 
+/* Only the end of the file proves damage. A bug could have made the other address. */
 static enum status read_outside_repeatedly(void)
 {
     for (size_t i = 0; i < 4; i++) {
-        if (file_mapped_read(touch, map + (1 + i % 2) * BLOCK) != STATUS_CORRUPT) {
+        if (file_mapped_read(touch, map + (1 + i % 2) * BLOCK) !=
+            (i % 2 == 0 ? STATUS_CORRUPT : STATUS_INVALID)) {
             return STATUS_OK;
         }
     }
@@ -78,7 +80,7 @@ static enum status read_outside_beside_procedures(void)
     return read_outside_repeatedly();
 }
 
-static void every_read_outside_the_file_is_corruption(void **state)
+static void every_read_outside_the_file_returns_a_status(void **state)
 {
     (void)state;
     assert_int_equal(outcome_of(read_outside_repeatedly), STATUS_END);
@@ -161,7 +163,7 @@ static void a_page_that_the_disk_cannot_read_is_no_corruption(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(every_read_outside_the_file_is_corruption),
+        cmocka_unit_test(every_read_outside_the_file_returns_a_status),
         cmocka_unit_test(other_faults_end_the_process),
         cmocka_unit_test(a_page_that_the_disk_cannot_read_is_no_corruption),
     };

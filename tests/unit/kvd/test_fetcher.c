@@ -74,6 +74,11 @@ static void protect(size_t first, size_t count, int rights)
         0);
 }
 
+void file_pages_release(const void *at, size_t bytes)
+{
+    (void)at, (void)bytes; /* only a scrub calls it */
+}
+
 void file_page_wait(const void *at)
 {
     (void)at;
