@@ -302,6 +302,8 @@ static void print_help(FILE *to)
           "       kvd check DIR                            verify the files of a stopped node\n"
           "       kvd restore --config FILE --node N --dir DIR BACKUP\n"
           "                                                restore one node of a new cluster\n"
+          "       kvd repair DIR [OTHER...] [--fill-from OLD]\n"
+          "                                                replace a node's damaged checkpoints\n"
           "       kvd salvage BACKUP DIR... [--fill-from OLD]\n"
           "                                                build a backup from surviving disks\n"
           "\n",

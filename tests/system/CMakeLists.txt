@@ -28,6 +28,9 @@ endforeach()
 foreach(test elastic_bank elastic_nodes elastic_partitions elastic_planner procedure_bank procedure_faults procedures salvage salvage_fill service_bank)
   kv_script(system ${test} ${test}.sh TIMEOUT 900)
 endforeach()
+foreach(part alone three two peers)
+  kv_script(system damaged_rows.${part} damaged_rows.sh ARGS ${part})
+endforeach()
 kv_python(system interrupts test_interrupts)
 
 if(NOT KV_SANITIZE) # which reserve terabytes

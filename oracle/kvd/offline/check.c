@@ -113,8 +113,8 @@ static bool look_in_child(const struct store_lmdb_options *options, struct check
     return said || child < 0;
 }
 
-static struct store_lmdb_options options_of(const char *path, kv_cluster_id cluster,
-                                            kv_group_id group, kv_node_id node)
+struct store_lmdb_options check_options(const char *path, kv_cluster_id cluster, kv_group_id group,
+                                        kv_node_id node)
 {
     struct store_lmdb_options options = {.directory = path,
                                          .map_bytes = CHECK_MAP_BYTES,
@@ -128,7 +128,7 @@ static struct store_lmdb_options options_of(const char *path, kv_cluster_id clus
 
 enum status check_scrub(const char *path, kv_cluster_id cluster, kv_group_id group, kv_node_id node)
 {
-    const struct store_lmdb_options options = options_of(path, cluster, group, node);
+    const struct store_lmdb_options options = check_options(path, cluster, group, node);
     struct check_found found;
     (void)fflush(stdout); /* else a child would print it, too */
     if (!look_in_child(&options, &found)) {
@@ -152,7 +152,7 @@ bool check_find_state(const char *directory, kv_group_id group, uint32_t number,
 static enum status check_state(const char *path, kv_cluster_id cluster, kv_group_id group,
                                kv_node_id node, FILE *output)
 {
-    const struct store_lmdb_options options = options_of(path, cluster, group, node);
+    const struct store_lmdb_options options = check_options(path, cluster, group, node);
     struct check_found found;
     fprintf(output, "%s: ", path);
     (void)fflush(output); /* else a child would print it, too */
@@ -183,11 +183,12 @@ enum status check_states(const char *directory, kv_cluster_id cluster, kv_node_i
     enum status first = STATUS_OK;
     for (uint16_t g = 0; g < KV_GROUPS_MAX; g++) {
         const kv_group_id group = {g};
+        struct file_path path;
+        const bool is_in_place = check_find_state(directory, group, 0, &path);
         for (uint32_t number = 0; number <= CHECK_QUARANTINED_MAX; number++) {
-            struct file_path path;
             if (check_find_state(directory, group, number, &path)) {
                 const enum status status = check_state(path.text, cluster, group, node, output);
-                first = first == STATUS_OK && number == 0 ? status : first;
+                first = first == STATUS_OK && (number == 0 || !is_in_place) ? status : first;
             }
         }
     }

@@ -11,6 +11,7 @@
 #include "multicast/base/ids.h"
 #include "multicast/base/status.h"
 #include "multicast/file/file.h"
+#include "partition/store/store_lmdb.h"
 
 /* Print what is in the log, in IDENTITY and DIRECTORY, and below state/: a line or two for each. The status is that of the first
  * that is not good: of the log as log_verify, of checkpoints as check_states. */
@@ -24,13 +25,17 @@ enum status check_directory(const char *directory, FILE *output);
 bool check_find_state(const char *directory, kv_group_id group, uint32_t number,
                       struct file_path *ret);
 
+/* Return the options that open a group's checkpoint for reading. */
+struct store_lmdb_options check_options(const char *path, kv_cluster_id cluster, kv_group_id group,
+                                        kv_node_id node);
+
 /* Verify all of one checkpoint, and print nothing. NOT_FOUND: it is empty. CORRUPT, FOREIGN,
  * VERSION, IO. */
 enum status check_scrub(const char *path, kv_cluster_id cluster, kv_group_id group,
                         kv_node_id node);
 
 /* The checkpoints in state/GROUP below a directory of this node: OK, also if there are none; CORRUPT, FOREIGN, VERSION, IO: of
- * the first one that is not good. Quarantined ones are printed too, but do not count. */
+ * the first one that is not good. Quarantined ones are printed too, but count only while the group has no other. */
 enum status check_states(const char *directory, kv_cluster_id cluster, kv_node_id node,
                          FILE *output);
 

@@ -12,4 +12,8 @@
  * loss was not agreed to. */
 int salvage_run(char **words, uint32_t count);
 
+/* Replace the damaged or missing checkpoints of a stopped node, where that loses nothing. The words
+ * are DIR OTHER... with the same options. Returns 0, 1 if a replica stays unusable, or 2. */
+int salvage_run_repair(char **words, uint32_t count);
+
 #endif

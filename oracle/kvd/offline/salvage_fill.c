@@ -38,9 +38,9 @@ static bool is_of_cluster(const struct salvage *salvage, kv_epoch id)
 }
 
 /* A quarantined checkpoint may be left from an incident of long ago. */
-static void drop_outdated(struct salvage *salvage)
+void salvage_fill_drop_outdated(struct salvage *salvage)
 {
-    for (uint32_t g = 0; g <= salvage->fill.head.partitions; g++) {
+    for (uint32_t g = 0; salvage->fill.path != NULL && g <= salvage->fill.head.partitions; g++) {
         struct salvage_member *member = &salvage->members[g];
         const struct salvage_quorum quorum = salvage_quorum_of(salvage, (kv_group_id){(uint16_t)g});
         if (member->is_recovered && !salvage_is_majority(quorum) &&
@@ -84,7 +84,6 @@ enum status salvage_fill_open(struct salvage *salvage, const char *scratch)
     if (salvage->key != NULL && !backup_is_encrypted(path)) {
         printf("%s is not encrypted, so the key does not prove where it comes from\n", path);
     }
-    drop_outdated(salvage);
     salvage->partitions = MAX(salvage->partitions, head->partitions);
     salvage->group_count = MAX(salvage->group_count, salvage->partitions + 1);
     salvage->cut.clock.value = head->cut.clock.value + 1; /* settling only raises it */
@@ -189,6 +188,7 @@ enum status salvage_fill_visit(struct salvage *salvage, uint32_t group, const ch
     snprintf(path, sizeof path, "%s/earlier", scratch);
     const enum status status = load(salvage, group, path, &earlier);
     if (status == STATUS_OK) {
+        earlier.directory = path;
         visit(context, &earlier);
     }
     salvage_member_close(&earlier);

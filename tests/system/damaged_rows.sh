@@ -1,0 +1,130 @@
+#!/usr/bin/env bash
+# damaged_rows.sh alone|three|two|peers: a flipped bit in a checkpoint costs only what it damages,
+# also after the log has been pruned.
+# shellcheck disable=SC2317 # await and expect call the functions
+# shellcheck source=tests/system/lib.sh
+. "$(dirname "$0")/lib.sh"
+export KVD_OPTIONS="--segment-mib 1 --election-ms 300 --unsafe-no-sync"
+alarms_expected=1
+old="$KV_CLUSTER"
+
+data() { echo "$old/node-$1/data"; }
+file() { echo "$(data "$1")/state/1/data.mdb"; }
+pipe() { kvctl pipe --timeout 60s | jq -r 'select(.status != "ok") | .error'; }
+is_pruned() { ! compgen -G "$old/node-*/data/wal/00000001.seg"; }
+prune() {
+    seq 30 | jq -c '{op: "put", id: ., key: "filler", value: ("x" * 100000)}' | pipe
+    kvctl delete filler --timeout 60s && kvctl checkpoint --timeout 60s && is_pruned
+}
+agree() { kvctl status && status_is '[.groups[1].members[].digest] | unique | length == 1'; }
+
+# fill NODES: a cluster with 2000 rows in its checkpoints.
+fill() {
+    start --nodes "$1" --replicas "$1" --partitions 1
+    same "failed puts" "" "$(seq 1000 2999 | jq -c '{op: "put", id: ., key: "k\(.)", value: "value-\(.)"}' | pipe)"
+    expect 0 kvctl put k2000 value-2000 --ttl 1h --timeout 60s
+    await 60 prune
+    await 60 agree
+    expect 0 kvctl checkpoint --timeout 60s
+    kvctl scan --limit 5000 --timeout 60s >"$work/expected"
+}
+
+# flip FILE OFFSET [MASK]
+flip() {
+    local byte
+    byte="$(od -An -tu1 -j "$2" -N 1 "$1")"
+    printf '%b' "\\0$(printf %o $((byte ^ ${3:-1})))" | dd of="$1" bs=1 seek="$2" conv=notrunc status=none
+}
+# places NODE NUMBER: where that row's value is, in free pages too.
+places() { grep -abo "value-$2" "$(file "$1")" | cut -d: -f1; }
+flip_value() { for place in $(places "$@"); do flip "$(file "$1")" "$place"; done; }
+
+differences() { kvctl scan --limit 5000 --timeout 60s | diff - "$work/expected" | grep '^[<>]' | xargs; }
+# restores FILE DIFFERENCES
+restores() {
+    KV_CLUSTER="$work/new"
+    expect 0 kvctl restore "$1" --nodes 1 --timeout 60s
+    same "rows that differ" "$2" "$(differences)"
+    expect 0 kvctl cluster destroy
+    KV_CLUSTER="$old"
+}
+serves_all() {
+    start --timeout 60s
+    await 60 agree
+    same "rows that differ" "" "$(differences)"
+    expect 0 kvctl put last 1 --timeout 60s
+}
+
+alone() {
+    fill 1
+    expect 0 kvctl backup "$work/backup"
+    expect 0 kvctl put later 1 --timeout 60s
+    kvctl scan --limit 5000 --timeout 60s >"$work/expected"
+    flip_value 1 2000
+    kvctl get k2000 --timeout 1s >/dev/null 2>&1
+    await 60 grep -q "use 'kvd repair'" "$old/node-1/log"
+    kvctl cluster stop >/dev/null 2>&1
+    await 60 exits 65 kvd check "$(data 1)"
+
+    say "salvage keeps every other row, and names the gap"
+    expect 0 kvctl salvage "$work/gap" "$(data 1)" <<<"lose data of group 1"
+    has "the gap" "gap in table rows: all keys after 'k1999' before 'k2001'" "$out"
+    restores "$work/gap" "> k2000 value-2000"
+
+    say "the backup has the row"
+    expect 0 kvctl salvage "$work/filled" "$(data 1)" --fill-from "$work/backup" </dev/null
+    restores "$work/filled" ""
+
+    say "a repair accepts no gap, and needs no new cluster"
+    expect 1 kvd repair "$(data 1)"
+    expect 0 kvd repair "$(data 1)" --fill-from "$work/backup"
+    serves_all
+}
+
+three() {
+    fill 3
+    expect 0 kvctl cluster stop
+    for node in 1 2 3; do flip_value "$node" "200$node"; done
+    say "each replica has another bad row"
+    expect 0 kvctl salvage "$work/saved" "$old"/node-*/data </dev/null
+    has "the verdict" "group 1: majority present, nothing lost" "$out"
+    restores "$work/saved" ""
+    for node in 1 2; do expect 0 kvd repair "$(data "$node")" "$(data 3)"; done
+    serves_all
+}
+
+two() {
+    fill 2
+    expect 0 kvctl cluster stop
+    say "one of two checkpoints is beyond repair"
+    dd if=/dev/zero of="$(file 1)" bs=4096 count=4 conv=notrunc status=none
+    expect 0 kvctl salvage "$work/saved" "$old"/node-*/data </dev/null
+    has "the verdict" "group 1: majority present, nothing lost" "$out"
+    expect 4 kvctl salvage "$work/half" "$(data 2)" </dev/null
+    expect 0 kvd repair "$(data 1)" "$(data 2)"
+    has "the source" "group 1: repaired from $(data 2)/state/1" "$out"
+    serves_all
+    expect 1 kvd repair "$(data 1)" "$(data 2)"
+    has "the cause" "is in use" "$err"
+}
+
+is_rebuilt() { [ -e "$(data "$1")/state/1.damaged-1" ] && agree; }
+
+peers() {
+    fill 3
+    say "a bit in a leaf's header, which only a write would meet"
+    for place in $(places 2 1500); do flip "$(file 2)" $((place / 4096 * 4096 + 15)) 128; done
+    expect 0 kvctl put k1500 value-1500 --timeout 60s
+    kvctl checkpoint --timeout 5s >/dev/null 2>&1
+    await 60 is_rebuilt 2
+
+    say "a bit of the page size in the second meta page"
+    expect 0 kvctl cluster kill 3
+    flip "$(file 3)" $((4096 + 43)) 16
+    expect 65 kvd check "$(data 3)"
+    serves_all
+    await 60 is_rebuilt 3
+}
+
+"$1"
+done_
