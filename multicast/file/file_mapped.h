@@ -26,7 +26,7 @@ void file_mapped_watch(void);
  * INVALID: it read unmapped memory or divided by zero, because of either damage or a bug. */
 enum status file_mapped_read(enum status (*read)(void *context), void *context);
 
-/* Return whether a read's errno means a bad sector, or one that fails the file system's checksum. */
+/* Return whether a read's errno means a bad sector, or a wrong file system checksum. */
 bool file_is_unreadable(int error);
 
 /* End this thread's file_mapped_read with CORRUPT. Returns if there is none. */

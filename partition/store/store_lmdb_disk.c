@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "multicast/file/file.h"
@@ -119,13 +120,27 @@ static enum status scrub_chunk(struct comparison *comparison, uint64_t first, ui
     return status;
 }
 
+/* Returns -1 if the path no longer names the file that the view has mapped, or refuses O_DIRECT. */
+static int open_direct(const struct store_lmdb_view *view, const char *path)
+{
+    struct stat own, found;
+    int mapped = -1;
+    const int file = open(path, O_RDONLY | O_DIRECT | O_CLOEXEC);
+    if (file < 0 ||
+        (mdb_env_get_fd(mdb_txn_env(view->txn), &mapped) == 0 && fstat(mapped, &own) == 0 &&
+         fstat(file, &found) == 0 && own.st_ino == found.st_ino && own.st_dev == found.st_dev)) {
+        return file;
+    }
+    (void)close(file);
+    return -1;
+}
+
 enum status store_lmdb_scrub_disk(const struct store_lmdb_view *view, uint64_t *next, int64_t bytes)
 {
     struct comparison comparison = {.view = view};
     void *buffer = NULL;
     enum status status = file_path_join(&comparison.path, view->lmdb->directory, "data.mdb", NULL);
-    comparison.file =
-        status == STATUS_OK ? open(comparison.path.text, O_RDONLY | O_DIRECT | O_CLOEXEC) : -1;
+    comparison.file = status == STATUS_OK ? open_direct(view, comparison.path.text) : -1;
     if (comparison.file < 0) {
         return STATUS_END;
     }

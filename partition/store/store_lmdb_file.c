@@ -190,7 +190,7 @@ enum status store_lmdb_file_check(const struct store_lmdb *lmdb)
 
 /* ---- Is it to blame for a crash? ---- */
 
-/* The node serves nothing meanwhile. The scrub after its restart reads what this has not reached. */
+/* The node serves nothing meanwhile. The scrub after its restart reads the rest. */
 #define JUDGE_SECONDS_MAX 10
 
 static bool is_judge; /* this process is the child */

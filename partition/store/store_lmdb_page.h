@@ -118,7 +118,7 @@ bool store_lmdb_page_is_whole(const struct store_lmdb_table *table,
 enum status store_lmdb_record_at(const struct store_lmdb_table *table,
                                  const struct store_lmdb_step *leaf, kv_slice *ret);
 
-/* The same, decoded as by store_lmdb_record_decode. */
+/* Find that record, and decode it as by store_lmdb_record_decode. */
 enum status store_lmdb_row_at(const struct store_lmdb_table *table,
                               const struct store_lmdb_step *leaf, struct kv_map_row *ret);
 

@@ -2,8 +2,8 @@
 /* store_lmdb_rescue: reads whatever rows of a damaged table still verify.
  *
  * It believes a page's header as little as it can, because the rows have their own checksums. It
- * first ignores the separators too: if the table's sum then comes out right, only they were damaged.
- * Otherwise they keep out the rows of pages to which a damaged pointer leads. */
+ * first ignores the separators too: if the table's sum then comes out right, only they were
+ * damaged. Otherwise they keep out the rows of pages to which a damaged pointer leads. */
 #include "partition/store/store_lmdb_page.h"
 
 struct rescue {

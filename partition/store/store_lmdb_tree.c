@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* store_lmdb_tree: searches a table's B-tree, and verifies the path that it takes (Z11).
  *
- * A record's checksum proves that it was once written. That it is the present one, or that no record
- * lies between two others, depends on the pages above it:
+ * A record's checksum proves that it was once written. That it is the present one, or that no
+ * record lies between two others, depends on the pages above it:
  *
  * 1. Every page on a path is in use, and has the number and kind that its parent expects.
- * 2. A page's keys lie between the separators of its parents. For a key that is found, only the
- *    leaf is compared.
+ * 2. A page's keys lie between the separators of its parents. For a key that is found, or lies
+ *    between two rows of one leaf, only that leaf is compared.
  * 3. Where a search misses or a scan moves on, no page on the path has lost a node, and the records
  *    on both sides verify. Otherwise one of them could be the wanted one under a damaged key. */
 #include <sys/param.h>
@@ -287,8 +287,8 @@ static enum status move_to_row(const struct store_lmdb_table *table, struct stor
     return status != STATUS_OK ? status : row_beside(table, path, key, forward, ret);
 }
 
-/* After `descend` has missed a key on a verified path, verify the rows on both sides. The path ends on the
- * row above or below the key, as `forward` says. END: there is none on that side. */
+/* After `descend` has missed a key on a verified path, verify the rows on both sides. The path ends
+ * on the row above or below the key, as `forward` says. END: there is none on that side. */
 static enum status pass_absent(const struct store_lmdb_table *table, struct store_lmdb_step *path,
                                kv_slice key, bool forward, struct kv_map_row *ret)
 {
@@ -327,10 +327,12 @@ static enum status confirm_absent(struct store_lmdb_table *table, struct store_l
     struct kv_map_row row;
     enum status status = verify(table, path, forward && leaf->at < leaf->count ? level : 0);
     status = status != STATUS_OK ? status : pass_absent(table, path, key, forward, &row);
-    if (status == STATUS_END) { /* the path ends on the table's first or last row, which verifies */
-        const kv_slice end = store_lmdb_key_at(table, leaf, leaf->at);
-        table->ends[forward].size = MIN(end.size, KV_KEY_BYTES_MAX);
-        memcpy(table->ends[forward].key, end.data, table->ends[forward].size);
+    /* After END the path is on the table's first or last row, which has verified. */
+    const kv_slice end =
+        status == STATUS_END ? store_lmdb_key_at(table, leaf, leaf->at) : (kv_slice){0};
+    if (end.data != NULL && end.size <= KV_KEY_BYTES_MAX) {
+        memcpy(table->ends[forward].key, end.data, end.size);
+        table->ends[forward].size = end.size;
     }
     return status == STATUS_CORRUPT ? status : STATUS_NOT_FOUND;
 }
@@ -407,13 +409,54 @@ enum status store_lmdb_tree_before(struct store_lmdb_table *table, kv_slice to,
 
 /* ---- Before a write ---- */
 
-static enum status verify_sibling(const struct store_lmdb_table *table, bool forward)
+/* LMDB's searches take other turns than ours once it has changed the leaf, and may then meet a
+ * damaged key that equals another row's. */
+static bool is_ordered(const struct store_lmdb_table *table, const struct store_lmdb_step *leaf)
+{
+    kv_slice before = {0};
+    for (uint32_t i = 0; i < leaf->count; i++) {
+        const kv_slice key = store_lmdb_key_at(table, leaf, i);
+        if (kv_slice_compare(before, key) >= 0) {
+            return false;
+        }
+        before = key;
+    }
+    return true;
+}
+
+static enum status verify_sibling(struct store_lmdb_table *table, bool forward)
 {
     struct store_lmdb_step path[STORE_LMDB_LEVELS_MAX];
     struct store_lmdb_step *leaf = &path[table->levels - 1];
+    if (table->has_sound_sibling[forward]) {
+        return STATUS_OK;
+    }
+    table->has_sound_sibling[forward] = true; /* or the write fails */
     memcpy(path, table->scan, table->levels * sizeof path[0]);
     leaf->at = forward ? leaf->count - 1 : 0;
-    return move(table, path, forward) == STATUS_CORRUPT ? STATUS_CORRUPT : STATUS_OK;
+    const enum status status = move(table, path, forward);
+    return status == STATUS_END || (status == STATUS_OK && is_ordered(table, leaf))
+               ? STATUS_OK
+               : STATUS_CORRUPT;
+}
+
+/* A new key must not come between a damaged key and its true place, where lookups notice it. At the
+ * leaf's edge, a damaged separator may hide the key in the sibling. */
+static enum status verify_insertion(struct store_lmdb_table *table)
+{
+    struct store_lmdb_step beside = table->scan[table->levels - 1];
+    const uint32_t at = beside.at;
+    struct kv_map_row row;
+    if (table->insertion == at + 1) {
+        return STATUS_OK;
+    }
+    table->insertion = at + 1;
+    enum status status = at < beside.count ? store_lmdb_row_at(table, &beside, &row)
+                                           : verify_sibling(table, /* forward */ true);
+    beside.at = at - 1;
+    return status != STATUS_OK ? status
+           : at > 0            ? store_lmdb_row_at(table, &beside, &row)
+                               : verify_sibling(table, /* forward */ false);
 }
 
 static bool is_in_last_leaf(const struct store_lmdb_table *table, kv_slice key)
@@ -438,15 +481,15 @@ enum status store_lmdb_tree_prepare(struct store_lmdb_table *table, const struct
     enum status status = stays ? search(table, leaf, /* leaf */ true, row->key)
                                : descend(table, table->scan, row->key);
     if (!stays && status != STATUS_CORRUPT) {
-        status = verify(table, table->scan, 0) == STATUS_OK ? status : STATUS_CORRUPT;
+        status = verify(table, table->scan, 0) == STATUS_OK && is_ordered(table, leaf)
+                     ? status
+                     : STATUS_CORRUPT;
+        table->has_sound_sibling[false] = table->has_sound_sibling[true] = false;
+        table->insertion = 0;
         table->leaf_bytes_left = page_bytes - store_lmdb_page_header(leaf->page).gap_to;
     }
-    if (status == STATUS_NOT_FOUND) { /* a damaged separator may hide the key in the next leaf */
-        const bool is_inside = leaf->at > 0 && leaf->at < leaf->count;
-        return is_inside ? STATUS_OK : verify_sibling(table, /* forward */ leaf->at > 0);
-    }
     if (status != STATUS_OK) {
-        return status;
+        return status == STATUS_NOT_FOUND ? verify_insertion(table) : status;
     }
     struct store_lmdb_node node = {0};
     kv_slice record;

@@ -3,8 +3,8 @@
  * checkpoint gives the right answer or an error (Z11, Z12), and nothing crashes (Z10).
  *
  * The file has branches, large records, and free pages with older versions of its rows. By default
- * the test flips every bit that is not part of a row or of a page's gap, and a sample of the others.
- * With the argument "all" it flips each bit of each page in use, which takes minutes. */
+ * the test flips every bit that is not in a row's record or a page's gap, and a sample of the
+ * others. With the argument "all" it flips each bit of each page in use, which takes minutes. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -197,7 +197,7 @@ static void flip(struct bits *bits)
     store_lmdb_close(&lmdb);
 }
 
-/* Set `ret` to true for the bytes of a page that are not part of a row or of its gap. */
+/* Set `ret` to true for the bytes of a page that are not in a row's record or in its gap. */
 static void mark_structure(const struct store_lmdb_view *view, uint64_t number, bool *ret)
 {
     const uint8_t *page = store_lmdb_page_at(view, number);
@@ -222,7 +222,7 @@ static void mark_structure(const struct store_lmdb_view *view, uint64_t number, 
                               : node.flags == STORE_LMDB_NODE_LARGE ? sizeof(size_t)
                                                                     : node.low;
         memset(ret + at, true,
-               sizeof node + (is_row && node.flags == 0 ? 0 : node.key_bytes + record));
+               sizeof node + node.key_bytes + (is_row && node.flags == 0 ? 0 : record));
     }
 }
 

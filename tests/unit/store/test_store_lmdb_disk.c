@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A scrub finds what the disk has lost beneath the cache (Z14), and a crash is not blamed on an
- * intact file (Z13). This program replaces pread and pwrite, and so plays a disk with a bad page. */
+ * intact file (Z13). This program replaces pread and pwrite, to play a disk with a bad page. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -23,8 +23,8 @@
 #define SLICE_BYTES 500000
 
 static struct {
-    off_t at;          /* of the bad byte; 0: there is none */
-    bool is_silent;    /* it reads wrongly instead of failing */
+    off_t at;          /* the bad byte's offset; 0: there is none */
+    bool is_silent;    /* a read gives wrong bytes instead of failing */
     bool is_permanent; /* a write does not replace it */
     bool is_cached;    /* only O_DIRECT meets it */
 } bad;
