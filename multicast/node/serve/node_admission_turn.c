@@ -478,8 +478,13 @@ void node_admission_end_second(struct node *node)
     }
     admission->longest_wait_us[1] = admission->longest_wait_us[0];
     admission->longest_wait_us[0] = 0;
+    /* Heavy commands load the links after their commit, when no window counts them any more. */
+    const bool is_loaded = admission->heavy.count > 0 || admission->counts->bytes > 0;
     for (uint32_t i = 0; i < node->member_count; i++) {
-        node_window_note_distance(&node->members[i].serve->window, node->round_trip_us);
+        struct node_window *window = &node->members[i].serve->window;
+        if (!is_loaded || window->distance_us == 0 || node->round_trip_us < window->distance_us) {
+            node_window_note_distance(window, node->round_trip_us);
+        }
     }
 }
 

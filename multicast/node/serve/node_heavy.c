@@ -16,12 +16,12 @@
 /* A command is expected to take at most so many times as long as the last one. */
 #define NEEDED_TIMES 2
 
-/* The target time of a command is a part of its caller's time, within these bounds. It is at least
- * that of so many commits without load. */
+/* The target time of a command is a part of its caller's time, within these bounds, and the lower
+ * one while callers wait in vain. It is at least that of so many commits without load. */
 #define TARGET_PART    4
 #define TARGET_US_MIN  500000
 #define TARGET_US_MAX  1000000
-#define TARGET_COMMITS 12
+#define TARGET_COMMITS 8
 
 /* After so many late commands in a row, only COUNT_MIN may run. */
 #define LATE_COUNT 2
@@ -173,9 +173,13 @@ void node_heavy_take(struct node *node, const struct node_member *member,
 {
     struct node_heavy *heavy = &node->serve->admission.heavy;
     if (heavy->count < NODE_HEAVY_MAX && !is_running(heavy, request->id)) {
-        const uint64_t part_us = UINT64_C(1000) * request->budget_ms / TARGET_PART;
-        const uint64_t target_us = MAX(MIN(MAX(part_us, TARGET_US_MIN), TARGET_US_MAX),
-                                       TARGET_COMMITS * member->serve->window.base_us);
+        const struct node_window *window = &member->serve->window;
+        const uint64_t commit_us =
+            MIN(window->base_us, window->distance_us + 2 * node->sync.usual_us);
+        const bool is_patient = kv_instant_reached(heavy->newest_until, node->now);
+        const uint64_t part_us = is_patient ? UINT64_C(1000) * request->budget_ms / TARGET_PART : 0;
+        const uint64_t target_us =
+            MAX(MIN(MAX(part_us, TARGET_US_MIN), TARGET_US_MAX), TARGET_COMMITS * commit_us);
         heavy->running[heavy->count++] =
             (struct node_heavy_command){request->id, member->group, weight, target_us, node->now};
     }
