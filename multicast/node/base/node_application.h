@@ -251,11 +251,16 @@ struct node_oracle_ops {
     void (*redirect)(void *state, const struct node_port *port, const struct wire_directory *next);
 };
 
+/* The use of a request to an almost full disk, which takes the last two. */
+enum node_relief {
+    NODE_RELIEF_NONE,
+    NODE_RELIEF_HELPS, /* The request finds or removes data, but may take some space. */
+    NODE_RELIEF_FREES  /* The request frees space, or is needed by one that does. */
+};
+
 /* serve/ calls these. Without them, nothing is paused or trimmed, and nobody can watch. */
 struct node_serve_ops {
-    /* Return whether a request frees space, or is needed by one that does. An almost full disk
-     * still takes such a request. */
-    bool (*frees)(void *state, const struct wire_request *request);
+    enum node_relief (*relief)(void *state, const struct wire_request *request);
     /* Return whether `admit` may say PAUSED now. */
     bool (*pauses)(const void *state);
     /* Return what this group logs of a request: its body, or a shorter one that is valid until the

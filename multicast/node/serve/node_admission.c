@@ -103,7 +103,7 @@ static bool is_urgent(const struct node_member *member, const struct wire_reques
     const struct node_application *application = &member->application;
     return kv_group_equal(member->group, KV_GROUP_ORACLE) &&
            (application->serve_ops == NULL ||
-            application->serve_ops->frees(application->state, request));
+            application->serve_ops->relief(application->state, request) == NODE_RELIEF_FREES);
 }
 
 bool node_admission_may_hold(const struct node *node, const struct node_member *member,

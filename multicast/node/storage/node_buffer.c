@@ -8,6 +8,10 @@
 #define DUE_EIGHTHS  2
 #define FULL_EIGHTHS 3
 
+/* A failed checkpoint gives its rows back, so they may be twice FULL_EIGHTHS when writes are
+ * refused. Requests that help to remove data may add to them up to here. */
+#define HELP_EIGHTHS 7
+
 static uint64_t changed_bytes(const struct node_member *member)
 {
     const struct node_application *application = &member->application;
@@ -43,6 +47,11 @@ void node_buffer_want_checkpoints(struct node *node)
 bool node_buffer_is_full(const struct node *node, const struct node_member *member)
 {
     return exceeds(node, member, node->settings.memory_bytes / 8 * FULL_EIGHTHS);
+}
+
+bool node_buffer_allows_help(const struct node *node, const struct node_member *member)
+{
+    return !exceeds(node, member, node->settings.memory_bytes / 8 * HELP_EIGHTHS);
 }
 
 /* A backup that is only announced must not make commands wait for long: its marker comes after

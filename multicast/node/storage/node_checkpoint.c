@@ -80,6 +80,9 @@ bool node_mark_decode(kv_slice mark, struct raft_snapshot_point *ret_point, kv_s
 #define ENTRIES_DUE_EIGHTHS 2
 #define ENTRIES_MAX_EIGHTHS 3
 
+/* While checkpoints fail, requests that help to remove data may add entries up to here. */
+#define ENTRIES_HELP_EIGHTHS 4
+
 /* Background work yields at these pages, or at ENTRIES_DUE_EIGHTHS. Both lie below the points at
  * which clients begin to wait. */
 #define PAGES_STRAINED_EIGHTHS 2
@@ -221,6 +224,13 @@ bool node_checkpoint_refuses_writes(const struct node *node, const struct node_m
 {
     return member->storage->cut.failed != STATUS_OK &&
            (holds_much(node, member, ENTRIES_MAX_EIGHTHS) || node_buffer_is_full(node, member));
+}
+
+bool node_checkpoint_allows_help(const struct node *node, const struct node_member *member)
+{
+    return !node_checkpoint_refuses_writes(node, member) ||
+           (!exceeds(node, node->storage->entry_bytes, ENTRIES_HELP_EIGHTHS) &&
+            node_buffer_allows_help(node, member));
 }
 
 /* A failure after which the checkpoint before is still the last one, so the replica goes on. */
@@ -426,6 +436,10 @@ void node_checkpoint_moved(struct node *node, struct node_member *member,
     node->storage->entry_bytes -= member->storage->held_bytes - held;
     member->storage->held_bytes = held;
     member->storage->cut.last = point->index;
+    if (node_checkpoint_has_failed(member)) { /* an installed snapshot ends that too */
+        node_report(node, "group %u: checkpoints succeed again", (unsigned)member->group.value);
+        member->storage->cut.failed = STATUS_OK;
+    }
     node_compact_measure(member);
 }
 
@@ -448,10 +462,6 @@ void node_checkpoint_on_written(struct node *node, struct node_member *member, e
         node_checkpoint_fail(node, member, status);
         return;
     }
-    if (written && cut->failed != STATUS_OK) {
-        node_report(node, "group %u: checkpoints succeed again", (unsigned)member->group.value);
-    }
-    cut->failed = result;
     if (written) {
         cut->count++;
         cut->shrinks = node->storage->space.is_low;
@@ -462,6 +472,7 @@ void node_checkpoint_on_written(struct node *node, struct node_member *member, e
         node_writer_start(node, member, NODE_JOB_SWEEP);
         return;
     }
+    cut->failed = result;
     const uint64_t took_us = node->now.us - cut->at.us; /* long, if a copy has failed */
     cut->not_before = kv_instant_add(node->now, CHECKPOINT_RETRY_US + took_us);
     cut->wanted = true;

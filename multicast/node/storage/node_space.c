@@ -10,6 +10,9 @@
 /* Deletes may use the reserve up to this part of it: the rest is for the checkpoint that gives their room back. */
 #define SPACE_FREES_PART 4
 
+/* Requests that only help to remove data stop at this part, so that deletes outlast them. */
+#define SPACE_HELP_PART 2
+
 uint64_t node_space_enough(uint64_t reserve_bytes)
 {
     return reserve_bytes + reserve_bytes / 8;
@@ -106,6 +109,11 @@ bool node_space_allows_frees(const struct node *node)
     return node_space_takes_frees(&node->storage->space, node->settings.reserve_bytes);
 }
 
+bool node_space_allows_help(const struct node *node)
+{
+    return node->storage->space.free_bytes >= node->settings.reserve_bytes / SPACE_HELP_PART;
+}
+
 bool node_space_begin_turn(struct node *node)
 {
     struct node_space *space = &node->storage->space;
@@ -136,7 +144,7 @@ void node_space_measure(struct node *node, uint64_t kept_bytes)
         node_complain(
             node, NODE_WARN,
             "the disk of %s is almost full: %llu MiB free, reserve %llu MiB; rejecting writes "
-            "and multi-partition reads until %llu MiB are free; deletes still work",
+            "until %llu MiB are free; reads and deletes still work",
             settings->directory, mib(free_bytes), mib(settings->reserve_bytes),
             mib(node_space_enough(settings->reserve_bytes)));
     } else {

@@ -116,6 +116,10 @@ void node_storage_tick(struct node *node);
 bool node_space_is_low(const struct node *node);
 bool node_space_allows_frees(const struct node *node);
 
+/* Return whether NODE_RELIEF_HELPS still fits: on the disk, and in memory if checkpoints fail. */
+bool node_space_allows_help(const struct node *node);
+bool node_checkpoint_allows_help(const struct node *node, const struct node_member *member);
+
 /* Reserve room in the log for a command. Return false if there is none. */
 bool node_space_takes_request(struct node *node, uint64_t bytes);
 
@@ -164,6 +168,9 @@ void node_buffer_want_checkpoints(struct node *node);
 
 /* Return whether a replica's rows fill it, and whether its commands must wait for a checkpoint. */
 bool node_buffer_is_full(const struct node *node, const struct node_member *member);
+
+/* Return whether the changed rows leave room for NODE_RELIEF_HELPS while checkpoints fail. */
+bool node_buffer_allows_help(const struct node *node, const struct node_member *member);
 bool node_buffer_stops_execution(const struct node *node, const struct node_member *member);
 
 /* Return whether a backup keeps the replica's checkpoint from beginning. */

@@ -11,6 +11,7 @@
 #include "multicast/wire/level.h"
 #include "multicast/wire/users.h"
 #include "partition/command/command.h"
+#include "partition/command/removal.h"
 
 static struct wire_command command;
 
@@ -77,11 +78,32 @@ static void a_full_disk_takes_deletes_but_no_writes(void **state)
     assert_false(wire_command_frees(&command));
 }
 
+static void a_write_helps_to_remove_data_only_with_the_mark(void **state)
+{
+    (void)state;
+    begin_txn(WIRE_STEP_END);
+    assert_true(wire_command_helps_removal(&command));
+    begin_txn(WIRE_STEP_PUT);
+    assert_false(wire_command_helps_removal(&command));
+    command.guard_count = 1;
+    command.branch_count[WIRE_BRANCH_ELSE] = 0;
+    command.steps[0] = (struct wire_step){.kind = WIRE_GUARD_NE};
+    assert_false(wire_command_helps_removal(&command));
+    command.steps[0].value = kv_slice_of(WIRE_REMOVAL_MARK, sizeof WIRE_REMOVAL_MARK - 1);
+    assert_true(wire_command_helps_removal(&command));
+    assert_false(wire_command_frees(&command));
+    wire_command_begin(&command, WIRE_OP_MGET);
+    assert_true(wire_command_helps_removal(&command));
+    wire_command_begin(&command, WIRE_OP_MPUT);
+    assert_false(wire_command_helps_removal(&command));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_columns_of_each_row_agree),
         cmocka_unit_test(a_command_needs_the_highest_level_of_its_parts),
-        cmocka_unit_test(a_full_disk_takes_deletes_but_no_writes)};
+        cmocka_unit_test(a_full_disk_takes_deletes_but_no_writes),
+        cmocka_unit_test(a_write_helps_to_remove_data_only_with_the_mark)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

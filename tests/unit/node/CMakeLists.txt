@@ -31,7 +31,7 @@ kv_test(unit node_mesh test_node_mesh.c LIBS kv_node_mesh)
 set(faked order_raft raft_snapshot_index raft_commit raft_last raft_term raft_role raft_config
   raft_durable raft_follower node_step_raft node_outbox_add)
 list(TRANSFORM faked PREPEND -Wl,--wrap=)
-foreach(test catch_up transfer)
+foreach(test catch_up checkpoint transfer)
   kv_test(unit node_${test} test_node_${test}.c fake_raft.c LIBS kv_node ${faked})
 endforeach()
 kv_test(unit node_recover test_node_recover.c node_rig.c LIBS kv_node)

@@ -68,10 +68,10 @@ static bool pauses(const void *state)
     return false;
 }
 
-static bool frees(void *state, const struct wire_request *request)
+static enum node_relief relief(void *state, const struct wire_request *request)
 {
     (void)state;
-    return request->body.size == RENEWAL_BYTES;
+    return request->body.size == RENEWAL_BYTES ? NODE_RELIEF_FREES : NODE_RELIEF_NONE;
 }
 
 static kv_slice trim(void *state, const struct wire_request *request)
@@ -88,7 +88,7 @@ static void notes(void *state, const struct order_silence *silence, struct kv_bu
 static struct node_application application_new(kv_group_id group, void *context)
 {
     static const struct node_serve_ops serve_ops = {
-        .frees = frees, .pauses = pauses, .trim = trim, .notes = notes};
+        .relief = relief, .pauses = pauses, .trim = trim, .notes = notes};
     static struct node_application_ops ops;
     (void)group, (void)context;
     ops = node_rig_ops();
