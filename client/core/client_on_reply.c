@@ -444,8 +444,9 @@ static void client_on_refusal_of(struct client *client, struct client_operation 
         const kv_slice why = response->reply->body.size > 0
                                  ? response->reply->body
                                  : kv_slice_of_text("the disk of the group's leader is full");
-        (void)snprintf(client->why_full, sizeof client->why_full, "%.*s", (int)why.size,
+        (void)snprintf(client->full.why, sizeof client->full.why, "%.*s", (int)why.size,
                        (const char *)why.data);
+        client->full.at = client->now;
     }
     switch (response->reply->outcome) {
     case WIRE_OUTCOME_ANSWERED:

@@ -431,6 +431,11 @@ static bool client_lacks_space(const struct client *client,
     return operation->state == CLIENT_OPERATION_SENT && lacks;
 }
 
+const char *client_why_full(const struct client *client, kv_instant since)
+{
+    return client->full.at.us > since.us ? client->full.why : NULL;
+}
+
 void client_give_up(struct client *client, struct client_operation *operation)
 {
     const char *why = client_why(client, operation);
@@ -447,7 +452,7 @@ void client_give_up(struct client *client, struct client_operation *operation)
                      (unsigned long long)operation->id.sequence);
     }
     if (client_lacks_space(client, operation)) {
-        client_fail(client, operation, CLIENT_NO_SPACE, client->why_full);
+        client_fail(client, operation, CLIENT_NO_SPACE, client->full.why);
         return;
     }
     client_fail(client, operation, CLIENT_UNAVAILABLE, why);

@@ -6,6 +6,7 @@
 #include <sys/queue.h>
 
 #include "client/core/client.h"
+#include "client/core/client_space.h"
 #include "partition/command/footprint.h"
 
 /* Operations of every role. A read's sequence is (count << CLIENT_POOL_BITS | place in the pool). */

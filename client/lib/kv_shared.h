@@ -10,4 +10,8 @@
  * is certain that nothing was executed, so the caller can submit the parts separately. */
 kv_status kv_submit_shared(kv_client *client, const kv_op *op, kv_done done, void *context);
 
+/* Return why a node has refused an operation for lack of space after `since_us` of kv_now_us, or
+ * NULL if none has. The caller can then keep operations that need space apart from the others. */
+const char *kv_client_why_full(const kv_client *client, uint64_t since_us);
+
 #endif

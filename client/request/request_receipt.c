@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "client/format/line.h"
+#include "client/format/removal.h"
 #include "client/format/reserved.h"
 #include "client/request/request_lock.h"
 #include "multicast/base/assert.h"
@@ -171,7 +172,12 @@ static kv_status store(struct request_caller *caller, const struct request_recei
 {
     kv_step steps[REQUEST_RECEIPT_STEPS];
     fill_steps(receipt, code, value, steps);
-    const kv_op op = {.code = KV_OP_TXN, .steps = steps, .step_count = REQUEST_RECEIPT_STEPS};
+    const kv_step mark = format_removal_mark(bytes_of(&receipt->key));
+    const kv_op op = {.code = KV_OP_TXN,
+                      .guards = &mark,
+                      .guard_count = receipt->removes ? 1 : 0,
+                      .steps = steps,
+                      .step_count = REQUEST_RECEIPT_STEPS};
     return execute(caller, &op, /* explains */ code == KV_STEP_PUT_IF_ABSENT);
 }
 
@@ -198,6 +204,29 @@ static kv_step *with_receipt(const struct request_receipt *receipt, const kv_ste
     return all;
 }
 
+/* [R59] The caller frees the guards. */
+static kv_step *with_mark(const struct request_receipt *receipt, const kv_op *op)
+{
+    kv_step *all = kv_alloc((op->guard_count + 1) * sizeof *all);
+    all[0] = format_removal_mark(bytes_of(&receipt->key));
+    for (uint32_t i = 0; i < op->guard_count; i++) {
+        all[i + 1] = op->guards[i];
+    }
+    return all;
+}
+
+static bool add_nothing(const kv_step *steps, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        const kv_step_code code = steps[i].code;
+        if (code != KV_STEP_GET && code != KV_STEP_STAT && code != KV_STEP_DELETE &&
+            code != KV_STEP_DELETE_RANGE && code != KV_STEP_END && code != KV_STEP_LAST) {
+            return false;
+        }
+    }
+    return true;
+}
+
 kv_status request_write(struct request_caller *caller, const kv_op *op,
                         const struct request_branches *branches, kv_result **ret)
 {
@@ -206,6 +235,8 @@ kv_status request_write(struct request_caller *caller, const kv_op *op,
         return request_execute(caller, op, ret);
     }
     KV_ASSERT(op->code == KV_OP_TXN && !receipt->written);
+    receipt->removes =
+        add_nothing(op->steps, op->step_count) && add_nothing(op->otherwise, op->otherwise_count);
     /* The other policies would bring the keys to the receipt's partition. */
     if (op->token.clock != 0 || op->policy > KV_POLICY_EXCHANGE) {
         *ret = NULL;
@@ -215,7 +246,12 @@ kv_status request_write(struct request_caller *caller, const kv_op *op,
     struct kv_buffer otherwise = branch_value(receipt, &branches->otherwise);
     kv_step *steps = with_receipt(receipt, op->steps, op->step_count, &then);
     kv_step *others = with_receipt(receipt, op->otherwise, op->otherwise_count, &otherwise);
+    kv_step *marked = receipt->removes ? with_mark(receipt, op) : NULL;
     kv_op sent = *op;
+    if (marked != NULL) {
+        sent.guards = marked;
+        sent.guard_count++;
+    }
     sent.steps = steps;
     sent.step_count += REQUEST_RECEIPT_STEPS;
     if (op->otherwise_count > 0) {
@@ -224,6 +260,7 @@ kv_status request_write(struct request_caller *caller, const kv_op *op,
     }
     const kv_status status = request_execute(caller, &sent, ret);
     receipt->written = status == KV_OK && (kv_result_number(*ret) == 1 || op->otherwise_count > 0);
+    kv_free(marked);
     kv_free(steps);
     kv_free(others);
     kv_buffer_close(&then);

@@ -32,6 +32,7 @@ struct request_receipt {
     uint8_t key_hash[REQUEST_HASH_BYTES], request_hash[REQUEST_HASH_BYTES];
     uint8_t nonce[REQUEST_HASH_BYTES]; /* random */
     int64_t now_ms;                    /* Unix time */
+    bool removes; /* The request only removes data. request_write finds that out too. */
 
     /* Private. */
     struct kv_buffer key;

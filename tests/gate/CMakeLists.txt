@@ -1,4 +1,4 @@
-foreach(test redis promises same_as_redis faults http locks watches reshaped memory overload zeromq habits secure container scripts rounds queues placed pages paging_default import export apps.Quick)
+foreach(test redis promises same_as_redis faults http locks watches reshaped memory overload zeromq habits secure container scripts rounds queues placed pages paging_default full_disk import export apps.Quick)
   kv_python(system gate_${test} test_${test})
 endforeach()
 kv_python(system inputs test_inputs)

@@ -72,6 +72,7 @@ bool http_once(struct http_request *request, request_action action, void *contex
         return true;
     }
     receipt.user = gate_account_name(request->caller.account);
+    receipt.removes = strcmp(http_method_of(request), "DELETE") == 0;
     receipt.now_ms = gate_unix_us() / 1000;
     randombytes_buf(receipt.nonce, sizeof receipt.nonce);
     hash_request(request, receipt.request_hash);

@@ -31,14 +31,14 @@ mutate(client/gate/redis/batch/commit.c
   "redis_collection_note_garbage(items);"
   "if (!PLANTED(R35_LEFTOVERS_UNNOTED)) { @OLD@ }")
 mutate(client/gate/redis/batch/commit.c
-  "const bool has_record = items->born && !begins_collection;"
-  "@OLD@ if (PLANTED(R35_RECORD_NOT_REWRITTEN) && !items->born) { steps++; }")
+  "*end++ = record_step(batch, items, KV_STEP_PUT, GATE_RECORD_LIVE, 0);"
+  "if (!PLANTED(R35_RECORD_NOT_REWRITTEN)) { @OLD@ }")
 
 mutate(client/gate/redis/server/sweeper.c
-  ".guard_count = revokes ? 2 : 1,"
-  ".guard_count = !revokes ? 1 : PLANTED(R36_REVOCATION_UNGUARDED) ? 0 : 2,")
+  ".guard_count = revokes ? 3 : 2,"
+  ".guard_count = !revokes ? 2 : PLANTED(R36_REVOCATION_UNGUARDED) ? 0 : 3,")
 mutate(client/gate/redis/server/sweeper.c
-  "change_record(generation, KV_STEP_PUT, dead, /* revokes */ true)"
+  "change_record(generation, is_staging ? KV_STEP_PUT : KV_STEP_STAT, is_staging ? dead : (kv_bytes){0}, /* revokes */ true)"
   "(PLANTED(R36_NO_REVOCATION) || @OLD@)")
 mutate(client/gate/redis/server/sweeper.c
   "redis_load_64(id) > generation->items->home.epoch"

@@ -26,6 +26,7 @@ void gate_task_survey(struct gate_task *task)
             task->direct = task->direct && steps > 0 && task->step_count <= KV_TXN_STEPS_MAX;
             task->publishes = task->publishes || call->command->keys == REDIS_KEYS_MESSAGES;
             task->writes = task->writes || redis_command_writes(call->command);
+            task->adds = task->adds || redis_call_adds(call);
             task->browses = task->browses || call->command->way == REDIS_WAY_BROWSE;
             task->scripts = task->scripts || script;
         }

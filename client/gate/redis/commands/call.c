@@ -75,6 +75,31 @@ bool redis_command_writes(const struct redis_command *command)
     return command->way >= REDIS_WAY_CHANGE && command->way <= REDIS_WAY_ADD;
 }
 
+/* These commands of REDIS_WAY_CHANGE remove items, set expiry times, or move an item as a worker
+ * does that takes a job. The names are sorted. */
+/* clang-format off */
+static const char *const removals[] = {
+    "expire", "expireat", "getdel", "getex", "hdel", "lmove", "lmpop", "lpop", "lrem", "ltrim",
+    "persist", "pexpire", "pexpireat", "rpop", "rpoplpush", "smove", "spop", "srem", "xdel",
+    "xtrim", "zmpop", "zpopmax", "zpopmin", "zrem", "zremrangebylex", "zremrangebyrank",
+    "zremrangebyscore"};
+/* clang-format on */
+
+static int compare_names(const void *name, const void *element)
+{
+    return strcmp(name, *(const char *const *)element);
+}
+
+bool redis_call_adds(const struct redis_call *call)
+{
+    const struct redis_command *command = call->command;
+    if (command->way != REDIS_WAY_CHANGE) {
+        return command->way == REDIS_WAY_PUT || command->way == REDIS_WAY_ADD;
+    }
+    return bsearch(command->name, removals, sizeof removals / sizeof *removals, sizeof *removals,
+                   compare_names) == NULL;
+}
+
 bool redis_call_needs_values(const struct redis_call *call)
 {
     return call->command->way != REDIS_WAY_INSPECT && call->command->keys != REDIS_KEYS_MESSAGES &&

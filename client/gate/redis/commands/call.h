@@ -120,6 +120,10 @@ static inline kv_slice redis_key(const struct redis_call *call, uint32_t i)
 
 bool redis_command_writes(const struct redis_command *command);
 
+/* Return whether a call may add data, so that a full disk refuses it. [gate.md, R59] A script does
+ * not count: its own calls decide. */
+bool redis_call_adds(const struct redis_call *call);
+
 /* False: it needs only the existence, versions and expiry times of its keys, so their sizes must
  * not count against the limit of an answer. The last two answer for the commands of their files. */
 bool redis_call_needs_values(const struct redis_call *call);

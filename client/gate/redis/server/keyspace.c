@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "client/format/removal.h"
 #include "client/gate/redis/server/server_internal.h"
 #include "client/gate/redis/commands/pattern.h"
 
@@ -157,16 +158,30 @@ static kv_bytes cursor_key(uint64_t cursor, char bytes[CURSOR_KEY_BYTES])
 }
 
 /* Cursors are stored with the gateway's identity, because readers need them too. */
+static bool execute_on_cursor(struct walk *walk, const kv_op *op, kv_result **ret)
+{
+    const struct gate *gate = walk->job->gate;
+    kv_client *client = NULL;
+    kv_status status = gate->stopping ? KV_CLOSED : gate_account_take(gate->own, &client);
+    if (status == KV_OK) {
+        status = kv_execute(client, op, ret);
+    }
+    if (status == KV_NOT_FOUND) {
+        redis_error(&walk->call->reply, "ERR invalid cursor: cursors expire after an hour");
+    } else if (status != KV_OK) {
+        gate_reply_failure(&walk->call->reply, status, client, /* wrote */ false);
+    }
+    gate_account_give(gate->own, &client);
+    walk->failed = status != KV_OK;
+    return status == KV_OK;
+}
+
 static void load_cursor(struct walk *walk, uint64_t cursor)
 {
     char key[CURSOR_KEY_BYTES];
     kv_result *saved = NULL;
-    const kv_status status = server_execute_as_gate(
-        walk->job->gate, &(kv_op){.code = KV_OP_GET, .key = cursor_key(cursor, key)}, &saved);
-    if (status == KV_NOT_FOUND) {
-        redis_error(&walk->call->reply, "ERR invalid cursor: cursors expire after an hour");
-        walk->failed = true;
-    } else if (succeeds(walk, status)) {
+    if (execute_on_cursor(walk, &(kv_op){.code = KV_OP_GET, .key = cursor_key(cursor, key)},
+                          &saved)) {
         kv_cursor_skip_to(&walk->cursor, kv_result_value(saved, 0));
     }
     kv_result_free(saved);
@@ -181,9 +196,10 @@ static uint64_t save_cursor(struct walk *walk)
     const kv_bytes key = cursor_key(cursor, bytes);
     const kv_step steps[] = {kv_step_of(KV_STEP_PUT_IF_ABSENT, key, walk->cursor.op.from),
                              kv_step_number(KV_STEP_LAST, key, CURSOR_LAST_MS)};
-    (void)succeeds(walk, server_execute_as_gate(
-                             walk->job->gate,
-                             &(kv_op){.code = KV_OP_TXN, .steps = steps, .step_count = 2}, NULL));
+    const kv_step mark = format_removal_mark(key);
+    const kv_op op = {
+        .code = KV_OP_TXN, .guards = &mark, .guard_count = 1, .steps = steps, .step_count = 2};
+    (void)execute_on_cursor(walk, &op, NULL);
     return cursor;
 }
 
