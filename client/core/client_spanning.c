@@ -73,7 +73,7 @@ void client_spanning_on_answer(struct client *client, const struct client_operat
     }
     client_wake_at(client, client->now);
     if (operation->began.us == 0) {
-        return; /* It has not come through the line. */
+        return; /* The read has not come through the line. */
     }
     const uint64_t took_us = client->now.us - operation->began.us;
     const uint64_t prompt_us = prompt_us_of(operation);

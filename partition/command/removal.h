@@ -9,8 +9,9 @@
 
 #include <stdbool.h>
 
-/* A TXN is marked if its first guard is NE with this value. No final NUL belongs to it. */
-#define WIRE_REMOVAL_MARK "\0kv\0removal\0"
+/* A TXN is marked if its first guard is NE with this value. No final NUL belongs to it. It
+ * begins like a Redis collection, so that no Redis value equals it. */
+#define WIRE_REMOVAL_MARK "\xff\xff\xffkv\x01\0removal"
 
 struct wire_command;
 

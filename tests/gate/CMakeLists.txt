@@ -21,6 +21,12 @@ kv_heavy(system.gate_overload) # a thousand TLS handshakes
 kv_script(story impatient_callers impatient.sh TIMEOUT 900)
 kv_long(2 story.impatient_callers)
 kv_heavy(story.impatient_callers)
+foreach(version 0.5 0.6)
+  kv_script(story impatient_callers_${version} impatient.sh ARGS impatient.Library TIMEOUT 900
+    ENV KV_RELEASED=${PROJECT_BINARY_DIR}/released-${version})
+  set_tests_properties(story.impatient_callers_${version} PROPERTIES FIXTURES_REQUIRED released_${version})
+  kv_long(8 story.impatient_callers_${version})
+endforeach()
 
 # Libraries for Redis, of which some come from npm and Debian 13.
 set(libraries ${PROJECT_BINARY_DIR}/redis-apps)

@@ -211,6 +211,8 @@ class Library(unittest.TestCase):
         return in_burst / (capacity * BURST_S), later / (round(capacity * CALM) * CALM_S)
 
     def test_overload_ends(self):
+        if "KV_RELEASED" in os.environ and not os.path.exists(os.environ["KV_RELEASED"] + "/bin/kvbench"):
+            self.skipTest("the release cannot be built without the repository's history")
         loader = self.bench("--workload", "put", "--load-only", "--clients", 4, "--timeout", "60s")
         loader.communicate()
         self.assertEqual(loader.returncode, 0)

@@ -238,6 +238,23 @@ class LargeRemoval(FullCase):
         self.assertEqual(self.wire("lrem", "sparse", 0, "gone"), b":4000")
 
 
+class Copies(FullCase):
+    cluster = ("--nodes", 1, "--partitions", 1)
+
+    def test_new_expiry_times_of_large_values_leave_room_to_delete_them(self):
+        self.leave(RESERVE_MIB + 90)
+        for i in range(64):
+            self.assertEqual(self.wire("set", i, bytes(1000000)), b"+OK")
+        kvctl("checkpoint", "--timeout=60s")
+        self.leave(FULL)
+        self.assertEqual(self.wire("expire", 0, 5000), b":1")
+        self.wire = self.connect(self.hasty)
+        self.pipeline([("expire", i, 5000) for i in range(64)])
+        kvctl("checkpoint", "--timeout=60s")
+        self.assertGreater(self.node()["disk_free"], RESERVE_MIB * MIB / 4)
+        self.assertEqual(self.connect()("del", 0), b":1")
+
+
 class Reserve(FullCase):
     def test_removals_leave_half_of_the_reserve_and_deleting_a_list_then_gives_its_space_back(self):
         self.leave(RESERVE_MIB + 60)

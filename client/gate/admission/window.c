@@ -22,7 +22,8 @@
  * because then its requests wait for a lock or a failure, and must not keep others out. */
 #define OPEN_AFTER_US 2000000
 
-/* Requests whose callers have gone may fill this part of a window that limits. */
+/* Requests whose callers have gone may fill this part of a window while its answers are late. If
+ * that held for prompt ones too, it could shrink the window for good. */
 #define GONE_PART 2
 
 /* The newest reply has this part in the average. */
@@ -30,7 +31,7 @@
 
 void window_init(struct window *window)
 {
-    *window = (struct window){.least_us = UINT64_MAX, .patience_us = UINT64_MAX};
+    *window = (struct window){.patience_us = UINT64_MAX};
     TAILQ_INIT(&window->line);
 }
 
@@ -85,14 +86,17 @@ void window_note_gone(struct window_ticket *ticket, uint64_t now_us)
     }
 }
 
-static void note_answer(struct window *window, uint64_t bytes, const struct window_answer *answer,
-                        uint64_t now_us)
+static void note_answer(struct window *window, const struct window_ticket *ticket,
+                        const struct window_answer *answer, uint64_t now_us)
 {
+    KV_ASSERT(ticket->kind < WINDOW_KINDS);
+    const uint64_t bytes = ticket->bytes;
+    uint64_t *least_us = &window->least_us[ticket->kind];
     maybe_open(window, now_us);
     /* Later estimates of the distance would include the queue, and justify a longer one. */
-    window->least_us = MIN(window->least_us, answer->took_us);
+    *least_us = MAX(*least_us == 0 ? answer->took_us : MIN(*least_us, answer->took_us), 1);
     window->patience_us = MIN(window->patience_us, answer->patience_us);
-    const uint64_t target_us = MAX(window->patience_us, TARGET_FACTOR * window->least_us);
+    const uint64_t target_us = MAX(window->patience_us, TARGET_FACTOR * *least_us);
     const uint64_t gap_us = now_us - MIN(now_us, window->answered_us);
     KV_ASSERT(target_us > 0);
     /* Late answers count less, or those of one large commit would make room for the next one. */
@@ -132,7 +136,7 @@ void window_leave(struct window_ticket *ticket, const struct window_answer *answ
         window->running_count--;
         KV_ASSERT(window->running_count > 0 || window->running_bytes == 0); /* [GW1] */
         if (answer != NULL) {
-            note_answer(window, ticket->bytes, answer, now_us);
+            note_answer(window, ticket, answer, now_us);
         }
     }
     ticket->state = WINDOW_OUTSIDE;
@@ -163,7 +167,7 @@ struct window_ticket *window_next(struct window *window, uint64_t now_us)
     struct window_ticket *ticket = choose(window, now_us);
     KV_ASSERT(ticket->state == WINDOW_WAITS);
     /* [GW3] A full window would make the next caller wait, and then give up too. */
-    if (ticket->gone && window->limits && window->running_count > 0 &&
+    if (ticket->gone && window->limits && window->late_bytes > 0 && window->running_count > 0 &&
         window->running_bytes >= window->answered_bytes / GONE_PART) {
         return NULL;
     }

@@ -14,8 +14,8 @@
  *             then while a ticket waits, call window_next until it returns NULL.
  * Invariants. GW1 `running_bytes` and `running_count` are those of the tickets that run.
  *             GW2 A ticket waits only while the window limits and is full, or behind another.
- *             GW3 A ticket whose caller has gone leaves the line after all others. While the
- *                 window limits, half of it counts as full for such a ticket.
+ *             GW3 A ticket whose caller has gone leaves the line after all others. While
+ *                 answers are late, half of the window counts as full for such a ticket.
  * Ownership.  The caller owns windows and tickets. Both stay in place until the ticket has left. */
 #ifndef CLIENT_GATE_ADMISSION_WINDOW_H
 #define CLIENT_GATE_ADMISSION_WINDOW_H
@@ -27,12 +27,16 @@
 /* A line serves its newest caller first for this long after one has given up. */
 #define WINDOW_IMPATIENT_US 1000000
 
+/* Requests of different kinds may take different times without load. */
+#define WINDOW_KINDS 257
+
 enum window_state { WINDOW_OUTSIDE, WINDOW_WAITS, WINDOW_RUNS };
 
 /* Zero is outside. */
 struct window_ticket {
     struct window *window;
     enum window_state state;
+    uint32_t kind;  /* below WINDOW_KINDS; its owner may set it after window_enter */
     bool gone;      /* the caller has given up */
     uint64_t bytes; /* the request, and once it runs also the expected reply */
     TAILQ_ENTRY(window_ticket) in_line;
@@ -47,10 +51,10 @@ struct window {
     uint64_t reply_bytes;    /* a moving average */
     uint64_t late_bytes;     /* by which late answers outweigh prompt ones */
     uint64_t last_late_us;   /* when the last late answer came */
-    uint64_t least_us;       /* the shortest time that an answer has taken */
     uint64_t patience_us;    /* the least that an answer has come with */
     /* The last answer, the first of `late_bytes`, the last wait, and the last caller to give up. */
     uint64_t answered_us, late_us, full_us, given_up_us;
+    uint64_t least_us[WINDOW_KINDS]; /* the shortest time that an answer has taken; 0: none yet */
 };
 
 struct window_answer {

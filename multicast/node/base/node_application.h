@@ -55,6 +55,7 @@ struct node_verdict {
     uint64_t work;
     uint64_t moved_bytes;  /* and the most bytes of values that it may move between its groups */
     uint64_t answer_bytes; /* and of the values that this group would return */
+    uint64_t copied_bytes; /* and of those that it would write again */
 };
 
 enum node_event_kind {

@@ -488,6 +488,19 @@ void node_admission_end_second(struct node *node)
     }
 }
 
+/* Commands that wait for a slice are neither in a window nor among the changed rows. */
+static void settle_copies(struct node *node)
+{
+    uint64_t open = 0;
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        if (node->members[i].slice.lag > 0) {
+            return;
+        }
+        open += node->members[i].serve->window.open;
+    }
+    node_space_settle_copies(node, open);
+}
+
 void node_admission_end_turn(struct node *node)
 {
     struct node_backlog *admission = &node->serve->admission;
@@ -511,6 +524,9 @@ void node_admission_end_turn(struct node *node)
     }
     if (admission->heavy.count > 0) {
         node_heavy_prune(node);
+    }
+    if (node_space_owes_much(node)) {
+        settle_copies(node);
     }
     admission->reads_left = admission->read_work >= admission->read_work_max;
     admission->read_work = 0;

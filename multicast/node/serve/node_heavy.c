@@ -17,11 +17,13 @@
 #define NEEDED_TIMES 2
 
 /* The target time of a command is a part of its caller's time, within these bounds, and the lower
- * one while callers wait in vain. It is at least that of so many commits without load. */
+ * one while callers wait in vain. It is at least that of so many commits without load, and so
+ * many times that of a command that ran alone. */
 #define TARGET_PART    4
 #define TARGET_US_MIN  500000
 #define TARGET_US_MAX  1000000
 #define TARGET_COMMITS 8
+#define TARGET_TIMES   3
 
 /* After so many late commands in a row, only COUNT_MIN may run. */
 #define LATE_COUNT 2
@@ -96,6 +98,9 @@ void node_heavy_prune(struct node *node)
             continue;
         }
         heavy->took_us = age_us;
+        if (has_ended && command->is_alone) {
+            heavy->alone_us = heavy->alone_us == 0 ? age_us : MIN(age_us, 2 * heavy->alone_us);
+        }
         if (has_ended) {
             adapt(heavy, command->target_us, node->now);
         }
@@ -168,20 +173,35 @@ bool node_heavy_holds(struct node *node, const struct node_member *member,
            (oldest_aside(node) != NULL || !has_room(node, request->destinations));
 }
 
+static uint64_t target_us_of(const struct node *node, const struct node_member *member,
+                             const struct wire_request *request)
+{
+    const struct node_heavy *heavy = &node->serve->admission.heavy;
+    const struct node_window *window = &member->serve->window;
+    const uint64_t commit_us = MIN(window->base_us, window->distance_us + 2 * node->sync.usual_us);
+    const uint64_t unloaded_us = MAX(TARGET_COMMITS * commit_us, TARGET_TIMES * heavy->alone_us);
+    const bool is_patient = kv_instant_reached(heavy->newest_until, node->now);
+    const uint64_t part_us = is_patient ? UINT64_C(1000) * request->budget_ms / TARGET_PART : 0;
+    return MAX(MIN(MAX(part_us, TARGET_US_MIN), TARGET_US_MAX), unloaded_us);
+}
+
 void node_heavy_take(struct node *node, const struct node_member *member,
                      const struct wire_request *request, uint64_t weight)
 {
     struct node_heavy *heavy = &node->serve->admission.heavy;
     if (heavy->count < NODE_HEAVY_MAX && !is_running(heavy, request->id)) {
-        const struct node_window *window = &member->serve->window;
-        const uint64_t commit_us =
-            MIN(window->base_us, window->distance_us + 2 * node->sync.usual_us);
-        const bool is_patient = kv_instant_reached(heavy->newest_until, node->now);
-        const uint64_t part_us = is_patient ? UINT64_C(1000) * request->budget_ms / TARGET_PART : 0;
-        const uint64_t target_us =
-            MAX(MIN(MAX(part_us, TARGET_US_MIN), TARGET_US_MAX), TARGET_COMMITS * commit_us);
-        heavy->running[heavy->count++] =
-            (struct node_heavy_command){request->id, member->group, weight, target_us, node->now};
+        heavy->running[heavy->count] =
+            (struct node_heavy_command){.id = request->id,
+                                        .group = member->group,
+                                        .is_alone = heavy->count == 0 && heavy->count_max == 0 &&
+                                                    !node_admission_is_named(node, member, request),
+                                        .weight = weight,
+                                        .target_us = target_us_of(node, member, request),
+                                        .began = node->now};
+        for (uint32_t i = 0; i < heavy->count; i++) {
+            heavy->running[i].is_alone = false;
+        }
+        heavy->count++;
     }
 }
 

@@ -28,6 +28,7 @@ struct node_heavy {
     bool has_turn; /* the request that is being begun has waited, and goes before all others */
     uint32_t count;
     uint64_t took_us;        /* the time of the last command that has ended */
+    uint64_t alone_us;       /* about that of the last which ran alone */
     uint32_t late_count;     /* commands in a row that have ended after their target time */
     uint32_t count_max;      /* the limit that follows from that; 0: there is none */
     kv_instant limited;      /* when `count` was last at that limit */
@@ -35,6 +36,7 @@ struct node_heavy {
     struct node_heavy_command {
         kv_message_id id;
         kv_group_id group; /* the first group that has ordered it on this node */
+        bool is_alone;     /* no other has run beside it */
         uint64_t weight, target_us;
         kv_instant began;
     } running[NODE_HEAVY_MAX];

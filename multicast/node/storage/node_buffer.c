@@ -20,17 +20,23 @@ static uint64_t changed_bytes(const struct node_member *member)
                : application->ops->status(application->state).changed_bytes;
 }
 
+uint64_t node_buffer_changed_bytes(const struct node *node)
+{
+    uint64_t all = 0;
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        all += changed_bytes(&node->members[i]);
+    }
+    return all;
+}
+
 /* Only a replica with at least half the average share is to blame. */
 static bool exceeds(const struct node *node, const struct node_member *member, uint64_t limit)
 {
     const uint64_t own = changed_bytes(member);
-    uint64_t all = 0;
     if (2 * own * node->member_count < limit) {
         return false;
     }
-    for (uint32_t i = 0; i < node->member_count; i++) {
-        all += changed_bytes(&node->members[i]);
-    }
+    const uint64_t all = node_buffer_changed_bytes(node);
     return all >= limit && 2 * own * node->member_count >= all;
 }
 

@@ -114,6 +114,37 @@ bool node_space_allows_help(const struct node *node)
     return node->storage->space.free_bytes >= node->settings.reserve_bytes / SPACE_HELP_PART;
 }
 
+/* A few bytes in the log, such as an EXPIRE, can make a checkpoint write a large value again. */
+bool node_space_takes_copies(struct node *node, struct node_member *member, uint64_t bytes)
+{
+    struct node_space *space = &node->storage->space;
+    const bool is_measured = space->free_bytes > 0 || space->is_low;
+    if (is_measured &&
+        space->free_bytes + space->kept_bytes <
+            space->owed_bytes + bytes + node->settings.reserve_bytes / SPACE_HELP_PART) {
+        member->storage->cut.wanted |= space->owed_bytes > 0;
+        return false;
+    }
+    space->owed_bytes += bytes;
+    return true;
+}
+
+bool node_space_owes_much(const struct node *node)
+{
+    const struct node_space *space = &node->storage->space;
+    return space->owed_bytes > (space->is_low ? 0 : space->free_bytes / SPACE_LOOK_PART);
+}
+
+void node_space_settle_copies(struct node *node, uint64_t unexecuted_bytes)
+{
+    struct node_space *space = &node->storage->space;
+    const uint64_t most = node_buffer_changed_bytes(node) + unexecuted_bytes;
+    if (space->owed_bytes > most) {
+        space->unseen_bytes += space->owed_bytes - most; /* so that the disk is measured again */
+        space->owed_bytes = most;
+    }
+}
+
 bool node_space_begin_turn(struct node *node)
 {
     struct node_space *space = &node->storage->space;

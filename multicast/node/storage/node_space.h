@@ -21,6 +21,8 @@ struct node_space {
     uint64_t kept_bytes; /* of log for other replicas, which is deleted before a write is refused */
     uint64_t accepted_bytes; /* for the log in this turn */
     uint64_t unseen_bytes;   /* the same in earlier turns, since the last look */
+    uint64_t
+        owed_bytes; /* of values that checkpoints will write again; the log does not show them */
     bool is_low;
     bool starved; /* the log has found no room, whatever is said to be free */
 };

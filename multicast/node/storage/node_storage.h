@@ -120,6 +120,14 @@ bool node_space_allows_frees(const struct node *node);
 bool node_space_allows_help(const struct node *node);
 bool node_checkpoint_allows_help(const struct node *node, const struct node_member *member);
 
+/* Return whether the disk has room to write so much of stored values again, and count that. */
+bool node_space_takes_copies(struct node *node, struct node_member *member, uint64_t bytes);
+
+/* Forget the copies that checkpoints have written. `unexecuted_bytes` bounds those of the commands
+ * that have not run yet. */
+void node_space_settle_copies(struct node *node, uint64_t unexecuted_bytes);
+bool node_space_owes_much(const struct node *node);
+
 /* Reserve room in the log for a command. Return false if there is none. */
 bool node_space_takes_request(struct node *node, uint64_t bytes);
 
@@ -168,6 +176,8 @@ void node_buffer_want_checkpoints(struct node *node);
 
 /* Return whether a replica's rows fill it, and whether its commands must wait for a checkpoint. */
 bool node_buffer_is_full(const struct node *node, const struct node_member *member);
+
+uint64_t node_buffer_changed_bytes(const struct node *node);
 
 /* Return whether the changed rows leave room for NODE_RELIEF_HELPS while checkpoints fail. */
 bool node_buffer_allows_help(const struct node *node, const struct node_member *member);

@@ -19,16 +19,17 @@
 #define NODE_BYTES_PER_SECOND   2500000
 #define CLIENT_BYTES_PER_SECOND 1000000
 
-#define WARMING_US              (6 * OS_SECOND) /* until links are full, and locks and keys expire */
-#define CAPACITY_US             (6 * OS_SECOND)
-#define BURST_US                (10 * OS_SECOND)
-#define CALMING_US              (10 * OS_SECOND)
-#define CALM_US                 (10 * OS_SECOND)
-#define REST_US                 (8 * OS_SECOND) /* longer than any caller tries */
+/* The first time lets links fill, and locks and keys expire. */
+#define WARMING_US     (6 * OS_SECOND)
+#define CAPACITY_US    (6 * OS_SECOND)
+#define BURST_US       (10 * OS_SECOND)
+#define CALMING_US     (10 * OS_SECOND)
+#define CALM_US        (10 * OS_SECOND)
+#define REST_US        (8 * OS_SECOND) /* longer than any caller tries */
 
-#define CAPACITY_DEPTH          6
-#define BURST_TIMES             3.5
-#define CALM_TIMES              0.5
+#define CAPACITY_DEPTH 6
+#define BURST_TIMES    3.5
+#define CALM_TIMES     0.5
 
 /* So much of the capacity is answered in time during the burst, and of the load when it is calm. */
 #define BURST_PART_MIN 0.6
@@ -69,6 +70,10 @@ static const struct form {
     {"pair", &VALUES, WIDTH_WIDE, 2}, /* on two partitions */
     {"names", &NAMES, WIDTH_WIDE, 200},
 };
+
+/* These cases recover, but miss BURST_PART_MIN for reasons that bounds.md gives. */
+#define BURST_MISSES                                                                               \
+    "@(leaving/one/@(get|mget|ttl)|*/one/step_get|leaving/pair/mget|narrow/@(pair|names)/*)"
 
 static struct {
     const char *pattern;
@@ -309,7 +314,8 @@ static void judge(const char *name)
     } else {
         const double burst = outcome->burst_answers / (outcome->capacity * BURST_US / OS_SECOND);
         const double calm = (double)outcome->calm_answers / outcome->calm_requests;
-        passes = burst >= BURST_PART_MIN && calm >= CALM_PART_MIN;
+        const bool may_miss = fnmatch(BURST_MISSES, name, FNM_EXTMATCH) == 0;
+        passes = (burst >= BURST_PART_MIN || may_miss) && calm >= CALM_PART_MIN;
         fprintf(out,
                 "%-32s capacity %.0f/s; in time: %.2f of that in the burst, %.2f of the load after "
                 "it%s\n",

@@ -123,7 +123,7 @@ static void an_overloaded_oracle_gets_fewer_locks_and_every_unlock(void **state)
     assert_int_equal(locks, 1);
 }
 
-/* Its limit tells a scan from the others. */
+/* The limit tells a scan from the others. */
 static uint32_t scan(struct bench *bench, uint32_t limit, uint64_t time_us)
 {
     struct wire_command *command =

@@ -77,6 +77,36 @@ static void a_distant_store_is_not_limited(void **state)
     assert_int_equal(enter_all(), TICKETS);
 }
 
+static void a_distant_kind_is_not_judged_by_a_near_one(void **state)
+{
+    (void)state;
+    serve(1, 0, 1000);
+    for (uint32_t i = 0; i < 100; i++) {
+        struct window_ticket ticket = {0};
+        window_enter(&window, &ticket, BYTES, now_us);
+        ticket.kind = 1;
+        now_us += SECOND_US / 10;
+        answer(&ticket, SECOND_US);
+    }
+    assert_int_equal(enter_all(), TICKETS);
+}
+
+static void departed_callers_fill_a_window_whose_answers_are_prompt_again(void **state)
+{
+    (void)state;
+    const uint32_t running = overload();
+    for (uint32_t i = running; i < TICKETS; i++) {
+        window_note_gone(&tickets[i], now_us);
+    }
+    for (uint32_t i = 0; i < TICKETS / 2; i++) {
+        now_us += PATIENCE_US * 4 / 5 / window.running_count;
+        answer(&tickets[i], PATIENCE_US * 4 / 5);
+        while (window_next(&window, now_us) != NULL) {
+        }
+    }
+    assert_in_range(window.running_count, 2 * running, TICKETS);
+}
+
 static void the_end_of_a_stall_limits_nothing(void **state)
 {
     (void)state;
@@ -156,6 +186,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(late_answers_limit_the_store_to_what_it_answers_in_time, begin),
         cmocka_unit_test_setup(a_distant_store_is_not_limited, begin),
+        cmocka_unit_test_setup(a_distant_kind_is_not_judged_by_a_near_one, begin),
+        cmocka_unit_test_setup(departed_callers_fill_a_window_whose_answers_are_prompt_again,
+                               begin),
         cmocka_unit_test_setup(the_end_of_a_stall_limits_nothing, begin),
         cmocka_unit_test_setup(a_lock_that_is_taken_again_and_again_limits_nothing, begin),
         cmocka_unit_test_setup(requests_without_an_answer_keep_nobody_out, begin),

@@ -93,8 +93,8 @@ bool server_backlog_holds(struct server_connection *connection)
             return false; /* server_tenant_add gives the error */
         }
         gate_queue_prepare(tenant->queue, task, now_us);
-        window_enter(gate_window_of(&tenant->windows, gate_lane_of(task->partitions), task->writes),
-                     &task->ticket, task->bytes, now_us);
+        gate_windows_enter(&tenant->windows, gate_lane_of(task->partitions), task->writes,
+                           &task->ticket, task->bytes, now_us);
     }
     if (task->ticket.state == WINDOW_WAITS) {
         maybe_note_gone(connection, task, now_us);
