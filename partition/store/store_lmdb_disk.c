@@ -3,7 +3,8 @@
  *
  * A walk verifies a cached page without touching the disk, where it may have gone bad long ago. So
  * the scrub then reads those pages with O_DIRECT, and compares them with the cache. A page that
- * differs or cannot be read is written again from the cache, which may hold the last good copy. */
+ * differs or cannot be read is written again from the cache, which may hold the last good copy.
+ * But the cached copy may be the bad one, so the whole generation has to verify first. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -29,6 +30,7 @@ struct comparison {
     int file;
     uint8_t *buffer;
     uint64_t first, count; /* the pages in it */
+    bool is_verified;      /* the cache was verified in this slice */
 };
 
 static bool is_wanted(const struct store_lmdb_view *view, uint64_t number)
@@ -76,6 +78,24 @@ static enum status copy_cached(void *context)
     return STATUS_OK;
 }
 
+/* The scrub's own walk may have passed a page many slices ago, and before it was written. */
+static enum status verify_cache(struct comparison *comparison)
+{
+    struct store_lmdb_view *view = NULL;
+    struct store_lmdb_walk walk;
+    if (comparison->is_verified) {
+        return STATUS_OK;
+    }
+    enum status status = store_lmdb_view_new(comparison->view->lmdb, &view);
+    if (status == STATUS_OK) {
+        view->releases = true;
+        status = store_lmdb_view_walk(view, &walk);
+    }
+    store_lmdb_view_destroy(&view);
+    comparison->is_verified = status == STATUS_OK;
+    return status;
+}
+
 /* A disk replaces a bad sector when it is written. CORRUPT: the page is still bad afterwards. */
 static enum status rewrite(struct comparison *comparison, uint64_t number)
 {
@@ -83,7 +103,8 @@ static enum status rewrite(struct comparison *comparison, uint64_t number)
     const uint64_t offset = number * view->page_bytes;
     int file = -1;
     comparison->first = number;
-    enum status status = store_lmdb_read(view->lmdb, copy_cached, comparison);
+    enum status status = verify_cache(comparison);
+    status = status != STATUS_OK ? status : store_lmdb_read(view->lmdb, copy_cached, comparison);
     if (status != STATUS_OK) {
         return status;
     }

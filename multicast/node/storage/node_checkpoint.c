@@ -396,10 +396,9 @@ uint64_t node_checkpoint_scrub_bytes(const struct node *node)
     return 1 + node->settings.memory_bytes / SCRUB_BUFFER_PART;
 }
 
-static void pause_scrubs(struct node *node)
+static void pause_scrubs(struct node *node, uint64_t bytes)
 {
-    const kv_instant until =
-        kv_instant_add(node->now, node_checkpoint_scrub_bytes(node) / SCRUB_BYTES_PER_US);
+    const kv_instant until = kv_instant_add(node->now, bytes / SCRUB_BYTES_PER_US);
     for (uint32_t i = 0; i < node->member_count; i++) {
         kv_instant *at = &node->members[i].storage->cut.scrub_at;
         *at = at->us < until.us ? until : *at;
@@ -408,10 +407,13 @@ static void pause_scrubs(struct node *node)
 
 void node_checkpoint_on_scrubbed(struct node *node, struct node_member *member, enum status result)
 {
-    if (result == STATUS_END) {
+    const uint64_t slice_bytes = node_checkpoint_scrub_bytes(node);
+    if (result == STATUS_END) { /* the last slice has read at most the file from the disk */
+        const uint64_t file_bytes = member->storage->compact.file_bytes;
         member->storage->cut.scrub_at = kv_instant_add(node->now, node->settings.scrub_us);
+        pause_scrubs(node, file_bytes < slice_bytes ? file_bytes : slice_bytes);
     } else if (result == STATUS_OK) {
-        pause_scrubs(node);
+        pause_scrubs(node, slice_bytes);
     } else {
         node_checkpoint_fail(node, member, result);
     }

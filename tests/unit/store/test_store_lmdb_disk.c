@@ -121,6 +121,27 @@ static void a_scrub_rewrites_a_cached_page_that_the_disk_has_lost(void **state)
     assert_int_equal(scrub(fixture), STATUS_CORRUPT);
 }
 
+/* The file has the flipped bit, and O_DIRECT flips it back. */
+static void a_scrub_never_writes_a_bad_cached_page(void **state)
+{
+    struct lmdb_fixture *fixture = *state;
+    const struct store_lmdb_view *view = fixture->view;
+    const int direct = open_file(fixture, O_RDONLY | O_DIRECT);
+    if (direct < 0) {
+        skip();
+    }
+    close(direct);
+    const off_t at = (off_t)(view->tables[1].root * view->page_bytes);
+    const uint8_t flipped = view->map[at] ^ 1;
+    const int file = open_file(fixture, O_WRONLY);
+    assert_int_equal(pwrite(file, &flipped, 1, at), 1);
+    close(file);
+    bad.at = at;
+    bad.is_cached = bad.is_silent = true;
+    assert_int_equal(store_lmdb_scrub_disk(view, &(uint64_t){0}, INT64_MAX), STATUS_CORRUPT);
+    assert_int_equal(bad.at, at);
+}
+
 static uint64_t cached_pages(const struct store_lmdb_view *view)
 {
     uint64_t count = 0;
@@ -197,6 +218,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(a_scrub_rewrites_a_cached_page_that_the_disk_has_lost),
+        TEST(a_scrub_never_writes_a_bad_cached_page),
         TEST(a_scrub_leaves_the_cache_as_it_was),
         TEST(a_sector_that_stays_unreadable_is_damage),
         TEST(a_crash_is_blamed_only_on_a_file_that_fails_a_check),
