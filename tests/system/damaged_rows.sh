@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# damaged_rows.sh alone|three|two|peers: a flipped bit in a checkpoint costs only what it damages,
+# damaged_rows.sh PART: a flipped bit in a checkpoint costs only what it damages,
 # also after the log has been pruned.
 # shellcheck disable=SC2317 # await and expect call the functions
 # shellcheck source=tests/system/lib.sh
@@ -106,6 +106,90 @@ two() {
     serves_all
     expect 1 kvd repair "$(data 1)" "$(data 2)"
     has "the cause" "is in use" "$err"
+}
+
+witness() {
+    fill 2
+    expect 0 kvctl cluster stop
+    cp -a "$(data 2)" "$work/older"
+    start --timeout 60s
+    expect 0 kvctl put later 1 --timeout 60s
+    kvctl scan --limit 5000 --timeout 60s >"$work/expected"
+    expect 0 kvctl cluster stop
+    say "only the log of the damaged replica has the last write"
+    flip_value 1 2500
+    expect 0 kvctl salvage "$work/row" "$(data 1)" "$work/older" </dev/null
+    restores "$work/row" ""
+    dd if=/dev/zero of="$(file 1)" bs=4096 count=4 conv=notrunc status=none
+    expect 0 kvctl salvage "$work/whole" "$(data 1)" "$work/older" </dev/null
+    restores "$work/whole" ""
+}
+
+lagging() {
+    fill 3
+    expect 0 kvctl cluster kill 3
+    expect 0 kvctl put k2500 value-new --timeout 60s
+    kvctl scan --limit 5000 --timeout 60s >"$work/expected"
+    is_saved() {
+        kvctl checkpoint --timeout 1s
+        grep -q value-new "$(file 1)" && grep -q value-new "$(file 2)"
+    }
+    await 60 is_saved
+    expect 0 kvctl cluster stop
+    say "no checkpoint has the row, but two logs continue the oldest one"
+    for node in 1 2; do flip_value "$node" new; done
+    expect 0 kvctl salvage "$work/saved" "$old"/node-*/data </dev/null
+    restores "$work/saved" ""
+}
+
+# The cases of offline() each work on a fresh copy of the directory.
+copy="$work/copy"
+fresh() { rm -rf "$copy" && cp -a "$(data 1)" "$copy"; }
+rows_in() { kvd check "$1" | grep 'state/1:' | grep -o 'rows [0-9]*'; }
+
+offline() {
+    fill 1
+    expect 0 kvctl cluster stop
+    expect 0 kvd repair --help
+    has "the help" "kvd repair DIR" "$out"
+
+    say "the magic, version, page size and last page of each meta page"
+    local page place
+    page="$(od -An -tu4 -j 40 -N 4 "$(file 1)")"
+    for place in {0,$((page))}+{16,20,41,141}; do
+        fresh
+        flip "$copy/state/1/data.mdb" $((place))
+        expect 0 kvd repair "$copy"
+        expect 0 kvd check "$copy"
+        same "rows after a flip at $place" "$(rows_in "$(data 1)")" "$(rows_in "$copy")"
+    done
+
+    say "a crash between the two renames of a swap"
+    fresh
+    cp -a "$copy/state/1" "$copy/state/1.next"
+    mv "$copy/state/1" "$copy/state/1.old"
+    expect 0 kvd repair "$copy"
+
+    say "a quarantined checkpoint that verifies may have diverged"
+    fresh
+    mv "$copy/state/1" "$copy/state/1.damaged-1"
+    expect 1 kvd repair "$copy"
+    has "the cause" "may have diverged" "$out"
+    expect 0 kvctl salvage "$work/kept" "$copy" </dev/null
+    expect 1 test -e "$copy/state/1"
+
+    say "a key keeps its expiry after a gap in the table ends"
+    fresh
+    for place in $(python3 -c 'import re, sys
+for found in re.finditer(b"(?s)[TU].{18}k2000", sys.stdin.buffer.read()):
+    print(found.end() - 1)' <"$(file 1)"); do flip "$copy/state/1/data.mdb" "$place"; done
+    expect 0 kvctl salvage "$work/ends" "$copy" <<<"lose data of group 1"
+    has "the gap" "gap in table ends" "$out"
+    KV_CLUSTER="$work/new"
+    expect 0 kvctl restore "$work/ends" --nodes 1 --timeout 60s
+    expect 0 kvctl cluster stop
+    same "rows of all tables" "$(rows_in "$(data 1)")" "$(rows_in "$KV_CLUSTER/node-1/data")"
+    KV_CLUSTER="$old"
 }
 
 is_rebuilt() { [ -e "$(data "$1")/state/1.damaged-1" ] && agree; }

@@ -81,8 +81,8 @@ static void note_suspended(const struct node *node, struct kv_buffer *ret)
     if (size > 0) {
         node_problem(ret, PROBLEM_REPLICA_SUSPENDED,
                      "it has suspended replicas, and no leader rebuilds them: in %.200s/state, "
-                     "%sdelete nothing; put the files back and restart the node, or use 'kvctl "
-                     "salvage'",
+                     "%sdelete nothing; put the files back and restart the node, or use 'kvd "
+                     "repair' or 'kvctl salvage'",
                      node->settings.directory, list);
     }
 }

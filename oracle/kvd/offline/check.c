@@ -137,16 +137,30 @@ enum status check_scrub(const char *path, kv_cluster_id cluster, kv_group_id gro
     return found.status == STATUS_OK && found.generation == 0 ? STATUS_NOT_FOUND : found.status;
 }
 
+static bool find_beside(const char *directory, kv_group_id group, const char *suffix,
+                        struct file_path *ret)
+{
+    char name[sizeof "state/65535.damaged-4294967295"];
+    (void)snprintf(name, sizeof name, "state/%u%s", (unsigned)group.value, suffix);
+    return file_path_join(ret, directory, name, NULL) == STATUS_OK && access(ret->text, F_OK) == 0;
+}
+
 bool check_find_state(const char *directory, kv_group_id group, uint32_t number,
                       struct file_path *ret)
 {
-    char name[sizeof "state/65535.damaged-4294967295"];
-    if (number == 0) {
-        (void)snprintf(name, sizeof name, "state/%u", (unsigned)group.value);
-    } else {
-        (void)snprintf(name, sizeof name, "state/%u.damaged-%u", (unsigned)group.value, number);
+    char suffix[sizeof ".damaged-4294967295"];
+    struct file_path old;
+    if (number > 0) {
+        (void)snprintf(suffix, sizeof suffix, ".damaged-%u", number);
+        return find_beside(directory, group, suffix, ret);
     }
-    return file_path_join(ret, directory, name, NULL) == STATUS_OK && access(ret->text, F_OK) == 0;
+    if (find_beside(directory, group, "", ret)) {
+        return true;
+    }
+    /* A crash has interrupted a swap. The next start chooses in the same way (state.c). */
+    return find_beside(directory, group, ".old", &old) &&
+           (find_beside(directory, group, ".next", ret) ||
+            find_beside(directory, group, ".old", ret));
 }
 
 static enum status check_state(const char *path, kv_cluster_id cluster, kv_group_id group,

@@ -14,6 +14,7 @@
 #include "oracle/kvd/offline/salvage_internal.h"
 #include "oracle/kvd/replica/application.h"
 #include "partition/kv/kv_internal.h"
+#include "partition/store/store_lmdb_mend.h"
 
 struct bound {
     uint8_t bytes[KV_KEY_BYTES_MAX];
@@ -291,8 +292,17 @@ enum status salvage_rows(struct salvage *salvage, kv_group_id group,
     options.read_only = false;
     options.map_bytes = APPLICATION_STATE_BYTES;
     file_remove_tree(copying->to);
+    char mended[SALVAGE_PATH_BYTES];
+    (void)snprintf(mended, sizeof mended, "%.4000s/mended", salvage->scratch);
     enum status status =
         open_view(salvage, group, copying->from, copying->from_node, &damaged, &view);
+    if (status == STATUS_CORRUPT) {
+        store_lmdb_close(&damaged);
+        status = store_lmdb_mend(copying->from, mended);
+        status = status != STATUS_OK
+                     ? status
+                     : open_view(salvage, group, mended, copying->from_node, &damaged, &view);
+    }
     if (status == STATUS_OK && store_lmdb_view_generation(view) == 0) {
         status = STATUS_NOT_FOUND;
     }
@@ -313,6 +323,7 @@ enum status salvage_rows(struct salvage *salvage, kv_group_id group,
     store_lmdb_view_destroy(&view);
     store_lmdb_close(&damaged);
     store_lmdb_close(&lmdb);
+    file_remove_tree(mended);
     return status;
 }
 
@@ -340,19 +351,20 @@ void salvage_rows_tell(kv_group_id group, const struct kv_buffer *gaps)
     }
 }
 
-void salvage_rows_unbind(struct salvage *salvage, uint32_t group)
+void salvage_rows_rebind(struct salvage *salvage, uint32_t group)
 {
     struct kv_machine *machine = salvage_partition(salvage, group);
-    struct store *lost = store_new(); /* a store must not change under its cursor */
+    struct store *bound = store_new(); /* a store must not change under its cursor */
     struct store_cursor cursor;
     struct kv_map_row row;
     for (store_seek(machine->bonds.of_keys, (kv_slice){0}, &cursor); store_next(&cursor, &row);) {
-        if (!store_stat(machine->rows, row.key, &(struct kv_map_row){0})) {
-            store_put(lost, row.key, row.value, row.version);
-        }
+        store_put(bound, row.key, row.value, row.version);
     }
-    for (store_seek(lost, (kv_slice){0}, &cursor); store_next(&cursor, &row);) {
-        kv_bind(machine, row.key, salvage->cut, &KV_BOND_NONE);
+    for (store_seek(bound, (kv_slice){0}, &cursor); store_next(&cursor, &row);) {
+        const struct kv_bond bond = store_stat(machine->rows, row.key, &(struct kv_map_row){0})
+                                        ? kv_bond_of(&machine->bonds, row.key)
+                                        : KV_BOND_NONE;
+        kv_bind(machine, row.key, row.version, &bond);
     }
-    store_destroy(&lost);
+    store_destroy(&bound);
 }
