@@ -66,19 +66,15 @@ struct gate_windows {
     "the cluster is overloaded, and the request has waited too long in the gateway; not "          \
     "executed, try again later"
 
-_Static_assert(GATE_SPANNING_LANES <= WINDOW_KINDS, "each lane of a window is a kind");
-
-static inline void gate_windows_enter(struct gate_windows *windows, uint32_t lane, bool writes,
-                                      struct window_ticket *ticket, uint64_t bytes, uint64_t now_us)
+static inline struct window *gate_window_of(struct gate_windows *windows, uint32_t lane,
+                                            bool writes)
 {
-    const uint32_t place = lane < KV_GROUPS_MAX ? lane : KV_GROUPS_MAX;
-    struct window **window = &windows->of[place][writes];
+    struct window **window = &windows->of[lane < KV_GROUPS_MAX ? lane : KV_GROUPS_MAX][writes];
     if (*window == NULL) {
         *window = kv_alloc(sizeof **window);
         window_init(*window);
     }
-    window_enter(*window, ticket, bytes, now_us);
-    ticket->kind = lane - place;
+    return *window;
 }
 
 static inline void gate_windows_close(struct gate_windows *windows)

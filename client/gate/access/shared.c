@@ -123,9 +123,10 @@ bool gate_job_enter(struct gate_job *job, const kv_client *client)
         job->begun_us = kv_now_us();
         pthread_mutex_lock(windows_mutex_of(job));
         if (job->ticket.state == WINDOW_OUTSIDE) {
-            gate_windows_enter(gate_account_windows(job->account),
-                               gate_lane_of_operation(client, job->op), gate_is_write(job->op),
-                               &job->ticket, bytes_of_request(job->op), job->begun_us);
+            window_enter(gate_window_of(gate_account_windows(job->account),
+                                        gate_lane_of_operation(client, job->op),
+                                        gate_is_write(job->op)),
+                         &job->ticket, bytes_of_request(job->op), job->begun_us);
         }
         runs = job->ticket.state == WINDOW_RUNS;
         pthread_mutex_unlock(windows_mutex_of(job));

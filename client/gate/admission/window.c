@@ -22,8 +22,13 @@
  * because then its requests wait for a lock or a failure, and must not keep others out. */
 #define OPEN_AFTER_US 2000000
 
-/* Requests whose callers have gone may fill this part of a window while its answers are late. If
- * that held for prompt ones too, it could shrink the window for good. */
+/* A caller that goes after waiting so long has lost patience. One that goes sooner may never have
+ * wanted an answer. */
+#define WAITED_US 250000
+
+/* For this time afterwards, requests whose callers have gone fill only this part of a window. If
+ * that always held, it could shrink the window of a distant store for good. */
+#define SPARED_US 10000000
 #define GONE_PART 2
 
 /* The newest reply has this part in the average. */
@@ -31,7 +36,7 @@
 
 void window_init(struct window *window)
 {
-    *window = (struct window){.patience_us = UINT64_MAX};
+    *window = (struct window){.least_us = UINT64_MAX, .patience_us = UINT64_MAX};
     TAILQ_INIT(&window->line);
 }
 
@@ -66,7 +71,8 @@ void window_enter(struct window *window, struct window_ticket *ticket, uint64_t 
                   uint64_t now_us)
 {
     KV_ASSERT(ticket->state == WINDOW_OUTSIDE);
-    *ticket = (struct window_ticket){.window = window, .bytes = request_bytes};
+    *ticket =
+        (struct window_ticket){.window = window, .bytes = request_bytes, .entered_us = now_us};
     maybe_open(window, now_us);
     if (TAILQ_EMPTY(&window->line) && has_room(window)) { /* [GW2] */
         run(window, ticket);
@@ -77,26 +83,35 @@ void window_enter(struct window *window, struct window_ticket *ticket, uint64_t 
     TAILQ_INSERT_TAIL(&window->line, ticket, in_line);
 }
 
+void window_backdate(struct window_ticket *ticket, uint64_t since_us)
+{
+    if (ticket->state == WINDOW_WAITS && ticket->entered_us >= since_us + WAITED_US) {
+        TAILQ_REMOVE(&ticket->window->line, ticket, in_line);
+        TAILQ_INSERT_HEAD(&ticket->window->line, ticket, in_line);
+    }
+    ticket->entered_us = since_us;
+}
+
 void window_note_gone(struct window_ticket *ticket, uint64_t now_us)
 {
     KV_ASSERT(ticket->state != WINDOW_OUTSIDE);
     if (!ticket->gone) {
         ticket->gone = true;
         ticket->window->given_up_us = now_us;
+        if (now_us >= ticket->entered_us + WAITED_US) {
+            ticket->window->impatient_us = now_us;
+        }
     }
 }
 
-static void note_answer(struct window *window, const struct window_ticket *ticket,
-                        const struct window_answer *answer, uint64_t now_us)
+static void note_answer(struct window *window, uint64_t bytes, const struct window_answer *answer,
+                        uint64_t now_us)
 {
-    KV_ASSERT(ticket->kind < WINDOW_KINDS);
-    const uint64_t bytes = ticket->bytes;
-    uint64_t *least_us = &window->least_us[ticket->kind];
     maybe_open(window, now_us);
     /* Later estimates of the distance would include the queue, and justify a longer one. */
-    *least_us = MAX(*least_us == 0 ? answer->took_us : MIN(*least_us, answer->took_us), 1);
+    window->least_us = MIN(window->least_us, answer->took_us);
     window->patience_us = MIN(window->patience_us, answer->patience_us);
-    const uint64_t target_us = MAX(window->patience_us, TARGET_FACTOR * *least_us);
+    const uint64_t target_us = MAX(window->patience_us, TARGET_FACTOR * window->least_us);
     const uint64_t gap_us = now_us - MIN(now_us, window->answered_us);
     KV_ASSERT(target_us > 0);
     /* Late answers count less, or those of one large commit would make room for the next one. */
@@ -136,7 +151,7 @@ void window_leave(struct window_ticket *ticket, const struct window_answer *answ
         window->running_count--;
         KV_ASSERT(window->running_count > 0 || window->running_bytes == 0); /* [GW1] */
         if (answer != NULL) {
-            note_answer(window, ticket, answer, now_us);
+            note_answer(window, ticket->bytes, answer, now_us);
         }
     }
     ticket->state = WINDOW_OUTSIDE;
@@ -167,7 +182,8 @@ struct window_ticket *window_next(struct window *window, uint64_t now_us)
     struct window_ticket *ticket = choose(window, now_us);
     KV_ASSERT(ticket->state == WINDOW_WAITS);
     /* [GW3] A full window would make the next caller wait, and then give up too. */
-    if (ticket->gone && window->limits && window->late_bytes > 0 && window->running_count > 0 &&
+    if (ticket->gone && window->limits && window->impatient_us != 0 &&
+        now_us < window->impatient_us + SPARED_US && window->running_count > 0 &&
         window->running_bytes >= window->answered_bytes / GONE_PART) {
         return NULL;
     }

@@ -13,9 +13,10 @@
  * Model.      No I/O, clock or allocation; one thread at a time. After window_leave, and now and
  *             then while a ticket waits, call window_next until it returns NULL.
  * Invariants. GW1 `running_bytes` and `running_count` are those of the tickets that run.
- *             GW2 A ticket waits only while the window limits and is full, or behind another.
+ *             GW2 A ticket waits only while the window limits and is full, behind another, or
+ *                 for GW3.
  *             GW3 A ticket whose caller has gone leaves the line after all others. While
- *                 answers are late, half of the window counts as full for such a ticket.
+ *                 callers lose patience, half of the window counts as full for such a ticket.
  * Ownership.  The caller owns windows and tickets. Both stay in place until the ticket has left. */
 #ifndef CLIENT_GATE_ADMISSION_WINDOW_H
 #define CLIENT_GATE_ADMISSION_WINDOW_H
@@ -27,17 +28,14 @@
 /* A line serves its newest caller first for this long after one has given up. */
 #define WINDOW_IMPATIENT_US 1000000
 
-/* Requests of different kinds may take different times without load. */
-#define WINDOW_KINDS 257
-
 enum window_state { WINDOW_OUTSIDE, WINDOW_WAITS, WINDOW_RUNS };
 
 /* Zero is outside. */
 struct window_ticket {
     struct window *window;
     enum window_state state;
-    uint32_t kind;  /* below WINDOW_KINDS; its owner may set it after window_enter */
-    bool gone;      /* the caller has given up */
+    bool gone; /* the caller has given up */
+    uint64_t entered_us;
     uint64_t bytes; /* the request, and once it runs also the expected reply */
     TAILQ_ENTRY(window_ticket) in_line;
 };
@@ -51,10 +49,11 @@ struct window {
     uint64_t reply_bytes;    /* a moving average */
     uint64_t late_bytes;     /* by which late answers outweigh prompt ones */
     uint64_t last_late_us;   /* when the last late answer came */
+    uint64_t least_us;       /* the shortest time that an answer has taken */
     uint64_t patience_us;    /* the least that an answer has come with */
     /* The last answer, the first of `late_bytes`, the last wait, and the last caller to give up. */
     uint64_t answered_us, late_us, full_us, given_up_us;
-    uint64_t least_us[WINDOW_KINDS]; /* the shortest time that an answer has taken; 0: none yet */
+    uint64_t impatient_us; /* when a caller last gave up after waiting */
 };
 
 struct window_answer {
@@ -68,6 +67,9 @@ void window_init(struct window *window);
 /* The ticket then runs or waits. */
 void window_enter(struct window *window, struct window_ticket *ticket, uint64_t request_bytes,
                   uint64_t now_us);
+
+/* A ticket that has just entered had been waiting elsewhere since this time. */
+void window_backdate(struct window_ticket *ticket, uint64_t since_us);
 
 /* The caller of a ticket that waits or runs has given up. */
 void window_note_gone(struct window_ticket *ticket, uint64_t now_us);

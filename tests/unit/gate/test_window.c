@@ -77,21 +77,7 @@ static void a_distant_store_is_not_limited(void **state)
     assert_int_equal(enter_all(), TICKETS);
 }
 
-static void a_distant_kind_is_not_judged_by_a_near_one(void **state)
-{
-    (void)state;
-    serve(1, 0, 1000);
-    for (uint32_t i = 0; i < 100; i++) {
-        struct window_ticket ticket = {0};
-        window_enter(&window, &ticket, BYTES, now_us);
-        ticket.kind = 1;
-        now_us += SECOND_US / 10;
-        answer(&ticket, SECOND_US);
-    }
-    assert_int_equal(enter_all(), TICKETS);
-}
-
-static void departed_callers_fill_a_window_whose_answers_are_prompt_again(void **state)
+static void callers_who_want_no_answer_fill_the_whole_window(void **state)
 {
     (void)state;
     const uint32_t running = overload();
@@ -168,17 +154,35 @@ static void a_caller_who_has_gone_is_served_last(void **state)
     const uint32_t running = overload();
     struct window_ticket *last = &tickets[0];
     window_note_gone(&tickets[TICKETS - 1], now_us);
-    for (uint32_t i = running; i < TICKETS - 1; i++) {
+    for (uint32_t i = running; i < TICKETS; i++) {
         window_leave(last, /* answer */ NULL, now_us);
         last = window_next(&window, now_us);
-        assert_false(last->gone);
+        assert_int_equal(last->gone, i == TICKETS - 1);
     }
-    window_leave(last, /* answer */ NULL, now_us);
-    assert_null(window_next(&window, now_us)); /* The free place is for a caller who waits. */
-    for (uint32_t i = 1; i < running; i++) {
-        window_leave(&tickets[i], /* answer */ NULL, now_us);
+}
+
+static void callers_who_have_lost_patience_leave_room_for_the_next(void **state)
+{
+    (void)state;
+    const uint32_t running = overload();
+    now_us += SECOND_US;
+    for (uint32_t i = running; i < TICKETS; i++) {
+        window_note_gone(&tickets[i], now_us);
     }
-    assert_ptr_equal(window_next(&window, now_us), &tickets[TICKETS - 1]);
+    window_leave(&tickets[0], /* answer */ NULL, now_us);
+    assert_null(window_next(&window, now_us));
+    window_enter(&window, &tickets[0], BYTES, now_us);
+    assert_ptr_equal(window_next(&window, now_us), &tickets[0]);
+}
+
+static void a_ticket_that_has_waited_elsewhere_is_not_the_newest(void **state)
+{
+    (void)state;
+    const uint32_t running = overload();
+    window_backdate(&tickets[TICKETS - 1], now_us - SECOND_US);
+    window_note_gone(&tickets[running], now_us);
+    window_leave(&tickets[0], /* answer */ NULL, now_us);
+    assert_ptr_equal(window_next(&window, now_us), &tickets[TICKETS - 2]);
 }
 
 int main(void)
@@ -186,15 +190,15 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(late_answers_limit_the_store_to_what_it_answers_in_time, begin),
         cmocka_unit_test_setup(a_distant_store_is_not_limited, begin),
-        cmocka_unit_test_setup(a_distant_kind_is_not_judged_by_a_near_one, begin),
-        cmocka_unit_test_setup(departed_callers_fill_a_window_whose_answers_are_prompt_again,
-                               begin),
+        cmocka_unit_test_setup(callers_who_want_no_answer_fill_the_whole_window, begin),
         cmocka_unit_test_setup(the_end_of_a_stall_limits_nothing, begin),
         cmocka_unit_test_setup(a_lock_that_is_taken_again_and_again_limits_nothing, begin),
         cmocka_unit_test_setup(requests_without_an_answer_keep_nobody_out, begin),
         cmocka_unit_test_setup(prompt_answers_make_room_for_more_than_themselves, begin),
         cmocka_unit_test_setup(the_newest_goes_first_only_while_callers_give_up, begin),
         cmocka_unit_test_setup(a_caller_who_has_gone_is_served_last, begin),
+        cmocka_unit_test_setup(callers_who_have_lost_patience_leave_room_for_the_next, begin),
+        cmocka_unit_test_setup(a_ticket_that_has_waited_elsewhere_is_not_the_newest, begin),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

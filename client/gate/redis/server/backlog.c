@@ -93,14 +93,22 @@ bool server_backlog_holds(struct server_connection *connection)
             return false; /* server_tenant_add gives the error */
         }
         gate_queue_prepare(tenant->queue, task, now_us);
-        gate_windows_enter(&tenant->windows, gate_lane_of(task->partitions), task->writes,
-                           &task->ticket, task->bytes, now_us);
+        window_enter(gate_window_of(&tenant->windows, gate_lane_of(task->partitions), task->writes),
+                     &task->ticket, task->bytes, now_us);
+        if (connection->paused_us != 0) {
+            window_backdate(&task->ticket, connection->paused_us);
+        }
     }
     if (task->ticket.state == WINDOW_WAITS) {
         maybe_note_gone(connection, task, now_us);
         serve_line(task->ticket.window, now_us);
     }
-    if (task->ticket.state == WINDOW_WAITS && now_us >= task->deadline_us) {
+    /* For a caller that has gone, the wait for room counts too. Otherwise thousands of them would
+     * each hold that room for a whole timeout. */
+    const uint64_t due_us =
+        task->ticket.gone ? task->ticket.entered_us + 1000 * connection->server->gate->timeout_ms
+                          : task->deadline_us;
+    if (task->ticket.state == WINDOW_WAITS && now_us >= due_us) {
         server_backlog_leave(task);
         redis_error(&task->instead, GATE_TIMED_OUT);
         gate_log_limit(&connection->server->gate->backlog_logged_us, GATE_BACKLOG_TEXT);

@@ -304,6 +304,7 @@ static void set_paused(struct server_connection *connection, bool paused)
     }
     if (tenant != NULL) {
         TAILQ_INSERT_TAIL(&tenant->paused, connection, in_paused);
+        connection->paused_us = connection->paused_us != 0 ? connection->paused_us : kv_now_us();
     }
     connection->paused_in = tenant;
 }
@@ -329,6 +330,7 @@ static void take_requests(struct server_connection *connection)
         connection->input_taken = end - rest.size;
         if (read != REDIS_READ_MORE) {
             server_session_on_request(connection, read);
+            connection->paused_us = 0;
             redis_reader_clear(&connection->reader);
             if (is_full(connection)) { /* or the next request would keep this one's memory */
                 redis_reader_close(&connection->reader);

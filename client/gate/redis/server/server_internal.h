@@ -105,6 +105,7 @@ struct server_connection {
     ev_timer stalled, nameless;
     bool touched;
     struct server_tenant *paused_in;  /* its next request waits for room there; NULL: it does not */
+    uint64_t paused_us;               /* when that request began to wait; 0: it has not */
     struct server_tenant *resumed_in; /* that lets it finish a request in a full room; or NULL */
     uint32_t resumed_round;           /* of that tenant, at the time */
     uint32_t buffer_bytes;            /* of gate_fit_socket */
