@@ -15,6 +15,7 @@ bool store_lmdb_metas_agree(const struct store_lmdb_meta metas[STORE_LMDB_META_P
     const size_t newer = metas[1].transaction > metas[0].transaction ? 1 : 0;
     return (metas[0].page.flags & metas[1].page.flags & STORE_LMDB_META) != 0 &&
            metas[0].magic == metas[1].magic && metas[0].version == metas[1].version &&
+           metas[0].free_pages.page_bytes > 0 &&
            metas[0].free_pages.page_bytes == metas[1].free_pages.page_bytes &&
            metas[newer].last_page <= file_bytes / sizeof(size_t);
 }

@@ -2,6 +2,7 @@ kv_test(unit store_map test_map.c LIBS kv_map)
 kv_test(unit store test_store.c LIBS kv_support kv_store)
 kv_test(unit store_lmdb test_store_lmdb.c LIBS kv_support kv_store_lmdb)
 kv_test(unit store_lmdb_bits test_store_lmdb_bits.c LIBS kv_support kv_store_lmdb)
+set_tests_properties(unit.store_lmdb_bits PROPERTIES TIMEOUT 1200) # 90 s of CPU under ASan
 kv_test(unit store_lmdb_crash test_store_lmdb_crash.c LIBS kv_support kv_store_lmdb)
 kv_test(unit store_lmdb_copy test_store_lmdb_copy.c LIBS kv_support kv_store_lmdb)
 kv_test(unit store_lmdb_damage test_store_lmdb_damage.c LIBS kv_support kv_store_lmdb)
