@@ -162,12 +162,17 @@ class FullDisk(FullCase):
     def test_workers_drain_a_queue_while_its_producers_wait_for_space(self):
         self.wire("rpush", "jobs", *range(40))
         self.leave(FULL)
+        # A pop that arrives together with the first refused write may share its wait (disks.md). So that write comes first.
+        first = self.connect()
+        first.send(pack("set", "{jobs}first", 1))
+        self.assertEqual([self.wire("ping"), self.wire("ping"), self.wire("del", "{jobs}none")], [b"+PONG", b"+PONG", b":0"])
         producers = [self.connect() for _ in range(20)]
         for job, producer in enumerate(producers):
             producer.send(pack("rpush", "jobs", "late") if job % 2 else pack("eval", "return redis.call('rpush', KEYS[1], 'late')", 1, "jobs"))
             self.assertEqual(self.pipeline([("blpop", "jobs", 0), ("lpop", "jobs")]), [[b"*", b"$jobs", b"$%d" % (2 * job)], b"$%d" % (2 * job + 1)])
         self.assertEqual(select.select([producer.socket for producer in producers], [], [], 0)[0], [])
         self.leave(ROOM)
+        self.assertEqual(first.read(), b"+OK")
         self.assertEqual({producer.read() for producer in producers}, {b":%d" % (i + 1) for i in range(20)})
 
     def test_a_refused_write_does_not_take_the_removals_of_its_pipeline_along(self):

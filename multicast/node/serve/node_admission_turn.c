@@ -498,7 +498,7 @@ static void settle_copies(struct node *node)
         }
         open += node->members[i].serve->window.open;
     }
-    node_space_settle_copies(node, open);
+    node_space_settle_copies(node, open + node_buffer_changed_bytes(node));
 }
 
 void node_admission_end_turn(struct node *node)

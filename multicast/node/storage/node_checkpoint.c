@@ -22,9 +22,6 @@
 /* With so many periods of log to write, a checkpoint no longer gives way to commands: memory would grow without end. */
 #define PERIODS_BEHIND_MAX 2
 
-/* A scrub reads this part of the write buffer's size at a time. Checkpoints wait only so long. */
-#define SCRUB_BUFFER_PART 8
-
 /* A node's scrubs read at most this, about 64 MB/s, so that they leave the disk to the clients. */
 #define SCRUB_BYTES_PER_US 64
 
@@ -108,16 +105,29 @@ static bool exceeds(const struct node *node, uint64_t bytes, uint64_t eighths)
 }
 
 /* Each changed row may be on a page of its own, as long as there are so many. */
-static uint64_t changed_page_bytes(const struct node *node, const struct node_member *member)
+static uint64_t changed_page_bytes_from(const struct node *node, const struct node_member *member,
+                                        uint64_t file_eighths)
 {
     const struct node_application *application = &member->application;
     const struct node_compact *file = &member->storage->compact;
     if (application->checkpoint_ops == NULL ||
         !exceeds(node, file->file_bytes - file->free_bytes + member->storage->cut.log_bytes,
-                 PAGES_EIGHTHS)) {
+                 file_eighths)) {
         return 0;
     }
     return application->checkpoint_ops->changed_rows(application->checkpoints) * PAGE_BYTES;
+}
+
+static uint64_t changed_page_bytes(const struct node *node, const struct node_member *member)
+{
+    return changed_page_bytes_from(node, member, PAGES_EIGHTHS);
+}
+
+/* When a growing file gets large enough, all its changed rows count at once, and clients would wait.
+ * So they make a checkpoint due, and background work yield, a little sooner. */
+static uint64_t coming_page_bytes(const struct node *node, const struct node_member *member)
+{
+    return changed_page_bytes_from(node, member, PAGES_EIGHTHS - 1);
 }
 
 static bool has_many_pages(const struct node *node, const struct node_member *member)
@@ -197,7 +207,7 @@ void node_checkpoint_tell_strain(struct node *node)
             continue;
         }
         const bool is_short = is_checkpointing && (holds_much(node, member, ENTRIES_DUE_EIGHTHS) ||
-                                                   exceeds(node, changed_page_bytes(node, member),
+                                                   exceeds(node, coming_page_bytes(node, member),
                                                            PAGES_STRAINED_EIGHTHS));
         application->storage_ops->strain(application->state,
                                          is_short || node_checkpoint_is_full(node, member->group));
@@ -304,7 +314,8 @@ static bool is_due(const struct node *node, const struct node_member *member)
     const struct wire_config *members = raft_config(raft);
     const uint64_t lead = node_stagger_lead(members, node->self, period);
     const uint64_t lead_us = cut->count > 0 ? 0 : node_stagger_lead(members, node->self, pause_us);
-    return cut->wanted || pins || holds_much(node, member, ENTRIES_DUE_EIGHTHS) ||
+    return cut->wanted || pins || exceeds(node, coming_page_bytes(node, member), PAGES_EIGHTHS) ||
+           holds_much(node, member, ENTRIES_DUE_EIGHTHS) ||
            node_stagger_is_due(lead, period, cut->log_bytes_before, cut->log_bytes) ||
            (node_compact_awaits_slices(member) && !node_is_behind(member)) ||
            ((cut->log_bytes > 0 || cut->behind_since.us != 0) &&
@@ -391,11 +402,6 @@ void node_checkpoint_fail(struct node *node, const struct node_member *member, e
               (unsigned)member->group.value, node->settings.directory, status_text(status));
 }
 
-uint64_t node_checkpoint_scrub_bytes(const struct node *node)
-{
-    return 1 + node->settings.memory_bytes / SCRUB_BUFFER_PART;
-}
-
 static void pause_scrubs(struct node *node, uint64_t bytes)
 {
     const kv_instant until = kv_instant_add(node->now, bytes / SCRUB_BYTES_PER_US);
@@ -407,7 +413,7 @@ static void pause_scrubs(struct node *node, uint64_t bytes)
 
 void node_checkpoint_on_scrubbed(struct node *node, struct node_member *member, enum status result)
 {
-    const uint64_t slice_bytes = node_checkpoint_scrub_bytes(node);
+    const uint64_t slice_bytes = node_writer_scrub_bytes(node);
     if (result == STATUS_END) { /* the last slice has read at most the file from the disk */
         const uint64_t file_bytes = member->storage->compact.file_bytes;
         member->storage->cut.scrub_at = kv_instant_add(node->now, node->settings.scrub_us);

@@ -59,9 +59,6 @@ void node_checkpoint_tell_strain(struct node *node);
 /* The checkpoint is damaged, or the disk has failed. */
 void node_checkpoint_fail(struct node *node, const struct node_member *member, enum status status);
 
-/* Return how much one slice of a scrub reads. */
-uint64_t node_checkpoint_scrub_bytes(const struct node *node);
-
 /* It has been written, or not. */
 void node_checkpoint_on_written(struct node *node, struct node_member *member, enum status result);
 

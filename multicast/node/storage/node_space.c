@@ -135,10 +135,9 @@ bool node_space_owes_much(const struct node *node)
     return space->owed_bytes > (space->is_low ? 0 : space->free_bytes / SPACE_LOOK_PART);
 }
 
-void node_space_settle_copies(struct node *node, uint64_t unexecuted_bytes)
+void node_space_settle_copies(struct node *node, uint64_t most)
 {
     struct node_space *space = &node->storage->space;
-    const uint64_t most = node_buffer_changed_bytes(node) + unexecuted_bytes;
     if (space->owed_bytes > most) {
         space->unseen_bytes += space->owed_bytes - most; /* so that the disk is measured again */
         space->owed_bytes = most;

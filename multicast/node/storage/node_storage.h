@@ -123,9 +123,8 @@ bool node_checkpoint_allows_help(const struct node *node, const struct node_memb
 /* Return whether the disk has room to write so much of stored values again, and count that. */
 bool node_space_takes_copies(struct node *node, struct node_member *member, uint64_t bytes);
 
-/* Forget the copies that checkpoints have written. `unexecuted_bytes` bounds those of the commands
- * that have not run yet. */
-void node_space_settle_copies(struct node *node, uint64_t unexecuted_bytes);
+/* Forget the copies that checkpoints have written. At most `most` bytes are still unwritten. */
+void node_space_settle_copies(struct node *node, uint64_t most);
 bool node_space_owes_much(const struct node *node);
 
 /* Reserve room in the log for a command. Return false if there is none. */

@@ -12,6 +12,9 @@
 #include "multicast/file/resources.h"
 #include "multicast/node/storage/storage_internal.h"
 
+/* A scrub reads this part of the write buffer's size at a time. Checkpoints wait only so long. */
+#define SCRUB_BUFFER_PART 8
+
 /* Of a thread whose job can wait: it gets a tenth of a CPU that the node's thread wants, too. */
 #define GENTLE_NICENESS 10
 
@@ -162,7 +165,7 @@ void node_writer_open(struct node *node)
     node->storage->writer = kv_alloc_zero(1, sizeof *node->storage->writer);
     node->storage->writer->log = node->log;
     node->storage->writer->bell_fd = node->bell_fd;
-    node->storage->writer->scrub_bytes = node_checkpoint_scrub_bytes(node);
+    node->storage->writer->scrub_bytes = node_writer_scrub_bytes(node);
     pthread_mutex_init(&node->storage->writer->mutex, NULL);
     pthread_cond_init(&node->storage->writer->changed, NULL);
     const int failed =
@@ -249,4 +252,9 @@ bool node_writer_take(struct node *node, struct node_job_result *ret)
     writer->state = WRITER_FREE;
     pthread_mutex_unlock(&writer->mutex);
     return true;
+}
+
+uint64_t node_writer_scrub_bytes(const struct node *node)
+{
+    return 1 + node->settings.memory_bytes / SCRUB_BUFFER_PART;
 }

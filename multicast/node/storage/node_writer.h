@@ -81,4 +81,7 @@ struct node_job_result {
 /* Take the result of a job that is done, which frees the thread. Return false if there is none. */
 bool node_writer_take(struct node *node, struct node_job_result *ret);
 
+/* Return how much one slice of a scrub reads. */
+uint64_t node_writer_scrub_bytes(const struct node *node);
+
 #endif

@@ -11,6 +11,15 @@
 #include "tests/support/node_layers.h"
 #include "tests/unit/node/node_rig.h"
 
+bool __wrap_net_server_has_lost(const struct net_server *server, const struct net_route *route);
+
+/* The clients have no sockets. */
+bool __wrap_net_server_has_lost(const struct net_server *server, const struct net_route *route)
+{
+    (void)server, (void)route;
+    return false;
+}
+
 static void ignore(const char *line, void *context)
 {
     (void)line, (void)context;
