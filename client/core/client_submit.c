@@ -42,14 +42,21 @@ static bool client_is_submit_valid(const struct client *client, const struct cli
     return submit->map_is_old || client_has_targets(client, submit);
 }
 
+static uint32_t client_extra_room(enum wire_op op)
+{
+    if (op == WIRE_OP_KEEPALIVE) {
+        return CLIENT_BEYOND_MAX;
+    }
+    return op == WIRE_OP_UNLOCK ? CLIENT_UNLOCKS_MAX : 0;
+}
+
 static enum status client_ignore_submit(const struct client *client,
                                         const struct client_submit *submit)
 {
     if (client->closed) {
         return STATUS_UNAVAILABLE;
     }
-    const uint32_t more = submit->command->op == WIRE_OP_KEEPALIVE ? CLIENT_RENEWALS_MAX : 0;
-    if (client->outstanding >= client->outstanding_max + more) {
+    if (client->outstanding >= client->outstanding_max + client_extra_room(submit->command->op)) {
         return STATUS_FULL;
     }
     if (submit->command->op == WIRE_OP_SCAN) {

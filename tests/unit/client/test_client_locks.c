@@ -29,13 +29,18 @@ static enum status submit_lock(struct bench *bench, uintptr_t tag, bool no_wait,
     return bench_submit_command(bench, tag, command, deadline_us, false);
 }
 
-static enum status submit_keepalive(struct bench *bench, uintptr_t tag)
+static enum status submit_for_token(struct bench *bench, enum wire_op op, uintptr_t tag)
 {
     static const char *const keys[] = {NULL};
-    struct wire_command *command = bench_command(WIRE_OP_KEEPALIVE, keys, "");
+    struct wire_command *command = bench_command(op, keys, "");
     command->token.clock.value = 7;
     command->token.group.value = 1;
     return bench_submit_command(bench, tag, command, SECOND, false);
+}
+
+static enum status submit_keepalive(struct bench *bench, uintptr_t tag)
+{
+    return submit_for_token(bench, WIRE_OP_KEEPALIVE, tag);
 }
 
 static void grant(struct bench *bench, const struct bench_send *lock)
@@ -101,15 +106,20 @@ static void a_write_that_waits_for_long_does_not_stop_others(void **state)
     assert_true(send.at_us <= bench->now.us);
 }
 
-static void a_renewal_has_room_when_everything_in_flight_waits(void **state)
+static void unlocks_and_renewals_have_room_when_everything_in_flight_waits(void **state)
 {
     struct bench *bench = bench_new(1, /*outstanding_max*/ 1);
     (void)state;
     (void)bench_begin_session(bench, 1);
     assert_int_equal(submit_lock(bench, 1, false, FOR_LONG), STATUS_OK);
     assert_int_equal(submit_lock(bench, 2, false, FOR_LONG), STATUS_FULL);
-    for (uintptr_t tag = 3; tag < 3 + CLIENT_RENEWALS_MAX; tag++) {
-        assert_int_equal(submit_keepalive(bench, tag), STATUS_OK);
+    uintptr_t tag = 3;
+    for (uint32_t i = 0; i < CLIENT_UNLOCKS_MAX; i++) {
+        assert_int_equal(submit_for_token(bench, WIRE_OP_UNLOCK, tag++), STATUS_OK);
+    }
+    assert_int_equal(submit_for_token(bench, WIRE_OP_UNLOCK, 2), STATUS_FULL);
+    for (uint32_t i = 0; i < CLIENT_RENEWALS_MAX; i++) {
+        assert_int_equal(submit_keepalive(bench, tag++), STATUS_OK);
     }
     assert_int_equal(submit_keepalive(bench, 2), STATUS_FULL);
     bench_destroy(&bench);
@@ -186,7 +196,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(locks_are_renewed_while_it_waits_for_another_one),
         TEST(a_write_that_waits_for_long_does_not_stop_others),
-        TEST(a_renewal_has_room_when_everything_in_flight_waits),
+        TEST(unlocks_and_renewals_have_room_when_everything_in_flight_waits),
         TEST(a_lock_that_comes_when_nobody_waits_any_more_is_given_back),
         TEST(what_was_not_granted_is_not_given_back),
         TEST(a_lock_is_waited_for_until_it_can_be_given_back),
