@@ -6,7 +6,10 @@
  * 2. Behind a step of a stranger's handshake the set rests from them for as long as it took: they
  *    get half of the thread at most.
  * 3. Who is turned away gets one frame that says why, and is not read any more. Its connection
- *    stays for a moment, so that the frame arrives and it does not come back at once. */
+ *    stays for a moment, so that the frame arrives and it does not come back at once.
+ * 4. Handshakes begin in the order of their arrival, but the newest first while the oldest has used
+ *    half of its time. Otherwise each one of a large crowd would get its turn just too late to
+ *    finish, and come back. */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -161,12 +164,19 @@ void link_shake(struct link *link)
     link_shake_on_time(set);
 }
 
+static struct link *next_to_shake(const struct link_set *set, uint64_t now_us)
+{
+    struct link *first = TAILQ_FIRST(&set->queued);
+    const bool is_late = first->steps < 2 && now_us + set->settings.patience_us / 2 > first->due_us;
+    return is_late ? TAILQ_LAST(&set->queued, link_list) : first;
+}
+
 void link_shake_on_time(struct link_set *set)
 {
     const uint64_t began_us = kv_monotonic_us();
     if (!TAILQ_EMPTY(&set->queued) && began_us >= set->shake_us) {
         const uint64_t spent_us = kv_time_us(CLOCK_THREAD_CPUTIME_ID);
-        link_step_tls(TAILQ_FIRST(&set->queued));
+        link_step_tls(next_to_shake(set, began_us));
         set->shake_us = kv_monotonic_us() + kv_time_us(CLOCK_THREAD_CPUTIME_ID) - spent_us;
     }
     if (!TAILQ_EMPTY(&set->queued)) {

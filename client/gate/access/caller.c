@@ -3,6 +3,7 @@
 #include "client/gate/access/caller.h"
 
 #include <stdio.h>
+#include <sys/param.h>
 #include <time.h>
 
 #include "client/gate/access/lane.h"
@@ -21,6 +22,12 @@
 /* For a read that had no room for its value: the largest one, in the client's frame, as a result,
  * and in the response. */
 #define VALUE_ROOM_BYTES ((size_t)3 * KV_VALUE_BYTES_MAX)
+
+/* A thread wakes for each look at its caller. A thousand that did so ten times a second would take
+ * a core from the requests that can run. So looks are GATE_LOOK_MS further apart for each so many
+ * stalled requests, up to a limit that still ends a revoked user's wait within a second. */
+#define STALLED_PER_LOOK 256
+#define LOOK_MS_MAX      400
 
 #define DESERTED_TEXT                                                                              \
     "not executed: the gateway is busy, and the caller has closed its connection or its sending "  \
@@ -113,6 +120,15 @@ void gate_caller_end(struct gate_caller *caller)
 
 /* ---- Waiting ---- */
 
+static int look_ms(const struct gate_caller *caller)
+{
+    if (caller->share.ticket.held[ADMISSION_STALLED] == 0 || caller->revoked_us != 0) {
+        return GATE_LOOK_MS;
+    }
+    const uint64_t stalled = gate_budget_used(caller->gate, ADMISSION_STALLED);
+    return (int)MIN(GATE_LOOK_MS * (1 + stalled / STALLED_PER_LOOK), LOOK_MS_MAX);
+}
+
 /* [R50] After a moment without an answer. Returns whether the request should be abandoned. */
 static bool note_wait(struct gate_caller *caller, uint64_t patience_us)
 {
@@ -145,7 +161,7 @@ void gate_caller_run(struct gate_caller *caller)
         caller->waits_since_us = kv_now_us();
     }
     const bool deserted =
-        kv_client_run(client, GATE_LOOK_MS) == 0 && note_wait(caller, gate_patience_us(client));
+        kv_client_run(client, look_ms(caller)) == 0 && note_wait(caller, gate_patience_us(client));
     if (has_lost_its_user(caller) || deserted) {
         caller->abandoned = true;
         gate_caller_close_client(caller);
@@ -188,7 +204,7 @@ static void run_alone(struct gate_caller *caller, struct gate_job *job)
 static void run_shared(struct gate_caller *caller, struct gate_job **job)
 {
     gate_job_submit(*job);
-    while (!gate_job_await(*job, GATE_LOOK_MS)) {
+    while (!gate_job_await(*job, (uint64_t)look_ms(caller))) {
         if (caller->has_gone(caller->context)) {
             gate_job_note_gone(*job);
         }

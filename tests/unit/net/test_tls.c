@@ -27,7 +27,7 @@ static struct net_server *server;
 static struct net_client *client;
 static struct keys_error error;
 static uint64_t until_us;
-static time_t clock_ahead_s;
+static time_t clock_ahead_s, monotonic_ahead_s;
 
 time_t __real_time(time_t *ret);
 time_t __wrap_time(time_t *ret);
@@ -35,6 +35,16 @@ time_t __wrap_time(time_t *ret);
 time_t __wrap_time(time_t *ret)
 {
     return __real_time(ret) + clock_ahead_s;
+}
+
+int __real_clock_gettime(clockid_t clock, struct timespec *ret);
+int __wrap_clock_gettime(clockid_t clock, struct timespec *ret);
+
+int __wrap_clock_gettime(clockid_t clock, struct timespec *ret)
+{
+    const int failed = __real_clock_gettime(clock, ret);
+    ret->tv_sec += clock == CLOCK_MONOTONIC ? monotonic_ahead_s : 0;
+    return failed;
 }
 
 static int make_authorities(void **state)
@@ -276,11 +286,9 @@ static void await_closed(int fd)
     (void)close(fd);
 }
 
-static void a_thousand_half_done_handshakes_end_and_others_are_served_meanwhile(void **state)
+/* Each of them sends only the first message of a handshake. */
+static void come_as_crowd(int *crowd, int count)
 {
-    (void)state;
-    enum { CROWD = 1000 };
-    int crowd[CROWD];
     char why[TLS_WHY_BYTES];
     struct rlimit limit;
     struct keys *keys;
@@ -290,7 +298,7 @@ static void a_thousand_half_done_handshakes_end_and_others_are_served_meanwhile(
     come_with_key();
     assert_served("before", "ann");
     assert_int_equal(keys_load("key", &keys, &error), STATUS_OK);
-    for (int i = 0; i < CROWD; i++) {
+    for (int i = 0; i < count; i++) {
         crowd[i] = connect_plainly();
         struct tls *tls = tls_new(keys, crowd[i], false);
         assert_int_equal(tls_shake(tls, why), TLS_WAITING);
@@ -298,7 +306,41 @@ static void a_thousand_half_done_handshakes_end_and_others_are_served_meanwhile(
     }
     keys_drop(&keys);
     assert_served("meanwhile", "ann");
-    assert_int_equal(recv(crowd[CROWD - 1], why, 1, MSG_DONTWAIT), -1); /* its turn has not come */
+}
+
+static bool has_had_turn(int fd)
+{
+    char byte;
+    return recv(fd, &byte, 1, MSG_DONTWAIT | MSG_PEEK) > 0;
+}
+
+static void a_crowd_that_has_waited_for_long_is_served_newest_first(void **state)
+{
+    (void)state;
+    enum { CROWD = 64 };
+    int crowd[CROWD];
+    monotonic_ahead_s = -NET_HANDSHAKE_MS / 2 / 1000;
+    come_as_crowd(crowd, CROWD);
+    while (!has_had_turn(crowd[2])) { /* all are accepted meanwhile */
+        go_on(NULL);
+    }
+    monotonic_ahead_s = 0;
+    while (!has_had_turn(crowd[CROWD - 1])) {
+        go_on(NULL);
+    }
+    assert_false(has_had_turn(crowd[CROWD / 2]));
+    for (int i = 0; i < CROWD; i++) {
+        (void)close(crowd[i]);
+    }
+}
+
+static void a_thousand_half_done_handshakes_end_and_others_are_served_meanwhile(void **state)
+{
+    (void)state;
+    enum { CROWD = 1000 };
+    int crowd[CROWD];
+    come_as_crowd(crowd, CROWD);
+    assert_false(has_had_turn(crowd[CROWD - 1]));
     come_with_key();
     assert_served("on a new connection", "ann");
     for (int i = 0; i < CROWD; i++) {
@@ -363,6 +405,8 @@ int main(void)
             nodes_reach_each_other_at_each_step_of_closing_and_no_other_one, begin, end),
         cmocka_unit_test_setup_teardown(
             a_thousand_half_done_handshakes_end_and_others_are_served_meanwhile, begin, end),
+        cmocka_unit_test_setup_teardown(a_crowd_that_has_waited_for_long_is_served_newest_first,
+                                        begin, end),
         cmocka_unit_test_setup_teardown(a_key_file_is_whole_private_and_in_its_time, begin, end),
         cmocka_unit_test_setup_teardown(a_key_file_may_have_been_saved_on_windows, begin, end),
     };
