@@ -20,8 +20,19 @@ static void add_line(struct redis_reply *reply, char type, const char *text)
 static void add_number(struct redis_reply *reply, int type, int64_t number)
 {
     char text[NUMBER_BYTES_MAX];
-    kv_buffer_append(&reply->bytes, text,
-                     (size_t)snprintf(text, sizeof text, "%c%" PRId64 "\r\n", type, number));
+    char *at = text + sizeof text;
+    uint64_t rest = number < 0 ? -(uint64_t)number : (uint64_t)number;
+    *--at = '\n';
+    *--at = '\r';
+    do { /* snprintf would take a tenth of a GET's time */
+        *--at = (char)('0' + rest % 10);
+        rest /= 10;
+    } while (rest != 0);
+    if (number < 0) {
+        *--at = '-';
+    }
+    *--at = (char)type;
+    kv_buffer_append(&reply->bytes, at, (size_t)(text + sizeof text - at));
 }
 
 void redis_error(struct redis_reply *reply, const char *format, ...)
