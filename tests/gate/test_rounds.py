@@ -42,6 +42,22 @@ class Rounds(Case):
             self.assertEqual(pipe.execute(), list(range(2, 5002)))
         self.assertEqual(self.redis.delete(*names, *range(11384)), 5000)
 
+    def test_a_pipeline_of_brief_commands_takes_few_log_entries(self):
+        def entries(key, wires):
+            before = partition_metric("kv_group_commands_total")
+            share = 1000 // len(wires)
+            for number, wire in enumerate(wires):
+                wire.send(b"".join(pack("hset", key, f"{number}:{i}", i) for i in range(share)))
+            self.assertEqual({wire.read() for wire in wires for _ in range(share)}, {b":1"})
+            self.assertEqual(self.redis.hlen(key), 1000)
+            until(lambda: partition_metric("kv_group_commands_total") > before)
+            return partition_metric("kv_group_commands_total") - before
+
+        many = [Wire(self.gate.redis) for _ in range(20)]
+        # A pipeline that arrives in pieces takes more rounds, so the best try counts.
+        self.assertLessEqual(min(entries(f"one{i}", [self.wire]) for i in range(5)), 4)
+        self.assertLessEqual(min(entries(f"many{i}", many) for i in range(5)), 3)
+
     def test_a_long_exec_on_few_keys_may_exceed_one_command(self):
         value = b"x" * 5000
         with self.redis.pipeline() as pipe:

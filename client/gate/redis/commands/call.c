@@ -100,6 +100,20 @@ bool redis_call_adds(const struct redis_call *call)
                    compare_names) == NULL;
 }
 
+/* The names are sorted. */
+/* clang-format off */
+static const char *const brief_commands[] = {
+    "hdel", "hincrby", "hmset", "hset", "hsetnx", "lpush", "lpushx", "rpush", "rpushx", "sadd",
+    "srem", "zadd", "zincrby", "zrem"};
+/* clang-format on */
+
+bool redis_command_is_brief(const struct redis_command *command)
+{
+    return command->way == REDIS_WAY_CHANGE &&
+           bsearch(command->name, brief_commands, sizeof brief_commands / sizeof *brief_commands,
+                   sizeof *brief_commands, compare_names) != NULL;
+}
+
 bool redis_call_needs_values(const struct redis_call *call)
 {
     return call->command->way != REDIS_WAY_INSPECT && call->command->keys != REDIS_KEYS_MESSAGES &&

@@ -120,6 +120,10 @@ static inline kv_slice redis_key(const struct redis_call *call, uint32_t i)
 
 bool redis_command_writes(const struct redis_command *command);
 
+/* Return whether it changes only the items that it names, in one collection, and replies with a
+ * number or a status. */
+bool redis_command_is_brief(const struct redis_command *command);
+
 /* Return whether a call may add data, so that a full disk refuses it. [gate.md, R59] A script does
  * not count: its own calls decide. */
 bool redis_call_adds(const struct redis_call *call);
