@@ -8,9 +8,11 @@
 #include <xxhash.h>
 
 #include "multicast/base/assert.h"
+#include "tests/sim/sim_planted.h"
 
-/* A few seconds. Most histories take a few hundred states. */
-#define STATES_MAX (1u << 18)
+/* This takes about a minute, and most histories take a few hundred states. The search for a planted
+ * bug goes on to the next seed after a few seconds instead. */
+#define STATES_MAX (sim_planted == 0 ? 1u << 22 : 1u << 18)
 
 /* Stands for every value that nobody has read. */
 #define UNREAD UINT32_MAX
