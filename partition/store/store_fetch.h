@@ -26,7 +26,7 @@ struct store_sampler {
 
 /* A prime, so that the samples do not follow a client's pattern. */
 #define STORE_SAMPLE_KEYS 61
-#define STORE_COLD_KEYS   4096
+#define STORE_COLD_KEYS   256
 
 /* So many keys are about to be read. Returns whether to look for their pages. */
 static inline bool store_sampler_is_due(struct store_sampler *sampler, uint32_t keys)

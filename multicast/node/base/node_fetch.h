@@ -20,7 +20,7 @@ static inline bool node_fetch_is_entry_due(const struct node_application *applic
                                            const struct wire_entry *entry)
 {
     return (entry->kind == WIRE_ENTRY_CMD || wire_entry_is_proposal(entry->kind)) &&
-           node_fetch_is_due(application, wire_entry_body(entry));
+           !entry->is_cached && node_fetch_is_due(application, wire_entry_body(entry));
 }
 
 /* Make one round for a body, with at most `pages_max` pages. Return how many are missing. */
@@ -34,8 +34,8 @@ static inline bool node_fetch_is_cold(const struct node_application *application
            node_fetch_round(application, body, &(struct kv_fetch_progress){0}, 0) > 0;
 }
 
-/* Request the pages of an entry that has just been logged. */
-void node_fetch_entry(const struct node_application *application, const struct wire_entry *entry);
+/* Request the pages of an entry that has just been logged, and note if none is missing. */
+void node_fetch_entry(const struct node_application *application, struct wire_entry *entry);
 
 struct node_awaited {
     kv_index index;

@@ -2,6 +2,8 @@
 /* fetcher: see the header. A command's *items* are its keys and then its ranges. */
 #include "oracle/kvd/replica/fetcher.h"
 
+#include <sys/param.h>
+
 #include "partition/command/footprint.h"
 #include "partition/kv/kv_machine.h"
 
@@ -104,8 +106,8 @@ static bool seems_cached(struct fetcher *fetcher, uint32_t first, uint32_t count
     struct kv_fetch look = {.pages_max = 0};
     for (uint32_t item = first; item < count && look.missing == 0;) {
         (void)fetch_item(fetcher, item, &look);
-        const bool is_key = item + STORE_SAMPLE_KEYS < fetcher->command->key_count;
-        item += is_key ? STORE_SAMPLE_KEYS : 1;
+        const uint32_t keys = fetcher->command->key_count;
+        item = item < keys ? MIN(item + STORE_SAMPLE_KEYS, keys) : item + 1;
     }
     return look.missing == 0;
 }
