@@ -67,6 +67,7 @@ void client_make(const struct client_settings *settings, kv_instant now, struct 
     client->trace = settings->trace;
     client->policy = settings->policy;
     client->watches_links = settings->watches_links;
+    client->asks_confirmers = settings->asks_confirmers;
     client->level.number = WIRE_LEVEL_FIRST;
     client->outstanding_max = settings->outstanding_max;
     client->limits =
@@ -215,6 +216,9 @@ static void client_on_message(struct client *client, const struct client_event *
                                                           .from = message->from,
                                                           .reply = &message->as.reply});
         return;
+    case WIRE_MESSAGE_TERM_REPLY:
+        client_confirmers_on_term(client, message);
+        return;
     case WIRE_MESSAGE_STATUS_REPLY:
     case WIRE_MESSAGE_TRANSFER_REPLY:
     case WIRE_MESSAGE_CHECKPOINT_REPLY:
@@ -314,6 +318,11 @@ enum status client_step(struct client *client, const struct client_event *event,
 kv_instant client_deadline(const struct client *client)
 {
     return client->next_pass.us > client->next_wake.us ? client->next_pass : client->next_wake;
+}
+
+bool client_takes_bundles(const struct client *client)
+{
+    return client->map_known && !client->closed && client->level.number >= WIRE_LEVEL_BUNDLES;
 }
 
 uint32_t client_outstanding(const struct client *client)

@@ -49,41 +49,11 @@
 #define KV_CLIENT_CLIENT_H
 
 #include "client/core/client_aim.h"
+#include "client/core/client_counters.h"
 #include "client/core/client_limits.h"
 #include "multicast/base/trace.h"
 #include "partition/command/command.h"
 #include "multicast/wire/message.h"
-
-/* X(name, "meaning") Counters since client_new. */
-#define CLIENT_COUNTER_MAP(X)                                                                      \
-    X(submitted, "operations accepted")                                                            \
-    X(answered, "completed with an answer")                                                        \
-    X(unavailable, "completed as not executed at their deadline")                                  \
-    X(in_doubt, "writes completed in doubt")                                                       \
-    X(sendings, "requests sent, on all legs, resends included")                                    \
-    X(timeouts, "sendings that were not answered in time")                                         \
-    X(redirects, "answers that this node does not lead the group")                                 \
-    X(busy, "answers that a queue or the disk is full")                                            \
-    X(hellos, "greetings sent to find or refresh the map")                                         \
-    X(sessions_opened, "sessions registered")                                                      \
-    X(sessions_unknown, "answers that the session has ended")                                      \
-    X(restarted, "operations that started again under a new id")                                   \
-    X(sessions_left, "sessions left to an operation in doubt, or that waits for long")             \
-    X(given_back, "locks that came when nobody waited for them any more")                          \
-    X(unmatched, "replies to nothing in flight")                                                   \
-    X(stale, "answers that a key is elsewhere")                                                    \
-    X(pinned, "answers that the oracle is about to run another command on a key")                  \
-    X(execs, "attempts handed to the oracle to run")                                               \
-    X(oracle_requests, "requests sent to the oracle, of every kind, resends included")             \
-    X(places_hit, "keys whose place was remembered when they were routed")                         \
-    X(places_missed, "keys that were routed to their home")                                        \
-    X(multi_partition, "operations sent to several partitions")
-
-struct client_counters {
-#define X(name, meaning) uint64_t name;
-    CLIENT_COUNTER_MAP(X)
-#undef X
-};
 
 /* How an operation on keys of several partitions is executed: as the client's settings say, or as wire_policy of this name. */
 enum client_policy {
@@ -101,9 +71,10 @@ struct client_settings {
     kv_slice cluster_name;    /* refuse any other cluster; empty: the first one that answers */
     uint32_t endpoint_count;  /* 1..CLIENT_ENDPOINTS_MAX */
     kv_slice endpoints[CLIENT_ENDPOINTS_MAX]; /* "tcp://host:port"; see WIRE_ENDPOINT_BYTES_MAX */
-    bool greets_all;     /* at once: most endpoints are places that a node may come to */
-    bool watches_links;  /* its owner does what client_links.h asks */
-    struct trace *trace; /* may be NULL */
+    bool greets_all;      /* at once: most endpoints are places that a node may come to */
+    bool watches_links;   /* its owner does what client_links.h asks */
+    bool asks_confirmers; /* client_confirmers.h; not if nodes may lie */
+    struct trace *trace;  /* may be NULL */
 };
 
 /* An operation to start. */
@@ -117,9 +88,10 @@ struct client_submit {
     kv_group_id target;        /* for MOVE and BORROW; 0: the lowest partition with the most keys */
     bool
         least_loaded; /* CREATE with target 0: the partition with the fewest placed keys, as the oracle counts */
-    bool map_is_old; /* a target that the map lacks is judged by the next map, and REFUSED then */
-    bool shared;     /* it ends as STUCK rather than wait for a stuck key [waiting.md, SK6] */
-    const struct client_aim *aim; /* NULL, unless it is for a snapshot */
+    bool map_is_old;  /* a target that the map lacks is judged by the next map, and REFUSED then */
+    bool shared;      /* it ends as STUCK rather than wait for a stuck key [waiting.md, SK6] */
+    bool is_accepted; /* its callers were promised room before, so it is never FULL */
+    const struct client_aim *aim; /* NULL, unless it is for a snapshot or a bundle */
     void *context;                /* given back with the completion */
 };
 
@@ -158,7 +130,7 @@ enum client_result {
     CLIENT_REFUSED,  /* the cluster does not accept this client or this operation; not executed */
     CLIENT_CLOSED,   /* not executed */
     CLIENT_NO_SPACE, /* at its deadline, the disk of the group's leader was full; not executed */
-    CLIENT_STUCK,    /* only if it is `shared`; not executed */
+    CLIENT_STUCK,    /* only if it is `shared`, and after any NO to a bundle; not executed */
     CLIENT_PROTOCOL  /* an answer that could not be understood; may have been executed */
 };
 
@@ -170,12 +142,13 @@ enum client_effect_kind {
 };
 
 struct client_send {
-    enum wire_message_kind kind; /* HELLO or REQUEST */
+    enum wire_message_kind kind; /* HELLO, REQUEST or TERM_REQUEST */
     kv_group_id group;
     kv_node_id to; /* none: whoever answers at that endpoint */
     union {
         struct wire_hello hello;
         struct wire_request request;
+        struct wire_term_request term_request;
     } as;
 };
 
@@ -238,7 +211,10 @@ KV_MUST_CHECK enum status client_step(struct client *client, const struct client
 /* When the next TIME event is due at the latest. */
 kv_instant client_deadline(const struct client *client);
 
-/* Operations submitted and not yet completed. */
+/* Return whether a bundle may be submitted now, and so until the next CLOSE. */
+bool client_takes_bundles(const struct client *client);
+
+/* Operations submitted and not yet completed. A bundle counts as its members. */
 uint32_t client_outstanding(const struct client *client);
 
 /* After CLOSE: nothing is in flight any more, the end of the session included. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* client_aim: where the requests of a snapshot go. They are not routed by their keys.
+/* client_aim: where the requests of a snapshot, and bundles, go. They are not routed by their keys.
  * [snapshots.md, SN6, SN9] */
 #ifndef CLIENT_CORE_CLIENT_AIM_H
 #define CLIENT_CORE_CLIENT_AIM_H

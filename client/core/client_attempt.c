@@ -25,7 +25,8 @@ void client_pause_attempt(struct client *client, struct client_operation *operat
 
 bool client_can_exec(const struct client_operation *operation)
 {
-    return (wire_op_is_access(operation->op) && !operation->never_ordered) ||
+    return (wire_op_is_access(operation->op) && !operation->never_ordered &&
+            operation->bundled == 0) ||
            wire_op_is_per_key(operation->op) || operation->op == WIRE_OP_LOCK;
 }
 
@@ -96,6 +97,11 @@ void client_on_no(struct client *client, struct client_operation *operation, str
     client_count_no(client, verdict);
     switch (operation->role) {
     case CLIENT_ROLE_USER:
+        if (operation->bundled > 0) { /* [bundles.md, BU5] */
+            client_resolve_all(operation);
+            client_fail(client, operation, CLIENT_STUCK, "");
+            return;
+        }
         client_note_waited(client, operation);
         client_learn_no(client, operation);
         if (verdict == WIRE_VERDICT_STALE && operation->op == WIRE_OP_TXN &&

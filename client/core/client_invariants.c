@@ -99,8 +99,10 @@ void client_check(const struct client *client)
         const struct client_operation *operation = client->pool[i];
         client_check_operation(client, operation, scratch);
         const bool in_use = operation->state != CLIENT_OPERATION_FREE;
-        outstanding +=
-            in_use && (operation->role == CLIENT_ROLE_USER || operation->role == CLIENT_ROLE_SCAN);
+        if (in_use &&
+            (operation->role == CLIENT_ROLE_USER || operation->role == CLIENT_ROLE_SCAN)) {
+            outstanding += client_members_of(operation);
+        }
         abandoned += in_use && (operation->role == CLIENT_ROLE_ABANDONED ||
                                 operation->role == CLIENT_ROLE_GIVE_BACK);
         parts += in_use && operation->role == CLIENT_ROLE_PART;

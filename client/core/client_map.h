@@ -5,6 +5,7 @@
 
 #include "client/core/client.h"
 #include "client/core/client_distance.h"
+#include "client/core/client_confirmers.h"
 
 struct client_endpoint {
     bool connected;
@@ -36,6 +37,7 @@ struct client_group {
     kv_timestamp finished;  /* [placement.md, R10] the highest that a replica has reported */
     kv_instant overloaded_until, probe_at; /* client_overload.c */
     uint32_t credit;
+    struct client_survey survey;
 };
 
 #endif

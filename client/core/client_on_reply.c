@@ -496,9 +496,11 @@ void client_on_reply(struct client *client, const struct client_response *respon
     struct client_leg *leg = operation == NULL ? NULL : client_leg_of(operation, response->group);
     if (!from_node || operation == NULL || (leg == NULL && !answered)) {
         client_on_unmatched(client, response);
-    } else if (answered) {
-        client_on_answered(client, operation, leg, response);
-    } else {
+    } else if (!answered) {
         client_on_refusal_of(client, operation, leg, response);
+    } else if ((operation->confirming.phase == CLIENT_CONFIRMING_NONE &&
+                response->reply->term.value == 0) ||
+               client_confirmers_admit(client, operation, response)) {
+        client_on_answered(client, operation, leg, response);
     }
 }

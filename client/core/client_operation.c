@@ -154,19 +154,19 @@ struct client_operation *client_find_later(const struct client *client, kv_messa
     return found ? operation : NULL;
 }
 
-static void client_count_result(struct client *client, enum client_result result)
+static void client_count_result(struct client *client, enum client_result result, uint32_t weight)
 {
     switch (result) {
     case CLIENT_ANSWERED:
-        client->counters.answered++;
+        client->counters.answered += weight;
         return;
     case CLIENT_UNAVAILABLE:
     case CLIENT_NO_SPACE:
-        client->counters.unavailable++;
+        client->counters.unavailable += weight;
         return;
     case CLIENT_IN_DOUBT:
     case CLIENT_PROTOCOL:
-        client->counters.in_doubt++;
+        client->counters.in_doubt += weight;
         return;
     case CLIENT_REFUSED:
     case CLIENT_CLOSED:
@@ -193,14 +193,26 @@ static enum client_result client_honest(const struct client *client,
     return result;
 }
 
+/* [bundles.md, BU5] */
+static bool client_splits_bundle(const struct client *client, enum client_result result)
+{
+    return result == CLIENT_STUCK || result == CLIENT_REFUSED ||
+           (result == CLIENT_ANSWERED && client->answer->verdict != WIRE_VERDICT_OK);
+}
+
 void client_tell(struct client *client, struct client_operation *operation,
                  enum client_result result, const struct wire_reply *reply, const char *why)
 {
     KV_ASSERT(operation->role == CLIENT_ROLE_USER || operation->role == CLIENT_ROLE_SCAN);
-    KV_ASSERT(client->outstanding > 0);
+    const uint32_t weight = client_members_of(operation);
+    KV_ASSERT(client->outstanding >= weight);
     result = client_honest(client, operation, result);
-    client->outstanding--;
-    client_count_result(client, result);
+    if (operation->bundled > 0 && client_splits_bundle(client, result)) {
+        result = CLIENT_STUCK;
+        client->counters.submitted -= weight; /* its members come again */
+    }
+    client->outstanding -= weight;
+    client_count_result(client, result, weight);
     CLIENT_TRACE(client, result == CLIENT_ANSWERED ? TRACE_DETAIL : TRACE_DECISION,
                  "%s, sequence %llu, %u sendings: %s -> completed as %d",
                  wire_op_name(operation->op), (unsigned long long)operation->id.sequence,

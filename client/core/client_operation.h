@@ -7,6 +7,7 @@
 
 #include "client/core/client.h"
 #include "client/core/client_space.h"
+#include "client/core/client_confirmers.h"
 #include "partition/command/footprint.h"
 
 /* Operations of every role. A read's sequence is (count << CLIENT_POOL_BITS | place in the pool). */
@@ -116,6 +117,7 @@ struct client_operation {
     bool in_order;  /* ordered even if it only reads: it is about a lock, or runs under one */
     bool read_only; /* changes no value: never in doubt for its caller */
     bool stale_ok, shared;
+    uint8_t bundled;    /* the members of a bundle; 0: it is none */
     bool never_ordered; /* not by the oracle either; a TXN with ranges: only not by the oracle */
     enum wire_policy policy;
     kv_group_id target; /* of the policy; 0: choose */
@@ -136,6 +138,7 @@ struct client_operation {
     bool doubt;         /* a sending may have been ordered whatever the bookings of the legs say */
     uint32_t leg_count; /* SENT: at least 1 */
     struct client_leg leg; /* the first */
+    struct client_confirming confirming;
 
     /* Of all attempts together. */
     kv_instant wake;   /* PAUSED: the next one */
@@ -170,6 +173,12 @@ static inline bool client_has_caller(const struct client_operation *operation)
 {
     return operation->role == CLIENT_ROLE_USER || operation->role == CLIENT_ROLE_SCAN ||
            operation->role == CLIENT_ROLE_PART;
+}
+
+/* Return how many of the callers' operations this is. */
+static inline uint32_t client_members_of(const struct client_operation *operation)
+{
+    return operation->bundled > 0 ? operation->bundled : 1;
 }
 
 /* Leg i of leg_count. */

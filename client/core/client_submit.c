@@ -4,6 +4,7 @@
  * The command is kept as it was submitted: each attempt is routed from it anew. What is refused is refused before anything
  * has changed, or as soon as the map tells that it must be. */
 #include "client/core/client_internal.h"
+#include "partition/command/bundle.h"
 
 /* Whether this may be the target of a command, as far as the map tells. */
 static bool client_may_be_target(const struct client *client, kv_group_id group)
@@ -56,7 +57,8 @@ static enum status client_ignore_submit(const struct client *client,
     if (client->closed) {
         return STATUS_UNAVAILABLE;
     }
-    if (client->outstanding >= client->outstanding_max + client_extra_room(submit->command->op)) {
+    if (!submit->is_accepted &&
+        client->outstanding >= client->outstanding_max + client_extra_room(submit->command->op)) {
         return STATUS_FULL;
     }
     if (submit->command->op == WIRE_OP_SCAN) {
@@ -155,7 +157,9 @@ enum status client_on_submit(struct client *client, const struct client_submit *
     }
     operation->context = submit->context;
     operation->op = command->op;
-    operation->in_order = wire_command_has_token(command) || command->no_wait;
+    operation->bundled = wire_command_is_bundle(command) ? (uint8_t)command->key_count : 0;
+    operation->in_order =
+        wire_command_has_token(command) || (command->no_wait && operation->bundled == 0);
     operation->read_only = client_only_reads(command);
     operation->stale_ok = submit->stale_ok;
     operation->shared = submit->shared;
@@ -169,8 +173,9 @@ enum status client_on_submit(struct client *client, const struct client_submit *
     }
     operation->submitted = client->now;
     operation->deadline = submit->deadline;
-    client->outstanding++;
-    client->counters.submitted++;
+    client->outstanding += client_members_of(operation);
+    client->counters.submitted += client_members_of(operation);
+    client->counters.bundles += operation->bundled > 0;
     client_wake_at(client, operation->deadline);
 
     if (submit->map_is_old && !client_has_targets(client, submit)) {

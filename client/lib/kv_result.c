@@ -169,6 +169,26 @@ static void kv_maybe_blame_level(kv_client *client, const struct kv_call *call,
     }
 }
 
+kv_result kv_result_of(const struct client_completion *completion)
+{
+    const struct wire_answer *answer = completion->answer;
+    return (struct kv_result){
+        .count = answer->row_count,
+        .more = answer->more,
+        .number = answer->number,
+        .group = completion->group.value,
+        .index = completion->index.value,
+        .timestamp = completion->timestamp.clock.value,
+        .timestamp_group = completion->timestamp.group.value,
+        .attempts = completion->attempts,
+        .partitions = completion->partitions,
+        .via_oracle = completion->via_oracle,
+        .node = completion->node,
+        .hint = answer->hint,
+        .rows = answer->rows,
+    };
+}
+
 void kv_complete(kv_client *client, const struct client_completion *completion)
 {
     struct kv_call *call = completion->context;
@@ -177,21 +197,7 @@ void kv_complete(kv_client *client, const struct client_completion *completion)
     if (completion->result == CLIENT_ANSWERED) {
         const struct wire_answer *answer = completion->answer;
         result = &client->result;
-        *result = (struct kv_result){
-            .count = answer->row_count,
-            .more = answer->more,
-            .number = answer->number,
-            .group = completion->group.value,
-            .index = completion->index.value,
-            .timestamp = completion->timestamp.clock.value,
-            .timestamp_group = completion->timestamp.group.value,
-            .attempts = completion->attempts,
-            .partitions = completion->partitions,
-            .via_oracle = completion->via_oracle,
-            .node = completion->node,
-            .hint = answer->hint,
-            .rows = answer->rows,
-        };
+        *result = kv_result_of(completion);
         if (call->summary != KV_SUMMARY_NONE && status == KV_OK) {
             kv_summarize((enum kv_summary)call->summary, result);
         }

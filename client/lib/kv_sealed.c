@@ -353,12 +353,15 @@ void kv_sealed_on_turn(kv_client *client)
 static void on_answer(kv_client *client, const struct bft_answer *answer, uint64_t index)
 {
     struct kv_sealed *bft = client->sealed;
-    struct wire_message message = {
-        .kind = WIRE_MESSAGE_REPLY,
-        .group = {1},
-        .from = THE_NODE,
-        .as.reply = {
-            answer->id, WIRE_OUTCOME_ANSWERED, THE_NODE, answer->timestamp, {index}, answer->body}};
+    struct wire_message message = {.kind = WIRE_MESSAGE_REPLY,
+                                   .group = {1},
+                                   .from = THE_NODE,
+                                   .as.reply = {.id = answer->id,
+                                                .outcome = WIRE_OUTCOME_ANSWERED,
+                                                .leader = THE_NODE,
+                                                .timestamp = answer->timestamp,
+                                                .index = {index},
+                                                .body = answer->body}};
     switch ((enum bft_outcome)answer->outcome) {
     case BFT_ANSWERED:
         if (wire_answer_decode(answer->body, bft->answer) == STATUS_OK &&

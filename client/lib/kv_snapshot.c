@@ -84,7 +84,7 @@ static void forget_replies(kv_snapshot *snapshot)
 /* Callbacks use client->command, so wait for room before it is filled. */
 static void await_room(kv_client *client)
 {
-    while (client_outstanding(client->core) >= client->outstanding_max && !client->spent) {
+    while (client->flying >= client->outstanding_max && !client->spent) {
         (void)kv_client_run(client, -1);
     }
 }

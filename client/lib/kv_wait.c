@@ -39,6 +39,7 @@ static void interrupt_work(kv_client *client, void *unused)
     kv_begin_call(client);
     kv_set_error(client, "interrupted");
     client->interrupted = true;
+    kv_send_bundles(client, /* all */ true);
     client_expire(client->core);
     kv_feed(client, &(struct client_event){.kind = CLIENT_EVENT_TIME, .now = kv_now()});
     kv_flush(client); /* The withdrawal of a lock request must not wait for the next call. */

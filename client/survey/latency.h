@@ -28,14 +28,19 @@ static inline void latency_bump(_Atomic uint64_t *counter, uint64_t by)
                           memory_order_relaxed);
 }
 
-static inline void latency_add(struct latency *latency, uint64_t took_us)
+static inline void latency_add_many(struct latency *latency, uint64_t took_us, uint64_t count)
 {
     uint32_t bucket = 0;
     while (took_us > latency_bounds_us[bucket]) {
         bucket++;
     }
-    latency_bump(&latency->counts[bucket], 1);
-    latency_bump(&latency->sum_us, took_us);
+    latency_bump(&latency->counts[bucket], count);
+    latency_bump(&latency->sum_us, count * took_us);
+}
+
+static inline void latency_add(struct latency *latency, uint64_t took_us)
+{
+    latency_add_many(latency, took_us, 1);
 }
 
 uint64_t latency_count(const struct latency *latency);

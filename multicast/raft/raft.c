@@ -329,7 +329,7 @@ static enum status raft_dispatch(struct raft *raft, const struct raft_event *eve
         raft->caller.call_at = raft->now;
         return STATUS_OK;
     case RAFT_EVENT_READ:
-        return raft_on_read(raft, event->token);
+        return raft_on_read(raft, event->token, event->confirmers);
     case RAFT_EVENT_TRANSFER:
         return raft_on_transfer(raft, event->node);
     case RAFT_EVENT_LINK:

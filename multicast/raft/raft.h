@@ -125,6 +125,7 @@ struct raft_event {
     struct wire_entry *entry;
     uint64_t sequence;
     uint64_t token;
+    struct wire_confirmers confirmers; /* READ: the voters whose term its client asks for */
     uint64_t offset;
     kv_node_id node;
     bool allowed;
@@ -170,8 +171,9 @@ struct raft_chunk_received {
 struct raft_read {
     uint64_t token;
     kv_index
-        index;  /* everything up to here must be delivered before the read runs; 0 with !ready */
-    bool ready; /* false: leadership could not be confirmed, ask elsewhere */
+        index;    /* everything up to here must be delivered before the read runs; 0 with !ready */
+    bool ready;   /* false: leadership could not be confirmed, ask elsewhere */
+    kv_term term; /* not 0: there was no round, and the confirmers have to tell this term */
 };
 
 struct raft_effects {
@@ -249,6 +251,8 @@ bool raft_config_is_settled(const struct raft *raft); /* that configuration is c
 kv_index
 raft_config_index(const struct raft *raft);   /* of its entry, or of a snapshot behind that */
 bool raft_can_serve(const struct raft *raft); /* leads, and an entry of its own term is committed */
+/* [confirmers.md, CF4] The term that it may tell as a confirmer; 0: none. */
+kv_term raft_confirmer_term(const struct raft *raft);
 /* At a leader: whether another voter follows closely, and has the log up to this index. */
 bool raft_keeps_up(const struct raft *raft, kv_node_id node, kv_index index);
 uint64_t raft_silence_us(const struct raft *raft,

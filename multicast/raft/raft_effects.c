@@ -144,12 +144,12 @@ struct wire_message *raft_emit_chunk_wanted(struct raft *raft, kv_node_id to)
     return message;
 }
 
-void raft_emit_read(struct raft *raft, uint64_t token, kv_index index, bool ready)
+void raft_emit_read(struct raft *raft, struct raft_read read)
 {
     struct raft_effects *effects = raft->effects;
     effects->reads = raft_effects_grow(effects->reads, effects->read_count, &effects->read_capacity,
                                        sizeof *effects->reads);
-    effects->reads[effects->read_count++] = (struct raft_read){token, index, ready};
+    effects->reads[effects->read_count++] = read;
 }
 
 /* Room for `count` references, which the caller fills. */

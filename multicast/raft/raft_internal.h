@@ -42,7 +42,7 @@ uint64_t raft_emit_snapshot(struct raft *raft, const struct raft_snapshot_point 
 struct wire_message *raft_emit_message(struct raft *raft, enum wire_message_kind kind,
                                        kv_node_id to, uint64_t after);
 struct wire_message *raft_emit_chunk_wanted(struct raft *raft, kv_node_id to);
-void raft_emit_read(struct raft *raft, uint64_t token, kv_index index, bool ready);
+void raft_emit_read(struct raft *raft, struct raft_read read);
 /* A copy of the array, referenced until the effects are cleared. */
 struct wire_entry **raft_emit_given(struct raft *raft, struct wire_entry *const *entries,
                                     uint32_t count);
@@ -127,7 +127,7 @@ void raft_maybe_commit(struct raft *raft);
 uint64_t raft_quorum_value(const struct raft *raft, const uint64_t values[KV_MEMBERS_MAX]);
 
 /* raft_read.c */
-enum status raft_on_read(struct raft *raft, uint64_t token);
+enum status raft_on_read(struct raft *raft, uint64_t token, struct wire_confirmers confirmers);
 bool raft_reads_need_round(const struct raft *raft);
 void raft_reads_serve(struct raft *raft);
 void raft_reads_fail(struct raft *raft);

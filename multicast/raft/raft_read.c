@@ -7,7 +7,8 @@
  *    us when the read arrived, so nothing committed before it can be above the index it noted.
  * 3. A new leader does not know how far its predecessors have committed until it has committed
  *    an entry of its own term: reads wait for that, at most RAFT_READS_MAX of them, and at most
- *    until check-quorum or a higher term ends the leadership. */
+ *    until check-quorum or a higher term ends the leadership.
+ * 4. A read whose client asks a majority itself needs no round. [confirmers.md] */
 #include "multicast/raft/raft_internal.h"
 
 static void raft_reads_grow(struct raft *raft)
@@ -23,10 +24,33 @@ static void raft_reads_grow(struct raft *raft)
     raft->read_first = 0;
 }
 
-enum status raft_on_read(struct raft *raft, uint64_t token)
+kv_term raft_confirmer_term(const struct raft *raft)
+{
+    return raft_leader(raft).value != 0 && !raft_is_blank(raft) ? raft_term(raft) : (kv_term){0};
+}
+
+/* [CF2] */
+static bool raft_makes_majority(const struct raft *raft, struct wire_confirmers confirmers)
+{
+    uint64_t counts[KV_MEMBERS_MAX];
+    for (uint32_t i = 0; i < raft->peer_count; i++) {
+        const int node = raft->peers[i].node.value;
+        const bool is_named = memchr(confirmers.nodes, node, WIRE_CONFIRMERS_MAX) != NULL;
+        counts[i] = is_named || (int)i == raft->self_position;
+    }
+    return raft_quorum_value(raft, counts) > 0;
+}
+
+enum status raft_on_read(struct raft *raft, uint64_t token, struct wire_confirmers confirmers)
 {
     if (raft->role != RAFT_LEADER || raft->transfer_target.value != 0) {
         return STATUS_NOT_LEADER;
+    }
+    if (wire_confirmers_any(confirmers) && raft_can_serve(raft) &&
+        raft_makes_majority(raft, confirmers)) {
+        const struct raft_read read = {token, raft->commit, /* ready */ true, raft_term(raft)};
+        raft_emit_read(raft, read);
+        return STATUS_OK;
     }
     if (raft->read_count == RAFT_READS_MAX) {
         return STATUS_FULL;
@@ -64,7 +88,8 @@ void raft_reads_serve(struct raft *raft)
         const struct raft_read_waiting *read = &raft->reads[raft->read_first];
         kv_index index =
             read->index.value > raft->term_start.value ? read->index : raft->term_start;
-        raft_emit_read(raft, read->token, index, true /* ready */);
+        raft_emit_read(raft,
+                       (struct raft_read){.token = read->token, .index = index, .ready = true});
         raft->read_first = (raft->read_first + 1) % raft->read_capacity;
         raft->read_count--;
         served++;
@@ -82,7 +107,7 @@ void raft_reads_fail(struct raft *raft)
                    raft->read_count);
     }
     for (; raft->read_count > 0; raft->read_count--) {
-        raft_emit_read(raft, raft->reads[raft->read_first].token, (kv_index){0}, false /* ready */);
+        raft_emit_read(raft, (struct raft_read){.token = raft->reads[raft->read_first].token});
         raft->read_first = (raft->read_first + 1) % raft->read_capacity;
     }
 }

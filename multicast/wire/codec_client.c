@@ -2,6 +2,7 @@
 /* codec_client: the messages between a client and a node: the conversation, requests and
  * replies. */
 #include "multicast/base/assert.h"
+#include "multicast/base/little_endian.h"
 #include "multicast/wire/codec_internal.h"
 
 /* node, endpoint */
@@ -151,7 +152,21 @@ void wire_read_request(struct wire_reader *reader, struct wire_request *ret)
     wire_reader_require(reader, destinations_fit(ret));
     ret->floor = wire_read_u64(reader);
     ret->budget_ms = wire_read_u32(reader);
+    ret->confirmers = (struct wire_confirmers){0};
     ret->body = wire_read_bytes(reader, KV_BODY_BYTES_MAX);
+}
+
+_Static_assert(WIRE_CONFIRMERS_MAX == sizeof(uint32_t) && KV_NODES_MAX <= UINT8_MAX,
+               "the confirmers are the bytes of one number");
+
+void wire_pack_request_tail(struct kv_buffer *packer, const struct wire_request *message)
+{
+    wire_pack_uint(packer, kv_le_get_u32(message->confirmers.nodes));
+}
+
+void wire_read_request_tail(struct wire_reader *reader, struct wire_request *ret)
+{
+    kv_le_put_u32(ret->confirmers.nodes, wire_read_u32(reader));
 }
 
 void wire_pack_reply(struct kv_buffer *packer, const struct wire_reply *message)
@@ -172,7 +187,40 @@ void wire_read_reply(struct wire_reader *reader, struct wire_reply *ret)
     ret->leader = wire_read_node(reader);
     ret->timestamp = wire_read_timestamp(reader);
     ret->index.value = wire_read_u64(reader);
+    ret->term = (kv_term){0};
     ret->body = wire_read_bytes(reader, KV_BODY_BYTES_MAX);
+}
+
+void wire_pack_reply_tail(struct kv_buffer *packer, const struct wire_reply *message)
+{
+    wire_pack_uint(packer, message->term.value);
+}
+
+void wire_read_reply_tail(struct wire_reader *reader, struct wire_reply *ret)
+{
+    ret->term.value = wire_read_u64(reader);
+}
+
+void wire_pack_term_request(struct kv_buffer *packer, const struct wire_term_request *message)
+{
+    wire_pack_uint(packer, message->sequence);
+}
+
+void wire_read_term_request(struct wire_reader *reader, struct wire_term_request *ret)
+{
+    ret->sequence = wire_read_u64(reader);
+}
+
+void wire_pack_term_reply(struct kv_buffer *packer, const struct wire_term_reply *message)
+{
+    wire_pack_uint(packer, message->sequence);
+    wire_pack_uint(packer, message->term.value);
+}
+
+void wire_read_term_reply(struct wire_reader *reader, struct wire_term_reply *ret)
+{
+    ret->sequence = wire_read_u64(reader);
+    ret->term.value = wire_read_u64(reader);
 }
 
 void wire_pack_refusal(struct kv_buffer *packer, const struct wire_refusal *message)

@@ -64,6 +64,8 @@ enum {
     WIRE_FIELDS_INSPECT_REPLY = 2,
     WIRE_FIELDS_ACCESS_REQUEST = 3,
     WIRE_FIELDS_ACCESS_REPLY = 3,
+    WIRE_FIELDS_TERM_REQUEST = 1,
+    WIRE_FIELDS_TERM_REPLY = 2,
     WIRE_FIELDS_WATCH_REQUEST = 4,
     WIRE_FIELDS_WATCH_REPLY = 5
 };
@@ -82,6 +84,8 @@ WIRE_MESSAGE_MAP(X)
 #define WIRE_TAIL_MAP(X)                                                                           \
     X(WELCOME, welcome, tail, WIRE_LEVEL_ELASTIC, 1)                                               \
     X(WELCOME, welcome, distance, WIRE_LEVEL_ZONES, 1)                                             \
+    X(REQUEST, request, tail, WIRE_LEVEL_CONFIRMERS, 1)                                            \
+    X(REPLY, reply, tail, WIRE_LEVEL_CONFIRMERS, 1)                                                \
     X(WATCH_REQUEST, watch_request, tail, WIRE_LEVEL_TRUST, 1)                                     \
     X(WATCH_REPLY, watch_reply, tail, WIRE_LEVEL_TRUST, 1)                                         \
     X(BACKUP_REQUEST, backup_request, tail, WIRE_LEVEL_BACKUPS, 2)                                 \

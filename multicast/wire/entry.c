@@ -63,6 +63,15 @@ const struct wire_config_member *wire_config_find(const struct wire_config *conf
     return NULL;
 }
 
+uint32_t wire_config_voters(const struct wire_config *config)
+{
+    uint32_t voters = 0;
+    for (uint32_t i = 0; i < config->count; i++) {
+        voters += config->members[i].voter;
+    }
+    return voters;
+}
+
 void wire_config_remove(struct wire_config *config, kv_node_id node)
 {
     uint32_t kept = 0;

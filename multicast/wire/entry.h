@@ -93,6 +93,7 @@ struct wire_config {
 /* The member on a node, or NULL. */
 const struct wire_config_member *wire_config_find(const struct wire_config *config,
                                                   kv_node_id node);
+uint32_t wire_config_voters(const struct wire_config *config);
 void wire_config_remove(struct wire_config *config, kv_node_id node);
 
 /* The same voters and learners, in any order. */

@@ -68,11 +68,15 @@ enum {
     WIRE_LEVEL_BOUNDS = 23,
     /* Checkpoint files have format 3 or 4, whose large records have a checksum of their header. */
     WIRE_LEVEL_CHECKED = 24,
+    /* TERM_REQUEST and TERM_REPLY; a read may name confirmers, and its reply have a term. */
+    WIRE_LEVEL_CONFIRMERS = 25,
+    /* An MPUT or MGET may be a bundle. */
+    WIRE_LEVEL_BUNDLES = WIRE_LEVEL_CONFIRMERS,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_CHECKED
+#define WIRE_VERSION     WIRE_LEVEL_CONFIRMERS
 
 /* A level, and the cluster that has it. */
 struct wire_level {

@@ -14,6 +14,7 @@
 #include "multicast/wire/message_link.h"
 #include "multicast/wire/message_order.h"
 #include "multicast/wire/message_operator.h"
+#include "multicast/wire/message_request.h"
 #include "multicast/wire/message_roll.h"
 #include "multicast/wire/message_watch.h"
 
@@ -81,6 +82,7 @@
     X(INSPECT_REQUEST, inspect_request, 95, CLIENT, NODE, "figures, log level, traces")            \
     X(WORKERS_REQUEST, workers_request, 60, CLIENT, NODE, "have so many threads that compute")     \
     X(ACCESS_REQUEST, access_request, 80, CLIENT, NODE, "act as a user; give users, or the audit") \
+    X(TERM_REQUEST, term_request, 64, CLIENT, NODE, "which term is your replica in")               \
     X(WATCH_REQUEST, watch_request, 62, CLIENT, NODE,                                              \
       "changes of keys from an index on, when there are any")
 
@@ -97,6 +99,7 @@
     X(INSPECT_REPLY, inspect_reply, 96, NODE, CLIENT, "what its observer says")                    \
     X(WORKERS_REPLY, workers_reply, 61, NODE, CLIENT, "how many there are, and what they do")      \
     X(ACCESS_REPLY, access_reply, 81, NODE, CLIENT, "the table of users, or the audit")            \
+    X(TERM_REPLY, term_reply, 65, NODE, CLIENT, "that term, if it follows a leader")               \
     X(WATCH_REPLY, watch_reply, 63, NODE, CLIENT,                                                  \
       "some of them, or where they are not known any more")
 
@@ -216,49 +219,6 @@ struct wire_welcome {
     uint32_t session_outstanding_max;
     kv_slice directory;  /* the node's copy; from WIRE_LEVEL_ELASTIC on */
     uint32_t longest_us; /* of the node's round trips to its peers; from WIRE_LEVEL_ZONES on */
-};
-
-/* How a request is to be served. */
-enum wire_request_mode {
-    WIRE_REQUEST_ORDERED = 1, /* multicast, exactly once */
-    WIRE_REQUEST_READ =
-        2, /* linearizable read without the log; safe to repeat; id only matches the reply */
-    WIRE_REQUEST_STALE = 3 /* from this member's state as it is */
-};
-
-struct wire_request {
-    kv_message_id id;
-    enum wire_request_mode mode;
-    kv_group_set destinations; /* one group for reads */
-    uint64_t floor;
-    uint32_t
-        budget_ms; /* the client has given up after this; the server may drop the request then */
-    kv_slice body; /* a command: partition/command/command.h */
-};
-
-/* What became of a request. All but ANSWERED are no verdicts (placement rule X2): nothing is said about whether
- * an earlier sending of the same id has taken or will take effect. */
-enum wire_outcome {
-    WIRE_OUTCOME_ANSWERED = 1, /* body holds the answer: partition/command/command.h */
-    WIRE_OUTCOME_NOT_LEADER =
-        2,                 /* this sending was not ordered; leader: the believed one or none */
-    WIRE_OUTCOME_BUSY = 3, /* this sending was not ordered: a queue is full */
-    WIRE_OUTCOME_SESSION_UNKNOWN = 4, /* this sending was not ordered: the session has ended */
-    WIRE_OUTCOME_REFUSED = 5,   /* this sending was not ordered: sequence at or below the floor */
-    WIRE_OUTCOME_MALFORMED = 6, /* this sending was not ordered: the body is not a valid command */
-    WIRE_OUTCOME_WRONG_GROUP =
-        7,                     /* this sending was not ordered: no member of that group is here */
-    WIRE_OUTCOME_NO_SPACE = 8, /* this sending was not ordered: a full disk, or body: why */
-    WIRE_OUTCOME_FORBIDDEN = 9 /* this sending was not ordered: not for this user; body: why */
-};
-
-struct wire_reply {
-    kv_message_id id;
-    enum wire_outcome outcome;
-    kv_node_id leader;
-    kv_timestamp timestamp; /* ANSWERED to an ordered request: gts */
-    kv_index index;         /* ANSWERED: log index of the command, or up to which a read has read */
-    kv_slice body;
 };
 
 enum wire_refusal_reason {

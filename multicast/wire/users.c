@@ -220,6 +220,7 @@ enum wire_user_role wire_message_needs(enum wire_message_kind kind)
     case WIRE_MESSAGE_HELLO:
     case WIRE_MESSAGE_REQUEST:
     case WIRE_MESSAGE_STATUS_REQUEST:
+    case WIRE_MESSAGE_TERM_REQUEST:
     case WIRE_MESSAGE_WATCH_REQUEST:
         return WIRE_USER_READER;
     case WIRE_MESSAGE_TRANSFER_REQUEST:

@@ -21,6 +21,7 @@
 #include <stdlib.h>
 
 #include "multicast/base/assert.h"
+#include "partition/command/bundle.h"
 #include "partition/command/footprint.h"
 #include "partition/command/rights.h"
 #include "multicast/wire/packer.h"
@@ -106,6 +107,15 @@ static bool scan_bits_fit(int64_t bits)
            form == (WIRE_SCAN_VERSIONS | WIRE_SCAN_COUNT);
 }
 
+static bool bundle_fits(const struct wire_command *command)
+{
+    const int64_t last = command->op == WIRE_OP_MGET ? WIRE_BUNDLE_STATS : WIRE_BUNDLE;
+    return command->number <= last && command->key_count <= WIRE_BUNDLE_KEYS_MAX &&
+           command->no_wait && !command->exec && command->owner_count == 0 &&
+           command->home_count == 0 && command->policy == WIRE_POLICY_EXCHANGE &&
+           command->ttl_ms == 0 && !wire_command_has_session(command);
+}
+
 /* Numbers that an operation does not use are zero: equal commands have equal bytes. */
 static bool numbers_fit(const struct wire_command *command)
 {
@@ -117,6 +127,7 @@ static bool numbers_fit(const struct wire_command *command)
             (command->op == WIRE_OP_SESSION_CLOSE && command->number == WIRE_CLOSE_CONFIRMED) ||
             (command->op == WIRE_OP_MGET && command->number >= WIRE_MGET_STAMPED &&
              command->number <= WIRE_MGET_DATED) ||
+            wire_command_is_bundle(command) ||
             (command->op == WIRE_OP_LOCKS && command->number != INT64_MIN) ||
             (command->op == WIRE_OP_GET && command->number >= WIRE_GET_TTL &&
              command->number <= WIRE_GET_STAT_ONLY)) &&
@@ -160,7 +171,8 @@ static bool lock_fits(const struct wire_command *command)
     return (has_token ? may_have : !about && command->token.group.value == 0) &&
            (!command->no_wait || (!has_token && (on_keys || op == WIRE_OP_LOCK))) &&
            (!command->shared || op == WIRE_OP_LOCK) &&
-           (!command->refuses_moved || (has_token && under)) && life_fits(command);
+           (!command->refuses_moved || (has_token && under)) && life_fits(command) &&
+           (!wire_command_is_bundle(command) || bundle_fits(command));
 }
 
 static bool has_placement(const struct wire_command *command)
@@ -574,7 +586,8 @@ enum status wire_command_decode(kv_slice bytes, struct wire_command *ret)
     if (status != STATUS_OK) {
         return status;
     }
-    const bool simple = wire_op_is_access(ret->op) && !has_placement(ret) && !has_tail(ret);
+    const bool simple = wire_op_is_access(ret->op) && !has_placement(ret) && !has_tail(ret) &&
+                        !wire_command_is_bundle(ret);
     const bool fits =
         keys_fit(ret) && (simple || (placement_fits(ret) && txn_fits(ret) && lock_fits(ret)));
     return fits ? STATUS_OK : STATUS_CORRUPT;
@@ -593,6 +606,26 @@ uint32_t wire_command_peek_keys(kv_slice bytes)
     const uint64_t op = wire_read_uint(&reader, UINT8_MAX);
     const uint32_t keys = wire_read_array(&reader, KV_COMMAND_KEYS_MAX);
     return fields == COMMAND_FIELDS_MORE || op == WIRE_OP_SCAN ? 0 : keys;
+}
+
+uint32_t wire_command_peek_bundle(kv_slice bytes)
+{
+    struct wire_reader reader = wire_reader_of(bytes);
+    if (wire_read_array(&reader, COMMAND_FIELDS_MORE) != COMMAND_FIELDS_LOCK) {
+        return 0;
+    }
+    const uint64_t op = wire_read_uint(&reader, UINT8_MAX);
+    const uint32_t keys = wire_read_array(&reader, WIRE_BUNDLE_KEYS_MAX);
+    if (op != WIRE_OP_MPUT && op != WIRE_OP_MGET) {
+        return 0;
+    }
+    for (uint32_t i = 0; i < keys; i++) {
+        (void)wire_read_bytes(&reader, KV_KEY_BYTES_MAX);
+    }
+    for (uint32_t left = wire_read_array(&reader, keys); left > 0; left--) {
+        (void)wire_read_bytes(&reader, KV_VALUE_BYTES_MAX);
+    }
+    return wire_read_uint(&reader, WIRE_BUNDLE_STATS) >= WIRE_BUNDLE ? keys : 0;
 }
 
 /* ---- Answers ---- */

@@ -170,6 +170,20 @@ void engine_read_answer(struct engine *engine, uint64_t token, kv_timestamp time
     engine_emit_read(engine, token, timestamp, engine_read_opened(engine, true));
 }
 
+/* Clients of every version retry after STALE, and have the read ordered if it keeps failing. The
+ * verdict for each key tells them that they asked the right partition. */
+static void engine_read_defer(struct engine *engine, uint64_t token, kv_timestamp timestamp)
+{
+    struct wire_answer *answer = &engine->answer;
+    wire_answer_begin(answer, WIRE_VERDICT_STALE);
+    for (uint32_t i = 0; i < engine->footprint.count; i++) {
+        answer->places[answer->place_count++] =
+            (struct wire_place){.key = i, .verdict = WIRE_VERDICT_DEFERRED};
+    }
+    engine_answer_encode(engine);
+    engine_emit_read(engine, token, timestamp, kv_buffer_slice(&engine->answer_bytes));
+}
+
 void engine_on_read(struct engine *engine, uint64_t token, kv_slice body)
 {
     if (!engine_open_read(engine, body)) {
@@ -179,6 +193,10 @@ void engine_on_read(struct engine *engine, uint64_t token, kv_slice body)
     const bool everything = engine->footprint.everything;
     if (everything ? engine_scan_is_free(engine) : engine_queue_is_free(engine)) {
         engine_read_answer(engine, token, engine->cursor);
+        return;
+    }
+    if (!everything && engine->footprint.no_wait) { /* [bundles.md, BU5] */
+        engine_read_defer(engine, token, engine->cursor);
         return;
     }
     struct engine_run *run = engine_run_new_read(engine, token, body, everything);
@@ -205,7 +223,6 @@ void engine_read_park(struct engine *engine, struct engine_run *run)
 
 void engine_read_resume(struct engine *engine, struct engine_run *run)
 {
-    struct wire_answer *answer = &engine->answer;
     if (!engine_slice_takes_answers(engine)) {
         engine_emit_read(engine, run->token, run->timestamp, (kv_slice){0});
         return;
@@ -216,15 +233,7 @@ void engine_read_resume(struct engine *engine, struct engine_run *run)
         engine_read_answer(engine, run->token, run->timestamp);
         return;
     }
-    /* Clients of every version retry after STALE, and have the read ordered if it keeps failing.
-     * The verdict for each key tells them that they asked the right partition. */
-    wire_answer_begin(answer, WIRE_VERDICT_STALE);
-    for (uint32_t i = 0; i < engine->footprint.count; i++) {
-        answer->places[answer->place_count++] =
-            (struct wire_place){.key = i, .verdict = WIRE_VERDICT_DEFERRED};
-    }
-    engine_answer_encode(engine);
-    engine_emit_read(engine, run->token, run->timestamp, kv_buffer_slice(&engine->answer_bytes));
+    engine_read_defer(engine, run->token, run->timestamp);
 }
 
 void engine_drop_read(struct engine *engine, uint64_t token)

@@ -12,6 +12,7 @@
 #include <sys/param.h>
 
 #include "multicast/wire/fields.h"
+#include "partition/command/bundle.h"
 #include "partition/kv/kv_internal.h"
 
 /* Between two stretches of a walk, while clients are served. */
@@ -328,7 +329,7 @@ void kv_drive_sample(struct kv_machine *machine)
     const struct wire_command *command = &machine->command;
     struct kv_drive *drive = &machine->drive;
     if (command->key_count < 2 || !wire_op_is_access(command->op) ||
-        drive->hint.size >= HINT_BYTES_MAX ||
+        wire_command_is_bundle(command) || drive->hint.size >= HINT_BYTES_MAX ||
         !kv_group_equal(wire_command_owner(command, 0, machine->context.destinations),
                         machine->group)) {
         return;

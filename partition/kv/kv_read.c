@@ -4,6 +4,7 @@
 #include <xxhash.h>
 
 #include "partition/kv/kv_internal.h"
+#include "partition/command/bundle.h"
 #include "partition/command/rights.h"
 
 _Static_assert(KV_SCAN_ROWS_MAX <= KV_COMMAND_KEYS_MAX, "a page fits the rows of an answer");
@@ -105,6 +106,22 @@ static void stamp(struct kv_machine *machine, struct wire_answer *ret)
     }
 }
 
+/* [bundles.md, BU6] */
+static void finish_bundle(struct kv_machine *machine, struct wire_answer *ret)
+{
+    size_t bytes = 0;
+    for (uint32_t i = 0; i < ret->row_count; i++) {
+        const struct kv_state *state = &machine->pending[i].state;
+        if (state->present && machine->command.number == WIRE_BUNDLE_STATS) {
+            ret->rows[i].stat = kv_row_stat(machine, state, kv_moment_of(machine));
+        }
+        bytes += ret->rows[i].value.size;
+    }
+    if (bytes > WIRE_BUNDLE_BYTES_MAX) {
+        wire_answer_begin(ret, WIRE_VERDICT_TOO_LARGE);
+    }
+}
+
 static void add_stat(struct kv_machine *machine, struct wire_row *row)
 {
     struct kv_state state;
@@ -145,7 +162,9 @@ bool kv_read(struct kv_machine *machine, struct wire_answer *ret)
         add_stat(machine, &ret->rows[0]);
     }
     if (machine->command.op == WIRE_OP_MGET && ret->verdict == WIRE_VERDICT_OK) {
-        if (machine->command.number != 0) {
+        if (wire_command_is_bundle(&machine->command)) {
+            finish_bundle(machine, ret);
+        } else if (machine->command.number != 0) {
             stamp(machine, ret);
         } else {
             ret->number = first_end_ms(machine, ret);

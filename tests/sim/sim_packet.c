@@ -97,6 +97,8 @@ static struct attachments attachments_of(struct wire_message *message)
     case WIRE_MESSAGE_INSPECT_REPLY:
     case WIRE_MESSAGE_ACCESS_REQUEST:
     case WIRE_MESSAGE_ACCESS_REPLY:
+    case WIRE_MESSAGE_TERM_REQUEST:
+    case WIRE_MESSAGE_TERM_REPLY:
     case WIRE_MESSAGE_WATCH_REQUEST:
     case WIRE_MESSAGE_WATCH_REPLY:
     case WIRE_MESSAGE_REFUSAL:

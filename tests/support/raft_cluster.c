@@ -375,6 +375,22 @@ enum status cluster_read(struct cluster *cluster, uint32_t node)
                         (struct raft_event){.kind = RAFT_EVENT_READ, .token = token});
 }
 
+enum status cluster_read_one_trip(struct cluster *cluster, uint32_t node)
+{
+    struct raft_event event = {.kind = RAFT_EVENT_READ, .token = cluster->read_count++};
+    KV_ASSERT(event.token < CLUSTER_READS_MAX);
+    cluster->read_floor[event.token] = cluster->committed_last;
+    uint32_t count = 0;
+    for (uint32_t other = 1; other <= cluster->node_count && count < WIRE_CONFIRMERS_MAX; other++) {
+        const struct raft *raft = cluster_raft(cluster, other);
+        if (other != node && raft != NULL &&
+            raft_confirmer_term(raft).value == raft_term(cluster_raft(cluster, node)).value) {
+            event.confirmers.nodes[count++] = (uint8_t)other;
+        }
+    }
+    return cluster_step(cluster, node, event);
+}
+
 enum status cluster_transfer(struct cluster *cluster, uint32_t node, uint32_t target)
 {
     return cluster_step(

@@ -152,6 +152,8 @@ enum status cluster_propose(struct cluster *cluster, uint32_t node, uint64_t val
 enum status cluster_change(struct cluster *cluster, uint32_t node,
                            const struct wire_config *config);
 enum status cluster_read(struct cluster *cluster, uint32_t node);
+/* A read whose confirmers are the members that tell this one's term now, across any cut. */
+enum status cluster_read_one_trip(struct cluster *cluster, uint32_t node);
 enum status cluster_transfer(struct cluster *cluster, uint32_t node, uint32_t target);
 void cluster_snapshot(struct cluster *cluster, uint32_t node); /* of all that is committed there */
 

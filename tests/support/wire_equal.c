@@ -196,6 +196,16 @@ static bool equal_reply(const struct wire_reply *a, const struct wire_reply *b)
            SAME(index.value) && SAME_BYTES(body);
 }
 
+static bool equal_term_request(const struct wire_term_request *a, const struct wire_term_request *b)
+{
+    return SAME(sequence);
+}
+
+static bool equal_term_reply(const struct wire_term_reply *a, const struct wire_term_reply *b)
+{
+    return SAME(sequence) && SAME(term.value);
+}
+
 static bool equal_status_request(const struct wire_status_request *a,
                                  const struct wire_status_request *b)
 {

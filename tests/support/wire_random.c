@@ -515,6 +515,13 @@ void wire_random_message(struct wire_random *random, enum wire_message_kind kind
         ret->as.access_reply = (struct wire_access_reply){
             WIRE_ACCESS_TABLE, any64(random), wire_random_bytes(random, KV_KEY_BYTES_MAX)};
         return;
+    case WIRE_MESSAGE_TERM_REQUEST:
+        ret->as.term_request.sequence = any64(random);
+        return;
+    case WIRE_MESSAGE_TERM_REPLY:
+        ret->as.term_reply.sequence = any64(random);
+        ret->as.term_reply.term.value = any64(random);
+        return;
     case WIRE_MESSAGE_WATCH_REQUEST:
         ret->as.watch_request =
             (struct wire_watch_request){.number = any64(random),

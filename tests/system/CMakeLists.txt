@@ -15,7 +15,8 @@ endif()
 # A client of users.sh and keys.sh.
 kv_program(guest guest.c LIBS kv_client)
 
-# The client of forks.sh.
+# The clients of bundles.sh and forks.sh.
+kv_program(bundles bundles.c LIBS kv_client)
 kv_program(forks forks.c LIBS kv_client)
 
 # Scripts that run real processes on the loopback network.
@@ -53,6 +54,9 @@ kv_long(7 system.shared_faults.failpoints)
 kv_script(system failpoints_long failpoints.sh TIMEOUT 3600 ENV
   "KV_FAILPOINT_ROUNDS=kill@1 kill@2 kill@5:lead kill@40:lead kill@100 error@1 error@7:lead \
 nospace@1 nospace@30:lead abort@3 delay:300@1 delay:1500@20+:lead")
+
+kv_script(system bundles bundles.sh)
+kv_label(direct system.bundles)
 
 # Some of the above once more: with libzmq in every process, and with mutual TLS.
 foreach(test dev_store forks link_faults)

@@ -82,9 +82,8 @@ struct node_event {
 
 /* A replica's application reports these figures about its state. */
 struct node_application_status {
-    uint64_t digest;
-    uint64_t keys;
-    uint64_t sessions;
+    uint64_t bundled_puts, bundled_gets; /* operations beyond the first of each bundle */
+    uint64_t digest, keys, sessions;
     uint64_t waiting;       /* delivered messages that have not executed */
     uint64_t changed_bytes; /* memory of the rows that have changed since the last freeze */
     uint64_t held; /* requests that wait in the state, although the application is at rest */

@@ -43,7 +43,8 @@ enum node_phase {
 struct node_label {
     uint16_t key_size; /* size of the whole key */
     uint8_t kind;
-    bool patient; /* the request has asked to wait, so waiting does not make it slow */
+    uint8_t count; /* the request stands for so many operations */
+    bool patient;  /* the request has asked to wait, so waiting does not make it slow */
     uint8_t key[NODE_LABEL_KEY_BYTES];
 };
 

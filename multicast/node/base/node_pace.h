@@ -19,11 +19,16 @@
 /* A crowded node lets this time pass from one turn's start to the next. */
 #define NODE_PACE_TURN_US 200
 
+/* [confirmers.md, CF9] From about 30 connections, the leader's shared rounds take fewer frames than
+ * the confirmers of each read. */
+#define NODE_PACE_ROUND_BITS 24
+
 struct node_pace {
     kv_instant window_ends;
     uint64_t connections; /* a bit for each connection, by its hash */
     uint32_t frames;
     uint32_t turn_us; /* 0: not crowded */
+    bool shares_rounds;
 };
 
 /* Count a frame with linearizable reads. */

@@ -12,7 +12,9 @@
  * that its successor has acknowledged. An answer that may show this waits for one more round.
  *
  * [admission.md] A confirmation serves every read that had arrived when it was asked for. So reads
- * that wait in the queue need none of their own, once a later one has had its. */
+ * that wait in the queue need none of their own, once a later one has had its.
+ *
+ * [confirmers.md] A read that has confirmers needs no round, and so confirms nothing for others. */
 #include <sys/param.h>
 
 #include "multicast/node/serve/serve_internal.h"
@@ -58,6 +60,7 @@ static struct node_read *slot_take(struct node_member *member, uint64_t *ret_tok
     read->runs = false;
     read->recalled = false;
     read->index = (kv_index){0};
+    read->term = (kv_term){0};
     read->reply.outcome = 0;
     return read;
 }
@@ -75,12 +78,15 @@ static void slot_give(struct node_member *member, struct node_read *read)
 }
 
 /* Have leadership confirmed for the read in this slot. False: it is refused, and the slot free. */
-static bool confirm(struct node *node, struct node_member *member, struct node_read *read)
+static bool confirm(struct node *node, struct node_member *member, struct node_read *read,
+                    struct wire_confirmers confirmers)
 {
+    read->asked = node->now;
     const enum status status =
         node_step_raft(node, member,
                        (struct raft_event){.kind = RAFT_EVENT_READ,
-                                           .token = (uint64_t)(read - member->serve->reads)});
+                                           .token = (uint64_t)(read - member->serve->reads),
+                                           .confirmers = confirmers});
     if (status != STATUS_OK) {
         node_answer_outcome(node, &read->route, member->group, read->id,
                             status == STATUS_FULL ? WIRE_OUTCOME_BUSY : WIRE_OUTCOME_NOT_LEADER);
@@ -125,7 +131,9 @@ static inline void begin_round(struct node *node, struct node_member *member,
                                kv_instant arrived)
 {
     struct node_read *read = take_read(node, member, route, request);
-    if (read != NULL && confirm(node, member, read)) {
+    const struct wire_confirmers confirmers =
+        node->pace.shares_rounds ? (struct wire_confirmers){0} : request->confirmers; /* [CF9] */
+    if (read != NULL && confirm(node, member, read, confirmers)) {
         read->round = ++member->serve->rounds_begun;
         keep_request(node, read, request, arrived);
     }
@@ -147,6 +155,20 @@ void node_read_begin(struct node *node, struct node_member *member, const struct
     } else {
         begin_round(node, member, route, request, node->now);
     }
+}
+
+/* [CF4] */
+void node_on_term_request(struct node *node, const struct net_route *route, kv_group_id group,
+                          const struct wire_term_request *request)
+{
+    const struct node_member *member = node_member_of(node, group);
+    struct wire_message reply = {.kind = WIRE_MESSAGE_TERM_REPLY,
+                                 .group = group,
+                                 .as.term_reply.sequence = request->sequence};
+    if (member != NULL && !node_is_suspended(member)) {
+        reply.as.term_reply.term = raft_confirmer_term(order_raft(member->order));
+    }
+    node_outbox_answer(&node->outbox, route, &reply);
 }
 
 static struct node_read *running_read(struct node_member *member, uint64_t token)
@@ -230,6 +252,7 @@ void node_port_answer_read(const struct node_port *port, const struct node_read_
         .leader = raft_leader(order_raft(member->order)),
         .timestamp = answer->timestamp,
         .index = order_delivered_index(member->order),
+        .term = read->term,
     };
     member->serve->reads_running--;
     const uint64_t work = NODE_READ_WORK + read->body.size + answer->work + answer->body.size;
@@ -242,7 +265,9 @@ void node_port_answer_read(const struct node_port *port, const struct node_read_
         await_crowd(port->node, member, read);
         return;
     }
-    if (answer->leads_at.us <= read->arrived.us) {
+    /* [CF6] A confirmer may have told its term before the read arrived. */
+    const kv_instant led = read->term.value != 0 ? member->serve->confirmed_at : read->arrived;
+    if (answer->leads_at.us <= led.us) {
         send_answer(port->node, member, read, answer->body);
         return;
     }
@@ -250,7 +275,7 @@ void node_port_answer_read(const struct node_port *port, const struct node_read_
     read->index = (kv_index){0};
     kv_buffer_clear(&read->body);
     kv_buffer_append(&read->body, answer->body.data, answer->body.size);
-    (void)confirm(port->node, member, read);
+    (void)confirm(port->node, member, read, (struct wire_confirmers){0});
 }
 
 uint64_t node_port_read_round_trip_us(const struct node_port *port, uint64_t token)
@@ -307,7 +332,9 @@ static void queue_read(struct node *node, struct node_member *member, struct nod
     } else {
         struct node_queued *queued =
             node_admission_add(node, member, &read->route, &request, read->arrived);
-        queued->arrival.round = read->round;
+        /* [CF3] A queued read has lost its confirmers, so only a later round serves it. */
+        queued->arrival.round =
+            read->term.value != 0 ? member->serve->rounds_begun + 1 : read->round;
         queued->was_aside = was_aside;
     }
     slot_give(member, read);
@@ -334,7 +361,7 @@ static bool has_to_wait(const struct node *node, const struct net_route *route)
 
 static void on_confirmed(struct node *node, struct node_member *member, struct node_read *read)
 {
-    if (read->round > member->serve->round_confirmed) {
+    if (read->term.value == 0 && read->round > member->serve->round_confirmed) {
         member->serve->round_confirmed = read->round;
     }
     if (has_to_wait(node, &read->route)) {
@@ -350,6 +377,11 @@ void node_read_decided(struct node *node, struct node_member *member,
     KV_ASSERT(decided->token < member->serve->read_capacity &&
               member->serve->reads[decided->token].used);
     struct node_read *read = &member->serve->reads[decided->token];
+    if (decided->term.value != 0) {
+        read->term = decided->term;
+    } else if (decided->ready && read->asked.us > member->serve->confirmed_at.us) {
+        member->serve->confirmed_at = read->asked;
+    }
     if (!decided->ready) {
         node_answer_outcome(node, &read->route, member->group, read->id, WIRE_OUTCOME_NOT_LEADER);
         slot_give(member, read);
@@ -386,9 +418,8 @@ void node_reads_unpark(struct node *node, struct node_member *member)
         if (read->used && !read->runs && read->index.value != 0 &&
             order_has_delivered(member->order, read->index)) {
             member->serve->reads_parked--;
-            node_read_decided(
-                node, member,
-                &(struct raft_read){.token = i, .index = read->index, .ready = leads(member)});
+            const struct raft_read decided = {i, read->index, leads(member), read->term};
+            node_read_decided(node, member, &decided);
         }
     }
 }

@@ -25,6 +25,8 @@ struct node_read {
     bool recalled;      /* the read's user has changed, so it is answered BUSY */
     kv_instant give_up; /* time at which the read is answered BUSY */
     kv_instant arrived;
+    kv_instant asked; /* time at which Raft was last asked to confirm the read */
+    kv_term term;     /* not 0: there was no round, and the client's confirmers have to tell this */
     uint32_t budget_ms;
     uint64_t round; /* the first confirmation that can serve the read */
     /* If this has an outcome, the answer waits in `body` for a second confirmation. */
@@ -54,6 +56,8 @@ bool node_on_stale_read(struct node *node, struct node_member *member,
 /* node_reads.c: start a linearizable read, and act on what Raft has decided. */
 void node_read_begin(struct node *node, struct node_member *member, const struct net_route *route,
                      const struct wire_request *request);
+void node_on_term_request(struct node *node, const struct net_route *route, kv_group_id group,
+                          const struct wire_term_request *request);
 /* The read has waited in the queue. */
 void node_read_resume(struct node *node, struct node_member *member,
                       const struct node_arrival *arrival);

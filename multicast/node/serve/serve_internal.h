@@ -16,6 +16,7 @@ struct node_member_serve {
     struct node_window window;
     int64_t allowance; /* The replica gets this work for a turn (node_slices.c). */
     uint64_t rounds_begun, round_confirmed; /* These count confirmations of reads. */
+    kv_instant confirmed_at; /* A majority has confirmed a round that began at this time. */
     struct node_read *reads;
     uint32_t read_capacity;
     uint32_t read_free;     /* This is the first free slot plus 1, or 0 if there is none. */

@@ -11,6 +11,7 @@
 #include "multicast/base/clock.h"
 #include "multicast/wire/reader.h"
 #include "oracle/kvd/monitor/monitor_internal.h"
+#include "partition/command/bundle.h"
 
 /* Between two copies of the facts: no scraper and no eye is faster. */
 #define PUBLISH_US 200000
@@ -134,6 +135,15 @@ static bool may_wait(kv_slice call)
     return waits;
 }
 
+static void label_bundle(kv_slice body, struct node_label *ret)
+{
+    const uint32_t count = wire_command_peek_bundle(body);
+    if (count > 0) {
+        ret->kind = (uint8_t)wire_bundle_member_op((enum wire_op)ret->kind);
+        ret->count = (uint8_t)count;
+    }
+}
+
 /* Of most commands only the beginning is read, [operation, [key ...: this runs for each request. */
 static void label(kv_slice body, struct node_label *ret)
 {
@@ -143,6 +153,10 @@ static void label(kv_slice body, struct node_label *ret)
     const kv_slice key = wire_read_array(&reader, KV_COMMAND_KEYS_MAX) > 0
                              ? wire_read_bytes(&reader, KV_KEY_BYTES_MAX)
                              : (kv_slice){0};
+    ret->count = 1;
+    if (ret->kind == WIRE_OP_MPUT || ret->kind == WIRE_OP_MGET) {
+        label_bundle(body, ret);
+    }
     ret->patient = ret->kind == WIRE_OP_LOCK || (ret->kind == WIRE_OP_CALL && may_wait(body));
     ret->key_size = (uint16_t)key.size;
     if (key.size > 0) {
@@ -179,10 +193,11 @@ static void on_answered(struct node_observer *self, kv_group_id group,
     struct monitor_kind *kind = &monitor->kinds[named->kind];
     const uint64_t whole_us = sum_of(phases_us);
     for (uint32_t i = 0; i < NODE_PHASES; i++) {
-        latency_add(&kind->phases[i], phases_us[i]);
+        latency_add_many(&kind->phases[i], phases_us[i], named->count);
     }
     const uint64_t unwanted_us = whole_us - (named->patient ? phases_us[NODE_PHASE_WAITING] : 0);
-    latency_add(&kind->whole, named->kind == WIRE_OP_CALL ? unwanted_us : whole_us);
+    latency_add_many(&kind->whole, named->kind == WIRE_OP_CALL ? unwanted_us : whole_us,
+                     named->count);
     if (unwanted_us < monitor->slow_us) {
         return;
     }

@@ -10,6 +10,7 @@
 
 #include "multicast/base/clock.h"
 #include "oracle/kvd/monitor/monitor_internal.h"
+#include "partition/command/bundle.h"
 
 /* Of one trace; later ones are not followed. On a busy key others get ahead of the command that is
  * meant, by what is in flight. */
@@ -76,7 +77,10 @@ static const struct traced *command_of(struct monitor *monitor, struct monitor_t
         !names_key(trace, passage->body, &monitor->command)) {
         return NULL;
     }
-    trace->commands[trace->command_count] = (struct traced){passage->id, monitor->command.op};
+    const struct wire_command *command = &monitor->command;
+    const enum wire_op op =
+        wire_command_is_bundle(command) ? wire_bundle_member_op(command->op) : command->op;
+    trace->commands[trace->command_count] = (struct traced){passage->id, op};
     return &trace->commands[trace->command_count++];
 }
 

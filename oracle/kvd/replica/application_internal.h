@@ -25,6 +25,7 @@ struct application {
     struct calls_seat seat;
     struct kv_barriers barriers;
     struct kv_pause pause;
+    uint64_t bundled_puts, bundled_gets; /* as in node_application_status */
     struct fetcher fetcher;
     struct state *checkpoints;
     bool in_outage;              /* another group had failed at the last step */

@@ -2,6 +2,7 @@
 /* read: reads, the pauses of snapshots, and the changes that watches ask for. */
 #include "oracle/kvd/replica/application_internal.h"
 #include "oracle/kvd/replica/obstacle.h"
+#include "partition/command/bundle.h"
 #include "partition/engine/waits/engine_stuck.h"
 
 static bool is_read(struct application *application, kv_slice body)
@@ -45,6 +46,9 @@ uint64_t application_read(void *state, const struct node_port *port, uint64_t to
             port, token, obstacle_why_stuck(application->engine, key, &application->remote));
     } else if (application->command.op != WIRE_OP_VIEW ||
                !answers_pause(application, port, token)) {
+        if (wire_command_is_bundle(&application->command)) {
+            application->bundled_gets += application->command.key_count - 1;
+        }
         application_step_engine(application, port,
                                 &(struct engine_event){.kind = ENGINE_EVENT_READ,
                                                        .token = token,

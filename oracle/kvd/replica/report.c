@@ -13,6 +13,8 @@ struct node_application_status application_status(const void *state)
                                               ? (struct kv_machine_views){0}
                                               : kv_machine_views(&application->partition);
     return (struct node_application_status){
+        .bundled_puts = application->bundled_puts,
+        .bundled_gets = application->bundled_gets,
         .views = views.count,
         .view_bytes = views.bytes,
         .view_idle_drops = views.idle_drops,

@@ -160,6 +160,11 @@ bool engine_stuck_meets(const struct engine *engine, kv_slice *ret)
     return false;
 }
 
+bool engine_stuck_would_queue(const struct engine *engine)
+{
+    return engine->footprint.no_wait && !engine_queue_is_free(engine) && !is_locked_out(engine);
+}
+
 bool engine_stuck_meets_read(struct engine *engine, kv_slice body, kv_slice *ret)
 {
     *ret = (kv_slice){0};

@@ -26,7 +26,10 @@ const struct engine_stuck *engine_stuck(const struct engine *engine);
  * of its own keys or tags, or empty if it has none to blame; it borrows from the command. */
 bool engine_stuck_meets(const struct engine *engine, kv_slice *ret);
 
-/* The same for the body of a linearizable read. */
+/* Return whether that command has `no_wait`, and would still wait for an earlier one. */
+bool engine_stuck_would_queue(const struct engine *engine);
+
+/* As engine_stuck_meets, for the body of a linearizable read. */
 bool engine_stuck_meets_read(struct engine *engine, kv_slice body, kv_slice *ret);
 
 /* The rest is for the files of the engine. */

@@ -48,6 +48,9 @@ enum count_scope {
     X(READS_QUEUED, CLUSTER, "reads that have waited for their turn")                              \
     X(NAMED_BEGUN, CLUSTER, "commands that passed because another group had begun them")           \
     X(KEPT_BEGUN, CLUSTER, "such commands that this group had already refused")                    \
+    X(BUNDLES, CLUSTER, "bundles that were answered")                                              \
+    X(BUNDLES_SPLIT, CLUSTER, "bundles whose members were submitted singly")                       \
+    X(ONE_TRIP_READS, CLUSTER, "reads that confirmers have confirmed")                             \
     X(CALLS, BOTH, "procedure calls that were answered")                                           \
     X(KEPT_READS, CATCH_UP, "batches that were read from the kept log")                            \
     X(SNAPSHOT_RESUMED, CATCH_UP, "snapshots that were resumed from a file")                       \

@@ -108,8 +108,8 @@ mutate(partition/kv/kv_read.c
   "const uint64_t facts[] = {hash,"
   "const uint64_t facts[] = {PLANTED(STAMP_OF_LAST_KEY) ? 0 : hash,")
 mutate(multicast/node/serve/node_reads.c
-  "if (answer->leads_at.us <= read->arrived.us) {"
-  "if (answer->leads_at.us <= read->arrived.us || PLANTED(READ_NOT_CONFIRMED_AGAIN)) {")
+  "if (answer->leads_at.us <= led.us) {"
+  "if (answer->leads_at.us <= led.us || PLANTED(READ_NOT_CONFIRMED_AGAIN)) {")
 mutate(partition/kv/kv_save.c
   "kv_le_write_timestamp(ret, left[g]);"
   "kv_le_write_timestamp(ret, PLANTED(CHECKPOINT_FORGETS_MOVES) ? (kv_timestamp){0} : left[g]);")

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "multicast/base/assert.h"
+#include "partition/command/bundle.h"
 #include "tests/sim/check_linear.h"
 #include "tests/sim/check_lives.h"
 #include "tests/sim/check_locks.h"
@@ -24,6 +25,7 @@ static struct pending {
     const struct os_process *process; /* NULL: it is free */
     const void *context;
     uint32_t number;
+    uint32_t members; /* a bundle has so many numbers, from `number` on; otherwise 0 */
 } pending[PENDING_MAX];
 
 void record_process(const struct os_process *process)
@@ -64,6 +66,43 @@ static void complete(uint32_t number, const struct client_completion *completion
     os.result->operations += completion->result == CLIENT_ANSWERED;
 }
 
+/* The history has the callers' own operations. Return the number of the first. */
+static uint32_t ask_members(const struct wire_command *bundle)
+{
+    static struct wire_command member;
+    uint32_t last = 0;
+    for (uint32_t i = 0; i < bundle->key_count; i++) {
+        wire_command_begin(&member, wire_bundle_member_op(bundle->op));
+        member.keys[member.key_count++] = bundle->keys[i];
+        if (bundle->op == WIRE_OP_MPUT) {
+            member.values[member.value_count++] = bundle->values[i];
+        }
+        last = ask(&member, /* stale */ false);
+    }
+    return last + 1 - bundle->key_count;
+}
+
+static void complete_members(const struct pending *slot, const struct client_completion *completion)
+{
+    static struct wire_answer answer;
+    struct client_completion own = *completion;
+    const bool is_answered = completion->result == CLIENT_ANSWERED;
+    for (uint32_t i = 0; i < slot->members; i++) {
+        wire_answer_begin(&answer, WIRE_VERDICT_OK);
+        if (is_answered && completion->answer->row_count > 0) {
+            const struct wire_row *row = &completion->answer->rows[i];
+            answer.verdict = row->present ? WIRE_VERDICT_OK : WIRE_VERDICT_NOT_FOUND;
+            answer.row_count = row->present;
+            answer.rows[0] = (struct wire_row){.value = row->value, .present = true};
+        }
+        own.answer = is_answered ? &answer : NULL;
+        complete(slot->number + i, &own);
+    }
+    if (is_answered || completion->result == CLIENT_STUCK) {
+        os_count(is_answered ? COUNT_BUNDLES : COUNT_BUNDLES_SPLIT);
+    }
+}
+
 static void on_submit(const struct client_submit *submit)
 {
     const struct wire_command *command = submit->command;
@@ -72,7 +111,10 @@ static void on_submit(const struct client_submit *submit)
         KV_ASSERT(slot + 1 < pending + PENDING_MAX);
         slot++;
     }
-    *slot = (struct pending){os.self, submit->context, ask(command, submit->stale_ok)};
+    *slot =
+        wire_command_is_bundle(command)
+            ? (struct pending){os.self, submit->context, ask_members(command), command->key_count}
+            : (struct pending){os.self, submit->context, ask(command, submit->stale_ok), 0};
     if (command->op == WIRE_OP_PUT) {
         last_submitted[os.self->machine->number] = slot->number;
     }
@@ -85,7 +127,11 @@ static void on_complete(const struct client_completion *completion)
 {
     for (struct pending *slot = pending; slot < pending + PENDING_MAX; slot++) {
         if (slot->process == os.self && slot->context == completion->context) {
-            complete(slot->number, completion);
+            if (slot->members > 0) {
+                complete_members(slot, completion);
+            } else {
+                complete(slot->number, completion);
+            }
             if (slot->number == last_submitted[os.self->machine->number]) {
                 last_sessions[os.self->machine->number] =
                     history.operations[slot->number].id.session;
@@ -103,6 +149,9 @@ static void on_complete(const struct client_completion *completion)
 static bool is_recorded(const struct client_submit *submit)
 {
     const struct wire_command *command = submit->command;
+    if (wire_command_is_bundle(command)) {
+        return true;
+    }
     return command->op != WIRE_OP_SESSION_CLOSE && command->op != WIRE_OP_SCAN &&
            command->op != WIRE_OP_CALL && submit->aim == NULL && command->ranges.count == 0 &&
            !wire_command_is_large(command) && (command->op != WIRE_OP_MGET || command->number == 0);
@@ -113,7 +162,12 @@ OS_WRAP(client_step, enum status,
         (client, event, effects))
 {
     const uint32_t before = effects->count;
+    const bool is_message = event->kind == CLIENT_EVENT_MESSAGE;
+    const uint64_t one_trip = is_message ? client_counters(client).one_trip_reads : 0;
     const enum status status = __real_client_step(client, event, effects);
+    if (is_message && client_counters(client).one_trip_reads > one_trip) {
+        os_count(COUNT_ONE_TRIP_READS);
+    }
     if (status == STATUS_OK && event->kind == CLIENT_EVENT_SUBMIT &&
         recorded[os.self->machine->number] == os.self && is_recorded(&event->submit)) {
         on_submit(&event->submit);
@@ -130,7 +184,9 @@ void record_on_exit(struct os_process *process)
 {
     for (struct pending *slot = pending; slot < pending + PENDING_MAX; slot++) {
         if (slot->process == process) {
-            history_leave(&history, slot->number);
+            for (uint32_t i = 0; i == 0 || i < slot->members; i++) {
+                history_leave(&history, slot->number + i);
+            }
             slot->process = NULL;
         }
     }

@@ -202,6 +202,18 @@ static void run_swap(kv_client *client)
     kv_result_free(old);
 }
 
+/* All but the first may leave in bundles. Some of the gets meet a lock. */
+static void run_pipeline(kv_client *client)
+{
+    const bool reads = !os_one_in(3);
+    const char *letters = reads ? REGISTERS "nl" : REGISTERS;
+    for (const char *letter = letters; *letter != '\0'; letter++) {
+        struct request request = {0};
+        on_key(&request, reads ? KV_OP_GET : KV_OP_PUT, (const char[]){*letter, '\0'});
+        (void)kv_submit(client, &request.op, NULL, NULL);
+    }
+}
+
 static void run_locked(kv_client *client)
 {
     const kv_lock_options options = {.ttl_ms = (uint32_t)os_spread(500, 4000)};
@@ -355,6 +367,7 @@ static const struct {
     {NULL, expiry_run_client_end, false},
     {NULL, large_run, false},
     {NULL, overload_run, false},
+    {NULL, run_pipeline, false},
 };
 
 #define KINDS (sizeof kinds / sizeof kinds[0])

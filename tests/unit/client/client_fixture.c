@@ -13,6 +13,7 @@ struct bench *bench_new(uint64_t seed, uint32_t outstanding_max)
         .outstanding_max = outstanding_max,
         .endpoint_count = 2,
         .endpoints = {kv_slice_of_text("tcp://first:7400"), kv_slice_of_text("tcp://second:7400")},
+        .asks_confirmers = true,
         .trace = &bench->trace,
     };
     bench->trace.level = TRACE_DETAIL;
@@ -82,6 +83,7 @@ static void bench_keep_request(struct bench *bench, const struct client_send *se
     }
     kept->id = request->id;
     kept->mode = request->mode;
+    kept->confirmers = request->confirmers;
     kept->floor = request->floor;
     kept->budget_ms = request->budget_ms;
     kept->destinations = request->destinations;
@@ -119,6 +121,8 @@ static void bench_keep_send(struct bench *bench, const struct client_effect *eff
                                 .at_us = bench->now.us};
     if (send->kind == WIRE_MESSAGE_REQUEST) {
         bench_keep_request(bench, send, kept);
+    } else if (send->kind == WIRE_MESSAGE_TERM_REQUEST) {
+        kept->id.sequence = send->as.term_request.sequence;
     }
 }
 
@@ -366,6 +370,7 @@ void bench_answer_with(struct bench *bench, const struct bench_send *send,
                                     .leader = send->to,
                                     .timestamp = {{bench->now.us}, send->group},
                                     .index = {7},
+                                    .term = bench->term,
                                     .body = kv_buffer_slice(&bench->answer)});
 }
 

@@ -32,6 +32,7 @@ struct bench_send {
     enum wire_request_mode mode;
     uint64_t floor;
     uint32_t budget_ms;
+    struct wire_confirmers confirmers;
     kv_group_set destinations;
     enum wire_op op;
     int64_t number;
@@ -87,6 +88,7 @@ struct bench {
     uint64_t next_session;
     uint16_t version;    /* of bench_welcome; 0: the first */
     uint32_t longest_us; /* the same */
+    kv_term term;        /* of the answers that the bench gives */
     bool slow[KV_NODES_MAX + 1];
     uint32_t send_count, send_next;
     struct bench_send sends[BENCH_SENDS_MAX];

@@ -122,6 +122,7 @@ static void random_at_leaders(struct cluster *cluster, const struct random_plan 
     }
     if (kv_prng_chance(&cluster->prng, plan->read, 40)) {
         (void)cluster_read(cluster, node);
+        (void)cluster_read_one_trip(cluster, node);
     }
     if (kv_prng_chance(&cluster->prng, plan->transfer, 100)) {
         uint32_t target = kv_prng_chance(&cluster->prng, 1, 2) ? 0 : random_node(cluster);

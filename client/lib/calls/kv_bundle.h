@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* kv_bundle: plain puts or gets of one partition that are submitted in one turn leave as one
+ * command. [docs/internals/protocol/bundles.md]
+ *
+ * All but kv_bundles_close run inside of kv_try. They step the core, and leave it to the caller to
+ * carry out the effects. */
+#ifndef CLIENT_LIB_CALLS_KV_BUNDLE_H
+#define CLIENT_LIB_CALLS_KV_BUNDLE_H
+
+#include <sys/queue.h>
+
+#include "client/core/client.h"
+#include "client/lib/calls/kv_call.h"
+
+enum kv_bundle_kind { KV_BUNDLE_PUTS, KV_BUNDLE_GETS, KV_BUNDLE_STATS, KV_BUNDLE_KINDS };
+
+/* Zero is a client without bundles. */
+struct kv_bundles {
+    LIST_HEAD(, kv_bundle) all; /* open or in flight */
+    struct kv_bundle_line {
+        kv_group_set groups;     /* that have an open bundle */
+        kv_group_set overflowed; /* whose last bundle has left because it had no more room */
+        struct kv_bundle *open[KV_GROUPS_MAX];
+        uint16_t flying[KV_GROUPS_MAX];
+        kv_instant rests_until;
+    } lines[KV_BUNDLE_KINDS];
+    uint32_t open_count;
+    struct wire_command *command; /* scratch; the client's own may be in use */
+};
+
+/* Take the call if it may join a bundle. The event would submit client->command by itself. */
+bool kv_bundles_take(kv_client *client, const struct client_event *event);
+
+/* [BU4] Call this before an operation that has not joined is submitted. */
+void kv_bundles_make_way(kv_client *client);
+
+/* Submit the open bundles that are due at this time, or all with KV_INSTANT_NEVER. */
+void kv_bundles_launch(kv_client *client, kv_instant now);
+
+/* Return when the next open bundle is due. This needs no kv_try. */
+kv_instant kv_bundles_due(const struct kv_bundles *bundles);
+
+/* Submit them so that nothing is sent, for a child process that leaves them to its parent. */
+void kv_bundles_leave_to_parent(kv_client *client);
+
+/* Call the callers back, or submit their operations singly. */
+void kv_bundle_complete(kv_client *client, const struct client_completion *completion);
+
+void kv_bundles_close(struct kv_bundles *bundles);
+
+#endif

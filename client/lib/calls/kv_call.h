@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* kv_call: what the library keeps of an operation while it is in flight. */
+#ifndef CLIENT_LIB_CALLS_KV_CALL_H
+#define CLIENT_LIB_CALLS_KV_CALL_H
+
+#include "client/lib/kv.h"
+
+/* The library works these out from the rows of an answer. */
+enum kv_summary { KV_SUMMARY_NONE, KV_SUMMARY_PAGE, KV_SUMMARY_COUNT, KV_SUMMARY_DELETED };
+
+/* An operation in flight as the caller sees it. */
+struct kv_call {
+    kv_done done;
+    void *context;
+    bool is_bundle;        /* the call is the head of a kv_bundle, and has no other field */
+    bool each;             /* the answer has a verdict for each key */
+    uint32_t key_count;    /* the caller's count, if there is a place_of */
+    uint32_t *place_of;    /* the place of the caller's key i in the command; NULL: i */
+    struct kv_call *next;  /* free list */
+    struct kv_call *older; /* list of all, free or not */
+    bool flying, writes, of_procedure, has_ranges;
+    uint8_t summary;        /* enum kv_summary */
+    uint16_t level;         /* that its command needs; 0: the cluster is known to have it */
+    bool of_view;           /* the nodes must know that level, but need not be at it */
+    bool had_map;           /* when it was submitted */
+    uint64_t frames_before; /* frames_finished when it was submitted */
+};
+
+#endif
