@@ -10,6 +10,8 @@
 #   CASES="put-1-1 get-64-64 put-16-1-10000" (workload-clients-connections, and bytes of a value if not 100; "dead": this store
 #   without one node; "overload": for overload.sh). Every system gets the same number of connections, on which its clients' commands are pipelined.
 #
+# To compare with another Redis, or with Valkey, put its redis-server first in PATH.
+#
 # Installs Debian packages that are missing (the servers, a JRE, their client libraries; root), and builds kvbench
 # again if it lacks a driver.
 set -euo pipefail
@@ -254,6 +256,7 @@ done
 [ -z "${PAGE:-}" ] || kvbench report "$keep"/compare-*.json >"$PAGE"
 echo "$(nproc) CPUs, a write with O_DSYNC takes $( (dd if=/dev/zero of="$work/sync" bs=4k count=200 oflag=dsync 2>&1) |
     awk '/copied/ { for (i = 1; i < NF; i++) if ($(i + 1) ~ /^s,?$/) printf "%.2f ms", $i * 1000 / 200 }') here, load average $(cut -d' ' -f1 /proc/loadavg)"
+! uses redis || echo "redis is the first redis-server in PATH: $(redis-server --version | cut -d' ' -f1-3)"
 echo
 jq -s -r --arg cases "$cases" --arg systems "$systems" '
     def middle: sort | .[length / 2 | floor];

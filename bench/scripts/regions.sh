@@ -98,7 +98,7 @@ etcd_at=(--endpoints "https://192.0.2.11:2380,https://192.0.2.12:2380,https://19
 
 # Its leader is on host 1.
 start_etcd() {
-    local host first
+    local host
     for host in 1 2 3; do
         nsenter --net="$work/host-$host" etcd --name "$host" --data-dir "$work/etcd-$host" --auto-tls --peer-auto-tls \
             --initial-cluster "1=https://192.0.2.11:2381,2=https://192.0.2.12:2381,3=https://192.0.2.13:2381" \
@@ -107,8 +107,13 @@ start_etcd() {
             --advertise-client-urls "https://192.0.2.1$host:2380" >"$work/etcd-$host.log" 2>&1 &
     done
     soon etcdctl "${etcd_at[@]}" put warm up
-    first="$(etcdctl "${etcd_at[@]}" member list | awk -F', ' '$3 == 1 { print $1 }')"
-    soon etcdctl --endpoints 192.0.2.11:2379,192.0.2.12:2379,192.0.2.13:2379 move-leader "$first"
+    lead_etcd 1
+}
+
+lead_etcd() {
+    local id
+    id="$(etcdctl "${etcd_at[@]}" member list | awk -F', ' -v host="$1" '$3 == host { print $1 }')"
+    soon etcdctl --endpoints 192.0.2.11:2379,192.0.2.12:2379,192.0.2.13:2379 move-leader "$id"
 }
 
 leaders_are() { [ "$(kvctl status -o json | jq -r '[.groups[].leader] | join(" ")')" = "$*" ]; }
@@ -127,7 +132,7 @@ key_on() { kvctl where key{1..40} | awk -v partition="$1" '$2 == partition && !f
 
 # mean_ms OPTION...: of one client.
 mean_ms() {
-    kvbench run --records 30 --clients 1 --seconds 4 --warmup 1 -o json "$@" 2>/dev/null |
+    kvbench run --records 30 --clients 1 --seconds 4 --warmup 3 -o json "$@" 2>/dev/null |
         jq '.run.all.mean_us / 100 | round / 10'
 }
 
@@ -158,6 +163,11 @@ latency() {
             mean_ms -w $workload --driver etcd --endpoints 192.0.2.11:2379 >>"$work/$workload, etcd with its leader at node 1"
         done
         stale_ms >>"$work/get, stale"
+        lead 2 2 2 2
+        lead_etcd 2
+        mean_ms -w get >>"$work/get, leaders at node 2"
+        mean_ms -w get --driver etcd --endpoints 192.0.2.11:2379 >>"$work/get, etcd with its leader at node 2"
+        lead_etcd 1
     done
     for name in "$work"/put,* "$work"/get,*; do report "ms of a ${name##*/}" <"$name"; done
 }
