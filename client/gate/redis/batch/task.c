@@ -33,8 +33,8 @@ void gate_task_survey(struct gate_task *task)
     }
     /* A bundle that has written cannot start over for a missing page. */
     task->direct = task->direct && !(task->browses && task->writes);
-    task->is_brief = task->key_count == 1 && task->watched == NULL && task->calls->next == NULL &&
-                     redis_command_is_brief(task->calls->command);
+    task->is_brief = task->key_count == 1 && task->watched == NULL && task->calls != NULL &&
+                     task->calls->next == NULL && redis_command_is_brief(task->calls->command);
 }
 
 void gate_task_destroy(struct gate_task **task)
