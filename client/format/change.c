@@ -72,3 +72,52 @@ json_t *format_change_json(enum kvctl_encoding encoding, const kv_change *change
     }
     return json;
 }
+
+void format_add_details(json_t *json, enum kvctl_encoding encoding, bool is_deletion,
+                        const kv_change_details *details, bool previous)
+{
+    if (is_deletion) {
+        json_object_set_new(json, "expired", json_boolean(details->expired));
+    }
+    if (previous) {
+        json_object_set_new(json, "previous",
+                            !details->existed
+                                ? json_null()
+                                : json_pack("{so sI si}", "value",
+                                            format_bytes_json(encoding, details->previous),
+                                            "version", (json_int_t)details->previous_version,
+                                            "version_group", (int)details->previous_version_group));
+    }
+}
+
+json_t *format_commit_json(const kv_commit *commit)
+{
+    json_t *json = format_event_json("transaction");
+    json_object_set_new(json, "version", json_integer((json_int_t)commit->version));
+    json_object_set_new(json, "version_group", json_integer(commit->version_group));
+    json_object_set_new(json, "changes", json_array());
+    return json;
+}
+
+static json_t *bound_json(enum kvctl_encoding encoding, kv_bytes bound)
+{
+    return bound.size == 0 ? json_null() : format_bytes_json(encoding, bound);
+}
+
+json_t *format_commit_change_json(enum kvctl_encoding encoding, const kv_commit_change *change,
+                                  bool previous)
+{
+    if (change->kind == KV_COMMIT_DELETED_RANGE) {
+        return json_pack("{ss so so}", "event", "deleted_range", "from",
+                         format_bytes_json(encoding, change->key), "to",
+                         bound_json(encoding, change->to));
+    }
+    const bool puts = change->kind == KV_COMMIT_PUT;
+    json_t *json = json_pack("{ss so}", "event", puts ? "put" : "deleted", "key",
+                             format_bytes_json(encoding, change->key));
+    if (puts) {
+        json_object_set_new(json, "value", format_bytes_json(encoding, change->value));
+    }
+    format_add_details(json, encoding, !puts, &change->details, previous);
+    return json;
+}

@@ -16,4 +16,13 @@ json_t *format_position_list_json(const kv_watch_position *positions, uint32_t c
 json_t *format_event_json(const char *event);
 json_t *format_change_json(enum kvctl_encoding encoding, const kv_change *change);
 
+/* Add `expired` to the JSON of a deletion, and `previous` if it is wanted. */
+void format_add_details(json_t *json, enum kvctl_encoding encoding, bool is_deletion,
+                        const kv_change_details *details, bool previous);
+
+/* A transaction's event ends with an empty list `changes`. The second function makes its items. */
+json_t *format_commit_json(const kv_commit *commit);
+json_t *format_commit_change_json(enum kvctl_encoding encoding, const kv_commit_change *change,
+                                  bool previous);
+
 #endif

@@ -24,6 +24,14 @@ bool format_hides_change(const kv_change *change, bool all)
            wire_range_has(format_hidden_range(all), format_slice(change->key));
 }
 
+bool format_hides_commit_change(const kv_commit_change *change, bool all)
+{
+    const struct wire_range range = {format_slice(change->key), format_slice(change->to)};
+    return change->kind == KV_COMMIT_DELETED_RANGE
+               ? wire_range_is_within(range, format_hidden_range(all))
+               : wire_range_has(format_hidden_range(all), range.from);
+}
+
 bool format_skips_reserved(kv_bytes from)
 {
     const kv_slice prefix = format_reserved_range().from;

@@ -31,6 +31,7 @@ struct wire_range format_hidden_range(bool all);
 
 /* Whether a watch leaves this change out. A gap has no key. */
 bool format_hides_change(const kv_change *change, bool all);
+bool format_hides_commit_change(const kv_commit_change *change, bool all);
 
 /* The parts of a range on each side of a hidden one, which may be empty. */
 struct wire_range format_below(struct wire_range hidden, struct wire_range range);

@@ -3,7 +3,7 @@ pkg_check_modules(LUA REQUIRED IMPORTED_TARGET lua5.1 lua5.1-cjson lua5.1-bitop 
 find_library(KV_EV_LIBRARY ev REQUIRED)
 
 kv_core(gate_admission admission/admission.c admission/window.c LIBS kv_base)
-kv_core(gate_feeds feeds/feeds.c LIBS kv_base PkgConfig::XXHASH)
+kv_core(gate_feeds feeds/feeds.c LIBS kv_command kv_base PkgConfig::XXHASH)
 
 # The protocol and its commands: no I/O, no clock, no client.
 kv_library(gate_redis

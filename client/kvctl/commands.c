@@ -78,6 +78,7 @@ const struct kvctl_command *kvctl_command_find(const char *const *words, uint32_
 enum kvctl_exit kvctl_command_run(const struct kvctl_command *command,
                                   const struct kvctl_options *options)
 {
+    command = kvctl_maybe_keep_previous(command, options);
     const enum kvctl_exit code = kvctl_command_check(command, options);
     if (code != KVCTL_EXIT_OK) {
         return code;

@@ -696,4 +696,5 @@ int64_t kv_client_key_ends(const kv_client *client);
 }
 #endif
 
+#include "kv_watches.h"
 #endif

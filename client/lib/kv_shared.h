@@ -14,4 +14,8 @@ kv_status kv_submit_shared(kv_client *client, const kv_op *op, kv_done done, voi
  * NULL if none has. The caller can then keep operations that need space apart from the others. */
 const char *kv_client_why_full(const kv_client *client, uint64_t since_us);
 
+/* [watches.md, OW7] From now on, ordered watches treat the writes of all clients that were given
+ * this number as those of one client. It begins as 0, and must outlast them. */
+void kv_client_share_clock(kv_client *client, _Atomic uint64_t *highest_clock);
+
 #endif

@@ -411,6 +411,11 @@ kv_status kv_snapshot_attach(kv_client *client, const char *name, kv_snapshot **
     return KV_OK;
 }
 
+kv_client *kv_snapshot_client(const kv_snapshot *snapshot)
+{
+    return snapshot->client;
+}
+
 const char *kv_snapshot_name(const kv_snapshot *snapshot)
 {
     return snapshot->name;

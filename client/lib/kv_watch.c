@@ -13,8 +13,9 @@
 
 #include <string.h>
 
+#include "client/lib/kv_directory.h"
 #include "client/lib/kv_internal.h"
-#include "client/lib/kv_stream.h"
+#include "client/lib/watch/kv_stream.h"
 #include "multicast/base/limits.h"
 
 /* A node answers within a second (node_watch.h) if it is alive; then the next one is asked. */
@@ -53,6 +54,7 @@ struct watch_group {
     bool awaited;          /* a gap was waiting for its answer when the question was asked */
     uint32_t singles;      /* changes that such questions have got one by one */
     bool confirmed;        /* a node has accepted its position */
+    uint64_t reaches;      /* the partition is known to reach this index */
 };
 
 struct kv_watch {
@@ -60,10 +62,11 @@ struct kv_watch {
     kv_client *client;
     uint8_t prefix[KV_KEY_BYTES_MAX];
     size_t prefix_size;
-    uint32_t turn;   /* the group that is looked at first */
-    bool was_expiry; /* the last change that was taken */
-    bool probing;    /* within kv_watch_probe */
-    uint64_t forks;  /* The questions that are out were asked by the process with this kv_forks. */
+    uint32_t turn;           /* the group that is looked at first */
+    unsigned wants;          /* as in a request */
+    struct wire_change last; /* that was taken */
+    bool probing;            /* within kv_watch_probe */
+    uint64_t forks; /* The questions that are out were asked by the process with this kv_forks. */
     uint32_t group_count;
     struct watch_group groups[KV_GROUPS_MAX];
     struct kv_stream streams[KV_GROUPS_MAX];
@@ -110,7 +113,9 @@ static void ask(kv_watch *watch, struct watch_group *group)
         .prefix = kv_slice_of(watch->prefix, watch->prefix_size),
         .from = group->stream->position,
         .bytes = at_once ? WIRE_WATCH_BYTES_PROBE : WIRE_WATCH_BYTES_MAX,
-        .passed = group->stream->passed};
+        .passed = group->stream->passed,
+        .wants = watch->wants,
+        .awaited = group->stream->position < group->reaches ? group->reaches : 0};
     group->number = watch->client->watch_questions;
     group->until_us = kv_now_us() + WATCH_ANSWER_US;
     (void)kv_ask(watch->client, group->node, question);
@@ -223,6 +228,9 @@ static void hear(struct kv_listener *listener, uint32_t slot, const struct wire_
         ask_another(watch, group);
         return;
     case WIRE_WATCH_LATER:
+        if (reply->first != 0) { /* The node is only crowded, and knows that nothing has changed. */
+            group->asked_us = 0;
+        }
         group->silent = true;
         ask_another(watch, group);
         return;
@@ -234,7 +242,7 @@ static void follow_births(kv_watch *watch)
 {
     struct client *core = watch->client->core;
     for (; watch->group_count < client_partitions(core); watch->group_count++) {
-        watch->streams[watch->group_count].position = wire_watch_index(1);
+        watch->streams[watch->group_count].position = wire_watch_places(watch->wants);
     }
 }
 
@@ -279,7 +287,7 @@ static void step(kv_watch *watch)
 }
 
 /* When a step has something to do: at once, if something was heard since the last one. */
-static uint64_t next_step_us(const kv_watch *watch)
+uint64_t kv_watch_due_us(const kv_watch *watch)
 {
     uint64_t next_us = UINT64_MAX;
     for (uint32_t i = 0; i < watch->group_count; i++) {
@@ -352,16 +360,21 @@ static bool has_begun(const kv_watch *watch)
 /* A wait of a watch wakes when its next question is due, and sends that with its next turn. */
 static void plan_step(const kv_watch *watch, struct kv_wait *wait)
 {
-    const uint64_t step_us = next_step_us(watch);
+    const uint64_t step_us = kv_watch_due_us(watch);
     wait->makes_turns = true;
     wait->has_wake = step_us < wait->until_us;
     wait->wake_us = step_us;
 }
 
-static void advance(kv_watch *watch, struct kv_wait *wait)
+void kv_watch_advance(kv_watch *watch)
 {
     step(watch);
     kv_turn(watch->client);
+}
+
+static void advance(kv_watch *watch, struct kv_wait *wait)
+{
+    kv_watch_advance(watch);
     plan_step(watch, wait);
 }
 
@@ -420,10 +433,10 @@ kv_status kv_watch_open(kv_client *client, kv_bytes prefix, const kv_watch_posit
 
 static bool try_to_probe(kv_client *client, struct kv_wait *wait)
 {
-    if (next_step_us(wait->context) != UINT64_MAX && kv_may_wait(client, wait->until_us)) {
+    if (kv_watch_due_us(wait->context) != UINT64_MAX && kv_may_wait(client, wait->until_us)) {
         advance(wait->context, wait);
     }
-    return next_step_us(wait->context) == UINT64_MAX;
+    return kv_watch_due_us(wait->context) == UINT64_MAX;
 }
 
 void kv_watch_probe(kv_watch *watch, uint64_t wait_us)
@@ -457,6 +470,91 @@ void kv_watch_close(kv_watch **watch_ref)
     *watch_ref = NULL;
 }
 
+/* ---- Asking for more (docs/internals/protocol/watches.md) ---- */
+
+/* [OW12] */
+static kv_status check_kept(kv_client *client, kv_bytes prefix)
+{
+    struct wire_directory *map = kv_try_alloc(client, sizeof *map);
+    kv_status status = map != NULL ? kv_directory_get(client, map) : KV_CLOSED;
+    const struct wire_kept_prefix *kept =
+        status == KV_OK ? wire_kept_find(&map->wanted.kept, kv_slice_of(prefix.data, prefix.size))
+                        : NULL;
+    if (status == KV_OK && kept == NULL) {
+        kv_set_error(client, "previous values are not kept for all keys of this prefix; an admin "
+                             "can run 'kvctl watch keep-previous PREFIX'");
+        status = KV_REFUSED;
+    }
+    client->kept_size = kept != NULL ? kept->size : 0;
+    kv_free(map);
+    return status;
+}
+
+kv_status kv_watch_check(kv_client *client, kv_bytes prefix, unsigned wants)
+{
+    const uint64_t until_us = kv_instant_add(kv_now(), client->timeout_ms * 1000).us;
+    if (client->sealed != NULL) {
+        kv_set_error(client, "a Byzantine fault-tolerant service has no watches");
+        return KV_REFUSED;
+    }
+    if (!kv_find_cluster(client, until_us)) {
+        return client_refusal(client->core)[0] != '\0' ? KV_REFUSED : kv_no_answer(client);
+    }
+    const kv_status status = kv_await_level(
+        client, WIRE_LEVEL_ORDERED,
+        (wants & WIRE_WATCH_WHOLE) != 0 ? "ordered watches require" : "previous values require",
+        until_us);
+    return status == KV_OK && (wants & WIRE_WATCH_PREVIOUS) != 0 ? check_kept(client, prefix)
+                                                                 : status;
+}
+
+size_t kv_watch_kept_size(const kv_watch *watch)
+{
+    return (watch->wants & WIRE_WATCH_PREVIOUS) != 0 ? watch->client->kept_size : 0;
+}
+
+/* What has arrived or is on its way lacks what is wanted, so each stream begins again. */
+void kv_watch_want(kv_watch *watch, unsigned wants)
+{
+    const uint64_t scale = wire_watch_places(wants) / wire_watch_places(watch->wants);
+    for (uint32_t i = 0; i < watch->group_count; i++) {
+        struct kv_stream *stream = &watch->streams[i];
+        *stream = (struct kv_stream){.position = kv_stream_resume_at(stream) * scale,
+                                     .answer = stream->answer};
+        watch->groups[i] = (struct watch_group){
+            .group = i + 1, .stream = stream, .confirmed = watch->groups[i].confirmed};
+    }
+    watch->wants = wants;
+    watch->last = (struct wire_change){0};
+}
+
+kv_status kv_watch_ask_previous(kv_watch *watch)
+{
+    if (watch->client->in_callback) {
+        return KV_INVALID;
+    }
+    const kv_status status = kv_watch_check(
+        watch->client, kv_bytes_of(watch->prefix, watch->prefix_size), WIRE_WATCH_PREVIOUS);
+    if (status == KV_OK) {
+        kv_watch_want(watch, WIRE_WATCH_PREVIOUS);
+    }
+    return status;
+}
+
+void kv_watch_await(kv_watch *watch, uint32_t partition, uint64_t index)
+{
+    struct watch_group *group = &watch->groups[partition - 1];
+    if (index <= group->reaches) {
+        return;
+    }
+    group->reaches = index;
+    if (group->number != 0 && group->stream->position < index) {
+        const uint64_t until_us = group->until_us;
+        ask(watch, group);          /* The node may hold the earlier question for a second. */
+        group->until_us = until_us; /* A dead node gets no more time. */
+    }
+}
+
 /* ---- Taking ---- */
 
 static void tell_gap(struct watch_group *group, struct kv_gap gap, kv_change *ret)
@@ -484,10 +582,24 @@ uint64_t kv_watch_silence_ms(const kv_watch *watch, uint32_t partition)
     return asked_us == 0 ? 0 : (kv_now_us() - asked_us) / 1000;
 }
 
+bool kv_watch_take_from(kv_watch *watch, uint32_t partition, kv_change *ret)
+{
+    struct watch_group *group = &watch->groups[partition - 1];
+    struct kv_gap gap;
+    if (kv_streams_take_gap(watch->streams, watch->group_count, partition - 1, &gap)) {
+        tell_gap(group, gap, ret);
+        watch->last = (struct wire_change){0};
+        return true;
+    }
+    if (!kv_streams_take(watch->streams, watch->group_count, partition - 1, &watch->last)) {
+        return false;
+    }
+    tell_change(group, watch->last, ret);
+    return true;
+}
+
 static bool take(kv_watch *watch, kv_change *ret)
 {
-    struct wire_change change;
-    struct kv_gap gap;
     for (uint32_t i = 0; i < watch->group_count; i++) {
         const uint64_t gap_until_us = watch->groups[i].gap_until_us;
         watch->streams[i].silent = kv_watch_silence_ms(watch, i + 1) >= WATCH_GAP_US / 1000;
@@ -496,16 +608,10 @@ static bool take(kv_watch *watch, kv_change *ret)
     kv_streams_advance(watch->streams, watch->group_count);
     for (uint32_t i = 0; i < watch->group_count; i++) {
         struct watch_group *group = &watch->groups[(watch->turn + i) % watch->group_count];
-        if (kv_streams_take_gap(watch->streams, watch->group_count, group->group - 1, &gap)) {
-            tell_gap(group, gap, ret);
-        } else if (kv_streams_take(watch->streams, watch->group_count, group->group - 1, &change)) {
-            tell_change(group, change, ret);
-            watch->was_expiry = change.kind == WIRE_CHANGE_EXPIRED;
-        } else {
-            continue;
+        if (kv_watch_take_from(watch, group->group, ret)) {
+            watch->turn = group->stream->changes.size > 0 ? group->group - 1 : group->group;
+            return true;
         }
-        watch->turn = group->stream->changes.size > 0 ? group->group - 1 : group->group;
-        return true;
     }
     return false;
 }
@@ -540,9 +646,29 @@ bool kv_watch_next(kv_watch *watch, int timeout_ms, kv_change *ret)
     return kv_wait(client, until_us, try_to_take, &(struct taking){watch, ret});
 }
 
-bool kv_watch_was_expiry(const kv_watch *watch)
+const struct wire_change *kv_watch_last(const kv_watch *watch)
 {
-    return watch->was_expiry;
+    return &watch->last;
+}
+
+kv_change_details kv_watch_details_of(const struct wire_change *change)
+{
+    const struct wire_previous *previous = &change->previous;
+    return (kv_change_details){.expired = change->kind == WIRE_CHANGE_EXPIRED,
+                               .existed = previous->version.clock.value != 0,
+                               .previous = kv_bytes_of(previous->value.data, previous->value.size),
+                               .previous_version = previous->version.clock.value,
+                               .previous_version_group = previous->version.group.value};
+}
+
+kv_change_details kv_watch_details(const kv_watch *watch)
+{
+    return kv_watch_details_of(&watch->last);
+}
+
+kv_slice kv_watch_prefix(const kv_watch *watch)
+{
+    return kv_slice_of(watch->prefix, watch->prefix_size);
 }
 
 uint32_t kv_watch_positions(const kv_watch *watch, kv_watch_position *ret, uint32_t capacity)

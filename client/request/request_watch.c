@@ -1,14 +1,50 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* request_watch: see the header. A collected change is its kv_change, then its key and value. */
+/* request_watch: see the header. A collected change is its kv_change and its details, then
+ * its key, its value and its previous value. */
 #include "client/request/request_watch.h"
 
 #include "client/format/change.h"
 #include "client/format/json.h"
 #include "client/format/operation.h"
 #include "client/format/reserved.h"
+#include "client/lib/kv_watch.h"
 
 #include <endian.h>
 #include <string.h>
+
+/* A partition that has not answered for so long is reported. An election takes less. */
+#define SILENCE_MS 5000
+
+static kv_status open_ordered(struct request_watch *listing,
+                              const struct request_watch_query *request)
+{
+    const unsigned flags = request->previous ? KV_ORDERED_PREVIOUS : 0;
+    struct token start = {.count = request->position_count};
+    for (uint32_t i = 0; i < start.count; i++) {
+        start.of[i].first = request->positions[i].index;
+    }
+    const kv_status status =
+        start.count > 0
+            ? kv_ordered_open_at(listing->client, request->prefix, &start, flags, &listing->ordered)
+            : kv_ordered_open(listing->client, request->prefix, listing->snapshot, request->token,
+                              flags, &listing->ordered);
+    listing->watch = status == KV_OK ? kv_ordered_watch(listing->ordered) : NULL;
+    return status;
+}
+
+static kv_status open_watch(struct request_watch *listing,
+                            const struct request_watch_query *request)
+{
+    if (request->ordered) {
+        return open_ordered(listing, request);
+    }
+    const kv_status status =
+        listing->snapshot != NULL
+            ? kv_snapshot_watch(listing->snapshot, request->prefix, &listing->watch)
+            : kv_watch_open(listing->client, request->prefix, request->positions,
+                            request->position_count, request->timeout_ms, &listing->watch);
+    return status == KV_OK && request->previous ? kv_watch_ask_previous(listing->watch) : status;
+}
 
 kv_status request_watch_open(struct request_watch *listing, kv_client *client,
                              const struct request_watch_query *request)
@@ -17,17 +53,17 @@ kv_status request_watch_open(struct request_watch *listing, kv_client *client,
     struct kv_buffer end = {0};
     *listing = (struct request_watch){.client = client,
                                       .skips_reserved = !request->all && prefix.size == 0,
+                                      .previous = request->previous,
                                       .bytes_max = request->buffer_bytes};
     if (request->buffer_bytes == 0) {
-        return kv_watch_open(client, prefix, request->positions, request->position_count,
-                             request->timeout_ms, &listing->watch);
+        return open_watch(listing, request);
     }
     format_prefix_end(prefix, &end);
     kv_status status = kv_snapshot_open(client, prefix, kv_bytes_of(end.data, end.size),
                                         KV_SNAPSHOT_FOR_WATCH, &listing->snapshot);
     kv_buffer_close(&end);
     if (status == KV_OK) {
-        status = kv_snapshot_watch(listing->snapshot, prefix, &listing->watch);
+        status = open_watch(listing, request);
     }
     if (status == KV_OK) {
         listing->phase = REQUEST_WATCH_ROWS;
@@ -42,11 +78,20 @@ kv_status request_watch_open(struct request_watch *listing, kv_client *client,
 static void collect(struct request_watch *listing)
 {
     kv_change change;
+    if (listing->ordered != NULL) {
+        if (kv_ordered_held_bytes(listing->ordered) < listing->bytes_max / 2) {
+            kv_ordered_collect(listing->ordered);
+        }
+        return;
+    }
     while (listing->changes.size < listing->bytes_max &&
            kv_watch_next(listing->watch, /* timeout_ms */ 0, &change)) {
+        const kv_change_details details = kv_watch_details(listing->watch);
         kv_buffer_append(&listing->changes, &change, sizeof change);
+        kv_buffer_append(&listing->changes, &details, sizeof details);
         kv_buffer_append(&listing->changes, change.key.data, change.key.size);
         kv_buffer_append(&listing->changes, change.value.data, change.value.size);
+        kv_buffer_append(&listing->changes, details.previous.data, details.previous.size);
     }
 }
 
@@ -76,9 +121,13 @@ static void give_change(struct request_watch *listing, kv_change *ret)
 {
     const uint8_t *at = listing->changes.data + listing->taken;
     memcpy(ret, at, sizeof *ret);
-    ret->key.data = at + sizeof *ret;
-    ret->value.data = at + sizeof *ret + ret->key.size;
-    listing->taken += sizeof *ret + ret->key.size + ret->value.size;
+    memcpy(&listing->details, at + sizeof *ret, sizeof listing->details);
+    at += sizeof *ret + sizeof listing->details;
+    ret->key.data = at;
+    ret->value.data = at + ret->key.size;
+    at += ret->key.size + ret->value.size;
+    listing->details.previous.data = at;
+    listing->taken = (size_t)(at - listing->changes.data) + listing->details.previous.size;
     for (; listing->position_count < ret->group; listing->position_count++) { /* a new partition */
         listing->positions[listing->position_count] =
             (kv_watch_position){listing->position_count + 1, 1};
@@ -102,6 +151,20 @@ static enum request_watched next_row(struct request_watch *listing, kv_change *r
     return REQUEST_WATCHED_END;
 }
 
+static enum request_watched next_commit(struct request_watch *listing, int timeout_ms)
+{
+    const kv_commit *commit = &listing->commit;
+    if (!kv_ordered_next(listing->ordered, timeout_ms, &listing->commit)) {
+        return REQUEST_WATCHED_NONE;
+    }
+    listing->status = commit->gap ? KV_SNAPSHOT_TOO_OLD : KV_OK;
+    bool is_shown = commit->gap;
+    for (uint32_t i = 0; i < commit->count && !is_shown; i++) {
+        is_shown = !format_hides_commit_change(&commit->changes[i], !listing->skips_reserved);
+    }
+    return is_shown ? REQUEST_WATCHED_COMMIT : REQUEST_WATCHED_HIDDEN;
+}
+
 static enum request_watched next_change(struct request_watch *listing, int timeout_ms,
                                         kv_change *ret)
 {
@@ -112,13 +175,23 @@ static enum request_watched next_change(struct request_watch *listing, int timeo
     }
     kv_buffer_close(&listing->changes);
     listing->phase = REQUEST_WATCH_LIVE;
-    if (kv_client_is_turned_away(client) || kv_client_is_orphaned(client) ||
+    if (listing->commit.gap) {
+        return REQUEST_WATCHED_FAILED;
+    }
+    if (kv_client_is_turned_away(client) ||
+        (kv_client_is_orphaned(client) && listing->ordered == NULL) ||
         kv_client_is_out_of_memory(client)) {
         listing->status = kv_client_is_out_of_memory(client) ? KV_CLOSED : KV_REFUSED;
         return REQUEST_WATCHED_FAILED;
     }
-    return kv_watch_next(listing->watch, timeout_ms, ret) ? REQUEST_WATCHED_CHANGE
-                                                          : REQUEST_WATCHED_NONE;
+    if (listing->ordered != NULL) {
+        return next_commit(listing, timeout_ms);
+    }
+    if (!kv_watch_next(listing->watch, timeout_ms, ret)) {
+        return REQUEST_WATCHED_NONE;
+    }
+    listing->details = kv_watch_details(listing->watch);
+    return REQUEST_WATCHED_CHANGE;
 }
 
 enum request_watched request_watch_next(struct request_watch *listing, int timeout_ms,
@@ -137,12 +210,85 @@ json_t *request_watch_positions(const struct request_watch *listing)
     if (listing->phase == REQUEST_WATCH_ROWS) {
         return NULL;
     }
+    if (listing->ordered != NULL) {
+        return json_string(kv_ordered_token(listing->ordered));
+    }
     if (listing->phase == REQUEST_WATCH_COLLECTED) {
         return format_position_list_json(listing->positions, listing->position_count);
     }
     kv_watch_position positions[KV_GROUPS_MAX];
     return format_position_list_json(positions,
                                      kv_watch_positions(listing->watch, positions, KV_GROUPS_MAX));
+}
+
+json_t *request_watch_change_json(const struct request_watch *listing, enum kvctl_encoding encoding,
+                                  const kv_change *change)
+{
+    json_t *json = format_change_json(encoding, change);
+    if (change->kind != KV_CHANGE_GAP) {
+        format_add_details(json, encoding, change->kind == KV_CHANGE_DELETED, &listing->details,
+                           listing->previous);
+    }
+    return json;
+}
+
+json_t *request_watch_commit_json(const struct request_watch *listing, enum kvctl_encoding encoding)
+{
+    const kv_commit *commit = &listing->commit;
+    if (commit->gap) {
+        json_t *json = format_event_json("gap");
+        json_object_set_new(json, "message", json_string(kv_client_error(listing->client)));
+        return json;
+    }
+    json_t *json = format_commit_json(commit);
+    for (uint32_t i = 0; i < commit->count; i++) {
+        if (!format_hides_commit_change(&commit->changes[i], !listing->skips_reserved)) {
+            json_array_append_new(
+                json_object_get(json, "changes"),
+                format_commit_change_json(encoding, &commit->changes[i], listing->previous));
+        }
+    }
+    return json;
+}
+
+json_t *request_watch_silence_json(struct request_watch *listing)
+{
+    const uint32_t partitions = kv_watch_positions(listing->watch, NULL, 0);
+    for (uint32_t group = 1; group <= partitions; group++) {
+        const uint64_t silence_ms = listing->ordered != NULL
+                                        ? kv_ordered_silence_ms(listing->ordered, group)
+                                        : kv_watch_silence_ms(listing->watch, group);
+        const bool is_silent = silence_ms >= SILENCE_MS;
+        if (is_silent != ((listing->silent >> group & 1) != 0)) {
+            json_t *json = format_event_json(is_silent ? "silent" : "back");
+            json_object_set_new(json, "group", json_integer(group));
+            listing->silent ^= UINT64_C(1) << group;
+            return json;
+        }
+    }
+    return NULL;
+}
+
+bool request_watch_hand_over(const struct request_watch *listing, struct request_watch_query *ret)
+{
+    struct token token;
+    if (listing->phase != REQUEST_WATCH_LIVE || listing->commit.gap ||
+        !kv_watch_is_confirmed(listing->watch)) {
+        return false;
+    }
+    ret->token = NULL;
+    ret->position_count = kv_watch_positions(listing->watch, ret->positions, KV_GROUPS_MAX);
+    if (listing->ordered == NULL) {
+        return true;
+    }
+    kv_ordered_place(listing->ordered, &token);
+    ret->position_count = token.count;
+    bool has_exception = false;
+    for (uint32_t i = 0; i < token.count; i++) {
+        ret->positions[i].index = token.of[i].first;
+        has_exception = has_exception || token.of[i].given_end != 0;
+    }
+    return !has_exception && listing->silent == 0;
 }
 
 json_t *kvctl_row_json(enum kvctl_encoding encoding, const kv_change *row)
@@ -159,5 +305,9 @@ void request_watch_close(struct request_watch *listing)
     kv_snapshot_close(&listing->snapshot);
     (void)kv_cursor_finish(&listing->rows);
     kv_buffer_close(&listing->changes);
+    if (listing->ordered != NULL) {
+        listing->watch = NULL;
+        kv_ordered_close(&listing->ordered);
+    }
     kv_watch_close(&listing->watch);
 }

@@ -9,6 +9,7 @@
 
 #include "client/format/encoding.h"
 #include "client/lib/kv_cursor.h"
+#include "client/lib/watch/kv_ordered.h"
 #include "multicast/base/limits.h"
 
 #include <jansson.h>
@@ -17,6 +18,7 @@ enum request_watched {
     REQUEST_WATCHED_ROW,    /* as a put, without group and index */
     REQUEST_WATCHED_END,    /* once, after the last row */
     REQUEST_WATCHED_CHANGE, /* or a gap */
+    REQUEST_WATCHED_COMMIT, /* An ordered watch has a transaction in `commit`, or its final gap. */
     REQUEST_WATCHED_HIDDEN, /* a row or change of a reserved key was left out */
     REQUEST_WATCHED_NONE,   /* nothing has changed in the time */
     REQUEST_WATCHED_FAILED  /* it cannot go on; `status` says why */
@@ -25,6 +27,8 @@ enum request_watched {
 struct request_watch_query {
     kv_bytes prefix;
     bool all; /* without a prefix, also show the gateway's reserved keys */
+    bool ordered, previous;
+    const char *token; /* of an ordered watch; NULL: none. Its positions are those of commands. */
     uint64_t timeout_ms;
     size_t buffer_bytes; /* not 0: list the rows first, and collect so many changes meanwhile */
     uint32_t position_count;
@@ -37,7 +41,11 @@ struct request_watch {
     kv_status status;
     kv_client *client;
     kv_watch *watch;
-    bool skips_reserved;
+    kv_ordered *ordered; /* If it is not NULL, it owns `watch`. */
+    kv_commit commit;
+    kv_change_details details; /* of the last REQUEST_WATCHED_CHANGE */
+    bool skips_reserved, previous;
+    uint64_t silent; /* A bit is set for each partition that has been reported as silent. */
     kv_snapshot *snapshot;
     kv_cursor rows;
     uint32_t row;
@@ -56,8 +64,22 @@ kv_status request_watch_open(struct request_watch *listing, kv_client *client,
 enum request_watched request_watch_next(struct request_watch *listing, int timeout_ms,
                                         kv_change *ret);
 
-/* Where a watcher resumes, as format_position_list_json; NULL while rows are still to come. */
+/* Where a watcher resumes, as a JSON string; NULL while rows are still to come. */
 json_t *request_watch_positions(const struct request_watch *listing);
+
+/* These describe the last REQUEST_WATCHED_CHANGE and REQUEST_WATCHED_COMMIT. */
+json_t *request_watch_change_json(const struct request_watch *listing, enum kvctl_encoding encoding,
+                                  const kv_change *change);
+json_t *request_watch_commit_json(const struct request_watch *listing,
+                                  enum kvctl_encoding encoding);
+
+/* Return the event `silent` or `back` for one partition whose bit of `silent` this has changed, or
+ * NULL if there is none. */
+json_t *request_watch_silence_json(struct request_watch *listing);
+
+/* Put the positions of a live watch into a query for another one. Return false if they do not tell
+ * all, because it awaits a gap or its token has exceptions. */
+bool request_watch_hand_over(const struct request_watch *listing, struct request_watch_query *ret);
 
 json_t *kvctl_row_json(enum kvctl_encoding encoding, const kv_change *row);
 

@@ -67,6 +67,11 @@ kv_clock order_now(const struct order *order)
     return (kv_clock){order->physical.value + order->clock_offset};
 }
 
+kv_clock order_horizon(const struct order *order)
+{
+    return order->horizon.clock;
+}
+
 kv_clock order_tail_reach(const struct order *order)
 {
     return raft_tail_reach(order->raft);

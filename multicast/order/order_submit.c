@@ -6,6 +6,9 @@
 #include "multicast/order/order_internal.h"
 #include "multicast/wire/users.h"
 
+/* [watches.md, OW7] No client can push a group's timestamps further ahead of its clock. */
+#define AFTER_US_MAX 1000000
+
 bool order_knows_groups(const struct order *order, kv_group_set destinations)
 {
     uint64_t existing = order->settings.group_count >= 64
@@ -30,6 +33,9 @@ static struct wire_entry *make_entry(const struct order *order, const struct ord
     struct wire_entry *entry = wire_entry_new(
         alone ? WIRE_ENTRY_CMD : order_proposal_kind(order, submit->id), submit->body);
     uint64_t above_tail = order_tail_reach(order).value + 1, now = order_now(order).value;
+    if (submit->after.value >= above_tail && submit->after.value < now + AFTER_US_MAX) {
+        above_tail = submit->after.value + 1;
+    }
     entry->id = submit->id;
     entry->destinations = submit->destinations;
     entry->floor = submit->floor;

@@ -153,6 +153,7 @@ void wire_read_request(struct wire_reader *reader, struct wire_request *ret)
     ret->floor = wire_read_u64(reader);
     ret->budget_ms = wire_read_u32(reader);
     ret->confirmers = (struct wire_confirmers){0};
+    ret->after = (kv_clock){0};
     ret->body = wire_read_bytes(reader, KV_BODY_BYTES_MAX);
 }
 
@@ -167,6 +168,16 @@ void wire_pack_request_tail(struct kv_buffer *packer, const struct wire_request 
 void wire_read_request_tail(struct wire_reader *reader, struct wire_request *ret)
 {
     kv_le_put_u32(ret->confirmers.nodes, wire_read_u32(reader));
+}
+
+void wire_pack_request_clock(struct kv_buffer *packer, const struct wire_request *message)
+{
+    wire_pack_uint(packer, message->after.value);
+}
+
+void wire_read_request_clock(struct wire_reader *reader, struct wire_request *ret)
+{
+    ret->after.value = wire_read_u64(reader);
 }
 
 void wire_pack_reply(struct kv_buffer *packer, const struct wire_reply *message)
@@ -187,6 +198,7 @@ void wire_read_reply(struct wire_reader *reader, struct wire_reply *ret)
     ret->leader = wire_read_node(reader);
     ret->timestamp = wire_read_timestamp(reader);
     ret->index.value = wire_read_u64(reader);
+    ret->ahead_us = 0;
     ret->term = (kv_term){0};
     ret->body = wire_read_bytes(reader, KV_BODY_BYTES_MAX);
 }
@@ -199,6 +211,16 @@ void wire_pack_reply_tail(struct kv_buffer *packer, const struct wire_reply *mes
 void wire_read_reply_tail(struct wire_reader *reader, struct wire_reply *ret)
 {
     ret->term.value = wire_read_u64(reader);
+}
+
+void wire_pack_reply_clock(struct kv_buffer *packer, const struct wire_reply *message)
+{
+    wire_pack_uint(packer, message->ahead_us);
+}
+
+void wire_read_reply_clock(struct wire_reader *reader, struct wire_reply *ret)
+{
+    ret->ahead_us = wire_read_u64(reader);
 }
 
 void wire_pack_term_request(struct kv_buffer *packer, const struct wire_term_request *message)

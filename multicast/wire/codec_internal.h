@@ -85,8 +85,11 @@ WIRE_MESSAGE_MAP(X)
     X(WELCOME, welcome, tail, WIRE_LEVEL_ELASTIC, 1)                                               \
     X(WELCOME, welcome, distance, WIRE_LEVEL_ZONES, 1)                                             \
     X(REQUEST, request, tail, WIRE_LEVEL_CONFIRMERS, 1)                                            \
+    X(REQUEST, request, clock, WIRE_LEVEL_ORDERED, 1)                                              \
     X(REPLY, reply, tail, WIRE_LEVEL_CONFIRMERS, 1)                                                \
+    X(REPLY, reply, clock, WIRE_LEVEL_ORDERED, 1)                                                  \
     X(WATCH_REQUEST, watch_request, tail, WIRE_LEVEL_TRUST, 1)                                     \
+    X(WATCH_REQUEST, watch_request, wants, WIRE_LEVEL_ORDERED, 2)                                  \
     X(WATCH_REPLY, watch_reply, tail, WIRE_LEVEL_TRUST, 1)                                         \
     X(BACKUP_REQUEST, backup_request, tail, WIRE_LEVEL_BACKUPS, 2)                                 \
     X(BACKUP_REPLY, backup_reply, tail, WIRE_LEVEL_BACKUPS, 2)                                     \

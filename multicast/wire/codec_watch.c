@@ -4,8 +4,9 @@
 #include "multicast/base/assert.h"
 #include "multicast/wire/codec_internal.h"
 
-/* Elements of struct wire_change. */
-#define CHANGE_FIELDS 6
+/* Elements of struct wire_change. Those of `previous`, and then `in_order`, follow if they are set. */
+#define CHANGE_FIELDS   6
+#define PREVIOUS_FIELDS 3
 
 /* Elements of struct wire_barrier. */
 #define BARRIER_FIELDS 3
@@ -26,6 +27,8 @@ void wire_read_watch_request(struct wire_reader *reader, struct wire_watch_reque
     ret->from = wire_read_u64(reader);
     ret->bytes = wire_read_u32(reader);
     ret->passed = (kv_timestamp){.clock = {UINT64_MAX}};
+    ret->wants = 0;
+    ret->awaited = 0;
 }
 
 void wire_pack_watch_request_tail(struct kv_buffer *packer,
@@ -37,6 +40,19 @@ void wire_pack_watch_request_tail(struct kv_buffer *packer,
 void wire_read_watch_request_tail(struct wire_reader *reader, struct wire_watch_request *ret)
 {
     ret->passed = wire_read_timestamp(reader);
+}
+
+void wire_pack_watch_request_wants(struct kv_buffer *packer,
+                                   const struct wire_watch_request *message)
+{
+    wire_pack_uint(packer, message->wants);
+    wire_pack_uint(packer, message->awaited);
+}
+
+void wire_read_watch_request_wants(struct wire_reader *reader, struct wire_watch_request *ret)
+{
+    ret->wants = (unsigned)wire_read_uint(reader, WIRE_WATCH_WHOLE | WIRE_WATCH_PREVIOUS);
+    ret->awaited = wire_read_u64(reader);
 }
 
 void wire_pack_watch_reply(struct kv_buffer *packer, const struct wire_watch_reply *message)
@@ -113,22 +129,39 @@ bool wire_barriers_take(kv_slice *barriers, struct wire_barrier *ret)
 
 void wire_changes_append(struct kv_buffer *changes, const struct wire_change *change)
 {
-    wire_pack_array(changes, CHANGE_FIELDS);
+    const uint32_t more =
+        (change->previous.known ? PREVIOUS_FIELDS : 0U) + (change->in_order ? 1U : 0U);
+    wire_pack_array(changes, CHANGE_FIELDS + more);
     wire_pack_uint(changes, change->index);
-    wire_pack_choice(changes, change->kind, WIRE_CHANGE_PUT, WIRE_CHANGE_EXPIRED);
+    wire_pack_choice(changes, change->kind, WIRE_CHANGE_PUT, WIRE_CHANGE_RANGE);
     wire_pack_timestamp(changes, change->version);
     wire_pack_bytes(changes, change->key);
     wire_pack_bytes(changes, change->value);
+    if (change->previous.known) {
+        wire_pack_timestamp(changes, change->previous.version);
+        wire_pack_bytes(changes, change->previous.value);
+    }
+    if (change->in_order) {
+        wire_pack_bool(changes, true);
+    }
 }
 
 static void read_change(struct wire_reader *reader, struct wire_change *ret)
 {
-    wire_read_arity(reader, CHANGE_FIELDS);
+    const uint32_t fields = wire_read_array(reader, CHANGE_FIELDS + PREVIOUS_FIELDS + 1);
+    ret->previous = (struct wire_previous){.known = fields >= CHANGE_FIELDS + PREVIOUS_FIELDS};
+    const uint32_t more = fields - CHANGE_FIELDS - (ret->previous.known ? PREVIOUS_FIELDS : 0);
+    wire_reader_require(reader, more <= 1);
     ret->index = wire_read_u64(reader);
-    ret->kind = wire_read_choice(reader, WIRE_CHANGE_PUT, WIRE_CHANGE_EXPIRED);
+    ret->kind = wire_read_choice(reader, WIRE_CHANGE_PUT, WIRE_CHANGE_RANGE);
     ret->version = wire_read_timestamp(reader);
     ret->key = wire_read_bytes(reader, KV_KEY_BYTES_MAX);
     ret->value = wire_read_bytes(reader, KV_VALUE_BYTES_MAX);
+    if (ret->previous.known) {
+        ret->previous.version = wire_read_timestamp(reader);
+        ret->previous.value = wire_read_bytes(reader, KV_VALUE_BYTES_MAX);
+    }
+    ret->in_order = more == 1 && wire_read_bool(reader);
 }
 
 bool wire_changes_take(kv_slice *changes, struct wire_change *ret)
@@ -146,8 +179,11 @@ bool wire_changes_are_sound(kv_slice changes)
     struct wire_change change = {.index = 0};
     uint64_t before = 0;
     while (wire_changes_take(&changes, &change)) {
-        if (change.index <= before || change.key.size == 0 ||
-            (change.kind != WIRE_CHANGE_PUT && change.value.size > 0)) {
+        const bool is_sound = change.kind == WIRE_CHANGE_RANGE
+                                  ? change.index >= before && change.value.size <= KV_KEY_BYTES_MAX
+                                  : change.index > before && change.key.size > 0 &&
+                                        (change.kind == WIRE_CHANGE_PUT || change.value.size == 0);
+        if (!is_sound) {
             return false;
         }
         before = change.index;

@@ -56,16 +56,31 @@ void wire_directory_found(struct wire_directory *directory, uint32_t founded)
     want_what_is(directory);
 }
 
+const struct wire_kept_prefix *wire_kept_find(const struct wire_kept_prefixes *kept, kv_slice key)
+{
+    for (const struct wire_kept_prefix *prefix = kept->of; prefix < kept->of + kept->count;
+         prefix++) {
+        if (key.size >= prefix->size &&
+            kv_slice_equal(kv_slice_of(key.data, prefix->size), wire_kept_slice(prefix))) {
+            return prefix;
+        }
+    }
+    return NULL;
+}
+
 void wire_directory_renew(struct wire_directory *directory)
 {
     const struct wire_procedures procedures = directory->wanted.procedures;
     const struct wire_preferences preferences = directory->wanted.preferences;
     const bool rebalances = directory->wanted.rebalance == WIRE_REBALANCE_ON;
     const enum wire_splits splits = directory->wanted.splits;
+    const struct wire_kept_prefixes kept = directory->wanted.kept;
     memset(&directory->wanted, 0, sizeof directory->wanted);
     directory->wanted.splits = splits;
+    directory->wanted.kept = kept;
     directory->wanted.rebalance = rebalances ? WIRE_REBALANCE_ON : WIRE_REBALANCE_OFF;
-    directory->moves += rebalances; /* makes it newer than the copies from a cluster file */
+    /* This makes it newer than the copies from a cluster file. */
+    directory->moves += rebalances || kept.present;
     directory->wanted.procedures = procedures;
     directory->wanted.preferences = preferences;
     want_what_is(directory);
@@ -99,6 +114,7 @@ static bool merge_facts(struct wire_directory *directory, const struct wire_dire
         directory->wanted.procedures = other->wanted.procedures; /* of a backup */
         directory->wanted.rebalance = other->wanted.rebalance;
         directory->wanted.splits = other->wanted.splits;
+        directory->wanted.kept = other->wanted.kept;
         directory->wanted.preferences = other->wanted.preferences;
     }
     return true;
@@ -242,6 +258,31 @@ static void pack_node(struct kv_buffer *ret, uint32_t id, const struct wire_dire
     }
 }
 
+/* Each part is left out unless it or a later one is in use, so that older programs can read. */
+static void pack_settings(const struct wire_directory *directory, struct kv_buffer *ret)
+{
+    const struct wire_wanted *wanted = &directory->wanted;
+    const bool has_splits = wanted->splits != WIRE_SPLITS_UNSET || wanted->kept.present;
+    if (directory->homes.tags || wanted->preferences.present || has_splits ||
+        wanted->procedures.module_count + wanted->procedures.mode_count > 0) {
+        pack_procedures(ret, directory->homes.tags, &wanted->procedures);
+    }
+    if (wanted->preferences.present) {
+        pack_preferences(ret, &wanted->preferences);
+    } else if (has_splits) {
+        wire_pack_nil(ret);
+    }
+    if (has_splits) {
+        wire_pack_uint(ret, wanted->splits);
+    }
+    if (wanted->kept.present) {
+        wire_pack_array(ret, wanted->kept.count);
+        for (uint32_t i = 0; i < wanted->kept.count; i++) {
+            wire_pack_bytes(ret, wire_kept_slice(&wanted->kept.of[i]));
+        }
+    }
+}
+
 void wire_directory_encode(const struct wire_directory *directory, struct kv_buffer *ret)
 {
     const struct wire_wanted *wanted = &directory->wanted;
@@ -274,19 +315,7 @@ void wire_directory_encode(const struct wire_directory *directory, struct kv_buf
         pack_members(ret, &directory->members[g].config);
         wire_pack_uint(ret, directory->members[g].index.value);
     }
-    const bool has_splits = wanted->splits != WIRE_SPLITS_UNSET;
-    if (directory->homes.tags || wanted->preferences.present || has_splits ||
-        wanted->procedures.module_count + wanted->procedures.mode_count > 0) {
-        pack_procedures(ret, directory->homes.tags, &wanted->procedures);
-    }
-    if (wanted->preferences.present) {
-        pack_preferences(ret, &wanted->preferences);
-    } else if (has_splits) {
-        wire_pack_nil(ret);
-    }
-    if (has_splits) {
-        wire_pack_uint(ret, wanted->splits);
-    }
+    pack_settings(directory, ret);
 }
 
 static void read_homes(struct wire_reader *reader, struct wire_homes *ret)
@@ -337,6 +366,19 @@ static void read_preferences(struct wire_reader *reader, struct wire_preferences
     for (uint32_t i = 0; i < fields / 2; i++) {
         const uint64_t group = wire_read_uint(reader, WIRE_PREFERENCE_OF_ALL);
         read_name(reader, ret->of[group], sizeof ret->of[group]);
+    }
+}
+
+static void read_kept(struct wire_reader *reader, struct wire_kept_prefixes *ret)
+{
+    ret->present = true;
+    ret->count = wire_read_array(reader, WIRE_KEPT_PREFIXES_MAX);
+    for (uint32_t i = 0; i < ret->count; i++) {
+        const kv_slice prefix = wire_read_bytes(reader, WIRE_KEPT_PREFIX_BYTES_MAX);
+        ret->of[i].size = (uint8_t)prefix.size;
+        if (prefix.size > 0) {
+            memcpy(ret->of[i].bytes, prefix.data, prefix.size);
+        }
     }
 }
 
@@ -406,7 +448,10 @@ enum status wire_directory_decode(kv_slice bytes, struct wire_directory *ret)
         read_preferences(&reader, &wanted->preferences);
     }
     if (is_skipped || wire_reader_rest(&reader) > 0) {
-        wanted->splits = wire_read_choice(&reader, WIRE_SPLITS_OFF, WIRE_SPLITS_ON);
+        wanted->splits = wire_read_choice(&reader, WIRE_SPLITS_UNSET, WIRE_SPLITS_ON);
+        if (wanted->splits == WIRE_SPLITS_UNSET || wire_reader_rest(&reader) > 0) {
+            read_kept(&reader, &wanted->kept);
+        }
     }
     const bool sound = wire_reader_finish(&reader) == STATUS_OK &&
                        ret->partitions < wanted->group_count &&

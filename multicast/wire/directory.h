@@ -71,6 +71,26 @@ struct wire_preferences {
     char of[KV_GROUPS_MAX + 1][WIRE_PREFERENCE_BYTES_MAX + 1];
 };
 
+/* Replicas record the previous values of keys under these prefixes [watches.md, OW12]. */
+#define WIRE_KEPT_PREFIXES_MAX     16
+#define WIRE_KEPT_PREFIX_BYTES_MAX 128
+struct wire_kept_prefixes {
+    bool present; /* any has ever been set; a map without them leaves the oracle's as they are */
+    uint32_t count;
+    struct wire_kept_prefix {
+        uint8_t size;
+        uint8_t bytes[WIRE_KEPT_PREFIX_BYTES_MAX];
+    } of[WIRE_KEPT_PREFIXES_MAX];
+};
+
+static inline kv_slice wire_kept_slice(const struct wire_kept_prefix *prefix)
+{
+    return kv_slice_of(prefix->bytes, prefix->size);
+}
+
+/* Return the first prefix with which the key begins, or NULL. */
+const struct wire_kept_prefix *wire_kept_find(const struct wire_kept_prefixes *kept, kv_slice key);
+
 struct wire_wanted {
     uint64_t version; /* 0: as the cluster file says; the oracle knows no nodes and members then */
     char name[WIRE_CLUSTER_NAME_BYTES_MAX + 1];
@@ -89,6 +109,7 @@ struct wire_wanted {
     enum wire_splits splits;
     struct wire_procedures procedures;
     struct wire_preferences preferences;
+    struct wire_kept_prefixes kept;
 };
 
 struct wire_directory {

@@ -72,11 +72,14 @@ enum {
     WIRE_LEVEL_CONFIRMERS = 25,
     /* An MPUT or MGET may be a bundle. */
     WIRE_LEVEL_BUNDLES = WIRE_LEVEL_CONFIRMERS,
+    /* Ordered watches; clocks in requests and replies; prefixes in the cluster map under which
+     * replicas record previous values. */
+    WIRE_LEVEL_ORDERED = 26,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_CONFIRMERS
+#define WIRE_VERSION     WIRE_LEVEL_ORDERED
 
 /* A level, and the cluster that has it. */
 struct wire_level {

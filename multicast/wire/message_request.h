@@ -36,7 +36,8 @@ struct wire_request {
     uint32_t
         budget_ms; /* the client has given up after this; the server may drop the request then */
     struct wire_confirmers confirmers; /* only a READ has them, from WIRE_LEVEL_CONFIRMERS on */
-    kv_slice body;                     /* a command: partition/command/command.h */
+    kv_clock after; /* [watches.md, OW7] the highest clock that its client has been answered with */
+    kv_slice body;  /* a command: partition/command/command.h */
 };
 
 /* An outcome says what became of a request. Only ANSWERED is a verdict (placement rule X2). The
@@ -62,6 +63,8 @@ struct wire_reply {
     kv_timestamp timestamp; /* ANSWERED to an ordered request: gts */
     kv_index index;         /* ANSWERED: log index of the command, or up to which a read has read */
     kv_term term; /* not 0: the answer to a read holds only if its confirmers tell this term */
+    uint64_t
+        ahead_us; /* [OW7] the command's changes have clocks at most so far after `timestamp` */
     kv_slice body;
 };
 

@@ -29,6 +29,22 @@ static inline uint64_t wire_watch_index(uint64_t position)
     return position * WIRE_WATCH_PLACES;
 }
 
+/* From level 26 on, a request may ask for more (docs/internals/protocol/watches.md). */
+enum {
+    /* [OW9] All changes of a command have an index, and a deleted range is a change. The indexes
+     * of request and reply count WIRE_WATCH_WHOLE_PLACES for each position. There are no barriers. */
+    WIRE_WATCH_WHOLE = 1,
+    /* [OW12] Each change of a key has its previous value. */
+    WIRE_WATCH_PREVIOUS = 2
+};
+
+#define WIRE_WATCH_WHOLE_PLACES 65536
+
+static inline uint64_t wire_watch_places(unsigned wants)
+{
+    return (wants & WIRE_WATCH_WHOLE) != 0 ? WIRE_WATCH_WHOLE_PLACES : WIRE_WATCH_PLACES;
+}
+
 struct wire_watch_request {
     uint64_t number; /* of the question, for the client to know its answer by */
     kv_slice prefix; /* only keys that begin so; at most KV_KEY_BYTES_MAX */
@@ -36,6 +52,8 @@ struct wire_watch_request {
     uint32_t bytes; /* of changes that the client wants at once; the node may give fewer, but one */
     /* From level 9 on: barriers up to this timestamp are not wanted. Before: none is. */
     kv_timestamp passed;
+    unsigned wants;
+    uint64_t awaited; /* not 0: answer once this index is reached, also without a change */
 };
 
 enum wire_watch_state {
@@ -50,7 +68,7 @@ enum wire_watch_state {
 struct wire_watch_reply {
     uint64_t number;
     enum wire_watch_state state;
-    uint64_t first;   /* what the member could give from */
+    uint64_t first;   /* what the member could give from; with LATER, 0 if it is cut off */
     uint64_t next;    /* where to go on */
     kv_slice changes; /* wire_changes_take; at most KV_BODY_BYTES_MAX */
     /* From level 9 on: wire_barriers_take. Those before `next`, and the last ones before `from`. */
@@ -58,15 +76,30 @@ struct wire_watch_reply {
 };
 
 /* EXPIRED: the ttl, expiry time or session of the key ran out. A request from before level 9 gets
- * DELETED for it. */
-enum wire_change_kind { WIRE_CHANGE_PUT = 1, WIRE_CHANGE_DELETED = 2, WIRE_CHANGE_EXPIRED = 3 };
+ * DELETED for it. RANGE: the keys from `key` to before `value` are deleted; an empty bound is none.
+ * The pieces of one range share an index. */
+enum wire_change_kind {
+    WIRE_CHANGE_PUT = 1,
+    WIRE_CHANGE_DELETED = 2,
+    WIRE_CHANGE_EXPIRED = 3,
+    WIRE_CHANGE_RANGE = 4
+};
+
+/* What a key was before a change. */
+struct wire_previous {
+    bool known;
+    kv_timestamp version; /* zero: the key was absent */
+    kv_slice value;
+};
 
 struct wire_change {
     uint64_t index;
     enum wire_change_kind kind;
     kv_timestamp version; /* final timestamp of the command */
     kv_slice key;
-    kv_slice value; /* PUT */
+    kv_slice value; /* PUT and RANGE */
+    struct wire_previous previous;
+    bool in_order; /* WHOLE: all commands with lower timestamps have lower indexes */
 };
 
 /* Append a change to a list of changes. */

@@ -63,6 +63,9 @@ uint16_t wire_wanted_level(const struct wire_wanted *wanted)
 {
     bool machines = false;
     bool zones = wanted->preferences.present;
+    if (wanted->kept.present) {
+        return WIRE_LEVEL_ORDERED;
+    }
     if (wanted->splits != WIRE_SPLITS_UNSET) {
         return WIRE_LEVEL_SPLITS;
     }
@@ -81,6 +84,9 @@ uint16_t wire_wanted_level(const struct wire_wanted *wanted)
 
 void wire_wanted_limit(struct wire_wanted *wanted, uint16_t level)
 {
+    if (level < WIRE_LEVEL_ORDERED) {
+        memset(&wanted->kept, 0, sizeof wanted->kept);
+    }
     if (level < WIRE_LEVEL_SPLITS) {
         wanted->splits = WIRE_SPLITS_UNSET;
     }
@@ -120,6 +126,9 @@ void wire_wanted_inherit(struct wire_wanted *next, const struct wire_wanted *wan
     }
     if (next->splits == WIRE_SPLITS_UNSET) {
         next->splits = wanted->splits;
+    }
+    if (!next->kept.present) {
+        next->kept = wanted->kept;
     }
 }
 

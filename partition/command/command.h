@@ -41,15 +41,15 @@ enum { WIRE_SCAN_VERSIONS = 2, WIRE_SCAN_REVERSE = 4, WIRE_SCAN_COUNT = 8 };
  * is answered with the view's id as `number`, the partitions that it needs as `hint`, and one row: the
  * u64 position that it shows. Without a row, `number` says in how many us to ask for the pause
  * again. `more` says that the view is new only because a key has expired by date; with KEEP_DATE
- * that is no reason for a new view. Nodes of version 0.3 ignore that bit and never set `more`. */
+ * that is no reason for a new view. POSITION makes no view (watches.md, OW2). */
 enum {
     WIRE_VIEW_PAUSE = 1,
     WIRE_VIEW_FOR_WATCH = 2,
     WIRE_VIEW_CLOSE = 4,
     WIRE_VIEW_RESUME = 8,
-    WIRE_VIEW_KEEP_DATE = 16
+    WIRE_VIEW_KEEP_DATE = 16,
+    WIRE_VIEW_POSITION = 32
 };
-
 /* After a pause a leader grants no other for this many times its length. */
 #define WIRE_VIEW_PAUSE_COST 10
 

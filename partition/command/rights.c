@@ -77,6 +77,9 @@ const char *wire_command_forbidden(const struct wire_command *command, const str
                : needs == WIRE_USER_ADMIN ? "this requires the admin role"
                                           : "this requires a node certificate";
     }
+    if (command->op == WIRE_OP_VIEW && command->number == WIRE_VIEW_POSITION) {
+        return NULL; /* [watches.md, OW2] It tells nothing of keys. */
+    }
     const bool ranged = command->op == WIRE_OP_VIEW || wire_command_is_page(command);
     bool reaches = !ranged || reaches_range(user, wire_command_range(command));
     for (uint32_t i = 0; i < command->ranges.count; i++) {

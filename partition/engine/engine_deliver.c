@@ -80,6 +80,7 @@ static void engine_deliver_run(struct engine *engine, const struct engine_event 
     run->before = engine->before;
     run->serial = reply->serial;
     run->lined = engine->level.number >= WIRE_LEVEL_LINE;
+    run->in_order = kv_timestamp_compare(engine->cursor, reply->timestamp) >= 0;
     run->index = reply->index;
     run->position = engine->delivered;
     run->time_us = engine->clock.now_us;
@@ -297,14 +298,16 @@ static void engine_deliver(struct engine *engine, const struct engine_event *eve
         return; /* the order has forgotten it; E1 */
     }
 
-    const struct machine_context context = {.group = engine->group,
-                                            .destinations = entry->destinations,
-                                            .timestamp = timestamp,
-                                            .id = entry->id,
-                                            .floor = entry->floor,
-                                            .position = event->position,
-                                            .time_us = engine->clock.now_us,
-                                            .lined = engine->level.number >= WIRE_LEVEL_LINE};
+    const struct machine_context context = {
+        .group = engine->group,
+        .destinations = entry->destinations,
+        .timestamp = timestamp,
+        .id = entry->id,
+        .floor = entry->floor,
+        .position = event->position,
+        .time_us = engine->clock.now_us,
+        .lined = engine->level.number >= WIRE_LEVEL_LINE,
+        .in_order = kv_timestamp_compare(engine->cursor, timestamp) >= 0};
     if (engine_open(engine, wire_entry_body(entry), &context)) {
         const kv_session_id ends = engine->footprint.ends;
         const kv_message_id withdraws = engine->footprint.withdraws;

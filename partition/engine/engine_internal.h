@@ -97,7 +97,7 @@ struct engine_run {
     struct engine_inside *insides; /* inside of others; of one with a token one */
     uint32_t inside_count;
     kv_timestamp impatient_from; /* serial from which it waits for no lock [L10]; zero: none */
-    bool lined;                  /* as in machine_context */
+    bool lined, in_order;        /* as in machine_context */
     bool inside_waits;           /* it has a token, and not its turn inside */
     bool releases, mere, keeps, brings, moves;
     bool yields; /* it moves keys, and is refused if a lock's holder overtakes it [locks.md, L8] */

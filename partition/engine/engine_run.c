@@ -134,6 +134,7 @@ void engine_run_open(struct engine *engine, struct engine_run *run)
         .position = engine->begun != 0 && run->position >= engine->begun ? run->position : 0,
         .time_us = run->time_us,
         .lined = run->lined,
+        .in_order = run->in_order,
         .read = run->local,
         .again = true,
         .plain = run->plain,

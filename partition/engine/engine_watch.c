@@ -6,6 +6,12 @@
  * command that could change a watched key, because its changes must come before all later ones. Any
  * other waiting command, such as a LOCK, holds no watch back. [locks.md, L9] */
 #include "partition/engine/engine_internal.h"
+#include "partition/engine/waits/engine_stuck.h"
+
+static uint64_t index_of(const struct machine_watch *watch, uint64_t position)
+{
+    return position * wire_watch_places(watch->wants);
+}
 
 /* NULL: no waiting run concerns the watch. */
 static const struct engine_run *first_obstacle(const struct engine *engine,
@@ -14,7 +20,7 @@ static const struct engine_run *first_obstacle(const struct engine *engine,
     uint8_t room[KV_KEY_BYTES_MAX];
     const struct engine_run *run;
     /* Most watches have seen everything, and they are looked at in every turn of the node. */
-    if (TAILQ_EMPTY(&engine->waiting) || watch->from >= wire_watch_index(watch->last + 1)) {
+    if (TAILQ_EMPTY(&engine->waiting) || watch->from >= index_of(watch, watch->last + 1)) {
         return NULL;
     }
     const struct wire_range range = wire_range_of_prefix(watch->prefix, room);
@@ -41,13 +47,24 @@ bool engine_changes(const struct engine *engine, uint64_t delivered, struct mach
         watch->last = loaded ? watch->first - 1 : waits->position - 1;
     }
     if (watch->from == 0) {
-        *ret = (struct machine_changes){.next = wire_watch_index(watch->last + 1)};
+        *ret = (struct machine_changes){.next = index_of(watch, watch->last + 1)};
         ret->first = ret->next;
         return !loaded; /* its change will have an index below this one */
     }
-    if (watch->from < wire_watch_index(1)) {
-        watch->from = wire_watch_index(1); /* whatever there is */
+    if (watch->from < index_of(watch, 1)) {
+        watch->from = index_of(watch, 1); /* whatever there is */
     }
     engine->machine.ops->changes(engine->machine.state, watch, ret_bytes, ret);
     return true;
+}
+
+kv_group_set engine_waiting_destinations(const struct engine *engine)
+{
+    kv_group_set groups = {0};
+    const struct engine_run *run;
+    TAILQ_FOREACH(run, &engine->waiting, link)
+    {
+        groups.bits |= run->destinations.bits;
+    }
+    return groups;
 }

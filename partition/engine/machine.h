@@ -48,10 +48,10 @@ struct machine_context {
     kv_timestamp finished; /* of a read: every message up to this one has been executed here */
     bool read;  /* it is not a message: it runs here, on the state as it is, and changes nothing */
     bool lined; /* it was delivered at WIRE_LEVEL_LINE or later */
-    bool again; /* `open` has accepted this command before, and need not check it */
+    bool in_order;  /* all commands with lower timestamps were delivered before it [OW3] */
+    bool again;     /* `open` has accepted this command before, and need not check it */
     bool admitting; /* it is not ordered yet, so `open` may refuse more than at a delivery */
-    bool
-        plain; /* this replica's vote on it was an OK without a payload; false if that is not known */
+    bool plain;     /* this replica is known to have voted OK on it, without a payload */
 };
 
 /* A variable that a command touches here. */
@@ -175,13 +175,14 @@ struct machine_errand {
         destinations; /* the lowest orders it first; none: it is a hint for the oracle's leader */
 };
 
-/* Changes that somebody wants to see. Everything delivered at positions from `first` to `last` has executed since this machine was
- * made or loaded, and perhaps something behind. */
+/* All deliveries from position `first` to `last` have executed since the machine was loaded. */
 struct machine_watch {
     kv_slice prefix; /* of keys */
     uint64_t from;   /* index (wire/message_watch.h) */
     uint64_t first, last;
-    size_t bytes_max; /* beyond it there is at most one change in the answer */
+    size_t bytes_max;             /* beyond it there is at most one change in the answer */
+    unsigned wants;               /* as in wire_watch_request */
+    const struct wire_user *user; /* deleted ranges are cut to its prefixes; NULL: it has none */
 };
 
 struct machine_changes {
@@ -192,7 +193,6 @@ struct machine_changes {
     uint32_t count;
 };
 
-/* Stores of a machine at most. */
 #define MACHINE_STORES_MAX 4
 
 /* Where a machine keeps rows. */

@@ -8,6 +8,7 @@
 #include <xxhash.h>
 
 #include "multicast/base/assert.h"
+#include "multicast/wire/users.h"
 
 /* Records begin at multiples of this. */
 #define RECORD_ALIGN 8
@@ -19,14 +20,19 @@ struct change_record {
     uint32_t value_size;
     uint16_t key_size;
     uint16_t group;
-    uint16_t place; /* among those of its command */
-    uint8_t kind;   /* enum wire_change_kind */
-    bool inside;    /* a struct change_link stands in front of its key */
+    uint16_t place;        /* among those of its command */
+    uint8_t kind;          /* enum wire_change_kind */
+    bool inside : 1;       /* a struct change_link stands in front of its key */
+    bool has_previous : 1; /* a struct change_previous and its value follow the value */
+    bool in_order : 1;
     uint64_t shown; /* where the record begins whose change is given under this one's index */
 };
 
-/* The kind of a record whose key and value are the bounds of a deleted range. */
-#define KIND_GAP UINT8_MAX
+struct change_previous {
+    uint64_t clock;
+    uint32_t value_size;
+    uint32_t group;
+};
 
 /* The changes that were made inside locks form a list, newest first. */
 struct change_link {
@@ -45,7 +51,8 @@ _Static_assert((KV_CHANGES_BYTES & (KV_CHANGES_BYTES - 1)) == 0, "offsets are ma
 _Static_assert((KV_CHANGES_POSITIONS & (KV_CHANGES_POSITIONS - 1)) == 0, "slots are masked");
 _Static_assert((KV_CHANGES_BYTES_MIN & (KV_CHANGES_BYTES_MIN - 1)) == 0, "and before it has grown");
 _Static_assert((KV_CHANGES_POSITIONS_MIN & (KV_CHANGES_POSITIONS_MIN - 1)) == 0, "as well");
-_Static_assert(KV_VALUE_BYTES_MAX + KV_KEY_BYTES_MAX + 2 * sizeof(struct change_record) <
+_Static_assert(UINT16_MAX < WIRE_WATCH_WHOLE_PLACES, "every place has a whole index");
+_Static_assert(2 * KV_VALUE_BYTES_MAX + KV_KEY_BYTES_MAX + 2 * sizeof(struct change_record) <
                    KV_CHANGES_BYTES / 2,
                "any change fits behind a blank");
 
@@ -219,7 +226,8 @@ static const struct overtaker *find_overtaker(const struct overtaker *first,
 
 /* The record's command has waited for a lock. Each change of its key that the holder made meanwhile
  * moves up to the index before, and this change takes the last one. */
-static void put_after_holders(struct kv_changes *changes, struct change_record *record)
+__attribute__((noinline)) static void put_after_holders(struct kv_changes *changes,
+                                                        struct change_record *record)
 {
     if (changes->overtaken != record->position) {
         list_overtakers(changes, record->position);
@@ -239,13 +247,37 @@ static void put_after_holders(struct kv_changes *changes, struct change_record *
     }
 }
 
-static inline void add(struct kv_changes *changes, uint64_t position, kv_timestamp version,
-                       kv_slice key, const kv_slice *value, uint8_t kind)
+static void write_previous(uint8_t *at, const struct wire_previous *previous)
 {
+    const struct change_previous head = {previous->version.clock.value,
+                                         (uint32_t)previous->value.size,
+                                         previous->version.group.value};
+    memcpy(at, &head, sizeof head);
+    if (previous->value.size > 0) {
+        memcpy(at + sizeof head, previous->value.data, previous->value.size);
+    }
+}
+
+static struct wire_previous read_previous(const uint8_t *at)
+{
+    struct change_previous head;
+    memcpy(&head, at, sizeof head);
+    return (struct wire_previous){true,
+                                  {{head.clock}, {(uint16_t)head.group}},
+                                  kv_slice_of(at + sizeof head, head.value_size)};
+}
+
+/* `previous` may be NULL. */
+static inline void add(struct kv_changes *changes, uint64_t position, kv_timestamp version,
+                       kv_slice key, const kv_slice *value, uint8_t kind,
+                       const struct wire_previous *previous)
+{
+    const size_t tail =
+        previous == NULL ? 0 : sizeof(struct change_previous) + previous->value.size;
     const uint32_t value_size = value == NULL ? 0 : (uint32_t)value->size;
     const size_t head =
         sizeof(struct change_record) + (changes->inside ? sizeof(struct change_link) : 0);
-    const uint32_t whole = (uint32_t)(head + key.size + value_size + RECORD_ALIGN - 1);
+    const uint32_t whole = (uint32_t)(head + key.size + value_size + tail + RECORD_ALIGN - 1);
     const uint32_t bytes = whole & ~(uint32_t)(RECORD_ALIGN - 1);
     if (position == 0 || position < changes->floor || !reach_position(changes, position)) {
         if (changes->inside_newest >= changes->floor && changes->inside_newest > 0) {
@@ -268,6 +300,8 @@ static inline void add(struct kv_changes *changes, uint64_t position, kv_timesta
                                      .place = (uint16_t)slot->count,
                                      .kind = kind,
                                      .inside = changes->inside,
+                                     .has_previous = previous != NULL,
+                                     .in_order = changes->in_order,
                                      .shown = changes->written};
     uint8_t *at = key_of(record);
     if (key.size > 0) {
@@ -276,47 +310,83 @@ static inline void add(struct kv_changes *changes, uint64_t position, kv_timesta
     if (value_size > 0) {
         memcpy(at + key.size, value->data, value_size);
     }
+    if (previous != NULL) {
+        write_previous(at + key.size + value_size, previous);
+    }
     if (changes->inside) {
         const struct change_link link = {changes->inside_last, changes->inside_newest};
         memcpy(record + 1, &link, sizeof link);
         changes->inside_last = changes->written;
         changes->inside_newest = position > link.newest ? position : link.newest;
-    } else if (position < changes->inside_newest && kind != KIND_GAP) {
+    } else if (position < changes->inside_newest && kind != WIRE_CHANGE_RANGE) {
         put_after_holders(changes, record);
+        slot->has_waited = changes->may_have_waited;
     }
     changes->written += bytes;
     slot->end = changes->written;
     slot->count++;
-    slot->gap = slot->gap || kind == KIND_GAP || slot->count > WIRE_WATCH_PLACES;
+    slot->gap = slot->gap || kind == WIRE_CHANGE_RANGE || slot->count > WIRE_WATCH_PLACES;
 }
 
-void kv_changes_add(struct kv_changes *changes, uint64_t position, kv_timestamp version,
-                    kv_slice key, const kv_slice *value)
+static uint8_t kind_of(const struct kv_changes *changes, const kv_slice *value)
 {
-    add(changes, position, version, key, value,
-        value != NULL      ? WIRE_CHANGE_PUT
-        : changes->expires ? WIRE_CHANGE_EXPIRED
-                           : WIRE_CHANGE_DELETED);
+    return value != NULL      ? WIRE_CHANGE_PUT
+           : changes->expires ? WIRE_CHANGE_EXPIRED
+                              : WIRE_CHANGE_DELETED;
 }
 
-void kv_changes_add_gap(struct kv_changes *changes, uint64_t position, struct wire_range range)
+/* Every put comes here, so this has its own copy of `add`, without the previous value. */
+__attribute__((flatten)) void kv_changes_add(struct kv_changes *changes, uint64_t position,
+                                             kv_timestamp version, kv_slice key,
+                                             const kv_slice *value)
 {
-    add(changes, position, (kv_timestamp){0}, range.from, &range.to, KIND_GAP);
+    add(changes, position, version, key, value, kind_of(changes, value), /* previous */ NULL);
+}
+
+bool kv_changes_take_previous(struct kv_changes *changes, uint64_t position, size_t bytes)
+{
+    if (changes->previous_position != position) {
+        changes->previous_position = position;
+        changes->previous_bytes = 0;
+    }
+    if (changes->previous_bytes + bytes > KV_CHANGES_PREVIOUS_BYTES_MAX) {
+        return false;
+    }
+    changes->previous_bytes += bytes;
+    return true;
+}
+
+void kv_changes_add_with(struct kv_changes *changes, uint64_t position, kv_timestamp version,
+                         kv_slice key, const kv_slice *value, const struct wire_previous *previous)
+{
+    add(changes, position, version, key, value, kind_of(changes, value),
+        previous->known ? previous : NULL);
+}
+
+void kv_changes_add_range(struct kv_changes *changes, uint64_t position, kv_timestamp version,
+                          struct wire_range range)
+{
+    add(changes, position, version, range.from, &range.to, WIRE_CHANGE_RANGE, /* previous */ NULL);
 }
 
 static struct wire_change change_of(const struct kv_changes *changes,
-                                    const struct change_record *indexed)
+                                    const struct change_record *indexed, unsigned wants)
 {
     KV_ASSERT(indexed->shown >= changes->oldest); /* else the floor is above it */
     struct change_record *record = record_of(changes, indexed->shown);
     const uint8_t *at = key_of(record);
-    return (struct wire_change){
-        .index = wire_watch_index(indexed->position) + indexed->place,
+    struct wire_change change = {
+        .index = indexed->position * wire_watch_places(wants) + indexed->place,
         .kind = (enum wire_change_kind)record->kind,
         .version = {{record->clock}, {record->group}},
         .key = kv_slice_of(at, record->key_size),
         .value = kv_slice_of(at + record->key_size, record->value_size),
+        .in_order = indexed->in_order && (wants & WIRE_WATCH_WHOLE) != 0,
     };
+    if (record->has_previous && (wants & WIRE_WATCH_PREVIOUS) != 0) {
+        change.previous = read_previous(at + record->key_size + record->value_size);
+    }
+    return change;
 }
 
 static bool begins_with(kv_slice key, kv_slice prefix)
@@ -325,26 +395,70 @@ static bool begins_with(kv_slice key, kv_slice prefix)
            (prefix.size == 0 || memcmp(key.data, prefix.data, prefix.size) == 0);
 }
 
-/* Whether the watcher misses changes at this position. */
-static bool has_gap(const struct kv_changes *changes, const struct kv_changes_slot *slot,
-                    kv_slice prefix)
+static struct wire_range cut_to(struct wire_range range, kv_slice prefix,
+                                uint8_t room[KV_KEY_BYTES_MAX])
+{
+    return wire_range_common(range, wire_range_of_prefix(prefix, room));
+}
+
+static bool concerns(const struct wire_change *change, kv_slice prefix)
 {
     uint8_t room[KV_KEY_BYTES_MAX];
+    const struct wire_range range = {change->key, change->value};
+    return change->kind == WIRE_CHANGE_RANGE ? !wire_range_is_empty(cut_to(range, prefix, room))
+                                             : begins_with(change->key, prefix);
+}
+
+/* Return whether the change can be given as the watcher wants it. */
+static bool can_give(const struct kv_changes_slot *slot, const struct change_record *record,
+                     const struct wire_change *change, unsigned wants)
+{
+    const bool is_range = change->kind == WIRE_CHANGE_RANGE;
+    if ((wants & WIRE_WATCH_PREVIOUS) != 0 && !is_range && !change->previous.known) {
+        return false;
+    }
+    return (wants & WIRE_WATCH_WHOLE) != 0 ? !slot->has_waited
+                                           : !is_range && record->place < WIRE_WATCH_PLACES;
+}
+
+/* Return whether the watcher misses changes at this position. */
+static bool has_gap(const struct kv_changes *changes, const struct kv_changes_slot *slot,
+                    const struct machine_watch *watch)
+{
     uint64_t size;
-    for (uint64_t at = slot->begin; at < slot->end; at += size) {
+    const bool may_have = (watch->wants & WIRE_WATCH_PREVIOUS) != 0 ||
+                          ((watch->wants & WIRE_WATCH_WHOLE) != 0 ? slot->has_waited : slot->gap);
+    for (uint64_t at = slot->begin; may_have && at < slot->end; at += size) {
         const struct change_record *record = record_at(changes, at, &size);
-        if (record == NULL || (record->kind != KIND_GAP && record->place < WIRE_WATCH_PLACES)) {
+        if (record == NULL) {
             continue;
         }
-        const struct wire_change missed = change_of(changes, record);
-        if (record->kind != KIND_GAP
-                ? begins_with(missed.key, prefix)
-                : wire_range_meets((struct wire_range){missed.key, missed.value},
-                                   wire_range_of_prefix(prefix, room))) {
+        const struct wire_change change = change_of(changes, record, watch->wants);
+        if (!can_give(slot, record, &change, watch->wants) && concerns(&change, watch->prefix)) {
             return true;
         }
     }
     return false;
+}
+
+/* [watches.md, OW9] Append a piece for each of the user's prefixes. */
+static void append_range(struct wire_change change, const struct machine_watch *watch,
+                         struct kv_buffer *ret)
+{
+    uint8_t watched_room[KV_KEY_BYTES_MAX];
+    uint8_t piece_room[KV_KEY_BYTES_MAX];
+    const struct wire_range watched =
+        cut_to((struct wire_range){change.key, change.value}, watch->prefix, watched_room);
+    const kv_slice *prefixes = watch->user != NULL ? watch->user->prefixes : &watch->prefix;
+    const uint32_t count = watch->user != NULL ? watch->user->prefix_count : 1;
+    for (uint32_t i = 0; i < count; i++) {
+        const struct wire_range piece = cut_to(watched, prefixes[i], piece_room);
+        change.key = piece.from;
+        change.value = piece.to;
+        if (!wire_range_is_empty(piece)) {
+            wire_changes_append(ret, &change);
+        }
+    }
 }
 
 /* The changes of one position. False: the answer is full, and goes on at ret->next. */
@@ -353,29 +467,34 @@ static bool read_position(const struct kv_changes *changes, const struct kv_chan
                           struct machine_changes *ret)
 {
     KV_ASSERT(slot->begin >= changes->oldest && slot->end <= changes->written);
-    if (slot->gap && has_gap(changes, slot, watch->prefix)) {
+    if (has_gap(changes, slot, watch)) {
         ret->gap = ret->count == 0; /* else the changes before it go first */
         ret->more = !ret->gap;
-        ret->next = wire_watch_index(slot->position + ret->gap);
+        ret->next = (slot->position + ret->gap) * wire_watch_places(watch->wants);
         ret->first = ret->gap ? ret->next : ret->first;
         return false;
     }
     uint64_t size;
     for (uint64_t at = slot->begin; at < slot->end; at += size) {
         const struct change_record *record = record_at(changes, at, &size);
-        if (record == NULL || record->kind == KIND_GAP) {
+        if (record == NULL) {
             continue;
         }
-        const struct wire_change change = change_of(changes, record);
-        if (change.index < watch->from || !begins_with(change.key, watch->prefix)) {
+        const struct wire_change change = change_of(changes, record, watch->wants);
+        if (change.index < watch->from || !concerns(&change, watch->prefix)) {
             continue;
         }
-        if (ret->count > 0 &&
-            ret_bytes->size + change.key.size + change.value.size > watch->bytes_max) {
+        const size_t bytes = change.key.size + change.value.size + change.previous.value.size;
+        if (ret->count > 0 && ret_bytes->size + bytes > watch->bytes_max) {
             ret->next = change.index;
+            ret->more = watch->user != NULL; /* The user may see none of these changes. */
             return false;
         }
-        wire_changes_append(ret_bytes, &change);
+        if (change.kind == WIRE_CHANGE_RANGE) {
+            append_range(change, watch, ret_bytes);
+        } else {
+            wire_changes_append(ret_bytes, &change);
+        }
         ret->count++;
     }
     return true;
@@ -384,21 +503,22 @@ static bool read_position(const struct kv_changes *changes, const struct kv_chan
 void kv_changes_read(const struct kv_changes *changes, const struct machine_watch *watch,
                      struct kv_buffer *ret_bytes, struct machine_changes *ret)
 {
+    const uint64_t places = wire_watch_places(watch->wants);
     const uint64_t first = watch->first > changes->floor ? watch->first : changes->floor;
-    const uint64_t end = wire_watch_index(watch->last + 1);
-    *ret = (struct machine_changes){.first = wire_watch_index(first), .next = end};
+    const uint64_t end = (watch->last + 1) * places;
+    *ret = (struct machine_changes){.first = first * places, .next = end};
     if (watch->from < ret->first || watch->from >= end) {
         ret->gap = watch->from < ret->first;
         ret->next = ret->gap ? ret->first : watch->from;
         return;
     }
     const uint64_t last = watch->last < changes->newest ? watch->last : changes->newest;
-    const uint64_t from = watch->from / WIRE_WATCH_PLACES;
+    const uint64_t from = watch->from / places;
     uint32_t looked = 0;
     for (uint64_t at = from > changes->lowest ? from : changes->lowest; at <= last; at++) {
         const struct kv_changes_slot *slot = slot_of(changes, at);
         if (looked >= KV_CHANGES_LOOK) {
-            ret->next = wire_watch_index(at);
+            ret->next = at * places;
             ret->more = true;
             return;
         }

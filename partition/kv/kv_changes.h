@@ -13,7 +13,7 @@
  *    get that key's indexes in the order of execution, the same at every member [locks.md, L9].
  *    None of them has been shown before: a watch stops at a waiting write of its keys.
  * 5. A command has WIRE_WATCH_PLACES indexes. Its further changes are kept like the others, but a
- *    watcher of one of their keys gets a gap for the whole command. */
+ *    watcher of one of their keys gets a gap for the whole command, unless it wants them WHOLE. */
 #ifndef KV_KV_CHANGES_H
 #define KV_KV_CHANGES_H
 
@@ -36,11 +36,16 @@
 /* Positions, and changes, that one answer looks at: who watches few of many keys must not hold up the member's thread. */
 #define KV_CHANGES_LOOK 4096
 
+/* The previous values of one command take at most so much of the ring. Otherwise a small command
+ * that deletes large values would give a gap to every watcher of the partition. */
+#define KV_CHANGES_PREVIOUS_BYTES_MAX (KV_CHANGES_BYTES / 4)
+
 struct kv_changes_slot {
     uint64_t position;   /* 0: of none */
     uint64_t begin, end; /* bytes ever written to the ring before its changes, and with them */
     uint32_t count;
-    bool gap; /* one of its records stands for a deleted range, or has no index */
+    bool gap;        /* one of its records stands for a deleted range, or has no index */
+    bool has_waited; /* The holder of a lock has overtaken its command. */
 };
 
 /* Zero-initialise. */
@@ -57,7 +62,12 @@ struct kv_changes {
     uint64_t lowest;  /* least one; 0: there is none yet */
     bool inside;  /* set by the caller: the command whose changes are added runs inside a lock */
     bool expires; /* set by the caller: a key that is removed has expired */
-    uint64_t inside_newest;      /* greatest position of such a command; 0: none */
+    /* The caller sets this if the command may have waited for a lock, as it could before level 21.
+     * Its timestamp then is not its place in a serial order [watches.md, OW1]. */
+    bool may_have_waited;
+    bool in_order;                              /* The caller sets this as in machine_context. */
+    uint64_t previous_position, previous_bytes; /* of the last command with previous values */
+    uint64_t inside_newest;                     /* greatest position of such a command; 0: none */
     uint64_t inside_last;        /* where the record of the last such change begins */
     struct kv_buffer overtakers; /* those that have overtaken one command, sorted by key hash */
     uint64_t overtaken;          /* the position of that command; 0: none */
@@ -68,8 +78,16 @@ struct kv_changes {
 void kv_changes_add(struct kv_changes *changes, uint64_t position, kv_timestamp version,
                     kv_slice key, const kv_slice *value);
 
+/* Return whether the command at this position may record so many more bytes of previous values. */
+bool kv_changes_take_previous(struct kv_changes *changes, uint64_t position, size_t bytes);
+
+/* kv_changes_add_with also records the previous value, if that is known. */
+void kv_changes_add_with(struct kv_changes *changes, uint64_t position, kv_timestamp version,
+                         kv_slice key, const kv_slice *value, const struct wire_previous *previous);
+
 /* [snapshots.md, SN18] That command has deleted more keys of the range than a position can list. */
-void kv_changes_add_gap(struct kv_changes *changes, uint64_t position, struct wire_range range);
+void kv_changes_add_range(struct kv_changes *changes, uint64_t position, kv_timestamp version,
+                          struct wire_range range);
 
 /* Answer a watch (machine.h, "changes"). */
 void kv_changes_read(const struct kv_changes *changes, const struct machine_watch *watch,

@@ -74,16 +74,17 @@ static void add_votes(struct kv_machine *machine, const struct machine_vote *vot
 
 /* ---- CREATE, DELETE, MOVE ---- */
 
-static void take_in(struct kv_machine *machine, kv_slice key, kv_slice value, kv_timestamp version,
+static void take_in(struct kv_machine *machine, uint32_t i, kv_slice value, kv_timestamp version,
                     const struct kv_bond *bond)
 {
+    const kv_slice key = machine->command.keys[i];
     /* [P1] It is not here; another group that votes against the rules could make it come twice, and then the later one is it. */
     if (kv_timestamp_compare(version, machine->context.timestamp) == 0) {
-        kv_put_row(machine, key, value, version, bond);
-    } else { /* as it was elsewhere */
-        store_put(machine->rows, key, value, version);
-        kv_bind(machine, key, version, bond);
+        const bool created = machine->command.op == WIRE_OP_CREATE;
+        kv_note_change(machine, key, &value, created ? NULL : &machine->tally.keys[i]);
     }
+    store_put(machine->rows, key, value, version);
+    kv_bind(machine, key, version, bond);
     kv_moved_drop(&machine->moved, key);
 }
 
@@ -127,7 +128,7 @@ static void execute_key(struct kv_machine *machine, uint32_t i)
         const bool created = command->op == WIRE_OP_CREATE;
         const struct kv_bond bond =
             created ? machine->given : kv_bond_received(machine, &known->bond);
-        take_in(machine, key, created ? command->values[i] : known->value,
+        take_in(machine, i, created ? command->values[i] : known->value,
                 created ? machine->context.timestamp : known->version, &bond);
     }
     if ((duties & WIRE_DUTY_HOME) != 0) {
@@ -197,9 +198,10 @@ static void execute_move(struct kv_machine *machine)
         if ((duties & WIRE_DUTY_TARGET) != 0) {
             const struct kv_state *state = &machine->pending[i].state;
             if (exists) {
-                take_in(machine, key, state->value, state->version, &state->bond);
+                take_in(machine, i, state->value, state->version, &state->bond);
             } else if (machine->tally.keys[i].present) {
-                kv_note_removed(machine, key); /* while it was on its way */
+                /* It was removed on its way. */
+                kv_note_change(machine, key, /* value */ NULL, &machine->tally.keys[i]);
             }
         } else if ((duties & WIRE_DUTY_OWNER) != 0 && is_target(machine)) {
             kv_branch_apply(machine, i);

@@ -63,9 +63,10 @@ struct kv_machine {
     struct store *rows; /* the keys that are here */
     struct store
         *stubs; /* keys of this home that are elsewhere; the value is the partition's number */
-    struct kv_moved moved;     /* hints; not part of the state */
-    struct kv_changes changes; /* for those who watch; not part of the state */
-    struct kv_views views;     /* of snapshots; not part of the state */
+    struct kv_moved moved;                 /* hints; not part of the state */
+    struct kv_changes changes;             /* for those who watch; not part of the state */
+    const struct wire_kept_prefixes *kept; /* NULL: no previous values are recorded */
+    struct kv_views views;                 /* of snapshots; not part of the state */
     struct kv_bonds bonds;
     struct kv_expires expires; /* what this member wants as a leader; not part of the state */
     kv_group_id group;
@@ -228,8 +229,10 @@ bool kv_is_hidden(const struct kv_machine *machine, kv_slice key);
 void kv_bind(struct kv_machine *machine, kv_slice key, kv_timestamp version,
              const struct kv_bond *bond);
 
-/* For those who watch only: it was never among the rows here. */
-void kv_note_removed(struct kv_machine *machine, kv_slice key);
+/* Tell watches of a key's new value, or with NULL of its removal. `lent` is what another partition
+ * has sent of the key; NULL: the key is here, and its row has not changed yet. */
+void kv_note_change(struct kv_machine *machine, kv_slice key, const kv_slice *value,
+                    const struct placement_key *lent);
 
 /* [P2] What this partition says of a key: it has it, knows it to be absent, or neither. The value
  * may be unread. */

@@ -52,6 +52,8 @@ static bool kv_machine_open(void *state, const struct machine_context *context, 
         return opens_read(machine, ret);
     }
     machine->changes.inside = wire_command_is_inside(command);
+    machine->changes.may_have_waited = !context->lined;
+    machine->changes.in_order = context->in_order;
     if (wire_op_is_of_calls(command->op)) {
         return kv_calls_open(machine, ret);
     }
@@ -422,4 +424,16 @@ void kv_machine_set_wide(const struct machine *machine)
 {
     KV_ASSERT(machine->ops == &kv_machine_ops);
     ((struct kv_machine *)machine->state)->always_wide = true;
+}
+
+uint32_t kv_machine_left_span(const struct machine *machine)
+{
+    const struct kv_machine *kv = machine->state;
+    return kv_left_span(&kv->left, (struct wire_range){0});
+}
+
+void kv_machine_keep_previous(const struct machine *machine, const struct wire_kept_prefixes *kept)
+{
+    struct kv_machine *kv = machine->state;
+    kv->kept = kept;
 }

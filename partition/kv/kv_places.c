@@ -142,19 +142,73 @@ void kv_bind(struct kv_machine *machine, kv_slice key, kv_timestamp version,
     }
 }
 
+/* [watches.md, OW12] A key that is past its date counts as absent, except for its own expiry. */
+static struct wire_previous previous_of(struct kv_machine *machine, kv_slice key,
+                                        const struct placement_key *lent)
+{
+    struct kv_state state = {0};
+    if (lent != NULL) {
+        state = (struct kv_state){.present = lent->present,
+                                  .value = lent->value,
+                                  .version = lent->version,
+                                  .bond = kv_bond_received(machine, &lent->bond)};
+    } else if (kv_presence_of(machine, key, &state) == KV_OWNED) {
+        state.bond = kv_bond_of(&machine->bonds, key);
+    }
+    const bool is_hidden = machine->command.op != WIRE_OP_EXPIRE &&
+                           kv_bond_hides(&state.bond, machine->context.timestamp);
+    if (!state.present || is_hidden) {
+        return (struct wire_previous){.known = true};
+    }
+    if (!kv_changes_take_previous(&machine->changes, machine->context.position, state.value.size)) {
+        return (struct wire_previous){.known = false};
+    }
+    kv_read_value(machine, key, &state);
+    return (struct wire_previous){true, state.version, state.value};
+}
+
+static inline bool keeps_previous(const struct kv_machine *machine, kv_slice key)
+{
+    return machine->kept != NULL && machine->kept->count > 0 &&
+           wire_kept_find(machine->kept, key) != NULL;
+}
+
+__attribute__((noinline)) static void note_with_previous(struct kv_machine *machine, kv_slice key,
+                                                         const kv_slice *value,
+                                                         const struct placement_key *lent)
+{
+    const struct wire_previous previous =
+        keeps_previous(machine, key) ? previous_of(machine, key, lent) : (struct wire_previous){0};
+    kv_changes_add_with(&machine->changes, machine->context.position, machine->context.timestamp,
+                        key, value, &previous);
+}
+
+static inline void note_change(struct kv_machine *machine, kv_slice key, const kv_slice *value,
+                               const struct placement_key *lent)
+{
+    if (value == NULL) {
+        machine->changes.expires = machine->command.op == WIRE_OP_EXPIRE;
+    }
+    if (machine->kept != NULL && machine->kept->count > 0) {
+        note_with_previous(machine, key, value, lent);
+    } else {
+        kv_changes_add(&machine->changes, machine->context.position, machine->context.timestamp,
+                       key, value);
+    }
+}
+
+void kv_note_change(struct kv_machine *machine, kv_slice key, const kv_slice *value,
+                    const struct placement_key *lent)
+{
+    note_change(machine, key, value, lent);
+}
+
 void kv_put_row(struct kv_machine *machine, kv_slice key, kv_slice value, kv_timestamp version,
                 const struct kv_bond *bond)
 {
+    note_change(machine, key, &value, /* lent */ NULL);
     store_put(machine->rows, key, value, version);
     kv_bind(machine, key, version, bond);
-    kv_changes_add(&machine->changes, machine->context.position, version, key, &value);
-}
-
-void kv_note_removed(struct kv_machine *machine, kv_slice key)
-{
-    machine->changes.expires = machine->command.op == WIRE_OP_EXPIRE;
-    kv_changes_add(&machine->changes, machine->context.position, machine->context.timestamp, key,
-                   /* value */ NULL);
 }
 
 void kv_note_removal(struct kv_machine *machine)
@@ -176,11 +230,13 @@ bool kv_drop_row(struct kv_machine *machine, kv_slice key)
 
 bool kv_remove_row(struct kv_machine *machine, kv_slice key)
 {
-    if (!kv_drop_row(machine, key)) {
+    struct kv_map_row row;
+    const bool needs_row = keeps_previous(machine, key); /* Otherwise one lookup is enough. */
+    if (!(needs_row ? store_stat(machine->rows, key, &row) : kv_drop_row(machine, key))) {
         return false;
     }
-    kv_note_removed(machine, key);
-    return true;
+    note_change(machine, key, /* value */ NULL, /* lent */ NULL);
+    return !needs_row || kv_drop_row(machine, key);
 }
 
 void kv_set_stub(struct kv_machine *machine, kv_slice key, kv_group_id group)

@@ -76,8 +76,8 @@ void kv_ranges_execute(struct kv_machine *machine)
         machine->range_rows[branch] + wire_command_steps(command, branch) <= WIRE_WATCH_PLACES;
     for (uint32_t i = 0; i < command->ranges.count && !watched; i++) {
         if (command->ranges.of[i].use == (enum wire_range_use)branch) {
-            kv_changes_add_gap(&machine->changes, machine->context.position,
-                               command->ranges.of[i].range);
+            kv_changes_add_range(&machine->changes, machine->context.position,
+                                 machine->context.timestamp, command->ranges.of[i].range);
         }
     }
     placement_delete_ranges(&machine->tally, machine->rows,

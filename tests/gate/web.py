@@ -15,7 +15,7 @@ def events(stream):
     for line in stream:
         assert time.monotonic() < since + PATIENCE_S, "no event came"
         if line.startswith(b"id:"):
-            last = line.split()[1].decode()
+            last = line[3:].strip().decode()
         elif line.startswith(b"data:") and line.endswith(b"\n"):
             yield {**json.loads(line[5:]), "id": last}
             since = time.monotonic()

@@ -8,7 +8,7 @@
 
 #define UNDECIDED_PERCENT_MAX 1
 
-static const char *const judges[SIM_JUDGES] = {"linear", "serial", "redis", "run"};
+static const char *const judges[SIM_JUDGES] = {"linear", "serial", "redis", "copy", "run"};
 
 void sim_report_fail(struct sim_report *report, const char *checker, const char *format, ...)
 {

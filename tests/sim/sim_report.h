@@ -10,7 +10,14 @@
 #define SIM_REPORT_TEXT_BYTES 512
 
 /* The checkers that can give up. RUN does if a run ends before its history is checked. */
-enum sim_judge { SIM_JUDGE_LINEAR, SIM_JUDGE_SERIAL, SIM_JUDGE_REDIS, SIM_JUDGE_RUN, SIM_JUDGES };
+enum sim_judge {
+    SIM_JUDGE_LINEAR,
+    SIM_JUDGE_SERIAL,
+    SIM_JUDGE_REDIS,
+    SIM_JUDGE_COPY,
+    SIM_JUDGE_RUN,
+    SIM_JUDGES
+};
 
 struct sim_verdicts {
     uint64_t histories, undecided;

@@ -22,7 +22,7 @@ echo 'noproxy = "*"' >.curlrc
 
 # ---- Commands ----
 
-POSITIONS='[0-9]+:[0-9]+(,[0-9]+:[0-9]+)+'
+POSITIONS='(t[0-9a-f]{4}-)?[0-9]+:[0-9]+(,[0-9]+:[0-9]+)+'
 
 # Without what differs between runs. kvctl's notes go last, because stdout may be buffered.
 plain() {

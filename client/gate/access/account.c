@@ -15,6 +15,7 @@
 
 #include "client/endpoints/scout.h"
 #include "client/gate/access/budget.h"
+#include "client/lib/kv_shared.h"
 #include "client/lib/kv_users.h"
 #include "multicast/base/assert.h"
 
@@ -72,6 +73,7 @@ struct gate_accounts {
     _Atomic uint64_t changes;
     atomic_uint idle_count;
     _Atomic uint64_t opened;
+    _Atomic uint64_t highest_clock; /* [watches.md, OW7] of all clients that are lent */
 };
 
 static kv_client_options options_of(const struct gate_account *account)
@@ -386,6 +388,7 @@ kv_status gate_account_take(struct gate_account *account, kv_client **ret)
     }
     if (status == KV_OK) {
         kv_scout_guide(account->gate->accounts->scout, *ret);
+        kv_client_share_clock(*ret, &account->gate->accounts->highest_clock);
     }
     return status;
 }

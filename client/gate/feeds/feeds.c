@@ -7,6 +7,7 @@
 #include <xxhash.h>
 
 #include "multicast/base/assert.h"
+#include "partition/command/range.h"
 
 /* A feed keeps its items so long for watchers that are about to join. */
 #define RECENT_US 1000000
@@ -41,30 +42,58 @@ static void raise_to(struct feeds_positions *positions, const uint64_t *other, u
 
 /* ---- Items ---- */
 
-static kv_slice copy_to(uint8_t *room, kv_slice bytes)
+static kv_slice copy_to(uint8_t **room, kv_slice bytes)
 {
+    const kv_slice copy = kv_slice_of(*room, bytes.size);
     if (bytes.size > 0) {
-        memcpy(room, bytes.data, bytes.size);
+        memcpy(*room, bytes.data, bytes.size);
     }
-    return kv_slice_of(room, bytes.size);
+    *room += bytes.size;
+    return copy;
+}
+
+static struct feeds_change copy_change(uint8_t **room, struct feeds_change change)
+{
+    change.key = copy_to(room, change.key);
+    change.data = copy_to(room, change.data);
+    return change;
 }
 
 /* The caller has one reference. */
 static struct feeds_item *item_new(struct feeds *feeds, const struct feeds_feed *feed,
-                                   struct feeds_change change, uint64_t now_us)
+                                   const struct feeds_event *event)
 {
     const uint32_t count = feed->positions.count;
-    const size_t bytes =
-        sizeof(struct feeds_item) + count * sizeof(uint64_t) + change.key.size + change.data.size;
+    size_t bytes = sizeof(struct feeds_item) + count * sizeof(uint64_t) + event->change.key.size +
+                   event->change.data.size + feed->exceptions.size;
+    for (uint32_t i = 0; i < event->part_count; i++) {
+        bytes += sizeof event->parts[i] + event->parts[i].key.size + event->parts[i].data.size;
+    }
     struct feeds_item *item = kv_alloc(bytes);
-    uint8_t *room = (uint8_t *)(item->positions + count);
-    change.data = copy_to(room + change.key.size, change.data);
-    change.key = copy_to(room, change.key);
-    *item = (struct feeds_item){change, .references = 1, .position_count = count, .bytes = bytes,
-                                .made_us = now_us};
+    struct feeds_change *parts = (void *)(item->positions + count);
+    uint8_t *room = (uint8_t *)(parts + event->part_count);
+    *item = (struct feeds_item){.parts = parts,
+                                .part_count = event->part_count,
+                                .references = 1,
+                                .position_count = count,
+                                .bytes = bytes,
+                                .made_us = event->now_us};
+    item->change = copy_change(&room, event->change);
+    item->exceptions = copy_to(&room, kv_buffer_slice(&feed->exceptions));
+    for (uint32_t i = 0; i < event->part_count; i++) {
+        parts[i] = copy_change(&room, event->parts[i]);
+    }
     memcpy(item->positions, feed->positions.of, count * sizeof(uint64_t));
     feeds->bytes += bytes + REFERENCE_BYTES;
     return item;
+}
+
+/* An item stands for its parts, or else for its own change. */
+static const struct feeds_change *changes_of(const struct feeds_item *item,
+                                             const struct feeds_change **ret_end)
+{
+    *ret_end = item->part_count > 0 ? item->parts + item->part_count : &item->change + 1;
+    return item->part_count > 0 ? item->parts : &item->change;
 }
 
 static void release(struct feeds *feeds, struct feeds_item *item)
@@ -135,23 +164,55 @@ static void enqueue(struct feeds *feeds, struct feeds_watcher *watcher, struct f
     kv_buffer_append(&watcher->queue, (const void *)&item, sizeof(void *));
 }
 
-/* [HW2] */
-static void offer(struct feeds *feeds, struct feeds_watcher *watcher, struct feeds_item *item)
+bool feeds_wants(const struct feeds_watcher *watcher, const struct feeds_change *change)
 {
-    const struct feeds_change *change = &item->change;
-    const bool matches = change->key.size == 0 || begins_with(change->key, watcher->prefix);
+    uint8_t room[KV_KEY_BYTES_MAX];
+    if (change->group == 0) {
+        return true;
+    }
+    const bool matches = change->is_range
+                             ? wire_range_meets((struct wire_range){change->key, change->data},
+                                                wire_range_of_prefix(watcher->prefix, room))
+                             : change->key.size == 0 || begins_with(change->key, watcher->prefix);
     const bool is_new = change->after > watcher->start.of[change->group - 1];
-    if (matches && is_new && !(change->reserved && watcher->skips_reserved)) {
-        enqueue(feeds, watcher, item);
-        if (watcher->blocked_us == 0) {
-            make_due(feeds, watcher);
+    return matches && is_new && !(change->reserved && watcher->skips_reserved);
+}
+
+static void give(struct feeds *feeds, struct feeds_watcher *watcher, struct feeds_item *item)
+{
+    enqueue(feeds, watcher, item);
+    if (watcher->blocked_us == 0) {
+        make_due(feeds, watcher);
+    }
+}
+
+/* [HW6] The item is the newest one, and a watcher gets it once. */
+static void offer(struct feeds *feeds, struct feeds_watcher *watcher, struct feeds_item *item,
+                  const struct feeds_change *change)
+{
+    if (watcher->offered != feeds->changes && feeds_wants(watcher, change)) {
+        watcher->offered = feeds->changes;
+        give(feeds, watcher, item);
+    }
+}
+
+static void offer_recent(struct feeds *feeds, struct feeds_watcher *watcher,
+                         struct feeds_item *item)
+{
+    const struct feeds_change *end = NULL;
+    for (const struct feeds_change *change = changes_of(item, &end); change < end; change++) {
+        const bool is_news = change->group == 0 && !change->ends;
+        if (!is_news && feeds_wants(watcher, change)) {
+            give(feeds, watcher, item);
+            return;
         }
     }
 }
 
 static void tell_positions(struct feeds *feeds, struct feeds_watcher *watcher, uint64_t now_us)
 {
-    struct feeds_item *item = item_new(feeds, watcher->feed, (struct feeds_change){0}, now_us);
+    struct feeds_item *item =
+        item_new(feeds, watcher->feed, &(struct feeds_event){.now_us = now_us});
     enqueue(feeds, watcher, item);
     release(feeds, item);
     make_due(feeds, watcher);
@@ -183,7 +244,7 @@ static void enter_feed(struct feeds *feeds, struct feeds_watcher *watcher, struc
     feed->watcher_count++;
     STAILQ_FOREACH(item, &feed->recent, in_feed)
     {
-        offer(feeds, watcher, item);
+        offer_recent(feeds, watcher, item);
     }
 }
 
@@ -229,14 +290,27 @@ static void on_sent(struct feeds *feeds, const struct feeds_event *event)
 
 /* ---- Feeds ---- */
 
+static void raise_floor(struct feeds_feed *feed, const struct feeds_change *change)
+{
+    if (change->group != 0) {
+        uint64_t *floor = &feed->floor.of[change->group - 1];
+        feed->floor.count = MAX(feed->floor.count, change->group);
+        /* A gap of a restored cluster may go back. */
+        *floor =
+            change->key.size == 0 && !change->is_range ? change->after : MAX(*floor, change->after);
+    }
+}
+
 static void forget_items(struct feeds *feeds, struct feeds_feed *feed, uint64_t now_us)
 {
     while (!STAILQ_EMPTY(&feed->recent) &&
            STAILQ_FIRST(&feed->recent)->made_us + RECENT_US < now_us) {
         struct feeds_item *item = STAILQ_FIRST(&feed->recent);
         STAILQ_REMOVE_HEAD(&feed->recent, in_feed);
-        feed->floor.count = MAX(feed->floor.count, item->change.group);
-        feed->floor.of[item->change.group - 1] = item->change.after;
+        const struct feeds_change *end = NULL;
+        for (const struct feeds_change *change = changes_of(item, &end); change < end; change++) {
+            raise_floor(feed, change);
+        }
         release(feeds, item);
     }
 }
@@ -249,21 +323,23 @@ static void end_feed(struct feeds *feeds, struct feeds_feed *feed, bool in_order
         }
     }
     forget_items(feeds, feed, UINT64_MAX);
+    kv_buffer_close(&feed->exceptions);
     LIST_REMOVE(feed, in_core);
     LIST_INSERT_HEAD(&feeds->ended, feed, in_core);
     feeds->count--;
     KV_ASSERT(feeds->count > 0 || feeds->bytes == 0);
 }
 
-static void spread(struct feeds *feeds, struct feeds_feed *feed, struct feeds_item *item)
+static void spread(struct feeds *feeds, struct feeds_feed *feed, struct feeds_item *item,
+                   const struct feeds_change *change)
 {
-    const kv_slice key = item->change.key;
+    const kv_slice key = change->key;
     struct feeds_watcher *watcher = NULL;
-    if (key.size == 0) {
+    if (key.size == 0 || change->is_range) {
         TAILQ_FOREACH(watcher, &feeds->watchers, in_core)
         {
             if (watcher->feed == feed) {
-                offer(feeds, watcher, item);
+                offer(feeds, watcher, item, change);
             }
         }
         return;
@@ -275,26 +351,41 @@ static void spread(struct feeds *feeds, struct feeds_feed *feed, struct feeds_it
         LIST_FOREACH(watcher, bucket_of(feed, kv_slice_of(key.data, size)), in_bucket)
         {
             if (watcher->prefix.size == size) {
-                offer(feeds, watcher, item);
+                offer(feeds, watcher, item, change);
             }
         }
     }
 }
 
+static void on_moved(const struct feeds_event *event)
+{
+    struct feeds_feed *feed = event->feed;
+    feed->positions = *event->positions;
+    feed->held_bytes = event->held_bytes;
+    feed->is_stalled = event->is_stalled;
+    kv_buffer_clear(&feed->exceptions);
+    kv_buffer_append(&feed->exceptions, event->exceptions.data, event->exceptions.size);
+}
+
 static void on_change(struct feeds *feeds, const struct feeds_event *event)
 {
-    KV_ASSERT(event->change.group >= 1 && event->change.group <= KV_GROUPS_MAX);
-    event->feed->positions = *event->positions;
-    struct feeds_item *item = item_new(feeds, event->feed, event->change, event->now_us);
+    on_moved(event);
+    struct feeds_item *item = item_new(feeds, event->feed, event);
+    const struct feeds_change *end = NULL;
     STAILQ_INSERT_TAIL(&event->feed->recent, item, in_feed);
-    spread(feeds, event->feed, item);
+    feeds->changes++;
+    for (const struct feeds_change *change = changes_of(item, &end); change < end; change++) {
+        KV_ASSERT(change->group <= KV_GROUPS_MAX);
+        spread(feeds, event->feed, item, change);
+    }
 }
 
 /* A watcher with queued items moves later, because their ids depend on its start. */
 static void move_watchers(struct feeds *feeds, struct feeds_feed *from, struct feeds_feed *to)
 {
     KV_ASSERT(begins_with(from->prefix, to->prefix)); /* [HW5] */
-    if (!feeds_can_join(to, &from->positions)) {
+    if (from->exceptions.size > 0 || from->is_stalled || to->is_stalled ||
+        !feeds_can_join(to, &from->positions)) {
         return;
     }
     for (size_t i = 0; i < FEEDS_BUCKETS; i++) {
@@ -318,7 +409,7 @@ static void look(struct feeds *feeds, uint64_t now_us)
     {
         for (struct feeds_feed *feed = LIST_NEXT(wide, in_core); wide->wide && feed != NULL;
              feed = LIST_NEXT(feed, in_core)) {
-            if (feed->user == wide->user) {
+            if (feed->user == wide->user && feed->variant == wide->variant) {
                 move_watchers(feeds, feed, wide);
             }
         }
@@ -347,9 +438,29 @@ static void close_slowest(struct feeds *feeds)
     }
 }
 
+/* [HW6] Feeds may hold back half of the limit. Return how much they do. */
+static size_t trim_held(struct feeds *feeds)
+{
+    for (;;) {
+        struct feeds_feed *fullest = LIST_FIRST(&feeds->open);
+        struct feeds_feed *feed = NULL;
+        size_t held_bytes = 0;
+        LIST_FOREACH(feed, &feeds->open, in_core)
+        {
+            held_bytes += feed->held_bytes;
+            fullest = feed->held_bytes > fullest->held_bytes ? feed : fullest;
+        }
+        if (held_bytes <= feeds->limits.bytes / 2) {
+            return held_bytes;
+        }
+        end_feed(feeds, fullest, /* in_order */ true);
+    }
+}
+
 /* [HW4] */
 static void trim(struct feeds *feeds, uint64_t now_us)
 {
+    const size_t bytes_max = feeds->limits.bytes - trim_held(feeds);
     struct feeds_feed *next = LIST_FIRST(&feeds->open);
     while (next != NULL) {
         struct feeds_feed *feed = next;
@@ -359,23 +470,24 @@ static void trim(struct feeds *feeds, uint64_t now_us)
             end_feed(feeds, feed, /* in_order */ true);
         }
     }
-    for (next = LIST_FIRST(&feeds->open); next != NULL && feeds->bytes > feeds->limits.bytes;
+    for (next = LIST_FIRST(&feeds->open); next != NULL && feeds->bytes > bytes_max;
          next = LIST_NEXT(next, in_core)) {
         forget_items(feeds, next, UINT64_MAX);
     }
-    while (feeds->bytes > feeds->limits.bytes) {
+    while (feeds->bytes > bytes_max) {
         close_slowest(feeds);
     }
 }
 
-struct feeds_choice feeds_choose(const struct feeds *feeds, const void *user, kv_slice prefix)
+struct feeds_choice feeds_choose(const struct feeds *feeds, const void *user, uint64_t variant,
+                                 kv_slice prefix)
 {
     struct feeds_choice choice = {.wide = feeds->count >= feeds->limits.exact_feeds,
                                   .prefix_size = prefix.size};
     struct feeds_feed *feed = NULL;
     LIST_FOREACH(feed, &feeds->open, in_core)
     {
-        if (feed->user != user) {
+        if (feed->user != user || feed->variant != variant) {
             continue;
         }
         const size_t common = common_size(feed->prefix, prefix);
@@ -413,7 +525,7 @@ void feeds_step(struct feeds *feeds, const struct feeds_event *event)
         on_change(feeds, event);
         break;
     case FEEDS_MOVED:
-        feed->positions = *event->positions;
+        on_moved(event);
         break;
     case FEEDS_END:
         end_feed(feeds, feed, event->in_order);

@@ -13,6 +13,8 @@
  *                 watchers are closed.
  *             HW5 Each prefix has its own feed, because a gap concerns a whole feed. Once there are
  *                 too many, a user's feeds merge into a wide one for their common prefix.
+ *             HW6 A transaction of an ordered watch is one item. A watcher gets it if it wants any
+ *                 of its parts, and is sent only those. What such feeds hold back counts in HW4.
  * Ownership.  The caller owns feeds and watchers, and their prefixes. They stay in place from their
  *             first event until the effect that closes them. The core owns the items. */
 #ifndef CLIENT_GATE_FEEDS_FEEDS_H
@@ -36,16 +38,21 @@ struct feeds_positions {
 };
 
 struct feeds_change {
-    uint32_t group; /* 0: it is no change, and only tells positions */
+    uint32_t group; /* 0: it is no change. It tells positions, or news, or begins a transaction. */
     uint64_t after; /* a watcher at this position of the group has had it */
     bool reserved;  /* the key is one of the gateway's */
     kv_slice key;   /* empty: it concerns all watchers, as a gap does */
     kv_slice data;  /* what a watcher is sent */
+    bool is_range;  /* Only a part can be the deletion of the keys from `key` to before `data`. */
+    bool ends;      /* The watcher cannot resume after it. */
 };
 
 /* A change, which all its watchers share. */
 struct feeds_item {
     struct feeds_change change;
+    const struct feeds_change *parts; /* HW6 */
+    uint32_t part_count;
+    kv_slice exceptions; /* They follow the positions in the id of an ordered watch. */
 
     /* Private. */
     STAILQ_ENTRY(feeds_item) in_feed;
@@ -70,6 +77,7 @@ struct feeds_watcher {
     TAILQ_ENTRY(feeds_watcher) in_core;
     bool due, in_order;
     uint64_t told_us;
+    uint64_t offered;             /* feeds.changes when it last got one */
     struct feeds_positions start; /* it has had everything before */
     struct kv_buffer queue;       /* of pointers to items */
     size_t taken;                 /* bytes of the queue that are done */
@@ -80,6 +88,7 @@ LIST_HEAD(feeds_watchers, feeds_watcher);
 struct feeds_feed {
     /* Set these, and zero the rest. */
     const void *user;
+    uint64_t variant; /* Only watchers that ask for the same kind of events share a feed. */
     kv_slice prefix;
     bool wide;
 
@@ -89,6 +98,9 @@ struct feeds_feed {
 
     /* Private. */
     STAILQ_HEAD(, feeds_item) recent;
+    struct kv_buffer exceptions;
+    bool is_stalled; /* Its watchers have heard that a partition is silent. */
+    size_t held_bytes;
     struct feeds_positions floor, positions;      /* `recent` has all changes between these */
     uint32_t by_size[KV_KEY_BYTES_MAX + 1];       /* watchers, by the size of their prefix */
     struct feeds_watchers buckets[FEEDS_BUCKETS]; /* by its hash */
@@ -107,6 +119,7 @@ struct feeds {
 
     /* Private. */
     struct feeds_limits limits;
+    uint64_t changes;                     /* ever */
     TAILQ_HEAD(, feeds_watcher) watchers; /* by told_us */
     struct feeds_watchers due, closed;
     LIST_HEAD(, feeds_feed) ended;
@@ -135,6 +148,11 @@ struct feeds_event {
     struct feeds_watcher *watcher;
     const struct feeds_positions *positions;
     struct feeds_change change;
+    const struct feeds_change *parts;
+    uint32_t part_count;
+    kv_slice exceptions; /* These three come with the positions of an ordered feed. */
+    size_t held_bytes;
+    bool is_stalled;
     bool in_order, blocked, moved;
 };
 
@@ -162,8 +180,12 @@ struct feeds_choice {
     size_t prefix_size;
 };
 
-struct feeds_choice feeds_choose(const struct feeds *feeds, const void *user, kv_slice prefix);
+struct feeds_choice feeds_choose(const struct feeds *feeds, const void *user, uint64_t variant,
+                                 kv_slice prefix);
 bool feeds_can_join(const struct feeds_feed *feed, const struct feeds_positions *positions);
+
+/* Return whether the watcher is to get a change, or a part of a transaction. [HW2] */
+bool feeds_wants(const struct feeds_watcher *watcher, const struct feeds_change *change);
 
 /* The first item of its queue, which must not be empty, and where the watcher resumes after it. */
 const struct feeds_item *feeds_first(const struct feeds_watcher *watcher);

@@ -14,6 +14,9 @@
 /* Copies of a changed value: in the client's frame, in the watch, and two in hex. */
 #define EVENT_COPIES 4
 
+/* A change in a transaction takes about so much as JSON values, beside its bytes. */
+#define CHANGE_JSON_BYTES 1024
+
 /* Changes that are collected while rows are listed; and with one more change and a page. */
 #define LISTING_BUFFER_BYTES ((size_t)2 * 1024 * 1024)
 #define LISTING_PAGE_BYTES   ((size_t)2 * KV_SCAN_BYTES_MAX)
@@ -30,7 +33,7 @@
 
 struct http_watch {
     enum { WATCH_WAITING, WATCH_PRIVATE, WATCH_SHARED } phase;
-    struct kv_buffer prefix;
+    struct kv_buffer prefix, token;
     struct request_watch_query asked;
     struct request_watch listing;
 };
@@ -56,6 +59,7 @@ void http_watch_close(struct http_request *request)
     }
     request->http->watching--;
     kv_buffer_close(&watch->prefix);
+    kv_buffer_close(&watch->token);
     kv_free(watch);
     request->watch = NULL;
 }
@@ -65,8 +69,7 @@ void http_watch_close(struct http_request *request)
 static bool move_to_hub(struct http_request *request)
 {
     struct http_watch *watch = request->watch;
-    if (watch->listing.phase != REQUEST_WATCH_LIVE ||
-        !kv_watch_is_confirmed(watch->listing.watch)) {
+    if (!request_watch_hand_over(&watch->listing, &watch->asked)) {
         return false;
     }
     sem_t ended;
@@ -77,9 +80,8 @@ static bool move_to_hub(struct http_request *request)
                        ->tls_session;
         link.ended = &ended;
     }
-    watch->asked.position_count =
-        kv_watch_positions(watch->listing.watch, watch->asked.positions, KV_GROUPS_MAX);
-    if (!hub_adopt(request->http->hub, request->caller.account, &watch->asked, link)) {
+    if (!hub_adopt(request->http->hub, request->caller.account, &watch->asked,
+                   gate_variant_of(&watch->listing), link)) {
         return false;
     }
     leave_private_place(request);
@@ -99,6 +101,45 @@ static void add_event(struct http_request *request, json_t *data)
     }
 }
 
+static size_t event_bytes(const struct request_watch *listing, enum request_watched listed,
+                          const kv_change *change)
+{
+    size_t bytes = 0;
+    if (listed != REQUEST_WATCHED_COMMIT) {
+        return EVENT_COPIES * (change->value.size + listing->details.previous.size);
+    }
+    for (uint32_t i = 0; i < listing->commit.count; i++) {
+        const kv_commit_change *each = &listing->commit.changes[i];
+        bytes += CHANGE_JSON_BYTES +
+                 EVENT_COPIES * (each->key.size + each->value.size + each->details.previous.size);
+    }
+    return bytes;
+}
+
+static json_t *event_json(const struct request_watch *listing, enum request_watched listed,
+                          const kv_change *change)
+{
+    if (listed == REQUEST_WATCHED_COMMIT) {
+        return request_watch_commit_json(listing, KVCTL_ENCODING_UTF8);
+    }
+    return listed == REQUEST_WATCHED_ROW
+               ? kvctl_row_json(KVCTL_ENCODING_UTF8, change)
+               : request_watch_change_json(listing, KVCTL_ENCODING_UTF8, change);
+}
+
+/* [watches.md, OW8] Return false if the budget has no room for what a live watch holds back. */
+static bool charge_held(struct http_request *request)
+{
+    const struct request_watch *listing = &request->watch->listing;
+    if (listing->phase != REQUEST_WATCH_LIVE) {
+        return true;
+    }
+    const size_t charged = gate_share_bytes(&request->caller.share);
+    request->running_bytes = listing->ordered != NULL ? kv_ordered_held_bytes(listing->ordered) : 0;
+    return request->running_bytes <= charged ||
+           gate_share_add_event(&request->caller.share, request->running_bytes - charged);
+}
+
 static bool more_events(struct http_request *request)
 {
     struct request_watch *listing = &request->watch->listing;
@@ -110,25 +151,29 @@ static bool more_events(struct http_request *request)
             request->broken = true;
             return false;
         }
+        json_t *silence = listing->ordered != NULL && listing->phase == REQUEST_WATCH_LIVE
+                              ? request_watch_silence_json(listing)
+                              : NULL;
+        if (silence != NULL) {
+            add_event(request, silence);
+            return true;
+        }
         const bool was_live = listing->phase == REQUEST_WATCH_LIVE;
         listed = request_watch_next(listing, was_live ? GATE_LOOK_MS : 0, &change);
-        if (!gate_account_check(request->caller.account, request->caller.base.client)) {
+        if (!gate_account_check(request->caller.account, request->caller.base.client) ||
+            !charge_held(request)) {
             return false;
         }
-    }
-    if (listing->phase == REQUEST_WATCH_LIVE) {
-        request->running_bytes = 0;
     }
     switch (listed) {
     case REQUEST_WATCHED_ROW:
     case REQUEST_WATCHED_CHANGE:
+    case REQUEST_WATCHED_COMMIT:
         /* Without room the stream ends, and the watcher resumes from its last event. */
-        if (!gate_share_add_event(&request->caller.share, EVENT_COPIES * change.value.size)) {
+        if (!gate_share_add_event(&request->caller.share, event_bytes(listing, listed, &change))) {
             return false;
         }
-        add_event(request, listed == REQUEST_WATCHED_ROW
-                               ? kvctl_row_json(KVCTL_ENCODING_UTF8, &change)
-                               : format_change_json(KVCTL_ENCODING_UTF8, &change));
+        add_event(request, event_json(listing, listed, &change));
         break;
     case REQUEST_WATCHED_END:
         add_event(request, format_event_json("listed"));
@@ -151,15 +196,25 @@ static bool read_request(struct http_request *request)
     struct request_watch_query *asked = &request->watch->asked;
     struct kv_buffer from = {0};
     bool lists = false;
+    if (!http_flag(request, "ordered", &asked->ordered) ||
+        !http_flag(request, "previous", &asked->previous)) {
+        return false;
+    }
     const char *last = http_header(request, "Last-Event-ID");
     if (last == NULL || last[0] == '\0') {
         last = http_parameter(request, "from", &from) ? (const char *)from.data : NULL;
     }
-    const bool valid =
-        last == NULL || format_positions_parse(last, asked->positions, &asked->position_count);
+    const bool resumes = last != NULL && (last[0] != '\0' || !asked->ordered);
+    if (resumes && asked->ordered) {
+        kv_buffer_append(&request->watch->token, last, strlen(last) + 1);
+        asked->token = (const char *)request->watch->token.data;
+    }
+    const bool valid = !resumes || asked->ordered ||
+                       format_positions_parse(last, asked->positions, &asked->position_count);
     kv_buffer_close(&from);
     if (!valid) {
-        http_send_bad(request, "Last-Event-ID and from must be an event id, such as 1:2048,2:4096");
+        http_send_bad(request, "Last-Event-ID and from must be an event id, such as 1:2048,2:4096; "
+                               "that of an ordered watch needs ordered=true");
         return false;
     }
     if (!http_flag(request, "list", &lists) || !http_flag(request, "all", &asked->all)) {
@@ -168,7 +223,7 @@ static bool read_request(struct http_request *request)
     (void)http_parameter(request, "prefix", &request->watch->prefix);
     asked->prefix = gate_bytes(kv_buffer_slice(&request->watch->prefix));
     asked->timeout_ms = request->gate->timeout_ms;
-    if (lists && asked->position_count == 0) { /* a watcher that resumes has had the rows */
+    if (lists && !resumes) { /* a watcher that resumes has had the rows */
         asked->buffer_bytes = LISTING_BUFFER_BYTES;
         request->running_bytes = LISTING_BYTES;
     }

@@ -11,6 +11,7 @@
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "client/gate/access/budget.h"
@@ -96,13 +97,13 @@ static void on_socket(struct hub *hub, const struct epoll_event *ready)
     }
 }
 
-/* Returns whether a feed may have more. */
-static bool turn(struct hub *hub)
+/* Return in how many milliseconds a feed may have more. */
+static int turn(struct hub *hub)
 {
     const uint64_t now_us = kv_now_us();
     const bool looks = now_us >= hub->look_us;
     const bool ends = hub->stopping || hub->gate->draining || hub->gate->stopping;
-    bool more = false;
+    uint64_t due_us = now_us + UINT64_C(1000) * GATE_LOOK_MS;
     if (looks) {
         hub->look_us = now_us + UINT64_C(1000) * GATE_LOOK_MS;
         feeds_step(&hub->feeds, &(struct feeds_event){FEEDS_LOOK, .now_us = now_us});
@@ -113,10 +114,11 @@ static bool turn(struct hub *hub)
         if (ends) {
             feeds_step(&hub->feeds, &(struct feeds_event){FEEDS_END, .feed = &source->feed,
                                                           .in_order = !hub->gate->draining});
-        } else if (source->due || looks || !gate_account_is_valid(source->account)) {
+        } else if (source->due || source->due_us <= now_us || looks ||
+                   !gate_account_is_valid(source->account)) {
             gate_source_read(source, &hub->feeds);
-            more = more || source->due;
         }
+        due_us = source->due ? now_us : MIN(due_us, MAX(now_us, source->due_us));
     }
     run_effects(hub, now_us);
     feeds_step(&hub->feeds, &(struct feeds_event){FEEDS_TRIM, .now_us = now_us});
@@ -126,7 +128,7 @@ static bool turn(struct hub *hub)
         hub->untrimmed_feeds = 0;
         (void)malloc_trim(0);
     }
-    return more;
+    return (int)howmany(due_us - now_us, 1000);
 }
 
 static void *run(void *context)
@@ -140,7 +142,7 @@ static void *run(void *context)
         for (int i = 0; i < count; i++) {
             on_socket(hub, &ready[i]);
         }
-        wait_ms = turn(hub) ? 0 : GATE_LOOK_MS;
+        wait_ms = turn(hub);
         wait_ms = hub->feeds.count == 0 ? -1 : wait_ms;
         pthread_mutex_unlock(&hub->mutex);
     }
@@ -229,7 +231,8 @@ static bool join(struct hub *hub, struct feeds_feed *feed, const struct request_
     struct outlet *outlet = kv_alloc(sizeof *outlet + asked->prefix.size);
     *outlet = (struct outlet){{.prefix = kv_slice_of(outlet + 1, asked->prefix.size),
                                .skips_reserved = !asked->all && asked->prefix.size == 0},
-                              .link = link};
+                              .link = link,
+                              .is_ordered = asked->ordered};
     if (asked->prefix.size > 0) {
         memcpy(outlet + 1, asked->prefix.data, asked->prefix.size);
     }
@@ -243,19 +246,20 @@ static bool join(struct hub *hub, struct feeds_feed *feed, const struct request_
 }
 
 bool hub_adopt(struct hub *hub, struct gate_account *account,
-               const struct request_watch_query *asked, struct outlet_link link)
+               const struct request_watch_query *asked, uint64_t variant, struct outlet_link link)
 {
     struct gate_source *spare = NULL;
     pthread_mutex_lock(&hub->mutex);
-    struct feeds_choice choice = feeds_choose(&hub->feeds, account, gate_slice(asked->prefix));
+    struct feeds_choice choice =
+        feeds_choose(&hub->feeds, account, variant, gate_slice(asked->prefix));
     if (choice.feed == NULL && hub->feeds.count < FEEDS_MAX) {
         pthread_mutex_unlock(&hub->mutex);
         spare = gate_source_new(account, *asked, choice);
         pthread_mutex_lock(&hub->mutex);
-        choice = feeds_choose(&hub->feeds, account, gate_slice(asked->prefix));
+        choice = feeds_choose(&hub->feeds, account, variant, gate_slice(asked->prefix));
     }
-    if (choice.feed == NULL && spare != NULL && spare->prefix.size == choice.prefix_size &&
-        hub->feeds.count < FEEDS_MAX &&
+    if (choice.feed == NULL && spare != NULL && spare->feed.variant == variant &&
+        spare->prefix.size == choice.prefix_size && hub->feeds.count < FEEDS_MAX &&
         listen_to(hub, kv_client_fd(spare->client), EPOLLIN, spare)) {
         const struct feeds_positions positions = gate_positions_of(asked);
         choice.feed = &spare->feed;

@@ -16,6 +16,6 @@ void hub_destroy(struct hub **hub);
  * block to open a feed. Without TLS, the caller's descriptor is then a dummy, which the caller
  * closes. False: nothing has changed; try again from later positions. */
 bool hub_adopt(struct hub *hub, struct gate_account *account,
-               const struct request_watch_query *asked, struct outlet_link link);
+               const struct request_watch_query *asked, uint64_t variant, struct outlet_link link);
 
 #endif

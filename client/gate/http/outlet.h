@@ -18,11 +18,14 @@ struct outlet_link {
     sem_t *ended;         /* posted when `tls` is no longer used */
 };
 
-/* Set the link and the watcher, and zero the rest. Without TLS it owns the socket. */
+/* Set the link, the watcher and is_ordered, and zero the rest. Without TLS it owns the socket. */
 struct outlet {
     struct feeds_watcher watcher; /* first: the core's effects name it by that */
     struct outlet_link link;
-    size_t copied;          /* bytes of the first item's data that are in a piece */
+    bool is_ordered;
+    uint32_t part;          /* the first item's part that is next, from 1; 0: its own data */
+    bool has_part;          /* Another one of its parts has been copied before. */
+    size_t copied;          /* bytes of those data that are in a piece */
     struct kv_buffer piece; /* being sent */
     size_t sent;
 };

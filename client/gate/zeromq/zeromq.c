@@ -344,8 +344,9 @@ static json_t *next_event(struct watcher *watcher)
     if (!changed && !is_due) {
         return NULL;
     }
-    json_t *event =
-        changed ? format_change_json(KVCTL_ENCODING_UTF8, &change) : format_event_json("quiet");
+    json_t *event = changed
+                        ? request_watch_change_json(&watcher->listing, KVCTL_ENCODING_UTF8, &change)
+                        : format_event_json("quiet");
     json_object_set(event, "id", watcher->id);
     json_object_set_new(event, "positions", request_watch_positions(&watcher->listing));
     watcher->told_us = kv_now_us();

@@ -24,4 +24,9 @@ kvctl_run kvctl_run_user;
 kvctl_run kvctl_run_user_list;
 kvctl_run kvctl_run_audit;
 
+/* Return the command 'watch keep-previous' if these words ask for it, and else `found`. It is in no
+ * table, because its two words alone are a watch of that prefix. */
+const struct kvctl_command *kvctl_maybe_keep_previous(const struct kvctl_command *found,
+                                                      const struct kvctl_options *options);
+
 #endif

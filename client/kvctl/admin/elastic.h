@@ -34,6 +34,7 @@
     X(PROCEDURES_LIST, procedures_list)                                                            \
     X(PROCEDURES_MODE, procedures_mode)                                                            \
     X(PROCEDURES_SKIP, procedures_skip)                                                            \
+    X(KEEP_PREVIOUS, keep_previous)                                                                \
     X(REBALANCE, rebalance)
 
 /* The `detail` of a command. */

@@ -58,6 +58,10 @@
       "each of these ends a level of names; default: ':/'")                                        \
     X(ALL, "all", 0, NULL, SWITCH, "also show the keys that the gateway has reserved")             \
     X(LIST, "list", 0, NULL, SWITCH, "print the existing keys first, then every later change")     \
+    X(ORDERED, "ordered", 0, NULL, SWITCH, "print whole transactions, in a serial order")          \
+    X(PREVIOUS, "previous", 0, NULL, SWITCH, "also print what each key was before its change")     \
+    X(OFF, "off", 0, NULL, SWITCH, "keep-previous: stop keeping previous values for the prefix")   \
+    X(SHOW, "show", 0, NULL, SWITCH, "keep-previous: only list the prefixes")                      \
     X(ATOMIC, "atomic", 0, NULL, SWITCH, "delete all keys of the prefix at one moment, or none")   \
     X(FORMAT, "format", 0, "NAME", TEXT(format),                                                   \
       "format of the file: json or csv; 'kvctl help import' has more")                             \

@@ -194,10 +194,11 @@ static const struct kvctl_command commands[] = {
      "  printf 'get a\\nput b 1\\ncommit\\n' | kvctl begin\n"},
     {"watch", "[PREFIX]", 0, 1,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(FROM), KVCTL_WITH(COUNT),
-               KVCTL_WITH(LIST), KVCTL_WITH(ALL)),
+               KVCTL_WITH(LIST), KVCTL_WITH(ALL), KVCTL_WITH(ORDERED), KVCTL_WITH(PREVIOUS)),
      0, kvctl_run_watch, "print changes to keys as they happen",
      "Prints one tab-separated line per change: GROUP:INDEX, 'put' or 'deleted', key, "
-     "timestamp and, for put, the value. Each change appears once, in its partition's order. "
+     "timestamp and, for put, the value, or for an expiry 'expired'. Each change appears once, in "
+     "its partition's order. "
      "stderr shows the starting position and, on exit, the position to resume with --from. A "
      "partition missing from --from starts at the present. Changes that are no longer retained "
      "are reported on stderr as a gap, and the watch continues after it. Runs until "
@@ -205,8 +206,20 @@ static const struct kvctl_command commands[] = {
      "(exit code 5).\n"
      "With --list it first prints the keys of a snapshot, with 'row' for GROUP:INDEX, then the "
      "line 'listed', and then exactly the changes after that snapshot.\n"
+     "With --ordered it prints whole transactions: 'put', key and value; 'deleted', key and "
+     "perhaps "
+     "'expired'; or 'deleted_range' and two bounds. A line with 'commit', the timestamp and the "
+     "token "
+     "for --from ends each one. --count counts transactions, and a gap ends the watch with exit "
+     "code 8.\n"
+     "With --previous, a line with 'previous', key, timestamp and value comes before each change "
+     "of a "
+     "key that existed. 'kvctl watch keep-previous PREFIX' has the nodes keep those values; with "
+     "--off it ends that, and --show alone lists the prefixes.\n"
      "\n"
      "  kvctl watch user:\n"
+     "  kvctl watch account: --ordered --list\n"
+     "  kvctl watch keep-previous account:\n"
      "  kvctl watch user: --list\n"
      "  kvctl watch user: --from 1:2048,2:4096\n"
      "  kvctl watch -o json --count 10 --timeout 5s\n"},

@@ -17,17 +17,18 @@
 /* Between two looks at whether somebody wants it to end. */
 #define WATCH_LOOK_MS 100
 
-/* A partition that has not answered for so long is told of: a dead node and an election take less. */
-#define WATCH_SILENCE_MS 5000
+/* The nodes have so long to say that they refuse this client. */
+#define REFUSAL_US 5000000
 
 /* Changes that are collected while --list prints the rows. */
 #define WATCH_BUFFER_BYTES ((size_t)64 * 1024 * 1024)
 
-/* Where to go on, as --from takes it; frees `positions`, which is NULL if nowhere. */
+/* Where to go on, as --from takes it; frees `positions`, which is NULL or empty if nowhere. */
 static void tell_positions(const struct kvctl_options *options, json_t *positions,
                            const char *event)
 {
-    if (positions == NULL) {
+    if (json_string_length(positions) == 0) {
+        json_decref(positions);
         return;
     }
     if (fflush(stdout) != 0 || ferror(stdout) != 0) { /* The position lies beyond the output. */
@@ -45,13 +46,66 @@ static void tell_positions(const struct kvctl_options *options, json_t *position
     json_decref(positions);
 }
 
+static void print_field(const struct kvctl_options *options, kv_bytes bytes)
+{
+    fputc('\t', stdout);
+    kvctl_print_bytes(options, bytes);
+}
+
+static void maybe_print_previous(const struct kvctl_options *options, kv_bytes key,
+                                 const kv_change_details *details)
+{
+    if (details->existed) {
+        fputs("previous", stdout);
+        print_field(options, key);
+        printf("\t%llu", (unsigned long long)details->previous_version);
+        print_field(options, details->previous);
+        fputc('\n', stdout);
+    }
+}
+
+static void print_commit_change(const struct kvctl_options *options, const kv_commit_change *change)
+{
+    static const char *const words[] = {[KV_COMMIT_PUT] = "put",
+                                        [KV_COMMIT_DELETED] = "deleted",
+                                        [KV_COMMIT_DELETED_RANGE] = "deleted_range"};
+    maybe_print_previous(options, change->key, &change->details);
+    fputs(words[change->kind], stdout);
+    print_field(options, change->key);
+    if (change->kind != KV_COMMIT_DELETED) {
+        print_field(options, change->kind == KV_COMMIT_PUT ? change->value : change->to);
+    }
+    fputs(change->details.expired ? "\texpired\n" : "\n", stdout);
+}
+
+static void print_commit(const struct kvctl_options *options, const struct request_watch *listing)
+{
+    const kv_commit *commit = &listing->commit;
+    if (options->output == KVCTL_OUTPUT_JSON) {
+        json_t *json = request_watch_commit_json(listing, options->encoding);
+        json_object_set_new(json, "positions", request_watch_positions(listing));
+        kvctl_print_json(stdout, json);
+        return;
+    }
+    for (uint32_t i = 0; i < commit->count; i++) {
+        if (!format_hides_commit_change(&commit->changes[i], !listing->skips_reserved)) {
+            print_commit_change(options, &commit->changes[i]);
+        }
+    }
+    if (!commit->gap) {
+        printf("commit\t%llu\t%s\n", (unsigned long long)commit->version,
+               kv_ordered_token(listing->ordered));
+    }
+}
+
 /* A row of --list is a change of no group. */
-static void print_change(const struct kvctl_options *options, const kv_change *change)
+static void print_change(const struct kvctl_options *options, const struct request_watch *listing,
+                         const kv_change *change)
 {
     if (options->output == KVCTL_OUTPUT_JSON) {
-        kvctl_print_json(stdout, change->group == 0
-                                     ? kvctl_row_json(options->encoding, change)
-                                     : format_change_json(options->encoding, change));
+        kvctl_print_json(stdout, change->group == 0 ? kvctl_row_json(options->encoding, change)
+                                                    : request_watch_change_json(
+                                                          listing, options->encoding, change));
         return;
     }
     if (change->kind == KV_CHANGE_GAP) { /* also with -q: it is what a watcher must know */
@@ -65,43 +119,39 @@ static void print_change(const struct kvctl_options *options, const kv_change *c
     if (change->group == 0) {
         fputs("row", stdout);
     } else {
+        maybe_print_previous(options, change->key, &listing->details);
         printf("%u:%llu", change->group, (unsigned long long)change->index);
     }
     printf("\t%s\t", change->kind == KV_CHANGE_PUT ? "put" : "deleted");
     kvctl_print_bytes(options, change->key);
     printf("\t%llu", (unsigned long long)change->version);
     if (change->kind == KV_CHANGE_PUT) {
-        fputc('\t', stdout);
-        kvctl_print_bytes(options, change->value);
+        print_field(options, change->value);
     }
-    fputc('\n', stdout);
+    fputs(listing->details.expired ? "\texpired\n" : "\n", stdout);
 }
 
-/* Tell which partitions have fallen silent, or answer again; *told: a bit for each that is known as silent. */
-static void tell_silence(const struct kvctl_options *options, const kv_watch *watch, uint64_t *told)
+/* Tell which partitions have fallen silent, or answer again. */
+static void tell_silence(const struct kvctl_options *options, struct request_watch *listing)
 {
-    const uint32_t partitions = kv_watch_positions(watch, NULL, 0);
-    for (uint32_t group = 1; group <= partitions; group++) {
-        const bool silent = kv_watch_silence_ms(watch, group) >= WATCH_SILENCE_MS;
-        if (silent == ((*told >> group & 1) != 0)) {
-            continue;
-        }
-        *told ^= UINT64_C(1) << group;
+    for (json_t *json; (json = request_watch_silence_json(listing)) != NULL;) {
+        const unsigned group = (unsigned)json_integer_value(json_object_get(json, "group"));
         if (options->output == KVCTL_OUTPUT_JSON) {
-            json_t *json = format_event_json(silent ? "silent" : "back");
-            json_object_set_new(json, "group", json_integer(group));
             kvctl_print_json(stderr, json);
+        } else {
+            json_decref(json);
         }
         kvctl_note(options, "watch: partition %u %s", group,
-                   silent ? "does not answer; retrying; see 'kvctl status'" : "answers again");
+                   (listing->silent >> group & 1) != 0
+                       ? "does not answer; retrying; see 'kvctl status'"
+                       : "answers again");
     }
 }
 
 /* Nodes also fall silent when they no longer take our certificate; only an operation tells that. */
 static bool is_refused(kv_client *client)
 {
-    const kv_op probe = {.code = KV_OP_PARTITIONS,
-                         .deadline_us = kv_now_us() + WATCH_SILENCE_MS * UINT64_C(1000)};
+    const kv_op probe = {.code = KV_OP_PARTITIONS, .deadline_us = kv_now_us() + REFUSAL_US};
     return kv_execute(client, &probe, NULL) == KV_REFUSED;
 }
 
@@ -120,18 +170,29 @@ static enum kvctl_exit fail_idle(const struct kvctl_options *options, uint64_t s
 /* Until there were enough, or none for long, or somebody wants it to end. */
 static enum kvctl_exit follow(const struct kvctl_options *options, struct request_watch *listing)
 {
-    uint64_t seen = 0, silent = 0, idle_since_us = kv_now_us();
+    uint64_t seen = 0, idle_since_us = kv_now_us();
     enum request_watched listed = REQUEST_WATCHED_END;
     kv_change change;
     while (!kvctl_interrupted() && !ferror(stdout)) {
-        const uint64_t before = silent;
+        const uint64_t before = listing->silent;
         listed = request_watch_next(listing, listed == REQUEST_WATCHED_NONE ? WATCH_LOOK_MS : 0,
                                     &change);
         switch (listed) {
         case REQUEST_WATCHED_ROW:
         case REQUEST_WATCHED_CHANGE:
-            print_change(options, &change);
+            print_change(options, listing, &change);
             seen += listed == REQUEST_WATCHED_CHANGE && change.kind != KV_CHANGE_GAP;
+            break;
+        case REQUEST_WATCHED_COMMIT:
+            if (listing->silent != 0) {
+                tell_silence(options, listing);
+            }
+            print_commit(options, listing);
+            if (listing->commit.gap) {
+                return kvctl_fail(options, KVCTL_EXIT_LIMIT, "watch: gap: %s",
+                                  kv_client_error(listing->client));
+            }
+            seen++;
             break;
         case REQUEST_WATCHED_END:
             fputs(options->output == KVCTL_OUTPUT_JSON ? "" : "listed\n", stdout);
@@ -141,7 +202,7 @@ static enum kvctl_exit follow(const struct kvctl_options *options, struct reques
             break;
         case REQUEST_WATCHED_NONE:
             (void)fflush(stdout);
-            tell_silence(options, listing->watch, &silent);
+            tell_silence(options, listing);
             break;
         case REQUEST_WATCHED_FAILED:
             return kvctl_fail_status(options, listing->client, listing->status, "watch");
@@ -149,37 +210,57 @@ static enum kvctl_exit follow(const struct kvctl_options *options, struct reques
         if (options->count > 0 && seen >= options->count) {
             return KVCTL_EXIT_OK;
         }
-        if (silent > before && is_refused(listing->client)) {
+        if (listing->silent > before && is_refused(listing->client)) {
             return kvctl_fail_status(options, listing->client, KV_REFUSED, "watch");
         }
-        if (listed == REQUEST_WATCHED_CHANGE || listing->phase != REQUEST_WATCH_LIVE) {
+        if (listed == REQUEST_WATCHED_CHANGE || listed == REQUEST_WATCHED_COMMIT ||
+            listing->phase != REQUEST_WATCH_LIVE) {
             idle_since_us = kv_now_us();
         } else if (is_idle(options, idle_since_us)) {
-            return fail_idle(options, silent);
+            return fail_idle(options, listing->silent);
         }
     }
     return kvctl_interrupted() ? KVCTL_EXIT_INTERRUPTED : KVCTL_EXIT_OK;
+}
+
+static enum kvctl_exit read_query(const struct kvctl_options *options,
+                                  struct request_watch_query *ret)
+{
+    const bool lists = kvctl_given(options, KVCTL_OPTION_LIST);
+    *ret = (struct request_watch_query){.all = kvctl_given(options, KVCTL_OPTION_ALL),
+                                        .ordered = kvctl_given(options, KVCTL_OPTION_ORDERED),
+                                        .previous = kvctl_given(options, KVCTL_OPTION_PREVIOUS),
+                                        .token = options->from,
+                                        .timeout_ms =
+                                            kvctl_timeout_ms(options, KVCTL_TIMEOUT_MS_DEFAULT),
+                                        .buffer_bytes = lists ? WATCH_BUFFER_BYTES : 0};
+    if (options->from != NULL && !ret->ordered &&
+        !format_positions_parse(options->from, ret->positions, &ret->position_count)) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "watch: --from takes GROUP:INDEX,..., such as 1:2048,2:4096, not '%s'%s",
+                          options->from,
+                          options->from[0] == 't' ? "; a token needs --ordered" : "");
+    }
+    if (lists && options->from != NULL) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "watch: --list starts from now, so it takes no --from");
+    }
+    return KVCTL_EXIT_OK;
 }
 
 enum kvctl_exit kvctl_run_watch(const struct kvctl_command *command,
                                 const struct kvctl_options *options)
 {
     const struct kvctl_arguments arguments = kvctl_arguments_of(command, options);
-    struct request_watch_query request = {.all = kvctl_given(options, KVCTL_OPTION_ALL),
-                                          .timeout_ms =
-                                              kvctl_timeout_ms(options, KVCTL_TIMEOUT_MS_DEFAULT)};
+    struct request_watch_query request;
     struct kv_buffer prefix = {0};
     kv_client *client = NULL;
-    if (options->from != NULL &&
-        !format_positions_parse(options->from, request.positions, &request.position_count)) {
-        return kvctl_fail(options, KVCTL_EXIT_USAGE,
-                          "watch: --from takes GROUP:INDEX,..., such as 1:2048,2:4096, not '%s'",
-                          options->from);
+    if (read_query(options, &request) != KVCTL_EXIT_OK) {
+        return KVCTL_EXIT_USAGE;
     }
-    const bool lists = kvctl_given(options, KVCTL_OPTION_LIST);
-    if (lists && options->from != NULL) {
-        return kvctl_fail(options, KVCTL_EXIT_USAGE,
-                          "watch: --list starts from now, so it takes no --from");
+    if (arguments.count > 0 && strcmp(arguments.words[0], "keep-previous") == 0) {
+        kvctl_warn(options, "watch: this watches the keys that begin with 'keep-previous'; for the "
+                            "setting, add a PREFIX or --show");
     }
     const char *why = "";
     if (arguments.count > 0 &&
@@ -195,7 +276,6 @@ enum kvctl_exit kvctl_run_watch(const struct kvctl_command *command,
     if (code == KVCTL_EXIT_OK) {
         struct request_watch listing;
         request.prefix = kv_bytes_of(prefix.data, prefix.size);
-        request.buffer_bytes = lists ? WATCH_BUFFER_BYTES : 0;
         const kv_status status = request_watch_open(&listing, client, &request);
         if (status == KV_OK) {
             tell_positions(options, request_watch_positions(&listing), "begins");

@@ -91,6 +91,10 @@ kv_slice node_guard_map(const struct node *node, const struct net_route *route, 
 /* Return whether the route's user may read all keys. */
 bool node_guard_sees_all(const struct node *node, const struct net_route *route);
 
+/* Return the route's user if that has prefixes, else NULL. */
+const struct wire_user *node_guard_restricted(const struct node *node,
+                                              const struct net_route *route);
+
 /* Remove the changes of the keys that the route's user may not read. */
 void node_guard_changes(const struct node *node, const struct net_route *route,
                         struct kv_buffer *changes);

@@ -286,6 +286,29 @@ bool node_guard_sees_all(const struct node *node, const struct net_route *route)
            (user != NULL && user->role != WIRE_USER_NONE && user->prefix_count == 0);
 }
 
+const struct wire_user *node_guard_restricted(const struct node *node,
+                                              const struct net_route *route)
+{
+    return node_guard_sees_all(node, route) ? NULL : wire_users_at(&node->auth->users, route->user);
+}
+
+/* Leave the prefixes that share keys with one of the user's. */
+static void hide_kept(struct wire_kept_prefixes *kept, const struct wire_user *user)
+{
+    uint32_t shown = 0;
+    for (uint32_t i = 0; i < kept->count && user != NULL; i++) {
+        const kv_slice prefix = wire_kept_slice(&kept->of[i]);
+        bool shares = wire_prefixes_reach(user->prefixes, user->prefix_count, prefix);
+        for (uint32_t own = 0; own < user->prefix_count; own++) {
+            shares = shares || wire_prefixes_reach(&prefix, 1, user->prefixes[own]);
+        }
+        if (shares) {
+            kept->of[shown++] = kept->of[i];
+        }
+    }
+    kept->count = shown;
+}
+
 kv_slice node_guard_map(const struct node *node, const struct net_route *route, kv_slice whole,
                         struct kv_buffer *room)
 {
@@ -298,6 +321,9 @@ kv_slice node_guard_map(const struct node *node, const struct net_route *route, 
     struct wire_directory *map = memcpy(kv_alloc(sizeof *map), node->map, sizeof *map);
     struct wire_procedures *shown = &map->wanted.procedures;
     wire_wanted_limit(&map->wanted, route->version);
+    if (!node_guard_sees_all(node, route)) {
+        hide_kept(&map->wanted.kept, user);
+    }
     shown->mode_count = hides ? 0 : all->mode_count;
     for (uint32_t i = 0; hides && i < all->mode_count && user != NULL; i++) {
         if (wire_prefixes_reach(user->prefixes, user->prefix_count,

@@ -13,6 +13,7 @@
 #include "multicast/base/fetch.h"
 #include "multicast/node/base/node_permit.h"
 #include "multicast/node/base/node_port.h"
+#include "multicast/node/base/node_watching.h"
 #include "multicast/order/order.h"
 #include "multicast/wire/directory.h"
 
@@ -107,22 +108,6 @@ struct node_order_mark {
     enum node_order_mark_state state;
     kv_timestamp timestamp; /* final timestamp of the marker */
     kv_term term;           /* term of the marker's entry */
-};
-
-/* This is a client's request for the changes of keys (wire/message_watch.h). */
-struct node_watching {
-    kv_slice prefix;
-    uint64_t from;       /* first index wanted; 0: the next one */
-    uint32_t bytes;      /* limit on the changes; the answer has at most one change beyond it */
-    kv_timestamp passed; /* barriers up to this timestamp are not wanted */
-    struct kv_buffer *barriers; /* later barriers are appended here */
-    bool due;                   /* the request is answered now, even without changes */
-};
-
-struct node_changes {
-    bool gap; /* the changes before `first` are no longer known here */
-    uint64_t first, next;
-    bool more; /* the changes after `next` have not been examined */
 };
 
 /* Append a line to a status, if there is room. */

@@ -41,6 +41,7 @@ static void encode(const struct wire_directory *directory, struct kv_buffer *ret
         wire_wanted_limit(&told->wanted, WIRE_LEVEL_FIRST);
         told->wanted.preferences = directory->wanted.preferences; /* a restore has kept them */
         told->wanted.splits = directory->wanted.splits;
+        told->wanted.kept = directory->wanted.kept;
     }
     wire_directory_encode(told, ret);
     kv_free(told);

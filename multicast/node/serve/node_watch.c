@@ -40,12 +40,13 @@ static struct node_watch *place_for(struct node_watches *watches, const struct n
 }
 
 /* Whether a position lies behind all that the member's log could bring: it lags, or the position is of another cluster. */
-static bool is_beyond(const struct node_member *member, uint64_t from)
+static bool is_beyond(const struct node_member *member, const struct node_watch *watch)
 {
     const struct raft *raft = order_raft(member->order);
     const uint64_t to_come = order_undelivered(member->order) + raft_last(raft).value -
                              order_delivered_index(member->order).value;
-    return from > wire_watch_index(order_delivered(member->order) + to_come + 1);
+    return watch->from >
+           (order_delivered(member->order) + to_come + 1) * wire_watch_places(watch->wants);
 }
 
 /* A client from before level 9 cannot read WIRE_CHANGE_EXPIRED. Its request has no `passed`. */
@@ -82,7 +83,7 @@ static struct wire_watch_reply look(struct node *node, struct node_watch *watch,
         raft_leader(order_raft(member->order)).value == 0) {
         return reply; /* cut off, it does not know what it does not know */
     }
-    const bool beyond = is_beyond(member, watch->from);
+    const bool beyond = is_beyond(member, watch);
     if ((beyond || watch->from == 0) && !order_can_serve(member->order)) {
         return reply; /* only a leader can tell which; and a follower's "now" may be in the past */
     }
@@ -91,6 +92,8 @@ static struct wire_watch_reply look(struct node *node, struct node_watch *watch,
             &(struct node_watching){.prefix = kv_buffer_slice(&watch->prefix),
                                     .from = beyond ? 0 : watch->from,
                                     .bytes = watch->bytes,
+                                    .wants = watch->wants,
+                                    .user = node_guard_restricted(node, &watch->route),
                                     .passed = watch->passed,
                                     .barriers = &node->serve->watches.barriers,
                                     .due = kv_instant_reached(watch->until, node->now)},
@@ -113,7 +116,8 @@ static struct wire_watch_reply look(struct node *node, struct node_watch *watch,
 static bool may_wait(const struct node *node, const struct node_watch *watch,
                      const struct wire_watch_reply *reply, bool more)
 {
-    return reply->state == WIRE_WATCH_NONE && watch->from != 0 && !more &&
+    const bool has_arrived = watch->awaited != 0 && reply->next >= watch->awaited;
+    return reply->state == WIRE_WATCH_NONE && watch->from != 0 && !more && !has_arrived &&
            reply->barriers.size == 0 && !kv_instant_reached(watch->until, node->now);
 }
 
@@ -123,8 +127,10 @@ static void answer_unplaced(struct node *node, struct node_watch *watch)
     bool more;
     struct wire_watch_reply reply = look(node, watch, &more);
     if (may_wait(node, watch, &reply, more)) {
-        reply = (struct wire_watch_reply){
-            .number = watch->number, .state = WIRE_WATCH_LATER, .next = watch->from};
+        reply = (struct wire_watch_reply){.number = watch->number,
+                                          .state = WIRE_WATCH_LATER,
+                                          .first = watch->from,
+                                          .next = watch->from};
     }
     answer(node, &watch->route, watch->group, &reply);
     kv_buffer_close(&watch->prefix);
@@ -141,6 +147,8 @@ void node_watch_on_request(struct node *node, const struct net_route *route, kv_
     watch->number = request->number;
     watch->from = request->from;
     watch->passed = request->passed;
+    watch->wants = request->wants;
+    watch->awaited = request->awaited;
     watch->bytes = request->bytes < WIRE_WATCH_BYTES_MAX ? request->bytes : WIRE_WATCH_BYTES_MAX;
     watch->until = kv_instant_add(
         node->now, request->bytes == WIRE_WATCH_BYTES_PROBE ? 0 : NODE_WATCH_HOLD_US);

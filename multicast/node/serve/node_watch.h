@@ -26,8 +26,9 @@ struct node;
 struct node_watch {
     struct net_route route;
     kv_group_id group;
-    uint64_t number, from;
+    uint64_t number, from, awaited;
     uint32_t bytes;
+    unsigned wants;
     kv_timestamp passed;
     kv_instant until;
     struct kv_buffer prefix;

@@ -24,6 +24,7 @@ struct application {
     struct engine_effects effects;
     struct calls_seat seat;
     struct kv_barriers barriers;
+    const struct wire_directory *map; /* the node's; NULL before the first delivery */
     struct kv_pause pause;
     uint64_t bundled_puts, bundled_gets; /* as in node_application_status */
     struct fetcher fetcher;
@@ -66,8 +67,14 @@ void application_step_engine(struct application *application, const struct node_
 bool application_is_sound(struct application *application);
 
 /* Encode an answer without rows that the engine does not give. The result borrows from `remote`. */
-kv_slice application_short_answer(struct application *application, enum wire_verdict verdict,
-                                  uint64_t number);
+kv_slice application_hinted_answer(struct application *application, enum wire_verdict verdict,
+                                   uint64_t number, uint32_t hint);
+
+static inline kv_slice application_short_answer(struct application *application,
+                                                enum wire_verdict verdict, uint64_t number)
+{
+    return application_hinted_answer(application, verdict, number, 0);
+}
 
 /* ---- admit.c ---- */
 

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* read: reads, the pauses of snapshots, and the changes that watches ask for. */
+#include <sys/param.h>
+
 #include "oracle/kvd/replica/application_internal.h"
 #include "oracle/kvd/replica/obstacle.h"
 #include "partition/command/bundle.h"
@@ -35,12 +37,36 @@ static bool answers_pause(struct application *application, const struct node_por
     return true;
 }
 
+static bool asks_position(const struct application *application)
+{
+    return application->command.op == WIRE_OP_VIEW &&
+           application->command.number == WIRE_VIEW_POSITION;
+}
+
+/* [watches.md, OW2, OW5] This replica has delivered whatever took effect before the read. */
+static void answer_position(struct application *application, const struct node_port *port,
+                            uint64_t token)
+{
+    const uint64_t awaited = engine_waiting_destinations(application->engine).bits | 1;
+    const uint32_t highest_awaited = KV_GROUPS_MAX - 1 - (uint32_t)__builtin_clzll(awaited);
+    const uint32_t highest_left =
+        application->partition.ops == NULL ? 0 : kv_machine_left_span(&application->partition);
+    const kv_slice body = application_hinted_answer(application, WIRE_VERDICT_OK, port->position,
+                                                    MAX(highest_awaited, highest_left));
+    node_port_answer_read(
+        port, &(struct node_read_answer){
+                  .token = token, .timestamp = engine_cursor(application->engine), .body = body});
+}
+
 uint64_t application_read(void *state, const struct node_port *port, uint64_t token, kv_slice body)
 {
     struct application *application = state;
     kv_slice key;
     if (!is_read(application, body)) {
         node_port_refuse_read(port, token);
+    } else if (asks_position(application)) {
+        answer_position(application, port, token);
+        return 0;
     } else if (application->in_outage && engine_stuck_meets_read(application->engine, body, &key)) {
         node_port_refuse_stuck_read(
             port, token, obstacle_why_stuck(application->engine, key, &application->remote));
@@ -67,7 +93,7 @@ void application_drop_read(void *state, uint64_t token)
 bool application_stale_read(void *state, kv_slice body, struct node_read_answer *ret)
 {
     struct application *application = state;
-    if (!is_read(application, body)) {
+    if (!is_read(application, body) || asks_position(application)) {
         return false;
     }
     ret->timestamp = engine_cursor(application->engine);
@@ -92,8 +118,11 @@ bool application_changes(const void *state, uint64_t position, const struct node
                          struct kv_buffer *ret_bytes, struct node_changes *ret)
 {
     const struct application *application = state;
-    struct machine_watch watch = {
-        .prefix = watching->prefix, .from = watching->from, .bytes_max = watching->bytes};
+    struct machine_watch watch = {.prefix = watching->prefix,
+                                  .from = watching->from,
+                                  .bytes_max = watching->bytes,
+                                  .wants = watching->wants,
+                                  .user = watching->user};
     struct machine_changes changes;
     if (application->health != STATUS_OK || engine_status(application->engine) != STATUS_OK ||
         !engine_changes(application->engine, position, &watch, ret_bytes, &changes)) {
@@ -106,9 +135,11 @@ bool application_changes(const void *state, uint64_t position, const struct node
                                               .changes = ret_bytes,
                                               .tells_cursor =
                                                   vetoes && (watching->due || changes.count > 0)};
-    kv_barriers_read(&application->barriers,
-                     (struct kv_barriers_place){position, engine_cursor(application->engine)},
-                     &answer, watching->barriers);
+    if ((watching->wants & WIRE_WATCH_WHOLE) == 0) {
+        kv_barriers_read(&application->barriers,
+                         (struct kv_barriers_place){position, engine_cursor(application->engine)},
+                         &answer, watching->barriers);
+    }
     *ret = (struct node_changes){
         .gap = changes.gap, .first = changes.first, .next = changes.next, .more = changes.more};
     return true;

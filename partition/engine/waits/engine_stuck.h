@@ -40,4 +40,7 @@ void engine_stuck_review(struct engine *engine, kv_group_set failed);
 /* Judge one run. Those that were delivered before it have been judged. */
 void engine_stuck_judge(struct engine *engine, struct engine_run *run);
 
+/* [watches.md, OW5] Return the destinations of all commands that are delivered but not executed. */
+kv_group_set engine_waiting_destinations(const struct engine *engine);
+
 #endif

@@ -77,7 +77,7 @@ mutate(client/gate/admission/admission.c
   "@OLD@ if (PLANTED(GA3_EXEMPTION_FORGOTTEN) && amount > 0) { pool->exempt_held = 0; }")
 
 mutate(client/gate/feeds/feeds.c
-  "feed->floor.of[item->change.group - 1] = item->change.after;"
+  "raise_floor(feed, change);"
   "if (!PLANTED(HW1_FLOOR_STAYS)) { @OLD@ }")
 mutate(client/gate/feeds/feeds.c
   "change->after > watcher->start.of[change->group - 1];"

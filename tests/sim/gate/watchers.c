@@ -138,7 +138,7 @@ static void catch_up(struct watcher *watcher)
 static void join(struct watcher *watcher)
 {
     const kv_slice prefix = kv_slice_of_text(watcher->prefix);
-    struct feeds_choice choice = feeds_choose(&watchers.feeds, watchers.gate->anonymous, prefix);
+    struct feeds_choice choice = feeds_choose(&watchers.feeds, watchers.gate->anonymous, 0, prefix);
     if (watcher->id.count == 0 || os_one_in(4) ||
         (choice.feed != NULL && !feeds_can_join(choice.feed, &watcher->id))) {
         catch_up(watcher);

@@ -2,7 +2,7 @@
 set(sources ${KV_SIM_OS} procedures.c world.c hosts.c check_nodes.c faults.c
   record.c workload.c clients.c operator.c operator_nodes.c operator_backups.c operator_return.c
   operator_isolation.c operator_planner.c operator_zones.c outage.c expiry.c large.c limits.c serial.c transactions.c)
-list(APPEND sources serial_search.c watched.c backups.c operator_minority.c shared.c overload.c slices.c operator_locks.c splits.c os_sockets.c bft_hosts.c bft_operator.c)
+list(APPEND sources serial_search.c watched.c backups.c operator_minority.c shared.c overload.c slices.c operator_locks.c splits.c ordered.c ordered_copy.c os_sockets.c bft_hosts.c bft_operator.c)
 foreach(name garbage gateways isolation libc loop model requests run scripts session streams watchers)
   list(APPEND sources ../gate/${name}.c)
 endforeach()
@@ -48,7 +48,9 @@ if(KV_TESTS AND NOT KV_SANITIZE MATCHES thread)
   kv_compute(sim backups_planted kvsim-node-planted --backups --all-planted --first 1)
   kv_compute(sim node_splits kvsim-node --splits --seeds 20 --first 1 --counts)
   kv_compute(sim node_splits_planted kvsim-node-planted --splits --all-planted --first 1)
-  kv_label(slow sim.backups_planted sim.node_splits_planted)
+  kv_compute(sim ordered kvsim-node --ordered --seeds 30 --first 1 --counts)
+  kv_compute(sim ordered_planted kvsim-node-planted --ordered --all-planted --first 1)
+  kv_label(slow sim.backups_planted sim.node_splits_planted sim.ordered_planted)
   kv_label(check sim.node_few)
   kv_label(slow sim.node sim.node_planted sim.transactions_planted sim.gateways_planted sim.bft_planted)
   foreach(profile transactions gateways) # also the bugs that may need more than 100 seeds

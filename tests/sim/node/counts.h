@@ -10,7 +10,8 @@ enum count_scope {
     COUNT_IN_GATEWAYS,
     COUNT_IN_BACKUPS,
     COUNT_IN_CATCH_UP,
-    COUNT_IN_SPLITS
+    COUNT_IN_SPLITS,
+    COUNT_IN_ORDERED
 };
 
 /* X(NAME, SCOPE, "what is counted") */
@@ -67,6 +68,9 @@ enum count_scope {
     X(WAITERS_LOADED, BACKUPS, "loads of a checkpoint from between a marker and a rejection")      \
     X(PARTS, SPLITS, "parts of split buckets that a replica has applied")                          \
     X(SPLITS_LOADED, SPLITS, "saved states with a split bucket that were loaded")                  \
+    X(ORDERED_EVENTS, ORDERED, "transactions after which a copy was checked")                      \
+    X(ORDERED_RANGES, ORDERED, "deleted ranges that a copy has applied")                           \
+    X(ORDERED_EXCEPTIONS, ORDERED, "tokens that cover a command which was delivered later")        \
     X(GATE_ORDERED, GATEWAYS, "histories of Redis clients that were found strictly serializable")  \
     X(GATE_DOUBTS, GATEWAYS, "Redis commands in doubt")                                            \
     X(GATE_WATCH_HELD, GATEWAYS, "EXECs that ran after a WATCH")                                   \

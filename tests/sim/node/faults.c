@@ -191,6 +191,7 @@ static void fail_sync(struct host *host)
 static void set_clock(struct host *host)
 {
     const uint64_t by_us = os_spread(OS_MS, 3600 * OS_SECOND);
+    world.clocks_differ = true;
     host->machine->wall_base_us += os_one_in(2) ? by_us : -by_us;
 }
 

@@ -37,10 +37,11 @@ enum profile {
     PROFILE_GATEWAYS,
     PROFILE_BACKUPS,
     PROFILE_CATCH_UP,
-    PROFILE_SPLITS
+    PROFILE_SPLITS,
+    PROFILE_ORDERED
 };
-static const char *const profiles[] = {"cluster", "transactions", "bft",    "gateways",
-                                       "backups", "catch-up",     "splits", NULL};
+static const char *const profiles[] = {"cluster",  "transactions", "bft",     "gateways", "backups",
+                                       "catch-up", "splits",       "ordered", NULL};
 
 #ifdef PLANTED_IN_CORES
 
@@ -88,6 +89,9 @@ static const struct sim_bug bugs[PLANTED_COUNT] = {{0},
 #define X(NAME, name, seeds) {name, NULL, PROFILE_SPLITS, seeds},
                                                                        PLANTED_SPLITS_MAP(X)
 #undef X
+#define X(NAME, name, seeds) {name, NULL, PROFILE_ORDERED, seeds},
+                                                                           PLANTED_ORDERED_MAP(X)
+#undef X
 };
 
 static const enum world_need needs[PLANTED_COUNT] = {
@@ -105,6 +109,23 @@ static const enum world_need needs[PLANTED_COUNT] = {
     [PLANTED_NO_VETO] = WORLD_NEEDS_APART,
     [PLANTED_STAMP_OF_LAST_KEY] = WORLD_NEEDS_PARTITIONS,
     [PLANTED_READ_NOT_CONFIRMED_AGAIN] = WORLD_NEEDS_PARTITIONS,
+    [PLANTED_STUCK_KEY_SPREADS] = WORLD_NEEDS_APART,
+    [PLANTED_SESSION_OUTLIVES] = WORLD_NEEDS_APART,
+    [PLANTED_OW3_PASSER_COUNTS] = WORLD_NEEDS_APART,
+    [PLANTED_OW4_CURSOR_IGNORED] = WORLD_NEEDS_APART,
+    [PLANTED_OW4_NOTHING_SKIPPED] = WORLD_NEEDS_APART,
+    [PLANTED_OW1_DELIVERY_ORDER] = WORLD_NEEDS_APART,
+};
+
+/* A search skips the seeds whose operator does not plan this task. */
+static const char *const needed_tasks[PLANTED_COUNT] = {
+    [PLANTED_MIXED_RESTORES] = "restores a backup",
+    [PLANTED_CLIENT_STAYS] = "replaces all nodes",
+    [PLANTED_ALARM_IGNORED] = "uses an old copy",
+    [PLANTED_STUCK_KEY_SPREADS] = "stops a partition",
+    [PLANTED_SESSION_OUTLIVES] = "stops a partition",
+    [PLANTED_VOID_WITHOUT_LEADER] = "loses all checkpoints for a while",
+    [PLANTED_NO_RELAY] = "breaks a link",
 };
 
 static enum world_need need_of(uint32_t bug)
@@ -160,12 +181,17 @@ static void start(struct job *job)
     (void)mallopt(M_MMAP_THRESHOLD, LAZY_BYTES);
     world.backups = options.profile == PROFILE_BACKUPS;
     world.splits = options.profile == PROFILE_SPLITS;
-    world.transactions = options.profile == PROFILE_TRANSACTIONS || world.backups || world.splits;
+    world.ordered = options.profile == PROFILE_ORDERED;
+    world.transactions =
+        options.profile == PROFILE_TRANSACTIONS || world.backups || world.splits || world.ordered;
     world.bft = options.profile == PROFILE_BFT;
     world.gateways = options.profile == PROFILE_GATEWAYS;
     world.catch_up = options.profile == PROFILE_CATCH_UP;
     world.sliced = slices_all ? WORLD_SLICED_EVERYWHERE : WORLD_SLICED_UNDECIDED;
     world.need = need_of(sim_planted);
+#ifndef PLANTED_IN_CORES
+    world.needed_task = needed_tasks[sim_planted];
+#endif
     if (job->repeats && options.all_planted) {
         sim_planted = 0;
     }
@@ -242,7 +268,7 @@ static bool is_counted(enum count count)
         [PROFILE_CLUSTER] = COUNT_IN_CLUSTER, [PROFILE_TRANSACTIONS] = COUNT_IN_CLUSTER,
         [PROFILE_BFT] = COUNT_IN_BFT,         [PROFILE_GATEWAYS] = COUNT_IN_GATEWAYS,
         [PROFILE_BACKUPS] = COUNT_IN_BACKUPS, [PROFILE_CATCH_UP] = COUNT_IN_CATCH_UP,
-        [PROFILE_SPLITS] = COUNT_IN_SPLITS};
+        [PROFILE_SPLITS] = COUNT_IN_SPLITS,   [PROFILE_ORDERED] = COUNT_IN_ORDERED};
     const enum count_scope scope = own[options.profile];
     return scopes[count] == scope ||
            (scopes[count] == COUNT_IN_BOTH && (scope == COUNT_IN_CLUSTER || scope == COUNT_IN_BFT));

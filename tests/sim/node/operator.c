@@ -9,6 +9,7 @@
 #include "multicast/base/assert.h"
 #include "tests/sim/gate/run.h"
 #include "tests/sim/node/network.h"
+#include "tests/sim/node/ordered.h"
 #include "tests/sim/node/procedures.h"
 #include "tests/sim/node/record.h"
 #include "tests/sim/node/transactions.h"
@@ -496,6 +497,42 @@ static const struct task *draw_task(void)
     return chosen;
 }
 
+/* A task that does not apply is replaced by a new draw. */
+struct plan {
+    uint64_t count;
+    const struct task *tasks[TASKS_MAX];
+};
+
+static struct plan draw_plan(void)
+{
+    struct plan plan = {.count = os_between(1, TASKS_MAX)};
+    bool meets_need = world.needed_task == NULL;
+    for (uint64_t i = 0; i < plan.count; i++) {
+        plan.tasks[i] = draw_task();
+        meets_need = meets_need || strcmp(plan.tasks[i]->name, world.needed_task) == 0;
+    }
+    if (!meets_need) {
+        os_finish();
+    }
+    return plan;
+}
+
+static void carry_out(struct plan plan)
+{
+    for (uint64_t done = 0; done < plan.count && !world.mistaken;) {
+        const struct task *task = plan.tasks[done];
+        faults_set(FAULTS_RAGE);
+        os_sleep(os_spread(100 * OS_MS, 2 * OS_SECOND));
+        record_check(world.drift_permille); /* after a mistake or a salvage it may be too late */
+        os_say("%s", task->name);
+        if (task->run()) {
+            done++;
+        } else {
+            plan.tasks[done] = draw_task();
+        }
+    }
+}
+
 /* Afterwards the cluster knows only what its checkpoints hold, which the final reads then judge. */
 static void restart_from_checkpoints(void)
 {
@@ -510,6 +547,7 @@ static void restart_from_checkpoints(void)
 
 int operator_run(void *unused)
 {
+    const struct plan plan = draw_plan();
     (void)unused;
     hosts_begin();
     operator_lay_out(world.nodes, world.replicas, world.partitions);
@@ -523,7 +561,7 @@ int operator_run(void *unused)
     }
     faults_begin();
     if (world.transactions) {
-        transactions_run();
+        world.ordered ? ordered_run() : transactions_run();
         os_finish();
     }
     if (world.gateways) {
@@ -547,14 +585,7 @@ int operator_run(void *unused)
         clients_allow_calls();
     }
     transactions_begin_bursts();
-    for (uint64_t left = os_between(1, TASKS_MAX); left > 0 && !world.mistaken;) {
-        const struct task *task = draw_task();
-        faults_set(FAULTS_RAGE);
-        os_sleep(os_spread(100 * OS_MS, 2 * OS_SECOND));
-        record_check(world.drift_permille); /* after a mistake or a salvage it may be too late */
-        os_say("%s", task->name);
-        left -= task->run();
-    }
+    carry_out(plan);
     if (world.mistaken) {
         judge_mistake();
     } else {

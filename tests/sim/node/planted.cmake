@@ -322,10 +322,9 @@ mutate(multicast/bft/replica/replica_image.c
   "PLANTED(BFT_PIECE_TRUNCATES) || @OLD@")
 
 mutate(partition/kv/kv_places.c
-  "store_put(machine->rows, key, value, version); kv_bind(machine, key, version, bond);"
-  "const uint64_t rows = store_count(machine->rows); @OLD@
-   if (PLANTED(WATCH_MISSES_CREATION) && store_count(machine->rows) > rows) { return; }
-   if (PLANTED(WATCH_CUTS_VALUE) && value.size > 16) { value.size = 16; }")
+  "note_change(machine, key, &value, /* lent */ NULL);"
+  "const kv_slice told = kv_slice_of(value.data, PLANTED(WATCH_CUTS_VALUE) && value.size > 16 ? 16 : value.size);
+   if (!PLANTED(WATCH_MISSES_CREATION) || store_stat(machine->rows, key, &(struct kv_map_row){0})) { note_change(machine, key, &told, NULL); }")
 
 # ---- Overload (docs/internals/protocol/admission.md) ----
 
@@ -371,3 +370,50 @@ mutate(oracle/core/oracle_line_turns.c
 mutate(partition/kv/kv_places.c
   "kv_group_equal(wire_command_owner(command, i, machine->context.destinations), home)"
   "(PLANTED(SPLIT_ANY_OWNER) || @OLD@)")
+
+# ---- Ordered watches (docs/internals/protocol/watches.md) ----
+
+mutate(client/lib/watch/merge.c
+  "while (before != NULL &&"
+  "@OLD@ !PLANTED(OW1_DELIVERY_ORDER) &&")
+# A replica answers without having confirmed that it leads.
+mutate(client/lib/watch/kv_ordered.c
+  ".aim = &aim}"
+  ".aim = &aim, .stale_ok = PLANTED(OW2_UNCONFIRMED)}")
+mutate(oracle/kvd/replica/read.c
+  "if (!is_read(application, body) || asks_position(application)) {"
+  "if (PLANTED(OW2_UNCONFIRMED) && is_read(application, body) && asks_position(application)) {
+     *ret = (struct node_read_answer){.timestamp = engine_cursor(application->engine),
+       .body = application_hinted_answer(application, WIRE_VERDICT_OK, application->barriers.delivered, 0)};
+     return true; }
+   @OLD@")
+mutate(client/lib/watch/merge.c
+  "part->round < merge->ended"
+  "@OLD@ + (PLANTED(OW3_EARLY_ROUND) && merge->ended > 0)")
+mutate(client/lib/watch/merge.c
+  "if (change->in_order) {"
+  "if (change->in_order || PLANTED(OW3_PASSER_COUNTS)) {")
+mutate(client/lib/watch/merge.c
+  "return is_settled ?"
+  "return is_settled || PLANTED(OW4_CURSOR_IGNORED) ?")
+mutate(client/lib/watch/merge.c
+  "if (lane->given_end > ret->of[i].first) {"
+  "if (lane->given_end > ret->of[i].first && !PLANTED(OW4_NOTHING_SKIPPED)) {")
+mutate(client/lib/watch/merge.c
+  "merge->span = MAX(merge->span, answer.span);"
+  "if (!PLANTED(OW5_SPAN_IGNORED)) { @OLD@ }")
+mutate(client/lib/watch/merge.c
+  "merge->phase = holds_any ?"
+  "merge->phase = holds_any && !PLANTED(OW6_FIRST_ROUND_KEPT) ?")
+mutate(multicast/order/order_submit.c
+  "if (submit->after.value >= above_tail &&"
+  "@OLD@ !PLANTED(OW7_CLOCK_IGNORED) &&")
+mutate(multicast/node/serve/node_requests.c
+  "return horizon > answer->timestamp.clock.value ?"
+  "return horizon > answer->timestamp.clock.value && !PLANTED(OW7_BATCH_FORGOTTEN) ?")
+mutate(client/lib/watch/kv_ordered.c
+  "const struct merge_part *part = NULL;"
+  "@OLD@ ranges = PLANTED(OW9_RANGE_LAST) ? !ranges : ranges;")
+mutate(partition/kv/kv_places.c
+  "if (lent != NULL) {"
+  "if (lent != NULL && !PLANTED(OW12_FROM_STORE)) {")

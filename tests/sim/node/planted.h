@@ -140,11 +140,26 @@
 /* The same for the profile of splits.h. */
 #define PLANTED_SPLITS_MAP(X) X(SPLIT_ANY_OWNER, "split_any_owner", 1000)
 
+/* These are for the profile of ordered.h. Names begin with the rule that they break. */
+#define PLANTED_ORDERED_MAP(X)                                                                     \
+    X(OW1_DELIVERY_ORDER, "ow1_delivery_order", 200)                                               \
+    X(OW2_UNCONFIRMED, "ow2_unconfirmed", 200)                                                     \
+    X(OW3_EARLY_ROUND, "ow3_early_round", 200)                                                     \
+    X(OW3_PASSER_COUNTS, "ow3_passer_counts", 200)                                                 \
+    X(OW4_CURSOR_IGNORED, "ow4_cursor_ignored", 200)                                               \
+    X(OW4_NOTHING_SKIPPED, "ow4_nothing_skipped", 200)                                             \
+    X(OW5_SPAN_IGNORED, "ow5_span_ignored", 600)                                                   \
+    X(OW6_FIRST_ROUND_KEPT, "ow6_first_round_kept", 200)                                           \
+    X(OW7_CLOCK_IGNORED, "ow7_clock_ignored", 200)                                                 \
+    X(OW7_BATCH_FORGOTTEN, "ow7_batch_forgotten", 200)                                             \
+    X(OW9_RANGE_LAST, "ow9_range_last", 200)                                                       \
+    X(OW12_FROM_STORE, "ow12_from_store", 200)
+
 enum planted {
     PLANTED_NONE,
 #define X(NAME, name, seeds) PLANTED_##NAME,
     PLANTED_MAP(X) PLANTED_TRANSACTIONS_MAP(X) PLANTED_BFT_MAP(X) PLANTED_GATEWAYS_MAP(X)
-        PLANTED_BACKUPS_MAP(X) PLANTED_SPLITS_MAP(X)
+        PLANTED_BACKUPS_MAP(X) PLANTED_SPLITS_MAP(X) PLANTED_ORDERED_MAP(X)
 #undef X
             PLANTED_COUNT
 };

@@ -13,6 +13,7 @@
 #include "tests/sim/node/expiry.h"
 #include "tests/sim/node/procedures.h"
 #include "tests/sim/node/large.h"
+#include "tests/sim/node/ordered.h"
 #include "tests/sim/node/overload.h"
 #include "tests/sim/node/record.h"
 #include "tests/sim/node/transactions.h"
@@ -412,6 +413,10 @@ void workload_step(kv_client *client)
 void workload_mark_buckets(const struct wire_homes *homes, bool ret[KV_BUCKETS])
 {
     struct request accounts = {0};
+    if (world.ordered) {
+        ordered_mark_buckets(homes, ret);
+        return;
+    }
     transactions_mark_buckets(homes, ret);
     if (world.transactions) {
         return;

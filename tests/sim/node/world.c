@@ -21,6 +21,9 @@
 /* Some day in 2030. */
 #define WALL_BASE_US (UINT64_C(1900000000) * OS_SECOND)
 
+/* With the look-ahead of a distant group, timestamps then stay within a second of all clocks. */
+#define SMALL_SKEW_US (400 * OS_MS)
+
 struct world world;
 uint64_t sizes_catch_up_bytes, sizes_bft_bytes;
 
@@ -65,7 +68,10 @@ void world_identify(struct os_process *process)
 static void draw_machines(void)
 {
     const uint64_t sync_us = os_spread(100, 10 * OS_MS);
-    const uint64_t skew_us = os_one_in(2) ? OS_MS : os_spread(OS_MS, 3600 * OS_SECOND);
+    const uint64_t skew_us = world.ordered && !os_one_in(4) ? os_spread(OS_MS, SMALL_SKEW_US)
+                             : os_one_in(2)                 ? OS_MS
+                                                            : os_spread(OS_MS, 3600 * OS_SECOND);
+    world.clocks_differ = skew_us > SMALL_SKEW_US;
     for (uint32_t i = 0; i < OS_MACHINES; i++) {
         world.machines[i] = (struct os_machine){
             .number = i,
@@ -201,6 +207,24 @@ static int begin(void *unused)
     return world.bft ? bft_operator_run() : operator_run(unused);
 }
 
+/* The profiles that build on that of transactions draw their settings here too. */
+static void draw_transactions(void)
+{
+    world.nodes = world.replicas = os_one_in(8) ? 1 : 3;
+    world.partitions = os_one_in(8) ? 1 : (uint32_t)os_between(2, 3);
+    world.level_held = 0;
+    world.procedures = false;
+    if (world.splits) {
+        world.partitions = 3;
+        world.backups = os_one_in(3);
+    }
+    if (world.ordered) {
+        world.splits = world.partitions > 1 && os_one_in(5);
+        world.procedures = os_one_in(3);
+        world.view_bytes_max = 0;
+    }
+}
+
 void world_run(void)
 {
     static const uint32_t sizes[] = {1, 2, 3, 3, 3, 3, 3, 3, 4, 5};
@@ -223,14 +247,7 @@ void world_run(void)
     world.view_bytes_max = os_one_in(4) ? os_spread(64, 1024) : 0;
     world.sessions_max = os_one_in(4) ? (uint32_t)os_between(8, 16) : 0;
     if (world.transactions) {
-        world.nodes = world.replicas = os_one_in(8) ? 1 : 3;
-        world.partitions = os_one_in(8) ? 1 : (uint32_t)os_between(2, 3);
-        world.level_held = 0;
-        world.procedures = false;
-    }
-    if (world.splits) {
-        world.partitions = 3;
-        world.backups = os_one_in(3);
+        draw_transactions();
     }
     if (world.bft) {
         world.nodes = world.replicas = os_one_in(4) ? (uint32_t)os_between(4, 5) : 3;
@@ -244,7 +261,7 @@ void world_run(void)
     } else if (world.need == WORLD_NEEDS_LONE_REPLICA) {
         world.nodes = 2;
         world.replicas = world.partitions = 1;
-    } else if (os_one_in(world.backups ? 2 : 4)) {
+    } else if (os_one_in(world.backups || world.ordered ? 2 : 4)) {
         draw_apart();
     }
     if (os_one_in(3)) {
@@ -266,7 +283,7 @@ void world_run(void)
     sizes_bft_bytes = small ? world.chunk_bytes : SIZES_BFT_BYTES_REAL;
     draw_machines();
     overload_draw();
-    world.old_waits = !world.bft && !world.splits && world.level_held == 0 &&
+    world.old_waits = !world.bft && !world.splits && !world.ordered && world.level_held == 0 &&
                       os_one_in(world.transactions ? 2 : 4);
     world.cold_one_in = os_one_in(3) ? (uint32_t)os_between(2, 8) : 0;
     os_run(&world.machines[0], begin, NULL);

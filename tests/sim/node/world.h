@@ -97,15 +97,18 @@ extern struct world {
         WORLD_SLICED_MOSTLY,
         WORLD_SLICED_EVERYWHERE
     } sliced;
-    bool lacks_checkpoints; /* alarms are in order */
-    bool transactions;      /* the profile of transactions.h */
-    bool backups;           /* that of backups.h, which includes it */
-    bool splits;            /* that of splits.h, which includes it too */
-    bool bft;               /* the profile of bft.h */
-    bool gateways;          /* the profile of ../gate/run.h */
-    bool catch_up;          /* the profile in which every task lets a node come back */
-    enum world_need need;   /* end at once in a world that lacks this */
-    bool tells_decisions;   /* of the protocol cores, in the trace */
+    bool lacks_checkpoints;  /* alarms are in order */
+    bool transactions;       /* the profile of transactions.h */
+    bool backups;            /* that of backups.h, which includes it */
+    bool splits;             /* that of splits.h, which includes it too */
+    bool ordered;            /* that of ordered.h, which uses its worlds */
+    bool clocks_differ;      /* by so much that a client's writes need not keep their order */
+    bool bft;                /* the profile of bft.h */
+    bool gateways;           /* the profile of ../gate/run.h */
+    bool catch_up;           /* the profile in which every task lets a node come back */
+    enum world_need need;    /* end at once in a world that lacks this */
+    const char *needed_task; /* end at once unless the operator plans this; may be NULL */
+    bool tells_decisions;    /* of the protocol cores, in the trace */
 } world;
 
 #define EACH_HOST(host)                                                                            \

@@ -6,6 +6,7 @@ kv_test(unit client_lib test_client_lib.c fake_server.c LIBS kv_client Threads::
 kv_test(unit client_lease test_client_lease.c fake_server.c LIBS kv_client Threads::Threads)
 kv_test(unit client_watch test_client_watch.c fake_server.c LIBS kv_client Threads::Threads)
 kv_test(unit client_stream test_client_stream.c LIBS kv_client kv_machine)
+kv_test(unit merge test_merge.c LIBS kv_merge)
 kv_test(unit client_memory test_client_memory.c fake_server.c
   LIBS kv_client Threads::Threads -Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc)
 kv_test(unit client_command test_client_command.c LIBS kv_client)

@@ -390,6 +390,9 @@ static void fake_on_watch(struct fake_server *server, const struct net_route *ro
     } else if (letter == 'g') {
         told->state = WIRE_WATCH_GAP;
         told->first = request->from + 100;
+    } else if (letter == 'L') {
+        told->state = WIRE_WATCH_LATER;
+        told->first = request->from;
     } else {
         told->state = letter == 'l'   ? WIRE_WATCH_LATER
                       : letter == 'h' ? WIRE_WATCH_NOT_HERE

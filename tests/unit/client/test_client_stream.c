@@ -9,7 +9,7 @@
 
 #include <string.h>
 
-#include "client/lib/kv_stream.h"
+#include "client/lib/watch/kv_stream.h"
 #include "multicast/base/prng.h"
 #include "multicast/wire/codec.h"
 #include "partition/kv/kv_barriers.h"

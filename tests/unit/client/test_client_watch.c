@@ -81,6 +81,30 @@ static void what_has_come_is_taken_before_a_node_is_called_silent(void **state)
     fake_server_stop(&server);
 }
 
+static void a_crowded_node_is_not_silent_but_one_that_is_cut_off_is(void **state)
+{
+    struct fake_server *server = fake_server_start("tcp://127.0.0.1:*");
+    kv_client *client = NULL;
+    kv_watch *watch = NULL;
+    kv_change change;
+    (void)state;
+    assert_int_equal(kv_client_open(fake_server_address(server), NULL, &client), KV_OK);
+    assert_int_equal(kv_watch_open(client, kv_bytes_of("k", 1), NULL, 0, 5000, &watch), KV_OK);
+    for (uint32_t looks = 0; looks < 8 || kv_watch_silence_ms(watch, 1) > 0; looks++) {
+        assert_true(looks < 200);
+        fake_server_watch(server, "LLLLLLLL");
+        assert_false(kv_watch_next(watch, 30, &change));
+    }
+    for (uint32_t looks = 0; kv_watch_silence_ms(watch, 1) < 200; looks++) {
+        assert_true(looks < 200);
+        fake_server_watch(server, "llllllll");
+        assert_false(kv_watch_next(watch, 30, &change));
+    }
+    kv_watch_close(&watch);
+    kv_client_close(&client);
+    fake_server_stop(&server);
+}
+
 /* Under load, a partition has forgotten more each time that the watch asks for its oldest change. */
 static void a_gap_that_keeps_growing_ends_at_the_present(void **state)
 {
@@ -123,6 +147,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_round_asks_every_node_once_and_ends_also_when_its_first_one_has_left),
         cmocka_unit_test(what_has_come_is_taken_before_a_node_is_called_silent),
+        cmocka_unit_test(a_crowded_node_is_not_silent_but_one_that_is_cut_off_is),
         cmocka_unit_test(a_gap_that_keeps_growing_ends_at_the_present),
         cmocka_unit_test(a_node_that_is_not_on_the_map_is_not_asked),
     };

@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/lib/kv_watch.h"
+#include "client/lib/watch/kv_ordered.h"
 #include "client/lib/kv_backup.h"
 #include "client/lib/kv_directory.h"
 #include "client/lib/kv_discovery.h"
@@ -122,6 +124,89 @@ void kv_watch_close(kv_watch **watch)
 {
     free(*watch);
     *watch = NULL;
+}
+
+kv_change_details kv_watch_details(const kv_watch *watch)
+{
+    (void)watch;
+    return (kv_change_details){0};
+}
+
+/* ---- Previous values and ordered watches: tests/system/ordered.sh has a real cluster ---- */
+
+kv_status kv_watch_ask_previous(kv_watch *watch)
+{
+    (void)watch;
+    return KV_REFUSED;
+}
+
+bool kv_watch_is_confirmed(const kv_watch *watch)
+{
+    (void)watch;
+    return true;
+}
+
+kv_status kv_ordered_open(kv_client *client, kv_bytes prefix, kv_snapshot *snapshot,
+                          const char *token, unsigned flags, kv_ordered **ret)
+{
+    (void)client, (void)prefix, (void)snapshot, (void)token, (void)flags, (void)ret;
+    return KV_REFUSED;
+}
+
+/* No ordered watch opens, so nothing calls the rest. */
+kv_status kv_ordered_open_at(kv_client *client, kv_bytes prefix, const struct token *start,
+                             unsigned flags, kv_ordered **ret)
+{
+    (void)client, (void)prefix, (void)start, (void)flags, (void)ret;
+    abort();
+}
+
+bool kv_ordered_next(kv_ordered *ordered, int timeout_ms, kv_commit *ret)
+{
+    (void)ordered, (void)timeout_ms, (void)ret;
+    abort();
+}
+
+const char *kv_ordered_token(kv_ordered *ordered)
+{
+    (void)ordered;
+    abort();
+}
+
+uint64_t kv_ordered_silence_ms(const kv_ordered *ordered, uint32_t partition)
+{
+    (void)ordered, (void)partition;
+    abort();
+}
+
+void kv_ordered_place(const kv_ordered *ordered, struct token *ret)
+{
+    (void)ordered, (void)ret;
+    abort();
+}
+
+kv_watch *kv_ordered_watch(kv_ordered *ordered)
+{
+    (void)ordered;
+    abort();
+}
+
+size_t kv_ordered_held_bytes(const kv_ordered *ordered)
+{
+    (void)ordered;
+    abort();
+}
+
+void kv_ordered_collect(kv_ordered *ordered)
+{
+    (void)ordered;
+    abort();
+}
+
+void kv_ordered_close(kv_ordered **ordered)
+{
+    (void)ordered;
+    abort();
 }
 
 /* ---- Backups: a fake cluster makes none; tests/system/backup.sh has a real one ---- */

@@ -160,7 +160,7 @@ static void hear(struct rig *rig, uint32_t client)
                 assert_int_equal(change.kind, WIRE_CHANGE_DELETED);
             }
             rig->answered++;
-            rig->later += rig->answer.state == WIRE_WATCH_LATER ? 1 : 0;
+            rig->later += rig->answer.state == WIRE_WATCH_LATER && rig->answer.first != 0 ? 1 : 0;
         }
     }
 }
@@ -179,6 +179,7 @@ static enum wire_watch_state answer_to(struct rig *rig, uint16_t group, uint64_t
 static void await_leader(struct rig *rig)
 {
     while (answer_to(rig, 1, FIRST) == WIRE_WATCH_LATER) {
+        assert_int_equal(rig->answer.first, 0);
     }
 }
 

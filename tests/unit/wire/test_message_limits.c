@@ -350,7 +350,10 @@ static void changes_ascend_and_are_of_keys(void **state)
     assert_true(changes_accepted(8, WIRE_CHANGE_DELETED, 1, 0));
     assert_false(changes_accepted(7, WIRE_CHANGE_PUT, 1, 1));
     assert_false(changes_accepted(8, 0, 1, 1));
-    assert_false(changes_accepted(8, WIRE_CHANGE_EXPIRED + 1, 1, 0));
+    assert_false(changes_accepted(8, WIRE_CHANGE_RANGE + 1, 1, 0));
+    assert_true(changes_accepted(7, WIRE_CHANGE_RANGE, 0, KV_KEY_BYTES_MAX));
+    assert_false(changes_accepted(6, WIRE_CHANGE_RANGE, 1, 1));
+    assert_false(changes_accepted(8, WIRE_CHANGE_RANGE, 1, KV_KEY_BYTES_MAX + 1));
     assert_false(changes_accepted(8, WIRE_CHANGE_DELETED, 1, 1));
     assert_false(changes_accepted(8, WIRE_CHANGE_PUT, 0, 1));
     assert_false(changes_accepted(8, WIRE_CHANGE_PUT, KV_KEY_BYTES_MAX + 1, 1));

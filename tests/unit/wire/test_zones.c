@@ -160,6 +160,10 @@ static void the_largest_map_fits_its_limit(void **state)
         fill(wanted->procedures.modes[i].tag, sizeof wanted->procedures.modes[i].tag);
         wanted->procedures.modes[i].mode = TURNS_VERIFY;
     }
+    wanted->kept = (struct wire_kept_prefixes){.present = true, .count = WIRE_KEPT_PREFIXES_MAX};
+    for (uint32_t i = 0; i < WIRE_KEPT_PREFIXES_MAX; i++) {
+        wanted->kept.of[i].size = WIRE_KEPT_PREFIX_BYTES_MAX;
+    }
     map.homes.of[0] = wanted->homes.of[0] = 2;
     assert_in_range(recode(), 1, WIRE_DIRECTORY_BYTES_MAX - 1024 /* for its file's frame */);
 }

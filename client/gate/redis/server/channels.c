@@ -278,7 +278,7 @@ static void notify(struct server_tenant *tenant, const kv_change *change, const 
 static int class_of(const struct server_tenant *tenant, const kv_change *change)
 {
     if (change->kind != KV_CHANGE_PUT) {
-        return kv_watch_was_expiry(tenant->feeds[SERVER_FEED_KEYS].watch) ? 'x' : 'g';
+        return kv_watch_details(tenant->feeds[SERVER_FEED_KEYS].watch).expired ? 'x' : 'g';
     }
     const enum redis_kind kind = redis_kind_of(gate_slice(change->value));
     return kind == REDIS_STRING ? '$' : (int)kind;

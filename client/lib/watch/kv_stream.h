@@ -17,8 +17,8 @@
  * W3. A gap is given once the other streams have given all changes before the barriers that it
  *     hides. A replica may have forgotten with whom it shared those, so all streams count.
  * W4. That wait is limited. A stream that reaches such a barrier only later gives another gap. */
-#ifndef CLIENT_LIB_KV_STREAM_H
-#define CLIENT_LIB_KV_STREAM_H
+#ifndef CLIENT_LIB_WATCH_KV_STREAM_H
+#define CLIENT_LIB_WATCH_KV_STREAM_H
 
 #include "multicast/wire/message_watch.h"
 

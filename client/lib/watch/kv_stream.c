@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_stream: see the header. */
-#include "client/lib/kv_stream.h"
+#include "client/lib/watch/kv_stream.h"
 
 #include "multicast/base/assert.h"
 

@@ -1,0 +1,90 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* kv_watches.h: the details of a change, and ordered watches. This is a part of kv.h, which
+ * includes it; the rules for threads, ownership and errors are there. */
+#ifndef KV_WATCHES_H
+#define KV_WATCHES_H
+
+#include "kv.h"
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+#if defined(__GNUC__)
+#pragma GCC visibility push(default)
+#endif
+
+/* A change has these details, in both kinds of watch. */
+typedef struct kv_change_details {
+    bool expired; /* The key was deleted because its TTL, expiry date or lease ran out. */
+    /* The rest is zero unless the watch asks for previous values, and the key existed. */
+    bool existed;
+    kv_bytes previous;
+    uint64_t previous_version;
+    uint32_t previous_version_group;
+} kv_change_details;
+
+/* Return the details of the last change of kv_watch_next. They are valid until its next call. */
+kv_change_details kv_watch_details(const kv_watch *watch);
+
+/* Have the changes from now on carry their previous values. A change that was recorded without one
+ * is a gap. This blocks, for the client's timeout at most. KV_REFUSED: the watch's prefix is not
+ * within one of 'kvctl watch keep-previous', or the cluster's feature level is below 26. */
+kv_status kv_watch_ask_previous(kv_watch *watch);
+
+/* ---- Ordered watches (docs/use/ordered-watches.md) ----
+ * An ordered watch gives whole transactions. After each one, a copy of its keys is in a state that
+ * a serial execution of the committed transactions reaches. It is the client's one watch. */
+typedef struct kv_ordered kv_ordered;
+
+#define KV_ORDERED_PREVIOUS 1u /* as kv_watch_ask_previous */
+
+typedef enum kv_commit_kind {
+    KV_COMMIT_PUT = 1,
+    KV_COMMIT_DELETED,
+    KV_COMMIT_DELETED_RANGE /* all keys from `key` to before `to`; an empty bound is none */
+} kv_commit_kind;
+
+typedef struct kv_commit_change {
+    kv_commit_kind kind;
+    kv_bytes key, value, to;
+    kv_change_details details;
+} kv_commit_change;
+
+/* Apply the changes in their order. All of this is valid until the next kv_ordered_next. */
+typedef struct kv_commit {
+    bool gap;         /* The watch has ended, and kv_client_error says why. List the keys again. */
+    uint64_t version; /* All its changes have it. A later transaction may have a lower one. */
+    uint32_t version_group;
+    uint32_t count;
+    const kv_commit_change *changes;
+} kv_commit;
+
+/* Begin after a snapshot of this client with KV_SNAPSHOT_FOR_WATCH, after a token for this prefix,
+ * or, if both are NULL, now. This blocks; each of its steps has the client's timeout. KV_REFUSED:
+ * the cluster's feature level is below 26. Other failures are as for kv_watch_open. */
+kv_status kv_ordered_open(kv_client *client, kv_bytes prefix, kv_snapshot *snapshot,
+                          const char *token, unsigned flags, kv_ordered **ret);
+
+/* Return false if there was no transaction in the time (negative: without end). This runs the
+ * client's other work as well, and has reads of its own in flight. */
+bool kv_ordered_next(kv_ordered *ordered, int timeout_ms, kv_commit *ret);
+
+/* Return the token that resumes after the last transaction, in any process. It is safe in a URL,
+ * and valid until the next call. It is "" after a gap, or if the client is out of memory. */
+const char *kv_ordered_token(kv_ordered *ordered);
+
+/* This is as kv_watch_silence_ms. The watch gives nothing while any partition is silent. */
+uint64_t kv_ordered_silence_ms(const kv_ordered *ordered, uint32_t partition);
+
+void kv_ordered_close(kv_ordered **ordered);
+
+#if defined(__GNUC__)
+#pragma GCC visibility pop
+#endif
+
+#ifdef __cplusplus
+}
+#endif
+
+#endif

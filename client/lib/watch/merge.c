@@ -1,0 +1,282 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* merge: see the header. */
+#include "client/lib/watch/merge.h"
+
+#include <sys/param.h>
+
+#include "multicast/base/assert.h"
+
+/* The encoding of a change has at most so much beside its key and values. */
+#define CHANGE_OVERHEAD_BYTES 64
+
+static struct merge_lane *lane_of(struct merge *merge, uint32_t group)
+{
+    KV_ASSERT(group >= 1 && group <= merge->count);
+    return &merge->lanes[group - 1];
+}
+
+static size_t bytes_of(const struct merge_part *part)
+{
+    return sizeof *part + part->changes.capacity;
+}
+
+static void free_parts(struct merge_parts *parts)
+{
+    for (struct merge_part *next = TAILQ_FIRST(parts); next != NULL;) {
+        struct merge_part *part = next;
+        next = TAILQ_NEXT(part, by_position);
+        kv_buffer_close(&part->changes);
+        kv_free(part);
+    }
+    TAILQ_INIT(parts);
+}
+
+void merge_init(struct merge *merge, const struct token *start)
+{
+    *merge = (struct merge){.phase = MERGE_OPEN, .count = start->count};
+    TAILQ_INIT(&merge->taken);
+    for (uint32_t i = 0; i < KV_GROUPS_MAX; i++) {
+        TAILQ_INIT(&merge->lanes[i].by_position);
+        TAILQ_INIT(&merge->lanes[i].by_version);
+    }
+    for (uint32_t i = 0; i < start->count; i++) {
+        merge->lanes[i].read = start->of[i].first;
+        merge->lanes[i].given_end = start->of[i].given_end;
+        merge->lanes[i].given = start->of[i].given;
+    }
+}
+
+void merge_begin_now(struct merge *merge)
+{
+    KV_ASSERT(merge->begun == 0);
+    merge->phase = MERGE_FIRST_ROUND;
+}
+
+void merge_close(struct merge *merge)
+{
+    free_parts(&merge->taken);
+    for (uint32_t i = 0; i < merge->count; i++) {
+        free_parts(&merge->lanes[i].by_position);
+    }
+}
+
+/* ---- Events ---- */
+
+/* A command comes after those that have passed it, and so mostly belongs at the end. */
+static void insert(struct merge_lane *lane, struct merge_part *part)
+{
+    struct merge_part *before = TAILQ_LAST(&lane->by_version, merge_parts);
+    while (before != NULL && kv_timestamp_compare(before->version, part->version) > 0) {
+        before = TAILQ_PREV(before, merge_parts, by_version);
+    }
+    if (before == NULL) {
+        TAILQ_INSERT_HEAD(&lane->by_version, part, by_version);
+    } else {
+        TAILQ_INSERT_AFTER(&lane->by_version, before, part, by_version);
+    }
+    TAILQ_INSERT_TAIL(&lane->by_position, part, by_position);
+}
+
+void merge_on_change(struct merge *merge, uint32_t group, const struct wire_change *change)
+{
+    struct merge_lane *lane = lane_of(merge, group);
+    const uint64_t position = change->index / WIRE_WATCH_WHOLE_PLACES;
+    if (change->in_order) {
+        lane->whole = change->version;
+    }
+    if (kv_timestamp_compare(change->version, lane->given) <= 0) {
+        /* [OW4] The token covers it. A partition's transactions are given in timestamp order. */
+        merge->phase = position < lane->given_end ? merge->phase : MERGE_DISORDERED;
+        return;
+    }
+    struct merge_part *part = TAILQ_LAST(&lane->by_position, merge_parts);
+    if (part == NULL || part->position != position) {
+        part = kv_alloc(sizeof *part);
+        *part = (struct merge_part){group, position, change->version, .round = merge->begun};
+        insert(lane, part);
+        /* Most commands have one change, for which a buffer would begin too large. */
+        const size_t bytes = CHANGE_OVERHEAD_BYTES + change->key.size + change->value.size +
+                             change->previous.value.size;
+        part->changes = (struct kv_buffer){.data = kv_alloc(bytes), .capacity = bytes};
+    } else {
+        merge->held_bytes -= bytes_of(part);
+    }
+    wire_changes_append(&part->changes, change);
+    merge->held_bytes += bytes_of(part);
+    if (merge->held_bytes > MERGE_HELD_BYTES_MAX) {
+        merge->phase = MERGE_OVERFULL; /* [OW8] */
+    }
+}
+
+void merge_on_read(struct merge *merge, uint32_t group, uint64_t position)
+{
+    KV_ASSERT(group <= merge->count + 1 && group < KV_GROUPS_MAX);
+    merge->count = MAX(merge->count, group);
+    lane_of(merge, group)->read = position;
+}
+
+void merge_on_answer(struct merge *merge, uint32_t group, struct merge_answer answer)
+{
+    KV_ASSERT(merge->begun > merge->ended); /* [OW3] A round ends only with all its answers. */
+    lane_of(merge, group)->answered = merge->begun;
+    lane_of(merge, group)->answer = answer;
+    merge->span = MAX(merge->span, answer.span);
+}
+
+/* ---- Rounds ---- */
+
+void merge_begin_round(struct merge *merge)
+{
+    KV_ASSERT(merge->begun == merge->ended);
+    merge->begun++;
+}
+
+bool merge_has_answer(const struct merge *merge, uint32_t group)
+{
+    return merge->lanes[group - 1].answered == merge->begun;
+}
+
+uint64_t merge_known_end(const struct merge *merge, uint32_t group)
+{
+    return merge->lanes[group - 1].answer.end;
+}
+
+static void maybe_end_round(struct merge *merge)
+{
+    bool is_complete = merge->span <= merge->count; /* [OW5] */
+    for (uint32_t group = 1; group <= merge->count && is_complete; group++) {
+        is_complete = merge_has_answer(merge, group);
+    }
+    if (!is_complete) {
+        return;
+    }
+    merge->ended = merge->begun;
+    for (struct merge_lane *lane = merge->lanes; lane < merge->lanes + merge->count; lane++) {
+        lane->ended = lane->answer;
+        if (merge->phase == MERGE_FIRST_ROUND) {
+            lane->dropped_end = lane->answer.end;
+        }
+    }
+    merge->phase = merge->phase == MERGE_FIRST_ROUND ? MERGE_DROPPING : merge->phase;
+}
+
+static uint64_t first_of(const struct merge_lane *lane)
+{
+    const struct merge_part *held = TAILQ_FIRST(&lane->by_position);
+    return held != NULL ? held->position : lane->read;
+}
+
+/* [OW6] The rest of every transaction that "now" has divided lies within the first round. */
+static void maybe_open(struct merge *merge)
+{
+    bool holds_any = false;
+    for (const struct merge_lane *lane = merge->lanes; lane < merge->lanes + merge->count; lane++) {
+        holds_any = holds_any || first_of(lane) < lane->dropped_end;
+    }
+    merge->phase = holds_any ? MERGE_DROPPING : MERGE_OPEN;
+}
+
+/* ---- Transactions ---- */
+
+static const struct merge_part *lowest_of(const struct merge *merge)
+{
+    const struct merge_part *lowest = NULL;
+    for (uint32_t i = 0; i < merge->count; i++) {
+        const struct merge_part *first = TAILQ_FIRST(&merge->lanes[i].by_version);
+        if (first != NULL &&
+            (lowest == NULL || kv_timestamp_compare(first->version, lowest->version) < 0)) {
+            lowest = first;
+        }
+    }
+    return lowest;
+}
+
+/* Return the lane's part of the lowest transaction, which has this version, or NULL. */
+static struct merge_part *part_of(const struct merge_lane *lane, kv_timestamp version)
+{
+    struct merge_part *first = TAILQ_FIRST(&lane->by_version);
+    return first != NULL && kv_timestamp_compare(first->version, version) == 0 ? first : NULL;
+}
+
+/* [OW3] Return whether the lane can bring nothing more that belongs to this part or before it. */
+static bool is_past(const struct merge_lane *lane, const struct merge_part *part)
+{
+    return kv_timestamp_compare(lane->whole, part->version) > 0;
+}
+
+bool merge_wants_changes(const struct merge *merge, uint32_t group)
+{
+    return merge->held_bytes < MERGE_AHEAD_BYTES_MAX ||
+           !is_past(&merge->lanes[group - 1], lowest_of(merge));
+}
+
+static enum merge_need need_of_lowest(const struct merge *merge)
+{
+    const struct merge_part *lowest = lowest_of(merge);
+    if (lowest == NULL) {
+        return merge->phase == MERGE_FIRST_ROUND ? MERGE_NEEDS_ROUND : MERGE_NEEDS_CHANGES;
+    }
+    bool has_round = false;
+    bool is_read = true;
+    bool is_settled = true;
+    for (const struct merge_lane *lane = merge->lanes; lane < merge->lanes + merge->count; lane++) {
+        const struct merge_part *part = part_of(lane, lowest->version);
+        has_round = has_round || (part != NULL && part->round < merge->ended); /* [OW3] */
+        if (!is_past(lane, lowest)) {
+            is_read = is_read && lane->read >= lane->ended.end;
+            is_settled = is_settled && (part == NULL || kv_timestamp_compare(lane->ended.cursor,
+                                                                             part->version) >= 0);
+        }
+    }
+    if (!has_round || !is_read) {
+        return has_round ? MERGE_NEEDS_CHANGES : MERGE_NEEDS_ROUND;
+    }
+    return is_settled ? MERGE_NEEDS_TAKING : MERGE_NEEDS_LATER_ROUND; /* [OW4] */
+}
+
+enum merge_need merge_step(struct merge *merge)
+{
+    if (merge->begun > merge->ended) {
+        maybe_end_round(merge);
+    }
+    if (merge->phase == MERGE_DROPPING) {
+        maybe_open(merge);
+    }
+    const enum merge_need need = need_of_lowest(merge);
+    if (need == MERGE_NEEDS_TAKING || merge->begun == merge->ended) {
+        return need;
+    }
+    return merge->span > merge->count ? MERGE_NEEDS_PARTITIONS : MERGE_NEEDS_ANSWERS;
+}
+
+void merge_take(struct merge *merge)
+{
+    const struct merge_part *lowest = lowest_of(merge);
+    KV_ASSERT(lowest != NULL);
+    const kv_timestamp version = lowest->version;
+    free_parts(&merge->taken);
+    for (struct merge_lane *lane = merge->lanes; lane < merge->lanes + merge->count; lane++) {
+        struct merge_part *part = part_of(lane, version);
+        if (part != NULL) {
+            TAILQ_REMOVE(&lane->by_version, part, by_version);
+            TAILQ_REMOVE(&lane->by_position, part, by_position);
+            TAILQ_INSERT_TAIL(&merge->taken, part, by_position);
+            merge->held_bytes -= bytes_of(part);
+            lane->given = version;
+            lane->given_end = MAX(lane->given_end, part->position + 1);
+        }
+    }
+}
+
+void merge_token(const struct merge *merge, struct token *ret)
+{
+    ret->count = merge->count;
+    for (uint32_t i = 0; i < merge->count; i++) {
+        const struct merge_lane *lane = &merge->lanes[i];
+        ret->of[i] = (struct token_place){.first = first_of(lane)};
+        if (lane->given_end > ret->of[i].first) {
+            ret->of[i].given_end = lane->given_end;
+            ret->of[i].given = lane->given;
+        }
+    }
+}
