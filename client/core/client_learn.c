@@ -85,7 +85,10 @@ void client_learn_no_about(struct client *client, kv_slice body, kv_group_set gr
     const struct wire_command *command = client_decode(client, body);
     bool told[KV_COMMAND_KEYS_MAX];
     bool taught = false;
-    memset(told, 0, command->key_count * sizeof *told);
+    /* The oracle cannot run a command with ranges. If each NO cost it the places of the keys that
+     * the NO does not name, two moved keys would make it fail in turns for ever. */
+    const bool keeps_unnamed = command->ranges.count > 0 && answer->place_count > 0;
+    memset(told, keeps_unnamed, command->key_count * sizeof *told);
     for (uint32_t i = 0; i < answer->place_count; i++) {
         const struct wire_place *place = &answer->places[i];
         if (client_is_sensible(client, command, place)) {

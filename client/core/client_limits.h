@@ -81,6 +81,9 @@
 /* How long a node that does not answer is skipped: two of the longest reconnection pauses of net. */
 #define CLIENT_SILENT_US (1000 * 1000)
 
+/* A stale MGET follows moved keys so often before it is ordered. */
+#define CLIENT_APART_TRIES_MAX 4
+
 /* Time to answer a HELLO before the next endpoint is asked, and at most; and the least time between
  * two of them once the map is known. */
 #define CLIENT_HELLO_US     (200 * 1000)
@@ -127,5 +130,8 @@ static inline bool client_limits_are_large(struct client_limits limits)
 /* Why a command is refused that was submitted before the cluster had told its limits. */
 #define CLIENT_WHY_LARGE                                                                           \
     "this cluster allows at most 1024 keys, 1024 guards and steps, and 16 ranges"
+
+#define CLIENT_WHY_TTL                                                                             \
+    "keeping a TTL, and a TTL of over 49 days, require feature level 27; upgrade all nodes"
 
 #endif

@@ -120,6 +120,9 @@ static bool client_route_over(struct client *client, struct client_operation *op
     command->refuses_moved = command->exec && wire_command_has_token(command) &&
                              wire_op_runs_under_lock(command->op) &&
                              client->level.number >= WIRE_LEVEL_SCALE;
+    const bool is_too_new = command->op == WIRE_OP_TXN && command->number != 0 &&
+                            client->level.number < WIRE_LEVEL_RECORDS;
+    command->number = is_too_new ? 0 : command->number; /* Its failed step stays unnamed. */
     command->ranges.span = client->partitions;
     command->owner_count = operation->exec ? 0 : command->key_count;
     memcpy(command->owners, client->owners, command->owner_count);
@@ -147,7 +150,7 @@ static bool client_route_over(struct client *client, struct client_operation *op
     KV_ASSERT(
         wire_command_fits(command, operation->destinations, /*execution*/ false, client->founded));
     operation->recoded = operation->exec || command->owner_count > 0 || command->home_count > 0 ||
-                         operation->verdicts != NULL || command->ranges.count > 0;
+                         operation->verdicts != NULL || command->ranges.count > 0 || is_too_new;
     if (operation->recoded) {
         kv_buffer_clear(&operation->body);
         wire_command_encode(command, &operation->body);
@@ -219,6 +222,11 @@ void client_route(struct client *client, struct client_operation *operation,
     if (!client_limits_are_large(client->limits) && wire_command_is_large(command) &&
         operation->sendings == 0) {
         client_fail(client, operation, CLIENT_REFUSED, CLIENT_WHY_LARGE);
+        return;
+    }
+    if (command->ttl_ms > KV_KEY_TTL_MS_MAX && client->level.number < WIRE_LEVEL_RECORDS &&
+        operation->sendings == 0) {
+        client_fail(client, operation, CLIENT_REFUSED, CLIENT_WHY_TTL);
         return;
     }
     if (operation->choice == CLIENT_TARGET_HOME) {

@@ -162,6 +162,7 @@ enum status client_on_submit(struct client *client, const struct client_submit *
         wire_command_has_token(command) || (command->no_wait && operation->bundled == 0);
     operation->read_only = client_only_reads(command);
     operation->stale_ok = submit->stale_ok;
+    operation->apart_tries = submit->stale_ok && submit->apart ? CLIENT_APART_TRIES_MAX : 0;
     operation->shared = submit->shared;
     operation->never_ordered =
         command->ranges.count > 0 ||

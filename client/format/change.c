@@ -53,6 +53,12 @@ json_t *format_position_list_json(const kv_watch_position *positions, uint32_t c
     return json;
 }
 
+/* The form that If-Match and the guard `version` take. */
+static json_t *etag_json(uint64_t version, uint32_t group)
+{
+    return format_text_json("%016llx%04x", (unsigned long long)version, group);
+}
+
 json_t *format_change_json(enum kvctl_encoding encoding, const kv_change *change)
 {
     const bool gap = change->kind == KV_CHANGE_GAP;
@@ -69,6 +75,7 @@ json_t *format_change_json(enum kvctl_encoding encoding, const kv_change *change
     }
     if (change->kind == KV_CHANGE_PUT) {
         json_object_set_new(json, "value", format_bytes_json(encoding, change->value));
+        json_object_set_new(json, "etag", etag_json(change->version, change->version_group));
     }
     return json;
 }
@@ -95,6 +102,7 @@ json_t *format_commit_json(const kv_commit *commit)
     json_t *json = format_event_json("transaction");
     json_object_set_new(json, "version", json_integer((json_int_t)commit->version));
     json_object_set_new(json, "version_group", json_integer(commit->version_group));
+    json_object_set_new(json, "etag", etag_json(commit->version, commit->version_group));
     json_object_set_new(json, "changes", json_array());
     return json;
 }

@@ -156,6 +156,7 @@ bool format_blames_level(const char *error)
 
 const char *format_hint_after(kv_status status, const char *error)
 {
-    const bool has_advice = status == KV_NO_SPACE && strstr(error, "for a checkpoint") != NULL;
+    const bool has_advice = (status == KV_NO_SPACE && strstr(error, "for a checkpoint") != NULL) ||
+                            (status == KV_LOCK_LOST && strstr(error, "still held") != NULL);
     return has_advice || format_blames_level(error) ? "" : format_hint(status);
 }

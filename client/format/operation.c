@@ -4,8 +4,10 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "client/format/json.h"
+#include "client/lib/kv_read.h"
 #include "client/lib/kv_simple.h"
 #include "multicast/base/limits.h"
 
@@ -370,20 +372,15 @@ static bool sets_keys(kv_op_code code)
 #undef X
 }
 
-/* {"ttl": "5m"} as --ttl; a mere number is seconds, as in other stores. */
-static bool ttl_parse(struct kvctl_operation *operation, const json_t *ttl, int64_t *ret_ms)
+/* A mere number is seconds, as in other stores. */
+bool operation_ttl(struct kvctl_operation *operation, const json_t *json, int64_t *ret_ms)
 {
-    uint64_t ms = 0;
     int64_t seconds = 0;
-    if (json_is_string(ttl) && format_ttl_parse(json_string_value(ttl), &ms)) {
-        *ret_ms = (int64_t)ms;
+    if (json_is_string(json) && format_life_parse(json_string_value(json), ret_ms)) {
         return true;
     }
-    if (!operation_integer(operation, "ttl", ttl, 0, KVCTL_TTL_MS_MAX / 1000, &seconds)) {
-        return REFUSE(
-            operation,
-            "\"ttl\" must be whole seconds, or a duration such as \"500ms\" or \"5m\"; at most "
-            "49 days");
+    if (!operation_integer(operation, "ttl", json, 0, KVCTL_LIFE_MS_MAX / 1000, &seconds)) {
+        return REFUSE(operation, "\"ttl\" must be " KVCTL_LIFE_FORM);
     }
     *ret_ms = seconds * 1000;
     return true;
@@ -415,19 +412,33 @@ static bool life_parse(struct kvctl_operation *operation)
          !format_token_parse(json_string_value(session), &operation->op.session))) {
         return REFUSE(operation, "\"session\" must be a lease id such as \"1732700000000.0\"");
     }
-    if (!integer_parse(operation, "ttl_ms", 1, KVCTL_TTL_MS_MAX, &ttl_ms)) {
-        return REFUSE(operation, "\"ttl_ms\" must be an integer from 1 to %u (49 days)",
-                      KVCTL_TTL_MS_MAX);
+    if (!integer_parse(operation, "ttl_ms", 1, KVCTL_LIFE_MS_MAX, &ttl_ms)) {
+        return REFUSE(operation, "\"ttl_ms\" must be an integer from 1 to %lld (136 years)",
+                      (long long)KVCTL_LIFE_MS_MAX);
     }
     const json_t *ttl = json_object_get(operation->request, "ttl");
     if (ttl != NULL && !json_is_null(ttl) && takes_ttl(operation) &&
-        !ttl_parse(operation, ttl, &ttl_ms)) {
+        !operation_ttl(operation, ttl, &ttl_ms)) {
         return false;
     }
-    operation->op.ttl_ms = (uint32_t)ttl_ms;
-    return (session == NULL && ttl_ms == 0) || sets_keys(operation->op.code) ||
-           REFUSE(operation, "%s sets no keys, so it takes no \"ttl_ms\" or \"session\"",
-                  format_op_name(operation->op.code));
+    if ((session != NULL || ttl_ms != 0) && !sets_keys(operation->op.code)) {
+        return REFUSE(operation, "%s sets no keys, so it takes no \"ttl_ms\" or \"session\"",
+                      format_op_name(operation->op.code));
+    }
+    const json_t *keeps = json_object_get(operation->request, "keep_ttl");
+    if (keeps != NULL && sets_keys(operation->op.code) && !json_is_null(keeps) &&
+        !json_is_false(keeps)) {
+        if (!json_is_true(keeps) || ttl_ms != 0 || session != NULL) {
+            return REFUSE(
+                operation,
+                "\"keep_ttl\" must be true or false, and true excludes a TTL and a lease");
+        }
+        ttl_ms = (int64_t)WIRE_TTL_KEPT;
+    }
+    /* With a session, libkv refuses any ttl. */
+    kv_op_set_ttl(&operation->op,
+                  session == NULL ? (uint64_t)ttl_ms : (uint64_t)MIN(ttl_ms, UINT32_MAX));
+    return true;
 }
 
 /* What every request may have: {"stale": true, "timeout_ms": 500}. */
@@ -470,6 +481,7 @@ static void find_ignored(struct kvctl_operation *operation)
     {
         if (is_among(field, known[operation->op.code]) ||
             (strcmp(field, "ttl") == 0 && takes_ttl(operation)) ||
+            (strcmp(field, "keep_ttl") == 0 && sets_keys(operation->op.code)) ||
             (strcmp(field, "lease") == 0 && takes_lease(operation))) {
             continue;
         }
@@ -517,7 +529,7 @@ static bool grant_parse(struct kvctl_operation *operation, bool locks)
     const bool valid = ttl == NULL
                            ? integer_parse(operation, "ttl_ms", 1, KV_LOCK_TTL_MS_MAX, &ttl_ms)
                            : json_object_get(operation->request, "ttl_ms") == NULL &&
-                                 ttl_parse(operation, ttl, &ttl_ms);
+                                 operation_ttl(operation, ttl, &ttl_ms);
     if (!valid || ttl_ms == 0 || ttl_ms > KV_LOCK_TTL_MS_MAX) {
         return REFUSE(
             operation,

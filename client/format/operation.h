@@ -63,6 +63,10 @@ const char *format_op_name(kv_op_code code);
 json_t *format_answer_json(kv_op_code code, kv_status status, const kv_result *result,
                            enum kvctl_encoding encoding, bool present_or_null);
 
+/* Name the step that has failed a transaction, if that is known, in "step" and "text". */
+void format_add_failed_step(const struct kvctl_txn *txn, kv_status status, const kv_result *result,
+                            enum kvctl_encoding encoding, json_t *answer);
+
 /* An answer to a line that is no request. */
 json_t *format_bad_request_json(const char *error);
 

@@ -2,6 +2,7 @@
 /* operation_answer: kv_result to JSON answers. */
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "client/format/operation.h"
 #include "client/lib/kv_simple.h"
@@ -249,6 +250,35 @@ json_t *format_answer_json(kv_op_code code, kv_status status, const kv_result *r
         json_object_set_new(json, "timestamp", timestamp_json(kv_result_timestamp(result)));
     }
     return json;
+}
+
+/* Bytes of a key in a text, before they are escaped. */
+#define KEY_SHOWN_BYTES_MAX 120
+
+void format_add_failed_step(const struct kvctl_txn *txn, kv_status status, const kv_result *result,
+                            enum kvctl_encoding encoding, json_t *answer)
+{
+    enum kvctl_txn_part part;
+    uint32_t index;
+    const kv_step *step = status <= KV_OK || result == NULL
+                              ? NULL
+                              : format_failed_step(txn, kv_result_number(result), &part, &index);
+    if (step == NULL) {
+        return;
+    }
+    const char *branch = part == KVCTL_TXN_THEN ? "ops" : "else";
+    struct kv_buffer key = {0};
+    format_encode(KVCTL_ENCODING_ESCAPE,
+                  kv_bytes_of(step->key.data, MIN(step->key.size, KEY_SHOWN_BYTES_MAX)), &key);
+    json_object_set_new(answer, "step",
+                        json_pack("{ss sI so}", "branch", branch, "index", (json_int_t)index, "key",
+                                  format_bytes_json(encoding, step->key)));
+    json_object_set_new(answer, "text",
+                        format_text_json("%s (step %u, %s '%.*s'); nothing was changed",
+                                         kv_status_text(status), index + 1,
+                                         format_step_form_of(step->code)->word, (int)key.size,
+                                         (const char *)key.data));
+    kv_buffer_close(&key);
 }
 
 json_t *format_bad_request_json(const char *error)

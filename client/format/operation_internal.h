@@ -20,6 +20,9 @@ bool operation_bytes(struct kvctl_operation *operation, const char *field, const
 bool operation_integer(struct kvctl_operation *operation, const char *field, const json_t *json,
                        int64_t min, int64_t max, int64_t *ret);
 
+/* A TTL as seconds or as a duration, in milliseconds; 0 is none. */
+bool operation_ttl(struct kvctl_operation *operation, const json_t *json, int64_t *ret_ms);
+
 /* operation_txn.c: the guards and steps of a transaction, into operation->txn and op. */
 bool operation_txn(struct kvctl_operation *operation);
 

@@ -44,13 +44,8 @@ static bool hex_of(struct kvctl_operation *operation, struct step_place place,
 static bool ttl_of(struct kvctl_operation *operation, struct step_place place, const json_t *json,
                    int64_t *ret_ms)
 {
-    if (operation_integer(operation, place.field, json, 1, KVCTL_TTL_MS_MAX / 1000, ret_ms)) {
-        *ret_ms *= 1000;
-        return true;
-    }
-    const char *wrong =
-        format_step_ttl(json_is_string(json) ? json_string_value(json) : "", ret_ms);
-    return wrong == NULL || REFUSE(operation, "\"%s\"[%zu]: %s", place.field, place.index, wrong);
+    return (operation_ttl(operation, json, ret_ms) && *ret_ms > 0) ||
+           REFUSE(operation, "\"%s\"[%zu]: a TTL is " KVCTL_LIFE_FORM, place.field, place.index);
 }
 
 static bool operands_parse(struct kvctl_operation *operation, struct step_place place,

@@ -57,7 +57,7 @@ static bool time_parse(const char *text, uint64_t max_ms, uint64_t *ret_ms)
         return false;
     }
     for (size_t i = 0; i < sizeof(units) / sizeof(units[0]); i++) {
-        if (strcmp(end, units[i].unit) == 0 && number * units[i].ms <= max_ms) {
+        if (strcmp(end, units[i].unit) == 0 && number <= max_ms / units[i].ms) {
             *ret_ms = number * units[i].ms;
             return true;
         }
@@ -73,6 +73,18 @@ bool format_time_parse(const char *text, uint64_t *ret_ms)
 bool format_ttl_parse(const char *text, uint64_t *ret_ms)
 {
     return time_parse(text, KVCTL_TTL_MS_MAX, ret_ms);
+}
+
+bool format_life_parse(const char *text, int64_t *ret_ms)
+{
+    uint64_t seconds = 0, ms = 0;
+    if (format_number_parse(text, KVCTL_LIFE_MS_MAX / 1000, &seconds)) {
+        ms = 1000 * seconds;
+    } else if (!time_parse(text, KVCTL_LIFE_MS_MAX, &ms)) {
+        return false;
+    }
+    *ret_ms = (int64_t)ms;
+    return ms > 0;
 }
 
 bool format_token_parse(const char *text, kv_token *ret)

@@ -13,6 +13,11 @@
 #define KVCTL_TIME_MS_MAX (24U * 3600U * 1000U)
 #define KVCTL_TTL_MS_MAX  (49U * KVCTL_TIME_MS_MAX)
 
+/* The longest TTL in JSON, in a transaction and over HTTP: 136 years. */
+#define KVCTL_LIFE_MS_MAX (INT64_C(1000) * UINT32_MAX)
+#define KVCTL_LIFE_FORM                                                                            \
+    "whole seconds, or a duration such as 500ms, 5m or 90d; from 1 ms to 136 years"
+
 /* "exchange", "move" or "borrow". */
 bool format_policy_parse(const char *text, kv_policy *ret);
 
@@ -22,6 +27,9 @@ bool format_time_parse(const char *text, uint64_t *ret_ms);
 
 /* As format_time_parse, up to KVCTL_TTL_MS_MAX. */
 bool format_ttl_parse(const char *text, uint64_t *ret_ms);
+
+/* KVCTL_LIFE_FORM, in milliseconds. */
+bool format_life_parse(const char *text, int64_t *ret_ms);
 
 /* A token such as "1732700000000.1". */
 bool format_token_parse(const char *text, kv_token *ret);

@@ -18,6 +18,31 @@ struct wire_range format_hidden_range(bool all)
                : format_reserved_range();
 }
 
+bool format_is_receipt(kv_bytes key)
+{
+    return wire_range_has(format_hidden_range(/* all */ true), format_slice(key));
+}
+
+static bool steps_name_receipt(const kv_step *steps, uint32_t count)
+{
+    bool names = false;
+    for (uint32_t i = 0; i < count && !names; i++) {
+        names = format_is_receipt(steps[i].key);
+    }
+    return names;
+}
+
+bool format_names_receipt(const kv_op *op)
+{
+    bool names = format_is_receipt(op->key) || steps_name_receipt(op->guards, op->guard_count) ||
+                 steps_name_receipt(op->steps, op->step_count) ||
+                 steps_name_receipt(op->otherwise, op->otherwise_count);
+    for (uint32_t i = 0; i < op->count && !names; i++) {
+        names = format_is_receipt(op->keys[i]);
+    }
+    return names;
+}
+
 bool format_hides_change(const kv_change *change, bool all)
 {
     return change->kind != KV_CHANGE_GAP &&

@@ -29,6 +29,10 @@ struct wire_range format_reserved_range(void);
  * requests among them (request_receipt.h). Its bounds are static. */
 struct wire_range format_hidden_range(bool all);
 
+/* Whether a key is a receipt's, and whether an operation names such a key. */
+bool format_is_receipt(kv_bytes key);
+bool format_names_receipt(const kv_op *op);
+
 /* Whether a watch leaves this change out. A gap has no key. */
 bool format_hides_change(const kv_change *change, bool all);
 bool format_hides_commit_change(const kv_commit_change *change, bool all);

@@ -77,21 +77,9 @@ const char *format_step_hex(enum kvctl_operands operands, kv_bytes text, struct 
                    ? NULL
                    : "a version is 20 hex digits, or empty for a key that does not exist";
     }
-    return decoded && ret->size == KV_DIGEST_BYTES ? NULL : "a digest is 48 hex digits";
-}
-
-const char *format_step_ttl(const char *text, int64_t *ret_ms)
-{
-    uint64_t seconds = 0, ms = 0;
-    if (format_number_parse(text, KVCTL_TTL_MS_MAX / 1000, &seconds)) {
-        ms = 1000 * seconds;
-    } else if (!format_ttl_parse(text, &ms)) {
-        ms = 0;
-    }
-    *ret_ms = (int64_t)ms;
-    return ms > 0
+    return decoded && (ret->size == KV_DIGEST_BYTES || ret->size == KVCTL_DIVIDED_DIGEST_BYTES)
                ? NULL
-               : "a TTL is whole seconds, or a duration such as 500ms or 5m; from 1 ms to 49 days";
+               : "a digest is 48 hex digits, or the 98 that a listing has given";
 }
 
 static bool add_step(struct kvctl_txn *txn, enum kvctl_txn_part part, const kv_step *step)
@@ -110,8 +98,32 @@ static bool add_step(struct kvctl_txn *txn, enum kvctl_txn_part part, const kv_s
     return true;
 }
 
+/* A guard for each side of the hidden keys. */
+static bool add_divided(struct kvctl_txn *txn, const kv_step *guard)
+{
+    const uint8_t *digests = guard->expect.data;
+    const struct wire_range range = {format_slice(guard->key), format_slice(guard->value)};
+    const struct wire_range hidden =
+        format_hidden_range(digests[KVCTL_DIVIDED_DIGEST_BYTES - 1] != 0);
+    const struct wire_range sides[] = {format_below(hidden, range), format_above(hidden, range)};
+    bool added = true;
+    for (size_t i = 0; i < COUNT(sides) && added; i++) {
+        /* An empty side is guarded too, so that a digest of another range does not hold. */
+        const struct wire_range side = wire_range_is_empty(sides[i])
+                                           ? (struct wire_range){hidden.from, hidden.from}
+                                           : sides[i];
+        kv_step half = kv_step_of(KV_GUARD_RANGE, format_bytes(side.from), format_bytes(side.to));
+        half.expect = kv_bytes_of(digests + i * KV_DIGEST_BYTES, KV_DIGEST_BYTES);
+        added = add_step(txn, KVCTL_TXN_GUARDS, &half);
+    }
+    return added;
+}
+
 bool format_txn_add(struct kvctl_txn *txn, enum kvctl_txn_part part, const kv_step *step)
 {
+    if (step->code == KV_GUARD_RANGE && step->expect.size == KVCTL_DIVIDED_DIGEST_BYTES) {
+        return add_divided(txn, step);
+    }
     const uint32_t row = txn->counts[part];
     kv_step halves[2];
     if (step->code == KV_STEP_DELETE_RANGE && step->key.size == 0 && step->value.size == 0) {
@@ -137,12 +149,31 @@ bool format_txn_writes(const struct kvctl_txn *txn)
 {
     for (unsigned part = KVCTL_TXN_THEN; part < KVCTL_TXN_PARTS; part++) {
         for (uint32_t i = 0; i < txn->counts[part]; i++) {
-            if (txn->steps[part][i].code != KV_STEP_GET) {
+            if (txn->steps[part][i].code != KV_STEP_GET &&
+                txn->steps[part][i].code != KV_STEP_STAT) {
                 return true;
             }
         }
     }
     return false;
+}
+
+const kv_step *format_failed_step(const struct kvctl_txn *txn, int64_t number,
+                                  enum kvctl_txn_part *ret_part, uint32_t *ret_index)
+{
+    if (number >= 0) {
+        return NULL;
+    }
+    const uint64_t named = (uint64_t)(-1 - number);
+    const enum kvctl_txn_part part = named % 2 == 0 ? KVCTL_TXN_THEN : KVCTL_TXN_ELSE;
+    uint32_t ranges = 0; /* The nodes do not count them among the steps. */
+    while (ranges < txn->counts[part] && txn->steps[part][ranges].code == KV_STEP_DELETE_RANGE) {
+        ranges++;
+    }
+    const uint64_t at = ranges + named / 2;
+    *ret_part = part;
+    *ret_index = (uint32_t)at - (uint32_t)__builtin_popcount(txn->continued[part]);
+    return at < txn->counts[part] ? &txn->steps[part][at] : NULL;
 }
 
 void format_txn_fill(const struct kvctl_txn *txn, kv_op *op)

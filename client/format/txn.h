@@ -25,6 +25,10 @@
 /* Bytes of a text: the largest command (4 MiB) with every byte as \xNN. */
 #define KVCTL_TXN_BYTES_MAX (16 * 1024 * 1024)
 
+/* A digest that leaves the hidden keys out (reserved.h): that of the keys below them, that of those
+ * above, and a byte that is 1 if only the receipts are hidden. */
+#define KVCTL_DIVIDED_DIGEST_BYTES (2 * KV_DIGEST_BYTES + 1)
+
 /* What follows the key. */
 enum kvctl_operands {
     KVCTL_OPERANDS_NONE,
@@ -54,6 +58,7 @@ enum kvctl_operands {
 
 #define KVCTL_STEP_MAP(X)                                                                          \
     X(STEP_GET, "get", NONE, "", "print its value")                                                \
+    X(STEP_STAT, "version", NONE, "", "print its version")                                         \
     X(STEP_PUT, "put", VALUE, " VALUE", "set it")                                                  \
     X(STEP_PUT_IF_ABSENT, "put-if-absent", VALUE, " VALUE",                                        \
       "set it; the transaction fails if it exists")                                                \
@@ -86,9 +91,6 @@ uint32_t format_operand_count(enum kvctl_operands operands);
  * fixed text that says what is wrong. */
 const char *format_step_hex(enum kvctl_operands operands, kv_bytes text, struct kv_buffer *bytes,
                             kv_bytes *ret);
-
-/* The same for a TTL, in *ret_ms. */
-const char *format_step_ttl(const char *text, int64_t *ret_ms);
 
 enum kvctl_txn_part {
     KVCTL_TXN_GUARDS,
@@ -123,6 +125,11 @@ bool format_txn_parse(struct kvctl_txn *txn, enum kvctl_encoding encoding, const
 
 /* Whether a branch has a step that is no read. */
 bool format_txn_writes(const struct kvctl_txn *txn);
+
+/* The step that has failed the transaction, with its branch and its index as the user wrote it.
+ * NULL: the number of its result from kv_submit_read names none. */
+const kv_step *format_failed_step(const struct kvctl_txn *txn, int64_t number,
+                                  enum kvctl_txn_part *ret_part, uint32_t *ret_index);
 
 /* Make it what an operation asks for; op borrows the steps. */
 void format_txn_fill(const struct kvctl_txn *txn, kv_op *op);

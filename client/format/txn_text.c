@@ -250,10 +250,9 @@ static bool take_operands(struct reader *reader, const struct kvctl_step_form *f
     case KVCTL_OPERANDS_VALUE:
     case KVCTL_OPERANDS_TO:
         return decode(reader, words[0], &step->value);
-    case KVCTL_OPERANDS_TTL: {
-        const char *wrong = format_step_ttl(words[0].data, &step->number);
-        return wrong == NULL || REFUSE(reader, "%s: %s", form->word, wrong);
-    }
+    case KVCTL_OPERANDS_TTL:
+        return format_life_parse(words[0].data, &step->number) ||
+               REFUSE(reader, "%s: a TTL is " KVCTL_LIFE_FORM, form->word);
     case KVCTL_OPERANDS_VERSION:
         return hex_of(reader, form, words[0], &step->value);
     case KVCTL_OPERANDS_TO_AND_DIGEST:

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/lib/kv_read.h"
 #include "client/lib/kv_simple.h"
 #include "partition/command/footprint.h"
 #include "client/lib/kv_internal.h"
@@ -197,7 +198,13 @@ static bool kv_is_guard(kv_step_code code)
 
 static bool kv_is_step(kv_step_code code)
 {
-    return code >= KV_STEP_GET && code <= KV_STEP_REPLACE;
+    return (code >= KV_STEP_GET && code <= KV_STEP_REPLACE) || code == KV_STEP_RECORD;
+}
+
+static bool kv_has_records(const kv_client *client)
+{
+    return client->sealed == NULL && client->discovery.welcomes > 0 &&
+           client_level(client->core).number >= WIRE_LEVEL_RECORDS;
 }
 
 _Static_assert(
@@ -229,6 +236,9 @@ static kv_status kv_add_step(kv_client *client, const kv_step *given, bool guard
         return KV_INVALID;
     }
     *ret = (struct wire_step){.kind = (enum wire_step_kind)given->code};
+    if (ret->kind == WIRE_STEP_RECORD && !kv_has_records(client)) {
+        ret->kind = WIRE_STEP_APPEND;
+    }
     switch (wire_step_operands(ret->kind)) {
     case WIRE_OPERANDS_NONE:
         break;
@@ -555,15 +565,20 @@ static bool kv_read_lock(kv_client *client, const kv_op *op)
 static bool kv_read_life(kv_client *client, const kv_op *op)
 {
     struct wire_command *command = client->command;
+    const uint64_t ttl_ms = kv_op_ttl(op);
     if (wire_op_has(command->op, WIRE_TRAIT_GRANTS)) {
-        command->ttl_ms = op->ttl_ms;
-        if (op->ttl_ms == 0 || op->ttl_ms > KV_LOCK_TTL_MS_MAX) {
+        command->ttl_ms = ttl_ms;
+        if (ttl_ms == 0 || ttl_ms > KV_LOCK_TTL_MS_MAX) {
             kv_set_error(client, "the ttl must be 1 to %d ms (one day)", KV_LOCK_TTL_MS_MAX);
             return false;
         }
         return true;
     }
     if (!wire_op_sets(command->op)) {
+        return true;
+    }
+    if (ttl_ms > KV_KEY_TTL_MS_MAX) {
+        command->ttl_ms = ttl_ms;
         return true;
     }
     const bool has_session = op->session.clock != 0;

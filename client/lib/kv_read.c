@@ -114,7 +114,7 @@ static bool may_have_level(const kv_client *client, unsigned level)
 static kv_status submit_reading(struct reading *reading)
 {
     kv_client *client = reading->client;
-    struct kv_variant variant = {.shared = reading->shared};
+    struct kv_variant variant = {.shared = reading->shared, .apart = true};
     kv_op op = {.code = KV_OP_MGET,
                 .key = reading->keys[0],
                 .keys = reading->keys,
@@ -162,6 +162,25 @@ static bool has_valid_keys(const kv_client *client, const kv_op *op)
     return valid;
 }
 
+static bool may_fail(const kv_step *steps, uint32_t count)
+{
+    bool may = false;
+    for (uint32_t i = 0; i < count && steps != NULL && !may; i++) {
+        const kv_step_code code = steps[i].code;
+        may = code == KV_STEP_PUT_IF_ABSENT || code == KV_STEP_CAS || code == KV_STEP_INCR ||
+              code == KV_STEP_END || code == KV_STEP_LAST;
+    }
+    return may;
+}
+
+static int64_t number_for(const kv_client *client, const kv_op *op)
+{
+    const bool names =
+        op->code == KV_OP_TXN && client->sealed == NULL &&
+        (may_fail(op->steps, op->step_count) || may_fail(op->otherwise, op->otherwise_count));
+    return names ? WIRE_TXN_NAMES_STEP : 0;
+}
+
 kv_status kv_submit_read(kv_client *client, const kv_op *op, bool shared, kv_done done,
                          void *context)
 {
@@ -183,5 +202,7 @@ kv_status kv_submit_read(kv_client *client, const kv_op *op, bool shared, kv_don
         }
         free(reading); /* the TXN gets the same refusal, in its own words, or none */
     }
-    return kv_submit_variant(client, op, (struct kv_variant){.shared = shared}, done, context);
+    const struct kv_variant variant = {
+        .shared = shared, .apart = true, .number = number_for(client, op)};
+    return kv_submit_variant(client, op, variant, done, context);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kv_read: reads that kv.h has no form for. For the programs of this tree; no part of libkv's
+/* kv_read: operations that kv.h has no form for. For the programs of this tree; no part of libkv's
  * interface. Threads: the client's. [gate.md, R52]
  *
  * kv_submit writes every TXN to the log, and programs rely on its exact view of expiry. Here a TXN
@@ -10,6 +10,29 @@
 #define CLIENT_LIB_KV_READ_H
 
 #include "client/lib/kv.h"
+#include "partition/command/op.h"
+
+/* The step RECORD of op.h. Below feature level 27 it is an APPEND. */
+#define KV_STEP_RECORD ((kv_step_code)WIRE_STEP_RECORD)
+
+/* kv_op has 32 bits for a ttl. The others go where no lease can be: beside this bit in the group of
+ * a session without a clock. */
+#define KV_TTL_HIGH UINT32_C(0x80000000)
+
+/* Give an operation without a session any ttl of op.h, also WIRE_TTL_KEPT. */
+static inline void kv_op_set_ttl(kv_op *op, uint64_t ms)
+{
+    op->ttl_ms = (uint32_t)ms;
+    if (ms > UINT32_MAX) {
+        op->session = (kv_token){.group = KV_TTL_HIGH | (uint32_t)(ms >> 32)};
+    }
+}
+
+static inline uint64_t kv_op_ttl(const kv_op *op)
+{
+    const uint64_t ms = (uint64_t)(op->session.group ^ KV_TTL_HIGH) << 32 | op->ttl_ms;
+    return op->session.clock == 0 && ms <= WIRE_TTL_KEPT ? ms : op->ttl_ms;
+}
 
 /* Whether an operation is a TXN of GET and STAT steps, with no option that needs the log. */
 static inline bool kv_is_plain_read(const kv_op *op)
@@ -23,10 +46,12 @@ static inline bool kv_is_plain_read(const kv_op *op)
     return reads;
 }
 
-/* As kv_submit, or with `shared` as kv_submit_shared, except for two operations:
+/* As kv_submit, or with `shared` as kv_submit_shared, except for these operations:
  *
- * A plain read, as above. With stale_ok, any replica may answer one that has a single key, or only
- * GET steps on one partition.
+ * A plain read, as above. With stale_ok, any replicas may answer it, or an MGET; the parts of
+ * several partitions are then not of one moment.
+ *
+ * The number of a TXN that a step has failed is that of WIRE_TXN_NAMES_STEP, from feature level 27.
  *
  * KV_OP_LOCKS skips `number` rows; KV_UNSUPPORTED below feature level 21. It may leave out the keys
  * that begin with none of up to 16 `keys`, and the locks other than `token`. */

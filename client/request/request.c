@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "client/lib/kv_read.h"
 #include "client/request/request_lock.h"
@@ -52,7 +53,7 @@ static bool is_in_doubt(const struct kvctl_operation *operation, kv_status statu
 static json_t *explained(json_t *json, const struct kvctl_operation *operation, kv_status status,
                          const struct request_reason *reason)
 {
-    if (json_object_get(json, "error") != NULL) {
+    if (json_object_get(json, "error") != NULL && json_object_get(json, "step") == NULL) {
         json_object_set_new(json, "text",
                             request_reason_json(reason, status, is_in_doubt(operation, status)));
     }
@@ -77,7 +78,8 @@ static json_t *result_json(const struct kvctl_operation *operation, kv_status st
 {
     json_t *json = format_answer_json(operation->op.code, status, result, KVCTL_ENCODING_UTF8,
                                       /* present_or_null */ true);
-    kvctl_txn_join_rows(operation->txn.continued, result, KVCTL_ENCODING_UTF8, json);
+    kvctl_txn_join_rows(&operation->txn, result, KVCTL_ENCODING_UTF8, json);
+    format_add_failed_step(&operation->txn, status, result, KVCTL_ENCODING_UTF8, json);
     if (operation->versions && status == KV_OK) {
         move_versions(json, result);
     }
@@ -106,8 +108,7 @@ void request_run(struct request_caller *caller, const struct kvctl_operation *op
                             &caller->reason);
     kv_result_free(result);
     json_t *rows = json_object_get(ret->answer, "rows");
-    for (int i = 0;
-         caller->receipt != NULL && caller->receipt->written && i < REQUEST_RECEIPT_STEPS; i++) {
+    for (uint32_t i = 0; i < request_receipt_rows(caller); i++) {
         json_array_remove(rows, json_array_size(rows) - 1);
     }
 }
@@ -120,6 +121,42 @@ json_t *request_outcome_json(const struct kvctl_operation *operation,
     if (operation->op.code == KV_OP_TXN && outcome->status == KV_OK) {
         json_object_set_new(answer, "guards_held", json_boolean(outcome->state.met));
     }
+    return answer;
+}
+
+/* The row of step *at, which moves on past both halves of a split one. */
+static json_t *replay_row(const struct kvctl_txn *txn, enum kvctl_txn_part part, uint32_t *at,
+                          kv_slice *rows)
+{
+    const kv_step *step = &txn->steps[part][*at];
+    const uint32_t halves = format_txn_is_continued(txn->continued[part], *at) ? 2 : 1;
+    struct kv_buffer value = {0};
+    json_t *shown = NULL;
+    if (step->code == KV_STEP_DELETE_RANGE) {
+        shown = format_text_json("%lld", (long long)request_replay_count(rows, halves));
+    } else if (!request_row(rows, &value)) {
+        shown = json_null();
+    } else if (step->code == KV_STEP_STAT) {
+        shown = format_bytes_json(KVCTL_ENCODING_HEX,
+                                  kv_bytes_of(value.data, MIN(value.size, KV_VERSION_BYTES)));
+    } else {
+        shown = format_bytes_json(KVCTL_ENCODING_UTF8, kv_bytes_of(value.data, value.size));
+    }
+    kv_buffer_close(&value);
+    *at += halves;
+    return json_pack("[oo]", format_bytes_json(KVCTL_ENCODING_UTF8, step->key), shown);
+}
+
+json_t *request_replay_json(const struct kvctl_operation *operation, bool held, kv_slice rows)
+{
+    const enum kvctl_txn_part part = held ? KVCTL_TXN_THEN : KVCTL_TXN_ELSE;
+    const struct request_outcome outcome = {.status = KV_OK, .state.met = held};
+    json_t *answer = request_outcome_json(operation, &outcome, &(struct request_reason){0});
+    json_t *list = json_array();
+    for (uint32_t at = 0; at < operation->txn.counts[part];) {
+        json_array_append_new(list, replay_row(&operation->txn, part, &at, &rows));
+    }
+    json_object_set_new(answer, "rows", list);
     return answer;
 }
 

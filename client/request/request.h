@@ -26,6 +26,9 @@ json_t *request_outcome_json(const struct kvctl_operation *operation,
                              const struct request_outcome *outcome,
                              const struct request_reason *reason);
 
+/* The same for a transaction, with the rows that its receipt has recorded. */
+json_t *request_replay_json(const struct kvctl_operation *operation, bool held, kv_slice rows);
+
 /* The answer to an operation that has failed with this status. */
 json_t *request_failure_json(const struct kvctl_operation *operation, kv_status status,
                              const struct request_reason *reason);

@@ -56,7 +56,9 @@ static kv_status write_guarded(struct request_caller *caller, const struct reque
                                const kv_step *guard, struct request_key_state *ret)
 {
     const kv_step stat = {.code = KV_STEP_STAT, .key = key->key};
-    kv_step steps[] = {stat, kv_step_of(KV_STEP_PUT, key->key, key->value), stat, stat};
+    kv_step steps[] = {
+        stat, kv_step_of(key->keeps_ttl ? KV_STEP_REPLACE : KV_STEP_PUT, key->key, key->value),
+        stat, stat};
     kv_op op = {.code = KV_OP_TXN,
                 .guards = guard,
                 .guard_count = guard != NULL,
@@ -93,6 +95,23 @@ static kv_status write_guarded(struct request_caller *caller, const struct reque
     }
     kv_result_free(result);
     return status;
+}
+
+json_t *request_key_replay(void *context, bool held, kv_slice rows)
+{
+    enum { LAST_STAT_ROW = 2 };
+    struct kv_buffer stat = {0};
+    uint64_t end_ms = 0;
+    (void)context, (void)held;
+    for (int row = 0; row <= LAST_STAT_ROW; row++) {
+        kv_buffer_clear(&stat);
+        (void)request_row(&rows, &stat);
+    }
+    for (size_t i = KV_VERSION_BYTES; i < stat.size; i++) {
+        end_ms = end_ms << 8 | stat.data[i];
+    }
+    kv_buffer_close(&stat);
+    return json_pack("{sI}", "end", (json_int_t)end_ms);
 }
 
 static kv_step version_guard(const struct request_key *key, const struct request_version *version)

@@ -40,6 +40,7 @@ struct request_key {
     bool deletes;
     kv_bytes value;
     uint64_t ttl_ms;
+    bool keeps_ttl; /* or its lease */
     kv_token lease;
     struct request_condition condition;
 };

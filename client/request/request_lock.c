@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "client/lib/kv_inspect.h"
 #include "client/lib/kv_read.h"
@@ -289,6 +290,68 @@ static kv_token find_holder(struct request_caller *caller, const kv_op *op)
     return search.holder;
 }
 
+/* ---- Keys outside a lock ---- */
+
+/* Whether the lock is held for this key, or without one for any. */
+static bool covers(const kv_result *locks, kv_token token, const kv_bytes *key)
+{
+    struct obstacle held;
+    for (uint32_t row = 0; row < kv_result_count(locks); row++) {
+        if ((key == NULL || compare(kv_result_key(locks, row), *key) == 0) &&
+            format_lock_fields(kv_result_value(locks, row), held.text, held.fields) &&
+            strcmp(held.fields[0], "held") == 0 &&
+            format_token_parse(held.fields[2], &held.token) && held.token.clock == token.clock &&
+            held.token.group == token.group) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* NULL: it has no further key. */
+static const kv_bytes *key_at(const kv_op *op, uint32_t i)
+{
+    if (op->code != KV_OP_TXN) {
+        return i < op->count ? &op->keys[i] : i == 0 ? &op->key : NULL;
+    }
+    const uint32_t step = i - op->guard_count;
+    const uint32_t other = step - op->step_count;
+    return i < op->guard_count           ? &op->guards[i].key
+           : step < op->step_count       ? &op->steps[step].key
+           : other < op->otherwise_count ? &op->otherwise[other].key
+                                         : NULL;
+}
+
+/* KV_LOCK_LOST is also the answer if the lock is held, but not for every key of the operation. */
+static void find_uncovered(struct request_caller *caller, const kv_op *op)
+{
+    struct request_reason reason = caller->reason; /* a failed question must not replace it */
+    const kv_op question = {
+        .code = KV_OP_LOCKS, .token = op->token, .deadline_us = kv_now_us() + QUESTION_US};
+    kv_result *locks = NULL;
+    const kv_bytes *key = NULL;
+    if (caller->execute(caller, &question, &locks) == KV_OK && !kv_result_more(locks) &&
+        covers(locks, op->token, /* key */ NULL)) {
+        for (uint32_t i = 0; (key = key_at(op, i)) != NULL && covers(locks, op->token, key);) {
+            i++;
+        }
+    }
+    if (key != NULL) {
+        struct kv_buffer escaped = {0};
+        format_encode(KVCTL_ENCODING_ESCAPE, *key, &escaped);
+        (void)snprintf(
+            reason.error, sizeof reason.error,
+            "the lock is still held, but it does not cover the key '%.*s'; not executed, "
+            "lock that key too, or write it without the token",
+            (int)MIN(escaped.size, sizeof((struct obstacle *)NULL)->key),
+            (const char *)escaped.data);
+        reason.is_whole = true;
+        kv_buffer_close(&escaped);
+    }
+    kv_result_free(locks);
+    caller->reason = reason;
+}
+
 /* ---- Waiting ---- */
 
 static kv_status execute_once(struct request_caller *caller, const kv_op *op, kv_result **ret)
@@ -372,6 +435,9 @@ kv_status request_execute(struct request_caller *caller, const kv_op *op, kv_res
     }
     sent.no_wait = op->no_wait || (writes && policy.write == REQUEST_REFUSES);
     const kv_status status = execute_once(caller, &sent, ret);
+    if (status == KV_LOCK_LOST && (is_write_on_keys(op) || is_read_on_keys(op))) {
+        find_uncovered(caller, op);
+    }
     const bool queued = status == KV_IN_DOUBT && op->code != KV_OP_LOCK;
     const bool held = request_may_be_locked(&sent, status, caller->reason.error) &&
                       find_holder(caller, op).clock != 0;

@@ -7,21 +7,41 @@
 #include <string.h>
 
 #include "client/request/request.h"
+#include "client/request/request_level.h"
 #include "client/request/request_lock.h"
 #include "multicast/base/assert.h"
 
+/* A digest covers at most so many hidden keys. They count against the limit of a range guard. */
+#define DIGEST_HIDDEN_KEYS_MAX 100
+
 /* ---- Deleting ---- */
+
+static uint64_t number_of(kv_slice digits)
+{
+    uint64_t number = 0;
+    for (size_t i = 0; i < digits.size; i++) {
+        number = 10 * number + (uint64_t)(digits.data[i] - '0');
+    }
+    return number;
+}
 
 int64_t request_deleted_count(const kv_result *result, uint32_t row, uint32_t count)
 {
     uint64_t sum = 0;
     for (uint32_t step = row; step < row + count; step++) {
-        const kv_slice digits = format_slice(kv_result_value(result, step));
-        uint64_t number = 0;
-        for (size_t i = 0; i < digits.size; i++) {
-            number = 10 * number + (uint64_t)(digits.data[i] - '0');
-        }
-        sum += number;
+        sum += number_of(format_slice(kv_result_value(result, step)));
+    }
+    return (int64_t)sum;
+}
+
+int64_t request_replay_count(kv_slice *rows, uint32_t count)
+{
+    uint64_t sum = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        struct kv_buffer digits = {0};
+        (void)request_row(rows, &digits);
+        sum += number_of(kv_buffer_slice(&digits));
+        kv_buffer_close(&digits);
     }
     return (int64_t)sum;
 }
@@ -34,14 +54,19 @@ kv_bytes kvctl_deleted_text(const kv_result *result, uint32_t row,
     return kv_bytes_of(room, strlen(room));
 }
 
-void kvctl_txn_join_rows(const uint32_t continued[KVCTL_TXN_PARTS], const kv_result *result,
+void kvctl_txn_join_rows(const struct kvctl_txn *txn, const kv_result *result,
                          enum kvctl_encoding encoding, json_t *answer)
 {
     json_t *rows = json_object_get(answer, "rows");
     const bool held = json_is_true(json_object_get(answer, "guards_held"));
-    const uint32_t of_branch = continued[held ? KVCTL_TXN_THEN : KVCTL_TXN_ELSE];
+    const enum kvctl_txn_part part = held ? KVCTL_TXN_THEN : KVCTL_TXN_ELSE;
     for (uint32_t row = (uint32_t)json_array_size(rows); row-- > 0;) {
-        if (format_txn_is_continued(of_branch, row)) {
+        if (row < txn->counts[part] && txn->steps[part][row].code == KV_STEP_STAT &&
+            kv_result_present(result, row)) {
+            json_array_set_new(
+                json_array_get(rows, row), 1,
+                format_bytes_json(KVCTL_ENCODING_HEX, kv_result_version(result, row)));
+        } else if (format_txn_is_continued(txn->continued[part], row)) {
             char room[KVCTL_DELETED_TEXT_BYTES];
             json_t *count = format_bytes_json(encoding, kvctl_deleted_text(result, row, room));
             json_array_set_new(json_array_get(rows, row), 1, count);
@@ -149,10 +174,34 @@ static bool has_reserved(const struct request_range *range, const kv_result *pag
 /* The keys that were left out add only to the digest. */
 static void take_reserved(struct request_range *range, const kv_result *count)
 {
-    json_t *digest = format_bytes_json(KVCTL_ENCODING_HEX, kv_result_digest(count));
-    range->json = format_pages_join(
-        json_pack("{s[] s[] so}", "result", "versions", "digest", digest), range->json);
+    static const uint8_t none[KV_DIGEST_BYTES];
+    if (kv_result_number(count) > DIGEST_HIDDEN_KEYS_MAX) {
+        range->first_digest = json_incref(json_object_get(range->json, "digest"));
+        json_object_set_new(range->json, "digest",
+                            format_bytes_json(KVCTL_ENCODING_HEX, kv_bytes_of(none, sizeof none)));
+    } else {
+        json_t *digest = format_bytes_json(KVCTL_ENCODING_HEX, kv_result_digest(count));
+        range->json = format_pages_join(
+            json_pack("{s[] s[] so}", "result", "versions", "digest", digest), range->json);
+    }
     begin_second_side(range);
+}
+
+static void finish(struct request_range *range)
+{
+    range->phase = REQUEST_RANGE_DONE;
+    if (range->first_digest == NULL) {
+        return;
+    }
+    const bool reverse = range->asked.code == KV_OP_SCAN_REVERSE;
+    const char *first = json_string_value(range->first_digest);
+    const char *second = json_string_value(json_object_get(range->json, "digest"));
+    json_object_set_new(range->json, "digest",
+                        format_text_json("%s%s%02x", reverse ? second : first,
+                                         reverse ? first : second,
+                                         range->reserved == REQUEST_RESERVED_SHOWN));
+    json_decref(range->first_digest);
+    range->first_digest = NULL;
 }
 
 static void add_page(struct request_range *range, const kv_result *page)
@@ -182,7 +231,7 @@ bool request_range_take(struct request_range *range, kv_status status, const kv_
     KV_ASSERT(range->phase != REQUEST_RANGE_DONE);
     range->status = status;
     if (status != KV_OK) {
-        range->phase = REQUEST_RANGE_DONE;
+        finish(range);
         return false;
     }
     if (range->phase == REQUEST_RANGE_BETWEEN) {
@@ -195,7 +244,7 @@ bool request_range_take(struct request_range *range, kv_status status, const kv_
     }
     add_page(range, page);
     if (!range->more || !set_page_limit(range) || (range->limit == 0 && range->cursor.more)) {
-        range->phase = REQUEST_RANGE_DONE;
+        finish(range);
     } else if (!range->cursor.more && range->reserved != REQUEST_RESERVED_UNREAD &&
                json_object_get(range->json, "digest") != NULL) {
         range->phase = REQUEST_RANGE_BETWEEN;
@@ -234,13 +283,17 @@ kv_status request_range_read(struct request_range *range, const kv_op *op, kv_re
 
 /* ---- For callers ---- */
 
-/* It borrows from the query and from `end`. */
-static kv_op bounds_of(const struct request_range_query *query, struct kv_buffer *end)
+struct wire_range request_range_of(const struct request_range_query *query, struct kv_buffer *end)
 {
     format_prefix_end(query->prefix, end);
-    const struct wire_range range =
-        wire_range_common((struct wire_range){format_slice(query->prefix), kv_buffer_slice(end)},
-                          (struct wire_range){format_slice(query->from), format_slice(query->to)});
+    return wire_range_common(
+        (struct wire_range){format_slice(query->prefix), kv_buffer_slice(end)},
+        (struct wire_range){format_slice(query->from), format_slice(query->to)});
+}
+
+static kv_op bounds_of(const struct request_range_query *query, struct kv_buffer *end)
+{
+    const struct wire_range range = request_range_of(query, end);
     return (kv_op){
         .code = KV_OP_SCAN, .from = format_bytes(range.from), .to = format_bytes(range.to)};
 }
@@ -250,15 +303,75 @@ static kv_status read_cluster(void *caller, const kv_op *op, kv_result **ret)
     return request_execute(caller, op, ret);
 }
 
-static kv_status read_in_snapshot(struct request_caller *caller, const char *name, const kv_op *op,
+static void add_name(const struct request_range_query *query, const struct request_level *level,
+                     struct request_range *page)
+{
+    json_t *name = format_bytes_json(page->encoding, format_bytes(level->name));
+    const kv_bytes value = kv_result_value(level->cursor.page, level->row);
+    page->count++;
+    page->bytes += level->name.size + (level->is_key ? value.size : 0);
+    if (!level->is_key) {
+        json_array_append_new(json_object_get(page->json, "prefixes"), name);
+        return;
+    }
+    json_array_append_new(json_object_get(page->json, "result"),
+                          query->keys_only
+                              ? json_pack("[o]", name)
+                              : json_pack("[oo]", name, format_bytes_json(page->encoding, value)));
+    if (query->versions) {
+        json_array_append_new(json_object_get(page->json, "versions"),
+                              format_bytes_json(KVCTL_ENCODING_HEX,
+                                                kv_result_version(level->cursor.page, level->row)));
+    }
+}
+
+/* Without a limit it takes as many bytes as one page would have. */
+static kv_status read_level(const struct request_range_query *query, const kv_op *op,
+                            kv_reader *read, void *source, struct request_range *page)
+{
+    struct request_level level = {.front = query->prefix.size,
+                                  .delimiter = format_slice(query->delimiter),
+                                  .hidden = hidden_of(page)};
+    const uint64_t limit = page->limit != 0 ? page->limit : KV_SCAN_ROWS_MAX;
+    const size_t bytes_max = page->limit != 0 ? page->bytes_max : KV_SCAN_BYTES_MAX;
+    page->json = format_answer_json(KV_OP_SCAN, KV_OK, /* result */ NULL, page->encoding, false);
+    json_object_update_new(page->json, json_pack("{s[] s[]}", "result", "prefixes"));
+    if (query->versions) {
+        json_object_set_new(page->json, "versions", json_array());
+    }
+    kv_cursor_init(&level.cursor, read, source, op);
+    level.cursor.op.code = code_to_read(page, op->code);
+    bool more = request_level_next(&level);
+    while (more && page->count < limit && page->bytes < bytes_max) {
+        add_name(query, &level, page);
+        more = request_level_next(&level);
+    }
+    json_object_set_new(page->json, "more", json_boolean(more));
+    if (more) {
+        json_object_set_new(page->json, "after",
+                            format_bytes_json(KVCTL_ENCODING_HEX, format_bytes(level.name)));
+    }
+    return kv_cursor_finish(&level.cursor);
+}
+
+static kv_status read_listing(const struct request_range_query *query, const kv_op *op,
+                              kv_reader *read, void *source, struct request_range *page)
+{
+    return query->delimiter.size > 0 ? read_level(query, op, read, source, page)
+                                     : request_range_read(page, op, read, source);
+}
+
+static kv_status read_in_snapshot(struct request_caller *caller,
+                                  const struct request_range_query *query, const kv_op *op,
                                   struct request_range *page)
 {
+    const char *name = query->snapshot;
     const bool opens = name == NULL || strcmp(name, "new") == 0;
     kv_snapshot *snapshot = NULL;
     kv_status status = opens ? kv_snapshot_open(caller->client, op->from, op->to, 0, &snapshot)
                              : kv_snapshot_attach(caller->client, name, &snapshot);
     if (status == KV_OK) {
-        status = request_range_read(page, op, kv_read_snapshot, snapshot);
+        status = read_listing(query, op, kv_read_snapshot, snapshot, page);
     }
     if (status != KV_OK) {
         request_caller_note(caller, caller->client);
@@ -286,8 +399,8 @@ kv_status request_range_list(struct request_caller *caller, const struct request
     const bool plain = !in_snapshot && !query->reverse;
     struct request_range page = request_range_for_json(&op, query->all);
     page.keys_only = query->keys_only;
-    const kv_status status = in_snapshot ? read_in_snapshot(caller, query->snapshot, &op, &page)
-                                         : request_range_read(&page, &op, read_cluster, caller);
+    const kv_status status = in_snapshot ? read_in_snapshot(caller, query, &op, &page)
+                                         : read_listing(query, &op, read_cluster, caller, &page);
     if (status == KV_OK) {
         *ret = plain ? json_pack("{sn}", "id") : json_object();
         json_object_update(*ret, page.json);
@@ -320,6 +433,20 @@ kv_status request_range_delete(struct request_caller *caller,
     kv_result_free(result);
     kv_buffer_close(&end);
     return status;
+}
+
+json_t *request_range_replay_json(const struct request_range_query *query, kv_slice rows)
+{
+    struct kv_buffer end = {0};
+    const kv_op range = bounds_of(query, &end);
+    const kv_step asked = kv_step_of(KV_STEP_DELETE_RANGE, range.from, range.to);
+    kv_step steps[2];
+    const int64_t count = request_replay_count(&rows, format_split_range_delete(&asked, steps));
+    json_t *json = format_answer_json(KV_OP_DELETE_RANGE, KV_OK, /* result */ NULL,
+                                      KVCTL_ENCODING_UTF8, false);
+    json_object_set_new(json, "result", json_integer(count));
+    kv_buffer_close(&end);
+    return json;
 }
 
 kv_status request_snapshot_close(struct request_caller *caller, const char *name)

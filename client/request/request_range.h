@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* request_range: one answer to a scan, count or range delete that went around the reserved keys
  * (reserved.h). A digest still covers those keys, because the nodes check a range guard against the
- * whole range. One thread at a time uses an answer. */
+ * whole range. If they are many, it is a divided one (txn.h) instead. One thread at a time uses an
+ * answer. */
 #ifndef CLIENT_REQUEST_REQUEST_RANGE_H
 #define CLIENT_REQUEST_REQUEST_RANGE_H
 
@@ -15,15 +16,18 @@
 /* How many keys so many steps have deleted, from this row on. */
 int64_t request_deleted_count(const kv_result *result, uint32_t row, uint32_t count);
 
+/* The same for the next rows that a receipt has recorded, which it takes. */
+int64_t request_replay_count(kv_slice *rows, uint32_t count);
+
 /* The number of keys that the two halves of a split step have deleted, as the text of a row.
  * It borrows from `room`. */
 enum { KVCTL_DELETED_TEXT_BYTES = 24 };
 kv_bytes kvctl_deleted_text(const kv_result *result, uint32_t row,
                             char room[KVCTL_DELETED_TEXT_BYTES]);
 
-/* Make one row of the two halves of each split step, in the JSON answer to a transaction.
- * `continued` is that of its struct kvctl_txn. */
-void kvctl_txn_join_rows(const uint32_t continued[KVCTL_TXN_PARTS], const kv_result *result,
+/* In the JSON answer to a transaction, make one row of the two halves of each split step, and show
+ * versions in hex. */
+void kvctl_txn_join_rows(const struct kvctl_txn *txn, const kv_result *result,
                          enum kvctl_encoding encoding, json_t *answer);
 
 /* Whether a reader leaves the reserved keys out; none gets the receipts. An interactive
@@ -60,7 +64,8 @@ struct request_range {
         REQUEST_RANGE_DONE
     } phase;
     kv_op asked;
-    kv_cursor cursor; /* unless it is done, its `op` is the next read */
+    json_t *first_digest; /* of the first side of a divided one; else NULL */
+    kv_cursor cursor;     /* unless it is done, its `op` is the next read */
 };
 
 /* The settings for an answer in JSON that is held whole. `all`: also the reserved keys. */
@@ -86,18 +91,26 @@ kv_status request_range_read(struct request_range *range, const kv_op *op, kv_re
 /* The part of the prefix between `from` and `to`. */
 struct request_range_query {
     kv_bytes prefix, from, to;
-    bool all; /* as above */
+    kv_bytes delimiter; /* not empty: it lists one level of names (request_level.h) */
+    bool all;           /* as above */
     bool reverse, count, versions, keys_only;
     uint32_t limit;
     const char *snapshot; /* a name, "new", or NULL */
 };
 
-/* One page or count. The caller needs a client of its own. */
+/* The range borrows from the query and from `end`. */
+struct wire_range request_range_of(const struct request_range_query *query, struct kv_buffer *end);
+
+/* One page or count. With a delimiter, "prefixes" has the names that are no keys, and "after" has
+ * the next page's `from` in hex, if there is one. The caller needs a client of its own. */
 kv_status request_range_list(struct request_caller *caller, const struct request_range_query *query,
                              json_t **ret);
 
 kv_status request_range_delete(struct request_caller *caller,
                                const struct request_range_query *query, json_t **ret);
+
+/* Its answer, from the rows that its receipt has recorded. */
+json_t *request_range_replay_json(const struct request_range_query *query, kv_slice rows);
 
 /* The caller needs a client of its own. */
 kv_status request_snapshot_close(struct request_caller *caller, const char *name);

@@ -4,7 +4,9 @@
  * receipt is first created as a claim. If the gateway then fails, the outcome stays in doubt.
  *
  * A receipt is a JSON object. "request" is the request's hash. A claim has "until", the Unix ms
- * after which it is no longer in progress. Any other has the fields of its outcome. */
+ * after which it is no longer in progress. Any other has the fields of its outcome. The transaction
+ * itself records "rows" (op.h). A second write then replaces them with the whole "answer", which
+ * gateways of 0.6 can read too. */
 #include "client/request/request_receipt.h"
 
 #include <string.h>
@@ -12,11 +14,18 @@
 #include "client/format/line.h"
 #include "client/format/removal.h"
 #include "client/format/reserved.h"
+#include "client/lib/kv_read.h"
 #include "client/request/request_lock.h"
 #include "multicast/base/assert.h"
 
 /* A claim is in progress for so many timeouts: its own, the write's and the outcome's. */
 #define CLAIM_TIMEOUTS 3
+
+/* Steps that create a receipt and let it expire; and with the one that records the rows. */
+enum { RECEIPT_STEPS = 2, RECORDING_STEPS = 3 };
+
+#define ROWS_FRONT ",\"rows\":\""
+#define ROWS_END   "\"}"
 
 static kv_bytes bytes_of(const struct kv_buffer *buffer)
 {
@@ -46,13 +55,25 @@ static struct kv_buffer value_of(const struct request_receipt *receipt, json_t *
     return value;
 }
 
-/* It gets its version and its time from the receipt's own. */
+/* It gets its version and its time from the receipt's own. RECORD supplies the end of one that is
+ * to have rows. */
 static struct kv_buffer branch_value(const struct request_receipt *receipt,
                                      const struct request_key_state *state)
 {
-    return value_of(receipt,
-                    json_pack("{si sb sb sI}", "status", KV_OK, "met", state->met, "existed",
-                              state->existed, "ttl", (json_int_t)state->end_ms));
+    struct kv_buffer value =
+        value_of(receipt, json_pack("{si sb sb sI}", "status", KV_OK, "met", state->met, "existed",
+                                    state->existed, "ttl", (json_int_t)state->end_ms));
+    if (receipt->replay != NULL) {
+        value.size -= strlen("}\n");
+        kv_buffer_append(&value, ROWS_FRONT, strlen(ROWS_FRONT));
+    }
+    return value;
+}
+
+static bool has_small_answer(const struct request_outcome *outcome)
+{
+    return outcome->answer != NULL &&
+           json_dumpb(outcome->answer, NULL, 0, JSON_COMPACT) <= REQUEST_ANSWER_BYTES_MAX;
 }
 
 static struct kv_buffer outcome_value(const struct request_receipt *receipt,
@@ -62,8 +83,7 @@ static struct kv_buffer outcome_value(const struct request_receipt *receipt,
     json_t *fields = json_pack("{si sb sb sI so}", "status", outcome->status, "met", state->met,
                                "existed", state->existed, "end", (json_int_t)state->end_ms,
                                "version", hex_json(state->version.bytes, state->version.size));
-    if (outcome->answer != NULL &&
-        json_dumpb(outcome->answer, NULL, 0, JSON_COMPACT) <= REQUEST_ANSWER_BYTES_MAX) {
+    if (has_small_answer(outcome)) {
         json_object_set(fields, "answer", outcome->answer);
     }
     return value_of(receipt, fields);
@@ -86,8 +106,8 @@ static void read_outcome(const json_t *fields, const struct request_key_state *o
     ret->state = (struct request_key_state){
         json_is_true(json_object_get(fields, "met")),
         json_is_true(json_object_get(fields, "existed")), own->version,
-        ttl_ms > 0 && ttl_ms <= KVCTL_TTL_MS_MAX ? own->end_ms - (REQUEST_RECEIPT_MS - ttl_ms)
-                                                 : integer_of(fields, "end")};
+        ttl_ms > 0 && ttl_ms <= KVCTL_LIFE_MS_MAX ? own->end_ms - (REQUEST_RECEIPT_MS - ttl_ms)
+                                                  : integer_of(fields, "end")};
     if (json_is_object(json_object_get(fields, "answer"))) {
         ret->answer = json_incref(json_object_get(fields, "answer"));
     }
@@ -103,6 +123,18 @@ static void read_outcome(const json_t *fields, const struct request_key_state *o
     kv_buffer_close(&bytes);
 }
 
+bool request_row(kv_slice *rows, struct kv_buffer *ret)
+{
+    const uint8_t *comma = rows->size == 0 ? NULL : memchr(rows->data, ',', rows->size);
+    const kv_bytes hex = kv_bytes_of(rows->data, comma == NULL ? 0 : (size_t)(comma - rows->data));
+    const char *why;
+    if (comma == NULL) {
+        return false;
+    }
+    *rows = kv_slice_of(comma + 1, rows->size - hex.size - 1);
+    return format_decode(KVCTL_ENCODING_HEX, hex, ret, &why);
+}
+
 static enum request_repeat repeat(struct request_caller *caller,
                                   const struct request_receipt *receipt, kv_bytes value,
                                   const struct request_key_state *own, struct request_outcome *ret)
@@ -115,6 +147,13 @@ static enum request_repeat repeat(struct request_caller *caller,
                                                                  : REQUEST_REPEATED;
     if (kind == REQUEST_REPEATED) {
         read_outcome(fields, own, ret);
+    }
+    const json_t *rows = json_object_get(fields, "rows");
+    if (kind == REQUEST_REPEATED && ret->status == KV_OK && ret->answer == NULL &&
+        receipt->replay != NULL && json_string_length(rows) > 0) {
+        ret->answer =
+            receipt->replay(receipt->context, ret->state.met,
+                            kv_slice_of(json_string_value(rows), json_string_length(rows)));
     }
     if (kind == REQUEST_REPEATED && ret->status == KV_IN_DOUBT) {
         caller->reason = (struct request_reason){
@@ -149,19 +188,18 @@ static enum request_repeat look_up(struct request_caller *caller,
 }
 
 static void fill_steps(const struct request_receipt *receipt, kv_step_code code,
-                       const struct kv_buffer *value, kv_step ret[REQUEST_RECEIPT_STEPS])
+                       const struct kv_buffer *value, kv_step ret[RECEIPT_STEPS])
 {
     ret[0] = kv_step_of(code, bytes_of(&receipt->key), bytes_of(value));
     ret[1] = kv_step_number(KV_STEP_LAST, bytes_of(&receipt->key), REQUEST_RECEIPT_MS);
 }
 
 /* The reason for the request's own failure stays, unless `explains`. */
-static kv_status execute(struct request_caller *caller, const kv_op *op, bool explains)
+static kv_status execute(struct request_caller *caller, const kv_op *op, bool explains,
+                         kv_result **ret)
 {
     const struct request_reason reason = caller->reason;
-    kv_result *result = NULL;
-    const kv_status status = request_execute(caller, op, &result);
-    kv_result_free(result);
+    const kv_status status = request_execute(caller, op, ret);
     caller->reason = explains ? caller->reason : reason;
     return status;
 }
@@ -170,15 +208,19 @@ static kv_status execute(struct request_caller *caller, const kv_op *op, bool ex
 static kv_status store(struct request_caller *caller, const struct request_receipt *receipt,
                        kv_step_code code, const struct kv_buffer *value)
 {
-    kv_step steps[REQUEST_RECEIPT_STEPS];
+    kv_step steps[RECEIPT_STEPS];
+    kv_result *result = NULL;
     fill_steps(receipt, code, value, steps);
     const kv_step mark = format_removal_mark(bytes_of(&receipt->key));
     const kv_op op = {.code = KV_OP_TXN,
                       .guards = &mark,
                       .guard_count = receipt->removes ? 1 : 0,
                       .steps = steps,
-                      .step_count = REQUEST_RECEIPT_STEPS};
-    return execute(caller, &op, /* explains */ code == KV_STEP_PUT_IF_ABSENT);
+                      .step_count = RECEIPT_STEPS};
+    const kv_status status =
+        execute(caller, &op, /* explains */ code == KV_STEP_PUT_IF_ABSENT, &result);
+    kv_result_free(result);
+    return status;
 }
 
 /* Only for a receipt of this request. If it fails, a repeat learns less. */
@@ -192,15 +234,27 @@ static void complete(struct request_caller *caller, const struct request_receipt
 
 /* ---- In the request's own transaction ---- */
 
+static uint32_t steps_of(const struct request_receipt *receipt)
+{
+    return receipt->replay != NULL ? RECORDING_STEPS : RECEIPT_STEPS;
+}
+
+uint32_t request_receipt_rows(const struct request_caller *caller)
+{
+    return caller->receipt != NULL && caller->receipt->written ? steps_of(caller->receipt) : 0;
+}
+
 /* The caller frees it. */
 static kv_step *with_receipt(const struct request_receipt *receipt, const kv_step *steps,
                              uint32_t count, const struct kv_buffer *value)
 {
-    kv_step *all = kv_alloc((count + REQUEST_RECEIPT_STEPS) * sizeof *all);
+    kv_step *all = kv_alloc((count + RECORDING_STEPS) * sizeof *all);
     for (uint32_t i = 0; i < count; i++) {
         all[i] = steps[i];
     }
     fill_steps(receipt, KV_STEP_PUT_IF_ABSENT, value, all + count);
+    all[count + RECEIPT_STEPS] = kv_step_of(KV_STEP_RECORD, bytes_of(&receipt->key),
+                                            kv_bytes_of(ROWS_END, strlen(ROWS_END)));
     return all;
 }
 
@@ -253,10 +307,10 @@ kv_status request_write(struct request_caller *caller, const kv_op *op,
         sent.guard_count++;
     }
     sent.steps = steps;
-    sent.step_count += REQUEST_RECEIPT_STEPS;
+    sent.step_count += steps_of(receipt);
     if (op->otherwise_count > 0) {
         sent.otherwise = others;
-        sent.otherwise_count += REQUEST_RECEIPT_STEPS;
+        sent.otherwise_count += steps_of(receipt);
     }
     const kv_status status = request_execute(caller, &sent, ret);
     receipt->written = status == KV_OK && (kv_result_number(*ret) == 1 || op->otherwise_count > 0);
@@ -290,7 +344,7 @@ static enum request_repeat conclude(struct request_caller *caller,
                                     const struct request_receipt *receipt,
                                     struct request_outcome *outcome)
 {
-    if (receipt->written && outcome->answer != NULL) {
+    if (receipt->written && has_small_answer(outcome)) {
         complete(caller, receipt, outcome);
     }
     if (receipt->written || !is_final(outcome->status)) {
@@ -305,14 +359,52 @@ static enum request_repeat conclude(struct request_caller *caller,
 /* ---- With a claim ---- */
 
 /* The claim of another request has another nonce. */
-static void withdraw(struct request_caller *caller, const struct request_receipt *receipt,
-                     const struct kv_buffer *claim)
+kv_op request_settlement_op(const struct request_settlement *settlement,
+                            kv_step room[REQUEST_SETTLEMENT_STEPS])
 {
-    const kv_step guard = kv_step_of(KV_GUARD_EQ, bytes_of(&receipt->key), bytes_of(claim));
-    const kv_step step = {.code = KV_STEP_DELETE, .key = guard.key};
-    const kv_op op = {
-        .code = KV_OP_TXN, .guards = &guard, .guard_count = 1, .steps = &step, .step_count = 1};
-    (void)execute(caller, &op, /* explains */ false);
+    const bool withdraws = settlement->outcome.size == 0;
+    const bool marks = settlement->removes && !withdraws;
+    room[0] = format_removal_mark(settlement->key);
+    room[1] = kv_step_of(KV_GUARD_EQ, settlement->key, settlement->claim);
+    room[2] =
+        kv_step_of(withdraws ? KV_STEP_DELETE : KV_STEP_PUT, settlement->key, settlement->outcome);
+    room[3] = kv_step_number(KV_STEP_LAST, settlement->key, REQUEST_RECEIPT_MS);
+    return (kv_op){.code = KV_OP_TXN,
+                   .guards = marks ? &room[0] : &room[1],
+                   .guard_count = marks ? 2 : 1,
+                   .steps = &room[2],
+                   .step_count = withdraws ? 1 : 2};
+}
+
+bool request_is_settled(const struct request_settlement *settlement, kv_status status,
+                        const kv_result *result, int64_t sent_ms)
+{
+    return status == KV_OK &&
+           (kv_result_number(result) == 1 || sent_ms >= settlement->arrives_by_ms);
+}
+
+/* False: the claim may stand for good. */
+static bool settle(struct request_caller *caller, const struct request_receipt *receipt,
+                   const struct request_settlement *settlement)
+{
+    kv_step steps[REQUEST_SETTLEMENT_STEPS];
+    const kv_op op = request_settlement_op(settlement, steps);
+    kv_result *result = NULL;
+    const kv_status status = execute(caller, &op, /* explains */ false, &result);
+    const bool is_settled = request_is_settled(settlement, status, result, receipt->now_ms);
+    kv_result_free(result);
+    return is_settled ||
+           (receipt->defer != NULL && receipt->defer(receipt->defer_context, settlement));
+}
+
+/* A refusal invites a repeat, which would find the claim. */
+static void admit_claim(struct request_caller *caller, struct request_outcome *outcome)
+{
+    json_decref(outcome->answer);
+    *outcome = (struct request_outcome){.status = KV_IN_DOUBT};
+    caller->reason = (struct request_reason){
+        "not executed, but the Idempotency-Key could not be freed; try again with a new key",
+        .is_whole = true};
 }
 
 static enum request_repeat run_claimed(struct request_caller *caller,
@@ -330,10 +422,18 @@ static enum request_repeat run_claimed(struct request_caller *caller,
     } else {
         kind = yield(caller, receipt, stored, ret);
     }
+    struct request_settlement settlement = {.key = bytes_of(&receipt->key),
+                                            .claim = bytes_of(&claim),
+                                            .removes = receipt->removes,
+                                            .arrives_by_ms = stored == KV_OK ? 0 : until};
     if (stored == KV_OK && (is_final(ret->status) || kv_status_in_doubt(ret->status))) {
-        complete(caller, receipt, ret);
-    } else if (stored == KV_OK || kv_status_in_doubt(stored)) {
-        withdraw(caller, receipt, &claim);
+        struct kv_buffer outcome = outcome_value(receipt, ret);
+        settlement.outcome = bytes_of(&outcome);
+        (void)settle(caller, receipt, &settlement);
+        kv_buffer_close(&outcome);
+    } else if ((stored == KV_OK || kv_status_in_doubt(stored)) &&
+               !settle(caller, receipt, &settlement)) {
+        admit_claim(caller, ret);
     }
     kv_buffer_close(&claim);
     return kind;
@@ -363,6 +463,7 @@ enum request_repeat request_once(struct request_caller *caller, struct request_r
 {
     const kv_slice prefix = format_hidden_range(/* all */ true).from;
     *ret = (struct request_outcome){0};
+    receipt->context = context;
     kv_buffer_append(&receipt->key, prefix.data, prefix.size);
     kv_buffer_append(&receipt->key, receipt->user, strlen(receipt->user) + 1);
     format_encode(KVCTL_ENCODING_HEX, kv_bytes_of(receipt->key_hash, REQUEST_HASH_BYTES),

@@ -23,6 +23,25 @@ struct request_outcome {
     json_t *answer;                 /* may be NULL; whoever gets the outcome frees it */
 };
 
+/* What ends a claim: its outcome, or without one its withdrawal. */
+struct request_settlement {
+    kv_bytes key, claim, outcome;
+    bool removes;
+    int64_t arrives_by_ms; /* Unix time until which the claim may still arrive; 0: it is stored */
+};
+
+/* The TXN borrows from the settlement and from `room`. */
+enum { REQUEST_SETTLEMENT_STEPS = 4 };
+kv_op request_settlement_op(const struct request_settlement *settlement,
+                            kv_step room[REQUEST_SETTLEMENT_STEPS]);
+
+/* Whether this answer to that TXN, which was sent at this Unix time, makes another one needless. */
+bool request_is_settled(const struct request_settlement *settlement, kv_status status,
+                        const kv_result *result, int64_t sent_ms);
+
+/* Copies a settlement, to send it until it is settled. False: there is no room for it. */
+typedef bool (*request_defer)(void *context, const struct request_settlement *settlement);
+
 /* Executes the request, with request_write for its one write. It may be called again if that write
  * was not executed. `ret` begins as zero. */
 typedef void (*request_action)(void *context, struct request_outcome *ret);
@@ -32,9 +51,16 @@ struct request_receipt {
     uint8_t key_hash[REQUEST_HASH_BYTES], request_hash[REQUEST_HASH_BYTES];
     uint8_t nonce[REQUEST_HASH_BYTES]; /* random */
     int64_t now_ms;                    /* Unix time */
-    bool removes; /* The request only removes data. request_write finds that out too. */
+    bool removes;        /* The request only removes data. request_write finds that out too. */
+    request_defer defer; /* may be NULL */
+    void *defer_context;
+
+    /* Makes the answer of a repeat from the rows that the write has recorded, of which request_row
+     * takes one. Its context is the action's. NULL: the rows do not matter. */
+    json_t *(*replay)(void *context, bool held, kv_slice rows);
 
     /* Private. */
+    void *context;
     struct kv_buffer key;
     bool written; /* by the request's own transaction */
 };
@@ -56,9 +82,17 @@ struct request_branches {
     struct request_key_state then, otherwise; /* `met`, `existed`; `end_ms` counts from now */
 };
 
-/* request_execute. Within request_once it takes a TXN, whose branch also writes the receipt; then
- * its result has REQUEST_RECEIPT_STEPS more rows. An empty `otherwise` writes none. */
-enum { REQUEST_RECEIPT_STEPS = 2 };
+/* Take the next recorded row, and append its bytes to *ret. False: it is absent or missing. */
+bool request_row(kv_slice *rows, struct kv_buffer *ret);
+
+/* A replay for request_key_write of a value without a ttl: {"end": the key's}. */
+json_t *request_key_replay(void *context, bool held, kv_slice rows);
+
+/* How many of the last rows of request_write's result belong to the receipt. */
+uint32_t request_receipt_rows(const struct request_caller *caller);
+
+/* request_execute. Within request_once it takes a TXN, whose branch also writes the receipt. An
+ * empty `otherwise` writes none. */
 kv_status request_write(struct request_caller *caller, const kv_op *op,
                         const struct request_branches *branches, kv_result **ret);
 

@@ -69,8 +69,8 @@ kv_status request_watch_open(struct request_watch *listing, kv_client *client,
         listing->phase = REQUEST_WATCH_ROWS;
         listing->position_count =
             kv_watch_positions(listing->watch, listing->positions, KV_GROUPS_MAX);
-        kv_cursor_init(&listing->rows, kv_read_snapshot, listing->snapshot,
-                       &(kv_op){.code = KV_OP_SCAN});
+        kv_cursor_init_prefix(&listing->rows, kv_read_snapshot, listing->snapshot, KV_OP_SCAN,
+                              prefix);
     }
     return status;
 }
@@ -136,11 +136,25 @@ static void give_change(struct request_watch *listing, kv_change *ret)
         ret->kind == KV_CHANGE_GAP ? ret->first : ret->index + 1;
 }
 
+/* There may be millions of hidden keys, so the later pages begin after them. */
+static void skip_hidden(struct request_watch *listing)
+{
+    const kv_slice to = format_slice(listing->rows.op.to);
+    const kv_slice after = format_hidden_range(!listing->skips_reserved).to;
+    kv_cursor_skip_to(&listing->rows, format_bytes(after));
+    if (to.size > 0 && kv_slice_compare(after, to) >= 0) {
+        listing->rows.more = false;
+    }
+}
+
 static enum request_watched next_row(struct request_watch *listing, kv_change *ret)
 {
-    if (listing->row < kv_result_count(listing->rows.page) || turn_page(listing)) {
+    while (listing->row < kv_result_count(listing->rows.page) || turn_page(listing)) {
         give_row(listing, ret);
-        return REQUEST_WATCHED_ROW;
+        if (!format_hides_change(ret, !listing->skips_reserved)) {
+            return REQUEST_WATCHED_ROW;
+        }
+        skip_hidden(listing);
     }
     listing->status = kv_cursor_finish(&listing->rows);
     if (listing->status != KV_OK) {
@@ -200,9 +214,9 @@ enum request_watched request_watch_next(struct request_watch *listing, int timeo
     const enum request_watched listed = listing->phase == REQUEST_WATCH_ROWS
                                             ? next_row(listing, ret)
                                             : next_change(listing, timeout_ms, ret);
-    const bool has_change = listed == REQUEST_WATCHED_ROW || listed == REQUEST_WATCHED_CHANGE;
-    return has_change && format_hides_change(ret, !listing->skips_reserved) ? REQUEST_WATCHED_HIDDEN
-                                                                            : listed;
+    return listed == REQUEST_WATCHED_CHANGE && format_hides_change(ret, !listing->skips_reserved)
+               ? REQUEST_WATCHED_HIDDEN
+               : listed;
 }
 
 json_t *request_watch_positions(const struct request_watch *listing)

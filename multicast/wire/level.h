@@ -75,11 +75,14 @@ enum {
     /* Ordered watches; clocks in requests and replies; prefixes in the cluster map under which
      * replicas record previous values. */
     WIRE_LEVEL_ORDERED = 26,
+    /* A TXN may record its rows and name its failed step; a ttl may be long, or be kept; an MGET
+     * may ask for versions alone. */
+    WIRE_LEVEL_RECORDS = 27,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_ORDERED
+#define WIRE_VERSION     WIRE_LEVEL_RECORDS
 
 /* A level, and the cluster that has it. */
 struct wire_level {

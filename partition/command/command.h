@@ -102,7 +102,7 @@ struct wire_command {
     /* [locks.md, L6] Under a token: deleting a moved key is UNSUPPORTED instead of LOCK_LOST. */
     bool refuses_moved;
     /* LOCK, SESSION_BEGIN: 1..KV_LOCK_TTL_MS_MAX. Of a command that sets keys: how long what it sets lasts; 0: for ever. Else 0. */
-    uint32_t ttl_ms;
+    uint64_t ttl_ms;
     kv_timestamp
         session; /* what it sets lasts as long as this session; EXPIRE: it has ended; {0,0}: none */
     /* TXN, else 0: the guards, then the steps of each branch; together 1..KV_TXN_STEPS_MAX. Each key is named by one at least. */

@@ -127,6 +127,8 @@ static bool numbers_fit(const struct wire_command *command)
             (command->op == WIRE_OP_SESSION_CLOSE && command->number == WIRE_CLOSE_CONFIRMED) ||
             (command->op == WIRE_OP_MGET && command->number >= WIRE_MGET_STAMPED &&
              command->number <= WIRE_MGET_DATED) ||
+            (command->op == WIRE_OP_MGET && command->number == WIRE_MGET_STATS) ||
+            (command->op == WIRE_OP_TXN && command->number == WIRE_TXN_NAMES_STEP) ||
             wire_command_is_bundle(command) ||
             (command->op == WIRE_OP_LOCKS && command->number != INT64_MIN) ||
             (command->op == WIRE_OP_GET && command->number >= WIRE_GET_TTL &&
@@ -520,7 +522,7 @@ static void read_lock(struct wire_reader *reader, struct wire_command *ret)
     const bool flag = wire_read_bool(reader);
     ret->refuses_moved = flag && wire_command_has_token(ret);
     ret->shared = flag && !ret->refuses_moved;
-    ret->ttl_ms = (uint32_t)wire_read_uint(reader, KV_KEY_TTL_MS_MAX);
+    ret->ttl_ms = wire_read_uint(reader, WIRE_TTL_KEPT);
     ret->session.clock.value = wire_read_uint(reader, UINT64_MAX);
     ret->session.group.value = (uint16_t)wire_read_uint(reader, KV_GROUPS_MAX - 1);
     wire_reader_require(reader, has_lock(ret)); /* else the field is not there */

@@ -165,7 +165,25 @@ enum wire_operands {
     X(END, end, 9, NUMBER, ENDS,                                                                   \
       "it is gone from this Unix time in ms on, 0: never; or NOT_FOUND")                           \
     X(LAST, last, 10, NUMBER, ENDS, "the same, so many ms behind the timestamp of the command")    \
-    X(REPLACE, replace, 11, VALUE, ENDS, "set it; it lasts as long as before")
+    X(REPLACE, replace, 11, VALUE, ENDS, "set it; it lasts as long as before")                     \
+    X(RECORD, record, 13, VALUE, RECORDS,                                                          \
+      "append; as the last step, the rows of the answer are appended first")
+
+/* RECORD writes each row in hex, or "-" if it is absent, and then a comma. If that takes more bytes
+ * than this, it writes none. */
+#define WIRE_RECORD_BYTES_MAX (128 * 1024)
+
+/* A ttl above KV_KEY_TTL_MS_MAX becomes an end, as with LAST. The value after the longest one says
+ * that what is set lasts as long as before. */
+#define WIRE_TTL_MS_MAX (UINT64_C(1000) * UINT32_MAX)
+#define WIRE_TTL_KEPT   (WIRE_TTL_MS_MAX + 1)
+
+/* The `number` of a TXN whose failure is to name its step. Then the answer's number is
+ * -(1 + WIRE_BRANCHES * step + branch), unless no step has failed. */
+enum { WIRE_TXN_NAMES_STEP = 1 };
+
+/* The `number` of an MGET that asks for values and versions, but for no stamp (command.h). */
+enum { WIRE_MGET_STATS = -1 };
 
 enum wire_step_kind {
 #define X(NAME, name, number, ...) WIRE_GUARD_##NAME = (number),

@@ -32,7 +32,7 @@ static bool is_own_receipt(const struct wire_user *user, kv_slice key)
            key.data[at + user->name.size] == '\0';
 }
 
-static bool reaches_key(const struct wire_user *user, kv_slice key)
+bool wire_user_reaches_key(const struct wire_user *user, kv_slice key)
 {
     const size_t front = gate_front(key);
     return wire_prefixes_reach(user->prefixes, user->prefix_count, key) ||
@@ -59,7 +59,7 @@ enum wire_user_role wire_command_needs(const struct wire_command *command)
 }
 
 /* [snapshots.md, SN21] */
-static bool reaches_range(const struct wire_user *user, struct wire_range range)
+bool wire_user_reaches_range(const struct wire_user *user, struct wire_range range)
 {
     uint8_t room[KV_KEY_BYTES_MAX];
     bool reaches = user->prefix_count == 0;
@@ -81,16 +81,16 @@ const char *wire_command_forbidden(const struct wire_command *command, const str
         return NULL; /* [watches.md, OW2] It tells nothing of keys. */
     }
     const bool ranged = command->op == WIRE_OP_VIEW || wire_command_is_page(command);
-    bool reaches = !ranged || reaches_range(user, wire_command_range(command));
+    bool reaches = !ranged || wire_user_reaches_range(user, wire_command_range(command));
     for (uint32_t i = 0; i < command->ranges.count; i++) {
-        reaches = reaches && reaches_range(user, command->ranges.of[i].range);
+        reaches = reaches && wire_user_reaches_range(user, command->ranges.of[i].range);
     }
     if (!reaches) {
         return "the range is not within one of the user's prefixes";
     }
     for (uint32_t i = 0; i < command->key_count && !ranged && !wire_op_lists_keys(command->op);
          i++) {
-        if (!reaches_key(user, command->keys[i])) {
+        if (!wire_user_reaches_key(user, command->keys[i])) {
             return "a key is outside the user's prefixes";
         }
     }

@@ -36,4 +36,8 @@ static inline bool wire_command_shows(const struct wire_command *command, kv_sli
 /* Where keys begin again that it shows, behind one that it does not. False: nowhere. */
 bool wire_command_next_shown(const struct wire_command *command, kv_slice key, kv_slice *ret);
 
+/* Whether the user's prefixes allow a key, or all keys of a range. */
+bool wire_user_reaches_key(const struct wire_user *user, kv_slice key);
+bool wire_user_reaches_range(const struct wire_user *user, struct wire_range range);
+
 #endif

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_alone: commands to this partition alone. Nearly all commands, so the ones on one key take the shortest way. */
 #include "partition/kv/kv_internal.h"
+#include "partition/kv/kv_record.h"
 
 /* An operation on one key: look, decide, change. */
 static void alone_single(struct kv_machine *machine, struct wire_answer *ret)
@@ -10,7 +11,7 @@ static void alone_single(struct kv_machine *machine, struct wire_answer *ret)
     struct kv_state before = {.present = false};
     struct kv_outcome outcome;
     /* A put does not care what it replaces, so it saves a lookup. */
-    const bool overwrites = step.kind == WIRE_STEP_PUT &&
+    const bool overwrites = step.kind == WIRE_STEP_PUT && command->ttl_ms != WIRE_TTL_KEPT &&
                             kv_group_equal(kv_home_of(machine, command->keys[0]), machine->group) &&
                             !kv_has_stub(machine, command->keys[0]);
     if (!overwrites && kv_presence_of(machine, command->keys[0], &before) == KV_ELSEWHERE) {
@@ -69,6 +70,7 @@ static void alone_several(struct kv_machine *machine, struct wire_answer *ret)
         return;
     }
     placement_answer_rows(tally, ret);
+    kv_record_rows(machine, ret);
     for (uint32_t i = 0; i < command->key_count; i++) {
         kv_branch_apply(machine, i);
     }

@@ -6,6 +6,7 @@
  *    the keys. borrow: the target does, and reports to the others what has become of their keys.
  * 3. Stubs follow: of keys whose home this is. */
 #include "partition/kv/kv_internal.h"
+#include "partition/kv/kv_record.h"
 
 static unsigned duties_here(const struct kv_machine *machine, uint32_t i)
 {
@@ -147,12 +148,13 @@ void kv_execute_keys(struct kv_machine *machine)
 
 /* ---- exchange ---- */
 
-static void execute_exchange(struct kv_machine *machine)
+static void execute_exchange(struct kv_machine *machine, const struct wire_answer *answer)
 {
     struct placement_branch met;
     const enum wire_branch branch = placement_branch_of(&machine->tally);
     kv_branch_run(machine, branch, machine->mine, true, machine->results[branch], &met);
     KV_ASSERT(met.verdict == WIRE_VERDICT_OK || kv_is_damaged(machine)); /* as for the vote */
+    kv_record_rows(machine, answer);
     for (uint32_t i = 0; i < machine->command.key_count; i++) {
         const unsigned duties = duties_here(machine, i);
         if ((duties & WIRE_DUTY_OWNER) != 0) {
@@ -377,12 +379,15 @@ static void execute_access(struct kv_machine *machine, struct wire_answer *ret)
     if (command->policy == WIRE_POLICY_MOVE) {
         execute_move(machine);
     } else if (command->policy == WIRE_POLICY_EXCHANGE) {
-        execute_exchange(machine);
+        placement_answer_rows(tally, ret);
+        execute_exchange(machine, ret);
     }
     if (command->ranges.count > 0) {
         kv_ranges_execute(machine);
     }
-    placement_answer_rows(tally, ret);
+    if (command->policy != WIRE_POLICY_EXCHANGE) {
+        placement_answer_rows(tally, ret);
+    }
 }
 
 void kv_execute_shared(struct kv_machine *machine, const struct machine_vote *votes, uint32_t count,

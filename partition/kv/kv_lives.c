@@ -32,11 +32,21 @@ static uint64_t time_after(const struct kv_machine *machine, uint64_t us)
     return us < UINT64_MAX - SLACK_US - now ? now + us + SLACK_US : UINT64_MAX;
 }
 
+/* An export or an import has only 32 bits for a ttl, but any end. */
+static void give_ttl(struct kv_machine *machine, uint64_t ms)
+{
+    if (ms <= KV_KEY_TTL_MS_MAX) {
+        machine->given.until_us = time_after(machine, UINT64_C(1000) * ms);
+    } else {
+        machine->given.end_ms = (uint64_t)kv_unix_ms(machine->context.timestamp) + ms;
+    }
+}
+
 /* All but what replaces a value where it is, whatever it was. */
 static bool keeps_bonds(const struct wire_command *command)
 {
     return wire_op_row(command->op)->step != WIRE_STEP_PUT ||
-           command->policy != WIRE_POLICY_EXCHANGE;
+           command->policy != WIRE_POLICY_EXCHANGE || command->ttl_ms == WIRE_TTL_KEPT;
 }
 
 void kv_lives_open(struct kv_machine *machine, struct machine_footprint *footprint)
@@ -44,8 +54,8 @@ void kv_lives_open(struct kv_machine *machine, struct machine_footprint *footpri
     const struct wire_command *command = &machine->command;
     machine->given = (struct kv_bond){.session = command->session};
     machine->keeps = keeps_bonds(command);
-    if (command->ttl_ms > 0 && wire_op_sets(command->op)) {
-        machine->given.until_us = time_after(machine, UINT64_C(1000) * command->ttl_ms);
+    if (command->ttl_ms > 0 && command->ttl_ms != WIRE_TTL_KEPT && wire_op_sets(command->op)) {
+        give_ttl(machine, command->ttl_ms);
     }
     if (wire_command_has_session(command)) {
         add_variable(machine, command->session, false, footprint);

@@ -101,7 +101,9 @@ enum kv_presence kv_presence_for_steps(const struct kv_machine *machine, uint32_
                                        struct kv_state *ret)
 {
     const struct wire_command *command = &machine->command;
-    const bool overwrites = command->op == WIRE_OP_MPUT && command->policy == WIRE_POLICY_EXCHANGE;
+    const bool overwrites = command->op == WIRE_OP_MPUT &&
+                            command->policy == WIRE_POLICY_EXCHANGE &&
+                            command->ttl_ms != WIRE_TTL_KEPT;
     if (overwrites && kv_group_equal(kv_home_of(machine, command->keys[i]), machine->group) &&
         !kv_has_stub(machine, command->keys[i])) {
         *ret = (struct kv_state){.present = false};

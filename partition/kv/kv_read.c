@@ -65,6 +65,20 @@ static void tell_dates(const struct kv_machine *machine, struct wire_answer *ret
     ret->place_count = WIRE_DATES;
 }
 
+static void add_stats(struct kv_machine *machine, struct wire_answer *ret)
+{
+    size_t bytes = KV_ANSWER_OVERHEAD_MAX;
+    for (uint32_t i = 0; i < ret->row_count; i++) {
+        const struct kv_state *state = &machine->pending[i].state;
+        ret->rows[i].stat =
+            ret->rows[i].present ? kv_row_stat(machine, state, kv_moment_of(machine)) : NULL;
+        bytes += state->value.size + KV_ANSWER_ROW_OVERHEAD_MAX + WIRE_ROW_STAT_BYTES;
+    }
+    if (bytes > KV_BODY_BYTES_MAX) {
+        wire_answer_begin(ret, WIRE_VERDICT_TOO_LARGE);
+    }
+}
+
 /* [R6] Replace the answer's number by a hash that differs from that of any later state in which one
  * of the keys has changed. DEFERRED: there is no such hash. */
 static void stamp(struct kv_machine *machine, struct wire_answer *ret)
@@ -94,15 +108,8 @@ static void stamp(struct kv_machine *machine, struct wire_answer *ret)
         tell_dates(machine, ret);
     }
     ret->row_count = machine->command.number == WIRE_MGET_STAMP_ONLY ? 0 : ret->row_count;
-    size_t bytes = KV_ANSWER_OVERHEAD_MAX;
-    for (uint32_t i = 0; i < ret->row_count && machine->command.number == WIRE_MGET_VERSIONS; i++) {
-        const struct kv_state *state = &machine->pending[i].state;
-        ret->rows[i].stat =
-            state->present ? kv_row_stat(machine, state, kv_moment_of(machine)) : NULL;
-        bytes += state->value.size + KV_ANSWER_ROW_OVERHEAD_MAX + WIRE_ROW_STAT_BYTES;
-    }
-    if (bytes > KV_BODY_BYTES_MAX) {
-        wire_answer_begin(ret, WIRE_VERDICT_TOO_LARGE);
+    if (machine->command.number == WIRE_MGET_VERSIONS) {
+        add_stats(machine, ret);
     }
 }
 
@@ -164,6 +171,8 @@ bool kv_read(struct kv_machine *machine, struct wire_answer *ret)
     if (machine->command.op == WIRE_OP_MGET && ret->verdict == WIRE_VERDICT_OK) {
         if (wire_command_is_bundle(&machine->command)) {
             finish_bundle(machine, ret);
+        } else if (machine->command.number == WIRE_MGET_STATS) {
+            add_stats(machine, ret);
         } else if (machine->command.number != 0) {
             stamp(machine, ret);
         } else {

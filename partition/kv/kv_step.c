@@ -17,7 +17,9 @@ static void step_set(struct kv_outcome *ret, kv_slice value)
 static void step_replace(const struct kv_machine *machine, struct kv_outcome *ret, kv_slice value)
 {
     step_set(ret, value);
-    ret->after.bond = machine->given;
+    if (machine->command.ttl_ms != WIRE_TTL_KEPT) {
+        ret->after.bond = machine->given;
+    }
 }
 
 /* [K3] A part of it stays: it lasts as long as before, unless the command says something else. */
@@ -154,6 +156,7 @@ static bool needs_value(const struct kv_machine *machine, const struct wire_step
     case WIRE_STEP_GET:
         return !omits_values(machine);
     case WIRE_STEP_APPEND:
+    case WIRE_STEP_RECORD:
     case WIRE_STEP_END:
     case WIRE_STEP_LAST:
     case WIRE_GUARD_LT:
@@ -225,6 +228,7 @@ void kv_step_run(struct kv_machine *machine, const struct wire_step *step, struc
         step_incr(machine, step, before, ret);
         return;
     case WIRE_STEP_APPEND:
+    case WIRE_STEP_RECORD:
         step_append(machine, step, before, ret);
         return;
     case WIRE_STEP_STAT:
@@ -297,6 +301,7 @@ bool kv_guard_holds(const struct kv_machine *machine, const struct wire_step *gu
     case WIRE_STEP_CAS:
     case WIRE_STEP_INCR:
     case WIRE_STEP_APPEND:
+    case WIRE_STEP_RECORD:
         break;
     }
     KV_UNREACHABLE();

@@ -7,6 +7,7 @@
 
 #include "partition/command/trim.h"
 #include "partition/kv/kv_internal.h"
+#include "partition/kv/kv_record.h"
 
 static unsigned duties_of(const struct kv_machine *machine, uint32_t i, kv_group_id group)
 {
@@ -272,7 +273,7 @@ void kv_vote_payload(struct kv_machine *machine, kv_group_id to, struct kv_buffe
     }
     const bool answers =
         kv_group_equal(to, wire_command_replier(command, machine->context.destinations));
-    if (whole && answers && command->policy != WIRE_POLICY_BORROW) {
+    if (whole && (answers || kv_records_at(machine, to)) && command->policy != WIRE_POLICY_BORROW) {
         for (uint32_t i = 0; i < own->row_count; i++) {
             sent->rows[sent->row_count++] = own->rows[i];
         }

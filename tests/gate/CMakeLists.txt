@@ -1,4 +1,4 @@
-foreach(test redis promises same_as_redis faults http locks watches reshaped memory overload zeromq habits secure container scripts rounds queues placed pages paging_default full_disk import export apps.Quick)
+foreach(test redis promises same_as_redis faults http http_forms locks watches reshaped memory overload zeromq habits secure container scripts rounds queues placed pages paging_default full_disk import export apps.Quick)
   kv_python(system gate_${test} test_${test})
 endforeach()
 kv_python(system inputs test_inputs)
@@ -20,6 +20,7 @@ foreach(share RANGE 2)
   kv_long(${long} system.gate_bounds_all.${share})
 endforeach()
 kv_long(5 system.gate_reshaped)
+kv_heavy(system.gate_rounds) # Its pipelines must arrive whole.
 kv_heavy(system.gate_overload) # a thousand TLS handshakes
 kv_script(story impatient_callers impatient.sh TIMEOUT 900)
 kv_long(2 story.impatient_callers)

@@ -205,7 +205,7 @@ class Http(Case):
         guards = [["exists", "o:1"], ["absent", {"hex": "6fff"}], ["eq", "o:1", "1"], ["ne", "o:1", "2"], ["lt", "o:1", "2"], ["gt", "o:1", "0"],
                   ["at-least", "o:1", 1], ["at-most", "o:1", 1], ["version", "o:1", page["versions"][0]], ["range", "o:", "o;", page["digest"]]]
         steps = [["delete-range", "o:8", "o:9"], ["get", "o:1"], ["put", "o:2", "a"], ["put-if-absent", "o:3", "a"], ["delete", "o:3"],
-                 ["cas", "o:2", "a", "b"], ["incr", "o:1"], ["append", "o:2", "c"], ["expire", "o:2", "5m"]]
+                 ["cas", "o:2", "a", "b"], ["incr", "o:1"], ["append", "o:2", "c"], ["expire", "o:2", "5m"], ["version", "o:2"]]
         txn = {"guards": guards, "ops": steps, "else": [["get", "o:1"]], "ttl": "1h", "id": 7}
         self.assertTrue(json.load(self.expect(200, "POST", "/v1/txn", json.dumps(txn), **JSON))["guards_held"])
         for name, used in (("Guard", guards), ("Step", steps)):

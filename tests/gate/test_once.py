@@ -1,11 +1,15 @@
 """A write with an Idempotency-Key takes effect at most once."""
+import hashlib
+import itertools
 import json
 import subprocess
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from urllib.parse import quote
 
 import openapi
-from rig import Gate, client, kvctl, until
+from rig import PATIENCE_S, Gate, client, kvctl, until
 from web import WebCase, add_user, events
 
 PAY = {"id": 7, "guards": [["at-least", "from", 10]], "ops": [["incr", "from", -10], ["incr", "to", 10]], "else": [["incr", "bounced"]]}
@@ -43,6 +47,29 @@ class Once(OnceCase):
         self.assertEqual(self.twice(200, 2, "POST", "/v1/txn", PAY)["rows"], [["bounced", "1"]])
         self.assertEqual(client(self.gate.redis).mget("from", "to", "bounced"), [b"5", b"10", b"1"])
 
+    def test_every_repeat_has_the_results_however_early_it_comes(self):
+        gates = [self.gate, self.another_gate("--timeout=30s")]
+        for number in range(40):
+            moved = f"n/{number % 5}"
+            kvctl("put", moved, "away")
+            kvctl("move", moved, "--to", 1 + number % 3)
+            steps = [["delete-range", "", "!"]][:number % 2] + [["incr", f"n/{i}x"] for i in range(1 + number % 4)]
+            steps += [["get", "absent"], ["version", "n/0x"], ["get", moved], ["delete", moved]][:number % 5]
+            txn = {"guards": [["at-most", "n/0x", 20]], "ops": steps, "else": steps}
+            with ThreadPoolExecutor(8) as pool:
+                answers = list(pool.map(lambda gate, body=txn, key=number: self.ask(key, "POST", "/v1/txn", body, gate=gate), gates * 4))
+            first, = (answer[2] for answer in answers if not answer[1])
+            self.assertEqual([answer[2].get("rows") for answer in answers], [first["rows"]] * 8)
+            with ThreadPoolExecutor(8) as pool:
+                kvctl("mput", "r/a", 1, "r/b", 2)
+                answers = list(pool.map(lambda gate, key=-1 - number: self.ask(key, "DELETE", "/v1/keys?prefix=r/", gate=gate), gates * 4))
+            self.assertEqual([answer[2]["result"] for answer in answers], [2] * 8)
+
+    def test_results_that_are_large_only_as_json_stay_with_the_write(self):
+        client(self.gate.redis).set("binary", b"\xff" * 40000)
+        first, repeat = (self.ask(1, "POST", "/v1/txn", {"ops": [["get", "binary"], ["incr", "drawn"]]})[2] for _ in range(2))
+        self.assertTrue(repeat["rows"] == first["rows"])
+
     def test_a_repeat_names_the_branch_although_the_results_were_not_kept(self):
         kvctl("put", "large", "x" * 100000)
         for guard, held in ("exists", True), ("absent", False):
@@ -62,6 +89,8 @@ class Once(OnceCase):
         self.twice(404, 1, "DELETE", "/v1/keys/k", between=change)
         self.twice(412, 2, "PUT", "/v1/keys/k", 1, If_None_Match="*", between=remove)
         self.twice(201, 3, "PUT", "/v1/keys/k?ttl=1h", 1, between=change)
+        self.twice(200, "long", "PUT", "/v1/keys/k?ttl=90d", 1)
+        self.twice(200, "kept", "PUT", "/v1/keys/k?keep_ttl=true", 1, between=change)
         self.twice(200, 4, "PUT", "/v1/keys/k", 2, between=change)
         self.twice(200, 5, "PUT", "/v1/keys/k", 3, If_None_Match='"00", "11"', between=change)
         self.twice(200, 6, "DELETE", "/v1/keys/k", between=change)
@@ -120,6 +149,33 @@ class Once(OnceCase):
             self.expect(400, "POST", "/v1/txn", {"ops": [["expire", "x", ttl]]})
 
 
+class Outage(OnceCase):
+    def test_a_payment_under_a_lock_that_was_refused_can_be_made_later(self):
+        gate, outage = self.another_gate("--timeout=1s"), threading.Event()
+        tokens = [self.expect(201, "POST", "/v1/locks", {"key": f"pay/{caller}", "ttl": "10m"})["lock_token"] for caller in range(48)]
+
+        def pay(caller):
+            """Returns the last request, and whether the first answer to it that was not 200 was a refusal."""
+            for number in itertools.count(1):
+                request = f"{caller} {number}", "POST", "/v1/txn", {"ops": [["incr", f"pay/{caller}"]], "lock_token": tokens[caller]}
+                status = self.ask(*request, gate=gate)[0]
+                if status != 200:
+                    return request, number, status == 503
+                if number == 20:
+                    outage.set()
+
+        with ThreadPoolExecutor(48) as pool:
+            callers = [pool.submit(pay, caller) for caller in range(48)]
+            self.assertTrue(outage.wait(PATIENCE_S))
+            kvctl("cluster", "kill", 1)
+            refused = [caller.result()[:2] for caller in callers if caller.result()[2]]
+        kvctl("cluster", "restart", 1, "--timeout=60s")
+        self.assertTrue(refused)
+        for request, number in refused:
+            until(lambda request=request: self.ask(*request)[0] == 200)
+            self.assertEqual(self.ask(*request)[2]["rows"][0][1], str(number))
+
+
 class Hidden(OnceCase):
     def test_receipts_are_in_no_listing_watch_or_export(self):
         shared = events(self.watch("all=true"))
@@ -157,3 +213,19 @@ class Users(OnceCase):
         for user, path in (("reader", "/v1/keys/count"), ("ann", "/v1/keys/outside"), ("ann", "/v1/keys/%00kvgate%00Ianna%00x")):
             self.assertEqual([self.ask(2, "PUT", path, 1, user=user)[:2] for _ in range(2)], [(403, False)] * 2)
         self.assertEqual(self.ask(3, "POST", "/v1/txn", {"ops": [["get", "count"]]}, user="reader")[:2], (200, False))
+
+    def test_a_repeat_shows_only_what_its_caller_may_read_now(self):
+        requests = [("POST", "/v1/txn", {"ops": [["incr", "private/n"]]}), ("PUT", "/v1/keys/private/k", 1), ("DELETE", "/v1/keys?prefix=private/k")]
+        add_user("eve", "writer", "--prefix", "private/")
+        first = [self.ask(key, *request, user="eve") for key, request in enumerate(requests)]
+        for prefix, answers in ("private/", [(status, True, *rest) for status, _, *rest in first]), ("public/", None):
+            kvctl("user", "remove", "eve")
+            add_user("eve", "reader", "--prefix", prefix)
+            until(lambda prefix=prefix: self.send("GET", f"/v1/keys/{prefix}x", user="eve").getresponse().status == 404)
+            repeats = [self.ask(key, *request, user="eve") for key, request in enumerate(requests)]
+            self.assertEqual(repeats if answers else [(repeat[0], "rows" in repeat[2]) for repeat in repeats], answers or [(403, False)] * 3)
+        receipt = "\0kvgate\0Ieve\0" + hashlib.blake2b(f"{self.id()} 0".encode(), digest_size=16).hexdigest()
+        self.assertIn("private/n", bytes.fromhex(kvctl("get", receipt.encode().hex(), "--encoding=hex")).decode())
+        self.expect(403, "GET", "/v1/keys/" + quote(receipt), user="eve")
+        self.expect(400, "POST", "/v1/txn", {"ops": [["get", receipt]]}, user="eve")
+        self.assertNotIn(b"private", self.send("POST", "/v1/pipe", {"op": "mget", "keys": [receipt]}, user="eve").getresponse().read())

@@ -90,6 +90,8 @@ class Requests(RequestCase):
             response = self.send("GET", "/v1/watch", gate=gate, Accept="text/event-stream").getresponse()
             self.assertEqual((response.status, response.headers.get_content_type()), (200, "text/event-stream"))
             self.assertRegex(response.read(), rb"(?m)^retry: \d+$")
+            response = self.send("GET", "/v1/watch", gate=gate, Accept="text/event-stream", Last_Event_ID="1:2048,2:4096").getresponse()
+            self.assertRegex(response.read(), rb"retry: \d+\nid: 1:2048,2:4096\n\n$")
 
     def test_a_cursor_survives_the_standard_encoding(self):
         keys = sorted(f"page/{letter}" for letter in " %+&=/#?~é")

@@ -13,11 +13,13 @@
 #include <unistd.h>
 #include <xxhash.h>
 
+#include "client/gate/access/claims.h"
 #include "client/endpoints/scout.h"
 #include "client/gate/access/budget.h"
 #include "client/lib/kv_shared.h"
 #include "client/lib/kv_users.h"
 #include "multicast/base/assert.h"
+#include "partition/command/rights.h"
 
 /* Each idle client has connections and a session at the nodes. An account keeps a few for good, and
  * closes the others by their age. All together take at most a part of the limit on open files. */
@@ -54,8 +56,9 @@ struct gate_account {
     _Atomic uint64_t reviewed_us; /* of kv_now_us */
     struct admission_user holdings;
     struct gate_windows windows;
-    pthread_mutex_t mutex; /* of what follows */
-    kv_client *model;      /* the one that has logged in */
+    pthread_mutex_t mutex;     /* of what follows */
+    kv_client *model;          /* the one that has logged in */
+    struct kv_buffer prefixes; /* Each is its size and its bytes. */
     struct idle_client {
         kv_client *client;
         uint64_t since_us;
@@ -70,6 +73,7 @@ struct gate_accounts {
     uint8_t secret[crypto_generichash_KEYBYTES];
     struct kv_scout *scout; /* tells new and idle clients where the nodes are now */
     pthread_t reviewer;
+    struct gate_claims claims;
     _Atomic uint64_t changes;
     atomic_uint idle_count;
     _Atomic uint64_t opened;
@@ -114,6 +118,17 @@ static void end(struct gate_account *account)
 
 /* ---- Reviews ---- */
 
+static void copy_prefixes(struct gate_account *account, const struct wire_user *user)
+{
+    pthread_mutex_lock(&account->mutex);
+    kv_buffer_clear(&account->prefixes);
+    for (uint32_t i = 0; i < user->prefix_count; i++) {
+        kv_buffer_append(&account->prefixes, &user->prefixes[i].size, sizeof(size_t));
+        kv_buffer_append(&account->prefixes, user->prefixes[i].data, user->prefixes[i].size);
+    }
+    pthread_mutex_unlock(&account->mutex);
+}
+
 static void review(struct gate_account *account, const struct wire_users *users)
 {
     const struct wire_user *user =
@@ -127,6 +142,7 @@ static void review(struct gate_account *account, const struct wire_users *users)
         rights = XXH3_64bits_withSeed(user->prefixes[i].data, user->prefixes[i].size, rights);
     }
     if (rights != account->rights) {
+        copy_prefixes(account, user);
         account->gate->accounts->changes++;
     }
     account->rights = rights;
@@ -229,6 +245,7 @@ static void *run_reviewer(void *context)
             (void)gate_account_check(reviewer.keyless, keyless);
         }
         if (ensure_client(gate->own, &own)) {
+            gate_claims_submit(&gate->accounts->claims, own);
             (void)kv_client_run(own, 0);
             review_users(gate->accounts->first, own);
             gate->counters.identity_ends_s = kv_client_key_ends(own);
@@ -266,6 +283,7 @@ void gate_accounts_open(struct gate *gate, bool open)
     KV_ASSERT(ready >= 0); /* a machine without randomness */
     gate->accounts = kv_alloc_zero(1, sizeof *gate->accounts);
     pthread_mutex_init(&gate->accounts->checking, NULL);
+    gate_claims_open(&gate->accounts->claims);
     crypto_generichash_keygen(gate->accounts->secret);
     gate->own = add(gate, &(struct gate_account){.kind = KIND_OWN});
     const bool taken = gate_account_take(gate->own, &client) == KV_OK;
@@ -287,11 +305,13 @@ void gate_accounts_close(struct gate *gate)
 {
     pthread_join(gate->accounts->reviewer, NULL);
     kv_scout_destroy(&gate->accounts->scout);
+    gate_claims_close(&gate->accounts->claims);
     for (struct gate_account *account = gate->accounts->first, *next; account != NULL;
          account = next) {
         next = account->next;
         end(account);
         gate_windows_close(&account->windows);
+        kv_buffer_close(&account->prefixes);
         kv_free(account);
     }
     kv_free(gate->accounts);
@@ -326,6 +346,11 @@ bool gate_account_is_reader(const struct gate_account *account)
     return account != NULL && account->reader;
 }
 
+bool gate_account_has_prefixes(const struct gate_account *account)
+{
+    return account != NULL && account->has_prefixes;
+}
+
 bool gate_account_writes_all(const struct gate_account *account)
 {
     return account != NULL && !account->reader && !account->has_prefixes;
@@ -334,6 +359,50 @@ bool gate_account_writes_all(const struct gate_account *account)
 bool gate_account_reads_messages(const struct gate_account *account)
 {
     return account != NULL && account->reads_messages;
+}
+
+static bool reaches_all(const struct wire_user *user, const kv_step *steps, uint32_t count)
+{
+    bool reaches = true;
+    for (uint32_t i = 0; i < count && reaches; i++) {
+        const struct wire_range range = {gate_slice(steps[i].key), gate_slice(steps[i].value)};
+        reaches = steps[i].code == KV_GUARD_RANGE || steps[i].code == KV_STEP_DELETE_RANGE
+                      ? wire_user_reaches_range(user, range)
+                      : wire_user_reaches_key(user, range.from);
+    }
+    return reaches;
+}
+
+static bool is_within(const struct wire_user *user, struct gate_reach reach)
+{
+    if (reach.txn == NULL) {
+        return reach.key.size > 0 ? wire_user_reaches_key(user, reach.key)
+                                  : wire_user_reaches_range(user, reach.range);
+    }
+    bool reaches = true;
+    for (uint32_t part = 0; part < KVCTL_TXN_PARTS && reaches; part++) {
+        reaches = reaches_all(user, reach.txn->steps[part], reach.txn->counts[part]);
+    }
+    return reaches;
+}
+
+bool gate_account_reads(struct gate_account *account, struct gate_reach reach)
+{
+    struct wire_user user = {0};
+    pthread_mutex_lock(&account->mutex);
+    for (size_t at = 0, size; at < account->prefixes.size; at += sizeof size + size) {
+        memcpy(&size, account->prefixes.data + at, sizeof size);
+        user.prefixes[user.prefix_count++] =
+            kv_slice_of(account->prefixes.data + at + sizeof size, size);
+    }
+    const bool reads = user.prefix_count == 0 || is_within(&user, reach);
+    pthread_mutex_unlock(&account->mutex);
+    return reads && (account->kind != KIND_USER || account->reviewed_us != 0);
+}
+
+struct gate_claims *gate_claims_of(const struct gate *gate)
+{
+    return &gate->accounts->claims;
 }
 
 bool gate_account_is_fresh(const struct gate_account *account)
@@ -504,8 +573,10 @@ kv_status gate_login(const struct gate *gate, const char *name, const char *pass
                      struct gate_account **ret)
 {
     struct gate_accounts *accounts = gate->accounts;
-    struct gate_account account = {
-        .gate = gate, .kind = KIND_USER, .proof = proof_of(accounts, name, password)};
+    struct gate_account account = {.gate = gate,
+                                   .kind = KIND_USER,
+                                   .proof = proof_of(accounts, name, password),
+                                   .mutex = PTHREAD_MUTEX_INITIALIZER};
     const int64_t end_us = gate_unix_us() + 1000 * (int64_t)gate->timeout_ms;
     kv_status status = KV_OK;
     if ((*ret = find(accounts, &account.proof)) != NULL) {

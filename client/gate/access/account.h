@@ -13,8 +13,10 @@
 #ifndef CLIENT_GATE_ACCOUNT_H
 #define CLIENT_GATE_ACCOUNT_H
 
+#include "client/format/txn.h"
 #include "client/gate/access/lane.h"
 #include "client/gate/admission/admission.h"
+#include "partition/command/range.h"
 
 /* What is under way for a revoked user has this long to get the nodes' refusal, which says that it
  * was not executed. After that it is abandoned. */
@@ -52,11 +54,26 @@ bool gate_account_is_admin(const struct gate_account *account);
 /* Whether its role allows no writes. */
 bool gate_account_is_reader(const struct gate_account *account);
 
+bool gate_account_has_prefixes(const struct gate_account *account);
+
 /* Whether it may write every key, and so change what all users share. */
 bool gate_account_writes_all(const struct gate_account *account);
 
 /* Whether its prefixes, if any, let it read the key through which PUBLISH travels. */
 bool gate_account_reads_messages(const struct gate_account *account);
+
+/* The keys and ranges of a transaction; or without one, a key; or without that, a range. */
+struct gate_reach {
+    const struct kvctl_txn *txn;
+    kv_slice key;
+    struct wire_range range;
+};
+
+/* Whether its prefixes, if any, let it read all of that. */
+bool gate_account_reads(struct gate_account *account, struct gate_reach reach);
+
+/* The thread that compares the accounts also settles these, with the gateway's own identity. */
+struct gate_claims *gate_claims_of(const struct gate *gate);
 
 /* False: the cluster has not answered lately, so the rights may have changed unnoticed. */
 bool gate_account_is_fresh(const struct gate_account *account);

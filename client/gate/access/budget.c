@@ -9,6 +9,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "client/format/reserved.h"
 #include "client/gate/access/account.h"
 #include "multicast/base/limits.h"
 #include "multicast/net/socket_buffer.h"
@@ -494,6 +495,10 @@ enum gate_line gate_line_parse(struct gate_share *share, kv_slice line,
     const bool valid = parse(line, options, ret);
     gate_share_set(share, before + FLYING_COPIES * size + values * VALUE_BYTES);
     if (!valid) {
+        return GATE_LINE_INVALID;
+    }
+    if (options.hides_receipts && format_names_receipt(&ret->op)) {
+        (void)snprintf(ret->error, sizeof ret->error, GATE_RECEIPT_TEXT);
         return GATE_LINE_INVALID;
     }
     if (ret->op.deadline_us != 0 && kv_now_us() >= ret->op.deadline_us) {

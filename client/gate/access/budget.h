@@ -112,7 +112,12 @@ enum gate_line {
     GATE_LINE_BUSY       /* see gate_busy_json */
 };
 
+/* The nodes let a user reach the receipts of its name, because the gateway acts as that user. But
+ * they may hold results that the user can no longer read. [gate.md, R54] */
+#define GATE_RECEIPT_TEXT "a receipt is outside the user's prefixes; not executed"
+
 struct gate_line_options {
+    bool hides_receipts;
     const char *op;      /* of a request without one; may be NULL */
     uint64_t arrived_us; /* from when its "timeout_ms" counts */
     bool waits;          /* for room; otherwise it leaves more of it to others */

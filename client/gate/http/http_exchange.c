@@ -21,7 +21,7 @@
 
 /* An EventSource gives up for good at any status but 200, and connects again after a stream that
  * ends. */
-#define RETRY_EVENT ": the watch cannot begin now\nretry: 1000\n\n"
+#define RETRY_EVENT ": the watch cannot begin now\nretry: 1000\n"
 
 const char *http_header(const struct http_request *request, const char *name)
 {
@@ -91,6 +91,23 @@ struct MHD_Response *http_error(const char *name, const char *text)
     return http_json(error_json("failed", name, format_text_json("%s", text)));
 }
 
+/* By the letter of the standard, a stream without an id clears the last one. */
+static struct MHD_Response *retry_response(const struct http_request *request)
+{
+    const char *last = http_header(request, "Last-Event-ID");
+    struct kv_buffer text = {0};
+    kv_buffer_append(&text, RETRY_EVENT, strlen(RETRY_EVENT));
+    if (last != NULL && last[0] != '\0') {
+        kv_buffer_append(&text, "id: ", strlen("id: "));
+        kv_buffer_append(&text, last, strcspn(last, "\r\n"));
+        kv_buffer_append(&text, "\n", 1);
+    }
+    kv_buffer_append(&text, "\n", 1);
+    struct MHD_Response *response = http_response("text/event-stream", kv_buffer_slice(&text));
+    kv_buffer_close(&text);
+    return response;
+}
+
 void http_send(struct http_request *request, unsigned code, struct MHD_Response *response)
 {
     request->answered = true;
@@ -99,7 +116,7 @@ void http_send(struct http_request *request, unsigned code, struct MHD_Response 
     }
     if (code == MHD_HTTP_SERVICE_UNAVAILABLE && request->wants_events) {
         MHD_destroy_response(response);
-        response = http_response("text/event-stream", kv_slice_of_text(RETRY_EVENT));
+        response = retry_response(request);
         code = MHD_HTTP_OK;
     }
     /* A refused connection would keep the descriptor that others are short of. */

@@ -94,9 +94,15 @@ void http_restart_silence(struct http_request *request);
 /* That of its route. */
 const char *http_method_of(const struct http_request *request);
 
+struct http_write {
+    request_action action;
+    void *context;
+    struct gate_reach keys;                                     /* that a repeat tells of */
+    json_t *(*replay)(void *context, bool held, kv_slice rows); /* as in request_receipt */
+};
+
 /* Run a write's action, at most once for its Idempotency-Key. False: it has its response. */
-bool http_once(struct http_request *request, request_action action, void *context,
-               struct request_outcome *ret);
+bool http_once(struct http_request *request, struct http_write write, struct request_outcome *ret);
 
 /* All lines of a header as one list, without blanks at their ends, in *ret. NULL: it has none. */
 const char *http_field(const struct http_request *request, const char *name, struct kv_buffer *ret);

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "client/format/reserved.h"
 #include "client/gate/http/http_internal.h"
 #include "client/request/request_key.h"
 #include "multicast/base/limits.h"
@@ -99,6 +100,11 @@ static bool read_key(struct http_request *request, struct request_key *ret)
 {
     *ret = (struct request_key){.key = {request->key.data, request->key.size}};
     request->caller.base.front = REQUEST_HTTP_KEY;
+    if (format_is_receipt(ret->key) && gate_account_has_prefixes(request->caller.account)) {
+        http_send(request, MHD_HTTP_FORBIDDEN,
+                  http_error(kv_status_name(KV_REFUSED), GATE_RECEIPT_TEXT));
+        return false;
+    }
     return http_token(request, "lock_token", &ret->token);
 }
 
@@ -223,11 +229,17 @@ static bool change(struct http_request *request, struct request_key *key,
     struct conditions conditions = conditions_of(request);
     struct request_outcome outcome;
     key->condition = condition_of(&conditions);
-    const bool ran =
-        http_once(request, change_cb, &(struct change){&request->caller.base, key}, &outcome);
+    const struct http_write write = {change_cb,
+                                     &(struct change){&request->caller.base, key},
+                                     {.key = gate_slice(key->key)},
+                                     key->keeps_ttl ? request_key_replay : NULL};
+    const bool ran = http_once(request, write, &outcome);
     conditions_close(&conditions);
-    json_decref(outcome.answer);
     *ret = outcome.state;
+    if (json_object_get(outcome.answer, "end") != NULL) {
+        ret->end_ms = json_integer_value(json_object_get(outcome.answer, "end"));
+    }
+    json_decref(outcome.answer);
     if (ran && outcome.status != KV_OK) {
         http_send_failure(request, outcome.status, /* wrote */ true);
     } else if (ran && !ret->met) {
@@ -240,21 +252,15 @@ static bool change(struct http_request *request, struct request_key *key,
 static bool read_ttl(struct http_request *request, uint64_t *ret_ms)
 {
     struct kv_buffer text = {0};
-    uint64_t seconds = 0;
-    if (!http_parameter(request, "ttl", &text)) {
-        return true;
-    }
-    const bool plain = format_number_parse((const char *)text.data, UINT32_MAX, &seconds);
-    *ret_ms = 1000 * seconds;
-    const bool good = (plain || format_ttl_parse((const char *)text.data, ret_ms)) && *ret_ms > 0;
+    int64_t ms = 0;
+    const bool good =
+        !http_parameter(request, "ttl", &text) || format_life_parse((const char *)text.data, &ms);
     kv_buffer_close(&text);
+    *ret_ms = (uint64_t)ms;
     if (!good) {
-        http_send_bad(request,
-                      "ttl must be a number of seconds, or a duration of up to 49 days such "
-                      "as 500ms or 5m");
-        return false;
+        http_send_bad(request, "ttl must be " KVCTL_LIFE_FORM);
     }
-    return true;
+    return good;
 }
 
 void http_on_put(struct http_request *request)
@@ -262,12 +268,15 @@ void http_on_put(struct http_request *request)
     struct request_key key;
     struct request_key_state state;
     if (!read_key(request, &key) || !read_ttl(request, &key.ttl_ms) ||
-        !http_token(request, "lease", &key.lease)) {
+        !http_token(request, "lease", &key.lease) ||
+        !http_flag(request, "keep_ttl", &key.keeps_ttl)) {
         return;
     }
     key.value = kv_bytes_of(request->body.data, request->body.size);
     if (key.lease.clock != 0 && (key.token.clock != 0 || key.ttl_ms != 0)) {
         http_send_bad(request, "a put with a lease cannot have a ttl or a lock_token");
+    } else if (key.keeps_ttl && (key.lease.clock != 0 || key.ttl_ms != 0)) {
+        http_send_bad(request, "a put with keep_ttl cannot have a ttl or a lease");
     } else if (change(request, &key, &state)) {
         send_described(request, state.existed ? MHD_HTTP_OK : MHD_HTTP_CREATED, http_done(),
                        &state);

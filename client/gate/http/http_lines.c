@@ -36,7 +36,10 @@ bool http_parse(struct http_request *request, const char *op, struct kvctl_opera
     }
     const kv_slice text = format_line_trim(kv_buffer_slice(&request->body));
     const struct gate_line_options options = {
-        .op = op, .arrived_us = request->arrived_us, .waits = true};
+        .hides_receipts = gate_account_has_prefixes(request->caller.account),
+        .op = op,
+        .arrived_us = request->arrived_us,
+        .waits = true};
     const enum gate_line line = gate_line_parse(&request->caller.share, text, options, ret);
     if (line == GATE_LINE_BUSY) {
         http_send_refusal(request);
@@ -59,13 +62,20 @@ static void run_cb(void *context, struct request_outcome *ret)
     request_run(run->caller, run->operation, ret);
 }
 
+static json_t *replay_cb(void *context, bool held, kv_slice rows)
+{
+    return request_replay_json(((const struct run *)context)->operation, held, rows);
+}
+
 static void run(struct http_request *request, const struct kvctl_operation *operation)
 {
     struct run run = {&request->caller.base, operation};
     struct request_outcome outcome = {0};
     if (!format_txn_writes(&operation->txn)) {
         run_cb(&run, &outcome);
-    } else if (!http_once(request, run_cb, &run, &outcome)) {
+    } else if (!http_once(request,
+                          (struct http_write){run_cb, &run, {.txn = &operation->txn}, replay_cb},
+                          &outcome)) {
         return;
     }
     http_send_answer(request, outcome.status, /* wrote */ true,
@@ -131,9 +141,13 @@ static bool start_line(struct http_request *request, kv_slice text)
     struct kvctl_operation operation = {0};
     const size_t before = gate_share_bytes(&request->caller.share);
     /* Waiting for room while holding some could wait for itself. */
-    const enum gate_line parsed = gate_line_parse(
-        &request->caller.share, text,
-        (struct gate_line_options){.arrived_us = kv_now_us(), .waits = before == 0}, &operation);
+    const enum gate_line parsed =
+        gate_line_parse(&request->caller.share, text,
+                        (struct gate_line_options){
+                            .hides_receipts = gate_account_has_prefixes(request->caller.account),
+                            .arrived_us = kv_now_us(),
+                            .waits = before == 0},
+                        &operation);
     const bool starts = parsed != GATE_LINE_BUSY || before == 0;
     if (starts) {
         struct line *line = kv_alloc(sizeof *line);

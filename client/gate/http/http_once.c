@@ -3,6 +3,7 @@
 #include <sodium.h>
 #include <string.h>
 
+#include "client/gate/access/claims.h"
 #include "client/gate/http/http_internal.h"
 
 /* With its size, so that no two lists of pieces have the same bytes. */
@@ -62,13 +63,32 @@ static bool hash_key(const struct http_request *request, uint8_t ret[REQUEST_HAS
     return size > 0;
 }
 
-bool http_once(struct http_request *request, request_action action, void *context,
-               struct request_outcome *ret)
+/* The receipt belongs to a name, whose rights may have changed, or which is now another user's. */
+static bool may_repeat(struct http_request *request, struct gate_reach keys,
+                       struct request_outcome *outcome)
 {
-    struct request_receipt receipt = {0};
+    if (gate_account_reads(request->caller.account, keys)) {
+        request->is_repeat = true;
+        return true;
+    }
+    json_decref(outcome->answer);
+    *outcome = (struct request_outcome){0};
+    http_send(
+        request, MHD_HTTP_FORBIDDEN,
+        http_error(kv_status_name(KV_REFUSED),
+                   "a key is outside the user's prefixes, so the outcome of the earlier request "
+                   "with this Idempotency-Key is not shown; it may have been executed"));
+    return false;
+}
+
+bool http_once(struct http_request *request, struct http_write write, struct request_outcome *ret)
+{
+    struct request_receipt receipt = {.defer = gate_claims_add,
+                                      .defer_context = gate_claims_of(request->gate),
+                                      .replay = write.replay};
     *ret = (struct request_outcome){0};
     if (!hash_key(request, receipt.key_hash)) {
-        action(context, ret);
+        write.action(write.context, ret);
         return true;
     }
     receipt.user = gate_account_name(request->caller.account);
@@ -76,10 +96,9 @@ bool http_once(struct http_request *request, request_action action, void *contex
     receipt.now_ms = gate_unix_us() / 1000;
     randombytes_buf(receipt.nonce, sizeof receipt.nonce);
     hash_request(request, receipt.request_hash);
-    switch (request_once(&request->caller.base, &receipt, action, context, ret)) {
+    switch (request_once(&request->caller.base, &receipt, write.action, write.context, ret)) {
     case REQUEST_REPEATED:
-        request->is_repeat = true;
-        return true;
+        return may_repeat(request, write.keys, ret);
     case REQUEST_FIRST:
         return true;
     case REQUEST_IN_PROGRESS:

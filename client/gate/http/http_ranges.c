@@ -7,7 +7,10 @@
 #include <string.h>
 #include <strings.h>
 
-enum { PREFIX, FROM, TO, LIMIT, SNAPSHOT, CURSOR, TEXTS };
+enum { PREFIX, FROM, TO, LIMIT, SNAPSHOT, CURSOR, BOUND, DELIMITER, TEXTS };
+
+/* In a cursor, it stands before the name of a snapshot. */
+#define SNAPSHOT_MARK "."
 
 bool http_flag(struct http_request *request, const char *name, bool *ret)
 {
@@ -17,9 +20,9 @@ bool http_flag(struct http_request *request, const char *name, bool *ret)
     const bool known = *ret || strcasecmp(word, "false") == 0 || strcmp(word, "0") == 0;
     kv_buffer_close(&text);
     if (!known) {
-        http_send_bad(
-            request,
-            "reverse, count, list, stale, versions, keys_only and all must be true or false");
+        json_t *why = format_text_json("%s must be true or false", name);
+        http_send_bad(request, json_string_value(why));
+        json_decref(why);
         return false;
     }
     return true;
@@ -50,61 +53,94 @@ static void close_texts(struct kv_buffer texts[TEXTS])
     }
 }
 
-/* "next" is the `from` of the next page, or in reverse its `to`, percent-encoded. "cursor" is the
- * same bound in hex, which no client's encoding changes, after a letter for the direction. */
-static void add_next(json_t *answer, bool reverse)
+static bool decode_json(const json_t *text, enum kvctl_encoding encoding, struct kv_buffer *ret)
 {
+    const char *error;
+    return format_decode(encoding, kv_bytes_of(json_string_value(text), json_string_length(text)),
+                         ret, &error);
+}
+
+/* The `from` of the next page, or in reverse its `to`. False: there is no such page. */
+static bool take_next(json_t *answer, bool reverse, struct kv_buffer *ret)
+{
+    if (json_object_get(answer, "after") != NULL) {
+        (void)decode_json(json_object_get(answer, "after"), KVCTL_ENCODING_HEX, ret);
+        json_object_del(answer, "after");
+        return true;
+    }
     const json_t *rows = json_object_get(answer, "result");
     const json_t *last = json_array_get(json_array_get(rows, json_array_size(rows) - 1), 0);
     const json_t *text = json_is_string(last) ? last : json_object_get(last, "hex");
-    struct kv_buffer key = {0}, after = {0}, encoded = {0};
-    const struct kv_buffer *next = reverse ? &key : &after;
-    const char *error;
-    if (json_is_true(json_object_get(answer, "more")) &&
-        format_decode(text == last ? KVCTL_ENCODING_UTF8 : KVCTL_ENCODING_HEX,
-                      kv_bytes_of(json_string_value(text), json_string_length(text)), &key,
-                      &error) &&
-        (reverse || format_key_after(kv_bytes_of(key.data, key.size), &after))) {
-        for (size_t i = 0; i < next->size; i++) {
+    struct kv_buffer key = {0};
+    const bool has_next = json_is_true(json_object_get(answer, "more")) &&
+                          decode_json(text, text == last ? KVCTL_ENCODING_UTF8 : KVCTL_ENCODING_HEX,
+                                      reverse ? ret : &key) &&
+                          (reverse || format_key_after(kv_bytes_of(key.data, key.size), ret));
+    kv_buffer_close(&key);
+    return has_next;
+}
+
+/* "next" is that bound, percent-encoded. "cursor" has it in hex, which no client's encoding
+ * changes, after a letter for the direction. It also names the snapshot, unless the request
+ * does. */
+static void add_next(json_t *answer, bool reverse, bool names_snapshot)
+{
+    const char *snapshot = json_string_value(json_object_get(answer, "snapshot"));
+    struct kv_buffer next = {0}, encoded = {0};
+    if (take_next(answer, reverse, &next)) {
+        for (size_t i = 0; i < next.size; i++) {
             kv_buffer_append(&encoded, "%", 1);
-            format_encode(KVCTL_ENCODING_HEX, kv_bytes_of(next->data + i, 1), &encoded);
+            format_encode(KVCTL_ENCODING_HEX, kv_bytes_of(next.data + i, 1), &encoded);
         }
         json_object_set_new(answer, "next", json_stringn((const char *)encoded.data, encoded.size));
         kv_buffer_clear(&encoded);
         kv_buffer_append(&encoded, reverse ? "r" : "n", 1);
-        format_encode(KVCTL_ENCODING_HEX, kv_bytes_of(next->data, next->size), &encoded);
+        format_encode(KVCTL_ENCODING_HEX, kv_bytes_of(next.data, next.size), &encoded);
+        if (snapshot != NULL && !names_snapshot) {
+            kv_buffer_append(&encoded, SNAPSHOT_MARK, strlen(SNAPSHOT_MARK));
+            kv_buffer_append(&encoded, snapshot, strlen(snapshot));
+        }
         json_object_set_new(answer, "cursor",
                             json_stringn((const char *)encoded.data, encoded.size));
     }
-    kv_buffer_close(&key);
-    kv_buffer_close(&after);
+    kv_buffer_close(&next);
     kv_buffer_close(&encoded);
 }
 
+static bool is_named(const char *snapshot)
+{
+    return snapshot != NULL && strcmp(snapshot, "new") != 0;
+}
+
 /* An empty cursor is the first page. False: it has its response. */
-static bool apply_cursor(struct http_request *request, struct kv_buffer *bound,
+static bool apply_cursor(struct http_request *request, struct kv_buffer texts[TEXTS],
                          struct request_range_query *query)
 {
-    struct kv_buffer text = {0};
-    const kv_bytes given = bytes_of(request, "cursor", &text);
+    const char *text = bytes_of(request, "cursor", &texts[CURSOR]).data;
+    if (texts[CURSOR].size == 0) {
+        return true;
+    }
+    const size_t size = strcspn(text, SNAPSHOT_MARK);
     const char *error;
-    const bool valid = given.size == 0 ||
-                       (given.size > 1 && text.data[0] == (query->reverse ? 'r' : 'n') &&
-                        format_decode(KVCTL_ENCODING_HEX, kv_bytes_of(text.data + 1, text.size - 1),
-                                      bound, &error));
-    kv_buffer_close(&text);
-    if (!valid) {
+    if (size < 2 || text[0] != (query->reverse ? 'r' : 'n') || strlen(text) != texts[CURSOR].size ||
+        !format_decode(KVCTL_ENCODING_HEX, kv_bytes_of(text + 1, size - 1), &texts[BOUND],
+                       &error)) {
         http_send_bad(request, "cursor must be the one of the previous page, with the same "
                                "parameters as for that page");
-    } else if (bound->size > 0) {
-        *(query->reverse ? &query->to : &query->from) = kv_bytes_of(bound->data, bound->size);
+        return false;
     }
-    return valid;
+    *(query->reverse ? &query->to : &query->from) =
+        kv_bytes_of(texts[BOUND].data, texts[BOUND].size);
+    if (text[size] != '\0' && !is_named(query->snapshot)) {
+        query->snapshot = text + size + strlen(SNAPSHOT_MARK);
+    }
+    return true;
 }
 
 static void list(struct http_request *request, struct kv_buffer texts[TEXTS])
 {
     struct request_range_query query = query_of(request, texts);
+    const bool names_snapshot = is_named(query.snapshot);
     json_t *answer = NULL;
     uint64_t limit = 0;
     if (http_parameter(request, "limit", &texts[LIMIT]) &&
@@ -116,13 +152,18 @@ static void list(struct http_request *request, struct kv_buffer texts[TEXTS])
         !http_flag(request, "count", &query.count) || !http_flag(request, "all", &query.all) ||
         !http_flag(request, "versions", &query.versions) ||
         !http_flag(request, "keys_only", &query.keys_only) ||
-        !apply_cursor(request, &texts[CURSOR], &query)) {
+        !apply_cursor(request, texts, &query)) {
+        return;
+    }
+    query.delimiter = bytes_of(request, "delimiter", &texts[DELIMITER]);
+    if (query.delimiter.size > 0 && (query.reverse || query.count)) {
+        http_send_bad(request, "a listing with a delimiter takes neither reverse nor count");
         return;
     }
     query.limit = query.count ? 0 : (uint32_t)limit;
     if (http_reserve(request, gate_scan_bytes(&query.limit))) {
         const kv_status status = request_range_list(&request->caller.base, &query, &answer);
-        add_next(answer, query.reverse);
+        add_next(answer, query.reverse, names_snapshot);
         http_send_answer(request, status, /* wrote */ false, answer);
     }
 }
@@ -145,6 +186,25 @@ static void delete_cb(void *context, struct request_outcome *ret)
     ret->status = request_range_delete(deletion->caller, &deletion->query, &ret->answer);
 }
 
+static json_t *replay_cb(void *context, bool held, kv_slice rows)
+{
+    (void)held;
+    return request_range_replay_json(&((const struct deletion *)context)->query, rows);
+}
+
+static bool delete_once(struct http_request *request, struct request_range_query query,
+                        struct request_outcome *ret)
+{
+    struct kv_buffer end = {0};
+    const struct http_write write = {delete_cb,
+                                     &(struct deletion){&request->caller.base, query},
+                                     {.range = request_range_of(&query, &end)},
+                                     replay_cb};
+    const bool ran = http_once(request, write, ret);
+    kv_buffer_close(&end);
+    return ran;
+}
+
 static void delete_range(struct http_request *request, struct request_range_query query)
 {
     struct request_outcome outcome;
@@ -153,8 +213,7 @@ static void delete_range(struct http_request *request, struct request_range_quer
     }
     if (!query.all && query.prefix.size + query.from.size + query.to.size == 0) {
         http_send_bad(request, "an empty prefix matches all keys; add all=true if you mean that");
-    } else if (http_once(request, delete_cb, &(struct deletion){&request->caller.base, query},
-                         &outcome)) {
+    } else if (delete_once(request, query, &outcome)) {
         if (outcome.status == KV_OK && outcome.answer == NULL) {
             outcome.answer = json_pack("{ss sn}", "status", "ok", "result");
         }

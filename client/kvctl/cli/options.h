@@ -114,6 +114,7 @@
     X(TTL, "ttl", 0, "TIME", PARSED(format_ttl_parse, ttl_ms, TIME_FORM "49 days"),                \
       "time to live of a key (default: unlimited), or of a lock or lease that is not renewed "     \
       "(default: 10s); such as 500ms, 10s, 5m, 12h or 7d")                                         \
+    X(KEEP_TTL, "keep-ttl", 0, NULL, SWITCH, "a key that exists keeps its TTL or lease")           \
     X(SESSION, "session", 0, "TOKEN",                                                              \
       PARSED(format_token_parse, session, "a lease id, such as 1732700000000.1"),                  \
       "the key expires with this lease; also spelled --lease")                                     \

@@ -211,6 +211,9 @@ kv_status kvctl_execute(kv_client **client, const kv_op *op, kv_result **ret_res
 const char *kvctl_locked_text(kv_status status)
 {
     static char text[2 * REQUEST_LOCK_BYTES];
+    if (status == KV_LOCK_LOST && last_reason.is_whole) {
+        return last_reason.error;
+    }
     if (last_reason.held[0] == '\0' || (status != KV_LOCKED && status != KV_IN_DOUBT)) {
         return "";
     }

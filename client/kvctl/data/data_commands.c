@@ -35,8 +35,8 @@ static const struct kvctl_command commands[] = {
      "  kvctl get user:1\n"
      "  kvctl get --raw picture > picture.png      only the bytes, without a newline\n"
      "  kvctl get -o json --encoding base64 user:1\n"},
-    {"put", "KEY VALUE", 2, 2, KVCTL_SET(KVCTL_WITH_WRITE), KV_OP_PUT, kvctl_run_data,
-     "set a key to a value",
+    {"put", "KEY VALUE", 2, 2, KVCTL_SET(KVCTL_WITH_WRITE, KVCTL_WITH(KEEP_TTL)), KV_OP_PUT,
+     kvctl_run_data, "set a key to a value",
      "VALUE is stored as given. '-' reads it from stdin and '@FILE' from a file, byte for "
      "byte, including any final newline.\n"
      "\n"
@@ -78,8 +78,8 @@ static const struct kvctl_command commands[] = {
      "  kvctl delete user:1 user:2\n"
      "  kvctl delete --prefix user: --dry-run\n"
      "  kvctl delete --prefix cart:7: --atomic\n"},
-    {"cas", "KEY EXPECT VALUE", 3, 3, KVCTL_SET(KVCTL_WITH_WRITE), KV_OP_CAS, kvctl_run_data,
-     "set a key to VALUE if its value is EXPECT",
+    {"cas", "KEY EXPECT VALUE", 3, 3, KVCTL_SET(KVCTL_WITH_WRITE, KVCTL_WITH(KEEP_TTL)), KV_OP_CAS,
+     kvctl_run_data, "set a key to VALUE if its value is EXPECT",
      "Compare and set. Exit code 4 if the current value differs (it is shown if it is small), "
      "3 if the key does not exist.\n"
      "\n"
@@ -103,13 +103,14 @@ static const struct kvctl_command commands[] = {
      KV_OP_MGET, kvctl_run_data, "read several keys atomically",
      "Prints one line per existing key: key, tab, value. Exit code 3 if a key does not exist; "
      "the others are still printed.\n" POLICY_TEXT "\n  kvctl mget user:1 user:1:mail\n"},
-    {"mput", "KEY VALUE...", 2, KVCTL_ARGUMENTS_MAX, KVCTL_SET(KVCTL_WITH_WRITE, WITH_POLICY),
-     KV_OP_MPUT, kvctl_run_data, "set several keys atomically",
+    {"mput", "KEY VALUE...", 2, KVCTL_ARGUMENTS_MAX,
+     KVCTL_SET(KVCTL_WITH_WRITE, KVCTL_WITH(KEEP_TTL), WITH_POLICY), KV_OP_MPUT, kvctl_run_data,
+     "set several keys atomically",
      "Either all keys are set, or none.\n" POLICY_TEXT "\n  kvctl mput a 1 b 2\n"
      "  kvctl mput a 1 b 2 --policy move --on 3\n"},
     {"txn", "[FILE|-]", 0, 1,
-     KVCTL_SET(KVCTL_WITH_CLIENT, WITH_LOCK, WITH_LIFE, WITH_POLICY, KVCTL_WITH(ENCODING),
-               KVCTL_WITH(YES)),
+     KVCTL_SET(KVCTL_WITH_CLIENT, WITH_LOCK, WITH_LIFE, KVCTL_WITH(KEEP_TTL), WITH_POLICY,
+               KVCTL_WITH(ENCODING), KVCTL_WITH(YES)),
      KV_OP_TXN, kvctl_run_txn, "run a transaction: guards, steps if they hold, and steps if not",
      "Reads the whole transaction from FILE or stdin, then executes it atomically. Write one "
      "guard or step per line. Without 'if', all lines are steps.\n"
@@ -156,6 +157,15 @@ static const struct kvctl_command commands[] = {
      "  kvctl scan --snapshot --prefix acct:\n"
      "  kvctl scan --prefix user: --keys-only\n"
      "  kvctl scan --prefix log: --reverse --limit 10\n"},
+    {"ls", "[PREFIX]", 0, 1,
+     KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(STALE), KVCTL_WITH(LIMIT),
+               KVCTL_WITH(PREFIX), KVCTL_WITH(SEPARATORS)),
+     0, kvctl_run_names, "list one level of names, as a directory does",
+     "Prints one name per line, in key order. A name ends at the first separator after PREFIX, or "
+     "is a whole key. The keys below a name are not read. The list is not of one moment.\n"
+     "\n"
+     "  kvctl ls\n"
+     "  kvctl ls app/ --separators /\n"},
     {"du", "[PREFIX]", 0, 1,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(STALE), KVCTL_WITH(LIMIT),
                KVCTL_WITH(PREFIX), KVCTL_WITH(SEPARATORS)),
@@ -164,7 +174,8 @@ static const struct kvctl_command commands[] = {
      "name ends at the first separator after PREFIX, or is a whole key. Bytes are those of keys "
      "and "
      "values, and of the pages of Redis collections. A name in Redis databases 1 to 15 is followed "
-     "by its database. The total goes to stderr. It reads every value, as a scan does, and is not "
+     "by its database, and the gateway's own keys by what they are. The total goes to stderr. It "
+     "reads every value, as a scan does, and is not "
      "of one moment.\n"
      "\n"
      "  kvctl du\n"

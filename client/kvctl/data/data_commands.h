@@ -10,12 +10,19 @@
     KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(LITERAL), KVCTL_WITH(TOKEN),               \
         KVCTL_WITH(NO_WAIT), KVCTL_WITH(TTL), KVCTL_WITH(SESSION)
 
+#define KVCTL_SEPARATORS ":/"
+
+/* Read the prefix of 'ls' or 'du', and check the separators. A failure has been reported. */
+enum kvctl_exit kvctl_read_level(const struct kvctl_command *command,
+                                 const struct kvctl_options *options, struct kv_buffer *ret);
+
 extern const struct kvctl_command_group kvctl_data_commands;
 
 kvctl_run kvctl_run_data;
 kvctl_run kvctl_run_delete;
 kvctl_run kvctl_run_txn;
 kvctl_run kvctl_run_scan;
+kvctl_run kvctl_run_names;
 kvctl_run kvctl_run_usage;
 kvctl_run kvctl_run_snapshot_open;
 kvctl_run kvctl_run_snapshot_close;

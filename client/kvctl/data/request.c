@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "client/lib/kv_read.h"
 #include "client/format/operation.h"
 #include "client/format/input.h"
 #include "client/kvctl/data/delete_all.h"
@@ -308,6 +309,14 @@ enum kvctl_exit kvctl_request_build(struct kvctl_request *request)
     op->token = request->options->token;
     op->ttl_ms = (uint32_t)request->options->ttl_ms;
     op->session = request->options->session;
+    if (kvctl_given(request->options, KVCTL_OPTION_KEEP_TTL)) {
+        if (op->ttl_ms != 0 || op->session.clock != 0) {
+            return kvctl_fail(request->options, KVCTL_EXIT_USAGE,
+                              "%s: give only one of --keep-ttl, --ttl and --lease",
+                              request->command->name);
+        }
+        kv_op_set_ttl(op, WIRE_TTL_KEPT);
+    }
     const char *inherited = getenv("KV_LOCK_TOKEN");
     if (op->token.clock == 0 && inherited != NULL && !op->stale_ok && !op->no_wait &&
         kvctl_command_knows(request->command, KVCTL_OPTION_TOKEN) &&

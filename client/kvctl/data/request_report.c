@@ -86,6 +86,11 @@ enum kvctl_exit kvctl_request_fail(const struct kvctl_request *request, const kv
              kvctl_waiter_text(status), hint[0] == '\0' ? "" : "; ", hint, (int)present.size,
              present.size == 0 ? "" : (const char *)present.data);
     kv_buffer_close(&present);
+    json_t *step = json_object();
+    format_add_failed_step(&request->txn, status, result, request->options->encoding, step);
+    if (json_object_size(step) > 0) {
+        snprintf(text, sizeof(text), "%s", json_string_value(json_object_get(step, "text")));
+    }
     enum kvctl_exit code = format_exit_of(status, write);
     if (kvctl_interrupted()) {
         code = KVCTL_EXIT_INTERRUPTED;
@@ -98,10 +103,12 @@ enum kvctl_exit kvctl_request_fail(const struct kvctl_request *request, const kv
         json_t *json = kvctl_request_json(request, status, result);
         json_object_set_new(
             json, "text", format_bytes_json(KVCTL_ENCODING_UTF8, kv_bytes_of(text, strlen(text))));
+        json_object_update_missing_new(json, step);
         json_object_set_new(json, "exit", json_integer((json_int_t)code));
         kvctl_print_json(stderr, json);
         return code;
     }
+    json_decref(step);
     struct kv_buffer key = {0};
     const bool cut = request->op.key.size > KEY_SHOWN_BYTES_MAX;
     format_show(KVCTL_SHOWN_EXACT,

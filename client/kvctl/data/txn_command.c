@@ -6,10 +6,18 @@
 #include "client/kvctl/data/data_commands.h"
 #include "client/kvctl/data/request.h"
 
+static const struct kvctl_options *hex_options(void)
+{
+    static struct kvctl_options options; /* too large for the stack, or for the program file */
+    options.encoding = KVCTL_ENCODING_HEX;
+    return &options;
+}
+
 /* The branch, and a row for each of its steps: the key, and the value if the step has told one. */
 static void print_text(const struct kvctl_request *request, bool held, const kv_result *result)
 {
     const struct kvctl_options *options = request->options;
+    const struct kvctl_options *in_hex = hex_options();
     const uint32_t count = kv_result_count(result);
     struct kvctl_table table = {.columns = 3};
     const enum kvctl_txn_part part = held ? KVCTL_TXN_THEN : KVCTL_TXN_ELSE;
@@ -29,19 +37,21 @@ static void print_text(const struct kvctl_request *request, bool held, const kv_
         if (format_txn_is_continued(request->txn.continued[part], i)) {
             value = kvctl_deleted_text(result, i, room);
         }
+        const bool known = i < request->txn.counts[part];
+        const bool is_version = known && request->txn.steps[part][i].code == KV_STEP_STAT;
+        value = is_version ? kv_result_version(result, i) : value;
         if (options->output == KVCTL_OUTPUT_TABLE) {
-            const bool known = i < request->txn.counts[part];
             kvctl_table_add(&table, "%s",
                             known ? format_step_form_of(request->txn.steps[part][i].code)->word
                                   : "");
             kvctl_table_add_bytes(&table, options, kv_result_key(result, i));
-            kvctl_table_add_bytes(&table, options, value);
+            kvctl_table_add_bytes(&table, is_version ? in_hex : options, value);
             continue;
         }
         kvctl_print_bytes(options, kv_result_key(result, i));
         if (present) {
             fputc('\t', stdout);
-            kvctl_print_bytes(options, value);
+            kvctl_print_bytes(is_version ? in_hex : options, value);
         }
         fputc('\n', stdout);
     }
@@ -56,7 +66,7 @@ static enum kvctl_exit print_result(const struct kvctl_request *request, kv_stat
     const bool held = kv_result_number(result) != 0;
     if (request->options->output == KVCTL_OUTPUT_JSON) {
         json_t *json = kvctl_request_json(request, status, result);
-        kvctl_txn_join_rows(request->txn.continued, result, request->options->encoding, json);
+        kvctl_txn_join_rows(&request->txn, result, request->options->encoding, json);
         kvctl_print_json(stdout, json);
     } else {
         print_text(request, held, result);

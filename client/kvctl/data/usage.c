@@ -14,10 +14,9 @@
 #include "client/kvctl/data/request.h"
 #include "client/kvctl/transfer/rows.h"
 #include "client/kvctl/transfer/transfer.h"
-#include "client/lib/kv_cursor.h"
+#include "client/request/request_level.h"
 
-#define SEPARATORS_DEFAULT ":/"
-#define NAMES_DEFAULT      1000
+#define NAMES_DEFAULT 1000
 
 struct sum {
     uint64_t keys, bytes;
@@ -93,18 +92,31 @@ static void finish_name(struct usage *usage)
     }
 }
 
-/* The key up to the first separator after the prefix. One that begins a key ends no name, so that
- * the keys of a tree such as /app/db do not all have the name "/". */
+static bool is_of_gateway(const struct usage *usage, kv_slice key)
+{
+    return usage->prefix.size == 0 && redis_is_own_key(key);
+}
+
+/* The receipts have one name, and so have the gateway's other keys. */
 static kv_slice name_of(const struct usage *usage, kv_slice key)
 {
     const char *given = usage->options->separators;
-    const char *separators = given != NULL ? given : SEPARATORS_DEFAULT;
-    for (size_t i = usage->prefix.size > 0 ? usage->prefix.size : 1; i < key.size; i++) {
-        if (key.data[i] != '\0' && strchr(separators, key.data[i]) != NULL) {
-            return kv_slice_of(key.data, i + 1);
-        }
+    const struct wire_range receipts = format_hidden_range(/* all */ true);
+    if (is_of_gateway(usage, key)) {
+        return wire_range_has(receipts, key) ? receipts.from : format_reserved_range().from;
     }
-    return key;
+    return request_name_by_separators(key, usage->prefix.size,
+                                      given != NULL ? given : KVCTL_SEPARATORS);
+}
+
+/* NULL: it is a user's name. */
+static const char *label_of(const struct usage *usage, const struct name *name)
+{
+    if (!is_of_gateway(usage, text_of(name))) {
+        return NULL;
+    }
+    return name->size > format_reserved_range().from.size ? "(receipts of HTTP requests)"
+                                                          : "(other keys of the gateway)";
 }
 
 /* ---- Reading ---- */
@@ -173,7 +185,8 @@ static void add_pages(struct usage *usage, kv_slice key, kv_slice head)
 static void add_key(struct usage *usage, kv_slice stored, kv_slice value)
 {
     struct name *present = &usage->present;
-    const bool is_raw = redis_is_own_key(usage->prefix);
+    const bool is_raw = redis_is_own_key(usage->prefix) ||
+                        (redis_is_own_key(stored) && redis_database_of(stored) == 0);
     const uint32_t database = is_raw ? 0 : redis_database_of(stored);
     const kv_slice key = is_raw ? stored : redis_user_key(stored);
     const kv_slice name = name_of(usage, key);
@@ -230,6 +243,17 @@ static void for_each_range(struct usage *usage,
     }
 }
 
+/* The databases and the pages are counted with their names. */
+static void sum_gateway_keys(struct usage *usage)
+{
+    const uint64_t keys = usage->total.keys;
+    sum_range(usage, format_hidden_range(/* all */ true));
+    sum_range(usage, (struct wire_range){REDIS_OWN_KEY("E"), REDIS_OWN_KEY("I")});
+    sum_range(usage, (struct wire_range){REDIS_OWN_KEY("J"), REDIS_OWN_KEY("P")});
+    sum_range(usage, (struct wire_range){REDIS_OWN_KEY("Q"), format_reserved_range().to});
+    usage->total.keys = keys; /* As with pages, the total has only their bytes. */
+}
+
 /* ---- Printing ---- */
 
 static const struct name *kept_at(const struct usage *usage, size_t place)
@@ -267,7 +291,11 @@ static void print_table(const struct usage *usage)
                         100 * (double)name->sum.bytes / (double)usage->total.bytes);
         kvctl_table_add(&table, "%" PRIu64, name->sum.keys);
         kvctl_table_add(&table, "%u", name->database);
-        kvctl_table_add_bytes(&table, usage->options, format_bytes(text_of(name)));
+        if (label_of(usage, name) != NULL) {
+            kvctl_table_add(&table, "%s", label_of(usage, name));
+        } else {
+            kvctl_table_add_bytes(&table, usage->options, format_bytes(text_of(name)));
+        }
     }
     kvctl_table_print(&table, stdout);
 }
@@ -277,7 +305,11 @@ static void print_lines(const struct usage *usage)
     for (size_t i = 0; i < kept_count(usage); i++) {
         const struct name *name = kept_at(usage, i);
         printf("%" PRIu64 "\t%" PRIu64 "\t", name->sum.bytes, name->sum.keys);
-        kvctl_print_bytes(usage->options, format_bytes(text_of(name)));
+        if (label_of(usage, name) != NULL) {
+            (void)fputs(label_of(usage, name), stdout);
+        } else {
+            kvctl_print_bytes(usage->options, format_bytes(text_of(name)));
+        }
         if (name->database != 0) {
             printf("\tdatabase %u", name->database);
         }
@@ -317,6 +349,9 @@ static enum kvctl_exit measure(struct usage *usage)
         usage->status = KV_OK;
     }
     for_each_range(usage, sum_range);
+    if (usage->prefix.size == 0) {
+        sum_gateway_keys(usage);
+    }
     finish_name(usage);
     keep_largest(usage);
     kvctl_transfer_clear(&usage->progress);
@@ -330,25 +365,28 @@ static enum kvctl_exit measure(struct usage *usage)
     return KVCTL_EXIT_OK;
 }
 
-static enum kvctl_exit read_prefix(const struct kvctl_options *options,
-                                   struct kvctl_arguments arguments, struct kv_buffer *ret)
+enum kvctl_exit kvctl_read_level(const struct kvctl_command *command,
+                                 const struct kvctl_options *options, struct kv_buffer *ret)
 {
+    const struct kvctl_arguments arguments = kvctl_arguments_of(command, options);
     const char *word = arguments.count > 0 ? arguments.words[0] : options->prefix;
     const char *why = "";
     if (arguments.count > 0 && options->prefix != NULL) {
-        return kvctl_fail(options, KVCTL_EXIT_USAGE, "du: give PREFIX or --prefix, not both");
+        return kvctl_fail(options, KVCTL_EXIT_USAGE, "%s: give PREFIX or --prefix, not both",
+                          command->name);
     }
     if (word != NULL &&
         !format_decode(options->encoding, kv_bytes_of(word, strlen(word)), ret, &why)) {
-        return kvctl_fail(options, KVCTL_EXIT_USAGE, "du: the prefix is not valid %s: %s",
-                          format_encoding_name(options->encoding), why);
+        return kvctl_fail(options, KVCTL_EXIT_USAGE, "%s: the prefix is not valid %s: %s",
+                          command->name, format_encoding_name(options->encoding), why);
     }
     if (ret->size > KV_KEY_BYTES_MAX) {
-        return kvctl_fail(options, KVCTL_EXIT_LIMIT, "du: a prefix can have at most %d bytes",
-                          KV_KEY_BYTES_MAX);
+        return kvctl_fail(options, KVCTL_EXIT_LIMIT, "%s: a prefix can have at most %d bytes",
+                          command->name, KV_KEY_BYTES_MAX);
     }
     if (options->separators != NULL && !rows_is_ascii(kv_slice_of_text(options->separators))) {
-        return kvctl_fail(options, KVCTL_EXIT_USAGE, "du: --separators takes ASCII characters");
+        return kvctl_fail(options, KVCTL_EXIT_USAGE, "%s: --separators takes ASCII characters",
+                          command->name);
     }
     return KVCTL_EXIT_OK;
 }
@@ -360,7 +398,7 @@ enum kvctl_exit kvctl_run_usage(const struct kvctl_command *command,
                           .limit = options->limit != 0 ? options->limit : NAMES_DEFAULT};
     struct kv_buffer prefix = {0};
     kvctl_catch_signals();
-    enum kvctl_exit code = read_prefix(options, kvctl_arguments_of(command, options), &prefix);
+    enum kvctl_exit code = kvctl_read_level(command, options, &prefix);
     usage.prefix = kv_buffer_slice(&prefix);
     code = code == KVCTL_EXIT_OK ? kvctl_connect_any(options, &usage.client) : code;
     code = code == KVCTL_EXIT_OK ? measure(&usage) : code;

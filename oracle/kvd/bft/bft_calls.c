@@ -131,7 +131,8 @@ static bool has_newer_form(const struct wire_command *command)
 {
     return command->ranges.count > 0 || wire_command_has_view(command) ||
            wire_command_is_page(command) || command->trimmed_for.value != 0 ||
-           (command->op == WIRE_OP_MGET && command->number != 0);
+           (command->op == WIRE_OP_MGET && command->number != 0) ||
+           wire_command_level(command) >= WIRE_LEVEL_RECORDS;
 }
 
 /* [rule 22] A command that a session was once refused must always be refused. Otherwise a Byzantine

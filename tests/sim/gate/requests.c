@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "client/gate/access/caller.h"
+#include "client/gate/access/claims.h"
 #include "client/gate/access/shared.h"
 #include "client/request/request_lock.h"
 #include "client/request/request_receipt.h"
@@ -157,6 +158,18 @@ static void pay_cb(void *context, struct request_outcome *ret)
     kv_result_free(result);
 }
 
+static json_t *check_rows(void *context, bool held, kv_slice rows)
+{
+    struct kv_buffer sum = {0};
+    (void)context;
+    if (!held || !request_row(&rows, &sum) ||
+        !kv_slice_equal(kv_buffer_slice(&sum), kv_slice_of_text("1"))) {
+        os_fail("requests", "a receipt has other rows than its payment had");
+    }
+    kv_buffer_close(&sum);
+    return NULL;
+}
+
 /* Under a lock, the receipt is first a claim. */
 static void pay(struct request_caller *caller)
 {
@@ -166,7 +179,10 @@ static void pay(struct request_caller *caller)
     struct request_receipt receipt = {"",
                                       {(uint8_t)number},
                                       .nonce = {(uint8_t)run.payments_sent},
-                                      .now_ms = gate_unix_us() / 1000};
+                                      .now_ms = gate_unix_us() / 1000,
+                                      .defer = gate_claims_add,
+                                      .defer_context = gate_claims_of(&run.gate),
+                                      .replay = check_rows};
     const struct kvctl_operation lock = {
         .op = {.code = KV_OP_LOCK, .keys = &payment.key, .count = 1, .ttl_ms = 2000}};
     struct request_outcome outcome;

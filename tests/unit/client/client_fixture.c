@@ -90,7 +90,7 @@ static void bench_keep_request(struct bench *bench, const struct client_send *se
     kept->op = command.op;
     kept->number = command.number;
     kept->token = command.token;
-    kept->ttl_ms = command.ttl_ms;
+    kept->ttl_ms = (uint32_t)command.ttl_ms;
     kept->limit = command.limit;
     kept->exec = command.exec;
     kept->policy = command.policy;

@@ -26,6 +26,11 @@
 /* Any INFO stops counting when one page takes this long, and four round trips. */
 #define PAGE_WAIT_US 900000
 
+/* DBSIZE begins with pages of so many keys. It walks at most this part of the store, and then lets
+ * the nodes count, which costs them less for each key. */
+#define FIRST_COUNTED_KEYS 64
+#define WALKED_PARTS       32
+
 struct walk {
     struct redis_call *call;
     struct server_job *job;
@@ -33,7 +38,8 @@ struct walk {
     bool of_own; /* keys of the gateway, not of a database */
     kv_cursor cursor;
     const kv_result *page;
-    bool failed; /* the call has its error */
+    bool failed;   /* the call has its error */
+    int64_t count; /* the keys that count_page has seen */
 };
 
 static bool succeeds(struct walk *walk, kv_status status)
@@ -264,19 +270,36 @@ static int64_t count_rest(struct walk *walk)
     return count;
 }
 
-static int64_t count_keys(struct walk *walk)
+/* Count the next page, which has four times as many rows as the last. False: there was none. */
+static bool count_page(struct walk *walk)
 {
-    int64_t count = 0;
-    for (bool first = true; next_page(walk); first = false) {
-        for (uint32_t row = 0; row < kv_result_count(walk->page); row++) {
-            if (key_at(walk, row).size > 0) {
-                count++;
-            }
-        }
-        if (first && walk->cursor.more && (walk->of_own || walk->database != 0)) {
-            count += count_rest(walk);
+    walk->cursor.op.limit =
+        MIN(MAX(4 * walk->cursor.op.limit, FIRST_COUNTED_KEYS), KV_SCAN_ROWS_MAX);
+    const bool has_page = next_page(walk);
+    for (uint32_t row = 0; has_page && row < kv_result_count(walk->page); row++) {
+        walk->count += key_at(walk, row).size > 0;
+    }
+    return has_page;
+}
+
+/* The nodes tell the number of all keys, so either database 0 or the gateway's keys are counted:
+ * whichever ends first. Returns the difference, or 0 if the database is to be counted itself. */
+static int64_t count_by_difference(struct walk *database)
+{
+    struct walk own;
+    walk_over(&own, database->call, REDIS_OWN_KEY(""));
+    (void)count_page(&own);
+    while (own.cursor.more && own.count < kv_result_number(own.page) / WALKED_PARTS &&
+           count_page(database) && database->cursor.more && count_page(&own)) {
+    }
+    if (own.cursor.more && database->cursor.more && !own.failed && !database->failed) {
+        own.count += count_rest(&own);
+        while (count_page(&own)) {
         }
     }
+    const int64_t count = own.cursor.more ? 0 : kv_result_number(own.page) - own.count;
+    database->failed = database->failed || own.failed;
+    walk_close(&own);
     return count;
 }
 
@@ -284,18 +307,19 @@ static int64_t count_keys(struct walk *walk)
 static bool count_database(struct redis_call *call, int64_t *ret)
 {
     struct walk walk;
-    walk_over(&walk, call, REDIS_OWN_KEY(""));
-    const int64_t own = call->database == 0 ? count_keys(&walk) : 0;
-    int64_t count = kv_result_number(walk.page) - own;
+    walk_of(&walk, call, call->database, (kv_slice){0});
+    *ret = call->database == 0 ? count_by_difference(&walk) : 0;
     /* A user with prefixes is not told the store's number. And the difference is off by the pages
      * that were written or swept meanwhile, so a small database is counted itself. */
-    if (count <= KV_SCAN_ROWS_MAX && !walk.failed) {
-        walk_close(&walk);
-        walk_of(&walk, call, call->database, (kv_slice){0});
-        count = count_keys(&walk);
+    if (*ret <= KV_SCAN_ROWS_MAX) {
+        if (call->database != 0 && count_page(&walk) && walk.cursor.more) {
+            walk.count += count_rest(&walk);
+        }
+        while (count_page(&walk)) {
+        }
+        *ret = walk.count;
     }
     walk_close(&walk);
-    *ret = count;
     return !walk.failed;
 }
 

@@ -1,0 +1,196 @@
+"""An option, a version or a cursor means the same on every HTTP route, and an error names its cause."""
+import itertools
+import json
+import os
+import subprocess
+import time
+from unittest import mock
+from urllib.parse import quote
+
+from rig import Gate, client, kvctl, partition_metric, program, until
+from web import WebCase, events
+
+DAY_S = 86400
+RECEIPTS = "\0kvgate\0I"
+
+
+def fill(pairs):
+    """Stores the pairs, a thousand at a time."""
+    items = list(pairs.items())
+    lines = (json.dumps({"op": "mput", "pairs": items[at:at + 1000]}) for at in range(0, len(items), 1000))
+    assert kvctl("pipe", "--timeout=60s", input="\n".join(lines)).count('"ok"') == -(-len(items) // 1000)
+
+
+class Forms(WebCase):
+    def txn(self, *ops, status=200, **fields):
+        return self.expect(status, "POST", "/v1/txn", {"ops": list(ops), **fields})
+
+    def pipe(self, **line):
+        return json.loads(self.send("POST", "/v1/pipe", line).getresponse().read())
+
+    def header(self, key, name):
+        return self.send("GET", "/v1/keys/" + key).getresponse().headers[name]
+
+    def pages(self, query, between=lambda: None):
+        cursor = ""
+        while cursor is not None:
+            page = self.expect(200, "GET", f"/v1/keys?{query}&cursor={cursor}")
+            yield page
+            between()
+            cursor = page.get("cursor")
+
+    def test_a_cursor_continues_its_snapshot(self):
+        self.txn(*(["put", f"acct/{i}", "100"] for i in range(9)))
+        for order in "", "&reverse=true":
+            pages = self.pages("prefix=acct/&limit=2&snapshot=new" + order, lambda: self.txn(["incr", "acct/0", -7], ["incr", "acct/8", 7]))
+            self.assertEqual(sum(int(value) for page in pages for _, value in page["result"]), 900)
+
+    def test_a_version_has_one_form(self):
+        plain, ordered = events(self.watch("prefix=v/")), events(self.watch("prefix=v/&ordered=true"))
+        rows = self.txn(["version", "v/k"], ["put", "v/k", "1"], ["version", "v/k"])["rows"]
+        etag = self.header("v/k", "ETag").strip('"')
+        self.assertEqual((rows[0], rows[2]), (["v/k", None], ["v/k", etag]))
+        self.assertEqual([next(each)["etag"] for each in (plain, ordered, events(self.watch("prefix=v/&list=true")))], [etag] * 3)
+        self.assertEqual(self.txn(["version", "v/k"], ["get", "v/k"])["rows"], [["v/k", etag], ["v/k", "1"]])
+        self.assertEqual(kvctl("txn", input="version v/k\n"), f"then\nv/k\t{etag}")
+        self.assertTrue(self.txn(["get", "v/k"], guards=[["version", "v/k", etag]])["guards_held"])
+        self.expect(200, "PUT", "/v1/keys/v/k", 2, If_Match=etag)
+
+    def test_every_route_takes_ninety_days(self):
+        for ttl in "90d", 90 * DAY_S, str(90 * DAY_S):
+            self.send("PUT", f"/v1/keys/t/put?ttl={ttl}", 1).getresponse().read()
+            self.txn(["put", "t/txn", "1"], ["incr", "t/incr"], ttl=ttl)
+            self.txn(["put", "t/step", "1"], ["expire", "t/step", ttl])
+            self.assertEqual(self.pipe(op="mput", pairs={"t/a": "1", "t/b": "1"}, ttl=ttl)["status"], "ok")
+            self.assertEqual(self.pipe(op="create", key="t/new", ttl_ms=90 * DAY_S * 1000)["status"], "ok")
+            for key in "put", "txn", "incr", "step", "a", "b", "new":
+                self.assertAlmostEqual(int(self.header("t/" + key, "Kv-End")) / 1000 - time.time(), 90 * DAY_S, delta=300)
+            self.expect(200, "DELETE", "/v1/keys?prefix=t/")
+        self.txn(["put", "t/permanent", "1"], ttl=0)
+        self.assertIsNone(json.loads(kvctl("ttl", "t/permanent", "-o", "json"))["ttl_ms"])
+        self.txn(["put", "t/k", "1"], ttl="50000d", status=400)
+        self.expect(400, "POST", "/v1/leases", {"ttl": "90d"})
+
+    def test_a_write_can_keep_the_ttl_or_the_lease(self):
+        keys = [f"kept/{i}" for i in range(6)]
+        writes = [lambda: [self.expect(200, "PUT", f"/v1/keys/{key}?keep_ttl=true", 1, If_Match="*") for key in keys],
+                  lambda: [self.txn(*(["put", key, "1"] for key in keys), keep_ttl=True, policy=how) for how in ("exchange", "borrow", "move")],
+                  lambda: [self.pipe(op="cas", key=key, expect="0", value="1", keep_ttl=True) for key in keys],
+                  lambda: [kvctl("put", key, 1, "--keep-ttl") for key in keys],
+                  lambda: kvctl("mput", *itertools.chain(*((key, 1) for key in keys)), "--keep-ttl")]
+        for write in writes:
+            lease = self.expect(201, "POST", "/v1/leases", {"ttl": 300})["lease"]
+            self.txn(*(["put", key, "0"] for key in keys[:2]), lease=lease)
+            self.txn(*(["put", key, "0"] for key in keys[2:4]), ttl="1h")
+            self.txn(["put", keys[4], "0"], ["expire", keys[4], "1h"], ["put", keys[5], "0"])
+            write()
+            self.assertEqual(client(self.gate.redis).mget(keys), [b"1"] * 6)
+            left = [json.loads(kvctl("ttl", key, "-o", "json"))["ttl_ms"] for key in keys[2:]]
+            self.assertEqual([ms and round(ms / 600000) for ms in left], [6, 6, 6, None])
+            self.expect(200, "DELETE", f"/v1/leases/{lease}")
+            until(lambda: not client(self.gate.redis).exists(*keys[:2]))
+            kvctl("delete", "--prefix=kept/")
+        self.expect(400, "PUT", "/v1/keys/k?keep_ttl=true&ttl=5", 1)
+        self.assertIn("excludes a TTL", self.txn(["put", "k", "1"], keep_ttl=True, ttl=5, status=400)["text"])
+        self.txn(["put", "k", "1"], keep_ttl=False, ttl=5)
+
+    def test_a_failure_names_its_step(self):
+        kvctl("mput", *itertools.chain(*((f"f/{i}", "text") for i in range(6))))
+        fresh = [["put-if-absent", f"f/new{i}", "1"] for i in range(4)]
+        for key, policy in itertools.product((f"f/{i}" for i in range(6)), ("exchange", "move", "borrow")):
+            answer = self.txn(*fresh[:2], ["put-if-absent", key, "1"], *fresh[2:], policy=policy, status=409)
+            self.assertEqual(answer["step"], {"branch": "ops", "index": 2, "key": key})
+            self.assertIn(f"put-if-absent '{key}'", answer["text"])
+        otherwise = [["delete-range", "", "!"], ["get", "f/0"], ["incr", "f/1"]]
+        answer = self.txn(guards=[["absent", "f/0"]], status=409, **{"else": otherwise})
+        self.assertEqual(answer["step"], {"branch": "else", "index": 2, "key": "f/1"})
+        done = subprocess.run([program("kvctl"), "txn"], input="put a 1\ncas f/2 x y\n", capture_output=True, text=True, check=False)
+        self.assertEqual((done.returncode, "step 2, cas 'f/2'" in done.stderr), (4, True))
+
+    def test_a_transaction_with_a_range_finds_its_moved_keys(self):
+        keys = [f"moved/{i}" for i in range(8)]
+        for turn in range(12):
+            self.txn(*(["put", key, "1"] for key in keys))
+            for i, key in enumerate(keys):
+                if (turn + 1) >> i % 4 & 1:
+                    kvctl("move", key, "--to", 1 + (turn + i) % 3)
+            self.txn(["delete-range", "x", "y"], *(["get", key] for key in keys), timeout_ms=10000)
+
+    def test_a_key_outside_a_held_lock_is_named(self):
+        token = self.expect(201, "POST", "/v1/locks", {"keys": ["in"], "ttl": 300})["lock_token"]
+        for answer in (self.expect(410, "PUT", f"/v1/keys/out?lock_token={token}", 1),
+                       self.txn(["put", "in", "1"], ["put", "out", "1"], lock_token=token, status=410)):
+            self.assertIn("still held, but it does not cover the key 'out'", answer["text"])
+        self.expect(200, "DELETE", f"/v1/locks/{token}")
+        self.assertNotIn("still held", self.expect(410, "PUT", f"/v1/keys/out?lock_token={token}", 1)["text"])
+
+    def test_a_level_of_names_costs_what_it_shows(self):
+        names = ["l/", "l/a", "l/a/", "l/b/", "l/c", "l/d/", "l/é/"]
+        fill({key: "v" for key in ["l/", "l/a", "l/a/", "l/c", "l/é/x/y", "l0"] + [f"l/{name}/{i}" for name in "abd" for i in range(10000)]})
+        before = partition_metric("kv_group_reads_total")
+        self.assertEqual(kvctl("ls", "l/").splitlines(), names)
+        self.assertLess(partition_metric("kv_group_reads_total") - before, 40)
+        for more in "", "&limit=1", "&limit=2&snapshot=new&versions=true", "&keys_only=true":
+            pages = list(self.pages("prefix=l/&delimiter=/" + more))
+            self.assertEqual([row[0] for page in pages for row in page["result"]], ["l/", "l/a", "l/c"])
+            self.assertEqual([name for page in pages for name in page["prefixes"]], ["l/a/", "l/b/", "l/d/", "l/é/"])
+        self.assertEqual(self.expect(200, "GET", "/v1/keys?prefix=l/é/".replace("é", quote("é")) + "&delimiter=x/")["prefixes"], ["l/é/x/"])
+        self.assertEqual(json.loads(kvctl("ls", "l/", "--limit=2", "-o", "json")), {"op": "ls", "status": "ok", "result": names[:2], "more": True})
+        self.expect(400, "GET", "/v1/keys?delimiter=/&reverse=true")
+
+
+class ManyReceipts(WebCase):
+    def test_receipts_are_accounted_for_and_cost_others_nothing(self):
+        fill({f"{RECEIPTS}\0{i:032x}": "r" * 59 for i in range(45000)})
+        fill({"\0a": "1", "a": "1", "b": "1"})
+        sums = {row["name"]: (row["keys"], row["bytes"]) for row in json.loads(kvctl("du", "-o", "json"))["result"]}
+        self.assertEqual(sums[RECEIPTS], (45000, 45000 * 101))
+        self.assertEqual(client(self.gate.redis).dbsize(), 3)
+        self.assertEqual(kvctl("ls", "--encoding=hex").split(), ["0061", "61", "62"])
+        stream = self.watch("list=true")
+        self.assertLess(len(list(itertools.takewhile(lambda line: b"listed" not in line, stream))), 20)
+        for query in "snapshot=new", "snapshot=new&all=true", "snapshot=new&reverse=true", "count=true":
+            for key in "\0a", "c", None:
+                guard = {"guards": [["range", "", "", self.expect(200, "GET", "/v1/keys?" + query)["digest"]]]}
+                self.expect(200, "POST", "/v1/txn", {"ops": [["put", key, "2"] if key else ["delete", "absent"]]}, Idempotency_Key=repr((query, key)))
+                self.assertEqual(self.expect(200, "POST", "/v1/txn", guard)["guards_held"], key is None, (query, key))
+
+
+class Minority(WebCase):
+    cluster = ("--nodes", 3, "--partitions", 3)
+
+    def test_stale_reads_need_no_majority(self):
+        keys = [f"k{i}" for i in range(12)]
+        fill({key: key for key in keys})
+        self.expect(200, "PUT", "/v1/keys/k0?ttl=1h", "k0")
+        gate = Gate("--timeout=2s", listeners=("http",))
+        self.addCleanup(gate.close)
+
+        def mget(**fields):
+            answer = json.loads(self.send("POST", "/v1/pipe", {"op": "mget", "keys": keys[1:] + ["k0", "absent"], **fields}, gate=gate).getresponse().read())
+            return answer["result"], answer.get("versions")
+
+        kvctl("cluster", "kill", 2)
+        kvctl("put", "k1", "k1", "--timeout=60s")
+        fresh = mget(versions=True, timeout_ms=60000)
+        kvctl("cluster", "kill", 3)
+        until(lambda: mget(stale=True, versions=True) == fresh)
+        until(lambda: mget(stale=True) == (fresh[0], None))
+        self.assertEqual(kvctl("mget", *keys[1:], "--stale", "--timeout=30s").count("k"), 22)
+        until(lambda: mget() == (None, None))
+
+
+class OlderLevel(WebCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.enterClassContext(mock.patch.dict(os.environ, KV_LEVEL_MAX="26"))
+        super().setUpClass()
+
+    def test_what_needs_the_level_is_refused_and_the_rest_works(self):
+        puts = [["put", f"k{i}", "1"] for i in range(6)]
+        for number, fields in enumerate(({"keep_ttl": True}, {"ttl": "90d"})):
+            self.assertIn("level 27", self.expect(403, "POST", "/v1/txn", {"ops": puts, **fields}, Idempotency_Key=str(number))["text"])
+        for _ in range(2):
+            self.assertEqual(self.expect(200, "POST", "/v1/txn", {"ops": puts + [["incr", "n"]]}, Idempotency_Key="n")["rows"][-1], ["n", "1"])
+        self.assertNotIn("step", self.expect(409, "POST", "/v1/txn", {"ops": [["put-if-absent", "k0", "1"]]}))
+        self.assertEqual(kvctl("txn", input="incr n\n"), "then\nn\t2")

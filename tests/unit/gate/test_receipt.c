@@ -1,0 +1,116 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The claim of an idempotency key is settled whatever the cluster answers. [gate.md, R54] */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+#include "client/request/request_receipt.h"
+
+enum fate { STANDS, WITHDRAWN, COMPLETED };
+
+struct rig {
+    struct request_caller caller;
+    kv_status claimed, written, settled; /* the cluster's answers */
+    bool has_room;
+    enum fate sent, deferred;
+};
+
+static enum fate fate_of(const kv_op *op)
+{
+    return op->steps[0].code == KV_STEP_DELETE ? WITHDRAWN : COMPLETED;
+}
+
+static kv_status execute(struct request_caller *caller, const kv_op *op, kv_result **ret)
+{
+    struct rig *rig = (struct rig *)caller;
+    *ret = NULL;
+    if (op->code != KV_OP_TXN || op->steps[0].code == KV_STEP_GET) {
+        return KV_OK;
+    }
+    if (op->token.clock != 0) {
+        return rig->written;
+    }
+    if (op->steps[0].code == KV_STEP_PUT_IF_ABSENT) {
+        return rig->claimed;
+    }
+    rig->sent = fate_of(op);
+    return rig->settled;
+}
+
+static bool defer(void *context, const struct request_settlement *settlement)
+{
+    struct rig *rig = context;
+    kv_step room[REQUEST_SETTLEMENT_STEPS];
+    const kv_op op = request_settlement_op(settlement, room);
+    rig->deferred = fate_of(&op);
+    return rig->has_room;
+}
+
+static void pay(void *context, struct request_outcome *ret)
+{
+    const kv_step step = kv_step_number(KV_STEP_INCR, kv_bytes_of("k", 1), 1);
+    const kv_op op = {.code = KV_OP_TXN, .steps = &step, .step_count = 1, .token = {1, 1}};
+    kv_result *result = NULL;
+    ret->status = request_write(context, &op, &(struct request_branches){0}, &result);
+}
+
+static kv_status run(struct rig *rig)
+{
+    struct request_receipt receipt = {
+        .user = "", .now_ms = 1, .defer = defer, .defer_context = rig};
+    struct request_outcome outcome;
+    rig->caller =
+        (struct request_caller){REQUEST_GATE_JSON, .timeout_ms = 1000, .execute = execute};
+    assert_int_equal(request_once(&rig->caller, &receipt, pay, &rig->caller, &outcome),
+                     REQUEST_FIRST);
+    return outcome.status;
+}
+
+static void only_the_claim_of_a_write_that_was_not_executed_is_withdrawn(void **state)
+{
+    static const struct {
+        kv_status written;
+        enum fate fate;
+    } cases[] = {{KV_OK, COMPLETED},          {KV_IN_DOUBT, COMPLETED},  {KV_OVERFLOW, COMPLETED},
+                 {KV_UNAVAILABLE, WITHDRAWN}, {KV_LOCK_LOST, WITHDRAWN}, {KV_BUSY, WITHDRAWN}};
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct rig answers = {.written = cases[i].written};
+        struct rig silent = {.written = cases[i].written, .settled = KV_IN_DOUBT, .has_room = true};
+        assert_int_equal(run(&answers), cases[i].written);
+        assert_int_equal(answers.sent, cases[i].fate);
+        assert_int_equal(answers.deferred, STANDS);
+        assert_int_equal(run(&silent), cases[i].written);
+        assert_int_equal(silent.deferred, cases[i].fate);
+    }
+}
+
+static void a_claim_in_doubt_is_withdrawn_until_it_can_no_longer_arrive(void **state)
+{
+    struct rig rig = {.claimed = KV_IN_DOUBT, .has_room = true};
+    const struct request_settlement settlement = {.arrives_by_ms = 10};
+    (void)state;
+    assert_int_equal(run(&rig), KV_UNAVAILABLE);
+    assert_int_equal(rig.deferred, WITHDRAWN);
+    assert_false(request_is_settled(&settlement, KV_OK, /* result */ NULL, 9));
+    assert_true(request_is_settled(&settlement, KV_OK, /* result */ NULL, 10));
+}
+
+static void no_refusal_is_given_whose_withdrawal_nobody_sees_through(void **state)
+{
+    struct rig rig = {.written = KV_UNAVAILABLE, .settled = KV_UNAVAILABLE};
+    (void)state;
+    assert_int_equal(run(&rig), KV_IN_DOUBT);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(only_the_claim_of_a_write_that_was_not_executed_is_withdrawn),
+        cmocka_unit_test(a_claim_in_doubt_is_withdrawn_until_it_can_no_longer_arrive),
+        cmocka_unit_test(no_refusal_is_given_whose_withdrawal_nobody_sees_through),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
