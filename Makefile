@@ -7,7 +7,7 @@ FUZZ_SECONDS ?= 60
 BANK_SECONDS ?= 600
 
 ##@ Build and install
-.PHONY: all demo install deb image everything clean help deps deps-checks deps-ci deps-all
+.PHONY: all demo install deb clients image everything clean help deps deps-checks deps-ci deps-all
 
 all: ## build the programs into build/bin, and the library
 	@cmake/install-dependencies.sh --demo
@@ -28,6 +28,10 @@ deb: ## Debian packages in build/deb
 	@cmake --preset release >/dev/null
 	@cmake --build $(BUILD) -j $(JOBS) --target kv_installed
 	@cmake/packaging/build.sh $(BUILD) $(BUILD)/deb
+
+clients: ## the client packages for Python, JavaScript and Go in build/clients
+	@cmake/install-dependencies.sh --clients
+	@cmake/packaging/clients.sh $(BUILD)/clients
 
 # The packages need the libraries of the Debian release that they are built on.
 IMAGE := kv

@@ -2,7 +2,7 @@
 # Install what building, testing and the demo need on Debian 12 or 13; does nothing, and needs no root, when all is there.
 # Without apt it only says what the build lacks. With --list as the second argument, it prints the packages.
 # --programs: only what building the programs and the library needs. --demo: that, the drivers of kvbench, and jq. --checks: what all checks need, too.
-# --packages: what `make deb` needs. --ci, --first-week, --kubernetes, --redis-apps and --scaling-curves:
+# --packages: what `make deb` needs. --clients, --ci, --first-week, --kubernetes, --redis-apps and --scaling-curves:
 # what the make targets of those names need.
 # --all: what every test needs, also the long ones.
 set -euo pipefail
@@ -13,17 +13,23 @@ liblua5.1-0-dev lua-cjson-dev lua-bitop-dev libseccomp-dev libhiredis-dev zlib1g
 tests="libcmocka-dev git jq libnghttp2-dev
 redis-server redis-tools python3-redis python3-rq python3-zmq curl openssl
 etcd-server etcd-client python3-jsonschema"
-checks="ccache clang clang-format clang-tidy shellcheck python3-flake8 python3-mypy valgrind strace iproute2 openssl"
+clients="python3-pip python3-setuptools python3-wheel nodejs node-typescript"
+checks="ccache clang clang-format clang-tidy shellcheck python3-flake8 python3-mypy valgrind strace iproute2 openssl
+$clients eslint golang-go go-staticcheck"
 packages="debhelper"
 redis_apps="python3-django-redis python3-channels-redis python3-celery ruby-sidekiq php-cli php-redis haproxy"
-command -v npm >/dev/null || redis_apps="$redis_apps npm"
+# Other builds of Node.js include npm, and conflict with Debian's package of it.
+npm=""
+command -v npm >/dev/null || npm=npm
+redis_apps="$redis_apps $npm"
 operating="prometheus chromium adduser"
 
 case "${1:-}" in
 --programs) wanted="$programs" ;;
 --demo) wanted="$programs libnghttp2-dev jq" ;;
 --checks) wanted="$programs $tests $checks $packages $operating" ;;
---ci) wanted="$programs $tests $checks $packages $operating mmdebstrap libclang-rt-dev" ;;
+--ci) wanted="$programs $tests $checks $packages $operating mmdebstrap libclang-rt-dev $npm" ;;
+--clients) wanted="$clients" ;;
 --redis-apps) wanted="$programs $tests $redis_apps" ;;
 --scaling-curves) wanted="$programs gnuplot-nox" ;;
 --packages) wanted="$programs $packages" ;;

@@ -8,6 +8,8 @@
 #
 # A block of C after "<!-- run: c -->" runs with an open `client`. A line that ends with a status as
 # its comment must leave that in `status`, and a comment "prints TEXT" gives a line of its output.
+#
+# A block of Python after "<!-- run: python -->" runs with a client `kv`, and has such comments too.
 source "$(dirname "$0")/lib.sh"
 root="$(realpath "$(dirname "$0")/../..")"
 KV_BIN="$(realpath "$KV_BIN")" PATH="$KV_BIN:$PATH" KV_CLUSTER="$work/kv-cluster"
@@ -80,6 +82,21 @@ check_c() {
     same "output of $1" "$(sed -n 's,.*/\* prints \(.*\) \*/$,\1,p' <<<"$1")" "$out"
 }
 
+# ---- Python ----
+
+check_python() {
+    echo "  Python: ${1%%$'\n'*}"
+    {
+        echo 'import functools, sys, kvclient'
+        [ -z "${KV_SECURE:-}" ] ||
+            echo "kvclient.Client = functools.partial(kvclient.Client, user='gate', password='$(cat "$KV_CLUSTER/gate/password")')"
+        echo 'kv = kvclient.Client(sys.argv[1])'
+        echo "$1"
+    } >example.py
+    expect 0 env PYTHONPATH="$root/client/python" timeout 120 /usr/bin/python3 -B example.py "$GATE"
+    same "output of $1" "$(sed -n 's/.*# prints //p' <<<"$1")" "$out"
+}
+
 # ---- Pages ----
 
 check_page() {
@@ -89,6 +106,8 @@ check_page() {
         case "$block:$line" in
             ':```console') block=console ;;
             ':```c') [ "$previous" != '<!-- run: c -->' ] || block=c text="" ;;
+            ':```python') [ "$previous" != '<!-- run: python -->' ] || block=python text="" ;;
+            'python:```') check_python "$text"; block="" ;;
             'console:```') check; block="" ;;
             'c:```') check_c "$text"; block="" ;;
             'console:$ '*) check; command="${line#\$ }" wanted="" code=0 ;;
@@ -96,7 +115,7 @@ check_page() {
             console:*)
                 [[ ! "$line" =~ exit\ code\ ([0-9]+)$ ]] || code="${BASH_REMATCH[1]}"
                 wanted+="$line"$'\n' ;;
-            c:*) text+="$line"$'\n' ;;
+            c:* | python:*) text+="$line"$'\n' ;;
         esac
         previous="$line"
     done <"$1"

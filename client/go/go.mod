@@ -1,0 +1,3 @@
+module kv.example/kv.git/client/go
+
+go 1.19

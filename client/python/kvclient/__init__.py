@@ -1,0 +1,14 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A client for the kv key-value store; see docs/clients/packages.md.
+
+Keys and values are given as str or bytes, and returned as bytes. Durations are in seconds.
+"""
+from ._client import Client, Entry, Result, Step, Transaction
+from ._errors import (Conflict, Denied, Error, Gap, InDoubt, Invalid, Lost, NotExecuted,
+                      ResultsLost, Unavailable)
+from ._holds import Leadership, Lease, Lock
+from ._watch import Change, Event
+
+__all__ = ["Change", "Client", "Conflict", "Denied", "Entry", "Error", "Event", "Gap", "InDoubt",
+           "Invalid", "Leadership", "Lease", "Lock", "Lost", "NotExecuted", "Result", "ResultsLost",
+           "Step", "Transaction", "Unavailable"]

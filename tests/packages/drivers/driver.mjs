@@ -1,0 +1,92 @@
+// Runs the commands of harness.py with the JavaScript package.
+import { readFileSync } from 'node:fs';
+import { createInterface } from 'node:readline';
+import { Client, KvError, NotExecuted, ResultsLost } from 'kvclient';
+
+const holds = new Map();
+const say = (fields) => console.log(JSON.stringify(fields));
+const raw = (text) => Buffer.from(text, 'latin1');
+const text = (data) => data ? data.toString('latin1') : null;
+const ms = (seconds) => seconds === undefined ? undefined : 1000 * seconds;
+const steps = (words = []) => words.map((step) => step.map((word) => /[\x80-\xff]/.test(word) ? raw(word) : word));
+const entry = (found) => found && { key: text(found.key), value: text(found.value), version: found.version, expires: Boolean(found.expires) };
+
+const config = JSON.parse(process.argv[2]);
+const client = new Client(config.gateways, {
+  user: config.user, password: config.password, tls: config.ca && { ca: readFileSync(config.ca) },
+  timeout: ms(config.timeout), attemptTimeout: ms(config.attempt_timeout), onRetry: (error) => say({ retry: error.code }),
+});
+
+function keep(hold) {
+  holds.set(hold.token, hold);
+  hold.signal.addEventListener('abort', () => say({ lost: hold.token }));
+  return hold.token;
+}
+
+async function txn({ then, guards, otherwise }, options) {
+  const { held, values } = await client.txn(steps(then), { ...options, guards: steps(guards), otherwise: steps(otherwise) });
+  try {
+    return { held, values: values().map(text) };
+  } catch (error) {
+    if (!(error instanceof ResultsLost)) throw error;
+    return { held, values: 'lost' };
+  }
+}
+
+const add = ({ keys, amounts }, options) => client.transact(async (tx) => {
+  for (const [i, key] of keys.entries()) {
+    const total = Number(await tx.get(key) || 0) + amounts[i];
+    if (total) tx.put(key, String(total));
+    else tx.delete(key);
+  }
+}, options);
+
+async function follow(prefix, options) {
+  try {
+    for await (const { kind, token, changes } of client.watch(prefix, options)) {
+      say({ event: kind, token, changes: changes.map((c) => [c.kind, text(c.key), text(c.value), text(c.end), c.expired]) });
+    }
+  } catch (error) {
+    say({ event: error.name, token: '', changes: [] });
+  }
+}
+
+async function items({ prefix }) {
+  const entries = [];
+  for await (const each of client.items(raw(prefix))) entries.push(entry(each));
+  return entries;
+}
+
+const COMMANDS = {
+  get: ({ key }, options) => client.get(raw(key), options).then(entry),
+  put: ({ key, value }, options) => client.put(raw(key), raw(value), options),
+  delete: ({ key }, options) => client.delete(raw(key), options),
+  incr: ({ key, by }) => client.incr(raw(key), BigInt(by)).then(String),
+  items,
+  txn,
+  add,
+  call: ({ value }) => client.call('{tag}', 'procedure', raw(value)).then(text),
+  lock: ({ keys }, options) => client.lock(keys, options).then(keep),
+  lease: (_, options) => client.lease(options).then(keep),
+  elect: ({ key, value }, options) => client.elect(key, value, options).then(keep),
+  held: (_, { lock }) => lock.held,
+  release: (_, { lock }) => lock.release(),
+  watch: ({ prefix }, options) => { follow(raw(prefix), options); },
+};
+
+async function main() {
+  for await (const line of createInterface({ input: process.stdin })) {
+    const c = JSON.parse(line);
+    const options = { ...c, ttl: ms(c.ttl), keepTtl: c.keep_ttl, wait: ms(c.wait), ifVersion: c.if_version, ifAbsent: c.if_absent,
+      lock: holds.get(c.lock), lease: holds.get(c.lease), leader: holds.get(c.leader) };
+    try {
+      const result = await COMMANDS[c.op](c, options);
+      say({ result: result === undefined ? null : result });
+    } catch (error) {
+      if (!(error instanceof KvError)) throw error;
+      say({ result: { error: error.name, code: error.code, not_executed: error instanceof NotExecuted } });
+    }
+  }
+}
+
+main();

@@ -1,0 +1,41 @@
+"""Each scenario holds in Python, JavaScript and Go. The three run at the same time, with keys and gateways of their own."""
+import concurrent.futures
+
+import scenarios
+from harness import Stage, drivers_of_checkout
+from rig import Case
+
+
+class Languages(Case):
+    listeners = ("http",)
+
+    def __init_subclass__(cls, table):
+        for number, scenario in enumerate(table):
+            setattr(cls, "test_" + scenario.__name__, lambda self, number=number, scenario=scenario: self.play(number, scenario))
+
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        cls.drivers = drivers_of_checkout(cls.work)
+
+    def play(self, number, scenario):
+        def play_in(language):
+            with Stage(self.drivers[language], self.gate, f"{language}/{number}/") as stage:
+                scenario(stage)
+
+        with concurrent.futures.ThreadPoolExecutor(len(self.drivers)) as threads:
+            for language, outcome in [(language, threads.submit(play_in, language)) for language in self.drivers]:
+                with self.subTest(language):
+                    outcome.result()
+
+
+class Quick(Languages, table=scenarios.QUICK):
+    pass
+
+
+class Slow(Languages, table=scenarios.SLOW):
+    pass
+
+
+class Secure(Languages, table=scenarios.SECURE):
+    cluster = (*Case.cluster, "--secure")
