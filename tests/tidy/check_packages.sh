@@ -1,0 +1,20 @@
+#!/usr/bin/env bash
+# The client packages pass their type checkers. All JavaScript of the packages and their tests passes
+# ESLint, and all Go passes gofmt and go vet. check_scripts.sh runs flake8.
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+work="$(mktemp -d)"
+trap 'rm -rf "$work"' EXIT
+GOCACHE="$(cmake/cache-directory.sh go || echo "$work/go")"
+export GOCACHE GOPROXY=off
+
+/usr/bin/python3 -m mypy --strict --cache-dir=/dev/null client/python/kvclient
+tsc --project client/javascript --outDir "$work"
+# Only Debian's own build of Node.js looks for ESLint's modules there by itself.
+NODE_PATH=/usr/share/nodejs eslint --no-eslintrc --config tests/tidy/eslint.json --format unix \
+    --ext .js,.mjs client/javascript tests/packages
+for module in client/go tests/packages/drivers; do
+    gofmt -d "$module" | diff /dev/null -
+    (cd "$module" && go vet .)
+done
+echo "check_packages: ok"
