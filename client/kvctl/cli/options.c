@@ -139,6 +139,10 @@ static const struct option abbreviations[] = {
     {"clus", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_CLUSTER},
     {"clust", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_CLUSTER},
     {"cluste", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_CLUSTER},
+    {"kee", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_KEEP},
+    {"pr", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_PREFIX},
+    {"pre", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_PREFIX},
+    {"sh", no_argument, NULL, OPTION_BASE + KVCTL_OPTION_SHARED},
     {NULL, 0, NULL, 0},
 };
 
