@@ -88,19 +88,11 @@ static kv_status invalid(kv_client *client, const char *why)
     return KV_INVALID;
 }
 
-static kv_status change_user(kv_client *client, struct change change, const char *name,
+static kv_status send_change(kv_client *client, struct change change, const char *name,
                              const char *password)
 {
     char hash[crypto_pwhash_STRBYTES] = "";
     kv_result *result = NULL;
-    if (name == NULL || !wire_user_is_name(kv_slice_of_text(name))) {
-        return invalid(
-            client,
-            "a name must have 1 to 64 letters, digits or ._@-, and start with a letter or digit");
-    }
-    if (password != NULL && password[0] == '\0') {
-        return invalid(client, "the password is empty");
-    }
     kv_status status = begin(client);
     if (status != KV_OK || (password != NULL && !hash_password(client, password, hash))) {
         return status != KV_OK ? status : KV_CLOSED;
@@ -125,6 +117,53 @@ static kv_status change_user(kv_client *client, struct change change, const char
     }
     kv_result_free(result);
     return status;
+}
+
+static bool is_password_of(kv_client *client, const struct wire_user *user, const char *password);
+
+/* Return the user's row if it has a password, and otherwise NULL. */
+static const struct wire_user *find_with_password(const struct wire_users *users, const char *name)
+{
+    const struct wire_user *user =
+        wire_users_at(users, wire_users_find(users, kv_slice_of_text(name)));
+    return user != NULL && user->hash.size > 0 ? user : NULL;
+}
+
+/* A new hash ends the user's logins, so none is sent for the password that the user already has.
+ * If another admin has replaced or revoked that password meanwhile, it is sent after all. */
+static kv_status set_with_password(kv_client *client, struct change change, const char *name,
+                                   const char *password)
+{
+    struct wire_users before = {0}, after = {0};
+    kv_status status = kv_users_fetch(client, &before);
+    const struct wire_user *old = find_with_password(&before, name);
+    bool has_it = status == KV_OK && old != NULL && is_password_of(client, old, password);
+    if (has_it) {
+        status = send_change(client, change, name, NULL /* password */);
+    }
+    if (has_it && status == KV_OK && kv_users_fetch(client, &after) == KV_OK) {
+        const struct wire_user *now = find_with_password(&after, name);
+        has_it = now != NULL && now->generation == old->generation;
+    }
+    wire_users_close(&before);
+    wire_users_close(&after);
+    return status == KV_OK && !has_it ? send_change(client, change, name, password) : status;
+}
+
+static kv_status change_user(kv_client *client, struct change change, const char *name,
+                             const char *password)
+{
+    if (name == NULL || !wire_user_is_name(kv_slice_of_text(name))) {
+        return invalid(
+            client,
+            "a name must have 1 to 64 letters, digits or ._@-, and start with a letter or digit");
+    }
+    if (password != NULL && password[0] == '\0') {
+        return invalid(client, "the password is empty");
+    }
+    return change.kind == WIRE_USER_SET && password != NULL
+               ? set_with_password(client, change, name, password)
+               : send_change(client, change, name, password);
 }
 
 kv_status kv_user_set(kv_client *client, const kv_user *user, const char *password)

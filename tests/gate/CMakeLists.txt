@@ -31,6 +31,8 @@ foreach(version 0.5 0.6)
   set_tests_properties(story.impatient_callers_${version} PROPERTIES FIXTURES_REQUIRED released_${version})
   kv_long(8 story.impatient_callers_${version})
 endforeach()
+kv_python(compat channels_0.6 test_redis.BesideRelease ENV KV_RELEASED=${PROJECT_BINARY_DIR}/released-0.6)
+set_tests_properties(compat.channels_0.6 PROPERTIES FIXTURES_REQUIRED released_0.6)
 
 # Libraries for Redis, of which some come from npm and Debian 13.
 set(libraries ${PROJECT_BINARY_DIR}/redis-apps)

@@ -33,10 +33,10 @@ ADDS = """set NEW 1; setex NEW 9 1; psetex NEW 9 1; mset NEW 1; msetnx NEW 1; se
     append V 1; setrange V 9 1; setbit V 99 1; bitop not NEW V; bitfield V set u8 99 1; rename V NEW; renamenx V NEW; copy V NEW; move V 1; publish c 1;
     xadd X * a 1; xsetid X 999-1; sadd S a; zadd Z 1 a; zincrby Z 1 a; hset H a 1; hmset H a 1; hsetnx H a 1; hincrby H a 1; hincrbyfloat H a 1;
     zrangestore NEW Z 0 1; sunionstore NEW S; sinterstore NEW S; sdiffstore NEW S; zunionstore NEW 1 Z; zinterstore NEW 1 Z; zdiffstore NEW 1 Z;
-    lpush L a; rpush L a; lpushx L a; rpushx L a; lset L 0 a; linsert L before 1 a; eval return(redis.call('rpush',KEYS[1],1)) 1 L"""
+    lpush L a; rpush L a; lpushx L a; rpushx L a; lset L 0 a; linsert L before 1 a; eval return(redis.call('rpush',KEYS[1],1)) 1 L; spublish c 1"""
 TESTED_APART = "multi exec script evalsha evalsha_ro flushdb flushall"
 WITHOUT_DATA = """discard unwatch select reset quit subscribe psubscribe unsubscribe punsubscribe ping echo auth hello client time config command function
-    kv.call"""
+    kv.call ssubscribe sunsubscribe role lastsave module cluster readonly readwrite asking"""
 
 DUMPS = {b"+string": ("get",), b"+none": ("get",), b"+list": ("lrange", 0, -1), b"+hash": ("hlen",), b"+set": ("scard",), b"+zset": ("zrange", 0, -1),
          b"+stream": ("xrange", "-", "+")}

@@ -1,9 +1,15 @@
 """The Redis listener with real clients, and with bad ones."""
+import os
+import pathlib
+import re
 import resource
 import socket
 import subprocess
+import textwrap
 import time
+import unittest
 from concurrent.futures import ThreadPoolExecutor
+from unittest import mock
 
 from rig import Case, Wire, client, kvctl, pack, place, program, until
 
@@ -107,6 +113,18 @@ class Redis(Case):
         self.assertIn(b"Can't execute", self.wire("get", "k"))
         self.assertEqual([self.redis.publish(channel, "x") for channel in ("other", "news")], [0, 1])
 
+    def test_sharded_and_plain_channels_are_apart_at_every_gateway(self):
+        other, plain = Wire(self.started["redis"]), Wire(self.gate.redis)
+        self.wire("ssubscribe", "shard")
+        plain("psubscribe", "sh*")
+        until(lambda: other("pubsub", "shardnumsub", "shard")[2] == b":1")
+        self.assertEqual([other("pubsub", "shardchannels", "sh*"), other("pubsub", "channels", "sh*")], [[b"*", b"$shard"], [b"*"]])
+        other("eval", "for i = 1, 6 do redis.call(i % 2 == 0 and 'publish' or 'spublish', 'shard', ('x'):rep(i)) end", 0)
+        self.assertEqual([self.wire.read() for _ in range(3)], [[b"*", b"$smessage", b"$shard", b"$" + b"x" * i] for i in (1, 3, 5)])
+        self.assertEqual([plain.read()[-1] for _ in range(3)], [b"$" + b"x" * i for i in (2, 4, 6)])
+        self.wire("sunsubscribe")
+        until(lambda: other("pubsub", "shardchannels") == [b"*"])
+
     def test_changes_by_any_client_are_notified(self):
         self.redis.config_set("notify-keyspace-events", "KA")
         self.wire("hello", 3)
@@ -161,3 +179,113 @@ class Redis(Case):
         each = (gate.resident_bytes() - before) // count
         print(f"{count} idle connections of {each} bytes")
         self.assertLess(each, 20000)
+
+
+@unittest.skipUnless("KV_RELEASED" in os.environ, "needs the programs of 0.6")
+class BesideRelease(Case):
+    def test_an_older_gateway_sees_all_plain_channels_and_no_sharded_one(self):
+        with mock.patch.dict(os.environ, KV_BIN=os.environ["KV_RELEASED"] + "/bin"):
+            old = self.another_gate("--timeout=30s")
+        asker, subscriber, wire = Wire(old.redis), Wire(old.redis), Wire(self.gate.redis)
+        subscriber("psubscribe", "*")
+        listeners = [Wire(self.gate.redis), Wire(self.started["redis"])]
+        for listener in listeners:
+            listener("ssubscribe", "sharded")
+            listener("subscribe", "plain")
+        until(lambda: asker("pubsub", "numsub", "plain")[2] == b":2")
+        self.assertEqual([asker("pubsub", "channels"), asker("pubsub", "numpat")], [[b"*", b"$plain"], b":1"])
+        wire("eval", "for i = 1, 4 do redis.call(i % 2 == 0 and 'publish' or 'spublish', 'news', i) end", 0)
+        wire("publish", "news", 5)
+        self.assertEqual([subscriber.read()[-1] for _ in range(3)], [b"$2", b"$4", b"$5"])
+
+
+class BesideRedis(Case):
+    listeners = ("redis",)
+
+    def setUp(self):
+        path = f"{self.work}/{len(os.listdir(self.work))}.sock"
+        server = self.enterContext(subprocess.Popen(["redis-server", "--port", "0", "--unixsocket", path, "--save", "", "--dir", self.work],
+                                                    stdout=subprocess.PIPE))
+        self.addCleanup(server.kill)
+        until(lambda: b"ready" in server.stdout.readline().lower())
+        self.original, self.wire = Wire(path), Wire(self.gate.redis)
+
+    def compare(self, commands):
+        for command in commands.split(";"):
+            self.assertEqual(self.wire(*command.split()), self.original(*command.split()), command)
+
+    def test_questions_about_the_server_get_the_answers_of_redis(self):
+        self.compare("readonly; readwrite; asking; cluster info; cluster slots; role; module list; client getredir; client list type master")
+        self.assertAlmostEqual(int(self.wire("lastsave")[1:]), time.time(), delta=60)
+
+    def test_sharded_subscriptions_are_counted_as_in_redis(self):
+        self.compare("""sunsubscribe; subscribe a; ssubscribe a; ssubscribe b; ssubscribe b; psubscribe a; get k; sunsubscribe a; unsubscribe;
+            punsubscribe; ping; sunsubscribe; ping; spublish a 1; pubsub shardnumsub a; pubsub shardchannels""")
+
+    def test_client_info_has_the_fields_of_redis(self):
+        def fields(wire):
+            return dict(field.split(b"=") for field in wire("client", "info")[1:].split())
+
+        self.compare("client setname ann; select 3")
+        ours, theirs = fields(self.wire), fields(self.original)
+        self.assertLessEqual(set(theirs) - {b"watch", b"io-thread", b"tot-net-in", b"tot-net-out", b"tot-cmds"}, set(ours))  # those of Redis 7.4 on
+        for name in b"name db sub psub ssub multi user redir resp".split():
+            self.assertEqual(ours[name], theirs[name], name)
+        self.wire("client", "setinfo", "lib-name", "mine")
+        self.assertEqual(fields(self.wire)[b"lib-name"], b"mine")
+        self.assertEqual(client(self.gate.redis).client_list(client_id=[ours[b"id"].decode()])[0]["name"], "ann")
+        self.assertEqual(client(self.gate.redis).client_info()["multi"], -1)
+
+    def test_the_manual_lists_the_commands_of_redis_7_0_that_the_gateway_lacks(self):
+        """With KV_REWRITE=1 this test writes the list into the manual."""
+        def names_of(row, documents):
+            facts = dict(zip(documents[1::2], documents[2::2]))
+            name = row[1][1:].decode().split("|")
+            if int(facts[b"$since"][1:2]) > 7 or facts[b"$since"] > b"$7.1" or name[-1] == "help":
+                return []
+            if name[0] not in known:
+                return [name[0]]
+            if len(row[10]) > 1:
+                parts = facts[b"$subcommands"]
+                return [each for part in row[10][1:] for each in names_of(part, parts[parts.index(part[1]) + 1])]
+            reply = self.wire(*name, *["0"] * (abs(int(row[2][1:])) - 2)) if len(name) == 2 else b""
+            return [" ".join(name)] if re.search("unknown subcommand|wrong number|support functions", str(reply)) else []
+
+        known = {name[1:].decode() for name in self.wire("command", "list")[1:]}
+        groups = {}
+        for row in self.original("command")[1:]:
+            for name, *rest in map(str.split, names_of(row, self.original("command", "docs", row[1][1:])[2])):
+                groups.setdefault(name, []).extend(rest)
+        names = [f"`{name} {'/'.join(sorted(rest))}`".replace(" `", "`").replace(" ", "~") for name, rest in sorted(groups.items())]
+        wanted = textwrap.fill(", ".join(names) + ".", 100, break_long_words=False, break_on_hyphens=False).replace("~", " ")
+        page = pathlib.Path(__file__).parents[2] / "docs/clients/redis.md"
+        before, listed, after = re.match(r"(.*<!-- unsupported -->\n\n)(.*?)(\n\n.*)", page.read_text(), re.S).groups()
+        if "KV_REWRITE" in os.environ:
+            page.write_text(before + wanted + after)
+        else:
+            self.assertEqual(listed, wanted, "run this test with KV_REWRITE=1")
+
+    def test_a_script_survives_what_redis_has_fixed_in_its_lua(self):
+        names = ", ".join(f"a{i}" for i in range(150))
+        for script, reply in [
+                ("return bit.tohex(65535, -2147483648)", b"^.0000FFFF$"), ("return bit.tohex(65535, '2147483648')", b"^.0000FFFF$"),
+                ("return bit.tohex(255) .. bit.tohex(255, -3)", b"^.000000ff0FF$"),
+                ("return {unpack({1, 2, 3}, 0, 2147483647)}", b"too many results"), ("return {unpack({1}, -2, 2147483647)}", b"too many results"),
+                ("return {unpack({1, 2, 3}, -2147483648, 2147483647)}", b"too many results"),
+                ("return select('#', unpack({}, 2147483647, 2147483647)) + select('#', unpack({}, -2147483648, -2147483648))", b"^:2$"),
+                ("return table.concat({unpack({1, 2, 3}, 2)}) .. select('#', unpack({1}, 1, -1))", b"^.230$"),
+                (f"local function f({names}, ...) return 1 end for i = 1, 99 do coroutine.wrap(function() f() end)() end return 1", b"^:1$"),
+                ("collectgarbage('setpause', 0) collectgarbage('setstepmul', 0) for i = 1, 300 do "
+                 "local _, e = pcall(loadstring('error(1)', '=' .. i .. '\\0x')) assert(e == i .. ':1: 1') end return 1", b"^:1$"),
+                ("local s = ('='):rep(2^20) return loadstring('return [' .. s .. '[x]' .. s .. ']')()", b"^.x$"),
+                ("cjson.decode_max_depth(2^30) return cjson.decode(('['):rep(2^20))", b"too many nested"),
+                ("cjson.encode_max_depth(2^30) local t = {} t[1] = t return cjson.encode(t)", b"excessive nesting"),
+                ("return cmsgpack.unpack(('\\145'):rep(2^20))", b"Bad data"), ("return cmsgpack.unpack('\\219\\255\\255\\255\\255')", b"Missing bytes"),
+                ("return cmsgpack.unpack(('\\1'):rep(2^20))", b"too many return values"),
+                ("return #cmsgpack.pack(unpack({('x'):rep(7000):byte(1, -1)}))", b"^:7000$"),
+                ("return struct.pack('>I2147483648', 1)", b"overflow"), ("return struct.unpack('bc0', '\\255', 2^63)", b"bad argument"),
+                ("getmetatable('').__index = {}", b"readonly"), ("error({})", b"^-ERR"), ("error()", b"^-ERR"),
+                ("return redis.error_reply('ERR a\\r\\n+b')", b"^-ERR a  .b$"), ("error('a\\r\\n+b')", b"a  .b"),
+                ("return server.call('echo', server.sha1hex(''))", b"^.da39a3ee")]:
+            with self.subTest(script=script[:100]):
+                self.assertRegex(self.wire("eval", script, 0), reply)

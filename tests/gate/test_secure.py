@@ -8,7 +8,7 @@ import time
 
 import zmq
 
-from rig import PATIENCE_S, Case, Wire, client, kvctl, program, until
+from rig import PATIENCE_S, Case, Wire, client, kvctl, pack, program, until
 
 
 def curl(url, *options):
@@ -123,10 +123,40 @@ class Closed(Case):
         self.assertEqual(curl(idle.http + "/v1/keys/c", "-ucat:secret"), 200)
         kvctl("user", "rotate", "cat", "--password", input="new\n")
         self.assertEqual(subscriber.file.read(), b"")
-        self.assertRegex(wire("get", "c"), b"^-NOAUTH")
+        self.assertEqual(wire.file.read(), b"")
         self.assertRegex(Wire(idle.redis)("auth", "cat", "secret"), b"^-WRONGPASS")
         self.assertEqual(curl(idle.http + "/v1/keys/c", "-ucat:secret"), 401)
+        wire = Wire(self.gate.redis)
         self.assertEqual((wire("auth", "cat", "new"), wire("get", "c")), (b"+OK", b"$1"))
+
+    def test_the_same_password_keeps_a_login_unless_it_is_rotated(self):
+        add_user("sam", "writer")
+        wire = self.log_in("sam")
+        add_user("sam", "writer")
+        self.assertEqual(wire("set", "sam", 1), b"+OK")
+        add_user("sam", "reader")
+        for command in ("set", "publish", "spublish"):
+            self.assertRegex(wire(command, "sam", 2), b"^-NOPERM")
+        kvctl("user", "rotate", "sam", "--password", input="secret\n")
+        self.assertEqual(wire.file.read(), b"")
+        wire = self.log_in("sam")
+        kvctl("user", "add", "sam", "--role=reader", "--password", input="another\n")
+        self.assertEqual(wire.file.read(), b"")
+
+    def test_a_revoked_login_gets_the_replies_that_it_is_owed_before_its_connection_ends(self):
+        add_user("owen", "writer")
+        slow, blocked, other, value = self.log_in("owen"), self.log_in("owen"), self.log_in("owen"), bytes(2**20)
+        slow("set", "owed", value)
+        slow("hello", 3)
+        slow("subscribe", "news")
+        slow.send(pack("mget", *["owed"] * 24))
+        self.assertEqual(slow.file.readline(), b"*24\r\n")
+        blocked.send(pack("blpop", "never", 0) + pack("set", "late", 1))
+        until(lambda: b"flags=b" in other("client", "list"))
+        kvctl("user", "remove", "owen")
+        self.assertRegex(blocked.file.read(), b"^(-(NOAUTH|TRYAGAIN).*\n)+$")
+        self.assertEqual(other.file.read(), b"")
+        self.assertTrue(slow.file.read() == b"$%d\r\n%s\r\n" % (len(value), value) * 24)
 
     def test_a_change_of_a_user_reaches_connections_that_use_no_keys(self):
         add_user("eve", "admin")
@@ -140,9 +170,8 @@ class Closed(Case):
         until(lambda: wire(*configure) == b"+OK")
         self.assertEqual((in_multi("multi"), curl(self.gate.http, "-ueve:secret")), (b"+OK", 200))
         kvctl("user", "remove", "eve")
-        until(lambda: wire("info").startswith(b"-NOAUTH"))
-        self.assertRegex(in_multi("exec"), b"^-NOAUTH")
-        self.assertRegex(in_multi("auth", "eve", "secret"), b"^-WRONGPASS")
+        self.assertEqual([wire.file.read(), in_multi.file.read()], [b"", b""])
+        self.assertRegex(Wire(self.gate.redis)("auth", "eve", "secret"), b"^-WRONGPASS")
         self.assertEqual(curl(self.gate.http, "-ueve:secret"), 401)
 
     def test_what_waits_ends_with_its_user(self):
@@ -157,6 +186,7 @@ class Closed(Case):
         self.assertIn(b" 200 ", watch.read())
         kvctl("user", "remove", "fay")
         self.assertRegex(wire.read(), b"^-NOAUTH")
+        self.assertEqual(wire.file.read(), b"")
         self.assertIn(b" 401 ", get.read())
         watch.file.read()
 
@@ -168,6 +198,89 @@ class Closed(Case):
         self.assertEqual(subscriber.file.read(), b"")
         self.assertRegex(self.log_in("gil")("subscribe", "news"), b"^-NOPERM")
         self.assertEqual(self.log_in("gil")("psubscribe", "__keyspace@0__:*")[-1], b":1")
+
+    def test_a_user_with_prefixes_publishes_and_hears_only_its_channels(self):
+        add_user("pia", "writer", "--prefix", "p/", "--prefix", "q/")
+        add_user("rob", "reader", "--prefix", "p/")
+        add_user("all", "writer")
+        pia, rob, anyone, narrow, wide = map(self.log_in, ("pia", "rob", "all", "rob", "all"))
+        for words in [("publish", "other", 1), ("spublish", "p", 1), ("publish", "", 1), ("subscribe", "p/a", "other"), ("psubscribe", "o*"),
+                      ("psubscribe", "p"), ("ssubscribe", "__keyspace@0__:p/a"), ("publish", b"\0kvgate\0D\1p/a", 1),
+                      ("eval", "return redis.call('publish', 'other', 1)", 0)]:
+            self.assertRegex(pia(*words), b"^-NOPERM .*channels that begin", words)
+        for words in [("publish", "p/a", 1), ("spublish", "p/a", 1), ("eval", "return redis.call('publish', 'p/a', 1)", 0)]:
+            self.assertRegex(rob(*words), b"^-NOPERM .*writer role")
+        self.assertEqual([narrow("psubscribe", "*")[-1], wide("subscribe", "other")[-1], wide("subscribe", "p/a")[-1]], [b":1", b":1", b":2"])
+        self.assertEqual([anyone("publish", "other", 1), pia("publish", "q/a", 2), pia("publish", "p/a", 3), anyone("publish", "p/b", 4)],
+                         [b":1", b":0", b":2", b":1"])
+        self.assertEqual([narrow.read()[-1] for _ in range(2)], [b"$3", b"$4"])
+        self.assertEqual([wide.read()[-1] for _ in range(2)], [b"$1", b"$3"])
+        self.assertEqual([rob("pubsub", "channels"), rob("pubsub", "numsub", "other", "p/a")[2::2], rob("pubsub", "numpat")],
+                         [[b"*", b"$p/a"], [b":0", b":1"], b":0"])
+        for method in ("-XGET", "-XPUT"):
+            self.assertEqual(curl(self.gate.http + "/v1/keys/%00kvgate%00messages", method, "-upia:secret"), 403)
+        kvctl("user", "add", "rob", "--role=reader", "--prefix=p/b")
+        until(lambda: pia("publish", "p/a", 5) == b":1")
+        self.assertEqual(pia("publish", "p/b", 6), b":1")
+        until(lambda: narrow.read()[-1] == b"$6")
+        rob("subscribe", "p/b")
+        kvctl("user", "add", "rob", "--role=reader", "--prefix=r/")
+        self.assertEqual(rob.file.read(), b"")
+
+    def test_a_user_with_prefixes_gets_only_the_events_of_its_keys(self):
+        add_user("kim", "writer", "--prefix", "kim/")
+        wire = Wire(self.another_gate("--notify-keyspace-events=KEA", listeners=("redis",)).redis)
+        wire("auth", "kim", "secret")
+        wire("psubscribe", "*")
+        kvctl("put", "hidden", 1)
+        kvctl("put", "kim/shown", 1)
+        self.assertEqual([wire.read()[-2:] for _ in range(2)], [[b"$__keyspace@0__:kim/shown", b"$set"], [b"$__keyevent@0__:set", b"$kim/shown"]])
+
+    def test_messages_of_a_user_with_prefixes_follow_their_writes_once_and_in_order(self):
+        add_user("max", "writer", "--prefix", "m/")
+        wire, subscriber = self.log_in("max"), Wire(self.started["redis"])
+        subscriber("auth", "max", "secret")
+        subscriber("subscribe", "m/news")
+        wire("set", "m/n", 2)  # The script does not declare this key, so its first run has a wrong guess.
+        script = ("eval", "redis.call('publish', 'm/news', redis.call('incr', 'm/n')) return 7", 0)
+        say = [("publish", "m/news", i) for i in range(100)]
+        release = self.hold("m/held")
+        commands = [("set", "m/held", 1), say[1], ("multi",), say[2], script, say[4], ("exec",),
+                    ("watch", "m/n"), ("incr", "m/n"), ("multi",), say[0], ("exec",), script,
+                    ("multi",), ("set", "m/k", 1), say[6], ("exec",), ("multi",), say[7], ("exec",), *say[8:]]
+        wire.send(b"".join(pack(*words) for words in commands))
+        self.assertEqual(self.log_in("max")(*say[0]), b":0")
+        release()
+        replies = [wire.read() for _ in commands]
+        self.assertEqual([replies[i] for i in (1, 6, 11, 12, 16, 19)],
+                         [b":0", [b"*", b":0", b":7", b":0"], b"*-1", b":7", [b"*", b"+OK", b":0"], [b"*", b":0"]])
+        self.assertEqual([subscriber.read()[-1] for _ in say], [b"$%d" % i for i in range(100)])
+
+    def test_a_refused_or_oversized_task_of_a_user_with_prefixes_publishes_nothing(self):
+        add_user("ned", "writer", "--prefix", "n/")
+        wire, subscriber, large = self.log_in("ned"), self.log_in("ned"), bytes(600000)
+        subscriber("subscribe", "n/news")
+        self.assertRegex(wire("eval", "redis.call('publish', 'n/news', 1) redis.call('set', 'other', 1)", 0), b"^-NOPERM")
+        for words in [("multi",), ("publish", "n/news", large), ("publish", "n/news", large)]:
+            wire(*words)
+        self.assertEqual([b"1 MiB" in reply for reply in wire("exec")[1:]], [True, True])
+        self.assertIn(b"1 MiB", wire("eval", "for _ = 1, 2 do redis.call('publish', 'n/other', ARGV[1]) end", 0, large))
+        wire("multi")
+        wire("publish", "n/news", 2)
+        kvctl("user", "add", "ned", "--role=reader", "--prefix=n/")
+        until(lambda: self.log_in("ned")("publish", "n/other", 1).startswith(b"-NOPERM"))
+        self.assertRegex(wire("exec")[1], b"^-NOPERM")
+        add_user("nora", "writer", "--prefix", "n/")
+        self.assertEqual((self.log_in("nora")("publish", "n/news", 3), subscriber.read()[-1]), (b":1", b"$3"))
+
+    def test_writes_stay_and_publish_fails_if_the_messages_cannot_be_relayed(self):
+        add_user("lea", "writer", "--prefix", "l/")
+        wire = Wire(self.another_gate("--timeout=1s", listeners=("redis",)).redis)
+        until(lambda: wire("auth", "lea", "secret") == b"+OK")
+        self.addCleanup(kvctl, "unlock", kvctl("lock", "--encoding=hex", b"\0kvgate\0messages".hex(), "--ttl=10m", "-q"))
+        self.assertRegex(wire("publish", "l/news", 1), b"^-TRYAGAIN")
+        until(lambda: wire("eval", "redis.call('publish', 'l/news', 1) return redis.call('set', 'l/k', 1)", 0) == b"+OK")
+        self.assertEqual(kvctl("get", "l/k"), "1")
 
     def test_those_without_a_name_are_served_only_as_the_user_that_is_named_for_them(self):
         for options in (["--zeromq=127.0.0.1:0"], ["--redis=127.0.0.1:0", "--anonymous=nobody"]):

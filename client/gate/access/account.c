@@ -386,15 +386,49 @@ static bool is_within(const struct wire_user *user, struct gate_reach reach)
     return reaches;
 }
 
-bool gate_account_reads(struct gate_account *account, struct gate_reach reach)
+/* The caller holds the account's mutex while it uses the prefixes. */
+static struct wire_user prefixes_of(const struct gate_account *account)
 {
     struct wire_user user = {0};
-    pthread_mutex_lock(&account->mutex);
     for (size_t at = 0, size; at < account->prefixes.size; at += sizeof size + size) {
         memcpy(&size, account->prefixes.data + at, sizeof size);
         user.prefixes[user.prefix_count++] =
             kv_slice_of(account->prefixes.data + at + sizeof size, size);
     }
+    return user;
+}
+
+static bool reaches_channel(struct gate_account *account, kv_slice name, bool is_front)
+{
+    if (account == NULL || account->reads_messages) {
+        return account != NULL;
+    }
+    bool reaches = false;
+    pthread_mutex_lock(&account->mutex);
+    const struct wire_user user = prefixes_of(account);
+    for (uint32_t i = 0; i < user.prefix_count && !reaches; i++) {
+        reaches = wire_prefixes_reach(&user.prefixes[i], 1, name) ||
+                  (is_front && wire_prefixes_reach(&name, 1, user.prefixes[i]));
+    }
+    pthread_mutex_unlock(&account->mutex);
+    /* A review that has just dropped the prefixes sets reads_messages a moment later. */
+    return reaches || (user.prefix_count == 0 && account->reviewed_us != 0);
+}
+
+bool gate_account_has_channel(struct gate_account *account, kv_slice channel)
+{
+    return reaches_channel(account, channel, /* is_front */ false);
+}
+
+bool gate_account_has_channel_under(struct gate_account *account, kv_slice front)
+{
+    return reaches_channel(account, front, /* is_front */ true);
+}
+
+bool gate_account_reads(struct gate_account *account, struct gate_reach reach)
+{
+    pthread_mutex_lock(&account->mutex);
+    const struct wire_user user = prefixes_of(account);
     const bool reads = user.prefix_count == 0 || is_within(&user, reach);
     pthread_mutex_unlock(&account->mutex);
     return reads && (account->kind != KIND_USER || account->reviewed_us != 0);

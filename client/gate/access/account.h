@@ -4,7 +4,8 @@
  *
  * The gateway decides nothing about keys: the nodes restrict each client to its user. The clients
  * for anonymous access have no certificate, so a cluster that has mutual TLS, or gets it later,
- * refuses them whatever the gateway believes.
+ * refuses them whatever the gateway believes. The gateway does decide about the channels of users
+ * with prefixes. [gate.md, R70]
  *
  * A thread compares the accounts with the cluster's users five times a second, so a change reaches
  * what the gateway decides itself, and what is waiting, within a second. [gate.md, R22]
@@ -61,6 +62,10 @@ bool gate_account_writes_all(const struct gate_account *account);
 
 /* Whether its prefixes, if any, let it read the key through which PUBLISH travels. */
 bool gate_account_reads_messages(const struct gate_account *account);
+
+/* Return whether its prefixes, if any, cover this channel; or some channel that begins so. */
+bool gate_account_has_channel(struct gate_account *account, kv_slice channel);
+bool gate_account_has_channel_under(struct gate_account *account, kv_slice front);
 
 /* The keys and ranges of a transaction; or without one, a key; or without that, a range. */
 struct gate_reach {

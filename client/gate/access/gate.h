@@ -42,7 +42,7 @@ struct gate {
     enum gate_paging paging;
     bool orders_by_key; /* a pipeline keeps only the order of commands that share a key */
     struct gate_accounts *accounts;
-    struct gate_account *own;       /* with the gate's key: never for a user's command */
+    struct gate_account *own;       /* with the gate's key: never for a user's keys */
     struct gate_account *anonymous; /* for clients that do not log in; NULL: refuse them */
     bool plaintext;       /* --plaintext: any address without TLS, and no client without a login */
     atomic_bool draining; /* requests that have arrived are answered; then `stopping` is set */

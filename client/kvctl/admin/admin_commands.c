@@ -194,7 +194,7 @@ static const struct kvctl_command commands[] = {
      KVCTL_USER_ADD, kvctl_run_user, "add a user, or change its role and prefixes",
      "--prefix may be repeated; without it the user can access all keys. For an existing user, "
      "role and prefixes are replaced, with a warning if the user gains permissions. A password "
-     "is for logging in at the gateway.\n"
+     "is for logging in at the gateway; a different one ends the user's logins.\n"
      "\n"
      "  kvctl user add ann --role writer --prefix shop/\n"
      "  kvctl keygen user ann\n"},

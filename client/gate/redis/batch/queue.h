@@ -36,7 +36,10 @@ struct gate_queue_options {
     void *context;
     void (*on_change)(void *context, kv_slice key); /* a round has written the key */
     const struct redis_command *(*find_command)(void *context, kv_slice name);
-    int64_t (*count_subscribers)(void *context, kv_slice channel);
+    int64_t (*count_subscribers)(void *context, const struct redis_call *publish);
+    /* True: the owner has taken over a PUBLISH of the task's script, and has given it its reply. */
+    bool (*take_message)(struct gate_task *task, const struct redis_call *script,
+                         struct redis_call *publish);
 };
 
 struct gate_queue *gate_queue_new(kv_client *client, const struct gate_queue_options *options);

@@ -113,7 +113,7 @@ void gate_script_go_on(struct gate_batch *batch)
         return;
     }
     if (call->command->keys == REDIS_KEYS_MESSAGES) {
-        redis_integer(&call->reply, options->count_subscribers(options->context, call->words[1]));
+        redis_integer(&call->reply, options->count_subscribers(options->context, call));
     }
     answer(batch);
 }
@@ -161,6 +161,10 @@ static bool admit(struct gate_batch *batch, struct redis_call *call, uint16_t fl
         ((flags & SCRIPT_READ_ONLY) != 0 ||
          (batch->call->command->variant & GATE_SCRIPT_READS) != 0)) {
         redis_error(&call->reply, "ERR Write commands are not allowed from read-only scripts.");
+        return false;
+    }
+    if (command->keys == REDIS_KEYS_MESSAGES &&
+        options->take_message(batch->task, batch->call, call)) {
         return false;
     }
     return redis_call_bind(call, batch->script.database);

@@ -45,6 +45,7 @@ void gate_task_destroy(struct gate_task **task)
     redis_call_destroy(&(*task)->calls);
     gate_watched_destroy(&(*task)->watched);
     kv_buffer_close(&(*task)->instead.bytes);
+    kv_buffer_close(&(*task)->messages);
     kv_free(*task);
     *task = NULL;
 }
@@ -66,6 +67,7 @@ void gate_task_each_key(const struct gate_task *task, void (*visit)(void *contex
 void gate_task_forget(struct gate_task *task)
 {
     kv_buffer_clear(&task->instead.bytes);
+    kv_buffer_close(&task->messages);
     for (struct redis_call *call = task->calls; call != NULL; call = call->next) {
         kv_buffer_close(&call->reply.bytes);
     }
@@ -73,7 +75,7 @@ void gate_task_forget(struct gate_task *task)
 
 size_t gate_task_reply_bytes(const struct gate_task *task)
 {
-    size_t bytes = task->instead.bytes.size;
+    size_t bytes = task->instead.bytes.size + task->messages.size;
     for (const struct redis_call *call = task->calls; call != NULL; call = call->next) {
         bytes += call->reply.bytes.size;
     }

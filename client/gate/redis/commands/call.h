@@ -220,10 +220,4 @@ struct redis_span {
 };
 struct redis_span redis_span_of(int64_t first, int64_t last, size_t size);
 
-/* ---- Messages ---- */
-
-/* Take a message off the value that PUBLISH has left in REDIS_OWN_KEY("messages"). False: there is
- * none. */
-bool redis_message_take(kv_slice *messages, kv_slice *ret_channel, kv_slice *ret_text);
-
 #endif

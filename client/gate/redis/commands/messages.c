@@ -1,37 +1,88 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* messages: PUBLISH writes one key, which every gate with subscribers watches; so all of them see
- * all messages in one order. Its value has the channels and texts of one round, as strings of
- * MessagePack. */
-#include "client/gate/redis/commands/call.h"
+/* messages: see the header. */
+#include "client/gate/redis/commands/messages.h"
+
+#include <string.h>
+
 #include "multicast/wire/packer.h"
 #include "multicast/wire/reader.h"
 
 /* Watches get changes, not rows: the key need not stay. */
 #define MESSAGES_LAST_MS 10000
 
-/* The reply is added later: only the server knows the subscribers. */
-static void run_publish(struct redis_call *call)
+#define SHARDED_MARK     1
+
+void redis_message_pack(struct kv_buffer *messages, struct redis_message message)
 {
-    struct redis_entry *entry = redis_view_find(call->view, redis_key(call, 0));
-    if (!entry->changed) {
-        redis_entry_set(entry, (kv_slice){0});
+    if (message.sharded) {
+        wire_pack_uint(messages, SHARDED_MARK);
     }
-    wire_pack_bytes(&entry->value.own, call->words[1]);
-    wire_pack_bytes(&entry->value.own, call->words[2]);
-    entry->value.bytes = kv_buffer_slice(&entry->value.own);
-    redis_entry_expire(call->view, entry, REDIS_LIFE_LASTS, call->view->now_ms + MESSAGES_LAST_MS);
+    wire_pack_bytes(messages, message.channel);
+    wire_pack_bytes(messages, message.text);
 }
 
-bool redis_message_take(kv_slice *messages, kv_slice *ret_channel, kv_slice *ret_text)
+bool redis_message_take(kv_slice *messages, struct redis_message *ret)
 {
     struct wire_reader reader = wire_reader_of(*messages);
-    *ret_channel = wire_read_bytes(&reader, KV_VALUE_BYTES_MAX);
-    *ret_text = wire_read_bytes(&reader, KV_VALUE_BYTES_MAX);
+    ret->sharded = messages->size > 0 && messages->data[0] == SHARDED_MARK;
+    if (ret->sharded) {
+        (void)wire_read_uint(&reader, SHARDED_MARK);
+    }
+    ret->channel = wire_read_bytes(&reader, KV_VALUE_BYTES_MAX);
+    ret->text = wire_read_bytes(&reader, KV_VALUE_BYTES_MAX);
     *messages = kv_slice_of(reader.at, wire_reader_rest(&reader));
     return reader.status == STATUS_OK;
 }
 
+/* Move the last message, which begins at `start`, in front of the sharded ones. */
+static void move_forward(struct kv_buffer *value, size_t start, size_t plain_bytes)
+{
+    const size_t size = value->size - start;
+    kv_buffer_reserve(value, size);
+    memmove(value->data + plain_bytes + size, value->data + plain_bytes, value->size - plain_bytes);
+    memcpy(value->data + plain_bytes, value->data + value->size, size);
+}
+
+static void add_message(struct redis_call *call, struct redis_message message)
+{
+    struct redis_view *view = call->view;
+    struct redis_entry *entry = redis_view_find(view, redis_key(call, 0));
+    struct kv_buffer *value = &entry->value.own;
+    if (!entry->changed) {
+        redis_entry_set(entry, (kv_slice){0});
+        view->plain_message_bytes = 0;
+    }
+    const size_t start = value->size;
+    redis_message_pack(value, message);
+    if (!message.sharded && value->size <= KV_VALUE_BYTES_MAX) { /* a larger value is refused */
+        if (start > view->plain_message_bytes) {
+            move_forward(value, start, view->plain_message_bytes);
+        }
+        view->plain_message_bytes += value->size - start;
+    }
+    entry->value.bytes = kv_buffer_slice(value);
+    redis_entry_expire(view, entry, REDIS_LIFE_LASTS, view->now_ms + MESSAGES_LAST_MS);
+}
+
+/* The reply is added later: only the server knows the subscribers. */
+static void run_publish(struct redis_call *call)
+{
+    add_message(call, redis_message_of(call));
+}
+
+static void run_relay(struct redis_call *call)
+{
+    struct redis_message message;
+    for (kv_slice rest = call->words[0]; redis_message_take(&rest, &message);) {
+        add_message(call, message);
+    }
+}
+
+const struct redis_command redis_relay_command = {"publish",        1,         REDIS_KEYS_MESSAGES,
+                                                  REDIS_WAY_CHANGE, run_relay, 0};
+
 const struct redis_command redis_message_commands[] = {
     {"publish", 3, REDIS_KEYS_MESSAGES, REDIS_WAY_CHANGE, run_publish, 0},
+    {"spublish", 3, REDIS_KEYS_MESSAGES, REDIS_WAY_CHANGE, run_publish, 1},
     {0},
 };

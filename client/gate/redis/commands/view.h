@@ -44,7 +44,8 @@ struct redis_view {
     uint32_t slot_count, indexed; /* the table has the first `indexed` entries */
     int64_t now_ms;               /* Unix time */
     struct kv_prng chance;
-    uint64_t nonce; /* for sealing: see redis_collection_seal */
+    uint64_t nonce;             /* for sealing: see redis_collection_seal */
+    size_t plain_message_bytes; /* messages.c: where the sharded messages begin in their value */
     struct redis_pager pager;
 };
 

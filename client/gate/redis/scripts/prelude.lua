@@ -68,6 +68,16 @@ function table.insert(target, ...)
     return insert(target, ...)
 end
 
+-- bit.tohex negates a negative width, which overflows for the least one (CVE-2024-31449).
+local tohex, tobit = bit.tohex, bit.tobit
+function bit.tohex(...)
+    local number, width = ...
+    if tonumber(width) and tobit(width) == -2 ^ 31 then
+        return tohex(number, -8)
+    end
+    return tohex(...)
+end
+
 -- The settings of cjson and of the garbage collector, and the seed of math.random, belong to the
 -- process. What a script changes of them is undone before the next one starts.
 local undo = {}
@@ -112,6 +122,7 @@ for name, library in pairs({redis = redis, cjson = cjson, bit = bit, cmsgpack = 
                             coroutine = coroutine, math = math, string = string, table = table}) do
     globals[name] = protect(library)
 end
+globals.server = globals.redis -- Valkey's name for it
 
 function globals.getmetatable(value)
     if protected[value] or type(value) == "string" then
@@ -125,7 +136,10 @@ function globals.loadstring(source, name)
     if type(source) == "string" and source:byte(1) == 27 then
         return nil, "bytecode is not allowed"
     end
-    local chunk, problem = loadstring(source, name)
+    -- The parser does not protect its copy of the name from the collector (CVE-2025-49844). That
+    -- copy ends at the first NUL. Equal strings are one object, so an equal argument protects it.
+    name = name == nil and source or name
+    local chunk, problem = loadstring(source, type(name) == "string" and name:match("^%Z*") or name)
     return chunk and setfenv(chunk, environment), problem
 end
 

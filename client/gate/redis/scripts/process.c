@@ -237,6 +237,22 @@ static int setresp(lua_State *lua)
     return 0;
 }
 
+/* This replaces Lua's unpack, whose count of results can overflow (CVE-2025-46817). */
+static int unpack(lua_State *lua)
+{
+    luaL_checktype(lua, 1, LUA_TTABLE);
+    const int64_t first = (int)luaL_optinteger(lua, 2, 1);
+    const int64_t last = (int)luaL_optinteger(lua, 3, (lua_Integer)lua_objlen(lua, 1));
+    const int64_t count = MAX(last - first + 1, 0);
+    if (count > INT_MAX || !lua_checkstack(lua, (int)count)) {
+        return luaL_error(lua, "too many results to unpack");
+    }
+    for (int64_t i = first; i <= last; i++) {
+        lua_rawgeti(lua, 1, (int)i);
+    }
+    return (int)count;
+}
+
 /* ---- Scripts ---- */
 
 static bool open_lua(lua_State *lua)
@@ -253,6 +269,7 @@ static bool open_lua(lua_State *lua)
         lua_pushcfunction(lua, libraries[i]);
         lua_call(lua, 0, 0);
     }
+    lua_register(lua, "unpack", unpack);
     if (luaL_loadbuffer(lua, prelude, sizeof prelude, "=prelude") != 0) {
         return false;
     }

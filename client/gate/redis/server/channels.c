@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* channels: subscriptions. While a tenant has subscribers it watches the key of messages
- * (redis/messages.c), and for keyspace notifications all keys. A subscriber that would miss
+ * (messages.h), and for keyspace notifications all keys. A subscriber that would miss
  * something is disconnected, because the protocol cannot report a gap.
+ *
+ * The nodes deny the key of messages to a user with prefixes. The gateway then watches it under its
+ * own identity, and passes on only the user's channels. [gate.md, R70]
  *
  * PUBLISH is answered when its message has come back through those watches, and counts who got it.
  * So whatever a subscriber does after that reply comes after the message. [gate.md, R21] */
@@ -9,6 +12,7 @@
 #include <string.h>
 
 #include "client/gate/redis/server/server_internal.h"
+#include "client/gate/redis/commands/messages.h"
 #include "client/gate/redis/commands/pattern.h"
 #include "client/lib/kv_watch.h"
 
@@ -30,11 +34,9 @@
 
 #define NOTIFICATIONS "__key"
 
-enum { BY_NAME, BY_PATTERN };
-
 struct server_subscription {
     struct server_subscription *next;
-    int by;
+    enum server_by by;
     /* The tenant's watches may lag behind the moment of subscribing. For each of them and each
      * partition: the index of the first change that is news, as uint64_t. */
     struct kv_buffer since[SERVER_FEEDS];
@@ -75,14 +77,39 @@ static kv_slice name_of(const struct server_subscription *subscription)
     return kv_slice_of(subscription->name, subscription->size);
 }
 
-static bool matches(bool is_pattern, kv_slice name, kv_slice channel)
+static bool covers(const struct server_subscription *subscription, struct redis_message message)
 {
-    return is_pattern ? redis_pattern_matches(name, channel) : kv_slice_equal(name, channel);
+    if ((subscription->by == SERVER_BY_SHARD) != message.sharded) {
+        return false;
+    }
+    return subscription->by == SERVER_BY_PATTERN
+               ? redis_pattern_matches(name_of(subscription), message.channel)
+               : kv_slice_equal(name_of(subscription), message.channel);
 }
 
-static bool covers(const struct server_subscription *subscription, kv_slice channel)
+static bool is_for_notifications(kv_slice name)
 {
-    return matches(subscription->by == BY_PATTERN, name_of(subscription), channel);
+    return name.size >= strlen(NOTIFICATIONS) &&
+           memcmp(name.data, NOTIFICATIONS, strlen(NOTIFICATIONS)) == 0;
+}
+
+/* Whether notifications are on does not count: they may be turned on later. */
+static bool may_be_notified(enum server_by by, kv_slice name)
+{
+    const kv_slice fixed = redis_pattern_prefix(name);
+    return (by != SERVER_BY_SHARD && is_for_notifications(name)) ||
+           (by == SERVER_BY_PATTERN && fixed.size < name.size &&
+            fixed.size < strlen(NOTIFICATIONS) &&
+            memcmp(fixed.data, NOTIFICATIONS, fixed.size) == 0);
+}
+
+/* A subscription is refused if it could never get anything that the user may see. */
+static bool is_permitted(struct gate_account *account, enum server_by by, kv_slice name)
+{
+    const kv_slice fixed = by == SERVER_BY_PATTERN ? redis_pattern_prefix(name) : name;
+    return may_be_notified(by, name) ||
+           (fixed.size < name.size ? gate_account_has_channel_under(account, fixed)
+                                   : gate_account_has_channel(account, name));
 }
 
 /* ---- Messages ---- */
@@ -92,22 +119,29 @@ static bool is_listening(const struct server_connection *connection)
     return connection->stream.socket >= 0 && !connection->deaf;
 }
 
-/* Whether a subscriber is yet to get a message of the task on this channel. */
-static bool is_awaited(const struct server *server, const struct gate_task *task, kv_slice channel)
+static bool receives(const struct server_tenant *tenant, struct redis_message message)
+{
+    return tenant->feeds[SERVER_FEED_MESSAGES].watch != NULL &&
+           gate_account_has_channel(tenant->account, message.channel);
+}
+
+/* Whether a subscriber is yet to get this message of the task. */
+static bool is_awaited(const struct server *server, const struct gate_task *task,
+                       struct redis_message message)
 {
     const uint64_t waited_us = kv_now_us() - task->published_us;
     const struct server_tenant *tenant;
     const struct server_connection *connection;
     LIST_FOREACH(tenant, &server->tenants, in_server)
     {
-        if (tenant->heard >= task->written_at || !gate_account_reads_messages(tenant->account)) {
+        if (tenant->heard >= task->written_at || !receives(tenant, message)) {
             continue;
         }
         LIST_FOREACH(connection, &tenant->subscribers, in_subscribers)
         {
             for (const struct server_subscription *at = connection->subscriptions; at != NULL;
                  at = at->next) {
-                if (covers(at, channel) && is_listening(connection) &&
+                if (covers(at, message) && is_listening(connection) &&
                     waited_us < (at->begun_us < task->begun_us ? 1000 * server->gate->timeout_ms
                                                                : NEWCOMER_WAIT_US)) {
                     return true;
@@ -119,34 +153,39 @@ static bool is_awaited(const struct server *server, const struct gate_task *task
 }
 
 static int64_t count_in(const struct server_subscription *list, uint64_t timestamp,
-                        kv_slice channel)
+                        struct redis_message message)
 {
     int64_t count = 0;
     for (; list != NULL; list = list->next) {
-        if (list->first <= timestamp && timestamp <= list->last && covers(list, channel)) {
+        if (list->first <= timestamp && timestamp <= list->last && covers(list, message)) {
             count++;
         }
     }
     return count;
 }
 
-static int64_t count_receivers(const struct server *server, uint64_t timestamp, kv_slice channel)
+static int64_t count_receivers(const struct server *server, uint64_t timestamp,
+                               struct redis_message message)
 {
     const struct server_tenant *tenant;
     const struct server_connection *connection;
-    int64_t count = count_in(server->departed, timestamp, channel);
+    int64_t count = count_in(server->departed, timestamp, message);
     LIST_FOREACH(tenant, &server->tenants, in_server)
     {
+        if (!receives(tenant, message)) {
+            continue;
+        }
         LIST_FOREACH(connection, &tenant->subscribers, in_subscribers)
         {
-            count += count_in(connection->subscriptions, timestamp, channel);
+            count += count_in(connection->subscriptions, timestamp, message);
         }
     }
     return count;
 }
 
 void server_channels_each(const struct server *server,
-                          void (*visit)(void *context, bool pattern, kv_slice name), void *context)
+                          void (*visit)(void *context, enum server_by by, kv_slice name),
+                          void *context)
 {
     const struct server_tenant *tenant;
     const struct server_connection *connection;
@@ -156,30 +195,32 @@ void server_channels_each(const struct server *server,
         {
             for (const struct server_subscription *at = connection->subscriptions;
                  at != NULL && is_listening(connection); at = at->next) {
-                visit(context, at->by == BY_PATTERN, name_of(at));
+                visit(context, at->by, name_of(at));
             }
         }
     }
 }
 
-struct tally {
-    kv_slice channel;
-    int64_t count;
-};
-
-static void count_subscription(void *context, bool pattern, kv_slice name)
+int64_t server_channels_count(void *server, const struct redis_call *publish)
 {
-    struct tally *tally = context;
-    if (matches(pattern, name, tally->channel)) {
-        tally->count++;
+    const struct redis_message message = redis_message_of(publish);
+    const struct server_tenant *tenant;
+    const struct server_connection *connection;
+    int64_t count = 0;
+    LIST_FOREACH(tenant, &((const struct server *)server)->tenants, in_server)
+    {
+        if (!receives(tenant, message)) {
+            continue;
+        }
+        LIST_FOREACH(connection, &tenant->subscribers, in_subscribers)
+        {
+            for (const struct server_subscription *at = connection->subscriptions;
+                 at != NULL && is_listening(connection); at = at->next) {
+                count += covers(at, message);
+            }
+        }
     }
-}
-
-int64_t server_channels_count(void *server, kv_slice channel)
-{
-    struct tally tally = {channel, 0};
-    server_channels_each(server, count_subscription, &tally);
-    return tally.count;
+    return count;
 }
 
 static void forget_departed(struct server *server, uint32_t kept)
@@ -196,20 +237,32 @@ static void forget_departed(struct server *server, uint32_t kept)
     server->departed_count = kept;
 }
 
+void server_channels_await(struct server *server, struct gate_task *task)
+{
+    task->published_us = kv_now_us();
+    STAILQ_INSERT_TAIL(&server->published, task, in_published);
+}
+
+/* A PUBLISH that could not be relayed has its error already. */
+static bool lacks_count(const struct redis_call *call)
+{
+    return call->command->keys == REDIS_KEYS_MESSAGES && call->reply.bytes.size == 0;
+}
+
 void server_channels_settle(struct server *server)
 {
     struct gate_task *task;
     while ((task = STAILQ_FIRST(&server->published)) != NULL) {
         for (const struct redis_call *call = task->calls; call != NULL; call = call->next) {
-            if (call->command->keys == REDIS_KEYS_MESSAGES && !server->gate->stopping &&
-                is_awaited(server, task, call->words[1])) {
+            if (lacks_count(call) && !server->gate->stopping &&
+                is_awaited(server, task, redis_message_of(call))) {
                 return;
             }
         }
         for (struct redis_call *call = task->calls; call != NULL; call = call->next) {
-            if (call->command->keys == REDIS_KEYS_MESSAGES) {
+            if (lacks_count(call)) {
                 redis_integer(&call->reply,
-                              count_receivers(server, task->written_at, call->words[1]));
+                              count_receivers(server, task->written_at, redis_message_of(call)));
             }
         }
         STAILQ_REMOVE_HEAD(&server->published, in_published);
@@ -223,10 +276,11 @@ void server_channels_settle(struct server *server)
 static void tell(struct server_connection *connection,
                  const struct server_subscription *subscription, kv_slice channel, kv_slice text)
 {
+    static const char *const kinds[SERVER_BY_KINDS] = {"message", "pmessage", "smessage"};
     struct redis_reply message = {.resp3 = connection->resp3};
-    redis_push(&message, subscription->by == BY_NAME ? 3 : 4);
-    redis_text(&message, subscription->by == BY_NAME ? "message" : "pmessage");
-    if (subscription->by == BY_PATTERN) {
+    redis_push(&message, subscription->by == SERVER_BY_PATTERN ? 4 : 3);
+    redis_text(&message, kinds[subscription->by]);
+    if (subscription->by == SERVER_BY_PATTERN) {
         redis_bulk(&message, name_of(subscription));
     }
     redis_bulk(&message, channel);
@@ -239,18 +293,25 @@ static void tell(struct server_connection *connection,
     }
 }
 
-static void deliver(struct server_tenant *tenant, struct origin origin, kv_slice channel,
-                    kv_slice text)
+static void deliver(struct server_tenant *tenant, struct origin origin,
+                    struct redis_message message)
 {
+    /* No node checks the user of a feed that has the gateway's identity. */
+    const bool is_confirmed = tenant->feeds[origin.feed].account == tenant->account ||
+                              gate_account_is_fresh(tenant->account);
     struct server_connection *connection;
     LIST_FOREACH(connection, &tenant->subscribers, in_subscribers)
     {
         for (struct server_subscription *at = connection->subscriptions; at != NULL;
              at = at->next) {
-            if (!covers(at, channel) || !is_news(at, origin) || !is_listening(connection)) {
+            if (!covers(at, message) || !is_news(at, origin) || !is_listening(connection)) {
                 continue;
             }
-            tell(connection, at, channel, text);
+            if (!is_confirmed) {
+                server_connection_drop(connection);
+                continue;
+            }
+            tell(connection, at, message.channel, message.text);
             if (origin.feed == SERVER_FEED_MESSAGES) {
                 at->last = origin.change->version;
                 if (at->first == 0) {
@@ -270,7 +331,8 @@ static void notify(struct server_tenant *tenant, const kv_change *change, const 
     struct kv_buffer channel = {0};
     kv_buffer_append(&channel, front, strlen(front));
     kv_buffer_append(&channel, rest.data, rest.size);
-    deliver(tenant, (struct origin){SERVER_FEED_KEYS, change}, kv_buffer_slice(&channel), text);
+    deliver(tenant, (struct origin){SERVER_FEED_KEYS, change},
+            (struct redis_message){.channel = kv_buffer_slice(&channel), .text = text});
     kv_buffer_close(&channel);
 }
 
@@ -322,7 +384,8 @@ static void drop_subscribers(struct server_tenant *tenant)
 static void on_change(struct server_tenant *tenant, enum server_feed_kind feed,
                       const kv_change *change)
 {
-    kv_slice messages = gate_slice(change->value), channel, text;
+    kv_slice messages = gate_slice(change->value);
+    struct redis_message message;
     if (change->kind == KV_CHANGE_GAP) {
         drop_subscribers(tenant);
     } else if (feed == SERVER_FEED_KEYS) {
@@ -331,8 +394,10 @@ static void on_change(struct server_tenant *tenant, enum server_feed_kind feed,
         if (change->version > tenant->heard) {
             tenant->heard = change->version;
         }
-        while (redis_message_take(&messages, &channel, &text)) {
-            deliver(tenant, (struct origin){feed, change}, channel, text);
+        while (redis_message_take(&messages, &message)) {
+            if (receives(tenant, message)) {
+                deliver(tenant, (struct origin){feed, change}, message);
+            }
         }
     }
 }
@@ -341,37 +406,51 @@ static void close_feed(struct server_tenant *tenant, struct server_feed *feed)
 {
     server_link_stop(tenant->server, &feed->link);
     kv_watch_close(&feed->watch);
-    gate_account_give(tenant->account, &feed->link.client);
+    gate_account_give(feed->account, &feed->link.client);
 }
 
-static bool is_for_notifications(kv_slice name)
+/* Disconnect the subscribers whose channels the user has lost. If the user has been given prefixes,
+ * the nodes no longer send messages to its own feed, so all who listen to that one go too. */
+static void follow_rights(struct server_tenant *tenant)
 {
-    return name.size >= strlen(NOTIFICATIONS) &&
-           memcmp(name.data, NOTIFICATIONS, strlen(NOTIFICATIONS)) == 0;
-}
-
-/* The user has been given prefixes, so the nodes no longer send it messages. */
-static void drop_message_subscribers(struct server_tenant *tenant)
-{
+    struct server_feed *feed = &tenant->feeds[SERVER_FEED_MESSAGES];
+    const uint64_t changes = gate_accounts_changes(tenant->server->gate);
+    const bool is_cut_off = feed->watch != NULL && feed->account == tenant->account &&
+                            !gate_account_reads_messages(tenant->account);
     struct server_connection *connection;
+    if (changes == tenant->changes && !is_cut_off) {
+        return;
+    }
+    tenant->changes = changes;
     LIST_FOREACH(connection, &tenant->subscribers, in_subscribers)
     {
         for (const struct server_subscription *at = connection->subscriptions; at != NULL;
              at = at->next) {
-            if (!is_for_notifications(name_of(at))) {
+            if (!is_permitted(tenant->account, at->by, name_of(at)) ||
+                (is_cut_off && !is_for_notifications(name_of(at)))) {
                 server_connection_drop(connection);
             }
         }
+    }
+    if (is_cut_off) {
+        close_feed(tenant, feed);
+    }
+}
+
+/* The subscribers of a revoked user still get the replies that they are owed. */
+static void end_subscribers(struct server_tenant *tenant)
+{
+    struct server_connection *connection;
+    while ((connection = LIST_FIRST(&tenant->subscribers)) != NULL) {
+        server_channels_leave(connection);
+        server_session_end_input(connection);
+        server_touch(connection);
     }
 }
 
 void server_channels_turn(struct server_tenant *tenant)
 {
-    const bool reads_messages = gate_account_reads_messages(tenant->account);
-    if (tenant->reads_messages && !reads_messages) {
-        drop_message_subscribers(tenant);
-    }
-    tenant->reads_messages = reads_messages;
+    follow_rights(tenant);
     for (enum server_feed_kind kind = 0; kind < SERVER_FEEDS; kind++) {
         struct server_feed *feed = &tenant->feeds[kind];
         kv_change change;
@@ -387,9 +466,12 @@ void server_channels_turn(struct server_tenant *tenant)
              count++) {
             on_change(tenant, kind, &change);
         }
-        if (!gate_account_check(tenant->account, feed->link.client) ||
-            kv_client_is_out_of_memory(feed->link.client) ||
-            kv_client_is_orphaned(feed->link.client)) {
+        (void)gate_account_check(feed->account, feed->link.client);
+        if (!gate_account_is_valid(tenant->account)) {
+            end_subscribers(tenant);
+        } else if (kv_client_is_turned_away(feed->link.client) ||
+                   kv_client_is_out_of_memory(feed->link.client) ||
+                   kv_client_is_orphaned(feed->link.client)) {
             drop_subscribers(tenant);
         }
         server_link_arm(tenant->server, &feed->link, count == CHANGES_MAX ? 0 : GATE_LOOK_MS);
@@ -400,8 +482,8 @@ void server_channels_turn(struct server_tenant *tenant)
 
 /* The link to a subscription in the connection's list, or that list's end. A NULL name matches any
  * subscription. */
-static struct server_subscription **place_of(struct server_connection *connection, int by,
-                                             const kv_slice *name)
+static struct server_subscription **place_of(struct server_connection *connection,
+                                             enum server_by by, const kv_slice *name)
 {
     struct server_subscription **place = &connection->subscriptions;
     while (*place != NULL &&
@@ -415,6 +497,7 @@ static void remove_at(struct server_connection *connection, struct server_subscr
 {
     struct server_subscription *removed = *place;
     *place = removed->next;
+    connection->subscription_counts[removed->by]--;
     for (uint32_t kind = 0; kind < SERVER_FEEDS; kind++) {
         kv_buffer_close(&removed->since[kind]);
     }
@@ -441,6 +524,18 @@ void server_channels_leave(struct server_connection *connection)
     }
 }
 
+static enum server_by by_of(const struct redis_call *call)
+{
+    return (enum server_by)call->command->variant;
+}
+
+/* As in Redis, sharded subscriptions are counted apart from the others. */
+static uint32_t count_for(const struct server_connection *connection, const struct redis_call *call)
+{
+    const uint32_t sharded = connection->subscription_counts[SERVER_BY_SHARD];
+    return by_of(call) == SERVER_BY_SHARD ? sharded : connection->subscription_count - sharded;
+}
+
 static void confirm(struct redis_call *call, kv_slice name, uint32_t count)
 {
     redis_push(&call->reply, 3);
@@ -456,7 +551,7 @@ static void confirm(struct redis_call *call, kv_slice name, uint32_t count)
 static void subscribe(struct server_connection *connection, struct redis_call *call, kv_slice name,
                       const struct server_feed feeds[SERVER_FEEDS])
 {
-    struct server_subscription **place = place_of(connection, call->command->variant, &name);
+    struct server_subscription **place = place_of(connection, by_of(call), &name);
     if (*place == NULL && (name.size > REDIS_PATTERN_BYTES_MAX ||
                            connection->subscription_count == SUBSCRIPTIONS_MAX)) {
         redis_error(&call->reply, "ERR at most %d subscriptions of %d bytes each",
@@ -466,17 +561,18 @@ static void subscribe(struct server_connection *connection, struct redis_call *c
     if (*place == NULL) {
         *place = kv_alloc(sizeof **place + name.size);
         **place = (struct server_subscription){
-            .by = call->command->variant, .begun_us = kv_now_us(), .size = name.size};
+            .by = by_of(call), .begun_us = kv_now_us(), .size = name.size};
         memcpy((*place)->name, name.data, name.size);
         for (uint32_t kind = 0; kind < SERVER_FEEDS; kind++) {
             note_since(feeds[kind].watch, &(*place)->since[kind]);
         }
         server_pubsub_note(connection->server->pubsub);
+        connection->subscription_counts[by_of(call)]++;
         if (connection->subscription_count++ == 0) {
             LIST_INSERT_HEAD(&connection->tenant->subscribers, connection, in_subscribers);
         }
     }
-    confirm(call, name, connection->subscription_count);
+    confirm(call, name, count_for(connection, call));
 }
 
 static void finish_subscribe(struct server_job *job)
@@ -498,15 +594,6 @@ static void finish_subscribe(struct server_job *job)
     }
 }
 
-/* Whether notifications are on does not count: they may be turned on later. */
-static bool may_be_notified(int by, kv_slice name)
-{
-    const kv_slice fixed = redis_pattern_prefix(name);
-    return is_for_notifications(name) ||
-           (by == BY_PATTERN && fixed.size < name.size && fixed.size < strlen(NOTIFICATIONS) &&
-            memcmp(fixed.data, NOTIFICATIONS, fixed.size) == 0);
-}
-
 /* SUBSCRIBE always opens watches, because the tenant's present ones may be closed by the time it
  * finishes. */
 static void run_subscribe(struct redis_call *call)
@@ -515,11 +602,10 @@ static void run_subscribe(struct redis_call *call)
     const kv_slice prefixes[SERVER_FEEDS] = {[SERVER_FEED_MESSAGES] = REDIS_OWN_KEY("messages")};
     bool wanted[SERVER_FEEDS] = {[SERVER_FEED_MESSAGES] = true};
     for (uint32_t i = 1; i < call->count; i++) {
-        const bool notified = may_be_notified(call->command->variant, call->words[i]);
-        wanted[SERVER_FEED_KEYS] = wanted[SERVER_FEED_KEYS] || notified;
-        if (!notified && !gate_account_reads_messages(job->account)) {
-            redis_error(&call->reply,
-                        "NOPERM a user with prefixes can subscribe only to keyspace notifications");
+        wanted[SERVER_FEED_KEYS] =
+            wanted[SERVER_FEED_KEYS] || may_be_notified(by_of(call), call->words[i]);
+        if (!is_permitted(job->account, by_of(call), call->words[i])) {
+            redis_error(&call->reply, SERVER_NO_CHANNEL);
             return;
         }
     }
@@ -529,7 +615,10 @@ static void run_subscribe(struct redis_call *call)
         if (!wanted[kind]) {
             continue;
         }
-        kv_status status = gate_account_take(job->account, &feed->link.client);
+        const bool is_denied =
+            kind == SERVER_FEED_MESSAGES && !gate_account_reads_messages(job->account);
+        feed->account = is_denied ? job->gate->own : job->account;
+        kv_status status = gate_account_take(feed->account, &feed->link.client);
         if (status == KV_OK) {
             status = kv_watch_open(feed->link.client, gate_bytes(prefixes[kind]), NULL, 0,
                                    server_job_left_ms(job), &feed->watch);
@@ -547,26 +636,28 @@ static void run_unsubscribe(struct redis_call *call)
     struct server_connection *connection = call->context;
     struct server_subscription **place;
     for (uint32_t i = 1; i < call->count; i++) {
-        place = place_of(connection, call->command->variant, &call->words[i]);
+        place = place_of(connection, by_of(call), &call->words[i]);
         if (*place != NULL) {
             remove_at(connection, place);
         }
-        confirm(call, call->words[i], connection->subscription_count);
+        confirm(call, call->words[i], count_for(connection, call));
     }
     while (call->count == 1 &&
-           *(place = place_of(connection, call->command->variant, /* name */ NULL)) != NULL) {
-        confirm(call, name_of(*place), connection->subscription_count - 1);
+           *(place = place_of(connection, by_of(call), /* name */ NULL)) != NULL) {
+        confirm(call, name_of(*place), count_for(connection, call) - 1);
         remove_at(connection, place);
     }
     if (call->reply.bytes.size == 0) {
-        confirm(call, (kv_slice){0}, connection->subscription_count);
+        confirm(call, (kv_slice){0}, count_for(connection, call));
     }
 }
 
 const struct redis_command server_channel_commands[] = {
-    {"subscribe", -2, REDIS_KEYS_NONE, REDIS_WAY_JOB, run_subscribe, BY_NAME},
-    {"psubscribe", -2, REDIS_KEYS_NONE, REDIS_WAY_JOB, run_subscribe, BY_PATTERN},
-    {"unsubscribe", -1, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_unsubscribe, BY_NAME},
-    {"punsubscribe", -1, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_unsubscribe, BY_PATTERN},
+    {"subscribe", -2, REDIS_KEYS_NONE, REDIS_WAY_JOB, run_subscribe, SERVER_BY_NAME},
+    {"psubscribe", -2, REDIS_KEYS_NONE, REDIS_WAY_JOB, run_subscribe, SERVER_BY_PATTERN},
+    {"ssubscribe", -2, REDIS_KEYS_NONE, REDIS_WAY_JOB, run_subscribe, SERVER_BY_SHARD},
+    {"unsubscribe", -1, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_unsubscribe, SERVER_BY_NAME},
+    {"punsubscribe", -1, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_unsubscribe, SERVER_BY_PATTERN},
+    {"sunsubscribe", -1, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_unsubscribe, SERVER_BY_SHARD},
     {0},
 };

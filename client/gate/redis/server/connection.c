@@ -181,7 +181,7 @@ static void stalled_cb(struct ev_loop *loop, ev_timer *stalled, int events)
 
 static bool is_nameless(const struct server_connection *connection)
 {
-    return !gate_account_is_valid(connection->tenant->account);
+    return !connection->has_logged_in && !gate_account_is_valid(connection->tenant->account);
 }
 
 static void nameless_cb(struct ev_loop *loop, ev_timer *nameless, int events)
@@ -204,7 +204,8 @@ void server_connection_open(struct server *server, int socket)
                                    .tenant = server_tenant_of(server, server->gate->anonymous),
                                    .stream = stream,
                                    .id = ++server->accepted,
-                                   .opened_at = ev_now(server->loop)};
+                                   .opened_at = ev_now(server->loop),
+                                   .asked_at = ev_now(server->loop)};
     STAILQ_INIT(&connection->tasks);
     LIST_INSERT_HEAD(&server->connections, connection, in_server);
     server->connection_count++;
@@ -243,6 +244,8 @@ static void free_connection(struct server_connection *connection)
     redis_reader_close(&connection->reader);
     kv_buffer_close(&connection->input);
     kv_buffer_close(&connection->name);
+    kv_buffer_close(&connection->library);
+    kv_buffer_close(&connection->library_version);
     LIST_REMOVE(connection, in_server);
     connection->server->connection_count--;
     connection->server->gate->client_sockets--;
@@ -365,6 +368,10 @@ static void await(struct server_connection *connection)
 
 void server_connection_turn(struct server_connection *connection)
 {
+    /* [R72] Libraries log in only when they connect, so NOAUTH would be their answer for good. */
+    if (connection->has_logged_in && !gate_account_is_valid(connection->tenant->account)) {
+        server_session_end_input(connection);
+    }
     server_waiters_check(connection);
     server_session_advance(connection);
     take_requests(connection);

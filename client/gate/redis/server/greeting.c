@@ -8,9 +8,9 @@
 #include "client/gate/access/address.h"
 #include "client/gate/redis/server/server_internal.h"
 
-/* A connection's name has to fit into a line of CLIENT LIST. */
+/* The names of a connection and of its library have to fit into a line of CLIENT LIST. */
 #define NAME_BYTES_MAX 256
-#define LINE_BYTES_MAX (NAME_BYTES_MAX + GATE_ADDRESS_BYTES + 256)
+#define LINE_BYTES_MAX (3 * NAME_BYTES_MAX + 2 * GATE_ADDRESS_BYTES + 1024)
 
 /* A known login waits for the oracle for this part of the timeout. */
 #define CHECK_PARTS 10
@@ -32,9 +32,8 @@ static void run_ping(struct redis_call *call)
 }
 
 /* False: the call has its error. */
-static bool set_name(struct redis_call *call, kv_slice name)
+static bool set_name(struct redis_call *call, kv_slice name, struct kv_buffer *ret)
 {
-    struct server_connection *connection = call->context;
     for (size_t i = 0; i < name.size; i++) {
         if (!isgraph(name.data[i])) {
             redis_error(&call->reply,
@@ -46,8 +45,8 @@ static bool set_name(struct redis_call *call, kv_slice name)
         redis_error(&call->reply, "ERR a client name can have at most %d bytes", NAME_BYTES_MAX);
         return false;
     }
-    kv_buffer_close(&connection->name);
-    kv_buffer_append(&connection->name, name.data, name.size);
+    kv_buffer_close(ret);
+    kv_buffer_append(ret, name.data, name.size);
     return true;
 }
 
@@ -96,6 +95,7 @@ static bool log_in(struct redis_call *call, kv_slice name, kv_slice password)
 static void finish_login(struct server_job *job)
 {
     struct server_connection *connection = job->task->owner;
+    connection->has_logged_in = connection->has_logged_in || job->login != NULL;
     if (job->login != NULL && job->login != connection->tenant->account) {
         server_channels_leave(connection);
         connection->tenant = server_tenant_of(connection->server, job->login);
@@ -160,7 +160,7 @@ static void greet(struct redis_call *call, const struct hello *hello)
 {
     struct server_connection *connection = call->context;
     struct redis_reply *reply = &call->reply;
-    if (hello->name_at != 0 && !set_name(call, call->words[hello->name_at])) {
+    if (hello->name_at != 0 && !set_name(call, call->words[hello->name_at], &connection->name)) {
         return;
     }
     if (hello->version != 0) {
@@ -242,34 +242,50 @@ static const char *flag_of(const struct server_connection *connection)
     return connection->subscription_count > 0 ? "P" : "N";
 }
 
-static void describe(const struct server_connection *connection, struct kv_buffer *text)
+static const char *text_of(const struct kv_buffer *name)
 {
-    char line[LINE_BYTES_MAX], peer[GATE_ADDRESS_BYTES];
-    gate_address_of(connection->stream.socket, /* peer */ true, peer);
-    const int size =
-        snprintf(line, sizeof line,
-                 "id=%" PRId64
-                 " addr=%s fd=%d name=%.*s age=%.0f flags=%s db=%u sub=%u tot-mem=%zu resp=%d\n",
-                 connection->id, peer, connection->stream.socket, (int)connection->name.size,
-                 connection->name.size == 0 ? "" : (const char *)connection->name.data,
-                 ev_now(connection->server->loop) - connection->opened_at, flag_of(connection),
-                 connection->database, connection->subscription_count,
-                 sizeof *connection + connection->memory, connection->resp3 ? 3 : 2);
-    kv_buffer_append(text, line, (size_t)size);
+    return name->size == 0 ? "" : (const char *)name->data;
 }
 
-static void list_clients(struct redis_call *call, bool all)
+static int count_queued(const struct server_connection *connection)
 {
-    const struct server_connection *own = call->context, *other;
-    struct kv_buffer text = {0};
-    LIST_FOREACH(other, &own->server->connections, in_server)
-    {
-        if (other == own || (all && other->tenant == own->tenant && other->stream.socket >= 0)) {
-            describe(other, &text);
-        }
+    int count = 0;
+    for (const struct redis_call *call = connection->queued; call != NULL; call = call->next) {
+        count++;
     }
-    redis_bulk(&call->reply, kv_buffer_slice(&text));
-    kv_buffer_close(&text);
+    return connection->in_multi ? count : -1;
+}
+
+/* The line has the fields of Redis 7.2. Those of buffers that the gateway lacks are 0. */
+static void describe(const struct server_connection *connection, struct kv_buffer *text)
+{
+    char line[LINE_BYTES_MAX], peer[GATE_ADDRESS_BYTES], local[GATE_ADDRESS_BYTES];
+    const ev_tstamp now = ev_now(connection->server->loop);
+    const uint32_t *counts = connection->subscription_counts;
+    const struct kv_buffer *input = &connection->input, *output = &connection->output;
+    const struct gate_account *account = connection->tenant->account;
+    const char *user = account == NULL ? "" : gate_account_name(account);
+    gate_address_of(connection->stream.socket, /* peer */ true, peer);
+    gate_address_of(connection->stream.socket, /* peer */ false, local);
+    const int size = snprintf(
+        line, sizeof line,
+        "id=%" PRId64 " addr=%s laddr=%s fd=%d name=%.*s age=%.0f idle=%.0f flags=%s db=%u sub=%u "
+        "psub=%u ssub=%u multi=%d qbuf=%zu qbuf-free=%zu argv-mem=%zu multi-mem=%zu rbs=%zu rbp=0 "
+        "obl=%zu oll=0 omem=0 tot-mem=%zu events=%s cmd=%s user=%s redir=-1 resp=%d lib-name=%.*s "
+        "lib-ver=%.*s\n",
+        connection->id, peer, local, connection->stream.socket, (int)connection->name.size,
+        text_of(&connection->name), now - connection->opened_at, now - connection->asked_at,
+        flag_of(connection), connection->database, counts[SERVER_BY_NAME],
+        counts[SERVER_BY_PATTERN], counts[SERVER_BY_SHARD], count_queued(connection),
+        input->size - connection->input_taken, input->capacity - input->size,
+        connection->task_bytes, connection->queued_bytes, output->capacity,
+        output->size - connection->output_sent, sizeof *connection + connection->memory,
+        (connection->io.events & EV_WRITE) != 0 ? "rw" : "r",
+        connection->last_command == NULL ? "NULL" : connection->last_command->name,
+        user[0] == '\0' ? "default" : user, connection->resp3 ? 3 : 2,
+        (int)connection->library.size, text_of(&connection->library),
+        (int)connection->library_version.size, text_of(&connection->library_version));
+    kv_buffer_append(text, line, (size_t)size);
 }
 
 static bool is_subcommand(const struct redis_call *call, const char *name, uint32_t count)
@@ -277,25 +293,76 @@ static bool is_subcommand(const struct redis_call *call, const char *name, uint3
     return call->count == count && redis_word_is(call, 1, name);
 }
 
+/* Return whether the call is CLIENT LIST, alone or with a valid TYPE or one ID. */
+static bool is_list(const struct redis_call *call)
+{
+    int64_t id;
+    return is_subcommand(call, "list", 2) ||
+           (is_subcommand(call, "list", 4) &&
+            (redis_word_is(call, 2, "id")
+                 ? redis_integer_parse(call->words[3], &id)
+                 : redis_word_is(call, 2, "type") &&
+                       (redis_word_is(call, 3, "normal") || redis_word_is(call, 3, "pubsub") ||
+                        redis_word_is(call, 3, "master") || redis_word_is(call, 3, "replica"))));
+}
+
+static bool is_listed(const struct redis_call *call, const struct server_connection *other)
+{
+    const struct server_connection *own = call->context;
+    int64_t id;
+    if (redis_word_is(call, 1, "info") || other->tenant != own->tenant ||
+        other->stream.socket < 0) {
+        return other->id == own->id;
+    }
+    if (redis_word_is(call, 2, "id")) {
+        return redis_integer_parse(call->words[3], &id) && id == other->id;
+    }
+    return call->count == 2 ||
+           redis_word_is(call, 3, other->subscription_count > 0 ? "pubsub" : "normal");
+}
+
+static void list_clients(struct redis_call *call)
+{
+    const struct server_connection *own = call->context, *other;
+    struct kv_buffer text = {0};
+    LIST_FOREACH(other, &own->server->connections, in_server)
+    {
+        if (is_listed(call, other)) {
+            describe(other, &text);
+        }
+    }
+    redis_bulk(&call->reply, kv_buffer_slice(&text));
+    kv_buffer_close(&text);
+}
+
+static void name_by_last_word(struct redis_call *call, struct kv_buffer *name)
+{
+    if (set_name(call, call->words[call->count - 1], name)) {
+        redis_status(&call->reply, "OK");
+    }
+}
+
 static void run_client(struct redis_call *call)
 {
-    const struct server_connection *connection = call->context;
+    struct server_connection *connection = call->context;
     if (is_subcommand(call, "id", 2)) {
         redis_integer(&call->reply, connection->id);
     } else if (is_subcommand(call, "getname", 2) && connection->name.size == 0) {
         redis_null(&call->reply);
     } else if (is_subcommand(call, "getname", 2)) {
         redis_bulk(&call->reply, kv_buffer_slice(&connection->name));
+    } else if (is_subcommand(call, "getredir", 2)) {
+        redis_integer(&call->reply, -1);
     } else if (is_subcommand(call, "setname", 3)) {
-        if (set_name(call, call->words[2])) {
-            redis_status(&call->reply, "OK");
-        }
-    } else if (is_subcommand(call, "list", 2) || is_subcommand(call, "info", 2)) {
-        list_clients(call, redis_word_is(call, 1, "list"));
-    } else if ((is_subcommand(call, "setinfo", 4) &&
-                (redis_word_is(call, 2, "lib-name") || redis_word_is(call, 2, "lib-ver"))) ||
-               (is_subcommand(call, "no-touch", 3) &&
-                (redis_word_is(call, 2, "on") || redis_word_is(call, 2, "off")))) {
+        name_by_last_word(call, &connection->name);
+    } else if (is_subcommand(call, "setinfo", 4) && redis_word_is(call, 2, "lib-name")) {
+        name_by_last_word(call, &connection->library);
+    } else if (is_subcommand(call, "setinfo", 4) && redis_word_is(call, 2, "lib-ver")) {
+        name_by_last_word(call, &connection->library_version);
+    } else if (is_list(call) || is_subcommand(call, "info", 2)) {
+        list_clients(call);
+    } else if (is_subcommand(call, "no-touch", 3) &&
+               (redis_word_is(call, 2, "on") || redis_word_is(call, 2, "off"))) {
         redis_status(&call->reply, "OK"); /* the gateway keeps no such statistics */
     } else {
         redis_unknown_subcommand(call);

@@ -34,6 +34,36 @@ static void run_flush_code(struct redis_call *call)
     }
 }
 
+/* Tools recognize a standalone server by this text. */
+static void run_cluster(struct redis_call *call)
+{
+    redis_error(&call->reply, "ERR This instance has cluster support disabled");
+}
+
+/* The gateway is a master at offset 0, without replicas. */
+static void run_role(struct redis_call *call)
+{
+    redis_array(&call->reply, 3);
+    redis_text(&call->reply, "master");
+    redis_integer(&call->reply, 0);
+    redis_array(&call->reply, 0);
+}
+
+/* Every acknowledged write is on disk, so the last save is now. */
+static void run_lastsave(struct redis_call *call)
+{
+    redis_integer(&call->reply, gate_unix_us() / 1000000);
+}
+
+static void run_module(struct redis_call *call)
+{
+    if (redis_word_is(call, 1, "list") && call->count == 2) {
+        redis_array(&call->reply, 0);
+    } else {
+        redis_unknown_subcommand(call);
+    }
+}
+
 /* ---- INFO ---- */
 
 static void run_info(struct redis_call *call);
@@ -301,5 +331,12 @@ const struct redis_command server_info_commands[] = {
     {"config", -2, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_config, 0},
     {"command", -1, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_command, 0},
     {"function", -2, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_flush_code, 0},
+    {"role", 1, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_role, 0},
+    {"lastsave", 1, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_lastsave, 0},
+    {"module", -2, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_module, 0},
+    {"cluster", -2, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_cluster, 0},
+    {"readonly", 1, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_cluster, 0},
+    {"readwrite", 1, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_cluster, 0},
+    {"asking", 1, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_cluster, 0},
     {0},
 };

@@ -3,7 +3,10 @@
  * subscriptions in a key of its own, which expires soon after the gateway has gone. PUBSUB reads
  * the lists of the others, and adds this gateway's subscriptions as they are. [gate.md, R37]
  *
- * A list is MessagePack: for each name whether it is a pattern, the name, and its subscribers. */
+ * A list is MessagePack: for each name its kind, the name, and its subscribers. The kind is a
+ * boolean that says whether it is a pattern, or SERVER_BY_SHARD. A gateway of 0.6 reads all lists
+ * as one, and stops at that number. So sharded channels have a second list, whose key sorts after
+ * all first ones. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -24,29 +27,36 @@
 #define LISTED_BYTES_MAX (KV_VALUE_BYTES_MAX - 2 * REDIS_PATTERN_BYTES_MAX)
 #define READ_BYTES_MAX   (64 * 1024 * 1024)
 
+#define SHARDED_FRONT    "U\xff\xff\xff\xff\xff\xff\xff\xff"
+
+enum { PLAIN, SHARDED, LISTS };
+
 struct name {
-    bool pattern;
+    enum server_by by;
     kv_slice name;
     uint64_t count;
 };
 
 struct server_pubsub {
     struct server *server;
-    uint8_t key[sizeof REDIS_OWN_PREFIX + sizeof(uint64_t)];
     bool changed, writing, failed;
     ev_tstamp quiet_until, renew_at; /* renew_at is 0 if there is nothing to renew */
-    struct kv_buffer list;           /* that is being written */
+    struct list {
+        struct kv_buffer key;
+        struct kv_buffer names; /* that are being written */
+        bool is_stored;         /* the store may have it */
+    } lists[LISTS];
 };
 
 static int compare_names(const void *left, const void *right)
 {
     const struct name *a = left, *b = right;
-    return a->pattern != b->pattern ? a->pattern - b->pattern : kv_slice_compare(a->name, b->name);
+    return a->by != b->by ? (int)a->by - (int)b->by : kv_slice_compare(a->name, b->name);
 }
 
-static void add_own(void *names, bool pattern, kv_slice name)
+static void add_own(void *names, enum server_by by, kv_slice name)
 {
-    kv_buffer_append(names, &(struct name){pattern, name, 1}, sizeof(struct name));
+    kv_buffer_append(names, &(struct name){by, name, 1}, sizeof(struct name));
 }
 
 /* Add this gateway's subscriptions, sort, and join equal names. Returns how many there are then. */
@@ -73,13 +83,18 @@ static size_t complete(const struct server *server, struct kv_buffer *buffer)
 static void write_list(struct server_job *job)
 {
     struct server_pubsub *pubsub = job->context;
-    const kv_bytes key = kv_bytes_of(pubsub->key, sizeof pubsub->key);
-    const kv_step steps[] = {kv_step_of(pubsub->list.size > 0 ? KV_STEP_PUT : KV_STEP_DELETE, key,
-                                        gate_bytes(kv_buffer_slice(&pubsub->list))),
-                             kv_step_number(KV_STEP_LAST, key, LIST_LAST_MS)};
-    const kv_op op = {
-        .code = KV_OP_TXN, .steps = steps, .step_count = pubsub->list.size > 0 ? 2 : 1};
-    pubsub->failed = server_execute_as_gate(job->gate, &op, NULL) != KV_OK;
+    kv_step steps[2 * LISTS], *step = steps;
+    for (const struct list *list = pubsub->lists; list < pubsub->lists + LISTS; list++) {
+        const kv_bytes key = gate_bytes(kv_buffer_slice(&list->key));
+        if (list->names.size > 0) {
+            *step++ = kv_step_of(KV_STEP_PUT, key, gate_bytes(kv_buffer_slice(&list->names)));
+            *step++ = kv_step_number(KV_STEP_LAST, key, LIST_LAST_MS);
+        } else if (list->is_stored) {
+            *step++ = (kv_step){.code = KV_STEP_DELETE, .key = key};
+        }
+    }
+    const kv_op op = {.code = KV_OP_TXN, .steps = steps, .step_count = (uint32_t)(step - steps)};
+    pubsub->failed = step > steps && server_execute_as_gate(job->gate, &op, NULL) != KV_OK;
 }
 
 static void on_written(struct server_job *job)
@@ -87,11 +102,45 @@ static void on_written(struct server_job *job)
     struct server_pubsub *pubsub = job->context;
     const ev_tstamp now = ev_now(pubsub->server->loop);
     pubsub->writing = false;
-    pubsub->renew_at = pubsub->list.size > 0 ? now + RENEW_S : 0;
+    pubsub->renew_at = 0;
     if (pubsub->failed) {
         pubsub->quiet_until = now + RENEW_S;
     }
-    kv_buffer_close(&pubsub->list);
+    for (struct list *list = pubsub->lists; list < pubsub->lists + LISTS; list++) {
+        if (list->names.size > 0) {
+            pubsub->renew_at = now + RENEW_S;
+        }
+        list->is_stored = list->names.size > 0 || (list->is_stored && pubsub->failed);
+        kv_buffer_close(&list->names);
+    }
+}
+
+static void pack_name(struct kv_buffer *list, struct name name)
+{
+    if (list->size >= LISTED_BYTES_MAX) {
+        return;
+    }
+    if (name.by == SERVER_BY_SHARD) {
+        wire_pack_uint(list, SERVER_BY_SHARD);
+    } else {
+        wire_pack_bool(list, name.by == SERVER_BY_PATTERN);
+    }
+    wire_pack_bytes(list, name.name);
+    wire_pack_uint(list, name.count);
+}
+
+/* The reader has at least one byte left. */
+static struct name read_name(struct wire_reader *reader)
+{
+    struct name name = {.by = SERVER_BY_SHARD};
+    if (*reader->at == SERVER_BY_SHARD) {
+        (void)wire_read_uint(reader, SERVER_BY_SHARD);
+    } else {
+        name.by = wire_read_bool(reader) ? SERVER_BY_PATTERN : SERVER_BY_NAME;
+    }
+    name.name = wire_read_bytes(reader, REDIS_PATTERN_BYTES_MAX);
+    name.count = wire_read_uint(reader, UINT32_MAX);
+    return name;
 }
 
 void server_pubsub_turn(struct server_pubsub *pubsub)
@@ -105,10 +154,8 @@ void server_pubsub_turn(struct server_pubsub *pubsub)
     const size_t count = complete(pubsub->server, &buffer);
     const size_t subscriptions = buffer.size / sizeof(struct name);
     const struct name *names = (const struct name *)buffer.data;
-    for (size_t i = 0; i < count && pubsub->list.size < LISTED_BYTES_MAX; i++) {
-        wire_pack_bool(&pubsub->list, names[i].pattern);
-        wire_pack_bytes(&pubsub->list, names[i].name);
-        wire_pack_uint(&pubsub->list, names[i].count);
+    for (size_t i = 0; i < count; i++) {
+        pack_name(&pubsub->lists[names[i].by == SERVER_BY_SHARD ? SHARDED : PLAIN].names, names[i]);
     }
     kv_buffer_close(&buffer);
     pubsub->quiet_until = now + PAUSE_S + PAUSE_PER_NAME_S * (double)subscriptions;
@@ -127,27 +174,62 @@ void server_pubsub_note(struct server_pubsub *pubsub)
 
 struct server_pubsub *server_pubsub_new(struct server *server)
 {
-    const kv_slice front = REDIS_OWN_KEY("U");
+    const kv_slice fronts[LISTS] = {REDIS_OWN_KEY("U"), REDIS_OWN_KEY(SHARDED_FRONT)};
+    uint64_t id;
     struct server_pubsub *pubsub = kv_alloc_zero(1, sizeof *pubsub);
     pubsub->server = server;
-    arc4random_buf(mempcpy(pubsub->key, front.data, front.size), sizeof pubsub->key - front.size);
+    arc4random_buf(&id, sizeof id);
+    for (int i = 0; i < LISTS; i++) {
+        kv_buffer_append(&pubsub->lists[i].key, fronts[i].data, fronts[i].size);
+        kv_buffer_append(&pubsub->lists[i].key, &id, sizeof id);
+    }
     return pubsub;
 }
 
 void server_pubsub_destroy(struct server_pubsub **pubsub)
 {
+    for (int i = 0; i < LISTS && *pubsub != NULL; i++) {
+        kv_buffer_close(&(*pubsub)->lists[i].key);
+    }
     kv_free(*pubsub);
     *pubsub = NULL;
 }
 
 /* ---- PUBSUB ---- */
 
+static enum server_by by_of(const struct redis_call *call)
+{
+    if (redis_word_is(call, 1, "numpat")) {
+        return SERVER_BY_PATTERN;
+    }
+    return redis_word_is(call, 1, "channels") || redis_word_is(call, 1, "numsub") ? SERVER_BY_NAME
+                                                                                  : SERVER_BY_SHARD;
+}
+
+static bool counts_subscribers(const struct redis_call *call)
+{
+    return redis_word_is(call, 1, "numsub") || redis_word_is(call, 1, "shardnumsub");
+}
+
+/* Keep the names that the user may see, and return their number. */
+static size_t keep_visible(struct gate_account *account, struct name *names, size_t count)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < count; i++) {
+        if (gate_account_has_channel(account, names[i].name)) {
+            names[kept++] = names[i];
+        }
+    }
+    return kept;
+}
+
 static void reply_names(struct redis_call *call, const struct name *names, size_t count)
 {
-    const bool patterns = redis_word_is(call, 1, "numpat");
+    const enum server_by by = by_of(call);
+    const bool patterns = by == SERVER_BY_PATTERN;
     size_t found = 0;
     for (size_t i = 0; i < count; i++) {
-        if (names[i].pattern == patterns &&
+        if (names[i].by == by &&
             (call->count == 2 || redis_pattern_matches(call->words[2], names[i].name))) {
             found++;
             if (!patterns) {
@@ -168,19 +250,19 @@ static void finish_pubsub(struct server_job *job)
     struct wire_reader reader = wire_reader_of(kv_buffer_slice(&job->found));
     struct kv_buffer buffer = {0};
     while (wire_reader_rest(&reader) > 0) {
-        struct name name = {.pattern = wire_read_bool(&reader)};
-        name.name = wire_read_bytes(&reader, REDIS_PATTERN_BYTES_MAX);
-        name.count = wire_read_uint(&reader, UINT32_MAX);
+        const struct name name = read_name(&reader);
         if (reader.status == STATUS_OK) {
             kv_buffer_append(&buffer, &name, sizeof name);
         }
     }
-    const size_t count = complete(((struct server_connection *)call->context)->server, &buffer);
-    if (redis_word_is(call, 1, "numsub")) {
+    const size_t all = complete(((struct server_connection *)call->context)->server, &buffer);
+    const size_t count = keep_visible(job->account, (struct name *)buffer.data, all);
+    if (counts_subscribers(call)) {
         redis_array(&call->reply, 2 * (size_t)(call->count - 2));
         for (uint32_t i = 2; i < call->count; i++) {
-            const struct name *name = bsearch(&(struct name){.name = call->words[i]}, buffer.data,
-                                              count, sizeof *name, compare_names);
+            const struct name wanted = {.by = by_of(call), .name = call->words[i]};
+            const struct name *name =
+                bsearch(&wanted, buffer.data, count, sizeof *name, compare_names);
             redis_bulk(&call->reply, call->words[i]);
             redis_integer(&call->reply, name == NULL ? 0 : (int64_t)name->count);
         }
@@ -198,14 +280,16 @@ static kv_status read_as_gate(void *job, const kv_op *op, kv_result **ret)
 static kv_status read_lists(struct server_job *job)
 {
     const struct server *server = ((const struct server_connection *)job->task->owner)->server;
-    const kv_slice own = kv_slice_of(server->pubsub->key, sizeof server->pubsub->key);
+    const struct list *own = server->pubsub->lists;
     kv_cursor cursor;
     const kv_result *page = NULL;
     kv_cursor_init_prefix(&cursor, read_as_gate, job, KV_OP_SCAN, gate_bytes(REDIS_OWN_KEY("U")));
     while (job->found.size < READ_BYTES_MAX && kv_cursor_next(&cursor, &page)) {
         for (uint32_t row = 0; row < kv_result_count(page); row++) {
             const kv_bytes list = kv_result_value(page, row);
-            if (!kv_slice_equal(gate_slice(kv_result_key(page, row)), own)) {
+            const kv_slice key = gate_slice(kv_result_key(page, row));
+            if (!kv_slice_equal(key, kv_buffer_slice(&own[PLAIN].key)) &&
+                !kv_slice_equal(key, kv_buffer_slice(&own[SHARDED].key))) {
                 kv_buffer_append(&job->found, list.data, list.size);
             }
         }
@@ -216,15 +300,12 @@ static kv_status read_lists(struct server_job *job)
 static void run_pubsub(struct redis_call *call)
 {
     struct server_job *job = call->context;
-    if (!(redis_word_is(call, 1, "channels") && call->count <= 3 &&
+    const bool lists =
+        redis_word_is(call, 1, "channels") || redis_word_is(call, 1, "shardchannels");
+    if (!(lists && call->count <= 3 &&
           call->words[call->count - 1].size <= REDIS_PATTERN_BYTES_MAX) &&
-        !(redis_word_is(call, 1, "numpat") && call->count == 2) &&
-        !redis_word_is(call, 1, "numsub")) {
+        !(redis_word_is(call, 1, "numpat") && call->count == 2) && !counts_subscribers(call)) {
         redis_unknown_subcommand(call);
-        return;
-    }
-    if (!gate_account_reads_messages(job->account)) {
-        redis_error(&call->reply, "NOPERM a user with prefixes cannot use PUBSUB");
         return;
     }
     const kv_status status = read_lists(job);

@@ -150,7 +150,8 @@ static kv_status open_queue(struct server_tenant *tenant)
                                                    .context = server,
                                                    .on_change = server_waiters_on_change,
                                                    .find_command = find_command,
-                                                   .count_subscribers = server_channels_count};
+                                                   .count_subscribers = server_channels_count,
+                                                   .take_message = server_relay_take};
         tenant->queue = gate_queue_new(tenant->link.client, &options);
         server_link_start(server, &tenant->link);
     }
@@ -185,8 +186,25 @@ static void close_queue(struct server_tenant *tenant)
     gate_queue_destroy(&tenant->queue);
 }
 
+/* Give each connection a turn, in which it notices that its login has ended. */
+static void maybe_note_end(struct server_tenant *tenant)
+{
+    struct server_connection *connection;
+    if (tenant->has_ended || gate_account_is_valid(tenant->account)) {
+        return;
+    }
+    tenant->has_ended = true;
+    LIST_FOREACH(connection, &tenant->server->connections, in_server)
+    {
+        if (connection->tenant == tenant) {
+            server_touch(connection);
+        }
+    }
+}
+
 static void turn_tenant(struct server_tenant *tenant)
 {
+    maybe_note_end(tenant);
     server_channels_turn(tenant);
     if (tenant->queue == NULL) {
         return;

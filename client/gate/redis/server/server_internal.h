@@ -21,8 +21,10 @@
 #include "client/gate/access/lane.h"
 #include "client/gate/redis/batch/queue.h"
 #include "client/gate/redis/server/backlog.h"
+#include "client/gate/redis/server/channels.h"
 #include "client/gate/redis/server/jobs.h"
 #include "client/gate/redis/server/pubsub.h"
+#include "client/gate/redis/server/relay.h"
 #include "client/gate/redis/server/server.h"
 #include "client/gate/redis/server/paging.h"
 #include "client/gate/redis/server/sweeper.h"
@@ -66,13 +68,15 @@ struct server_tenant {
     uint64_t recount_us; /* until then a plain INFO reuses them */
 
     uint64_t revoked_us; /* when the account was first seen to be invalid; 0: it is valid */
+    bool has_ended;      /* its connections have been told of that */
 
     LIST_HEAD(, server_connection) subscribers;
-    bool reads_messages; /* as of the last turn */
-    uint64_t heard;      /* the timestamp of the last messages that its feed has brought */
+    uint64_t changes; /* gate_accounts_changes, when their channels were last checked */
+    uint64_t heard;   /* the timestamp of the last messages that its feed has brought */
     struct server_feed {
         struct server_link link;
         kv_watch *watch;
+        struct gate_account *account; /* channels.c: the lender of the client */
     } feeds[SERVER_FEEDS];
 };
 
@@ -119,6 +123,7 @@ struct server_connection {
     /* session.c */
     STAILQ_HEAD(, gate_task) tasks; /* begun, in the order of their replies */
     struct gate_task *held;         /* the next task, which has to wait for earlier ones */
+    struct gate_task *unrelayed;    /* the first of `tasks` that relay.c has yet to look at */
     uint32_t task_count, unordered_count, reading_count;
     size_t task_bytes;
     bool waits_for_window; /* `held` does */
@@ -134,11 +139,12 @@ struct server_connection {
     struct server_waiter *waiter;       /* of its last task */
 
     int64_t id;
-    ev_tstamp opened_at;
-    bool resp3;
-    struct kv_buffer name;
+    ev_tstamp opened_at, asked_at;
+    const struct redis_command *last_command; /* NULL: none, or an unknown one */
+    bool resp3, has_logged_in;
+    struct kv_buffer name, library, library_version;
     struct server_subscription *subscriptions;
-    uint32_t subscription_count;
+    uint32_t subscription_count, subscription_counts[SERVER_BY_KINDS];
 };
 
 /* Places for commands by name: a power of two, and half of them stay free. */
@@ -169,8 +175,8 @@ struct server {
     const struct redis_command *commands[SERVER_COMMAND_SLOTS];
     uint32_t command_count, connection_count, connections_max, blocked_count;
     struct gate_room room;
-    struct gate_share share;    /* the descriptors of its connections */
-    _Atomic uint64_t logged_us; /* of gate_log_limit */
+    struct gate_share share;                    /* the descriptors of its connections */
+    _Atomic uint64_t logged_us, lost_logged_us; /* of gate_log_limit */
     int64_t accepted, processed;
     ev_tstamp opened_at;
     int64_t maxmemory; /* CONFIG SET */
@@ -239,6 +245,9 @@ void server_session_on_done(struct gate_task *task);
 /* As server_session_on_done, without the wait of a task that publishes. */
 void server_session_finish(struct gate_task *task);
 
+/* Take no further request. The connection closes when the earlier ones have been answered. */
+void server_session_end_input(struct server_connection *connection);
+
 /* The client has gone: its reads that have not begun are dropped. */
 void server_session_on_gone(struct server_connection *connection);
 
@@ -250,20 +259,6 @@ void server_session_discard(struct server_connection *connection);
 /* Whether a call is AUTH or HELLO. Let a HELLO without AUTH run on the loop's thread. */
 bool server_is_login(const struct redis_call *call);
 void server_maybe_greet_at_once(struct redis_call *call);
-
-/* ---- channels.c ---- */
-
-/* Pass on what the tenant's watches have seen; close them when nobody listens. */
-void server_channels_turn(struct server_tenant *tenant);
-void server_channels_leave(struct server_connection *connection);
-
-/* Finish the tasks in server->published whose messages have reached this gateway's subscribers. */
-void server_channels_settle(struct server *server);
-
-/* Count this gateway's subscriptions that cover a channel; visit all of its subscriptions. */
-int64_t server_channels_count(void *server, kv_slice channel);
-void server_channels_each(const struct server *server,
-                          void (*visit)(void *context, bool pattern, kv_slice name), void *context);
 
 /* ---- keyspace.c ---- */
 

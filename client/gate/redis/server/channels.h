@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* channels: this gateway's subscriptions, and the delivery of messages to them. On the loop's
+ * thread. [gate.md, R21, R70, R71] */
+#ifndef CLIENT_GATE_REDIS_SERVER_CHANNELS_H
+#define CLIENT_GATE_REDIS_SERVER_CHANNELS_H
+
+#include "client/gate/redis/batch/task.h"
+
+struct server;
+struct server_connection;
+struct server_tenant;
+
+/* The kinds of subscriptions. Sharded channels are a name space of their own. */
+enum server_by { SERVER_BY_NAME, SERVER_BY_PATTERN, SERVER_BY_SHARD, SERVER_BY_KINDS };
+
+/* Pass on what the tenant's watches have seen; close them when nobody listens. */
+void server_channels_turn(struct server_tenant *tenant);
+void server_channels_leave(struct server_connection *connection);
+
+/* The store has answered a task that is counted in server->publishing_count. */
+void server_channels_await(struct server *server, struct gate_task *task);
+
+/* Finish those tasks, as far as their messages have reached this gateway's subscribers. */
+void server_channels_settle(struct server *server);
+
+/* Count this gateway's subscriptions that a PUBLISH would reach; visit all of its subscriptions. */
+int64_t server_channels_count(void *server, const struct redis_call *publish);
+void server_channels_each(const struct server *server,
+                          void (*visit)(void *context, enum server_by by, kv_slice name),
+                          void *context);
+
+#endif
