@@ -45,7 +45,7 @@ size_t redis_count(const struct redis_collection *collection)
 
 size_t redis_weight(const struct redis_collection *collection)
 {
-    return sum(collection, redis_tree_weight);
+    return sum(collection, redis_tree_weight) + redis_tree_weight(&collection->trees[REDIS_GROUPS]);
 }
 
 /* The tree that has a rank; *at becomes the rank in that tree. */
@@ -197,6 +197,9 @@ struct redis_collection *redis_collection_copy(struct redis_collection *from, kv
         } else {
             redis_item_put(to, redis_item_at(from, i));
         }
+    }
+    for (size_t i = 0; i < redis_tree_count(&from->trees[REDIS_GROUPS]); i++) {
+        redis_tree_put(&to->trees[REDIS_GROUPS], 0, redis_tree_at(&from->trees[REDIS_GROUPS], i));
     }
     return to;
 }

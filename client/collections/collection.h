@@ -11,6 +11,9 @@
  * The trees are: the items by name; for a sorted set also by score; for a list or stream its front,
  * body and back. The front and back stay in the head, so most pushes and pops write no page.
  *
+ * A stream with consumer groups has a fourth tree for them. Its root ends the head, or its items
+ * end the flat form. Release 0.6 takes such a stream for corrupt, and so does not change it.
+ *
  * The epoch counts the commits of a generation. `garbage_epoch` is the last epoch that left garbage
  * pages for the sweeper.
  *
@@ -33,7 +36,7 @@ enum redis_kind {
 };
 
 enum { REDIS_NAMES, REDIS_SCORES };
-enum { REDIS_FRONT, REDIS_BODY, REDIS_BACK, REDIS_TREES };
+enum { REDIS_FRONT, REDIS_BODY, REDIS_BACK, REDIS_GROUPS, REDIS_TREES };
 
 struct redis_stream_id {
     uint64_t ms, sequence;

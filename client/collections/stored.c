@@ -97,6 +97,26 @@ static int compare_scores(const void *left, const void *right)
     return kv_slice_compare(a->name, b->name);
 }
 
+static bool has_groups_left(const struct redis_collection *stream, const struct wire_reader *reader)
+{
+    return stream->kind == REDIS_STREAM && wire_reader_rest(reader) > 0;
+}
+
+static void read_flat_groups(struct redis_collection *stream, struct wire_reader *reader)
+{
+    const size_t count = wire_read_uint(reader, wire_reader_rest(reader) / 2);
+    struct redis_item *items = kv_alloc_zero(count + 1, sizeof *items);
+    for (struct redis_item *item = items; item < items + count; item++) {
+        item->name = wire_read_bytes(reader, KV_VALUE_BYTES_MAX);
+        item->value = wire_read_bytes(reader, KV_VALUE_BYTES_MAX);
+        wire_reader_require(reader,
+                            item == items || kv_slice_compare(item[-1].name, item->name) < 0);
+    }
+    wire_reader_require(reader, count > 0);
+    redis_tree_fill(&stream->trees[REDIS_GROUPS], items, count);
+    kv_free(items);
+}
+
 static bool read_flat(struct redis_collection *collection, kv_slice bytes)
 {
     const enum redis_kind kind = collection->kind;
@@ -122,6 +142,9 @@ static bool read_flat(struct redis_collection *collection, kv_slice bytes)
                                          kv_slice_compare(item[-1].name, item->name) < 0);
     }
     read_counters(collection, &reader);
+    if (has_groups_left(collection, &reader)) {
+        read_flat_groups(collection, &reader);
+    }
     redis_tree_fill(&collection->trees[redis_is_sequence(collection) ? REDIS_BODY : REDIS_NAMES],
                     items, count);
     if (kind == REDIS_SORTED) {
@@ -142,8 +165,11 @@ static bool read_head(struct redis_collection *collection, kv_slice bytes)
     collection->home.epoch = redis_load_64(bytes.data + EPOCH_AT);
     collection->garbage_epoch = redis_load_64(bytes.data + GARBAGE_EPOCH_AT);
     read_counters(collection, &reader);
-    for (int i = 0; i < REDIS_TREES; i++) {
+    for (int i = 0; i < REDIS_GROUPS; i++) {
         redis_tree_read(&trees[i], &reader);
+    }
+    if (has_groups_left(collection, &reader)) {
+        redis_tree_read(&trees[REDIS_GROUPS], &reader);
     }
     return wire_reader_finish(&reader) == STATUS_OK && redis_collection_can_page(collection) &&
            (collection->kind != REDIS_SORTED ||
@@ -195,6 +221,15 @@ static void write_flat(struct redis_collection *collection, struct kv_buffer *by
         }
     }
     write_counters(collection, bytes);
+    struct redis_tree *groups = &collection->trees[REDIS_GROUPS];
+    if (redis_tree_count(groups) > 0) {
+        wire_pack_uint(bytes, redis_tree_count(groups));
+    }
+    for (size_t i = 0; i < redis_tree_count(groups) && bytes->size <= KV_VALUE_BYTES_MAX; i++) {
+        const struct redis_item item = redis_tree_at(groups, i);
+        wire_pack_bytes(bytes, item.name);
+        wire_pack_bytes(bytes, item.value);
+    }
 }
 
 /* False: a page is too large. */
@@ -218,7 +253,8 @@ static bool write_head(struct redis_collection *collection, uint64_t nonce, stru
                    home->has_garbage ? home->epoch : collection->garbage_epoch);
     kv_buffer_append(bytes, front + KIND_AT, sizeof front - KIND_AT);
     write_counters(collection, bytes);
-    for (int i = 0; i < REDIS_TREES; i++) {
+    const bool has_groups = redis_tree_count(&collection->trees[REDIS_GROUPS]) > 0;
+    for (int i = 0; i < (has_groups ? REDIS_TREES : REDIS_GROUPS); i++) {
         fits = fits && redis_tree_write(&collection->trees[i], bytes);
     }
     return fits;

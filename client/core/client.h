@@ -85,6 +85,7 @@ struct client_submit {
     kv_instant deadline;
     bool stale_ok;             /* read-only: any member's state will do, if one group has it all */
     bool apart;                /* with that, an MGET takes each group's part from any member */
+    bool checks_ends;          /* the caller compares an MGET's expiry times with its clock */
     enum client_policy policy; /* of an ACCESS command (footprint.h) on several partitions */
     kv_group_id target;        /* for MOVE and BORROW; 0: the lowest partition with the most keys */
     bool

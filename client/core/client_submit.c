@@ -164,6 +164,7 @@ enum status client_on_submit(struct client *client, const struct client_submit *
     operation->stale_ok = submit->stale_ok;
     operation->apart_tries = submit->stale_ok && submit->apart ? CLIENT_APART_TRIES_MAX : 0;
     operation->shared = submit->shared;
+    operation->checks_ends = submit->checks_ends;
     operation->never_ordered =
         command->ranges.count > 0 ||
         (command->number != 0 && (command->op == WIRE_OP_GET || command->op == WIRE_OP_MGET));

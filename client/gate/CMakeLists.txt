@@ -11,6 +11,7 @@ kv_library(gate_redis
   redis/commands/keys.c redis/commands/lcs.c redis/commands/lists.c redis/commands/messages.c redis/commands/pattern.c
   redis/commands/pops.c redis/commands/ranges.c redis/commands/reply.c redis/commands/request.c redis/commands/sets.c
   redis/commands/sorted.c redis/commands/streams.c redis/commands/strings.c redis/commands/view.c
+  redis/commands/group.c redis/commands/groups.c redis/commands/xinfo.c redis/commands/xread.c
   LIBS kv_collections kv_base kv_wire PkgConfig::XXHASH m)
 
 # The program contains its own description, and the Lua that prepares for scripts.
@@ -25,7 +26,7 @@ endforeach()
 kv_library(gate_servers
   access/account.c access/address.c access/budget.c access/caller.c access/claims.c access/shared.c access/source.c access/tls.c access/withdrawal.c zeromq/zeromq.c
   redis/batch/bundle.c redis/batch/commit.c redis/batch/direct.c redis/batch/fetch.c redis/batch/queue.c redis/batch/round.c
-  redis/batch/recent.c redis/batch/room.c redis/batch/script.c redis/batch/task.c
+  redis/batch/listing.c redis/batch/recent.c redis/batch/room.c redis/batch/script.c redis/batch/task.c
   redis/scripts/cmsgpack.c redis/scripts/pool.c redis/scripts/process.c redis/scripts/struct.c redis/scripts/values.c
   redis/server/census.c redis/server/pubsub.c redis/server/relay.c redis/server/scripts.c redis/server/sweeper.c redis/server/waiters.c redis/server/wide.c
   redis/server/backlog.c redis/server/channels.c redis/server/connection.c redis/server/server.c redis/server/jobs.c redis/server/greeting.c

@@ -2,15 +2,19 @@
 /* kv_read: see the header. A read keeps a copy of its steps, to send the TXN if it must. */
 #include "client/lib/kv_read.h"
 
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "client/lib/kv_internal.h"
 #include "client/lib/kv_variant.h"
+#include "multicast/base/assert.h"
 #include "multicast/base/clock.h"
 #include "multicast/wire/users.h"
 
-/* One piece of memory: this, the steps, their keys, the rows and the bytes of the keys. */
+/* One piece of memory: this, the guards and steps, their keys, the rows, and the bytes of the keys
+ * and of the guards' values. Each guard and step has a row. */
 struct reading {
     kv_client *client;
     kv_done done;
@@ -18,50 +22,91 @@ struct reading {
     bool shared;
     bool has_one_key, has_gets, has_stats;
     kv_op txn;
+    uint32_t count;
     kv_bytes *keys;
     struct wire_row *rows;
     kv_step steps[];
 };
 
-/* NULL: there is no memory. */
+static uint64_t count_of(const kv_op *op)
+{
+    return (uint64_t)op->guard_count + op->step_count + op->otherwise_count;
+}
+
+/* The guards come first, and then the two branches. */
+static const kv_step *step_at(const kv_op *op, uint32_t i)
+{
+    if (i < op->guard_count) {
+        return &op->guards[i];
+    }
+    i -= op->guard_count;
+    return i < op->step_count ? &op->steps[i] : &op->otherwise[i - op->step_count];
+}
+
+static kv_bytes operand_of(const kv_step *step)
+{
+    const bool has_value =
+        wire_step_operands((enum wire_step_kind)step->code) == WIRE_OPERANDS_VALUE;
+    return has_value ? step->value : (kv_bytes){0};
+}
+
+static bool needs_stat(const kv_step *step)
+{
+    return step->code == KV_STEP_STAT || step->code == KV_GUARD_VERSION;
+}
+
+static kv_bytes keep(uint8_t **room, kv_bytes bytes)
+{
+    const kv_bytes kept = kv_bytes_of(*room, bytes.size);
+    if (bytes.size > 0) {
+        *room = mempcpy(*room, bytes.data, bytes.size);
+    }
+    return kept;
+}
+
+/* NULL: there is no memory, or the TXN is too large. */
 static struct reading *reading_new(kv_client *client, const kv_op *op)
 {
-    const uint32_t count = op->step_count;
-    size_t size = count * (sizeof(kv_step) + sizeof(kv_bytes) + sizeof(struct wire_row));
+    const uint32_t count = (uint32_t)count_of(op);
+    size_t key_bytes = 0, value_bytes = 0;
     for (uint32_t i = 0; i < count; i++) {
-        size += op->steps[i].key.size;
+        key_bytes += step_at(op, i)->key.size;
+        value_bytes += operand_of(step_at(op, i)).size;
     }
-    struct reading *reading = malloc(sizeof *reading + size);
+    const size_t size = count * (sizeof(kv_step) + sizeof(kv_bytes) + sizeof(struct wire_row)) +
+                        key_bytes + value_bytes;
+    struct reading *reading =
+        value_bytes > KV_BODY_BYTES_MAX ? NULL : malloc(sizeof *reading + size);
     if (reading == NULL) {
         return NULL;
     }
-    *reading = (struct reading){.client = client, .has_one_key = true, .txn = *op};
+    *reading = (struct reading){.client = client, .has_one_key = true, .txn = *op, .count = count};
     reading->keys = (kv_bytes *)(reading->steps + count);
     reading->rows = (struct wire_row *)(reading->keys + count);
-    reading->txn.steps = reading->steps;
+    reading->txn.guards = reading->steps;
+    reading->txn.steps = reading->txn.guards + op->guard_count;
+    reading->txn.otherwise = reading->txn.steps + op->step_count;
     reading->txn.deadline_us = kv_deadline_of(client, op);
-    uint8_t *bytes = (uint8_t *)(reading->rows + count);
+    uint8_t *room = (uint8_t *)(reading->rows + count);
     for (uint32_t i = 0; i < count; i++) {
-        const kv_bytes key = op->steps[i].key;
-        reading->keys[i] = kv_bytes_of(memcpy(bytes, key.data, key.size), key.size);
-        reading->steps[i] = (kv_step){.code = op->steps[i].code, .key = reading->keys[i]};
-        reading->has_one_key = reading->has_one_key && key.size == reading->keys[0].size &&
-                               memcmp(bytes, reading->keys[0].data, key.size) == 0;
-        reading->has_gets = reading->has_gets || op->steps[i].code == KV_STEP_GET;
-        reading->has_stats = reading->has_stats || op->steps[i].code == KV_STEP_STAT;
-        bytes += key.size;
+        const kv_step *step = step_at(op, i);
+        reading->keys[i] = keep(&room, step->key);
+        reading->steps[i] = kv_step_of(step->code, reading->keys[i], keep(&room, operand_of(step)));
+        reading->steps[i].number = step->number;
+        reading->has_one_key = reading->has_one_key && step->key.size == reading->keys[0].size &&
+                               memcmp(step->key.data, reading->keys[0].data, step->key.size) == 0;
+        reading->has_gets = reading->has_gets || !needs_stat(step);
+        reading->has_stats = reading->has_stats || needs_stat(step);
     }
     return reading;
 }
 
-/* False: a key has expired by our clock, which only an ordered read can confirm [gate.md, R18]; or
- * the rows are more than the TXN could return. */
+/* False: a key has expired by our clock, which only an ordered read can confirm [gate.md, R18]. */
 static bool make_rows(struct reading *reading, const kv_result *found)
 {
     const int64_t now_ms = reading->txn.stale_ok ? 0 : (int64_t)(kv_unix_us() / 1000);
     bool sound = true;
-    size_t bytes = 0;
-    for (uint32_t i = 0; i < reading->txn.step_count; i++) {
+    for (uint32_t i = 0; i < reading->count; i++) {
         const uint32_t row = reading->has_one_key && reading->has_stats ? 0 : i;
         struct wire_row *made = &reading->rows[i];
         *made = (struct wire_row){.key = kv_slice_of(reading->keys[i].data, reading->keys[i].size),
@@ -71,12 +116,76 @@ static bool make_rows(struct reading *reading, const kv_result *found)
         }
         const uint8_t *stat = found->rows[row].stat;
         const int64_t end_ms = reading->has_stats ? kv_result_end(found, row) : found->number;
-        made->value = reading->steps[i].code == KV_STEP_GET ? found->rows[row].value
-                                                            : kv_slice_of(stat, WIRE_STAT_BYTES);
+        made->value = needs_stat(&reading->steps[i]) ? kv_slice_of(stat, WIRE_STAT_BYTES)
+                                                     : found->rows[row].value;
         sound = sound && (stat != NULL || !reading->has_stats) && (end_ms == 0 || end_ms > now_ms);
-        bytes += made->value.size;
     }
-    return sound && bytes <= KV_BODY_BYTES_MAX;
+    return sound;
+}
+
+/* An absent key counts as 0, and only the shortest decimal form is a number. */
+static bool number_of(const struct wire_row *row, int64_t *ret)
+{
+    char text[sizeof "-9223372036854775808"] = "";
+    if (row->value.size > 0 && row->value.size < sizeof text) {
+        memcpy(text, row->value.data, row->value.size);
+    }
+    *ret = strtoll(text, NULL, 10);
+    snprintf(text, sizeof text, "%" PRId64, *ret);
+    return !row->present || kv_slice_equal(row->value, kv_slice_of_text(text));
+}
+
+/* This must agree with kv_guard_holds of the partitions. */
+static bool holds(const kv_step *guard, const struct wire_row *row)
+{
+    const kv_slice operand = kv_slice_of(guard->value.data, guard->value.size);
+    const int order = kv_slice_compare(row->value, operand);
+    int64_t number;
+    switch ((int)guard->code) {
+    case KV_GUARD_EXISTS:
+        return row->present;
+    case KV_GUARD_ABSENT:
+        return !row->present;
+    case KV_GUARD_EQ:
+        return row->present && order == 0;
+    case KV_GUARD_NE:
+        return !row->present || order != 0;
+    case KV_GUARD_LT:
+        return row->present && order < 0;
+    case KV_GUARD_GT:
+        return row->present && order > 0;
+    case KV_GUARD_AT_LEAST:
+        return number_of(row, &number) && number >= guard->number;
+    case KV_GUARD_AT_MOST:
+        return number_of(row, &number) && number <= guard->number;
+    default:
+        KV_ASSERT(guard->code == KV_GUARD_VERSION);
+        return kv_slice_equal(operand,
+                              kv_slice_of(row->value.data, row->present ? KV_VERSION_BYTES : 0));
+    }
+}
+
+/* Give the result of the TXN. False: its rows are more than the TXN could return. */
+static bool answer(struct reading *reading, const kv_result *found)
+{
+    const kv_op *txn = &reading->txn;
+    kv_result result = *found;
+    bool held = true;
+    size_t bytes = 0;
+    for (uint32_t i = 0; held && i < txn->guard_count; i++) {
+        held = holds(&txn->guards[i], &reading->rows[i]);
+    }
+    result.rows = reading->rows + txn->guard_count + (held ? 0 : txn->step_count);
+    result.count = held ? txn->step_count : txn->otherwise_count;
+    result.place_count = 0;
+    result.number = held ? 1 : 0;
+    for (uint32_t i = 0; i < result.count; i++) {
+        bytes += result.rows[i].value.size;
+    }
+    if (bytes <= KV_BODY_BYTES_MAX) {
+        reading->done(reading->context, KV_OK, &result);
+    }
+    return bytes <= KV_BODY_BYTES_MAX;
 }
 
 static void on_read(void *context, kv_status status, kv_result *found)
@@ -85,14 +194,11 @@ static void on_read(void *context, kv_status status, kv_result *found)
     const bool answered = status == KV_OK || status == KV_NOT_FOUND;
     const bool may_need_log = answered || status == KV_REFUSED || status == KV_TOO_LARGE ||
                               (status == KV_UNAVAILABLE && kv_now_us() < reading->txn.deadline_us);
-    if (answered && make_rows(reading, found)) {
-        kv_result result = *found;
-        result.rows = reading->rows;
-        result.count = reading->txn.step_count;
-        result.place_count = 0;
-        result.number = 1; /* its guards have held */
-        reading->done(reading->context, KV_OK, &result);
-    } else if (may_need_log) {
+    if (answered && make_rows(reading, found) && answer(reading, found)) {
+        free(reading);
+        return;
+    }
+    if (may_need_log) {
         status = kv_submit_variant(reading->client, &reading->txn,
                                    (struct kv_variant){.shared = reading->shared}, reading->done,
                                    reading->context);
@@ -114,11 +220,11 @@ static bool may_have_level(const kv_client *client, unsigned level)
 static kv_status submit_reading(struct reading *reading)
 {
     kv_client *client = reading->client;
-    struct kv_variant variant = {.shared = reading->shared, .apart = true};
+    struct kv_variant variant = {.shared = reading->shared, .apart = true, .checks_ends = true};
     kv_op op = {.code = KV_OP_MGET,
                 .key = reading->keys[0],
                 .keys = reading->keys,
-                .count = reading->txn.step_count,
+                .count = reading->count,
                 .deadline_us = reading->txn.deadline_us,
                 .stale_ok = reading->txn.stale_ok,
                 .policy = reading->txn.policy};
@@ -153,11 +259,14 @@ static kv_status submit_locks(kv_client *client, const kv_op *op, kv_done done, 
     return kv_submit_variant(client, &all, variant, done, context);
 }
 
-static bool has_valid_keys(const kv_client *client, const kv_op *op)
+static bool has_valid_steps(const kv_client *client, const kv_op *op)
 {
-    bool valid = op->step_count <= kv_client_steps_max(client);
-    for (uint32_t i = 0; valid && i < op->step_count; i++) {
-        valid = op->steps[i].key.size > 0 && kv_fits_key(op->steps[i].key);
+    bool valid = count_of(op) <= kv_client_steps_max(client);
+    for (uint32_t i = 0; valid && i < count_of(op); i++) {
+        const kv_step *step = step_at(op, i);
+        const kv_bytes operand = operand_of(step);
+        valid = step->key.size > 0 && kv_fits_key(step->key) &&
+                operand.size <= KV_VALUE_BYTES_MAX && (operand.data != NULL || operand.size == 0);
     }
     return valid;
 }
@@ -175,6 +284,9 @@ static bool may_fail(const kv_step *steps, uint32_t count)
 
 static int64_t number_for(const kv_client *client, const kv_op *op)
 {
+    if (op->code == KV_OP_TXN && op->number == WIRE_TXN_GUARDS_NAMES) {
+        return WIRE_TXN_GUARDS_NAMES;
+    }
     const bool names =
         op->code == KV_OP_TXN && client->sealed == NULL &&
         (may_fail(op->steps, op->step_count) || may_fail(op->otherwise, op->otherwise_count));
@@ -191,7 +303,7 @@ kv_status kv_submit_read(kv_client *client, const kv_op *op, bool shared, kv_don
         return submit_locks(client, op, done, context);
     }
     const bool reads = !client->spent && client->sealed == NULL && done != NULL &&
-                       kv_is_plain_read(op) && has_valid_keys(client, op);
+                       kv_is_plain_read(op) && has_valid_steps(client, op);
     struct reading *reading = reads ? reading_new(client, op) : NULL;
     if (reading != NULL) {
         reading->done = done;
@@ -202,7 +314,10 @@ kv_status kv_submit_read(kv_client *client, const kv_op *op, bool shared, kv_don
         }
         free(reading); /* the TXN gets the same refusal, in its own words, or none */
     }
-    const struct kv_variant variant = {
-        .shared = shared, .apart = true, .number = number_for(client, op)};
+    const struct kv_variant variant = {.shared = shared,
+                                       .apart = true,
+                                       .checks_ends = op->code == KV_OP_MGET &&
+                                                      op->number == KV_MGET_CHECKS_ENDS,
+                                       .number = number_for(client, op)};
     return kv_submit_variant(client, op, variant, done, context);
 }

@@ -3,9 +3,10 @@
  * interface. Threads: the client's. [gate.md, R52]
  *
  * kv_submit writes every TXN to the log, and programs rely on its exact view of expiry. Here a TXN
- * that only reads is sent as a read, and its result is still that of the TXN. It is ordered after
- * all if it has several keys that the partitions cannot vouch for, if the nodes are older than
- * feature level 21, or if one of its keys has expired by the caller's clock. */
+ * that only reads is sent as a read, its guards are judged by the client, and its result is still
+ * that of the TXN. It is ordered after all if it has several keys that the partitions cannot vouch
+ * for, if the nodes are older than feature level 21, or if one of its keys has expired by the
+ * caller's clock. */
 #ifndef CLIENT_LIB_KV_READ_H
 #define CLIENT_LIB_KV_READ_H
 
@@ -34,17 +35,35 @@ static inline uint64_t kv_op_ttl(const kv_op *op)
     return op->session.clock == 0 && ms <= WIRE_TTL_KEPT ? ms : op->ttl_ms;
 }
 
-/* Whether an operation is a TXN of GET and STAT steps, with no option that needs the log. */
-static inline bool kv_is_plain_read(const kv_op *op)
+static inline bool kv_steps_only_read(const kv_step *steps, uint32_t count)
 {
-    bool reads = op->code == KV_OP_TXN && op->guard_count + op->otherwise_count == 0 &&
-                 op->step_count > 0 && op->token.clock == 0 && !op->no_wait &&
-                 op->session.clock == 0 && op->ttl_ms == 0 && op->policy <= KV_POLICY_EXCHANGE;
-    for (uint32_t i = 0; reads && i < op->step_count; i++) {
-        reads = op->steps[i].code == KV_STEP_GET || op->steps[i].code == KV_STEP_STAT;
+    bool reads = true;
+    for (uint32_t i = 0; reads && i < count; i++) {
+        reads = steps[i].code == KV_STEP_GET || steps[i].code == KV_STEP_STAT;
     }
     return reads;
 }
+
+/* Whether an operation is a TXN of GET and STAT steps, with no range guard and no option that needs
+ * the log. */
+static inline bool kv_is_plain_read(const kv_op *op)
+{
+    bool reads =
+        op->code == KV_OP_TXN &&
+        (op->guard_count > 0 ? !op->stale_ok : op->step_count > 0 && op->otherwise_count == 0) &&
+        op->token.clock == 0 && !op->no_wait && op->session.clock == 0 && op->ttl_ms == 0 &&
+        op->policy <= KV_POLICY_EXCHANGE && kv_steps_only_read(op->steps, op->step_count) &&
+        kv_steps_only_read(op->otherwise, op->otherwise_count);
+    for (uint32_t i = 0; reads && i < op->guard_count; i++) {
+        reads = op->guards[i].code >= KV_GUARD_EXISTS && op->guards[i].code <= KV_GUARD_VERSION;
+    }
+    return reads;
+}
+
+/* The `number` of an MGET whose caller compares the number of the result with its own clock. That
+ * is the earliest expiry time of the keys, or 0. Then keys that expire need no log entry, even in
+ * several partitions. [placement.md, R11] */
+#define KV_MGET_CHECKS_ENDS 1
 
 /* As kv_submit, or with `shared` as kv_submit_shared, except for these operations:
  *
@@ -52,6 +71,7 @@ static inline bool kv_is_plain_read(const kv_op *op)
  * several partitions are then not of one moment.
  *
  * The number of a TXN that a step has failed is that of WIRE_TXN_NAMES_STEP, from feature level 27.
+ * From level 28, a TXN may instead be given the `number` WIRE_TXN_GUARDS_NAMES.
  *
  * KV_OP_LOCKS skips `number` rows; KV_UNSUPPORTED below feature level 21. It may leave out the keys
  * that begin with none of up to 16 `keys`, and the locks other than `token`. */

@@ -8,7 +8,7 @@
 /* What a command has beside its kv_op. The prefixes are those of rights.h. */
 struct kv_variant {
     bool shared;
-    bool apart; /* as in client_submit */
+    bool apart, checks_ends; /* as in client_submit */
     int64_t number;
     const kv_bytes *prefixes;
     uint32_t prefix_count;

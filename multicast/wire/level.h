@@ -78,11 +78,17 @@ enum {
     /* A TXN may record its rows and name its failed step; a ttl may be long, or be kept; an MGET
      * may ask for versions alone. */
     WIRE_LEVEL_RECORDS = 27,
+    /* Gateways may store consumer groups in streams. */
+    WIRE_LEVEL_GROUPS = 28,
+    /* An MGET may stamp keys that have an expiry time. */
+    WIRE_LEVEL_STAMPED_ENDS = WIRE_LEVEL_GROUPS,
+    /* The range guards of a TXN may ignore versions. */
+    WIRE_LEVEL_NAMES = WIRE_LEVEL_GROUPS,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_RECORDS
+#define WIRE_VERSION     WIRE_LEVEL_GROUPS
 
 /* A level, and the cluster that has it. */
 struct wire_level {

@@ -127,8 +127,10 @@ static bool numbers_fit(const struct wire_command *command)
             (command->op == WIRE_OP_SESSION_CLOSE && command->number == WIRE_CLOSE_CONFIRMED) ||
             (command->op == WIRE_OP_MGET && command->number >= WIRE_MGET_STAMPED &&
              command->number <= WIRE_MGET_DATED) ||
-            (command->op == WIRE_OP_MGET && command->number == WIRE_MGET_STATS) ||
-            (command->op == WIRE_OP_TXN && command->number == WIRE_TXN_NAMES_STEP) ||
+            (command->op == WIRE_OP_MGET && command->number >= WIRE_MGET_ENDS_STATS &&
+             command->number <= WIRE_MGET_STATS) ||
+            (command->op == WIRE_OP_TXN && (command->number == WIRE_TXN_NAMES_STEP ||
+                                            command->number == WIRE_TXN_GUARDS_NAMES)) ||
             wire_command_is_bundle(command) ||
             (command->op == WIRE_OP_LOCKS && command->number != INT64_MIN) ||
             (command->op == WIRE_OP_GET && command->number >= WIRE_GET_TTL &&

@@ -182,8 +182,14 @@ enum wire_operands {
  * -(1 + WIRE_BRANCHES * step + branch), unless no step has failed. */
 enum { WIRE_TXN_NAMES_STEP = 1 };
 
-/* The `number` of an MGET that asks for values and versions, but for no stamp (command.h). */
-enum { WIRE_MGET_STATS = -1 };
+/* The `number` of a TXN whose range guards ask only which keys exist: their digests take each
+ * version as zeros. [snapshots.md, SN14] */
+enum { WIRE_TXN_GUARDS_NAMES = 2 };
+
+/* More values for the `number` of an MGET (command.h). STATS asks for values and versions, but for
+ * no stamp. ENDS is WIRE_MGET_DATED for keys that may have an expiry time; their rows have a stat.
+ * With ENDS_STATS, all rows do. [placement.md, R11] */
+enum { WIRE_MGET_STATS = -1, WIRE_MGET_ENDS = -2, WIRE_MGET_ENDS_STATS = -3 };
 
 enum wire_step_kind {
 #define X(NAME, name, number, ...) WIRE_GUARD_##NAME = (number),

@@ -58,13 +58,22 @@ enum wire_user_role wire_command_needs(const struct wire_command *command)
     return writes ? WIRE_USER_WRITER : role;
 }
 
-/* [snapshots.md, SN21] */
+/* [snapshots.md, SN21] A range that begins in another Redis database must lie within a prefix of
+ * that database. */
 bool wire_user_reaches_range(const struct wire_user *user, struct wire_range range)
 {
-    uint8_t room[KV_KEY_BYTES_MAX];
+    const size_t front = gate_front(range.from) == GATE_DATABASE_BYTES ? GATE_DATABASE_BYTES : 0;
+    uint8_t room[KV_KEY_BYTES_MAX], stored[KV_KEY_BYTES_MAX];
     bool reaches = user->prefix_count == 0;
     for (uint32_t i = 0; i < user->prefix_count && !reaches; i++) {
-        reaches = wire_range_is_within(range, wire_range_of_prefix(user->prefixes[i], room));
+        const kv_slice prefix = user->prefixes[i];
+        reaches = wire_range_is_within(range, wire_range_of_prefix(prefix, room));
+        if (!reaches && front > 0 && prefix.size > 0 && front + prefix.size <= sizeof stored) {
+            memcpy(stored, range.from.data, front);
+            memcpy(stored + front, prefix.data, prefix.size);
+            reaches = wire_range_is_within(
+                range, wire_range_of_prefix(kv_slice_of(stored, front + prefix.size), room));
+        }
     }
     return reaches;
 }

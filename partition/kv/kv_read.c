@@ -70,8 +70,9 @@ static void add_stats(struct kv_machine *machine, struct wire_answer *ret)
     size_t bytes = KV_ANSWER_OVERHEAD_MAX;
     for (uint32_t i = 0; i < ret->row_count; i++) {
         const struct kv_state *state = &machine->pending[i].state;
-        ret->rows[i].stat =
-            ret->rows[i].present ? kv_row_stat(machine, state, kv_moment_of(machine)) : NULL;
+        const bool wanted = ret->rows[i].present &&
+                            (machine->command.number != WIRE_MGET_ENDS || state->bond.end_ms != 0);
+        ret->rows[i].stat = wanted ? kv_row_stat(machine, state, kv_moment_of(machine)) : NULL;
         bytes += state->value.size + KV_ANSWER_ROW_OVERHEAD_MAX + WIRE_ROW_STAT_BYTES;
     }
     if (bytes > KV_BODY_BYTES_MAX) {
@@ -90,6 +91,9 @@ static void stamp(struct kv_machine *machine, struct wire_answer *ret)
     }
     /* Every later removal of these keys is ordered after the read, and so raises removed_at. */
     const bool vouches = kv_timestamp_compare(machine->removed_at, machine->context.timestamp) <= 0;
+    const int64_t question = machine->command.number;
+    const bool tells_ends = question <= WIRE_MGET_ENDS;
+    const bool takes_ends = tells_ends || question == WIRE_MGET_STAMP_ONLY;
     bool possible = kv_is_wide(machine);
     uint64_t hash = 0;
     for (uint32_t i = 0; i < machine->command.key_count; i++) {
@@ -97,18 +101,21 @@ static void stamp(struct kv_machine *machine, struct wire_answer *ret)
         const kv_timestamp since = state->present ? state->version : machine->removed_at;
         const uint64_t facts[] = {hash, since.clock.value, since.group.value, state->present};
         hash = XXH3_64bits(facts, sizeof facts);
-        possible = possible && (state->present ? state->bond.end_ms == 0 : vouches);
+        /* [R11] A key expires without a change of its version. */
+        const bool lasts = state->bond.end_ms == 0 ||
+                           (takes_ends && !kv_bond_hides(&state->bond, machine->context.timestamp));
+        possible = possible && (state->present ? lasts : vouches);
     }
     if (!possible) {
         wire_answer_begin(ret, WIRE_VERDICT_DEFERRED);
         return;
     }
     ret->number = (int64_t)hash;
-    if (machine->command.number == WIRE_MGET_DATED) {
+    if (question == WIRE_MGET_DATED || tells_ends) {
         tell_dates(machine, ret);
     }
-    ret->row_count = machine->command.number == WIRE_MGET_STAMP_ONLY ? 0 : ret->row_count;
-    if (machine->command.number == WIRE_MGET_VERSIONS) {
+    ret->row_count = question == WIRE_MGET_STAMP_ONLY ? 0 : ret->row_count;
+    if (question == WIRE_MGET_VERSIONS || tells_ends) {
         add_stats(machine, ret);
     }
 }

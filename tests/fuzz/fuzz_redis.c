@@ -33,8 +33,10 @@ static void run(struct redis_call *call, struct redis_view *view)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct redis_reader reader = {0};
-    struct redis_view view = {
-        .now_ms = 1000, .nonce = 1, .pager = {.cache = redis_cache_new(0), .converts = true}};
+    struct redis_view view = {.now_ms = 1000,
+                              .nonce = 1,
+                              .has_groups = true,
+                              .pager = {.cache = redis_cache_new(0), .converts = true}};
     struct redis_call *calls = NULL;
     kv_slice input = {data, size};
     kv_prng_init(&view.chance, size);

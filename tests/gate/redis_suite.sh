@@ -16,7 +16,7 @@ sed -i 's/^foreach is_eval {0 1}/foreach is_eval {1}/' "$work/suite/tests/unit/s
 start --nodes "${NODES:-3}" --partitions 4
 port="$(sed -n 's/^redis .*://p' "$work/out")"
 sed -n 's/^skip | \(.*\) | .*/\1/p' "$here/redis_suite_known.txt" >"$work/skipped"
-for unit in ${UNITS:-type/string type/incr keyspace expire scan multi protocol quit type/hash type/list type/set type/zset type/stream pubsub scripting}; do
+for unit in ${UNITS:-type/string type/incr keyspace expire scan multi protocol quit type/hash type/list type/set type/zset type/stream type/stream-cgroups pubsub pubsubshard scripting}; do
     (cd "$work/suite" && TERM=dumb ./runtest --timeout "${PATIENCE_S:-300}" --host 127.0.0.1 --port "$port" --durable --ignore-encoding --ignore-digest \
         --tags "-needs:debug -needs:repl -needs:save -slow" --skipfile "$work/skipped" --single "unit/$unit")
 done | tee "$work/report"

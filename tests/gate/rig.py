@@ -93,6 +93,11 @@ def partition_metric(name, label=""):
     return sum(float(line.split()[-1]) for line in lines)
 
 
+def ordered_commands():
+    """How many commands the first node's partitions have executed. Metrics may be a moment old, but this is not."""
+    return sum(group["members"][0]["commands"] for group in json.loads(kvctl("status", "-o", "json", check=False))["groups"][1:])
+
+
 def client(address, **options):
     # From version 6 on, redis-py repeats a command whose connection broke, which may execute it twice.
     options.setdefault("retry", Retry(NoBackoff(), 0))

@@ -26,7 +26,7 @@ LIMIT_MIB = 4 * BUFFER_MIB
 
 # For each type, what fills a key K, and then the cases. L is the large value, and D a key that does not exist.
 FORMS = {
-    "set K L": """get K; getdel K; getex K ex 1000; getset K x; mget K; set K x get; setex K 1000 x; psetex K 1000000 x; setnx K x; mset K x;
+    "set K L": """get K; getdel K; delifeq K x; getex K ex 1000; getset K x; mget K; set K x get; setex K 1000 x; psetex K 1000000 x; setnx K x; mset K x;
         msetnx K x; append K x; strlen K; getrange K 0 0; substr K 0 0; setrange K 0 x; incr K; decr K; incrby K 1; decrby K 1; incrbyfloat K 1;
         lcs K D len; getbit K 0; setbit K 0 1; bitcount K; bitpos K 1; bitop not D K; bitfield K incrby u8 0 1; bitfield_ro K get u8 0;
         del K; unlink K; exists K; touch K; type K; rename K D; renamenx K D; copy K D; move K 1; object encoding K; memory usage K;
@@ -45,7 +45,10 @@ FORMS = {
         zrangestore D K 0 -1; zremrangebyscore K 0 1; zremrangebyrank K 0 0; zremrangebylex K [a [a; zpopmin K; zpopmax K; zmpop 1 K min;
         bzpopmin K 1; bzpopmax K 1; bzmpop 1 1 K min; zrandmember K; zscan K 0; zunion 1 K; zinter 1 K; zdiff 1 K; zintercard 1 K;
         zunionstore D 1 K; zinterstore D 1 K; zdiffstore D 1 K""",
-    "xadd K 1 large L": "xadd K * f 1; xlen K; xrange K - +; xrevrange K + -; xread streams K 0; xdel K 1; xtrim K maxlen 0; xsetid K 9; xinfo stream K",
+    "xadd K 1 large L": """xadd K * f 1; xlen K; xrange K - +; xrevrange K + -; xread streams K 0; xdel K 1; xtrim K maxlen 0; xsetid K 9;
+        xinfo stream K""",
+    "eval redis.call('xadd',KEYS[1],1,'large',ARGV[1])redis.call('xgroup','create',KEYS[1],'g',0) 1 K L": """xgroup createconsumer K g c;
+        xack K g 1; xpending K g; xreadgroup group g c streams K >; xclaim K g c 0 1 force; xautoclaim K g c 0 0""",
 }
 
 # These touch no stored value, or run the commands above. kvsim-bounds has the calls of procedures.

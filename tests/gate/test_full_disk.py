@@ -19,7 +19,7 @@ ROOM, FULL, FULLER = 70, 38, 18
 # Each word in capitals is a key of its own: a string, a number, a list, a hash, a set, a sorted set, a stream, or a new key.
 FINDS = """get V; mget V N; strlen V; getrange V 0 1; substr V 0 1; lcs V N; exists V L; touch V; type L; memory usage L; object encoding L; getbit V 0;
     bitcount V; bitpos V 1; bitfield_ro V get u8 0; ttl V; pttl V; expiretime V; pexpiretime V; xinfo stream X; xlen X; xrange X - +; xrevrange X + -;
-    xread streams X 0; smembers S; srandmember S; sismember S 1; smismember S 1; scard S; sscan S 0; sunion S NEW; sinter S S; sdiff S NEW;
+    xread streams X 0; xpending X g; smembers S; srandmember S; sismember S 1; smismember S 1; scard S; sscan S 0; sunion S NEW; sinter S S; sdiff S NEW;
     sintercard 1 S; zscore Z 1; zmscore Z 1; zrank Z 1; zrevrank Z 1; zcard Z; zscan Z 0; zrandmember Z; zrange Z 0 1; zrevrange Z 0 1;
     zrangebyscore Z 0 1; zrevrangebyscore Z 1 0; zrangebylex Z - +; zrevrangebylex Z + -; zcount Z 0 1; zlexcount Z - +; zunion 2 Z S; zinter 2 Z S;
     zdiff 2 Z S; zintercard 2 Z S; hget H 1; hmget H 1; hstrlen H 1; hgetall H; hkeys H; hvals H; hexists H 1; hlen H; hscan H 0; hrandfield H;
@@ -28,10 +28,12 @@ REMOVES = """del L V; unlink H; getdel V; getex V ex 1000; expire L 1000; pexpir
     rpop L 3; blpop NEW L 0; brpop L 0; lmpop 1 L left; blmpop 0 1 L right; lrem L 0 2; ltrim L 2 -3; lmove L NEW left right; blmove L NEW left left 0;
     rpoplpush L NEW; brpoplpush L NEW 0; hdel H 1 2; srem S 1 2; spop S 1000; smove S NEW 1; zrem Z 1; zpopmin Z; zpopmax Z 2; bzpopmin Z 0;
     bzpopmax Z 0; zmpop 1 Z min; bzmpop 0 1 Z max; zremrangebyrank Z 0 2; zremrangebyscore Z 1 3; zremrangebylex Z - +; xtrim X maxlen 3; xdel X 2-1;
+    delifeq N 5; xack X g 1-1; xreadgroup group g ann streams X >; xclaim X g bob 0 1-1; xautoclaim X g bob 0 0; xgroup destroy X g;
     eval return(redis.call('lpop',KEYS[1])) 1 L"""
 ADDS = """set NEW 1; setex NEW 9 1; psetex NEW 9 1; mset NEW 1; msetnx NEW 1; setnx NEW 1; getset V 1; incr N; decr N; incrby N 1; decrby N 1; incrbyfloat N 1;
     append V 1; setrange V 9 1; setbit V 99 1; bitop not NEW V; bitfield V set u8 99 1; rename V NEW; renamenx V NEW; copy V NEW; move V 1; publish c 1;
-    xadd X * a 1; xsetid X 999-1; sadd S a; zadd Z 1 a; zincrby Z 1 a; hset H a 1; hmset H a 1; hsetnx H a 1; hincrby H a 1; hincrbyfloat H a 1;
+    xadd X * a 1; xsetid X 999-1; xgroup create X h 0;
+    sadd S a; zadd Z 1 a; zincrby Z 1 a; hset H a 1; hmset H a 1; hsetnx H a 1; hincrby H a 1; hincrbyfloat H a 1;
     zrangestore NEW Z 0 1; sunionstore NEW S; sinterstore NEW S; sdiffstore NEW S; zunionstore NEW 1 Z; zinterstore NEW 1 Z; zdiffstore NEW 1 Z;
     lpush L a; rpush L a; lpushx L a; rpushx L a; lset L 0 a; linsert L before 1 a; eval return(redis.call('rpush',KEYS[1],1)) 1 L; spublish c 1"""
 TESTED_APART = "multi exec script evalsha evalsha_ro flushdb flushall"
@@ -113,6 +115,8 @@ class FullCase(WebCase):
         for number, row in enumerate(rows(table)):
             keys = {word: f"{prefix}{number}{word}" for word in row if word in makers}
             setup += [(name, key, *rest) for word, key in keys.items() for name, *rest in makers[word]]
+            if "X" in keys:
+                setup += [("xgroup", "create", keys["X"], "g", 0), ("xreadgroup", "group", "g", "ann", "count", 4, "streams", keys["X"], ">")]
             commands.append(([keys.get(word, word) for word in row], list(keys.values())))
         self.assertEqual(list(filter(is_error, self.pipeline(setup))), [])
         return commands

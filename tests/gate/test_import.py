@@ -71,21 +71,38 @@ class Import(Case):
         kvctl("import", self.url + "/5", "--gateway", "redis://" + self.started["redis"] + "/9")
         self.assertEqual(client(self.gate.redis, db=9).dbsize(), 6)
 
+    def test_consumer_groups_are_copied_with_their_pending_entries(self):
+        def groups(server):
+            pending = server.xpending_range("s", "busy", "-", "+", 9999)
+            return ([(each["name"], each["last-delivered-id"], each["consumers"]) for each in server.xinfo_groups("s")],
+                    [(each["message_id"], each["consumer"], each["times_delivered"], each["time_since_delivered"] // 10**6) for each in pending])
+
+        source = self.source(0)
+        source.eval("for i = 1, 2500 do redis.call('xadd', 's', i, 'f', i) end", 0)
+        source.xgroup_create("s", "idle", "$")
+        source.xgroup_create("s", "busy", 0)
+        source.xgroup_createconsumer("s", "idle", "nobody")
+        source.xreadgroup("busy", "ann", {"s": ">"}, count=2200)
+        source.xclaim("s", "busy", "b ob", 0, [7, 1000], idle=5 * 10**6)
+        for _ in range(2):
+            self.assertEqual(kvctl("import", self.url), "stored 1 key")
+            self.assertTrue(groups(client(self.gate.redis)) == groups(source))
+
     def test_a_key_that_cannot_be_copied_is_named_and_left_out(self):
         source = self.source(0)
         source.rpush("huge", *range(130000), bytes(2**20 + 1))
-        source.xgroup_create("grouped", "group", mkstream=True)
+        source.xgroup_create("grouped", "g" * 513, mkstream=True)
         source.set("fine", 1)
         code, errors = self.fails(self.url)
         self.assertEqual((code, client(self.gate.redis).keys()), (1, [b"fine"]))
         self.assertRegex(errors, "key 'huge'.*1 MiB")
-        self.assertRegex(errors, "key 'grouped'.*consumer groups")
+        self.assertRegex(errors, "key 'grouped'.*at most 512 bytes")
 
     def test_a_key_that_is_left_out_keeps_what_the_gateway_has(self):
         source, gateway = self.source(0), client(self.gate.redis)
         source.rpush("huge", "first", bytes(2**20 + 1))
         source.xadd("grouped", {"f": 1})
-        source.xgroup_create("grouped", "group")
+        source.xgroup_create("grouped", "g" * 513)
         source.set("long", bytes(2**20 + 1), ex=3600)
         source.rpush("fine", 1, 2)
         source.expire("fine", 3600)

@@ -1,12 +1,14 @@
 """Rounds of thousands of keys, scripts on guessed keys, the memory of rounds, and an idle gateway."""
+import json
 import os
 import time
 import unittest
+import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
 from redis.exceptions import NoPermissionError
 
-from rig import Case, Wire, client, kvctl, pack, partition_metric, until
+from rig import Case, Wire, client, kvctl, ordered_commands, pack, partition_metric, until
 
 MIB = 2**20
 
@@ -44,19 +46,70 @@ class Rounds(Case):
 
     def test_a_pipeline_of_brief_commands_takes_few_log_entries(self):
         def entries(key, wires):
-            before = partition_metric("kv_group_commands_total")
-            share = 1000 // len(wires)
-            for number, wire in enumerate(wires):
-                wire.send(b"".join(pack("hset", key, f"{number}:{i}", i) for i in range(share)))
+            before, share = ordered_commands(), 1000 // len(wires)
+            pipelines = [b"".join(pack("hset", key, f"{number}:{i}", i) for i in range(share)) for number in range(len(wires))]
+            for wire, pipeline in zip(wires, pipelines):
+                wire.send(pipeline)
             self.assertEqual({wire.read() for wire in wires for _ in range(share)}, {b":1"})
             self.assertEqual(self.redis.hlen(key), 1000)
-            until(lambda: partition_metric("kv_group_commands_total") > before)
-            return partition_metric("kv_group_commands_total") - before
+            return ordered_commands() - before
 
         many = [Wire(self.gate.redis) for _ in range(20)]
         # A pipeline that arrives in pieces takes more rounds, so the best try counts.
-        self.assertTrue(any(entries(f"one{i}", [self.wire]) <= 4 for i in range(25)))
-        self.assertTrue(any(entries(f"many{i}", many) <= 3 for i in range(25)))
+        self.assertTrue(any(entries(f"one{i}", [self.wire]) <= 4 for i in range(10)))
+        self.assertTrue(any(entries(f"many{i}", many) <= 3 for i in range(10)))
+
+    def test_a_read_takes_no_log_entry_and_a_writing_round_one(self):
+        def entries(run):
+            before = ordered_commands()
+            for i in range(100):
+                run(i)
+            return ordered_commands() - before
+
+        keys = [f"cached:{i}" for i in range(8)]
+        for key in keys:
+            self.other.set(key, key, ex=1000)
+        self.other.hset("hash", "next", "cached:1")
+        for command in ("eval", "eval_ro"):
+            follow = "return redis.call('get', redis.call('hget', KEYS[1], 'next'))"
+            self.assertLess(entries(lambda _: self.assertEqual(self.wire(command, follow, 1, "hash"), b"$cached:1")), 20)
+        self.assertLess(entries(lambda _: self.assertEqual(self.redis.mget(keys), [key.encode() for key in keys])), 20)
+        self.assertLess(entries(lambda _: self.assertGreater(self.redis.pipeline().ttl(keys[0]).mget(keys).execute()[0], 0)), 20)
+        guarded = "if\n" + "".join(f"eq {key} {key}\n" for key in keys) + "then\nget cached:0\n"
+        self.assertLess(entries(lambda i: i < 30 and kvctl("txn", "-q", input=guarded)), 20)
+        self.assertIn(entries(lambda i: self.redis.hset(f"new:{i}", "f", 1)), range(100, 130))
+
+    def test_guards_of_a_read_are_judged_as_those_of_a_write(self):
+        def post(guard, *writes):
+            body = {"guards": [guard], "ops": [["get", "then"], *writes], "else": [["get", guard[1]]]}
+            request = urllib.request.Request(self.started["http"] + "/v1/txn", json.dumps(body).encode(), {"Content-Type": "application/json"})
+            try:
+                answer = json.load(urllib.request.urlopen(request))
+            except urllib.error.HTTPError as error:
+                answer = json.load(error)
+            return answer["guards_held"], answer["rows"][0]
+
+        values = ["", "5", "-5", "05", "-0", "+5", " 5", "5\0", "9223372036854775807", "9223372036854775808", "-9223372036854775808", "x"]
+        self.redis.mset({f"v{i}": value for i, value in enumerate(values)})
+        guards = [["exists"], ["absent"], ["version", ""], *([word, value] for word in ("eq", "ne", "lt", "gt") for value in ("", "5")),
+                  *([word, number] for word in ("at-least", "at-most") for number in (-5, 0, 5))]
+        for guard in ([word, f"v{i}", *rest] for word, *rest in guards for i in range(len(values) + 1)):
+            self.assertEqual(post(guard), post(guard, ["delete", "other"]), guard)
+
+    def test_keys_that_expire_together_vanish_together_and_on_time(self):
+        keys = [f"k{i}" for i in range(8)]
+        for _ in range(10):
+            end_ms = int(time.time() * 1000) + 150
+            with self.other.pipeline() as pipe:
+                for key in keys:
+                    pipe.set(key, 1, pxat=end_ms)
+                pipe.execute()
+            found = keys
+            while found:
+                late = time.time() * 1000 > end_ms + 1
+                counts = [sum(map(bool, self.redis.mget(keys))), self.redis.eval_ro("return redis.call('exists', unpack(ARGV))", 0, *keys)]
+                self.assertLessEqual(set(counts), {0} if late else {0, 8})
+                found = counts[1]
 
     def test_a_long_exec_on_few_keys_may_exceed_one_command(self):
         value = b"x" * 5000

@@ -3,7 +3,9 @@ import hashlib
 import os
 from concurrent.futures import ThreadPoolExecutor
 
-from rig import Case, Wire, client, kvctl, pack
+from redis import ResponseError
+
+from rig import Case, Wire, client, kvctl, pack, until
 
 # The second account is named only in a key that the script reads.
 TRANSFER = """local other = redis.call('get', KEYS[1])
@@ -35,6 +37,85 @@ class Scripts(Case):
             for each in writers:
                 each.result()
         self.assertEqual(self.redis.mget(f"account:{i}" for i in range(6)), [b"-160"] + [b"32"] * 5)
+
+    def test_keys_and_scan_show_the_scripts_own_writes_and_nothing_of_other_databases(self):
+        self.redis.mset({"a:1": 1, "a:2": 1, "b": 1, b"\0": 1})
+        self.redis.rpush("paged", *[bytes(100)] * 1000)
+        client(self.gate.redis, db=1).set("a:4", 1)
+        script = "redis.call('del', 'a:1') redis.call('set', 'a:3', 1) return {redis.call('keys', 'a:?'), redis.call('scan', 0)[2]}"
+        self.assertEqual(list(map(sorted, self.redis.eval(script, 0))), [[b"a:2", b"a:3"], [b"\0", b"a:2", b"a:3", b"b", b"paged"]])
+        self.assertEqual(self.redis.eval_ro("redis.call('select', 1) return redis.call('keys', '*')", 0), [b"a:4"])
+
+    def test_scan_in_a_script_gives_every_key_while_they_are_deleted(self):
+        self.redis.mset({f"job:{i}": 1 for i in range(2500)})
+        script = """local page = redis.call('scan', ARGV[1], 'match', 'job:*')
+                    for _, key in ipairs(page[2]) do redis.call('del', key) end return {page[1], #page[2]}"""
+        pages = [self.redis.eval(script, 0, 0)]
+        while pages[-1][0] != b"0":
+            pages.append(self.redis.eval(script, 0, pages[-1][0]))
+        self.assertEqual(([count for _, count in pages], self.redis.dbsize()), ([1000, 1000, 500], 0))
+
+    def test_a_script_lists_many_prefixes_but_not_too_many_keys(self):
+        self.redis.mset({f"w:{i}:q": 1 for i in range(100)})
+        self.assertEqual(self.redis.eval("local n = 0 for i = 0, 199 do n = n + #redis.call('keys', 'w:' .. i .. ':*') end return n", 0), 100)
+        self.redis.mset({f"w:x{i}": 1 for i in range(9900)})
+        script = "redis.call('incr', 'runs') return #redis.call('keys', 'w:*')"
+        self.assertEqual(self.wire("eval", script, 0), b":10000")
+        self.redis.set("w:last", 1)
+        self.assertRegex(self.wire("eval", script, 0), b"^-ERR .* at most 10000 keys")
+        self.assertEqual(self.redis.get("runs"), b"1")
+
+    def test_a_listing_is_atomic_with_its_script(self):
+        """Each script adds a key that is named by the number of keys that it has found, so a stale listing loses one."""
+        def add(address):
+            own = client(address)
+            for _ in range(30):
+                while True:
+                    try:
+                        own.eval("redis.call('set', 'n:' .. #redis.call('keys', 'n:*') .. ':' .. ARGV[1], 1)", 0, os.urandom(8).hex())
+                        break
+                    except ResponseError as error:
+                        self.assertRegex(str(error), "^TRYAGAIN")
+
+        list(ThreadPoolExecutor(4).map(add, [self.gate.redis, self.started["redis"]] * 2))
+        self.assertEqual(sorted(int(key.split(b":")[1]) for key in self.redis.keys("n:*")), list(range(120)))
+
+    def test_a_script_that_lists_keys_is_not_starved_by_busy_gateways(self):
+        def write(address):
+            own = client(address)
+            while not ended:
+                own.eval("redis.call('incr', 'beat') redis.call('incr', 'busy:1')", 0)
+
+        ended = []
+        self.redis.mset({f"busy:other{i}": 1 for i in range(3000)})
+        writers = ThreadPoolExecutor(2).map(write, [self.started["redis"]] * 2)
+        self.addCleanup(ended.append, True)
+        until(lambda: self.redis.exists("beat"))
+        for _ in range(10):
+            for script in ("return redis.call('keys', 'busy:?')", "redis.call('incr', 'beat') return redis.call('keys', 'busy:?')"):
+                self.assertEqual(self.redis.eval(script, 0), [b"busy:1"])
+        ended.append(True)
+        list(writers)
+
+    def test_a_script_lists_only_what_its_user_may_read(self):
+        kvctl("user", "add", "bea", "--role=reader", "--prefix=b:", "--password", input="a long secret\n")
+        self.addCleanup(kvctl, "user", "remove", "bea")
+        self.redis.mset({"a:1": 1, "b:1": 1})
+        self.wire("auth", "bea", "a long secret")
+        client(self.gate.redis, db=1).mset({"a:1": 1, "b:2": 1, "c": 1})
+        for database, key in enumerate([b"$b:1", b"$b:2"]):
+            self.wire("select", database)
+            self.assertEqual(self.wire("eval", "return redis.call('keys', 'b:*')", 0), [b"*", key])
+            for pattern in ("*", "b*", "a:*"):
+                self.assertRegex(self.wire("eval", "return redis.call('keys', ARGV[1])", 0, pattern), b"^-NOPERM")
+
+    def test_a_lock_on_a_listed_key_is_named_and_fails_only_that_script(self):
+        self.redis.set("p:held", 1)
+        release = self.hold("p:held")
+        self.addCleanup(release)
+        self.wire.send(pack("eval", "return redis.call('keys', 'p:*')", 1, "hash") + pack("hincrby", "hash", "n", 1))
+        self.assertRegex(self.wire.read(), b"^-TRYAGAIN.* is locked")
+        self.assertEqual(self.wire.read(), b":1")
 
     def test_struct_packs_and_unpacks_binary_records(self):
         for form, values, packed in [(">BI8", "2, 2^40 + 1", "020000010000000001"), ("<h i3 >l", "-2, -3, -4", "fefffdfffffffffffffffffffc"),

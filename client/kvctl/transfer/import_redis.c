@@ -286,8 +286,12 @@ static kv_slice target_of(struct copy *copy, const struct key *key)
 static void append(struct copy *copy, struct key *key, const char *name, bool takes_words)
 {
     struct kv_buffer bytes = {0};
-    add_head(&bytes, '*', 2 + (takes_words ? copy->word_count : 0));
-    add_bulk(&bytes, kv_slice_of_text(name));
+    const char *space = strchr(name, ' '); /* before a subcommand */
+    add_head(&bytes, '*', (space != NULL ? 3 : 2) + (takes_words ? copy->word_count : 0));
+    add_bulk(&bytes, kv_slice_of(name, strcspn(name, " ")));
+    if (space != NULL) {
+        add_bulk(&bytes, kv_slice_of_text(space + 1));
+    }
     add_bulk(&bytes, target_of(copy, key));
     if (takes_words) {
         kv_buffer_append(&bytes, copy->words.data, copy->words.size);
@@ -409,25 +413,9 @@ static void copy_collection(struct copy *copy, struct key *key, const struct typ
     copy->words.size = copy->word_count = 0;
 }
 
-static redisReply *ask_stream_info(struct copy *copy, const struct key *key)
-{
-    return ask(copy, &copy->source, "XINFO STREAM %b", key->name.data, key->name.size);
-}
-
-/* This comes before the first write, so that nothing is copied in vain. */
-static void check_groups(struct copy *copy, struct key *key)
-{
-    redisReply *info = ask_stream_info(copy, key);
-    const redisReply *groups = is_array(copy, key, info, 0) ? field_of(info, "groups") : NULL;
-    if (groups != NULL && groups->integer > 0) {
-        fail_key(copy, key, "the stream has consumer groups, which are not supported");
-    }
-    freeReplyObject(info);
-}
-
 static void copy_counters(struct copy *copy, struct key *key)
 {
-    redisReply *info = ask_stream_info(copy, key);
+    redisReply *info = ask(copy, &copy->source, "XINFO STREAM %b", key->name.data, key->name.size);
     const redisReply *last =
         is_array(copy, key, info, 0) ? field_of(info, "last-generated-id") : NULL;
     if (last != NULL) {
@@ -454,11 +442,68 @@ static void copy_counters(struct copy *copy, struct key *key)
 }
 
 /* Each part after the first starts with the last entry of the one before. */
+static void copy_pending(struct copy *copy, struct key *key, kv_slice group)
+{
+    char from[64] = "-";
+    for (bool more = !key->failed; more;) {
+        redisReply *reply = ask(copy, &copy->source, "XPENDING %b %b %s + %d", key->name.data,
+                                key->name.size, group.data, group.size, from, PART_ITEMS);
+        more = is_array(copy, key, reply, 0);
+        for (size_t i = 0; more && i < reply->elements; i++) {
+            redisReply *const *fields = reply->element[i]->element;
+            more = is_array(copy, key, reply->element[i], 4) && fields[0]->str != NULL;
+            if (more && strcmp(fields[0]->str, from) != 0) {
+                char rest[256], *at = rest;
+                snprintf(from, sizeof from, "%s", fields[0]->str);
+                snprintf(rest, sizeof rest, "0 %s IDLE %lld RETRYCOUNT %lld FORCE JUSTID", from,
+                         fields[2]->integer, fields[3]->integer);
+                add_word(copy, group);
+                add_word(copy, slice_of(fields[1]));
+                while (at != NULL) {
+                    add_text(copy, strsep(&at, " "));
+                }
+                write_part(copy, key, "XCLAIM");
+            }
+        }
+        more = more && reply->elements == PART_ITEMS;
+        freeReplyObject(reply);
+    }
+}
+
+/* Add a field of XINFO's reply as a word, and return it. */
+static kv_slice add_field(struct copy *copy, const redisReply *info, const char *name)
+{
+    const redisReply *field = field_of(info, name);
+    const kv_slice word = field == NULL ? (kv_slice){0} : slice_of(field);
+    add_word(copy, word);
+    return word;
+}
+
+static void copy_groups(struct copy *copy, struct key *key)
+{
+    const kv_slice name = key->name;
+    redisReply *groups = ask(copy, &copy->source, "XINFO GROUPS %b", name.data, name.size);
+    for (size_t i = 0; is_array(copy, key, groups, 0) && i < groups->elements; i++) {
+        const kv_slice group = add_field(copy, groups->element[i], "name");
+        (void)add_field(copy, groups->element[i], "last-delivered-id");
+        write_part(copy, key, "XGROUP CREATE");
+        redisReply *consumers = ask(copy, &copy->source, "XINFO CONSUMERS %b %b", name.data,
+                                    name.size, group.data, group.size);
+        for (size_t j = 0; is_array(copy, key, consumers, 0) && j < consumers->elements; j++) {
+            add_word(copy, group);
+            (void)add_field(copy, consumers->element[j], "name");
+            write_part(copy, key, "XGROUP CREATECONSUMER");
+        }
+        freeReplyObject(consumers);
+        copy_pending(copy, key, group);
+    }
+    freeReplyObject(groups);
+}
+
 static void copy_stream(struct copy *copy, struct key *key)
 {
     char from[64] = "-";
-    check_groups(copy, key);
-    for (bool more = !key->failed; more;) {
+    for (bool more = true; more;) {
         redisReply *reply = ask(copy, &copy->source, "XRANGE %b %s + COUNT %d", key->name.data,
                                 key->name.size, from, PART_ITEMS);
         more = is_array(copy, key, reply, 0);
@@ -480,6 +525,7 @@ static void copy_stream(struct copy *copy, struct key *key)
     }
     if (!key->failed) {
         copy_counters(copy, key);
+        copy_groups(copy, key);
     }
 }
 

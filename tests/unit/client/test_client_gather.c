@@ -201,6 +201,42 @@ static void only_what_had_finished_before_an_mget_began_saves_its_second_round(v
     expect_round(bench, WIRE_MGET_STAMP_ONLY, sends);
 }
 
+static void answer_expiring(struct bench *bench, const struct bench_send *send, uint64_t end_ms)
+{
+    static struct wire_answer given;
+    uint8_t stat[WIRE_ROW_STAT_BYTES] = {0};
+    for (size_t i = 1; i <= sizeof end_ms; i++, end_ms >>= 8) {
+        stat[WIRE_STAT_BYTES - i] = (uint8_t)end_ms;
+    }
+    wire_answer_begin(&given, WIRE_VERDICT_OK);
+    given.rows[given.row_count++] = (struct wire_row){.present = true, .stat = stat};
+    bench_answer_with(bench, send, &given);
+}
+
+/* [R11] A reply has the time at which it is given. */
+static void an_mget_is_ordered_once_any_partition_has_reached_an_expiry_time(void **state)
+{
+    struct bench *bench = *state;
+    struct bench_send sends[PARTITIONS];
+    bench->version = WIRE_LEVEL_STAMPED_ENDS;
+    (void)bench_begin_session(bench, PARTITIONS);
+    const uint64_t end_ms = bench->now.us / 1000 + 2;
+    for (uintptr_t tag = 2; tag > 0; tag--) {
+        const struct client_submit submit = {.command = mget(), .checks_ends = true};
+        assert_int_equal(bench_submit_as(bench, tag, submit, SECOND), STATUS_OK);
+        expect_round(bench, WIRE_MGET_ENDS, sends);
+        answer_expiring(bench, &sends[0], end_ms);
+        answer_expiring(bench, &sends[1], end_ms + 1000);
+        expect_round(bench, WIRE_MGET_STAMP_ONLY, sends);
+        answer(bench, &sends[0], 0, NULL);
+        bench->now.us += tag == 1 ? 2000 : 0;
+        answer(bench, &sends[1], 0, NULL);
+    }
+    bench_assert_completed(bench, 2, CLIENT_ANSWERED);
+    assert_int_equal(bench_completion(bench, 2)->number, end_ms);
+    expect_ordered(bench);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, open_bench, close_bench)
 
 int main(void)
@@ -212,6 +248,7 @@ int main(void)
         TEST(only_the_silent_partition_is_asked_again),
         TEST(a_read_that_must_not_wait_for_locks_is_ordered),
         TEST(only_what_had_finished_before_an_mget_began_saves_its_second_round),
+        TEST(an_mget_is_ordered_once_any_partition_has_reached_an_expiry_time),
         TEST(below_level_10_the_read_is_ordered),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -6,6 +6,7 @@
  * own. */
 #include "client/gate/redis/batch/batch.h"
 #include "client/gate/redis/batch/direct.h"
+#include "client/lib/kv_read.h"
 
 /* [R56] While a window limits, answers take about the patience, and are not worth asking again. */
 #define LIMITED_PATIENCES 4
@@ -113,7 +114,8 @@ static void on_done(void *context, kv_status status, kv_result *result)
     gate_batch_continue(batch, GATE_PHASE_BUNDLE);
     const int64_t end_ms = is_mget(batch) ? kv_result_number(result) : 0;
     const bool too_large = !batch->writes && is_too_large(result);
-    const bool overdue = end_ms != 0 && end_ms <= gate_unix_us() / 1000; /* R18 */
+    batch->queue->view.now_ms = gate_unix_us() / 1000;
+    const bool overdue = end_ms != 0 && end_ms <= batch->queue->view.now_ms; /* R18 */
     const bool unusual =
         overdue || status == KV_LOCKED || status == KV_NOT_A_NUMBER || status == KV_OVERFLOW ||
         (status == KV_BUSY && batch->task_count > 1) ||
@@ -161,6 +163,7 @@ void gate_bundle_begin(struct gate_batch *batch)
         op = (kv_op){.code = KV_OP_MGET,
                      .keys = queue->keys,
                      .count = count,
+                     .number = KV_MGET_CHECKS_ENDS,
                      .deadline_us = is_shared_read(batch) ? kv_now_us() + patience_us : 0};
     }
     gate_batch_submit(batch, GATE_PHASE_BUNDLE, &op, on_done);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* recent: what a queue's last commits have left in their keys. A round's read goes through the log
- * and costs as much as its commit. So a round on such keys guesses that they are unchanged and
- * skips its read. The guards of the commit check the guess. [gate.md, R26, R38] */
+/* recent: what a queue's last commits have left in their keys. A round on such keys guesses that
+ * they are unchanged, and saves the round trip of its read. The guards of the commit check the
+ * guess. [gate.md, R26, R38] */
 #include <string.h>
 
 #include "client/gate/redis/batch/batch.h"

@@ -78,7 +78,7 @@ static void send_answer(struct gate_batch *batch, kv_slice reply)
     script_run_answer(&batch->script.run, reply);
 }
 
-static void answer(struct gate_batch *batch)
+void gate_script_answer(struct gate_batch *batch)
 {
     struct gate_script *script = &batch->script;
     struct redis_call *call = script->asked;
@@ -115,7 +115,7 @@ void gate_script_go_on(struct gate_batch *batch)
     if (call->command->keys == REDIS_KEYS_MESSAGES) {
         redis_integer(&call->reply, options->count_subscribers(options->context, call));
     }
-    answer(batch);
+    gate_script_answer(batch);
 }
 
 /* Commands without keys that change nothing, and need no other thread. */
@@ -123,6 +123,11 @@ static bool is_harmless(const struct redis_call *call)
 {
     return redis_word_is(call, 0, "ping") || redis_word_is(call, 0, "echo") ||
            redis_word_is(call, 0, "time") || redis_word_is(call, 0, "info");
+}
+
+static bool lists_keys(const struct redis_call *call)
+{
+    return redis_word_is(call, 0, "keys") || redis_word_is(call, 0, "scan");
 }
 
 /* Whether a script's call has to run on the view. Otherwise it has its reply. */
@@ -152,8 +157,9 @@ static bool admit(struct gate_batch *batch, struct redis_call *call, uint16_t fl
         }
         return false;
     }
-    if (command->keys == REDIS_KEYS_NONE || command->way == REDIS_WAY_SCRIPT ||
-        command->way == REDIS_WAY_POP || redis_word_is(call, 0, "watch")) {
+    const bool always_blocks = command->way == REDIS_WAY_POP && command->keys != REDIS_KEYS_STREAMS;
+    if ((command->keys == REDIS_KEYS_NONE && !lists_keys(call)) ||
+        command->way == REDIS_WAY_SCRIPT || always_blocks || redis_word_is(call, 0, "watch")) {
         redis_error(&call->reply, "ERR This Redis command is not allowed from script");
         return false;
     }
@@ -184,8 +190,12 @@ static void on_call(struct gate_batch *batch, uint16_t flags, kv_slice request)
     call->reply.resp3 = (flags & SCRIPT_RESP3) != 0;
     batch->script.asked = call;
     if (!admit(batch, call, flags)) {
-        answer(batch);
-    } else if (gate_round_keeps_room(batch) && !gate_round_discover(batch, call)) {
+        gate_script_answer(batch);
+    } else if (!gate_round_keeps_room(batch)) {
+        return;
+    } else if (lists_keys(call)) {
+        gate_listing_run(batch);
+    } else if (!gate_round_discover(batch, call)) {
         gate_script_go_on(batch);
     }
 }

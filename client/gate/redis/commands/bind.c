@@ -10,10 +10,44 @@ struct places {
     bool leads;
 };
 
+static bool has_arity(const struct redis_call *call, int arity)
+{
+    return arity > 0 ? (int)call->count == arity : (int)call->count >= -arity;
+}
+
 bool redis_call_has_arity(const struct redis_call *call)
 {
-    const int arity = call->command->arity, count = (int)call->count;
-    return arity > 0 ? count == arity : count >= -arity;
+    return has_arity(call, call->command->arity);
+}
+
+/* As in Redis, a wrong subcommand of these commands aborts a transaction. */
+static bool check_subcommand(struct redis_call *call)
+{
+    static const struct {
+        const char *command, *name;
+        int arity;
+    } subcommands[] = {{"xgroup", "create", -5},     {"xgroup", "setid", -5},
+                       {"xgroup", "destroy", 4},     {"xgroup", "createconsumer", 5},
+                       {"xgroup", "delconsumer", 5}, {"xinfo", "stream", -3},
+                       {"xinfo", "groups", 3},       {"xinfo", "consumers", 4}};
+    bool is_listed = false;
+    for (size_t i = 0; i < sizeof subcommands / sizeof *subcommands; i++) {
+        const bool same = strcmp(subcommands[i].command, call->command->name) == 0;
+        is_listed = is_listed || same;
+        if (!same || !redis_word_is(call, 1, subcommands[i].name)) {
+            continue;
+        }
+        if (!has_arity(call, subcommands[i].arity)) {
+            redis_error(&call->reply, "ERR wrong number of arguments for '%s|%s' command",
+                        call->command->name, subcommands[i].name);
+            return false;
+        }
+        return true;
+    }
+    if (is_listed) {
+        redis_unknown_subcommand(call);
+    }
+    return !is_listed;
 }
 
 bool redis_database_at(struct redis_call *call, uint32_t i, uint32_t *ret)
@@ -68,7 +102,8 @@ static struct places places_of_streams(const struct redis_call *call)
 {
     uint32_t i = 1;
     while (i < call->count && !redis_word_is(call, i, "streams")) {
-        i += 2;
+        const uint32_t operands = redis_word_is(call, i, "group") ? 2 : 1;
+        i += redis_word_is(call, i, "noack") ? 1 : 1 + operands;
     }
     const uint32_t rest = i < call->count ? call->count - i - 1 : 0;
     return (struct places){i + 1, rest % 2 == 0 ? rest / 2 : 0, 1, false};
@@ -191,6 +226,9 @@ bool redis_call_bind(struct redis_call *call, uint32_t database)
     call->database = database;
     if (!redis_call_has_arity(call)) {
         redis_wrong_arity(call);
+        return false;
+    }
+    if (command->keys == REDIS_KEYS_SECOND && !check_subcommand(call)) {
         return false;
     }
     const struct places places = places_of(call);

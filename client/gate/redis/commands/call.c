@@ -15,13 +15,12 @@
 /* The largest long double has 4933 digits. */
 #define FLOAT_BYTES_MAX (5 * 1024)
 
-const struct redis_command *const redis_tables[] = {redis_string_commands,  redis_key_commands,
-                                                    redis_hash_commands,    redis_set_commands,
-                                                    redis_sorted_commands,  redis_list_commands,
-                                                    redis_lcs_commands,     redis_message_commands,
-                                                    redis_range_commands,   redis_pop_commands,
-                                                    redis_algebra_commands, redis_stream_commands,
-                                                    redis_bit_commands,     NULL};
+const struct redis_command *const redis_tables[] = {
+    redis_string_commands, redis_key_commands,     redis_hash_commands,
+    redis_set_commands,    redis_sorted_commands,  redis_list_commands,
+    redis_lcs_commands,    redis_message_commands, redis_range_commands,
+    redis_pop_commands,    redis_algebra_commands, redis_stream_commands,
+    redis_group_commands,  redis_bit_commands,     NULL};
 
 struct redis_call *redis_call_new(const struct redis_reader *reader)
 {
@@ -79,10 +78,10 @@ bool redis_command_writes(const struct redis_command *command)
  * does that takes a job. The names are sorted. */
 /* clang-format off */
 static const char *const removals[] = {
-    "expire", "expireat", "getdel", "getex", "hdel", "lmove", "lmpop", "lpop", "lrem", "ltrim",
-    "persist", "pexpire", "pexpireat", "rpop", "rpoplpush", "smove", "spop", "srem", "xdel",
-    "xtrim", "zmpop", "zpopmax", "zpopmin", "zrem", "zremrangebylex", "zremrangebyrank",
-    "zremrangebyscore"};
+    "delifeq", "expire", "expireat", "getdel", "getex", "hdel", "lmove", "lmpop", "lpop", "lrem",
+    "ltrim", "persist", "pexpire", "pexpireat", "rpop", "rpoplpush", "smove", "spop", "srem",
+    "xack", "xautoclaim", "xclaim", "xdel", "xtrim", "zmpop", "zpopmax", "zpopmin", "zrem",
+    "zremrangebylex", "zremrangebyrank", "zremrangebyscore"};
 /* clang-format on */
 
 static int compare_names(const void *name, const void *element)
@@ -96,6 +95,9 @@ bool redis_call_adds(const struct redis_call *call)
     if (command->way != REDIS_WAY_CHANGE) {
         return command->way == REDIS_WAY_PUT || command->way == REDIS_WAY_ADD;
     }
+    if (strcmp(command->name, "xgroup") == 0) {
+        return redis_word_is(call, 1, "create") || redis_word_is(call, 1, "createconsumer");
+    }
     return bsearch(command->name, removals, sizeof removals / sizeof *removals, sizeof *removals,
                    compare_names) == NULL;
 }
@@ -104,7 +106,7 @@ bool redis_call_adds(const struct redis_call *call)
 /* clang-format off */
 static const char *const brief_commands[] = {
     "hdel", "hincrby", "hmset", "hset", "hsetnx", "lpush", "lpushx", "rpush", "rpushx", "sadd",
-    "srem", "zadd", "zincrby", "zrem"};
+    "srem", "xack", "zadd", "zincrby", "zrem"};
 /* clang-format on */
 
 bool redis_command_is_brief(const struct redis_command *command)

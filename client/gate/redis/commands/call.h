@@ -68,7 +68,7 @@ struct redis_command {
 extern const struct redis_command redis_string_commands[], redis_key_commands[],
     redis_hash_commands[], redis_set_commands[], redis_sorted_commands[], redis_list_commands[],
     redis_lcs_commands[], redis_message_commands[], redis_range_commands[], redis_pop_commands[],
-    redis_algebra_commands[], redis_stream_commands[], redis_bit_commands[];
+    redis_algebra_commands[], redis_stream_commands[], redis_group_commands[], redis_bit_commands[];
 
 /* All of these tables, and NULL. */
 extern const struct redis_command *const redis_tables[];
@@ -191,6 +191,7 @@ struct redis_scan {
     int64_t count;
     kv_slice pattern;
     const char *type; /* NULL: any */
+    bool without_values;
 };
 bool redis_scan_at(struct redis_call *call, uint32_t i, struct redis_scan *ret);
 

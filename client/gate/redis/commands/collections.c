@@ -87,7 +87,7 @@ void redis_reply_item(struct redis_reply *reply, enum redis_kind kind, struct re
 
 bool redis_scan_at(struct redis_call *call, uint32_t i, struct redis_scan *ret)
 {
-    const bool of_keys = i == 1;
+    const bool of_keys = i == 1, of_hash = !of_keys && call->command->variant == REDIS_HASH;
     char *end;
     errno = 0;
     *ret = (struct redis_scan){.cursor = strtoull(redis_word(call, i), &end, 10),
@@ -97,14 +97,17 @@ bool redis_scan_at(struct redis_call *call, uint32_t i, struct redis_scan *ret)
         redis_error(&call->reply, "ERR invalid cursor");
         return false;
     }
-    for (i++; i + 1 < call->count; i += 2) {
-        if (redis_word_is(call, i, "match")) {
-            ret->pattern = call->words[i + 1];
-        } else if (of_keys && redis_word_is(call, i, "type")) {
-            ret->type = redis_word(call, i + 1);
-        } else if (!redis_word_is(call, i, "count")) {
+    for (i++; i < call->count; i++) {
+        const bool more = i + 1 < call->count;
+        if (of_hash && redis_word_is(call, i, "novalues")) {
+            ret->without_values = true;
+        } else if (more && redis_word_is(call, i, "match")) {
+            ret->pattern = call->words[++i];
+        } else if (more && of_keys && redis_word_is(call, i, "type")) {
+            ret->type = redis_word(call, ++i);
+        } else if (!more || !redis_word_is(call, i, "count")) {
             break;
-        } else if (!redis_integer_at(call, i + 1, &ret->count)) {
+        } else if (!redis_integer_at(call, ++i, &ret->count)) {
             return false;
         }
     }
@@ -153,9 +156,9 @@ void redis_run_scan(struct redis_call *call)
         if (redis_pattern_matches(scan.pattern, item.name)) {
             const bool resp3 = reply->resp3;
             reply->resp3 = false; /* there are no pairs here, and scores are strings */
-            redis_reply_item(reply, items->kind, item, /* paired */ true);
+            redis_reply_item(reply, items->kind, item, /* paired */ !scan.without_values);
             reply->resp3 = resp3;
-            count += items->kind == REDIS_SET ? 1 : 2;
+            count += items->kind == REDIS_SET || scan.without_values ? 1 : 2;
         }
     }
     redis_array_at(reply, first, count);

@@ -134,19 +134,34 @@ enum { ASCENDING, DESCENDING };
 
 static void run_zrank(struct redis_call *call)
 {
-    struct redis_collection *set = redis_items(call, 1, REDIS_SORTED);
+    const bool with_score = call->count == 4;
     struct redis_item item;
+    if (call->count > 4) {
+        redis_wrong_arity(call);
+        return;
+    }
+    if (with_score && !redis_word_is(call, 3, "withscore")) {
+        redis_error(&call->reply, REDIS_SYNTAX);
+        return;
+    }
+    struct redis_collection *set = redis_items(call, 1, REDIS_SORTED);
     if (set == NULL) {
         return;
     }
     if (!redis_item_find(set, call->words[2], &item)) {
-        redis_null(&call->reply);
+        (with_score ? redis_null_array : redis_null)(&call->reply);
         return;
+    }
+    if (with_score) {
+        redis_array(&call->reply, 2);
     }
     const size_t rank = redis_tree_rank(&set->trees[REDIS_SCORES], item.score, item.name);
     redis_integer(
         &call->reply,
         (int64_t)(call->command->variant == ASCENDING ? rank : redis_count(set) - 1 - rank));
+    if (with_score) {
+        redis_double(&call->reply, item.score);
+    }
 }
 
 const struct redis_command redis_sorted_commands[] = {
@@ -154,8 +169,8 @@ const struct redis_command redis_sorted_commands[] = {
     {"zincrby", 4, REDIS_KEYS_ONE, REDIS_WAY_CHANGE, run_zadd, INCR},
     {"zscore", 3, REDIS_KEYS_ONE, REDIS_WAY_BROWSE, run_zscore, 0},
     {"zmscore", -3, REDIS_KEYS_ONE, REDIS_WAY_BROWSE, run_zscore, 0},
-    {"zrank", 3, REDIS_KEYS_ONE, REDIS_WAY_BROWSE, run_zrank, ASCENDING},
-    {"zrevrank", 3, REDIS_KEYS_ONE, REDIS_WAY_BROWSE, run_zrank, DESCENDING},
+    {"zrank", -3, REDIS_KEYS_ONE, REDIS_WAY_BROWSE, run_zrank, ASCENDING},
+    {"zrevrank", -3, REDIS_KEYS_ONE, REDIS_WAY_BROWSE, run_zrank, DESCENDING},
     {"zrem", -3, REDIS_KEYS_ONE, REDIS_WAY_CHANGE, redis_run_remove, REDIS_SORTED},
     {"zcard", 2, REDIS_KEYS_ONE, REDIS_WAY_BROWSE, redis_run_count, REDIS_SORTED},
     {"zscan", -3, REDIS_KEYS_ONE, REDIS_WAY_BROWSE, redis_run_scan, REDIS_SORTED},

@@ -50,6 +50,7 @@ struct options {
     bool untimed; /* KEEPTTL of SET, PERSIST of GETEX */
     int form;     /* of the time; 0: none */
     uint32_t time_at;
+    uint32_t expected_at; /* the word that IFEQ compares with; 0: none */
     int64_t end_ms;
 };
 
@@ -75,10 +76,14 @@ static bool read_options(struct redis_call *call, bool sets, struct options *ret
     *ret = (struct options){0};
     for (uint32_t i = sets ? 3 : 2; i < call->count; i++) {
         const int form = form_at(call, i);
-        if (sets && !ret->if_present && redis_word_is(call, i, "nx")) {
+        const bool may_ask = sets && ret->expected_at == 0;
+        if (may_ask && !ret->if_present && redis_word_is(call, i, "nx")) {
             ret->if_absent = true;
-        } else if (sets && !ret->if_absent && redis_word_is(call, i, "xx")) {
+        } else if (may_ask && !ret->if_absent && redis_word_is(call, i, "xx")) {
             ret->if_present = true;
+        } else if (may_ask && !ret->if_absent && !ret->if_present && i + 1 < call->count &&
+                   redis_word_is(call, i, "ifeq")) {
+            ret->expected_at = ++i;
         } else if (sets && redis_word_is(call, i, "get")) {
             ret->gets = true;
         } else if (ret->form == 0 && redis_word_is(call, i, sets ? "keepttl" : "persist")) {
@@ -109,11 +114,19 @@ static void expire(struct redis_call *call, struct redis_entry *entry,
                        options->end_ms);
 }
 
+static bool is_equal(const struct redis_entry *entry, kv_slice string)
+{
+    return entry->value.kind == REDIS_STRING && kv_slice_equal(entry->value.bytes, string);
+}
+
 static void set(struct redis_call *call, kv_slice string, struct options *options)
 {
     struct redis_entry *entry = redis_entry(call, 1);
-    const bool refused = redis_entry_exists(entry) ? options->if_absent : options->if_present;
-    if (!read_end(call, options) || (options->gets && redis_typed(call, 1, REDIS_STRING) == NULL)) {
+    const bool compares = options->expected_at != 0;
+    const bool refused = (redis_entry_exists(entry) ? options->if_absent : options->if_present) ||
+                         (compares && !is_equal(entry, call->words[options->expected_at]));
+    if (!read_end(call, options) ||
+        ((options->gets || compares) && redis_typed(call, 1, REDIS_STRING) == NULL)) {
         return;
     }
     if (options->gets) {
@@ -145,6 +158,19 @@ static void run_set(struct redis_call *call)
 static void run_setex(struct redis_call *call)
 {
     set(call, call->words[3], &(struct options){.form = call->command->variant, .time_at = 2});
+}
+
+static void run_delifeq(struct redis_call *call)
+{
+    struct redis_entry *entry = redis_typed(call, 1, REDIS_STRING);
+    if (entry == NULL) {
+        return;
+    }
+    const bool deletes = is_equal(entry, call->words[2]);
+    if (deletes) {
+        redis_entry_remove(entry);
+    }
+    redis_integer(&call->reply, deletes);
 }
 
 static void run_getex(struct redis_call *call)
@@ -296,7 +322,7 @@ bool redis_strings_ignore_values(const struct redis_call *call)
     const struct redis_command *command = call->command;
     bool sets_only = command->run == run_set;
     for (uint32_t i = 3; sets_only && i < call->count; i++) {
-        sets_only = !redis_word_is(call, i, "get");
+        sets_only = !redis_word_is(call, i, "get") && !redis_word_is(call, i, "ifeq");
     }
     return sets_only || command->run == run_setex || command->run == run_mset;
 }
@@ -305,6 +331,7 @@ const struct redis_command redis_string_commands[] = {
     {"get", 2, REDIS_KEYS_ONE, REDIS_WAY_READ, run_get, GET_ONLY},
     {"getdel", 2, REDIS_KEYS_ONE, REDIS_WAY_CHANGE, run_get, GET_AND_DELETE},
     {"getset", 3, REDIS_KEYS_ONE, REDIS_WAY_CHANGE, run_get, GET_AND_SET},
+    {"delifeq", 3, REDIS_KEYS_ONE, REDIS_WAY_CHANGE, run_delifeq, 0},
     {"getex", -2, REDIS_KEYS_ONE, REDIS_WAY_CHANGE, run_getex, 0},
     {"mget", -2, REDIS_KEYS_ALL, REDIS_WAY_READ, run_mget, 0},
     {"set", -3, REDIS_KEYS_ONE, REDIS_WAY_PUT, run_set, 0},

@@ -43,6 +43,8 @@ struct redis_view {
     uint32_t *slots; /* once there are many entries, a hash table of their numbers from 1 on */
     uint32_t slot_count, indexed; /* the table has the first `indexed` entries */
     int64_t now_ms;               /* Unix time */
+    bool has_groups;              /* the cluster's feature level allows new consumer groups */
+    bool is_blind; /* its keys could not be read, and only seem absent [gate.md, R28] */
     struct kv_prng chance;
     uint64_t nonce;             /* for sealing: see redis_collection_seal */
     size_t plain_message_bytes; /* messages.c: where the sharded messages begin in their value */
