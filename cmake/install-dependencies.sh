@@ -17,7 +17,8 @@ clients="python3-pip python3-setuptools python3-wheel nodejs node-typescript"
 checks="ccache clang clang-format clang-tidy shellcheck python3-flake8 python3-mypy valgrind strace iproute2 openssl
 $clients eslint golang-go go-staticcheck"
 packages="debhelper"
-redis_apps="python3-django-redis python3-channels-redis python3-celery ruby-sidekiq php-cli php-redis haproxy"
+redis_apps="python3-django-redis python3-channels-redis python3-celery python3-limits ruby-sidekiq php-cli php-redis
+php-symfony-messenger php-symfony-redis-messenger haproxy"
 # Other builds of Node.js include npm, and conflict with Debian's package of it.
 npm=""
 command -v npm >/dev/null || npm=npm

@@ -1,12 +1,14 @@
-"""Jobs go through one queue while leaders and gateways are killed and a partition is added. KV_JOBS: how many."""
+"""Jobs go through one queue while a worker, leaders and gateways are killed and a partition is added. KV_JOBS: how many."""
 import collections
 import json
 import os
+import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import redis
 
+from apps.holder import kill_holder
 from rig import Case, Gate, client, kvctl, until
 
 JOBS = int(os.environ.get("KV_JOBS", 3000))
@@ -80,7 +82,10 @@ class Failover(Case):
         self.gates, self.clients, self.ended, self.allowed = [self.start_gate(), self.start_gate()], {}, threading.Event(), JOBS // 8
         self.pushed, self.popped, self.doubted, self.doubts = [], [], collections.Counter(), collections.Counter()
         pool = ThreadPoolExecutor(PRODUCERS + CONSUMERS)
-        producers, consumers = pool.map(self.produce, range(PRODUCERS)), pool.map(self.consume, range(CONSUMERS))
+        producers = pool.map(self.produce, range(PRODUCERS))
+        kill_holder(sys.executable, "-c", f"import holder, redis; redis.from_url('redis://{self.gate.redis}')"
+                    ".blmove('jobs', 'taken:killed', 0, 'right', 'left'); holder.hold()")
+        consumers = pool.map(self.consume, range(CONSUMERS))
         self.addCleanup(self.ended.set)
         for fault, which in [(self.kill_gate, 0), (self.kill_leader, 1), (self.kill_gate, 1), (self.kill_leader, 2),
                              (lambda _: kvctl("partition", "add", "--timeout=60s"), None), (self.kill_gate, 0), (self.kill_leader, 0), (self.kill_gate, 1)]:
@@ -89,6 +94,7 @@ class Failover(Case):
         self.allowed = JOBS
         list(producers)
         own = client(self.gate.redis)
+        self.assertIsNotNone(own.lmove("taken:killed", "jobs", "right", "right"))
         while left := own.llen("jobs"):
             until(lambda: own.llen("jobs") < left)
         self.ended.set()

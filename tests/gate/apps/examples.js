@@ -1,7 +1,8 @@
-// The first examples of four libraries for Node.js. usage: node examples.js NAME PORT OTHER_PORT
+// The first examples of libraries for Node.js. usage: node examples.js NAME PORT OTHER_PORT
 const assert = require("assert");
 const { once } = require("events");
 const Redis = require("ioredis");
+const { LOCK_MS, STALLED_MS, killHolder } = require("./holder");
 
 const [port, otherPort] = process.argv.slice(3).map(Number);
 const host = "127.0.0.1";
@@ -14,6 +15,10 @@ const examples = {
     await assert.rejects(other.lock("locks:account:322456", 60000), { name: "LockError" });
     await (await lock.extend(60000)).unlock();
     await other.lock("locks:account:322456", 60000);
+
+    const since = await killHolder("redlock", "locks:orphan", { host, port: otherPort });
+    await new Redlock([new Redis(port, host)], { retryCount: -1, retryDelay: 10, retryJitter: 0 }).lock("locks:orphan", 60000);
+    assert(Date.now() - since >= LOCK_MS, "the lock of a killed holder lasts until it expires");
   },
 
   async limiter() {
@@ -30,8 +35,13 @@ const examples = {
     const queue = new Queue("Paint", { connection });
     const events = new QueueEvents("Paint", { connection });
     await events.waitUntilReady();
-    const worker = new Worker("Paint", async (job) => `painted ${job.data.color}`, { connection: { host, port: otherPort }, concurrency: 4 });
+    const orphan = await queue.add("cars", { color: "red" }, { removeOnComplete: true });
+    assert.equal(await killHolder("bullmq", "Paint", connection), orphan.id);
+    const worker = new Worker("Paint", async (job) => `painted ${job.data.color}`,
+      { connection: { host, port: otherPort }, concurrency: 4, stalledInterval: STALLED_MS });
     worker.on("error", assert.ifError);
+    const [[stalled], [, result]] = await Promise.all([once(worker, "stalled"), once(worker, "completed")]);
+    assert.deepEqual([stalled, result], [orphan.id, "painted red"]);
     const jobs = await Promise.all(Array.from({ length: 200 }, (_, color) => queue.add("cars", { color }, { delay: color % 50 ? 0 : 100 })));
     queue.setMaxListeners(0);
     events.setMaxListeners(0);
@@ -40,8 +50,33 @@ const examples = {
     assert.equal(await queue.getCompletedCount(), 200);
   },
 
-  async socketio() {
-    const { createAdapter } = require("@socket.io/redis-adapter");
+  // It logs in as the user of $REDIS_URL, if there is one, and its keys begin with $KEY_PREFIX.
+  async bull() {
+    const Bull = require("bull");
+    const { username, password } = new URL(process.env.REDIS_URL);
+    const [here, there] = [port, otherPort].map((at) => ({ prefix: `${process.env.KEY_PREFIX ?? ""}bull`, redis: { host, port: at, username, password } }));
+    require("events").setMaxListeners(0);
+    const queue = new Bull("video", here).on("error", assert.ifError);
+    const add = (name, count) => Promise.all(Array.from({ length: count }, (_, n) => queue.add({ n }, { jobId: `${name}-${n}` })));
+    const jobs = await add("new", 5);
+    await add("old", 50);
+    await queue.removeJobs("old-*");
+    assert.deepEqual((await queue.getWaiting()).map((job) => job.id).sort(), jobs.map((job) => job.id));
+    assert.equal(await queue.getJob("old-7"), null);
+
+    const held = await killHolder("bull", "video", there);
+    const worker = new Bull("video", { ...there, settings: { stalledInterval: STALLED_MS } }).on("error", assert.ifError);
+    const stalled = once(worker, "stalled");
+    worker.process(async (job) => job.data.n * 2);
+    assert.deepEqual(await Promise.all(jobs.map((job) => job.finished())), [0, 2, 4, 6, 8]);
+    assert.equal((await stalled)[0].id, held);
+    assert.deepEqual(await queue.getJobCounts(), { waiting: 0, active: 0, completed: 5, failed: 0, delayed: 0, paused: 0 });
+  },
+
+  sharded: () => examples.socketio("createShardedAdapter"),
+
+  async socketio(adapter = "createAdapter") {
+    const createAdapter = require("@socket.io/redis-adapter")[adapter];
     const { Server } = require("socket.io");
     const http = require("http");
     const servers = await Promise.all([port, otherPort].map(async (at) => {

@@ -1,6 +1,7 @@
 // BullMQ with thousands of jobs. usage: node large.js NAME PORT OTHER_PORT
 const assert = require("assert");
 const { FlowProducer, Queue, Worker } = require("bullmq");
+const { STALLED_MS, killHolder } = require("./holder");
 
 const [connection, other] = process.argv.slice(3).map((port) => ({ host: "127.0.0.1", port: Number(port) }));
 const queue = new Queue("large", { connection });
@@ -15,14 +16,17 @@ async function add(count, opts) {
   }
 }
 
-// Runs a worker until the jobs 0 to count - 1 are completed, each once.
+// Runs a worker until the jobs 0 to count - 1 are completed, each once. Before it, another one is killed with a job.
 async function work(count, run) {
-  const completed = [];
-  const worker = new Worker("large", run, { connection: other, concurrency: 16 });
+  const held = await killHolder("bullmq", "large", connection);
+  const [completed, stalled] = [[], []];
+  const worker = new Worker("large", run, { connection: other, concurrency: 16, stalledInterval: STALLED_MS });
+  worker.on("stalled", (id) => stalled.push(id));
   worker.on("error", assert.ifError).on("completed", (job) => completed.push(job.data.n));
   await until(() => completed.length >= count);
   await worker.close();
   assert.deepEqual(completed.sort((a, b) => a - b), range(count));
+  assert.deepEqual(stalled, [held]);
   assert.equal(await queue.getFailedCount(), 0);
 }
 

@@ -1,6 +1,7 @@
 # Jobs for Sidekiq 7. It reads $REDIS_URL.
 require "sidekiq"
 require "sidekiq/api"
+require_relative "holder"
 
 raise "this is Sidekiq #{Sidekiq::VERSION}" if Sidekiq::MAJOR < 7
 
@@ -9,6 +10,7 @@ class CountedJob
   sidekiq_retry_in { 1 }
 
   def perform(number)
+    hold
     raise "fails once" if number % 100 == 7 && Sidekiq.redis { |redis| redis.sadd("failed", number) } == 1
     Sidekiq.redis { |redis| redis.rpush("done", number) }
   end
