@@ -92,8 +92,9 @@ void wire_frame_set_level(struct wire_frame_writer *writer, struct wire_level le
     writer->stamp = (struct wire_stamp){0};
 }
 
-/* Fields in the tail of a message. */
-static inline uint32_t tail_of(enum wire_message_kind kind, uint16_t version)
+/* Fields in the tail of a message. Inlining folds the table away where the kind is a constant. */
+__attribute__((always_inline)) static inline uint32_t tail_of(enum wire_message_kind kind,
+                                                              uint16_t version)
 {
     uint32_t count = 0;
 #define X(NAME, name, part, level, fields)                                                         \
@@ -105,11 +106,13 @@ static inline uint32_t tail_of(enum wire_message_kind kind, uint16_t version)
     return count;
 }
 
-static void pack_tail(struct kv_buffer *packer, const struct wire_message *message,
-                      uint16_t version)
+__attribute__((always_inline)) static inline void pack_tail(struct kv_buffer *packer,
+                                                            enum wire_message_kind kind,
+                                                            const struct wire_message *message,
+                                                            uint16_t version)
 {
 #define X(NAME, name, part, level, fields)                                                         \
-    if (message->kind == WIRE_MESSAGE_##NAME && version >= (level)) {                              \
+    if (kind == WIRE_MESSAGE_##NAME && version >= (level)) {                                       \
         wire_pack_##name##_##part(packer, &message->as.name);                                      \
     }
     WIRE_TAIL_MAP(X)
@@ -127,6 +130,7 @@ static void pack_message(struct kv_buffer *packer, const struct wire_message *me
         wire_pack_uint(packer, number);                                                            \
         wire_pack_group(packer, message->group);                                                   \
         wire_pack_##name(packer, &message->as.name);                                               \
+        pack_tail(packer, WIRE_MESSAGE_##NAME, message, version);                                  \
         return;
         WIRE_MESSAGE_MAP(X)
 #undef X
@@ -144,7 +148,6 @@ enum status wire_frame_add(struct wire_frame_writer *writer, const struct wire_m
     }
     size_t before = writer->bytes.size;
     pack_message(&writer->bytes, message, writer->version);
-    pack_tail(&writer->bytes, message, writer->version);
     if (writer->bytes.size > KV_FRAME_BYTES_MAX) {
         KV_ASSERT(writer->count > 0);
         writer->bytes.size = before;
