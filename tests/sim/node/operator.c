@@ -60,6 +60,11 @@ static void repeat_until_done(const char *command, enum kvctl_exit done_before)
             os_fail("liveness", "all is repaired, but 'kvctl %s' exits with %d: %s", command,
                     kvctl->exit_status, tail_of(kvctl));
         }
+        /* Follow the advice: once the change has ended, 'partition add' would begin another. */
+        if (strstr(tail_of(kvctl), "run 'kvctl partition even'") != NULL) {
+            command = "partition even --timeout 10s";
+            operator_keeps_buckets = true;
+        }
     }
 }
 

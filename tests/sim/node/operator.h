@@ -23,6 +23,10 @@ void operator_probe_without_one(void);
 /* Start kvctl against the nodes that are enabled now. */
 struct os_process *operator_kvctl(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
+/* Set while the operator waits for a change of partitions that has begun. Clients go on to new
+ * keys, whose buckets must not be added to that change with each repetition of the command. */
+extern bool operator_keeps_buckets;
+
 /* Run a command that can be repeated. If it fails, faults are repaired, and then it has to work. */
 void operator_insist(const char *command);
 

@@ -202,9 +202,7 @@ bool operator_change_replicas(void)
 
 /* ---- Partitions ---- */
 
-/* Set while the operator waits for a change that has begun. Clients go on to new keys, whose
- * buckets must not be added to that change with each repetition of the command. */
-static bool keeps_buckets;
+bool operator_keeps_buckets;
 
 /* Buckets move one by one, and thousands of them would take most of the simulator's time. So only
  * those with keys move, and those of a partition that is retired. */
@@ -212,7 +210,7 @@ OS_WRAP(kv_directory_set, kv_status, (kv_client * client, struct wire_directory 
         (client, next))
 {
     static bool used[KV_BUCKETS];
-    if (!keeps_buckets) {
+    if (!operator_keeps_buckets) {
         memset(used, 0, sizeof used);
         workload_mark_buckets(&next->homes, used);
     }
@@ -232,9 +230,9 @@ bool operator_add_partition(void)
     struct os_process *kvctl = operator_kvctl("partition add --timeout 10s");
     if (os_join(kvctl) != 0) {
         const bool begun = strstr((const char *)kvctl->output.data, "partition even") != NULL;
-        keeps_buckets = begun;
+        operator_keeps_buckets = begun;
         operator_insist(begun ? "partition even" : "partition add");
-        keeps_buckets = false;
+        operator_keeps_buckets = false;
     }
     if (os_one_in(2)) {
         (void)operator_retire_partition();
