@@ -118,12 +118,17 @@ static void all_groups_count_the_rows_of_a_plain_vote_towards_the_limit(void **s
 
 /* ---- Stamps ---- */
 
-static uint32_t ask_stamp(struct together *together, kv_slice key)
+static uint32_t ask(struct together *together, kv_slice key, int64_t question)
 {
     struct wire_command *command = command_begin(together, WIRE_OP_MGET);
     command->keys[command->key_count++] = key;
-    command->number = WIRE_MGET_STAMP_ONLY;
+    command->number = question;
     return together_read(together, group_of(1));
+}
+
+static uint32_t ask_stamp(struct together *together, kv_slice key)
+{
+    return ask(together, key, WIRE_MGET_STAMP_ONLY);
 }
 
 static int64_t stamp_of(struct together *together, kv_slice key)
@@ -202,6 +207,8 @@ static void an_absent_key_has_no_stamp_if_a_removal_has_overtaken_the_read(void 
     assert_int_equal(read_verdict(together, read), WIRE_VERDICT_DEFERRED);
 }
 
+/* [R11] The first round gives no stamp to a client that does not ask for expiry times. If the key
+ * gets such a time between the rounds, the second round gives another stamp. */
 static void a_key_with_an_expiry_time_has_no_stamp(void **state)
 {
     struct together *together = *state;
@@ -209,6 +216,7 @@ static void a_key_with_an_expiry_time_has_no_stamp(void **state)
     order_level(together, WIRE_LEVEL_WIDE);
     order_put(together, command_id(1, 0), key, 1, "v");
     for (uint64_t lasts = 0; lasts <= 1; lasts++) {
+        const int64_t before = stamp_of(together, key);
         struct wire_command *command = command_begin(together, WIRE_OP_TXN);
         command->keys[command->key_count++] = key;
         command->steps[command->branch_count[WIRE_BRANCH_THEN]++] =
@@ -216,8 +224,13 @@ static void a_key_with_an_expiry_time_has_no_stamp(void **state)
         wire_command_mark_uses(command);
         (void)together_order(together, command_id(2 + lasts, 0), kv_group_set_of(group_of(1)));
         run_for(together, SHORT_US);
-        assert_int_equal(read_verdict(together, ask_stamp(together, key)),
-                         lasts ? WIRE_VERDICT_OK : WIRE_VERDICT_DEFERRED);
+        for (int64_t first = WIRE_MGET_STAMPED; first <= WIRE_MGET_DATED; first++) {
+            if (first != WIRE_MGET_STAMP_ONLY) {
+                assert_int_equal(read_verdict(together, ask(together, key, first)),
+                                 lasts ? WIRE_VERDICT_OK : WIRE_VERDICT_DEFERRED);
+            }
+        }
+        assert_true(stamp_of(together, key) != before);
     }
 }
 
