@@ -59,11 +59,13 @@ static const struct kvctl_command commands[] = {
     {"partition even", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT), KVCTL_ELASTIC_PARTITION_RETIRE,
      kvctl_run_elastic, "spread the buckets evenly, and wait until they have moved",
      "\n  kvctl partition even\n"},
-    {"partition split", "on|off", 1, 1, KVCTL_SET(KVCTL_WITH_CLIENT), KVCTL_ELASTIC_PARTITION_SPLIT,
-     kvctl_run_elastic, "let buckets that are too large move in parts",
+    {"partition split", "[on|off]", 0, 1, KVCTL_SET(KVCTL_WITH_CLIENT),
+     KVCTL_ELASTIC_PARTITION_SPLIT, kvctl_run_elastic,
+     "let buckets that are too large move in parts",
      "A bucket whose key names take more than 3 MiB moves only if this is on. While it moves, "
      "calls of a tag with more than 1.6 MiB of names wait, and so does a transaction with ranges "
-     "that deletes one of its placed keys. 'off' lets the buckets finish that have begun.\n"
+     "that deletes one of its placed keys. 'off' lets the buckets finish that have begun. "
+     "Without an argument, it shows the setting and the buckets that are split.\n"
      "\n"
      "  kvctl partition split on\n"},
     {"node add", "HOST:PORT", 1, 1,

@@ -113,8 +113,23 @@ enum kvctl_exit kvctl_label_added(const struct kvctl_elastic *elastic, struct wi
 enum kvctl_exit kvctl_partitions_resize(const struct kvctl_command *command,
                                         const struct kvctl_options *options, const char *path);
 
+/* The cluster map does not show these facts about where keys are. Zero-initialise it. */
+struct kvctl_whereabouts {
+    uint64_t placed[KV_GROUPS_MAX]; /* keys of each partition whose home is another one */
+    uint32_t taking[KV_GROUPS_MAX]; /* split buckets that are on their way to each partition */
+    uint8_t split_to[KV_BUCKETS];   /* the target of a split bucket; 0: the bucket is whole */
+    uint32_t splits;
+    bool is_unreported; /* the oracle has answered without its splits, as before version 0.7 */
+    bool is_unsure;     /* the oracle has not answered, or about another state of the map */
+};
+
+/* Set the fields about splits. `status` may be NULL. */
+void kvctl_find_splits(const kv_cluster_status *status, const struct wire_directory *directory,
+                       struct kvctl_whereabouts *where);
+
 /* "serving", "draining" or "resting". */
-const char *kvctl_partition_state(const struct wire_directory *directory, kv_group_id group);
+const char *kvctl_partition_state(const struct wire_directory *directory,
+                                  const struct kvctl_whereabouts *where, kv_group_id group);
 
 /* procedures.c: the name of a file in use that a node, which has answered, does not have. NULL:
  * none. */

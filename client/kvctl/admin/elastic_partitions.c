@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* elastic_partitions: partition add, retire, even and split. */
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "client/kvctl/admin/elastic.h"
 #include "client/kvctl/cli/progress.h"
 #include "client/survey/health.h"
+#include "client/survey/survey.h"
 #include "multicast/wire/level.h"
 #include "partition/command/call.h"
 
@@ -19,19 +21,80 @@
 /* A growth with no more buckets to go is as good as done. */
 #define LAST_BUCKETS_MAX 16
 
-const char *kvctl_partition_state(const struct wire_directory *directory, kv_group_id group)
+/* One note of the oracle has the targets of this many buckets. */
+#define NOTED_BUCKETS 512
+
+/* Return the place in the status of the oracle's most advanced replica, or KV_NODES_MAX. */
+static uint32_t place_of_oracle(const kv_cluster_status *status)
+{
+    kv_member_status best = {0};
+    for (uint32_t i = 0; status != NULL && i < kv_cluster_status_members(status); i++) {
+        const kv_member_status member = kv_cluster_status_member(status, i);
+        best = member.group == 0 && member.applied > best.applied ? member : best;
+    }
+    for (uint32_t i = 0; best.node != 0 && i < kv_cluster_status_nodes(status); i++) {
+        if (kv_cluster_status_node(status, i).node == best.node) {
+            return i;
+        }
+    }
+    return KV_NODES_MAX;
+}
+
+/* oracle/kvd/replica/report.c writes these notes. */
+void kvctl_find_splits(const kv_cluster_status *status, const struct wire_directory *directory,
+                       struct kvctl_whereabouts *where)
+{
+    const uint32_t place = place_of_oracle(status);
+    if (directory->wanted.splits == WIRE_SPLITS_UNSET || place == KV_NODES_MAX) {
+        where->is_unsure = directory->wanted.splits != WIRE_SPLITS_UNSET;
+        return;
+    }
+    for (uint32_t first = 0; first < KV_BUCKETS; first += NOTED_BUCKETS) {
+        char name[sizeof "splits.4294967295"];
+        (void)snprintf(name, sizeof name, "splits.%u", first);
+        const char *targets = kv_cluster_status_node_note(status, place, name);
+        for (uint32_t b = first; *targets != '\0' && b < KV_BUCKETS; b++) {
+            where->split_to[b] = (uint8_t)(*targets++ - '0') % KV_GROUPS_MAX;
+            where->taking[where->split_to[b]]++;
+            where->splits += where->split_to[b] != 0;
+        }
+    }
+    char *rest = NULL;
+    const char *note = kv_cluster_status_node_note(status, place, "splits");
+    const uint64_t count = strtoull(note, &rest, 10);
+    const uint64_t version = strtoull(rest, &rest, 10);
+    const uint64_t moves = strtoull(rest, &rest, 10);
+    where->is_unreported = rest == note;
+    where->is_unsure = rest != note && (count != where->splits || moves != directory->moves ||
+                                        version < directory->wanted.version);
+}
+
+const char *kvctl_partition_state(const struct wire_directory *directory,
+                                  const struct kvctl_whereabouts *where, kv_group_id group)
 {
     if (!kv_group_set_has(directory->wanted.retired, group)) {
         return "serving";
     }
-    return wire_homes_count(&directory->homes, group) > 0 ? "draining" : "resting";
+    return wire_homes_count(&directory->homes, group) > 0 || where->placed[group.value] > 0 ||
+                   where->taking[group.value] > 0
+               ? "draining"
+               : "resting";
 }
 
-static uint32_t buckets_to_move(const struct wire_directory *directory, kv_group_set from)
+/* [splits.md, SP5] A split goes on even if the map wants the bucket to stay. */
+static bool is_moving(const struct wire_directory *directory, const struct kvctl_whereabouts *where,
+                      uint32_t bucket)
+{
+    return directory->homes.of[bucket] != directory->wanted.homes.of[bucket] ||
+           where->split_to[bucket] != 0;
+}
+
+static uint32_t buckets_to_move(const struct wire_directory *directory,
+                                const struct kvctl_whereabouts *where, kv_group_set from)
 {
     uint32_t count = 0;
     for (uint32_t b = 0; b < KV_BUCKETS; b++) {
-        count += directory->homes.of[b] != directory->wanted.homes.of[b] &&
+        count += is_moving(directory, where, b) &&
                  kv_group_set_has(from, (kv_group_id){directory->homes.of[b]});
     }
     return count;
@@ -48,7 +111,7 @@ static kv_result *ask(struct kvctl_elastic *elastic, const kv_op *op)
 }
 
 /* Keys that were placed on a partition that is retired; 1 if the oracle does not tell. */
-static uint64_t strays(struct kvctl_elastic *elastic)
+static uint64_t strays(struct kvctl_elastic *elastic, struct kvctl_whereabouts *where)
 {
     kv_result *result = ask(elastic, &(kv_op){.code = KV_OP_PARTITIONS});
     uint64_t sum = kv_result_count(result) == 0;
@@ -59,6 +122,7 @@ static uint64_t strays(struct kvctl_elastic *elastic)
         (void)snprintf(text, sizeof text, "%.*s", (int)value.size, (const char *)value.data);
         if (kv_group_set_has(elastic->directory.wanted.retired, (kv_group_id){p}) &&
             format_number_parse(text, UINT64_MAX, &count)) {
+            where->placed[p] = count;
             sum += count;
         }
     }
@@ -66,8 +130,8 @@ static uint64_t strays(struct kvctl_elastic *elastic)
     return sum;
 }
 
-static uint64_t held_in_page(struct kvctl_elastic *elastic, const kv_result *result,
-                             bool seen[KV_BUCKETS])
+static uint64_t held_in_page(struct kvctl_elastic *elastic, const struct kvctl_whereabouts *known,
+                             const kv_result *result, bool seen[KV_BUCKETS])
 {
     const struct wire_directory *directory = &elastic->directory;
     uint64_t held = 0;
@@ -77,8 +141,8 @@ static uint64_t held_in_page(struct kvctl_elastic *elastic, const kv_result *res
         kv_result *where = ask(elastic, &(kv_op){.code = KV_OP_WHERE, .key = key});
         const uint32_t owner = kv_result_place(where, 0).partition;
         kv_result_free(where);
-        held += !seen[b] && directory->homes.of[b] != directory->wanted.homes.of[b];
-        held += owner != directory->homes.of[b] &&
+        held += !seen[b] && is_moving(directory, known, b);
+        held += owner != directory->homes.of[b] && owner != known->split_to[b] &&
                 kv_group_set_has(directory->wanted.retired, (kv_group_id){(uint16_t)owner});
         seen[b] = true;
     }
@@ -86,14 +150,14 @@ static uint64_t held_in_page(struct kvctl_elastic *elastic, const kv_result *res
 }
 
 /* Buckets and placed keys that are to move and have a lock. */
-static uint64_t held_by_locks(struct kvctl_elastic *elastic)
+static uint64_t held_by_locks(struct kvctl_elastic *elastic, const struct kvctl_whereabouts *where)
 {
     bool seen[KV_BUCKETS] = {false};
     kv_op op = {.code = KV_OP_LOCKS};
     uint64_t held = 0;
     for (bool more = true; more; op.number += KV_SCAN_ROWS_MAX) {
         kv_result *page = ask(elastic, &op);
-        held += held_in_page(elastic, page, seen);
+        held += held_in_page(elastic, where, page, seen);
         more = kv_result_more(page);
         kv_result_free(page);
     }
@@ -155,7 +219,28 @@ static void tell_obstacles(struct kvctl_elastic *elastic, struct told *told, uin
     health_close(&health);
 }
 
-static enum kvctl_exit watch_buckets(struct kvctl_elastic *elastic)
+static void ask_for_splits(struct kvctl_elastic *elastic, struct kvctl_whereabouts *ret)
+{
+    *ret = (struct kvctl_whereabouts){0};
+    if (elastic->directory.wanted.splits != WIRE_SPLITS_UNSET) {
+        kvctl_elastic_ask(elastic);
+        kvctl_find_splits(elastic->status, &elastic->directory, ret);
+    }
+}
+
+/* A split that fills a retired partition has to finish before those keys can leave again. */
+static bool fills_retired(const struct wire_directory *directory,
+                          const struct kvctl_whereabouts *where)
+{
+    bool fills = false;
+    for (uint16_t p = 1; p < KV_GROUPS_MAX; p++) {
+        fills |=
+            where->taking[p] > 0 && kv_group_set_has(directory->wanted.retired, (kv_group_id){p});
+    }
+    return fills;
+}
+
+static enum kvctl_exit watch_buckets(struct kvctl_elastic *elastic, struct kvctl_whereabouts *where)
 {
     const struct wire_directory *directory = &elastic->directory;
     const kv_group_set all = {UINT64_MAX};
@@ -171,14 +256,17 @@ static enum kvctl_exit watch_buckets(struct kvctl_elastic *elastic)
                                   directory->partitions + 1);
     }
     while (code == KVCTL_EXIT_OK) {
-        const uint32_t buckets = buckets_to_move(directory, all);
-        const uint64_t keys = directory->wanted.retired.bits == 0 ? 0 : strays(elastic);
+        ask_for_splits(elastic, where);
+        const uint32_t buckets = buckets_to_move(directory, where, all);
+        const uint64_t keys = directory->wanted.retired.bits == 0 ? 0 : strays(elastic, where);
+        const bool may_end = !where->is_unsure && !fills_retired(directory, where);
         moved_us = buckets + keys != before ? kv_now_us() : moved_us;
         before = buckets + keys;
-        if (before == 0) {
+        if (may_end && before == 0) {
             break;
         }
-        if (kv_now_us() - moved_us >= STILL_US && held_by_locks(elastic) >= before) {
+        if (may_end && kv_now_us() - moved_us >= STILL_US &&
+            held_by_locks(elastic, where) >= before) {
             told.asked_us = 0;
             tell_obstacles(elastic, &told, moved_us);
             kvctl_note(elastic->options,
@@ -191,9 +279,12 @@ static enum kvctl_exit watch_buckets(struct kvctl_elastic *elastic)
         /* Placed keys move beside the buckets, and far faster. */
         kvctl_countdown_note(&countdown, buckets, kv_now_us());
         const struct backup_text progress = kvctl_countdown_text(&countdown, kv_now_us());
-        code = kvctl_elastic_wait(elastic, "%u buckets and %llu placed keys left to move%s%s",
-                                  buckets, (unsigned long long)keys, buckets > 0 ? ": " : "",
-                                  buckets > 0 ? progress.text : "");
+        code = kvctl_elastic_wait(
+            elastic, "%u buckets and %llu placed keys left to move%s%s%s", buckets,
+            (unsigned long long)keys, buckets > 0 ? ": " : "", buckets > 0 ? progress.text : "",
+            fills_retired(directory, where)
+                ? "; a split must finish first, and a lock halts it (see 'kvctl partition split')"
+                : "");
     }
     json_decref(told.texts);
     return code;
@@ -203,15 +294,16 @@ static enum kvctl_exit change_and_watch(struct kvctl_elastic *elastic, kvctl_edi
 {
     const struct wire_directory *directory = &elastic->directory;
     const uint64_t moves = directory->moves;
+    struct kvctl_whereabouts where = {0};
     enum kvctl_exit code = kvctl_elastic_change(elastic, edit);
-    code = code == KVCTL_EXIT_OK ? watch_buckets(elastic) : code;
+    code = code == KVCTL_EXIT_OK ? watch_buckets(elastic, &where) : code;
     if (code == KVCTL_EXIT_OK && directory->moves > moves) {
         tell_pauses(elastic);
     }
     for (kv_group_id group = {1}; code == KVCTL_EXIT_OK && group.value <= directory->partitions;
          group.value++) {
         const uint32_t buckets = wire_homes_count(&directory->homes, group);
-        const char *state = kvctl_partition_state(directory, group);
+        const char *state = kvctl_partition_state(directory, &where, group);
         kvctl_elastic_result(
             elastic,
             json_pack("{si ss si}", "partition", group.value, "state", state, "buckets", buckets),
@@ -273,8 +365,9 @@ static bool is_growing(struct kvctl_elastic *elastic)
     const struct wire_directory *directory = &elastic->directory;
     const kv_group_set serving = {~directory->wanted.retired.bits};
     const uint64_t end_us = kv_now_us() + UINT64_C(2) * STILL_US;
-    for (uint32_t left; (left = buckets_to_move(directory, serving)) > 0;) {
-        if (left <= held_by_locks(elastic)) {
+    const struct kvctl_whereabouts whole = {0}; /* a split alone is no growth */
+    for (uint32_t left; (left = buckets_to_move(directory, &whole, serving)) > 0;) {
+        if (left <= held_by_locks(elastic, &whole)) {
             break;
         }
         if (left > LAST_BUCKETS_MAX || kv_now_us() >= end_us ||
@@ -351,8 +444,47 @@ static enum kvctl_exit edit_split(struct kvctl_elastic *elastic, struct wire_wan
     return KVCTL_EXIT_OK;
 }
 
+static enum kvctl_exit show_splits(struct kvctl_elastic *elastic)
+{
+    const struct wire_directory *directory = &elastic->directory;
+    const char *word = directory->wanted.splits == WIRE_SPLITS_ON ? "on" : "off";
+    struct kvctl_whereabouts where;
+    ask_for_splits(elastic, &where);
+    if (where.is_unreported ||
+        (where.is_unsure && place_of_oracle(elastic->status) == KV_NODES_MAX)) {
+        return kvctl_fail(elastic->options, KVCTL_EXIT_UNAVAILABLE,
+                          "partition split: splits are %s, but the oracle does not list them: its "
+                          "nodes are down, or older than 0.7; see 'kvctl status'",
+                          word);
+    }
+    json_t *rows = json_array();
+    for (uint32_t b = 0; b < KV_BUCKETS; b++) {
+        if (where.split_to[b] != 0 && where.split_to[b] != directory->homes.of[b]) {
+            json_array_append_new(rows, json_pack("{si si si}", "bucket", b, "from",
+                                                  directory->homes.of[b], "to", where.split_to[b]));
+        }
+    }
+    kvctl_elastic_result(elastic, json_pack("{ss sO}", "split", word, "buckets", rows), "split: %s",
+                         word);
+    for (size_t i = 0; i < json_array_size(rows) && elastic->options->output != KVCTL_OUTPUT_JSON;
+         i++) {
+        const json_t *row = json_array_get(rows, i);
+        printf("bucket %.0f is moving in parts from partition %.0f to %.0f\n",
+               survey_number(row, "bucket"), survey_number(row, "from"), survey_number(row, "to"));
+    }
+    if (json_array_size(rows) > 0) {
+        kvctl_note(elastic->options,
+                   "note: a lock on any of its keys halts a bucket; see 'kvctl locks'");
+    }
+    json_decref(rows);
+    return KVCTL_EXIT_OK;
+}
+
 enum kvctl_exit kvctl_partition_split(struct kvctl_elastic *elastic)
 {
+    if (elastic->arguments.count == 0) {
+        return show_splits(elastic);
+    }
     const char *word = elastic->arguments.words[0];
     if (strcmp(word, "on") != 0 && strcmp(word, "off") != 0) {
         return kvctl_fail(elastic->options, KVCTL_EXIT_USAGE,
@@ -412,7 +544,7 @@ static enum kvctl_exit resize(struct kvctl_elastic *elastic)
                                  "restore: the cluster is running, but --partitions");
     }
     const enum kvctl_exit code = kvctl_elastic_change(elastic, edit_resize);
-    return code == KVCTL_EXIT_OK ? watch_buckets(elastic) : code;
+    return code == KVCTL_EXIT_OK ? watch_buckets(elastic, &(struct kvctl_whereabouts){0}) : code;
 }
 
 enum kvctl_exit kvctl_partitions_resize(const struct kvctl_command *command,

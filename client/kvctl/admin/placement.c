@@ -230,6 +230,10 @@ static void print_partitions(const struct kvctl_request *request, const kv_clust
     struct kvctl_table table = {.columns = directory != NULL && directory->moves > 0 ? 6 : 4};
     static const char *const heads[] = {"PARTITION", "KEYS",    "PLACED",
                                         "LEADER",    "BUCKETS", "STATE"};
+    struct kvctl_whereabouts where = {0};
+    if (directory != NULL) {
+        kvctl_find_splits(status, directory, &where);
+    }
     for (unsigned i = 0; i < table.columns; i++) {
         kvctl_table_add(&table, "%s", heads[i]);
     }
@@ -251,19 +255,19 @@ static void print_partitions(const struct kvctl_request *request, const kv_clust
         }
         kvctl_table_add(&table, "%lld", (long long)number);
         kvctl_table_add(&table, "%s", keys);
-        kvctl_table_add(&table, "%lld",
-                        (long long)json_integer_value(json_object_get(json, "placed")));
-        kvctl_table_add(&table, "%s", leader);
         const kv_group_id group = {(uint16_t)((uint64_t)number % KV_GROUPS_MAX)};
+        where.placed[group.value] = (uint64_t)json_integer_value(json_object_get(json, "placed"));
+        kvctl_table_add(&table, "%llu", (unsigned long long)where.placed[group.value]);
+        kvctl_table_add(&table, "%s", leader);
         if (directory != NULL) {
             json_object_set_new(json, "buckets",
                                 json_integer(wire_homes_count(&directory->homes, group)));
             json_object_set_new(json, "state",
-                                json_string(kvctl_partition_state(directory, group)));
+                                json_string(kvctl_partition_state(directory, &where, group)));
         }
         if (directory != NULL && directory->moves > 0) {
             kvctl_table_add(&table, "%u", wire_homes_count(&directory->homes, group));
-            kvctl_table_add(&table, "%s", kvctl_partition_state(directory, group));
+            kvctl_table_add(&table, "%s", kvctl_partition_state(directory, &where, group));
         }
     }
     if (request->options->output == KVCTL_OUTPUT_JSON) {
@@ -272,6 +276,9 @@ static void print_partitions(const struct kvctl_request *request, const kv_clust
     } else {
         kvctl_table_print(&table, stdout);
         json_decref(answer);
+    }
+    if (where.splits > 0) {
+        kvctl_note(request->options, "note: some buckets are split; see 'kvctl partition split'");
     }
 }
 

@@ -1,10 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* report: the figures and notes that a replica's application adds to the node's status. */
 #include <inttypes.h>
+#include <string.h>
 
 #include "multicast/base/problem.h"
 #include "oracle/kvd/replica/application_internal.h"
 #include "oracle/kvd/replica/obstacle.h"
+#include "partition/placement/placement_splits.h"
+
+/* One note has the targets of this many buckets. kvctl relies on the number. */
+#define NOTED_BUCKETS 512
 
 struct node_application_status application_status(const void *state)
 {
@@ -31,6 +36,29 @@ struct node_application_status application_status(const void *state)
     };
 }
 
+/* [splits.md] "splits" has the number of split buckets, and the state of the cluster map to which
+ * it belongs. "splits.FIRST" has '0' plus the target of each bucket from FIRST on. */
+static void note_splits(const struct machine *oracle, struct kv_buffer *ret)
+{
+    const struct placement_splits *splits = oracle_machine_splits(oracle);
+    const struct wire_directory *map = oracle_machine_directory(oracle);
+    if (map == NULL || map->wanted.splits == WIRE_SPLITS_UNSET) {
+        return;
+    }
+    node_note(ret, "splits=%u %" PRIu64 " %" PRIu64, splits->count, map->wanted.version,
+              map->moves);
+    for (uint32_t first = 0; first < KV_BUCKETS && splits->count > 0; first += NOTED_BUCKETS) {
+        char targets[NOTED_BUCKETS + 1] = "";
+        for (uint32_t i = 0; i < NOTED_BUCKETS; i++) {
+            const struct placement_split *split = splits->of[first + i];
+            targets[i] = (char)('0' + (split == NULL ? 0 : split->passage.to.value));
+        }
+        if (strspn(targets, "0") < NOTED_BUCKETS) {
+            node_note(ret, "splits.%u=%s", first, targets);
+        }
+    }
+}
+
 void application_notes(void *state, const struct order_silence *silence, struct kv_buffer *ret)
 {
     struct application *application = state;
@@ -52,6 +80,7 @@ void application_notes(void *state, const struct order_silence *silence, struct 
         }
         return;
     }
+    note_splits(&application->oracle, ret);
     if (oracle_machine_backup_us(&application->oracle) != 0) {
         node_note(ret, "backup_us=%" PRIu64, oracle_machine_backup_us(&application->oracle));
     }
