@@ -120,11 +120,23 @@ static const char *unknown_word(int argc, char *const *argv, int from)
     return argv[from];
 }
 
+/* Faults, property files and properties add up. Any other option keeps only its last argument. */
+static void check_repeat(const struct bench_option_text *option, const char *earlier,
+                         const char *text)
+{
+    if (earlier != NULL && strcmp(earlier, text) != 0 &&
+        strcmp(option->argument, WORDS_ARGUMENT) != 0 && strcasecmp(option->name, "-p") != 0) {
+        fprintf(stderr, "kvbench: warning: only the last %s%s is used; give the option once\n",
+                is_word(option) ? "" : "--", option->name);
+    }
+}
+
 int bench_option_table_read(const struct bench_option_table *table, int argc, char *const *argv,
                             bench_option_set *set, void *settings, char error[BENCH_ERROR_BYTES])
 {
     struct tables tables;
     char words[WORDS_BYTES];
+    const char *last[BENCH_OPTION_TABLE_MAX] = {0};
     int found;
 
     make_tables(table, &tables);
@@ -147,6 +159,10 @@ int bench_option_table_read(const struct bench_option_table *table, int argc, ch
         const char *text = argument == NULL ? NULL : optarg;
         if (argument != NULL && strcmp(argument, WORDS_ARGUMENT) == 0) {
             text = words_of(argc, argv, text, words);
+        }
+        if (text != NULL) {
+            check_repeat(&table->texts[option], last[option], text);
+            last[option] = text;
         }
         const char *wrong = set(settings, option, text);
         if (wrong == bench_option_stop) {

@@ -406,9 +406,25 @@ static void check_options(const struct kvd_options *options)
     }
 }
 
+/* The command line may override $KVD_OPTIONS, so only a repeat within one of them is noted. */
+struct given {
+    const char *value;
+    bool is_inherited, is_repeated;
+};
+
+static void note_given(struct given *given, const char *value, bool is_inherited)
+{
+    given->is_repeated = given->value != NULL && given->is_inherited == is_inherited &&
+                         (given->is_repeated || strcmp(given->value, value) != 0);
+    given->value = value;
+    given->is_inherited = is_inherited;
+}
+
 void kvd_options_read(int argc, char **argv, struct kvd_options *ret)
 {
     struct option names[ROWS + ABBREVIATIONS + 1] = {{0}};
+    struct given given[ROWS] = {{0}};
+    const int own_words = argc - 1;
     char **words = all_words(argc, argv, &argc);
     int code = 0;
     *ret = (struct kvd_options){.isolation = NODE_ISOLATION_AUTO};
@@ -419,6 +435,15 @@ void kvd_options_read(int argc, char **argv, struct kvd_options *ret)
             exit(KVD_EXIT_USAGE);
         }
         table[code - OPTION_BASE].set(ret, &table[code - OPTION_BASE], optarg);
+        if (table[code - OPTION_BASE].argument != NULL) {
+            note_given(&given[code - OPTION_BASE], optarg, optind <= argc - own_words);
+        }
+    }
+    for (size_t i = 0; i < ROWS; i++) {
+        if (given[i].is_repeated) {
+            fprintf(stderr, "kvd: warning: only the last --%s is used; give the option once\n",
+                    table[i].name);
+        }
     }
     if (!net_transport_named(ret->transport_name, &ret->transport)) {
         usage_error("%s", "--transport and KV_TRANSPORT must be direct or zeromq");

@@ -7,6 +7,7 @@ import json
 import os
 import pathlib
 import random
+import re
 import resource
 import subprocess
 
@@ -298,3 +299,27 @@ class Inputs(Case):
 
     def test_an_unused_prefix_is_named(self):
         self.check("", ["export", "--prefix=a", "--prefix=b"], None, "only the last --prefix")
+
+    def test_a_repeated_role_names_the_one_that_all_prefixes_get(self):
+        add = "user add app --role reader --prefix shared/ --role writer --prefix app/ -q".split()
+        self.assertRegex(run("", *add)[2], "^[^\n]*the user is writer for all of its prefixes[^\n]*\n$")
+        self.assertEqual(run("", *add[:3], *add[5:]), (0, "", ""))
+
+    def test_every_program_warns_once_if_a_repeated_option_drops_a_value(self):
+        for line, named, *inherited in [
+            ("kvctl put a 1 --ttl 1h --tt=2h --ttl 2h", ["--ttl"]),
+            ("kvctl put a 1 --ttl 1h --ttl 1h -q -q", []),
+            ("kvctl trace put a 1 -o table --output plain", ["--output"]),
+            ("kvctl put a 1 --lease 1.1 --lease 2.1", ["--lease"]),
+            ("kvctl put a 1 --lease 1.1 --session 2.1", ["--lease"]),
+            ("kvd check none --slow-ms 1 --slow-ms 2", ["--slow-ms"]),
+            ("kvd check none", ["--slow-ms"], "--slow-ms 1 --slow-ms 2"),
+            ("kvd --slow-ms 2 check none", [], "--slow-ms 1"),
+            ("kvd repair none --fill-from a --fill-from=b", ["--fill-from"]),
+            ("kvbench run -n 1 --records 2 -p a=1 -p b=2 --help", ["--records"]),
+        ]:
+            with self.subTest(line):
+                name, *words = line.split()
+                done = subprocess.run([program(name), *words], capture_output=True, text=True, cwd=self.work,
+                                      env={**os.environ, "KVD_OPTIONS": "".join(inherited)}, timeout=PATIENCE_S)
+                self.assertEqual(re.findall(r"only the last (\S+) is used", done.stderr), named)

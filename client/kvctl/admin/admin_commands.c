@@ -194,7 +194,8 @@ static const struct kvctl_command commands[] = {
     {"user add", "NAME", 1, 1,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(PREFIX), KVCTL_WITH(ROLE), KVCTL_WITH(PASSWORD)),
      KVCTL_USER_ADD, kvctl_run_user, "add a user, or change its role and prefixes",
-     "--prefix may be repeated; without it the user can access all keys. For an existing user, "
+     "--prefix may be repeated; without it the user can access all keys. A user has one role "
+     "for all of its prefixes. For an existing user, "
      "role and prefixes are replaced, with a warning if the user gains permissions. A password "
      "is for logging in at the gateway; a different one ends the user's logins.\n"
      "\n"

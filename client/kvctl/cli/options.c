@@ -82,9 +82,20 @@ static bool set_prefix(struct value *value, struct kvctl_options *options)
     return true;
 }
 
+static bool differs(const char *earlier, const char *text)
+{
+    return earlier != NULL && strcmp(earlier, text) != 0;
+}
+
 static bool set_option(struct kvctl_options *options, enum kvctl_option option, struct value *value)
 {
     options->given[option] = true;
+    if (option_texts[option].argument != NULL) {
+        if (differs(options->last[option], value->text)) {
+            options->repeated[option] = option_texts[option].name;
+        }
+        options->last[option] = value->text;
+    }
 #define SWITCH                      true
 #define TEXT(field)                 set_text(value, &options->field)
 #define NUMBER(field, max)          set_number(value, max, &options->field)
@@ -206,14 +217,18 @@ static const char *guess_option(const char *word)
 
 /* --lease is another name for --session. Only for import, which binds no key to a lease, it stays
  * the abbreviation of --lease-ttl that released scripts may use. */
-static void set_lease(struct kvctl_options *options, const char *text, char *error,
-                      size_t error_size)
+static void set_lease(struct kvctl_options *options, const char *text, bool is_repeated,
+                      char *error, size_t error_size)
 {
     const bool imports =
         options->argument_count > 0 && strcmp(options->arguments[0], "import") == 0;
     struct value value = {.text = text};
-    if (!set_option(options, imports ? KVCTL_OPTION_LEASE_TTL : KVCTL_OPTION_SESSION, &value)) {
+    const enum kvctl_option option = imports ? KVCTL_OPTION_LEASE_TTL : KVCTL_OPTION_SESSION;
+    if (!set_option(options, option, &value)) {
         REPORT("--lease takes %s, not '%s'", value.form, text);
+    }
+    if (is_repeated || options->repeated[option] != NULL) {
+        options->repeated[option] = "lease";
     }
 }
 
@@ -227,6 +242,7 @@ static void parse(struct kvctl_options *options, int argc, char *const *argv, ch
     opterr = 0;
     optind = 0; /* makes glibc start anew */
     const char *lease = NULL;
+    bool repeats_lease = false;
     int code;
     while ((code = getopt_long(argc, shadow, letters, longs, NULL)) != -1) {
         const char *last = argv[optind - 1];
@@ -242,6 +258,7 @@ static void parse(struct kvctl_options *options, int argc, char *const *argv, ch
         } else if (code == ':') {
             REPORT("option '%s' needs an argument", last);
         } else if (code == OPTION_LEASE) {
+            repeats_lease |= differs(lease, value.text);
             lease = value.text;
         } else if (!set_option(options, (enum kvctl_option)option_of(code), &value)) {
             REPORT("--%s takes %s, not '%s'", option_texts[option_of(code)].name, value.form,
@@ -253,7 +270,7 @@ static void parse(struct kvctl_options *options, int argc, char *const *argv, ch
         options->arguments[options->argument_count++] = argv[i];
     }
     if (lease != NULL) {
-        set_lease(options, lease, error, error_size);
+        set_lease(options, lease, repeats_lease, error, error_size);
     }
 }
 

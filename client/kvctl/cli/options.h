@@ -193,7 +193,10 @@ enum kvctl_output {
 #define KVCTL_DAYS_MAX 7300
 
 struct kvctl_options {
-    bool given[KVCTL_OPTIONS]; /* the options on the command line */
+    bool given[KVCTL_OPTIONS];       /* the options on the command line */
+    const char *last[KVCTL_OPTIONS]; /* the argument that counts, as it was given */
+    /* If an option was given with different arguments, this is the name of the one that counts. */
+    const char *repeated[KVCTL_OPTIONS];
     enum kvctl_output output;
     enum kvctl_encoding encoding;
     uint64_t timeout_ms;        /* 0: the default of the command */
