@@ -75,11 +75,11 @@ class Container(Case):
         until(lambda: text in output() or process.poll() is not None)
         self.assertIn(text, output())
 
-    def start_container(self):
+    def start_container(self, **environment):
         command = json.loads(CONTAINERFILE.read_text().split("\nCMD ")[1])
         port = free_port()
         words = [re.sub(":(6379|7380)$", ":0", word).replace(":7400", f":{port}") for word in command]
-        process, output = self.launch(*words, KV_CLUSTER="")
+        process, output = self.launch(*words, KV_CLUSTER="", **environment)
         self.await_text(process, output, "\nhttp http://")
         ports = [port, *re.findall(r"^(?:redis|http) .*:(\d+)$", output(), re.M)]
         return process, output, *(f"127.0.0.2:{port}" for port in ports)
@@ -103,6 +103,31 @@ class Container(Case):
         self.assertEqual(kvctl("get", "k", "--endpoints", node, "--identity=kv-cluster/keys/user-admin.pem"), "kept")
         kvctl("cluster", "kill", 1, "--dir=kv-cluster")
         self.assertEqual((process.wait(PATIENCE_S), listens(redis)), (1, False))
+
+    def test_the_environment_gives_the_gateway_its_options(self):
+        pathlib.Path("secret").write_text("pw")
+        for options, events, warns in (("--notify-keyspace-events  Ex\n--paging off\n", b"xE", False), ("--tls-cert a --tls-key b", b"", True)):
+            process, output, _, redis, _ = self.start_container(KVGATE_OPTIONS=options, KV_GATEWAY_PASSWORD_FILE="secret")
+            wire = Wire(redis)
+            self.assertEqual(wire("auth", "gate", "pw"), b"+OK")
+            self.assertEqual(sorted(wire("config", "get", "notify-keyspace-events")[1]), sorted(events))
+            self.assertEqual(("starts without" in output(), "twice" in output()), (warns, False))
+            process.terminate()
+            self.assertEqual(process.wait(PATIENCE_S), 0)
+
+    def test_the_first_password_comes_from_a_file_and_is_never_printed(self):
+        secret, environment = pathlib.Path("secret"), {**os.environ, "KV_GATEWAY_PASSWORD_FILE": "secret"}
+        self.assertIn("cannot read", refusal("kvctl", "cluster", "run", "--dir=kv-cluster", env=environment))
+        for unusable in (b"\n", "sesame".encode("utf-16")):
+            secret.write_bytes(unusable)
+            self.assertIn("must be a password", refusal("kvctl", "cluster", "run", "--dir=kv-cluster", env=environment))
+        for text, warns in (("\ufeffopen sesame\r\n", False), ("open sesame", False), ("other sesame", True)):
+            secret.write_bytes(text.encode())
+            process, output, _, redis, _ = self.start_container(KV_GATEWAY_PASSWORD_FILE="secret")
+            self.assertEqual(Wire(redis)("auth", "gate", "open sesame"), b"+OK")
+            self.assertEqual(("sesame" in output(), "is not used" in output()), (False, warns))
+            process.terminate()
+            self.assertEqual(process.wait(PATIENCE_S), 0)
 
     def test_the_command_starts_after_a_recursive_chmod_and_an_interrupted_keygen(self):
         os.makedirs("kv-cluster/keys")

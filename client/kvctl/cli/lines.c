@@ -3,10 +3,14 @@
 #include "client/kvctl/cli/lines.h"
 
 #include <ctype.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
+#include "client/format/input.h"
+#include "client/kvctl/cli/report.h"
 #include "multicast/base/limits.h"
 
 /* So many blanks in a row either separate words or make a value too large: more change nothing. */
@@ -83,4 +87,29 @@ const char *kvctl_line_doubt(const char *line)
         }
     }
     return NULL;
+}
+
+enum kvctl_exit kvctl_line_read_password(const struct kvctl_options *options, const char *command,
+                                         const char *path, char *room, size_t room_size)
+{
+    FILE *file = fopen(path, "re");
+    if (file == NULL) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE, "%s: cannot read the password file %s: %s",
+                          command, path, strerror(errno));
+    }
+    const bool read = fgets(room, (int)room_size, file) != NULL;
+    (void)fclose(file);
+    const size_t size = read ? strcspn(room, "\r\n") : 0;
+    const size_t mark = format_input_mark(room, size);
+    /* UTF-16 would end at its first NUL, and so give another password. */
+    const bool is_wide =
+        size >= 2 && (memcmp(room, "\xff\xfe", 2) == 0 || memcmp(room, "\xfe\xff", 2) == 0);
+    if (size == mark || size == room_size - 1 || is_wide) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "%s: the first line of %s must be a password of 1 to %zu bytes, in UTF-8",
+                          command, path, room_size - 2);
+    }
+    memmove(room, room + mark, size - mark);
+    room[size - mark] = '\0';
+    return KVCTL_EXIT_OK;
 }

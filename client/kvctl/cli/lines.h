@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* lines: the lines that 'kvctl begin' and the prompt read. Texts are borrowed; one thread only. */
+/* lines: the lines that 'kvctl begin' and the prompt read, and passwords in files. Texts are
+ * borrowed; one thread only. */
 #ifndef CLIENT_KVCTL_CLI_LINES_H
 #define CLIENT_KVCTL_CLI_LINES_H
 
+#include "client/kvctl/cli/options.h"
 #include "multicast/base/bytes.h"
 
 /* Replace *ret with the next line of stdin, without its LF; a NUL follows it. Reading stops as soon
@@ -16,5 +18,10 @@ bool kvctl_lines_remain(void);
 
 /* NULL, or a warning that splitting this line as a shell does may change what was meant. */
 const char *kvctl_line_doubt(const char *line);
+
+/* Read a password, which is the first line of a file, into `room`. A failure has been reported in
+ * the name of `command`. */
+enum kvctl_exit kvctl_line_read_password(const struct kvctl_options *options, const char *command,
+                                         const char *path, char *room, size_t room_size);
 
 #endif

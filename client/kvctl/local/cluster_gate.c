@@ -120,13 +120,18 @@ static void find_user(void *found, const kv_user *user)
 }
 
 /* The file first: cut off in between, the next try makes both anew. */
-static enum kvctl_exit add_user(const struct kvctl_cluster *cluster, kv_client *client)
+static enum kvctl_exit add_user(const struct kvctl_cluster *cluster, kv_client *client,
+                                const char *chosen)
 {
     uint8_t random[PASSWORD_RANDOM_BYTES];
     struct kv_buffer password = {0};
     struct file_error error;
-    arc4random_buf(random, sizeof random);
-    format_encode(KVCTL_ENCODING_HEX, kv_bytes_of(random, sizeof random), &password);
+    if (chosen != NULL) {
+        kv_buffer_append(&password, chosen, strlen(chosen));
+    } else {
+        arc4random_buf(random, sizeof random);
+        format_encode(KVCTL_ENCODING_HEX, kv_bytes_of(random, sizeof random), &password);
+    }
     (void)file_create_directory(kvctl_node_path(&cluster->local, KVCTL_GATE, ""), 0750, NULL);
     const mode_t mask = umask(S_IRWXG | S_IRWXO);
     const bool written =
@@ -144,7 +149,7 @@ static enum kvctl_exit add_user(const struct kvctl_cluster *cluster, kv_client *
                             cluster->command->name, written ? kv_client_error(client) : error.text);
 }
 
-enum kvctl_exit kvctl_gate_secure(struct kvctl_cluster *cluster)
+enum kvctl_exit kvctl_gate_secure(struct kvctl_cluster *cluster, const char *chosen)
 {
     struct kvctl_target target;
     kv_client *client = NULL;
@@ -161,7 +166,7 @@ enum kvctl_exit kvctl_gate_secure(struct kvctl_cluster *cluster)
         code = status != KV_OK
                    ? kvctl_fail_status(cluster->options, client, status, cluster->command->name)
                : found ? code
-                       : add_user(cluster, client);
+                       : add_user(cluster, client, chosen);
     }
     kv_client_close(&client);
     kvctl_target_close(&target);

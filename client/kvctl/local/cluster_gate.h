@@ -17,8 +17,8 @@ void kvctl_gate_stop(const struct kvctl_cluster *cluster);
 
 /* The cluster has been closed: make the user "gate", whose password is in D/gate/password, unless
  * there is one; and start anew a gate that runs, which has served everybody. A failure has been
- * reported. */
-enum kvctl_exit kvctl_gate_secure(struct kvctl_cluster *cluster);
+ * reported. The password is random unless one is `chosen`. */
+enum kvctl_exit kvctl_gate_secure(struct kvctl_cluster *cluster, const char *chosen);
 
 /* kill, pause, resume or restart it, as the command says. A failure has been reported. */
 enum kvctl_exit kvctl_gate_act(struct kvctl_cluster *cluster);

@@ -13,6 +13,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "client/kvctl/cli/lines.h"
 #include "client/kvctl/cli/target.h"
 #include "client/kvctl/local/cluster_gate.h"
 #include "client/kvctl/local/local_commands.h"
@@ -38,13 +39,18 @@
 #define MEMORY_MIB_MIN      256
 #define GATE_MEMORY_MIB_MAX 2112
 
+#define PASSWORD_VARIABLE   "KV_GATEWAY_PASSWORD_FILE"
+#define OPTIONS_VARIABLE    "KVGATE_OPTIONS"
+
 enum { ADDRESS_NODE, ADDRESS_REDIS, ADDRESS_HTTP, ADDRESSES };
 
 struct run {
     struct kvctl_cluster *cluster;
     const char *const *addresses;
-    pid_t children[NODE + 1]; /* by KVCTL_GATE and NODE; 0: none */
-    int lock;                 /* -1: none */
+    pid_t children[NODE + 1];      /* by KVCTL_GATE and NODE; 0: none */
+    int lock;                      /* -1: none */
+    const char *gate_options;      /* "": none */
+    char password[TEXT_BYTES_MAX]; /* that was chosen for the user gate; "": none */
 };
 
 static enum kvctl_exit fail(const struct run *run, const char *what, const char *why)
@@ -199,16 +205,33 @@ static enum kvctl_exit start_node(struct run *run)
                : fail(run, "kvd did not start", "see its messages above");
 }
 
+static enum kvctl_exit read_password(struct run *run)
+{
+    const char *path = getenv(PASSWORD_VARIABLE);
+    return path == NULL || path[0] == '\0'
+               ? KVCTL_EXIT_OK
+               : kvctl_line_read_password(run->cluster->options, "cluster run", path, run->password,
+                                          sizeof run->password);
+}
+
 static enum kvctl_exit ensure_user(const struct run *run)
 {
+    const char *chosen = run->password[0] == '\0' ? NULL : run->password;
     const struct file_path file = path_of(run, "gate/password");
     struct kv_buffer password = {0};
     uint64_t stamp = 0;
     (void)file_has_changed(file.text, &stamp);
-    const enum kvctl_exit code = kvctl_gate_secure(run->cluster);
-    if (code == KVCTL_EXIT_OK && file_has_changed(file.text, &stamp) &&
-        file_load(NULL, file.text, TEXT_BYTES_MAX, &password, NULL) == STATUS_OK) {
+    const enum kvctl_exit code = kvctl_gate_secure(run->cluster, chosen);
+    const bool is_stored = file_load(NULL, file.text, TEXT_BYTES_MAX, &password, NULL) == STATUS_OK;
+    if (code == KVCTL_EXIT_OK && is_stored && chosen == NULL &&
+        file_has_changed(file.text, &stamp)) {
         printf("user gate, password %.*s\n", (int)password.size, (const char *)password.data);
+    }
+    if (code == KVCTL_EXIT_OK && chosen != NULL &&
+        !(is_stored && kv_slice_equal(kv_buffer_slice(&password), kv_slice_of_text(chosen)))) {
+        kvctl_warn(run->cluster->options,
+                   "cluster run: " PASSWORD_VARIABLE " is not used, because the user gate has a "
+                   "password already; to use it, run 'kvctl user remove gate' and restart");
     }
     if (code == KVCTL_EXIT_OK && access(file.text, F_OK) == 0) {
         printf("password file: %s\n", file.text);
@@ -223,25 +246,56 @@ static enum kvctl_exit ensure_user(const struct run *run)
     return kvctl_flush(run->cluster->options, code);
 }
 
+static void add_word(struct kv_buffer *words, const char *word)
+{
+    kv_buffer_append(words, (const void *)&word, sizeof word);
+}
+
+/* kvgate itself does not read the variable, which its systemd unit expands. The words of the
+ * variable come first, so that they cannot change the cluster or the addresses. */
 static enum kvctl_exit start_gateway(struct run *run)
 {
     const struct file_path addresses = path_of(run, "gate/addresses");
+    const char *const own[] = {"--cluster",
+                               run->cluster->local.directory,
+                               "--plaintext",
+                               "--redis",
+                               run->addresses[ADDRESS_REDIS],
+                               "--http",
+                               run->addresses[ADDRESS_HTTP],
+                               "--addresses",
+                               addresses.text,
+                               NULL};
     struct file_path program;
-    const char *const words[] = {program.text,
-                                 "--cluster",
-                                 run->cluster->local.directory,
-                                 "--plaintext",
-                                 "--paging=on",
-                                 "--redis",
-                                 run->addresses[ADDRESS_REDIS],
-                                 "--http",
-                                 run->addresses[ADDRESS_HTTP],
-                                 "--addresses",
-                                 addresses.text,
-                                 NULL};
-    return kvctl_gate_find(&program)
-               ? spawn(run, KVCTL_GATE, words)
-               : fail(run, "there is no kvgate next to kvctl", "install kv-server");
+    struct kv_buffer words = {0}, text = {0};
+    if (!kvctl_gate_find(&program)) {
+        return fail(run, "there is no kvgate next to kvctl", "install kv-server");
+    }
+    add_word(&words, program.text);
+    if (strstr(run->gate_options, "--pa") == NULL) {
+        add_word(&words, "--paging=on");
+    }
+    kv_buffer_append(&text, run->gate_options, strlen(run->gate_options) + 1);
+    for (char *rest = (char *)text.data, *word; (word = strsep(&rest, " \t\r\n")) != NULL;) {
+        if (word[0] != '\0') {
+            add_word(&words, word);
+        }
+    }
+    kv_buffer_append(&words, (const void *)own, sizeof own);
+    const enum kvctl_exit code = spawn(run, KVCTL_GATE, (const char *const *)words.data);
+    kv_buffer_close(&words);
+    kv_buffer_close(&text);
+    return code;
+}
+
+/* Earlier versions ignored the variable, so a container with an unusable one must still start. */
+static enum kvctl_exit start_without_options(struct run *run)
+{
+    kvctl_warn(run->cluster->options,
+               "cluster run: kvgate refuses " OPTIONS_VARIABLE
+               " (see its message above), so it starts without any of those options");
+    run->gate_options = "";
+    return start_gateway(run);
 }
 
 /* The kernel ends a process with SIGKILL when its cgroup is out of memory. */
@@ -264,7 +318,8 @@ static enum kvctl_exit fail_for_child(const struct run *run, const char *what, i
 /* It waits for any child, because process 1 inherits orphans. */
 static enum kvctl_exit supervise(struct run *run)
 {
-    while (!kvctl_interrupted()) {
+    enum kvctl_exit code = KVCTL_EXIT_OK;
+    while (code == KVCTL_EXIT_OK && !kvctl_interrupted()) {
         int status = 0;
         const pid_t pid = waitpid(-1, &status, WNOHANG);
         if (pid <= 0) {
@@ -272,10 +327,16 @@ static enum kvctl_exit supervise(struct run *run)
         } else if (pid == run->children[NODE] || pid == run->children[KVCTL_GATE]) {
             const bool is_node = pid == run->children[NODE];
             run->children[is_node ? NODE : KVCTL_GATE] = 0;
-            return fail_for_child(run, is_node ? "kvd has exited" : "kvgate has exited", status);
+            const bool refuses_options = !is_node && run->gate_options[0] != '\0' &&
+                                         WIFEXITED(status) &&
+                                         WEXITSTATUS(status) == KVCTL_EXIT_USAGE;
+            code =
+                refuses_options
+                    ? start_without_options(run)
+                    : fail_for_child(run, is_node ? "kvd has exited" : "kvgate has exited", status);
         }
     }
-    return KVCTL_EXIT_OK;
+    return code;
 }
 
 static void stop(pid_t child)
@@ -296,12 +357,15 @@ enum kvctl_exit kvctl_run_cluster_run(const struct kvctl_command *command,
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
                           "cluster run: give three addresses (node, Redis and HTTP), or none");
     }
+    const char *gate_options = getenv(OPTIONS_VARIABLE);
     struct run run = {.cluster = kvctl_cluster_new(command, options),
                       .addresses = arguments.count == 0 ? defaults : arguments.words,
-                      .lock = -1};
+                      .lock = -1,
+                      .gate_options = gate_options == NULL ? "" : gate_options};
     maybe_warn_of_memory(options);
     enum kvctl_exit code = kvctl_cluster_open(run.cluster, /* required */ false);
     code = code == KVCTL_EXIT_OK ? kvctl_cluster_find_kvd(run.cluster) : code;
+    code = code == KVCTL_EXIT_OK ? read_password(&run) : code;
     code = code == KVCTL_EXIT_OK ? claim_directory(&run) : code;
     code = code == KVCTL_EXIT_OK ? write_cluster_file(&run) : code;
     code = code == KVCTL_EXIT_OK ? make_certificates(&run) : code;

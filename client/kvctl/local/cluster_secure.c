@@ -188,7 +188,7 @@ enum kvctl_exit kvctl_cluster_secure(struct kvctl_cluster *cluster)
                ? say(cluster, NODE_SECURITY_KEYS)
                : code;
     code = code == KVCTL_EXIT_OK ? await_all(cluster, NODE_SECURITY_KEYS) : code;
-    return code == KVCTL_EXIT_OK ? kvctl_gate_secure(cluster) : code;
+    return code == KVCTL_EXIT_OK ? kvctl_gate_secure(cluster, NULL) : code;
 }
 
 enum kvctl_exit kvctl_run_cluster_secure(const struct kvctl_command *command,

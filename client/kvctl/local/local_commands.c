@@ -30,7 +30,9 @@ static const struct kvctl_command commands[] = {
      "This is the command of the container image. The arguments are the addresses to listen on; "
      "the defaults are ports 7400, 6379 and 7380 of 127.0.0.1. The node requires mutual TLS. The "
      "gateway has no TLS, and requires a login: the first start prints the password of the user "
-     "'gate'. SIGTERM stops both. If one exits, the other is stopped, and the exit code is 1.\n"
+     "'gate', or takes it from the file that $KV_GATEWAY_PASSWORD_FILE names. $KVD_OPTIONS and "
+     "$KVGATE_OPTIONS hold further options for the two programs. "
+     "SIGTERM stops both. If one exits, the other is stopped, and the exit code is 1.\n"
      "\n"
      "  kvctl cluster run --dir /var/lib/kv 0.0.0.0:7400 0.0.0.0:6379 0.0.0.0:7380\n"},
     {"ready", "[HOST:PORT]", 0, 1, KVCTL_SET(KVCTL_WITH(DIR), KVCTL_WITH(TIMEOUT)), 0,

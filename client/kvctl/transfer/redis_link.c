@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "client/format/input.h"
+#include "client/kvctl/cli/lines.h"
 #include "client/kvctl/cli/target.h"
 #include "client/kvctl/transfer/import_redis.h"
 #include "multicast/file/file.h"
@@ -95,23 +96,8 @@ static void hide_login(const char *url)
 static enum kvctl_exit read_password(const struct kvctl_options *options, const char *path,
                                      struct redis_end *end)
 {
-    FILE *file = fopen(path, "re");
-    if (file == NULL) {
-        return kvctl_fail(options, KVCTL_EXIT_USAGE, "import: cannot read the password file %s: %s",
-                          path, strerror(errno));
-    }
-    const bool read = fgets(end->secret, sizeof end->secret, file) != NULL;
-    (void)fclose(file);
-    const size_t size = read ? strcspn(end->secret, "\r\n") : 0;
-    const size_t mark = format_input_mark(end->secret, size);
-    if (size == mark || size == sizeof end->secret - 1) {
-        return kvctl_fail(options, KVCTL_EXIT_USAGE,
-                          "import: the first line of %s must be a password of 1 to %zu bytes", path,
-                          sizeof end->secret - 2);
-    }
-    end->secret[size] = '\0';
-    end->password = end->secret + mark;
-    return KVCTL_EXIT_OK;
+    end->password = end->secret;
+    return kvctl_line_read_password(options, "import", path, end->secret, sizeof end->secret);
 }
 
 /* In redis://WORD@HOST the word is the password, unless that comes from somewhere else. */
