@@ -359,6 +359,23 @@ long long health_outvoted(const kv_cluster_status *status, uint32_t place)
     return sum;
 }
 
+uint32_t health_format(const kv_cluster_status *status, uint32_t place, uint32_t group)
+{
+    char name[sizeof "format.4294967295"];
+    (void)snprintf(name, sizeof name, "format.%u", group);
+    return (uint32_t)number_noted(status, place, name);
+}
+
+/* Formats 1 and 3 lack the padding with which LMDB takes every write. */
+uint32_t health_old_formats(const kv_cluster_status *status, uint32_t place)
+{
+    uint32_t count = 0;
+    for (uint32_t group = 0; group < KV_GROUPS_MAX; group++) {
+        count += health_format(status, place, group) % 2;
+    }
+    return kv_cluster_status_level(status) >= WIRE_LEVEL_PADDED ? count : 0;
+}
+
 static void judge_expiry(struct health *health, const char *whose, int64_t ends_s,
                          const char *advice)
 {

@@ -63,6 +63,12 @@ json_t *health_backup_json(const kv_cluster_status *status);
 bool health_backup_is_old(uint64_t backup_us);
 struct health_text health_backup_text(uint64_t backup_us);
 
+/* Return the format of a group's checkpoint at the node at this place in the status; 0: unknown. */
+uint32_t health_format(const kv_cluster_status *status, uint32_t place, uint32_t group);
+
+/* Count that node's checkpoints which a compaction would give a newer format. */
+uint32_t health_old_formats(const kv_cluster_status *status, uint32_t place);
+
 /* The row of a finding. */
 enum problem health_kind(const json_t *finding);
 

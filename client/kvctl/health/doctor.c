@@ -325,6 +325,27 @@ static void list_resources(struct doctor *doctor)
     }
 }
 
+static void list_formats(struct doctor *doctor)
+{
+    const kv_cluster_status *status = doctor->survey->status;
+    for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
+        const uint32_t node = kv_cluster_status_node(status, i).node;
+        const uint32_t old = health_old_formats(status, i);
+        if (old > 0) {
+            json_array_append_new(
+                doctor->findings,
+                json_pack("{ss ss so so}", "verdict", "note", "check", "formats", "finding",
+                          json_sprintf("node %u has checkpoint files in an old format (%u); a "
+                                       "write may make it copy one at any time",
+                                       node, old),
+                          "advice",
+                          json_sprintf("run 'kvctl compact %u' at a quiet time; it needs as much "
+                                       "free disk space as the largest file has",
+                                       node)));
+        }
+    }
+}
+
 static void list_backup(struct doctor *doctor)
 {
     const uint64_t backup_us = health_backup_us(doctor->survey->status);
@@ -439,6 +460,7 @@ enum kvctl_exit kvctl_doctor(struct kvctl_inspect *inspect)
     check_health(&doctor, inspect->target.config, kv_client_key_ends(inspect->client));
     check_answers(&doctor);
     check_nodes(&doctor);
+    list_formats(&doctor);
     list_backup(&doctor);
     list_resources(&doctor);
     list_links(&doctor);

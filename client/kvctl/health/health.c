@@ -134,6 +134,20 @@ static json_t *node_json(kv_node_status node)
     return json;
 }
 
+/* The fields are the numbers of the groups. */
+static json_t *formats_json(const kv_cluster_status *status, uint32_t place)
+{
+    json_t *json = json_object();
+    for (uint32_t group = 0; group < KV_GROUPS_MAX; group++) {
+        char name[sizeof "4294967295"];
+        (void)snprintf(name, sizeof name, "%u", group);
+        if (health_format(status, place, group) != 0) {
+            set_number(json, name, health_format(status, place, group));
+        }
+    }
+    return json;
+}
+
 json_t *kvctl_health_json(const kv_cluster_status *status, const struct health *health)
 {
     const char *name = kv_cluster_status_name(status);
@@ -169,6 +183,7 @@ json_t *kvctl_health_json(const kv_cluster_status *status, const struct health *
             json_object_set_new(node, "zone", json_string(zone));
         }
         kvctl_health_calls_json(status, i, node);
+        json_object_set_new(node, "checkpoint_formats", formats_json(status, i));
         json_array_append_new(nodes, node);
     }
     for (uint32_t group = 0; group < health->group_count; group++) {

@@ -2,6 +2,7 @@
 /* upgrade: the last step of one. Nodes that $KV_LEVEL_MAX holds back are released; the oracle's
  * leader raises the level as it always does. */
 #include "client/kvctl/health/inspect.h"
+#include "client/survey/health.h"
 
 /* The level rises within two rounds of HELLO, unless a group has no leader. */
 #define RISE_MS 30000
@@ -43,6 +44,20 @@ static enum kvctl_exit raise_to(struct kvctl_inspect *inspect, uint32_t level)
     return code;
 }
 
+static void tell_old_formats(const struct kvctl_inspect *inspect)
+{
+    uint32_t old = 0;
+    for (uint32_t i = 0; i < kv_cluster_status_nodes(inspect->survey.status); i++) {
+        old += health_old_formats(inspect->survey.status, i);
+    }
+    if (old > 0) {
+        (void)fflush(stdout);
+        kvctl_note(inspect->options,
+                   "note: some checkpoint files keep an old format until they are copied; run "
+                   "'kvctl compact' at a quiet time (docs/operations/upgrade.md)");
+    }
+}
+
 enum kvctl_exit kvctl_upgrade(struct kvctl_inspect *inspect)
 {
     const bool dry = kvctl_given(inspect->options, KVCTL_OPTION_DRY_RUN);
@@ -60,6 +75,9 @@ enum kvctl_exit kvctl_upgrade(struct kvctl_inspect *inspect)
         printf("the feature level is already %u\n", to);
     } else if (code == KVCTL_EXIT_OK) {
         printf("the feature level %s from %u to %u\n", dry ? "would rise" : "has risen", from, to);
+    }
+    if (code == KVCTL_EXIT_OK) {
+        tell_old_formats(inspect);
     }
     return code;
 }

@@ -20,7 +20,8 @@ static const char *const formats[] = {"text", "logfmt", "json", NULL};
 static const char *const levels[] = {"error", "warn", "info", "debug", NULL};
 
 static struct {
-    uint32_t format, level, node;
+    uint32_t format, node;
+    _Atomic uint32_t level; /* an admin may change it while another thread logs */
 } logger = {.level = NODE_INFO};
 
 static bool choose(const char *const *words, const char *word, uint32_t *ret)
@@ -41,7 +42,10 @@ bool monitor_log_set_format(const char *word)
 
 bool monitor_log_set_level(const char *word)
 {
-    return choose(levels, word, &logger.level);
+    uint32_t level = logger.level;
+    const bool is_known = choose(levels, word, &level);
+    logger.level = level;
+    return is_known;
 }
 
 void monitor_log_set_node(uint32_t node)

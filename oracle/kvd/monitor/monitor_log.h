@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* monitor_log: the log of the process, on stderr; an event is one line, whatever it quotes.
  *
- * Threads. The node's. A line that cannot be written is lost. */
+ * Threads. Any thread may log, and the node's does the rest. A line that cannot be written is
+ * lost. */
 #ifndef ORACLE_MONITOR_MONITOR_LOG_H
 #define ORACLE_MONITOR_MONITOR_LOG_H
 

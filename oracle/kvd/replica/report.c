@@ -6,6 +6,7 @@
 #include "multicast/base/problem.h"
 #include "oracle/kvd/replica/application_internal.h"
 #include "oracle/kvd/replica/obstacle.h"
+#include "oracle/kvd/replica/state.h"
 #include "partition/placement/placement_splits.h"
 
 /* One note has the targets of this many buckets. kvctl relies on the number. */
@@ -62,6 +63,10 @@ static void note_splits(const struct machine *oracle, struct kv_buffer *ret)
 void application_notes(void *state, const struct order_silence *silence, struct kv_buffer *ret)
 {
     struct application *application = state;
+    if (state_format(application->checkpoints) != 0) {
+        node_note(ret, "format.%u=%u", (unsigned)application->group.value,
+                  state_format(application->checkpoints));
+    }
     obstacle_note(application->engine, application->group, ret);
     obstacle_note_silence(application->engine, application->group, silence, &application->command,
                           ret);

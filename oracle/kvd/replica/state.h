@@ -62,6 +62,13 @@ enum status state_dump(struct state *state, const char *path, uint64_t *ret_byte
 enum status state_prepare(struct state *state, const struct state_image_source *source);
 enum status state_adopt(struct state *state, struct kv_buffer *ret_mark); /* and sweep */
 
+/* Return the format of the last checkpoint's file, from 1 to 4; 0: nothing has been written. */
+uint32_t state_format(const struct state *state);
+
+/* Choose where all states of this process log their copies, before any is opened. The function is
+ * called on the thread that writes. */
+void state_log_to(void (*log)(const char *line));
+
 /* Append to the mark of the frozen state, before it is written. */
 void state_extend_mark(struct state *state, kv_slice more);
 
