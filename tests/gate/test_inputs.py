@@ -236,6 +236,33 @@ class Inputs(Case):
                     path.write_bytes(gzip.compress(data) if name.endswith(".gz") else data)
                     self.check("", ["import", path], rows, None)
 
+    def test_a_backslash_escapes_a_single_quote_only_where_the_value_goes_on(self):
+        values = {r"'we\'re open'": "we're open", r"'C:\shop\'": "C:\\shop\\", r"'C:\shop\' # it's here": "C:\\shop\\",
+                  r"'\'a\' \\ \n \'b\'' # note": r"'a' \\ \n 'b'", "'say \\'hi\\'\nX=1'": "say 'hi'\nX=1", r"'\\'": r"\\"}
+        for order in (list(values), list(values)[::-1]):
+            text = "".join(f"K{i}={written}\n" for i, written in enumerate(order))
+            self.check(text, ["import", "-", "--format=env"], {f"K{i}": values[written] for i, written in enumerate(order)}, None)
+        for rest in ("1", "'1'"):
+            self.check(f"A='C:\\' x\nB={rest}", ["import", "-", "--format=env"], {"B": "1"}, "line 1: text follows a closing quote", 1)
+        self.check("A=`x`", ["import", "-", "--format=env"], {"A": "`x`"}, "backticks")
+
+    def test_the_wrapper_of_another_program_is_named(self):
+        for field, data in [
+            ("node", {"action": "get", "node": {"dir": True, "nodes": [{"key": "/web/port", "value": "8080"}]}}),
+            ("data", {"lease_id": "", "data": {"data": {"port": "8080"}, "metadata": {"version": 1}}}),
+            ("data", {"apiVersion": "v1", "kind": "ConfigMap", "data": {"port": "8080"}}),
+            ("Parameter", {"Parameter": {"Name": "port", "Value": "8080"}}),
+            ("SecretString", {"Name": "web", "SecretString": '{"port":"8080"}'}),
+            ("port", {"port": {"sensitive": False, "type": "number", "value": 8080}}),
+            ("spec", {"spec": {"env": [{"name": "port", "Value": "8080"}]}}),
+            (None, {"data": "text", "db": {"hosts": ["value", "b"], "note": '"value": 1'}}),
+        ]:
+            with self.subTest(data):
+                text = json.dumps(data, separators=(",", " : "))
+                rows = {key: value if isinstance(value, str) else json.dumps(value, separators=(",", " : ")) for key, value in data.items()}
+                self.check(text, ["import", "-"], rows, field and f"'{field}' seems to wrap")
+                self.check(text, ["import", "-", "--format=object"], rows, None)
+
     def test_a_table_with_env_in_its_name_gets_the_advice_for_tables(self):
         path = pathlib.Path(self.work, "prod.env.csv")
         path.write_text("id,name\n1,Al\n")

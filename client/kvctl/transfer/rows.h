@@ -106,7 +106,9 @@ enum rows_doubt {
     ROWS_DOUBT_TITLE,
     ROWS_DOUBT_CHARSET,
     ROWS_DOUBT_TYPED_VALUE,
+    ROWS_DOUBT_WRAPPER,
     ROWS_DOUBT_VARIABLE,
+    ROWS_DOUBT_BACKTICKS,
     ROWS_DOUBT_SETTINGS,
     ROWS_DOUBTS
 };
@@ -239,6 +241,9 @@ uint32_t rows_check_ignored(struct rows *rows, kv_slice name);
 
 /* The same, and warn once for each kind if this value of the present row has such a meaning. */
 void rows_check_ignored_value(struct rows *rows, kv_slice name, kv_slice value);
+
+/* Warn once if this field of the file's one JSON object seems to wrap the data. */
+void rows_check_wrapper(struct rows *rows, kv_slice name, kv_slice value);
 
 /* Take the text of ttl, expiry date or lease into the row. Returns ROWS_ROW or ROWS_BAD_ROW. */
 enum rows_found rows_take_life(struct rows *rows, enum rows_column column, kv_slice text);

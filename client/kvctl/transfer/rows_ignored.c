@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* rows_ignored: fields and columns that the import does not use, but that other stores give a
- * meaning. The row is stored without them, and the first one of each kind gets a warning. */
+ * meaning. The row is stored without them, and the first one of each kind gets a warning. So
+ * does a field in which another program has wrapped its data. */
 #include "client/kvctl/transfer/rows_csv.h"
 
 #include <ctype.h>
@@ -108,5 +109,43 @@ void rows_check_ignored_value(struct rows *rows, kv_slice name, kv_slice value)
                       csv_show_line(name).text, csv_show_line(value).text, rows->row.line,
                       kinds[kind].effect);
         }
+    }
+}
+
+/* A quote within a JSON string has a backslash before it, so this finds only names of fields. */
+static bool has_value_field(kv_slice json)
+{
+    const size_t size = strlen("\"value\"");
+    for (size_t i = 0; i + size < json.size; i++) {
+        if (json.data[i] == '"' && rows_is_named(kv_slice_of(json.data + i, size), "\"value\"")) {
+            size_t next = i + size;
+            while (next + 1 < json.size && isspace(json.data[next])) {
+                next++;
+            }
+            if (json.data[next] == ':') {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+void rows_check_wrapper(struct rows *rows, kv_slice name, kv_slice value)
+{
+    static const char wrappers[] =
+        " data stringdata binarydata result results response body payload node nodes item items "
+        "entries records rows hits values keys kv kvs variables parameter parameters secrets "
+        "secretstring ";
+    const struct word word = word_of(name);
+    const bool is_nested = value.data[0] == '{' || value.data[0] == '[';
+    const bool is_quoted_object = value.size > 2 && memcmp(value.data, "\"{", 2) == 0;
+    if (!rows->told[ROWS_DOUBT_WRAPPER] &&
+        (has(wrappers, &word) ? is_nested || is_quoted_object
+                              : is_nested && has_value_field(value))) {
+        rows_warn_once(
+            rows, ROWS_DOUBT_WRAPPER,
+            "the field '%s' seems to wrap another program's data, but is stored whole as "
+            "one key; extract the keys and values with jq, or confirm this with --format object",
+            csv_show_line(name).text);
     }
 }

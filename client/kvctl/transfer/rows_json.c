@@ -519,6 +519,9 @@ static enum rows_found next_field(struct rows *rows)
         return rows_say(rows, ROWS_BAD_ROW, "its value is null; write \"\" for an empty one");
     }
     check_typed_value(rows, value);
+    if (!rows_has_format(rows, "object") && !rows->told[ROWS_DOUBT_TYPED_VALUE]) {
+        rows_check_wrapper(rows, name, value);
+    }
     const enum rows_found found =
         take_part(rows, ROWS_COLUMN_KEY, kv_slice_of(name.data - 1, name.size + 2));
     return found == ROWS_ROW ? take_part(rows, ROWS_COLUMN_VALUE, value) : found;

@@ -133,12 +133,19 @@ static void take_bare(struct rows *rows, kv_slice rest)
     }
     const kv_slice value = trim_end(skip_blanks(kv_slice_of(rest.data, size)));
     check_expansion(rows, value);
+    if (starts(value, "`")) {
+        rows_warn_once(
+            rows, ROWS_DOUBT_BACKTICKS,
+            "line %" PRIu64
+            " is stored with its backticks; if they are meant as quotes, use double quotes",
+            rows->row.line);
+    }
     kv_buffer_append(&rows->row.value, value.data, value.size);
 }
 
 /* The text begins with the opening quote. Returns the size up to and with the closing one; 0: the
- * text does not have it. */
-static size_t take_quoted(kv_slice text, struct kv_buffer *ret)
+ * text does not have it. Single quotes have the escape \' only if `escapes_quote`. */
+static size_t take_quoted(kv_slice text, bool escapes_quote, struct kv_buffer *ret)
 {
     static const char escapes[] = "nrt\"\\$`", meanings[] = "\n\r\t\"\\$`";
     const uint8_t quote = text.data[0];
@@ -151,6 +158,9 @@ static size_t take_quoted(kv_slice text, struct kv_buffer *ret)
         if (quote == '"' && byte == '\\' && is_one_of(next, escapes)) {
             append_byte(ret, (uint8_t)meanings[strchr(escapes, next) - escapes]);
             i++;
+        } else if (escapes_quote && byte == '\\' && is_one_of(next, "'\\")) {
+            kv_buffer_append(ret, next == quote ? "'" : "\\\\", next == quote ? 1 : 2);
+            i++;
         } else if (byte != '\r' || next != '\n') {
             append_byte(ret, byte);
         }
@@ -158,10 +168,33 @@ static size_t take_quoted(kv_slice text, struct kv_buffer *ret)
     return 0;
 }
 
+static bool ends_value(kv_slice after)
+{
+    return first_line(after).size == 0 || starts(first_line(after), "#");
+}
+
+/* A shell ends 'C:\shop\' at its second quote, but Compose and the dotenv libraries read on in
+ * 'we\'re open'. Their reading is taken only where the shell's leaves text over and theirs does not.
+ * Returns as take_quoted does. */
+static size_t take_either_way(const struct rows *rows, kv_slice text, struct kv_buffer *ret)
+{
+    const size_t size = take_quoted(text, /* escapes_quote */ false, ret);
+    if (size == 0 || text.data[0] != '\'' || text.data[size - 2] != '\\' ||
+        ends_value(rows_after(text, size))) {
+        return size;
+    }
+    kv_buffer_clear(ret);
+    const size_t longer = take_quoted(text, /* escapes_quote */ true, ret);
+    if (longer == 0) {
+        return rows->ended ? size : 0;
+    }
+    return ends_value(rows_after(text, longer)) ? longer : size;
+}
+
 /* The text begins with the opening quote, and goes on to the end of what has been read. */
 static enum rows_found take_quoted_row(struct rows *rows, kv_slice text)
 {
-    const size_t size = take_quoted(text, &rows->row.value);
+    const size_t size = take_either_way(rows, text, &rows->row.value);
     if (size == 0 && rows->ended) {
         return rows_say(rows, ROWS_BAD_FILE, "a quote is not closed");
     }
@@ -170,7 +203,7 @@ static enum rows_found take_quoted_row(struct rows *rows, kv_slice text)
         return ROWS_INCOMPLETE;
     }
     rows_pass(rows, rows_rest(rows).size - after.size + csv_line_size(after));
-    if (first_line(after).size > 0 && !starts(first_line(after), "#")) {
+    if (!ends_value(after)) {
         return rows_say(rows, ROWS_BAD_ROW,
                         "text follows a closing quote; put the whole value in double quotes, and "
                         "write one within it as \\\"");
@@ -419,7 +452,7 @@ static size_t setting_size(kv_slice text, kv_slice value)
     kv_slice rest = text;
     if (starts(value, "\"'")) {
         const kv_slice quoted = text_from(text, value.data);
-        rest = rows_after(quoted, take_quoted(quoted, &unused));
+        rest = rows_after(quoted, take_quoted(quoted, /* escapes_quote */ false, &unused));
     }
     kv_buffer_close(&unused);
     while (is_continued(first_line(rest)) && csv_line_size(rest) < rest.size) {
