@@ -572,8 +572,7 @@ static void judge_backup(const kv_cluster_status *status, struct health *health)
 {
     const uint64_t backup_us = health_backup_us(status);
     if (backup_us != 0 && health_backup_is_old(backup_us)) {
-        find(health, PROBLEM_BACKUP_OLD,
-             "%s; if backups are scheduled, they have failed or stopped, so read that job's log",
+        find(health, PROBLEM_BACKUP_OLD, "%s; " HEALTH_BACKUP_ADVICE,
              health_backup_text(backup_us).text);
     }
 }

@@ -59,6 +59,9 @@ void health_judge_replicas(const kv_cluster_status *status, struct health *healt
 uint64_t health_backup_us(const kv_cluster_status *status);
 json_t *health_backup_json(const kv_cluster_status *status);
 
+#define HEALTH_BACKUP_ADVICE                                                                       \
+    "if backups are scheduled, they have failed or stopped, so read that job's log"
+
 /* Of a time that is not 0, by this machine's clock. */
 bool health_backup_is_old(uint64_t backup_us);
 struct health_text health_backup_text(uint64_t backup_us);

@@ -54,3 +54,9 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Clients will refuse {{ $labels.job }} within 14 days. Run kvctl service deploy, and check tend."
+      - alert: KvBftBackupOld
+        expr: time() - max by (job) (kv_bft_last_backup_timestamp_seconds > 0) > 2 * 86400
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last backup of {{ $labels.job }} is over two days old. Read the log of the backup job, and check tend."

@@ -14,7 +14,7 @@ kv_program(kvd-liar kvd_liar.c LIBS kv_bft_store -Wl,--wrap=link_send,--wrap=eng
   -Wl,--wrap=replica_maybe_propose,--wrap=replica_maybe_vote,--wrap=bft_vote_pack,--wrap=bft_store_plan)
 
 # SCRIPT or SCRIPT.ARGUMENT. Services have TLS.
-set(quick addresses clients distant features.process liars.machine liars.process life.crash life.process operator)
+set(quick addresses backup_age clients distant features.process liars.machine liars.process life.crash life.process operator)
 set(long certificates.crash certificates.process crashes features.machine life.machine images interrupted.crash interrupted.process kills units lists procedures shared)
 foreach(test ${quick} ${long})
   string(REPLACE . ";" words ${test})
@@ -28,4 +28,4 @@ foreach(test ${quick} ${long})
   endif()
 endforeach()
 kv_label(slow system.service.features.process system.service.liars.machine system.service.liars.process
-  system.service.life.crash)
+  system.service.life.crash system.service.backup_age)

@@ -1,4 +1,4 @@
-# For promtool: all nine alerts fire for a service in trouble, and none for a healthy one.
+# For promtool: all alerts fire for a service in trouble, and none for a healthy one.
 rule_files: [../../docs/examples/service-alerts.yml]
 tests:
   - interval: 1m
@@ -35,3 +35,13 @@ tests:
       - expr: count by (job) (ALERTS{alertstate="firing"})
         eval_time: 20m
         exp_samples: [{labels: '{job="kv-bft-ill"}', value: 9}]
+  - interval: 5m
+    input_series:
+      - {series: 'kv_bft_last_backup_timestamp_seconds{job="kv-bft-never",instance="a"}', values: 0x600}
+      - {series: 'kv_bft_last_backup_timestamp_seconds{job="kv-bft-healthy",instance="a"}', values: 1+300x600}
+      - {series: 'kv_bft_last_backup_timestamp_seconds{job="kv-bft-healthy",instance="b"}', values: 1x600}
+      - {series: 'kv_bft_last_backup_timestamp_seconds{job="kv-bft-ill",instance="a"}', values: 1x600}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertstate="firing"})
+        eval_time: 49h
+        exp_samples: [{labels: '{job="kv-bft-ill"}', value: 1}]

@@ -49,9 +49,14 @@ if [ -n "$shim" ]; then
     await 30 status_is ".last_backup_us > $time_us and .last_backup_us / 1e6 < now + 60"
 fi
 
-say "a restored cluster starts without one"
-expect 0 kvctl backup "$work/last"
+say "a restored cluster counts from the backup that it came from, until it has one of its own"
+time_us="$(kvctl backup "$work/last" -o json | strict_jq -r .timestamp)"
 expect 0 kvctl cluster destroy -q
 expect 0 kvctl restore "$work/last" --dir "$KV_CLUSTER" --timeout 60s
-expect 0 last_is null
+await 30 last_is "$time_us"
+expect 0 kvctl cluster stop
+start
+await 60 has_metric
+[ -z "$shim" ] || expect_soon 0 "21 days ago; if backups are scheduled" later status
+await 30 last_is "$(back_up own)"
 done_

@@ -46,7 +46,8 @@ gateway_metrics() { metrics "$gateway"; }
 bft_metrics() {
     heading metric type meaning
     printf '#include "multicast/bft/replica/replica.h"\n#define X(name, type, text) @| `name` | type | text |\n%s\n' \
-        'X(ready, gauge, "1 if /readyz succeeds.") REPLICA_FIGURE_MAP(X)' | cc -E -P -D_GNU_SOURCE -I"$root" -x c - | tr '@' '\n' |
+        'X(ready, gauge, "1 if /readyz succeeds.") REPLICA_FIGURE_MAP(X)
+        X(last_backup_timestamp_seconds, gauge, "Time of the last backup, as tend reports it; 0: none.")' | cc -E -P -D_GNU_SOURCE -I"$root" -x c - | tr '@' '\n' |
         sed -n 's/"//g; s/ *$//; s/_microseconds_/_seconds_/; s/^| `/&kv_bft_/p' | LC_ALL=C sort
 }
 has_all_metrics() { [[ "$(node_metrics)" == *'seconds` | histogram | command, phase'*kv_group_keys* ]]; }

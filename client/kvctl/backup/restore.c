@@ -15,6 +15,7 @@
 #include "client/kvctl/cli/progress.h"
 #include "client/kvctl/cli/target.h"
 #include "client/kvctl/service/service_backup.h"
+#include "client/lib/kv_backup.h"
 #include "partition/backup/backup_chain.h"
 
 static enum kvctl_exit find_source(struct kvctl_backup_input *source, const char *word)
@@ -59,6 +60,12 @@ static enum kvctl_exit load_signed(struct kvctl_cluster *cluster)
     code = why == NULL ? code
                        : kvctl_fail(options, KVCTL_EXIT_UNAVAILABLE,
                                     "restore: loading the backup has failed: %s", why);
+    const struct service_backup *backup = cluster->load_context;
+    if (code == KVCTL_EXIT_OK && kv_backup_record(client, backup->created_us) != KV_OK) {
+        kvctl_warn(options,
+                   "restore: it is complete, but status may not show the backup's time: %s",
+                   kv_client_error(client));
+    }
     kv_client_close(&client);
     kvctl_target_close(&target);
     return code;

@@ -4,6 +4,7 @@
 
 #include <fcntl.h>
 #include <stdarg.h>
+#include <stdlib.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <time.h>
@@ -50,6 +51,25 @@ uint64_t service_written_s(const struct service *service, const char *name)
 {
     struct stat about;
     return stat(service_path(service, "%s", name).text, &about) == 0 ? (uint64_t)about.st_mtime : 0;
+}
+
+void service_record_backup(struct service *service, uint64_t created_us)
+{
+    char text[sizeof "18446744073709551615"];
+    snprintf(text, sizeof text, "%" PRIu64, created_us);
+    if (!service_write(service, "backed-up", kv_slice_of_text(text))) {
+        kvctl_warn(service->options, "the time of the backup was not recorded: %s", service->error);
+    }
+}
+
+uint64_t service_backup_us(const struct service *service)
+{
+    struct kv_buffer text = {0};
+    (void)file_load(NULL, service_path(service, "backed-up").text, SERVICE_TEXT_BYTES, &text, NULL);
+    kv_buffer_append(&text, "", 1);
+    const uint64_t created_us = strtoull((const char *)text.data, NULL, 10);
+    kv_buffer_close(&text);
+    return created_us;
 }
 
 bool service_lock(struct service *service)

@@ -283,6 +283,7 @@ bool service_backup_write(struct service *service, const char *path)
     good = good && service_probe_as_operator(service, &fetch.probe) &&
            fetch_any(service, &fetch, &backup) && write_signed(service, &backup, &writer);
     if (good) {
+        service_record_backup(service, backup.created_us);
         print_summary(service, path, &backup);
     }
     file_writer_abort(&writer, NULL);

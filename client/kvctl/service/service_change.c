@@ -11,6 +11,7 @@
 
 #include "client/kvctl/local/cluster_file.h"
 #include "client/kvctl/service/service_backup.h"
+#include "client/lib/kv_backup.h"
 
 bool service_await(struct service *service, uint32_t id, uint64_t until_us)
 {
@@ -167,6 +168,10 @@ static bool load(struct service *service, const struct service_backup *backup)
     if (why != NULL) {
         (void)service_fail(service, KVCTL_EXIT_UNAVAILABLE, "loading the backup has failed: %s",
                            why);
+    } else if (service->kind != SERVICE_CRASH) {
+        service_record_backup(service, backup->created_us);
+    } else {
+        (void)kv_backup_record(client, backup->created_us); /* the first backup records one too */
     }
     kv_client_close(&client);
     return why == NULL;

@@ -3,6 +3,7 @@
 #include <time.h>
 
 #include "client/kvctl/service/service.h"
+#include "client/survey/health.h"
 
 struct span {
     char text[32];
@@ -135,12 +136,14 @@ static void print_json(const struct service *service, uint64_t tended_s)
                                                   "lag", (json_int_t)seat->lag, "age_s",
                                                   (json_int_t)since(seat->born_s)));
     }
+    const uint64_t backup_us = service_backup_us(service);
     kvctl_print_json(
-        stdout, json_pack("{ss ss si sb so so}", "service", service->name, "kind",
+        stdout, json_pack("{ss ss si sb so so so}", "service", service->name, "kind",
                           service_kind_names[service->kind], "era", service->view.epoch, "answers",
                           service->view.confirmed, "tended_s_ago",
                           tended_s == 0 ? json_null() : json_integer((json_int_t)since(tended_s)),
-                          "members", replicas));
+                          "members", replicas, "last_backup_us",
+                          backup_us == 0 ? json_null() : json_integer((json_int_t)backup_us)));
 }
 
 static void print_table(const struct service *service, uint64_t tended_s)
@@ -165,6 +168,9 @@ static void print_table(const struct service *service, uint64_t tended_s)
         kvctl_table_add(&table, "%s", span_of(since(seat->born_s)).text);
     }
     kvctl_table_print(&table, stdout);
+    if (service_backup_us(service) != 0) {
+        puts(health_backup_text(service_backup_us(service)).text);
+    }
 }
 
 bool service_status(struct service *service)
@@ -180,6 +186,11 @@ bool service_status(struct service *service)
         print_table(service, tended_s);
     }
     fflush(stdout);
+    const uint64_t backup_us = service_backup_us(service);
+    if (backup_us != 0 && health_backup_is_old(backup_us)) {
+        kvctl_warn(service->options, "%s; " HEALTH_BACKUP_ADVICE,
+                   health_backup_text(backup_us).text);
+    }
     char why[sizeof service->error];
     memcpy(why, service->error, sizeof why);
     const bool certified = service_check_certificates(service);

@@ -22,6 +22,8 @@ struct memory {
         uint64_t served_us;
         uint32_t tries; /* to replace it */
     } seats[BFT_REPLICAS_MAX];
+    uint64_t backup_us; /* that the replicas of `backup_epoch` have been given */
+    uint32_t backup_epoch;
     uint32_t tidied; /* in this epoch */
     uint64_t tidy_us, rotate_us;
     uint32_t rest;
@@ -94,6 +96,27 @@ static bool mend(struct service *service, struct memory *memory)
     return service_change(service, oldest, seat->place);
 }
 
+/* The replicas serve the time of the last backup as a metric. The alert takes the latest of them, so
+ * one that misses a time needs no second attempt. */
+static void hand_backup_time(struct service *service, struct memory *memory)
+{
+    const uint64_t backup_us = service_backup_us(service);
+    if (backup_us == 0 ||
+        (backup_us == memory->backup_us && service->view.epoch == memory->backup_epoch)) {
+        return;
+    }
+    for (uint32_t i = 0; i < service->view.count; i++) {
+        const struct service_seat *seat = &service->view.seats[i];
+        if (seat->place != NULL && seat->serves && !seat->lies &&
+            service_do(service, seat->place,
+                       "running_member %u\necho %" PRIu64 " >given\nhand data/backed-up", seat->id,
+                       backup_us)) {
+            memory->backup_us = backup_us;
+            memory->backup_epoch = service->view.epoch;
+        }
+    }
+}
+
 static bool tend_once(struct service *service, struct memory *memory)
 {
     const struct service_view *view = &service->view;
@@ -143,6 +166,9 @@ static bool tend_once(struct service *service, struct memory *memory)
     /* A node that has failed to join is kept for the next try: ids are few. */
     if ((!mended && service->kind == SERVICE_CRASH) || !view->confirmed) {
         return false;
+    }
+    if (mended && certified) { /* a failure here would replace their message */
+        hand_backup_time(service, memory);
     }
     const bool kept = service->way->keep(service);
     return kept && mended && certified;

@@ -41,6 +41,11 @@ static bool is_restored(const struct node *node)
     return node->membership->bootstrap.restore.backup != 0;
 }
 
+uint64_t node_bootstrap_restored_us(const struct node *node)
+{
+    return is_restored(node) ? node->membership->bootstrap.restore.cut_us : 0;
+}
+
 static bool has_history(const struct node *node)
 {
     bool has = false;

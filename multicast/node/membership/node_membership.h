@@ -133,6 +133,9 @@ bool node_bootstrap_is_agreed(const struct node *node);
 
 bool node_bootstrap_awaits_id_after_restore(const struct node *node);
 
+/* Return the time of the backup that this node's cluster was restored from; 0: none is known. */
+uint64_t node_bootstrap_restored_us(const struct node *node);
+
 /* Return whether the level in force is the cluster's, and not just where an empty node begins. */
 bool node_bootstrap_knows_level(const struct node *node);
 

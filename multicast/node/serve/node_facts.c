@@ -14,7 +14,7 @@ static struct node_member_facts facts_of(const struct node *node, const struct n
         member->application.ops->status(member->application.state);
     struct node_member_facts facts = {
         .status = node_member_status(node, member),
-        .backup_us = state.backup_us,
+        .backup_us = node_member_backup_us(node, member),
         .views = state.views,
         .view_bytes = state.view_bytes,
         .view_idle_drops = state.view_idle_drops,

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* node_status: what a node says of itself and of the cluster. */
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -105,6 +106,19 @@ struct wire_member_status node_member_status(const struct node *node,
     };
 }
 
+/* Until a restored cluster has a backup of its own, the one that it came from is its last. That time
+ * is not in the oracle's state, because nodes of different versions must restore the same state. */
+uint64_t node_member_backup_us(const struct node *node, const struct node_member *member)
+{
+    /* Below that level no backup is recorded, so the age would only grow. */
+    if (!kv_group_equal(member->group, KV_GROUP_ORACLE) ||
+        node_level(node) < WIRE_LEVEL_BACKED_UP) {
+        return 0;
+    }
+    const uint64_t own_us = member->application.ops->status(member->application.state).backup_us;
+    return own_us != 0 ? own_us : node_bootstrap_restored_us(node);
+}
+
 void node_on_status_request(struct node *node, const struct net_route *route,
                             const struct wire_status_request *request)
 {
@@ -128,6 +142,10 @@ void node_on_status_request(struct node *node, const struct net_route *route,
     }
     struct wire_member_status members[KV_GROUPS_MAX];
     for (uint32_t i = 0; i < node->member_count; i++) {
+        const uint64_t backup_us = node_member_backup_us(node, &node->members[i]);
+        if (backup_us != 0) {
+            node_note(&notes, "backup_us=%" PRIu64, backup_us);
+        }
         members[i] = node_member_status(node, &node->members[i]);
         if (!node_guard_sees_all(node, route)) {
             members[i].keys = members[i].digest = 0;

@@ -56,6 +56,9 @@ void node_problems_hide_keys(struct kv_buffer *notes);
 struct wire_member_status node_member_status(const struct node *node,
                                              const struct node_member *member);
 
+/* Return the time of the last backup, if this replica knows it; else 0. */
+uint64_t node_member_backup_us(const struct node *node, const struct node_member *member);
+
 /* Refuse a client that is so old that it would miss keys. Return whether it was refused. */
 bool node_refuses_version(struct node *node, const struct net_route *route, uint16_t version);
 void node_on_hello(struct node *node, const struct net_route *route,

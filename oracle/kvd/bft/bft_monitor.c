@@ -4,6 +4,7 @@
 
 #include <inttypes.h>
 #include <pthread.h>
+#include <stdlib.h>
 
 #include "multicast/base/clock.h"
 #include "multicast/file/file_stamp.h"
@@ -46,6 +47,20 @@ static void write_metric(FILE *out, const char *name, const char *type, const ch
     }
 }
 
+/* 'kvctl service tend' writes the file. */
+static uint64_t last_backup_s(const struct bft_monitor *monitor)
+{
+    struct file_path path;
+    struct kv_buffer text = {0};
+    if (file_path_join(&path, monitor->settings->directory, "backed-up", NULL) == STATUS_OK) {
+        (void)file_load(NULL, path.text, sizeof "18446744073709551615\n", &text, NULL);
+    }
+    kv_buffer_append(&text, "", 1);
+    const uint64_t backup_us = strtoull((const char *)text.data, NULL, 10);
+    kv_buffer_close(&text);
+    return backup_us / KV_US_PER_S;
+}
+
 static void get(void *context, const char *path, struct monitor_reply *reply)
 {
     struct bft_monitor *monitor = context;
@@ -63,6 +78,9 @@ static void get(void *context, const char *path, struct monitor_reply *reply)
     if (strcmp(path, "/metrics") == 0) {
         reply->type = MONITOR_METRICS_TYPE;
         write_metric(reply->body, "ready", "gauge", "1 if /readyz succeeds.", unready == NULL);
+        write_metric(reply->body, "last_backup_timestamp_seconds", "gauge",
+                     "Time of the last backup, as tend reports it; 0: none.",
+                     last_backup_s(monitor));
 #define X(name, type, meaning) write_metric(reply->body, #name, type, meaning, figures.name);
         REPLICA_FIGURE_MAP(X)
 #undef X

@@ -86,9 +86,6 @@ void application_notes(void *state, const struct order_silence *silence, struct 
         return;
     }
     note_splits(&application->oracle, ret);
-    if (oracle_machine_backup_us(&application->oracle) != 0) {
-        node_note(ret, "backup_us=%" PRIu64, oracle_machine_backup_us(&application->oracle));
-    }
     if (oracle_machine_alarms(&application->oracle) > 0) {
         node_note(ret,
                   "%s=the oracle had to dispatch %" PRIu64 " commands again; each was executed "
