@@ -260,12 +260,17 @@ static json_t *view_of(const struct survey *now, const struct survey *before, kv
 }
 
 /* A gateway looks for abandoned pages all the time, in ranges whose bounds are its prefix and one
- * letter (names.h). Under a light load those would hide the users' keys. */
+ * letter (names.h). It also settles the setting for paging, and renews its lists of subscriptions.
+ * Under a light load those would hide the users' keys. */
 static bool is_housekeeping(const json_t *row)
 {
     static const char prefix[] = "\\x00kvgate\\x00";
     const char *key = json_string_value(json_object_get(row, "key"));
-    return key != NULL && strlen(key) == sizeof prefix && strncmp(key, prefix, strlen(prefix)) == 0;
+    if (key == NULL || strncmp(key, prefix, strlen(prefix)) != 0) {
+        return false;
+    }
+    const char *name = key + strlen(prefix);
+    return strlen(name) <= 1 || strcmp(name, "paging") == 0 || name[0] == 'U';
 }
 
 /* The heaviest rows of all nodes. Replicas that serve stale reads have rows of their own. */

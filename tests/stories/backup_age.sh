@@ -30,6 +30,11 @@ await 30 has_metric
 same "the metric" true "$(jq -n "$(metric) - $time_us / 1e6 | fabs < 0.01")"
 same "the status page" "$time_us" "$(curl -fsS "$(status_of '.nodes[0].monitor')/status.json" | jq .last_backup_us)"
 
+say "the command prints the time as 'backup check' does"
+expect 0 kvctl backup "$work/first"
+has "its summary" "taken $(kvctl backup check "$work/first" | awk 'END { print $5 }')" "$out"
+time_us="$(kvctl backup check "$work/first" -o json | strict_jq -r '.result[0].time_us')"
+
 say "the time outlasts checkpoints, restarts and an empty disk"
 expect 0 kvctl checkpoint --timeout 30s
 expect 0 kvctl cluster stop

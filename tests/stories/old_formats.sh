@@ -32,7 +32,7 @@ if [ "$(getconf PAGESIZE)" = 4096 ]; then
 fi
 
 say "a compaction ends it"
-expect 0 kvctl compact
+expect 0 kvctl compact; has "its sizes" " KiB" "$out"
 same "the formats" "[4,4]" "$(formats)"
 same "the advice" "" "$(advice)"
 expect 0 kvctl upgrade; same "its note" "" "$err"

@@ -15,6 +15,7 @@ ann="$(kvctl keygen user ann)" bob="$(kvctl keygen user bob)"
 monitor="$(kvctl status -o json | jq -r '.nodes[0].monitor')"
 
 say "the gateway's own background work is no hot key"
+expect 0 redis-cli -u "redis://$(kvctl cluster status -o json | jq -r .gate.redis)" ping
 has_work() { kvctl top -o json | jq -e '.tables.heavy_users != []'; }
 await 60 has_work
 expect 0 kvctl top -o json

@@ -9,6 +9,7 @@
 #include "client/kvctl/cli/report.h"
 #include "client/kvctl/cli/target.h"
 #include "client/lib/kv_inspect.h"
+#include "partition/backup/backup_progress.h"
 
 /* How long the nodes have to say who they are. */
 #define STATUS_MS 2000
@@ -196,9 +197,10 @@ static void print_summary(const struct backup *backup)
         json_object_set_new(json, "groups", groups);
         kvctl_print_json(backup->summary, json);
     } else if (!kvctl_given(backup->options, KVCTL_OPTION_QUIET)) {
-        fprintf(backup->summary, "%s: cluster %s, %u partitions, at %llu, %llu bytes\n",
+        fprintf(backup->summary, "%s: cluster %s, %u partitions, at %llu, %llu bytes, taken %s\n",
                 backup->path, backup->head.cluster, backup->head.partitions,
-                (unsigned long long)backup->head.cut.clock.value, (unsigned long long)bytes);
+                (unsigned long long)backup->head.cut.clock.value, (unsigned long long)bytes,
+                backup_time_text(backup->head.created_us).text);
     }
 }
 

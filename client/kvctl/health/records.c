@@ -13,9 +13,10 @@ static const struct unit {
     const char *suffix, *name;
     double size;
 } units[] = {
-    {"_ms", "d", 86400e3},      {"_ms", "h", 3600e3}, {"_ms", "min", 60e3},
-    {"_ms", "s", 1e3},          {"_ms", "ms", 1},     {"_bytes", "GiB", 1 << 30},
-    {"_bytes", "MiB", 1 << 20}, {"_bytes", "B", 1},   {"_us", "us", 1},
+    {"_ms", "d", 86400e3},      {"_ms", "h", 3600e3},       {"_ms", "min", 60e3},
+    {"_ms", "s", 1e3},          {"_ms", "ms", 1},           {"_bytes", "GiB", 1 << 30},
+    {"_bytes", "MiB", 1 << 20}, {"_bytes", "KiB", 1 << 10}, {"_bytes", "B", 1},
+    {"_us", "us", 1},
 };
 
 static const struct unit *unit_of(const char *field, double number)
@@ -54,7 +55,8 @@ static void add_cell(struct kvctl_table *table, const char *field, const json_t 
         strftime(time, sizeof time, "%FT%TZ", &calendar);
         kvctl_table_add(table, "%s", time);
     } else if (unit != NULL) {
-        kvctl_table_add(table, "%.*f %s", unit->size == 1 ? 2 : 1, number / unit->size, unit->name);
+        const int decimals = strcmp(unit->name, "B") == 0 ? 0 : unit->size == 1 ? 2 : 1;
+        kvctl_table_add(table, "%.*f %s", decimals, number / unit->size, unit->name);
     } else {
         kvctl_table_add(table, "%.0f", number);
     }
