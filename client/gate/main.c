@@ -100,10 +100,11 @@ struct program {
     struct gate_tls tls;
     bool exposed; /* a listener is beyond loopback */
     int listeners[LISTENERS];
-    struct kv_buffer addresses; /* a line for each listener */
-    struct kv_buffer hosts;     /* of all --allow-host */
-    struct kv_buffer origins;   /* pointers to all --allow-origin */
-    uint64_t drain_end_us;      /* of kv_now_us */
+    struct kv_buffer addresses;                      /* a line for each listener */
+    char listed[LISTENERS * 2 * GATE_ADDRESS_BYTES]; /* the same on one line */
+    struct kv_buffer hosts;                          /* of all --allow-host */
+    struct kv_buffer origins;                        /* pointers to all --allow-origin */
+    uint64_t drain_end_us;                           /* of kv_now_us */
     struct server *redis;
     struct http *http;
     struct zeromq_server *zeromq;
@@ -308,7 +309,11 @@ static void open_listeners(struct program *program)
         program->exposed = program->exposed || !gate_is_loopback(address);
         snprintf(line, sizeof line, "%s %s%s\n", names[listener].name, schemes[listener], address);
         kv_buffer_append(&program->addresses, line, strlen(line));
+        const size_t size = strlen(program->listed);
+        snprintf(program->listed + size, sizeof program->listed - size, "%s%.*s",
+                 size > 0 ? ", " : "", (int)strlen(line) - 1, line);
     }
+    program->gate.listeners = program->listed;
 }
 
 /* The listeners' threads block signals, so that none of their calls is interrupted. */

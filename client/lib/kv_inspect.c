@@ -60,6 +60,16 @@ kv_status kv_inspect(kv_client *client, const kv_cluster_status *status, uint32_
     return kv_no_answer(client) == KV_UNAVAILABLE ? KV_OK : kv_no_answer(client);
 }
 
+void kv_inspect_tell(kv_client *client, const char *question)
+{
+    const struct wire_message message = {.kind = WIRE_MESSAGE_INSPECT_REQUEST,
+                                         .as.inspect_request = {0, kv_slice_of_text(question)}};
+    for (uint16_t node = 1; node <= KV_NODES_MAX && kv_client_level(client) >= WIRE_LEVEL_BOUNDS;
+         node++) {
+        (void)kv_ask(client, (kv_node_id){node}, &message);
+    }
+}
+
 bool kv_is_overload(kv_status status, const char *error)
 {
     return status == KV_UNAVAILABLE && strstr(error, CLIENT_WHY_OVERLOADED) != NULL;

@@ -15,6 +15,10 @@ typedef void (*kv_inspect_cb)(void *context, uint32_t node, kv_bytes answer);
 kv_status kv_inspect(kv_client *client, const kv_cluster_status *status, uint32_t node,
                      const char *question, uint64_t timeout_ms, kv_inspect_cb each, void *context);
 
+/* Send such a question to all nodes, and wait for no answer. Nothing is sent to a cluster that may
+ * have nodes before version 0.7. */
+void kv_inspect_tell(kv_client *client, const char *question);
+
 /* How long to wait for answers that nearby nodes would give within near_us. It costs a system call
  * for each connection. */
 uint64_t kv_patience_us(const kv_client *client, uint64_t near_us);

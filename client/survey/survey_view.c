@@ -156,6 +156,26 @@ static json_t *command_rows(struct view *view)
     return rows;
 }
 
+/* A gateway is listed if any node has heard of it. */
+static json_t *gateway_rows(const struct view *view)
+{
+    json_t *rows = json_array();
+    json_t *all = json_object();
+    for (uint32_t node = 1; node <= KV_NODES_MAX; node++) {
+        json_object_update(all, json_object_get(view->now->answers[node], "gateways"));
+    }
+    for (void *at = json_object_iter(all); at != NULL; at = json_object_iter_next(all, at)) {
+        const json_t *heard = json_object_iter_value(at);
+        json_array_append_new(
+            rows, json_pack("{so so so sI}", "host", text_of(survey_word(heard, "host")),
+                            "listeners", text_of(survey_word(heard, "listeners")), "version",
+                            text_of(survey_word(heard, "version")), "connections",
+                            json_integer_value(json_object_get(heard, "connections"))));
+    }
+    json_decref(all);
+    return rows;
+}
+
 /* Tokens are left out: who has one can write under the lock. */
 static json_t *lock_row(kv_bytes key, kv_bytes value)
 {
@@ -243,10 +263,11 @@ static json_t *view_of(const struct survey *now, const struct survey *before, kv
     for (uint32_t group = 0; group <= kv_cluster_status_partitions(now->status); group++) {
         json_array_append_new(groups, group_row(&view, group));
     }
-    json_t *tables = json_pack("{so so so so so so}", "nodes", nodes, "links",
-                               survey_link_rows(now->status, LINK_ROWS_MAX), "groups", groups,
-                               "commands", command_rows(&view), "locks", lock_rows(&view, client),
-                               "slow", survey_slow(now, SLOW_ROWS_MAX));
+    json_t *tables =
+        json_pack("{so so so so so so so}", "nodes", nodes, "gateways", gateway_rows(&view),
+                  "links", survey_link_rows(now->status, LINK_ROWS_MAX), "groups", groups,
+                  "commands", command_rows(&view), "locks", lock_rows(&view, client), "slow",
+                  survey_slow(now, SLOW_ROWS_MAX));
     json_t *verdict = verdict_of(&view, &health);
     health_close(&health);
     return json_pack(

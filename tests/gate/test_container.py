@@ -110,7 +110,7 @@ class Container(Case):
             process, output, _, redis, _ = self.start_container(KVGATE_OPTIONS=options, KV_GATEWAY_PASSWORD_FILE="secret")
             wire = Wire(redis)
             self.assertEqual(wire("auth", "gate", "pw"), b"+OK")
-            self.assertEqual(sorted(wire("config", "get", "notify-keyspace-events")[1]), sorted(events))
+            self.assertEqual(sorted(wire("config", "get", "notify-keyspace-events")[2][1:]), sorted(events))
             self.assertEqual(("starts without" in output(), "twice" in output()), (warns, False))
             process.terminate()
             self.assertEqual(process.wait(PATIENCE_S), 0)

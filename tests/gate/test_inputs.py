@@ -343,7 +343,7 @@ class Inputs(Case):
             ("kvd check none", ["--slow-ms"], "--slow-ms 1 --slow-ms 2"),
             ("kvd --slow-ms 2 check none", [], "--slow-ms 1"),
             ("kvd repair none --fill-from a --fill-from=b", ["--fill-from"]),
-            ("kvbench run -n 1 --records 2 -p a=1 -p b=2 --help", ["--records"]),
+            ("kvbench run -n 3 --records 2 -p a=1 -p b=2 --help", ["--records"]),
         ]:
             with self.subTest(line):
                 name, *words = line.split()

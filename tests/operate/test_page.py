@@ -53,6 +53,7 @@ class Page(Case):
         self.spawn("kvbench", "run", "-w", "a", "-n", 1000, "--clients", 16 if SCREENSHOTS else 1, "--seconds", 600, stderr=subprocess.DEVNULL)
         self.shows("#verdict", "serving")
         self.shows("#groups", "3 of 3")
+        self.shows("#gateways", "redis 127.0.0.1:")
         self.shows("#commands", "get")
         self.shows("#locks", "waits")
         until(lambda: self.value("document.querySelector('path').getAttribute('d')").count("L") >= (40 if SCREENSHOTS else 1))

@@ -16,6 +16,7 @@ advice() { kvctl doctor -o json --timeout 30s | jq -r '.result[] | select(.check
 say "while the level is held, a compaction would not help, so none is advised"
 KV_LEVEL_MAX=19 start --nodes 1 --partitions 1
 expect 0 kvctl cluster kill gate
+store # an empty file would take the rows in fuller pages
 store "$long"{100..116} z{a..x}
 same "the formats" "[1,1]" "$(formats)"
 same "the advice" "" "$(advice)"

@@ -4,6 +4,7 @@
  * stack, so that the one with living connections is used again. */
 #include "client/gate/access/account.h"
 
+#include <limits.h>
 #include <pthread.h>
 #include <signal.h>
 #include <sodium.h>
@@ -17,8 +18,11 @@
 #include "client/endpoints/scout.h"
 #include "client/gate/access/budget.h"
 #include "client/lib/kv_shared.h"
+#include "client/lib/kv_inspect.h"
 #include "client/lib/kv_users.h"
+#include "client/survey/survey.h"
 #include "multicast/base/assert.h"
+#include "multicast/wire/message.h"
 #include "partition/command/rights.h"
 
 /* Each idle client has connections and a session at the nodes. An account keeps a few for good, and
@@ -37,6 +41,9 @@
 /* The pause between two reviews of the accounts, and the timeout of a review. */
 #define REVIEW_PAUSE_MS   200
 #define REVIEW_TIMEOUT_MS 2000
+
+/* The nodes list a gateway for several times as long after its last announcement. */
+#define ANNOUNCE_US 3000000
 
 enum kind { KIND_OWN, KIND_KEYLESS, KIND_USER };
 
@@ -225,6 +232,22 @@ static void count_descriptors(struct gate *gate)
     gate->client_descriptors = CLIENT_OTHER_DESCRIPTORS + MAX(count, nodes.count);
 }
 
+/* The nodes keep an announcement only in memory, so an idle cluster still writes nothing. */
+static void announce(const struct gate *gate, kv_client *client)
+{
+    char host[HOST_NAME_MAX + 1] = "";
+    (void)gethostname(host, sizeof host - 1);
+    json_t *question = json_pack(
+        "{ss so ss ss sI}", "ask", "gateway", "host", survey_text(host, strlen(host)), "listeners",
+        gate->listeners, "version", GATE_VERSION, "connections", (json_int_t)gate->client_sockets);
+    char text[WIRE_QUESTION_BYTES_MAX] = "";
+    const size_t size = json_dumpb(question, text, sizeof text - 1, JSON_COMPACT);
+    if (size > 0 && size < sizeof text) {
+        kv_inspect_tell(client, text);
+    }
+    json_decref(question);
+}
+
 struct reviewer {
     struct gate *gate;
     struct gate_account *keyless; /* NULL: there is none */
@@ -235,6 +258,7 @@ static void *run_reviewer(void *context)
     const struct reviewer reviewer = *(struct reviewer *)context;
     struct gate *gate = reviewer.gate;
     kv_client *own = NULL, *keyless = NULL;
+    uint64_t announce_us = 0;
     kv_free(context);
     while (!gate->stopping) {
         if (!gate_account_is_valid(reviewer.keyless)) {
@@ -246,6 +270,10 @@ static void *run_reviewer(void *context)
         }
         if (ensure_client(gate->own, &own)) {
             gate_claims_submit(&gate->accounts->claims, own);
+            if (gate->listeners != NULL && kv_is_welcome(own) && kv_now_us() >= announce_us) {
+                announce(gate, own);
+                announce_us = kv_now_us() + ANNOUNCE_US;
+            }
             (void)kv_client_run(own, 0);
             review_users(gate->accounts->first, own);
             gate->counters.identity_ends_s = kv_client_key_ends(own);

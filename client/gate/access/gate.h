@@ -36,8 +36,9 @@ struct gate {
     uint64_t timeout_ms;        /* of an operation */
     const char *const *origins; /* whose pages may use the HTTP listener */
     size_t origin_count;
-    const char *hosts;              /* names for Host beside loopback, with commas; NULL: none */
-    kv_slice messages_key;          /* through which PUBLISH travels */
+    const char *hosts;     /* names for Host beside loopback, with commas; NULL: none */
+    const char *listeners; /* their addresses, for the status page; NULL: it is not listed there */
+    kv_slice messages_key; /* through which PUBLISH travels */
     char events[GATE_EVENTS_BYTES]; /* the main thread's alone: CONFIG SET changes it */
     enum gate_paging paging;
     bool orders_by_key; /* a pipeline keeps only the order of commands that share a key */

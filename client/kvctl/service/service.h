@@ -143,7 +143,7 @@ struct file_path service_path(const struct service *service, const char *format,
     __attribute__((format(printf, 2, 3)));
 bool service_write(struct service *service, const char *name, kv_slice bytes);
 uint64_t service_written_s(const struct service *service, const char *name);
-/* Record the Unix time of the last backup of a BFT service, or warn; return it, 0 if there is none. */
+/* Record the Unix time of a BFT service's last backup, or warn; return it, 0 if there is none. */
 void service_record_backup(struct service *service, uint64_t created_us);
 uint64_t service_backup_us(const struct service *service);
 /* Wait for other commands that change this service from this machine; let them go on. */

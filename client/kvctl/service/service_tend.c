@@ -96,8 +96,8 @@ static bool mend(struct service *service, struct memory *memory)
     return service_change(service, oldest, seat->place);
 }
 
-/* The replicas serve the time of the last backup as a metric. The alert takes the latest of them, so
- * one that misses a time needs no second attempt. */
+/* The replicas serve the time of the last backup as a metric. The alert takes the latest of them,
+ * so one that misses a time needs no second attempt. */
 static void hand_backup_time(struct service *service, struct memory *memory)
 {
     const uint64_t backup_us = service_backup_us(service);

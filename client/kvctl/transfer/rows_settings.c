@@ -174,8 +174,8 @@ static bool ends_value(kv_slice after)
 }
 
 /* A shell ends 'C:\shop\' at its second quote, but Compose and the dotenv libraries read on in
- * 'we\'re open'. Their reading is taken only where the shell's leaves text over and theirs does not.
- * Returns as take_quoted does. */
+ * 'we\'re open'. Their reading is taken only where the shell's leaves text over and theirs does
+ * not. Returns as take_quoted does. */
 static size_t take_either_way(const struct rows *rows, kv_slice text, struct kv_buffer *ret)
 {
     const size_t size = take_quoted(text, /* escapes_quote */ false, ret);

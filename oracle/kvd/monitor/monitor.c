@@ -311,6 +311,7 @@ enum status monitor_new(const struct monitor_settings *settings, struct monitor 
     pthread_mutex_init(&monitor->snapshot_lock, NULL);
     pthread_mutex_init(&monitor->page.lock, NULL);
     json_object_seed(0); /* before there are threads */
+    monitor->gateways = json_object();
     enum status status = monitor_listen(monitor, error);
     if (status != STATUS_OK && settings->address == NULL) { /* nobody has asked for it */
         monitor_log(NODE_WARN, error->text, NULL);
@@ -342,6 +343,7 @@ void monitor_destroy(struct monitor **monitor)
         monitor_on_closed(*monitor);
         monitor_http_close(&(*monitor)->http);
         monitor_page_close(&(*monitor)->page);
+        json_decref((*monitor)->gateways);
         pthread_mutex_destroy(&(*monitor)->snapshot_lock);
         pthread_mutex_destroy(&(*monitor)->page.lock);
         kv_free(*monitor);

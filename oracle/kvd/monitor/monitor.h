@@ -17,6 +17,7 @@
  *   {"ask":"untrace"}
  *   {"ask":"compact", "begin":true}                compact all replicas; without "begin", only tell
  *                                                  how far that is
+ *   {"ask":"gateway", "host":NAME, ...}            list this gateway in reports for a while
  *   {"ask":"upgrade"}                              stop holding the feature level back
  *
  * Threads. Made and destroyed by the node's thread, with the signals blocked that other threads

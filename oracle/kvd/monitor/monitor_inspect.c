@@ -11,6 +11,10 @@
 #include "multicast/file/resources.h"
 #include "oracle/kvd/monitor/monitor_internal.h"
 
+/* A gateway announces itself every three seconds. The list of all must fit into one answer. */
+#define GATEWAY_SILENT_US 10e6
+#define GATEWAYS_MAX      256
+
 json_t *monitor_key_json(const uint8_t *key, size_t kept, size_t size)
 {
     json_t *text = survey_text(key, size > kept ? kept : size);
@@ -159,6 +163,30 @@ static json_t *compact(struct node *node, bool begins)
     return json_pack("{so}", "groups", groups);
 }
 
+static void forget_silent_gateways(struct monitor *monitor)
+{
+    for (void *at = json_object_iter(monitor->gateways), *next; at != NULL; at = next) {
+        next = json_object_iter_next(monitor->gateways, at);
+        if ((double)monitor->now.us - survey_number(json_object_iter_value(at), "at_us") >
+            GATEWAY_SILENT_US) {
+            json_object_del(monitor->gateways, json_object_iter_key(at));
+        }
+    }
+}
+
+static void hear_gateway(struct monitor *monitor, json_t *question)
+{
+    char name[WIRE_QUESTION_BYTES_MAX];
+    snprintf(name, sizeof name, "%s %s", survey_word(question, "host"),
+             survey_word(question, "listeners"));
+    forget_silent_gateways(monitor);
+    if (json_object_size(monitor->gateways) < GATEWAYS_MAX ||
+        json_object_get(monitor->gateways, name) != NULL) {
+        json_object_set_new(question, "at_us", json_integer((json_int_t)monitor->now.us));
+        json_object_set(monitor->gateways, name, question);
+    }
+}
+
 static int append_cb(const char *text, size_t size, void *buffer)
 {
     kv_buffer_append(buffer, text, size);
@@ -175,6 +203,8 @@ const char *monitor_inspect(struct node_observer *self, struct node *node,
     const char *deed = NULL;
     if (strcmp(ask, "report") == 0) {
         answer = report(monitor, node, question);
+        forget_silent_gateways(monitor);
+        json_object_set(answer, "gateways", monitor->gateways);
         if (json_is_true(json_object_get(question, "load"))) {
             add_load(monitor, node, answer);
         }
@@ -190,6 +220,8 @@ const char *monitor_inspect(struct node_observer *self, struct node *node,
     } else if (strcmp(ask, "compact") == 0) {
         deed = json_is_true(json_object_get(question, "begin")) ? "compact" : NULL;
         answer = compact(node, deed != NULL);
+    } else if (strcmp(ask, "gateway") == 0) {
+        hear_gateway(monitor, question);
     } else if (strcmp(ask, "upgrade") == 0) {
         deed = "upgrade";
         monitor->released = true;

@@ -82,6 +82,7 @@ struct monitor {
     } load;
     struct monitor_slow slow[MONITOR_SLOW_MAX]; /* a ring; slow_count is its end */
     struct monitor_heavy heavy;
+    json_t *gateways; /* their last announcements, by host and listeners */
     struct monitor_trace *traces[MONITOR_TRACES_MAX];
     struct wire_command command; /* scratch of traces and samples */
     bool released;               /* by `kvctl upgrade` */
