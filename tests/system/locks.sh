@@ -13,6 +13,11 @@ prompt() { kept_time "$1, others were delayed by" $(($(now_ms) - $2)) $((ttl_ms 
 # held KEY: somebody holds it.
 held() { kvctl locks -o json | jq -e --arg key "$1" 'any(.[]; .key == $key and .state == "held")' >/dev/null; }
 waits() { kvctl locks -o json | jq -e --arg key "$1" 'any(.[]; .key == $key and .state == "waits")' >/dev/null; }
+# A write waits in a leader's admission queue.
+is_held_back() {
+    for monitor in $(status_of '.nodes[].monitor'); do curl -fsS --noproxy '*' "$monitor/metrics"; done |
+        grep '^kv_queue_bytes [1-9]' >/dev/null
+}
 
 # holder KEY COMMAND...: a process that holds it; its pid is in $holder.
 holder() {
@@ -106,6 +111,7 @@ waiter=$!
 await 30 waits f
 echo '{"op": "put", "key": "f", "value": "waits", "timeout_ms": 60000}' | kvctl pipe >"$work/pipe" &
 putter=$!
+await 30 is_held_back
 expect 0 kvctl backup "$work/locked" --timeout 30s
 checks=$((checks + 1))
 held f || complain "the lock was gone before the backup was taken"
@@ -114,7 +120,7 @@ wait "$holder"
 expect 0 wait "$waiter"
 expect 0 wait "$putter"
 has "the write that waited" '"ok"' "$(cat "$work/pipe")"
-expect 0 grep -x -e waited -e waits <(kvctl get f) # a write has no fixed place among locks
+same "the write precedes the next holder [LW6]" waited "$(kvctl get f)"
 (
     export KV_CLUSTER="$work/new"
     expect 0 kvctl restore "$work/locked" --dir "$work/new" --timeout 60s
