@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # run.sh BUILD [SCENARIO...]: builds the image, runs the Compose example, and tests the chart against
-# a real control plane. That has the oldest version that the chart accepts, or that in KUBERNETES.
-# Logs stay in BUILD/kubernetes/run. Exit status 77 without root or micromamba.
+# a real control plane. The scenarios run on the oldest version that the chart accepts and on the
+# newest one, or on the versions in KUBERNETES.
+# Logs stay in BUILD/kubernetes/run-VERSION. Exit status 77 without root or micromamba.
 set -euo pipefail
 cd "$(dirname "$0")/../../.."
 . tests/operate/kubernetes/tools.sh
@@ -10,8 +11,7 @@ mkdir -p "$1/kubernetes"
 build="$(realpath "$1")"
 work="$build/kubernetes"
 use_tools helm kubernetes-helm=4
-version="${KUBERNETES:-$(oldest_kubernetes)}"
-use_tools "kubernetes-$version" "kubernetes-server=$version" "kubernetes-client=$version" etcd
+newest=1.34 # It gives a pod the zone of its host, which the checks of zones need.
 use_tools compose docker-compose
 cmake/install-dependencies.sh --kubernetes
 for release in 0.4 0.5; do
@@ -25,7 +25,7 @@ if [ ! -f "$work/base.tar" ]; then
     unshare -m mmdebstrap --quiet --variant=apt "$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)" "$work/partial.tar"
     mv "$work/partial.tar" "$work/base.tar"
 fi
-rm -rf "$work/images" "$work/roots" "$work/run"
+rm -rf "$work/images" "$work/roots" "$work"/run*
 base="$(buildah from scratch)"
 buildah add -q "$base" "$work/base.tar" >/dev/null
 buildah commit -q --rm "$base" localhost/base >/dev/null
@@ -45,4 +45,9 @@ mkdir "$work/run/compose"
 env -C "$work/run/compose" unshare --net --mount --pid --fork --kill-child --mount-proc \
     /usr/bin/python3 "$PWD/tests/operate/kubernetes/compose.py" "$(realpath "$work/roots/kv")"
 
-PATH="$build/bin:$PATH" exec tests/operate/kubernetes/control_plane.sh "$work/run" "${@:2}"
+for version in ${KUBERNETES:-$(oldest_kubernetes) $newest}; do
+    echo "Kubernetes $version"
+    use_tools "kubernetes-$version" "kubernetes-server=$version" "kubernetes-client=$version" etcd
+    mkdir "$work/run-$version"
+    PATH="$build/bin:$PATH" tests/operate/kubernetes/control_plane.sh "$work/run-$version" "${@:2}"
+done
