@@ -34,7 +34,10 @@ ERRORS: dict[int | str, type[Error]] = {
 
 
 def to_bytes(data: Data) -> bytes:
-    return data.encode() if isinstance(data, str) else bytes(memoryview(data))
+    try:
+        return data.encode() if isinstance(data, str) else bytes(memoryview(data))
+    except TypeError:
+        raise TypeError(f"a key or value must be str or bytes, not {type(data).__name__}") from None
 
 
 def from_json(data: str | dict[str, str]) -> bytes:
@@ -43,7 +46,7 @@ def from_json(data: str | dict[str, str]) -> bytes:
 
 def to_json(fields: dict[str, object]) -> bytes:
     given = {name: value for name, value in fields.items() if value is not None}
-    return json.dumps(given, default=lambda data: {"hex": memoryview(data).hex()}).encode()
+    return json.dumps(given, default=lambda data: {"hex": to_bytes(data).hex()}).encode()
 
 
 def target(path: str, key: Data = "", **query: Data | None) -> str:
