@@ -106,7 +106,8 @@ class Container(Case):
 
     def test_the_environment_gives_the_gateway_its_options(self):
         pathlib.Path("secret").write_text("pw")
-        for options, events, warns in (("--notify-keyspace-events  Ex\n--paging off\n", b"xE", False), ("--tls-cert a --tls-key b", b"", True)):
+        for options, events, warns in (("--notify-keyspace-events  Ex\n--paging off\n", b"xE", False), ("--tls-cert a --tls-key b", b"", True),
+                                       ("--allow-host", b"", True)):
             process, output, _, redis, _ = self.start_container(KVGATE_OPTIONS=options, KV_GATEWAY_PASSWORD_FILE="secret")
             wire = Wire(redis)
             self.assertEqual(wire("auth", "gate", "pw"), b"+OK")
@@ -115,10 +116,15 @@ class Container(Case):
             process.terminate()
             self.assertEqual(process.wait(PATIENCE_S), 0)
 
+    def test_a_value_in_those_options_leaves_paging_on_and_its_quotes_get_a_warning(self):
+        process, output, *_ = self.start_container(KVGATE_OPTIONS='--allow-origin "http://test--pay.example"')
+        self.assertIn("the quotes in KVGATE_OPTIONS", output())
+        self.assertIn(b"--paging=on", subprocess.check_output(["pgrep", "-aP", str(process.pid), "kvgate"]))
+
     def test_the_first_password_comes_from_a_file_and_is_never_printed(self):
         secret, environment = pathlib.Path("secret"), {**os.environ, "KV_GATEWAY_PASSWORD_FILE": "secret"}
         self.assertIn("cannot read", refusal("kvctl", "cluster", "run", "--dir=kv-cluster", env=environment))
-        for unusable in (b"\n", "sesame".encode("utf-16")):
+        for unusable in (b"", b"\n", "sesame".encode("utf-16"), "sesame".encode("utf-16-le"), b"a\0random\n"):
             secret.write_bytes(unusable)
             self.assertIn("must be a password", refusal("kvctl", "cluster", "run", "--dir=kv-cluster", env=environment))
         for text, warns in (("\ufeffopen sesame\r\n", False), ("open sesame", False), ("other sesame", True)):

@@ -90,21 +90,24 @@ const char *kvctl_line_doubt(const char *line)
 }
 
 enum kvctl_exit kvctl_line_read_password(const struct kvctl_options *options, const char *command,
-                                         const char *path, char *room, size_t room_size)
+                                         const char *path, bool is_new, char *room,
+                                         size_t room_size)
 {
     FILE *file = fopen(path, "re");
     if (file == NULL) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE, "%s: cannot read the password file %s: %s",
                           command, path, strerror(errno));
     }
+    memset(room, '\n', room_size); /* so the last NUL is the one that fgets adds */
     const bool read = fgets(room, (int)room_size, file) != NULL;
     (void)fclose(file);
     const size_t size = read ? strcspn(room, "\r\n") : 0;
     const size_t mark = format_input_mark(room, size);
-    /* UTF-16 would end at its first NUL, and so give another password. */
+    /* UTF-16 or random bytes would end at their first NUL, and so give a far shorter password. */
+    const bool is_cut = memchr(room, '\0', room_size) != memrchr(room, '\0', room_size);
     const bool is_wide =
         size >= 2 && (memcmp(room, "\xff\xfe", 2) == 0 || memcmp(room, "\xfe\xff", 2) == 0);
-    if (size == mark || size == room_size - 1 || is_wide) {
+    if (size == mark || size == room_size - 1 || is_wide || (is_new && is_cut)) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
                           "%s: the first line of %s must be a password of 1 to %zu bytes, in UTF-8",
                           command, path, room_size - 2);

@@ -20,8 +20,9 @@ bool kvctl_lines_remain(void);
 const char *kvctl_line_doubt(const char *line);
 
 /* Read a password, which is the first line of a file, into `room`. A failure has been reported in
- * the name of `command`. */
+ * the name of `command`. One that `is_new`, and so will be set, must not contain a NUL. */
 enum kvctl_exit kvctl_line_read_password(const struct kvctl_options *options, const char *command,
-                                         const char *path, char *room, size_t room_size);
+                                         const char *path, bool is_new, char *room,
+                                         size_t room_size);
 
 #endif

@@ -210,8 +210,8 @@ static enum kvctl_exit read_password(struct run *run)
     const char *path = getenv(PASSWORD_VARIABLE);
     return path == NULL || path[0] == '\0'
                ? KVCTL_EXIT_OK
-               : kvctl_line_read_password(run->cluster->options, "cluster run", path, run->password,
-                                          sizeof run->password);
+               : kvctl_line_read_password(run->cluster->options, "cluster run", path,
+                                          /* is_new */ true, run->password, sizeof run->password);
 }
 
 static enum kvctl_exit ensure_user(const struct run *run)
@@ -252,7 +252,7 @@ static void add_word(struct kv_buffer *words, const char *word)
 }
 
 /* kvgate itself does not read the variable, which its systemd unit expands. The words of the
- * variable come first, so that they cannot change the cluster or the addresses. */
+ * variable come first, so that they cannot change the addresses. */
 static enum kvctl_exit start_gateway(struct run *run)
 {
     const struct file_path addresses = path_of(run, "gate/addresses");
@@ -264,24 +264,30 @@ static enum kvctl_exit start_gateway(struct run *run)
                                "--http",
                                run->addresses[ADDRESS_HTTP],
                                "--addresses",
-                               addresses.text,
-                               NULL};
+                               addresses.text};
     struct file_path program;
     struct kv_buffer words = {0}, text = {0};
+    bool sets_paging = false;
     if (!kvctl_gate_find(&program)) {
         return fail(run, "there is no kvgate next to kvctl", "install kv-server");
     }
     add_word(&words, program.text);
-    if (strstr(run->gate_options, "--pa") == NULL) {
-        add_word(&words, "--paging=on");
+    if (strpbrk(run->gate_options, "\"'") != NULL) {
+        kvctl_warn(run->cluster->options, "cluster run: the quotes in " OPTIONS_VARIABLE
+                                          " reach kvgate as part of its options; remove them");
     }
     kv_buffer_append(&text, run->gate_options, strlen(run->gate_options) + 1);
     for (char *rest = (char *)text.data, *word; (word = strsep(&rest, " \t\r\n")) != NULL;) {
         if (word[0] != '\0') {
             add_word(&words, word);
+            sets_paging |= strncmp(word, "--pa", strlen("--pa")) == 0;
         }
     }
     kv_buffer_append(&words, (const void *)own, sizeof own);
+    if (!sets_paging) {
+        add_word(&words, "--paging=on");
+    }
+    add_word(&words, NULL);
     const enum kvctl_exit code = spawn(run, KVCTL_GATE, (const char *const *)words.data);
     kv_buffer_close(&words);
     kv_buffer_close(&text);

@@ -97,7 +97,8 @@ static enum kvctl_exit read_password(const struct kvctl_options *options, const 
                                      struct redis_end *end)
 {
     end->password = end->secret;
-    return kvctl_line_read_password(options, "import", path, end->secret, sizeof end->secret);
+    return kvctl_line_read_password(options, "import", path, /* is_new */ false, end->secret,
+                                    sizeof end->secret);
 }
 
 /* In redis://WORD@HOST the word is the password, unless that comes from somewhere else. */
