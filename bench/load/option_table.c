@@ -120,12 +120,14 @@ static const char *unknown_word(int argc, char *const *argv, int from)
     return argv[from];
 }
 
-/* Faults, property files and properties add up. Any other option keeps only its last argument. */
+/* Faults add up, and YCSB's options other than -db set properties, which have their own check. Any
+ * other option keeps only its last argument. */
 static void check_repeat(const struct bench_option_text *option, const char *earlier,
                          const char *text)
 {
     if (earlier != NULL && strcmp(earlier, text) != 0 &&
-        strcmp(option->argument, WORDS_ARGUMENT) != 0 && strcasecmp(option->name, "-p") != 0) {
+        strcmp(option->argument, WORDS_ARGUMENT) != 0 &&
+        (!is_word(option) || strcmp(option->name, "-db") == 0)) {
         fprintf(stderr, "kvbench: warning: only the last %s%s is used; give the option once\n",
                 is_word(option) ? "" : "--", option->name);
     }

@@ -132,6 +132,19 @@ static bool set_output(struct bench_settings *settings, const char *text)
     return settings->json || settings->html || strcmp(text, "plain") == 0;
 }
 
+static void check_repeat(const struct bench_properties *properties, kv_slice name, const char *text)
+{
+    for (uint32_t i = 0; i < properties->count; i++) {
+        const struct bench_property *known = &properties->items[i];
+
+        if (known->source == NULL && kv_slice_equal(kv_slice_of_text(known->name), name) &&
+            strcmp(known->value, text) != 0) {
+            fprintf(stderr, "kvbench: warning: only the last %s is used; give the property once\n",
+                    known->name);
+        }
+    }
+}
+
 /* Take an option that defines properties. NULL, or what its argument must be. */
 static const char *set_property(struct parsing *parsing, enum bench_option option, const char *text)
 {
@@ -148,6 +161,7 @@ static const char *set_property(struct parsing *parsing, enum bench_option optio
         }
         text += name.size + 1;
     }
+    check_repeat(properties, name, text);
     return bench_properties_set(properties, name, kv_slice_of_text(text))
                ? NULL
                : "one of fewer properties";

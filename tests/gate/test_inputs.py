@@ -344,6 +344,8 @@ class Inputs(Case):
             ("kvd --slow-ms 2 check none", [], "--slow-ms 1"),
             ("kvd repair none --fill-from a --fill-from=b", ["--fill-from"]),
             ("kvbench run -n 3 --records 2 -p a=1 -p b=2 --help", ["--records"]),
+            ("kvbench run -p a=1 -p b=2 -p b=2 -p a=3 --help", ["a"]),
+            ("kvbench run -p target=5 -target 6 -threads 1 -threads 2 --help", ["target", "threadcount"]),
         ]:
             with self.subTest(line):
                 name, *words = line.split()
