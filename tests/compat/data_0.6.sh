@@ -23,6 +23,15 @@ add_once() {
     rm "$work/gate"
 }
 
+say "nodes of version 0.6 do not list their splits, and kvctl says so"
+old start --nodes 1 --partitions 2
+await 60 status_is '.level == 22'
+expect 0 old kvctl partition split on --timeout 30s
+expect 5 kvctl partition split; has "the reason" "older than 0.7" "$err"
+expect 0 kvctl partition retire 2 --timeout 120s; has "the note" "do not list their splits" "$err"
+expect 0 kvctl cluster destroy
+rm -rf "$KV_CLUSTER"
+
 say "version 0.6 writes a checkpoint with a waiting lock request, and a log after it"
 old start --nodes 3 --partitions 3
 await 60 status_is '.level == 22'

@@ -297,6 +297,11 @@ static enum kvctl_exit change_and_watch(struct kvctl_elastic *elastic, kvctl_edi
     struct kvctl_whereabouts where = {0};
     enum kvctl_exit code = kvctl_elastic_change(elastic, edit);
     code = code == KVCTL_EXIT_OK ? watch_buckets(elastic, &where) : code;
+    if (code == KVCTL_EXIT_OK && where.is_unreported && directory->wanted.retired.bits != 0) {
+        kvctl_note(elastic->options,
+                   "note: nodes before 0.7 do not list their splits, so a resting partition may "
+                   "hold a part of a bucket; check its keys with 'kvctl partition list'");
+    }
     if (code == KVCTL_EXIT_OK && directory->moves > moves) {
         tell_pauses(elastic);
     }

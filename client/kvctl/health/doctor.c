@@ -335,8 +335,8 @@ static void list_formats(struct doctor *doctor)
             json_array_append_new(
                 doctor->findings,
                 json_pack("{ss ss so so}", "verdict", "note", "check", "formats", "finding",
-                          json_sprintf("node %u has checkpoint files in an old format (%u); a "
-                                       "write may make it copy one at any time",
+                          json_sprintf("node %u keeps an old format in %u of its checkpoint files; "
+                                       "a write may make it copy one at any time",
                                        node, old),
                           "advice",
                           json_sprintf("run 'kvctl compact %u' at a quiet time; it needs as much "
