@@ -43,6 +43,7 @@ endif()
 
 kv_script(system shared_faults.rows shared_faults.sh ARGS rows)
 kv_script(system shared_faults.files shared_faults.sh ARGS files)
+kv_script(system shared_faults.two_of_three shared_faults.sh ARGS two)
 kv_script(system shared_faults.checkpoints shared_faults.sh ARGS failpoints
   ENV KV_POINTS=^state.after_commit "KV_ACTIONS=nospace error")
 kv_script(system shared_faults.failpoints shared_faults.sh ARGS failpoints TIMEOUT 3600

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# shared_faults.sh rows|files|failpoints: all replicas meet the same trouble at once, after their log
-# has been pruned. Once the cause is gone, every acknowledged write is readable.
+# shared_faults.sh rows|files|two|failpoints: all or most replicas meet the same trouble at once, after
+# their log is pruned. Once the cause is gone, every acknowledged write is readable.
 # shellcheck disable=SC2317 # await and expect call the functions
 # shellcheck source=tests/system/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -33,6 +33,7 @@ nothing_is_lost() {
 }
 is_running() { kill -0 "$(cat "$KV_CLUSTER/node-$1/pid")" 2>/dev/null; }
 kill_all() { for node in "${nodes[@]}"; do kvctl cluster kill "$node" >/dev/null 2>&1; done; }
+rebuilds() { grep 'rebuilding this replica' "$KV_CLUSTER"/node-*/log; }
 files() { stat -c %i "$KV_CLUSTER"/node-*/data/state/1/data.mdb; }
 
 rows() {
@@ -56,25 +57,27 @@ rows() {
     nothing_is_lost "unequal keys"
 }
 
-# The node has shown what it does without the file: it has exited, is suspended, or serves.
+# The node has reacted to the missing file: it has exited, is suspended, rebuilds or serves.
 has_settled() {
-    ! is_running "$1" || kvctl status ||
+    ! is_running "$1" || kvctl status || { [ -n "${only:-}" ] && rebuilds; } ||
         status_is "any(.findings[]; .kind == \"replica_suspended\" and (tostring | test(\"node $1\")))"
 }
 
 # without "PATTERN..." [CHECK]: each names the first file below the data directory that matches it.
+# All nodes lack the files, or those in $only.
 without() {
-    local patterns paths=() i
+    local patterns lacking paths=() i
+    read -ra lacking <<<"${only:-${nodes[*]}}"
     read -ra patterns <<<"$1"
-    say "all nodes start without $1"
+    say "nodes ${lacking[*]} start without $1"
     put 100 "before $1"
     kill_all
-    for node in "${nodes[@]}"; do
+    for node in "${lacking[@]}"; do
         for pattern in "${patterns[@]}"; do paths+=("$(compgen -G "$(data "$node")/$pattern" | sort | head -n 1)"); done
     done
     for i in "${!paths[@]}"; do expect 0 mv "${paths[i]}" "$work/away-$i"; done
     kvctl cluster start --timeout 1s >/dev/null 2>&1
-    for node in "${nodes[@]}"; do await 60 has_settled "$node"; done
+    for node in "${lacking[@]}"; do await 60 has_settled "$node"; done
     "${2:-true}"
     patience=200ms put 100 "without $1" 2>/dev/null
     kill_all
@@ -118,6 +121,20 @@ missing_files() {
     without DIRECTORY
 }
 
+# The third replica keeps asking for votes, which must not pass for the voice of a leader.
+two_of_three() {
+    alarms_expected=1
+    start --nodes 3 --partitions 1
+    put 100 key{1..100}
+    await 60 prune
+    only="1 2" without state keep_waiting
+}
+keep_waiting() {
+    same "status of a put, ten election timeouts later" failed \
+        "$(kvctl put late 1 --timeout 3s >/dev/null 2>&1 || echo failed)"
+    same "replicas that gave up their state" "" "$(rebuilds)"
+}
+
 failpoints() {
     local round=0 points
     start --nodes 3 --partitions 2
@@ -148,6 +165,7 @@ failpoints() {
 case "$1" in
     rows) rows ;;
     files) missing_files ;;
+    two) two_of_three ;;
     failpoints) failpoints ;;
 esac
 done_
