@@ -40,17 +40,21 @@ static const struct scenario {
     uint64_t wait_us_max; /* for a put of the light writer */
     struct writer light, heavy;
     uint32_t heavy_count; /* 0: a partition is added instead */
+    uint64_t learning_us; /* puts that begin before this time may take any time */
 } SCENARIOS[] = {
-    {"migration", &ONE, CHECKPOINT_US / 4, {100, 1, 1, 50 * OS_MS}, {0}, 0},
+    {"migration", &ONE, CHECKPOINT_US / 4, {100, 1, 1, 50 * OS_MS}, {0}, 0, 0},
     /* These puts are too large for the allowance, so they need the migration to leave room. */
-    {"migration_large", &ONE, CHECKPOINT_US / 4, {30000, 1, 1, 250 * OS_MS}, {0}, 0},
+    {"migration_large", &ONE, CHECKPOINT_US / 4, {30000, 1, 1, 250 * OS_MS}, {0}, 0, 0},
     /* A pipeline that waits at one partition looks light at the others, and may use up their
      * allowances. */
-    {"heavy", &FOUR, CHECKPOINT_US * 3 / 2, {100, 1, 1, 50 * OS_MS}, {600, 1, 1000, 0}, 1},
-    {"heavy_large", &FOUR, CHECKPOINT_US / 4, {100, 1, 1, 50 * OS_MS}, {100000, 1, 64, 0}, 1},
-    {"heavy_wide", &FOUR, CHECKPOINT_US / 4, {100, 1, 1, 50 * OS_MS}, {600, WIDTH_MAX, 8, 0}, 1},
+    {"heavy", &FOUR, CHECKPOINT_US * 3 / 2, {100, 1, 1, 50 * OS_MS}, {600, 1, 1000, 0}, 1, 0},
+    {"heavy_large", &FOUR, CHECKPOINT_US / 4, {100, 1, 1, 50 * OS_MS}, {100000, 1, 64, 0}, 1, 0},
+    {"heavy_wide", &FOUR, CHECKPOINT_US / 4, {100, 1, 1, 50 * OS_MS}, {600, WIDTH_MAX, 8, 0}, 1, 0},
     /* Each of these looks as light as the light writer. */
-    {"crowd", &FOUR, CHECKPOINT_US * 3 / 2, {100, 1, 1, 50 * OS_MS}, {600, 1, 1, 0}, 32},
+    {"crowd", &FOUR, CHECKPOINT_US * 3 / 2, {100, 1, 1, 50 * OS_MS}, {600, 1, 1, 0}, 32, 0},
+    /* The allowance does not cover these puts, so without pacing they wait for the end of a
+     * checkpoint. A node first expects a sixteenth of the real time, too little to pace. */
+    {"learned", &ONE, CHECKPOINT_US / 4, {600, 8, 1, 0}, {600, 8, 1, 0}, 1, 10 * OS_SECOND},
 };
 
 static const struct scenario *scenario;
@@ -100,11 +104,12 @@ static int write_heavily(void *unused)
 static int write_lightly(void *ends)
 {
     kv_client *client = cluster_open_client();
+    const uint64_t judged_from = os.now + scenario->learning_us;
     while (!*(const bool *)ends) {
         const kv_op op = draw_write(&scenario->light);
         const uint64_t began = os.now;
         cluster_require(kv_execute(client, &op, NULL), "write lightly");
-        const uint64_t waited_us = os.now - began;
+        const uint64_t waited_us = began < judged_from ? 0 : os.now - began;
         shared->longest_us = waited_us > shared->longest_us ? waited_us : shared->longest_us;
         shared->light_puts++;
         os_sleep(scenario->light.pause_us);
