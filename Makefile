@@ -105,6 +105,7 @@ sim: everything ## SEEDS=2000 fresh seeds of the node and core simulators, ten t
 	@$(BUILD)/bin/kvsim-node --transactions --seeds $(SEEDS) --jobs $(JOBS)
 	@$(BUILD)/bin/kvsim-node --backups --seeds $(SEEDS) --jobs $(JOBS)
 	@$(BUILD)/bin/kvsim-node --splits --seeds $(SEEDS) --jobs $(JOBS)
+	@$(BUILD)/bin/kvsim-node --with-splits --seeds $(SEEDS) --jobs $(JOBS)
 	@$(BUILD)/bin/kvsim-node --ordered --seeds $(SEEDS) --jobs $(JOBS)
 	@$(BUILD)/bin/kvsim-node --catch-up --seeds $(SEEDS) --jobs $(JOBS)
 	@$(BUILD)/bin/kvsim-node --bft --seeds $(SEEDS) --jobs $(JOBS)

@@ -12,6 +12,7 @@
 #include "tests/sim/gate/session.h"
 #include "tests/sim/node/network.h"
 #include "tests/sim/node/operator.h"
+#include "tests/sim/node/splits.h"
 
 #define WORKERS_MAX    5
 #define OPERATIONS_MAX 120
@@ -392,6 +393,7 @@ void gate_run(void)
     }
     for (const uint64_t until = os.now + WORK_US_MAX; run.operations_left > 0 && os.now < until;) {
         os_sleep(100 * OS_MS);
+        splits_maybe_move();
     }
     run.over = true;
     gateways_calm();
@@ -404,6 +406,7 @@ void gate_run(void)
     for (uint32_t i = 0; i < waiter_count; i++) {
         release_waiter(waiters[i], i);
     }
+    splits_end();
     check_at_the_end();
     if (world.apart.bits != 0) {
         gate_check_isolation();

@@ -8,6 +8,7 @@
 #include "tests/sim/node/expiry.h"
 #include "tests/sim/node/overload.h"
 #include "tests/sim/node/record.h"
+#include "tests/sim/node/splits.h"
 #include "tests/sim/node/workload.h"
 
 /* Ten election timeouts; and time for the leases of dead clients on top. */
@@ -208,12 +209,16 @@ void clients_allow_calls(void)
 
 void clients_finish(void)
 {
+    splits_move_for_a_while();
     finishing = true;
     os_wake(&finishing, os.now);
     for (uint32_t i = 0; i < program_count; i++) {
         (void)os_join(programs[i].process);
     }
     (void)os_join(sleeper);
+    if (!world.mistaken) {
+        splits_end();
+    }
 }
 
 void clients_kill(void)

@@ -11,6 +11,7 @@ enum count_scope {
     COUNT_IN_BACKUPS,
     COUNT_IN_CATCH_UP,
     COUNT_IN_SPLITS,
+    COUNT_IN_WITH_SPLITS,
     COUNT_IN_ORDERED
 };
 
@@ -68,6 +69,8 @@ enum count_scope {
     X(WAITERS_LOADED, BACKUPS, "loads of a checkpoint from between a marker and a rejection")      \
     X(PARTS, SPLITS, "parts of split buckets that a replica has applied")                          \
     X(SPLITS_LOADED, SPLITS, "saved states with a split bucket that were loaded")                  \
+    X(HALTED_SPLITS, WITH_SPLITS, "halted splits beside which every command has succeeded")        \
+    X(SPLIT_SCANS, WITH_SPLITS, "scans that were begun between two parts")                         \
     X(ORDERED_EVENTS, ORDERED, "transactions after which a copy was checked")                      \
     X(ORDERED_RANGES, ORDERED, "deleted ranges that a copy has applied")                           \
     X(ORDERED_EXCEPTIONS, ORDERED, "tokens that cover a command which was delivered later")        \

@@ -111,6 +111,9 @@ static const enum world_need needs[PLANTED_COUNT] = {
     [PLANTED_READ_NOT_CONFIRMED_AGAIN] = WORLD_NEEDS_PARTITIONS,
     [PLANTED_STUCK_KEY_SPREADS] = WORLD_NEEDS_APART,
     [PLANTED_SESSION_OUTLIVES] = WORLD_NEEDS_APART,
+    [PLANTED_PART_LEAVES_UNNOTED] = WORLD_NEEDS_SPLITS,
+    [PLANTED_ORACLE_IGNORES_EDGE] = WORLD_NEEDS_SPLITS,
+    [PLANTED_SPLIT_HINT_UNVERSIONED] = WORLD_NEEDS_SPLITS,
     [PLANTED_OW3_PASSER_COUNTS] = WORLD_NEEDS_APART,
     [PLANTED_OW4_CURSOR_IGNORED] = WORLD_NEEDS_APART,
     [PLANTED_OW4_NOTHING_SKIPPED] = WORLD_NEEDS_APART,
@@ -142,7 +145,7 @@ static enum world_need need_of(uint32_t bug)
 #endif
 
 static struct sim_command options;
-static bool prints_counts, slices_all;
+static bool prints_counts, slices_all, with_splits;
 
 /* For each profile of a bug that states no number of seeds. */
 static uint64_t search_cpu_seconds = 5;
@@ -189,6 +192,7 @@ static void start(struct job *job)
     world.catch_up = options.profile == PROFILE_CATCH_UP;
     world.sliced = slices_all ? WORLD_SLICED_EVERYWHERE : WORLD_SLICED_UNDECIDED;
     world.need = need_of(sim_planted);
+    world.with_splits = with_splits || world.need == WORLD_NEEDS_SPLITS;
 #ifndef PLANTED_IN_CORES
     world.needed_task = needed_tasks[sim_planted];
 #endif
@@ -250,9 +254,10 @@ static bool judge(struct job *job, int ended, struct totals *totals)
         totals->seeds_with[count] += result->counts[count] > 0;
     }
     if (result->report.failed && (totals->violations++ == 0 || !options.all_planted)) {
-        printf("seed %" PRIu64 ": VIOLATION of %s: %s\n  %s%s\n", job->seed, result->report.checker,
-               result->report.text, sim_command_replay(&options, job->seed).text,
-               slices_all ? " --slices" : "");
+        printf("seed %" PRIu64 ": VIOLATION of %s: %s\n  %s%s%s\n", job->seed,
+               result->report.checker, result->report.text,
+               sim_command_replay(&options, job->seed).text, slices_all ? " --slices" : "",
+               with_splits ? " --with-splits" : "");
     }
     return true;
 }
@@ -269,6 +274,9 @@ static bool is_counted(enum count count)
         [PROFILE_BFT] = COUNT_IN_BFT,         [PROFILE_GATEWAYS] = COUNT_IN_GATEWAYS,
         [PROFILE_BACKUPS] = COUNT_IN_BACKUPS, [PROFILE_CATCH_UP] = COUNT_IN_CATCH_UP,
         [PROFILE_SPLITS] = COUNT_IN_SPLITS,   [PROFILE_ORDERED] = COUNT_IN_ORDERED};
+    if (with_splits) {
+        return scopes[count] == COUNT_IN_SPLITS || scopes[count] == COUNT_IN_WITH_SPLITS;
+    }
     const enum count_scope scope = own[options.profile];
     return scopes[count] == scope ||
            (scopes[count] == COUNT_IN_BOTH && (scope == COUNT_IN_CLUSTER || scope == COUNT_IN_BFT));
@@ -400,12 +408,17 @@ int main(int argc, char **argv)
         {"counts", "print how often rare events happen; each must, if need be in more seeds",
          &prints_counts, NULL},
         {"slices", "let every node execute in slices of one entry", &slices_all, NULL},
+        {"with-splits", "let buckets move in parts, in any profile but bft", &with_splits, NULL},
         {"cpu-seconds", "how long kvsim-node-mutants searches each profile for a bug", NULL,
          take_cpu_seconds},
         {0}};
     static struct sim_syntax syntax = {NULL, profiles, bugs, BUG_COUNT, own};
     syntax.program = argv[0];
     options = sim_command_read(&syntax, argc, argv);
+    if (with_splits && options.profile == PROFILE_BFT) {
+        fputs("kvsim-node: a BFT service has no buckets to split; omit --with-splits\n", stderr);
+        return SIM_EXIT_USAGE;
+    }
     options.trace = options.trace || world.tells_decisions;
     struct job *jobs = mmap(NULL, SIM_JOBS_MAX * sizeof *jobs, PROT_READ | PROT_WRITE,
                             MAP_SHARED | MAP_ANONYMOUS, -1, 0);

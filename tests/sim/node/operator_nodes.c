@@ -4,6 +4,7 @@
 
 #include "tests/sim/node/network.h"
 #include "tests/sim/node/operator.h"
+#include "tests/sim/node/splits.h"
 #include "tests/sim/node/workload.h"
 
 #define NODES_MAX      6
@@ -214,6 +215,7 @@ OS_WRAP(kv_directory_set, kv_status, (kv_client * client, struct wire_directory 
         memset(used, 0, sizeof used);
         workload_mark_buckets(&next->homes, used);
     }
+    splits_amend(next, used);
     for (uint32_t b = 0; b < KV_BUCKETS; b++) {
         if (!used[b] && !kv_group_set_has(next->wanted.retired, (kv_group_id){next->homes.of[b]})) {
             next->wanted.homes.of[b] = next->homes.of[b];

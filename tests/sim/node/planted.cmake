@@ -371,6 +371,23 @@ mutate(partition/kv/kv_places.c
   "kv_group_equal(wire_command_owner(command, i, machine->context.destinations), home)"
   "(PLANTED(SPLIT_ANY_OWNER) || @OLD@)")
 
+# B10 of elastic.md: only the last part notes that rows have left.
+mutate(partition/kv/kv_handover.c
+  "kv_left_note(&machine->left, (kv_slice){0}, passage.to, machine->context.timestamp);"
+  "if (edge.size == 0 || !PLANTED(PART_LEAVES_UNNOTED)) { @OLD@ }")
+
+# SP12: a command with keys on both sides is not executed until the split ends.
+mutate(oracle/core/oracle_places.c
+  "*ret_version = (kv_timestamp){0}; return oracle_home_of(machine, key);"
+  "if (PLANTED(ORACLE_IGNORES_EDGE)) { *ret_version = (kv_timestamp){0};
+     return (kv_group_id){machine->directory.homes.of[wire_bucket_in(&machine->directory.homes, key)]}; }
+   @OLD@")
+
+# SP13: the same happens to a TXN with ranges, because its client does not cache the hints.
+mutate(partition/kv/kv_places.c
+  "must_cache_home(machine, key) ? 1 : 0"
+  "!PLANTED(SPLIT_HINT_UNVERSIONED) && @OLD@")
+
 # ---- Ordered watches (docs/internals/protocol/watches.md) ----
 
 mutate(client/lib/watch/merge.c

@@ -56,6 +56,9 @@
     X(STUCK_KEY_SPREADS, "stuck_key_spreads", 300)                                                 \
     X(WITHDRAWN_KEEPS_KEYS, "withdrawn_keeps_keys", 300)                                           \
     X(SESSION_OUTLIVES, "session_outlives", 300)                                                   \
+    X(PART_LEAVES_UNNOTED, "part_leaves_unnoted", 10)                                              \
+    X(ORACLE_IGNORES_EDGE, "oracle_ignores_edge", 10)                                              \
+    X(SPLIT_HINT_UNVERSIONED, "split_hint_unversioned", 10)                                        \
     X(LONE_REPLICA_UNSEEN, "lone_replica_unseen", 10)
 
 /* The same for the profile of transactions.h. */

@@ -1,14 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* splits: the profile of that name. The keys of transactions.h share a bucket, which the operator
  * keeps sending to other partitions. It moves in parts of one or two keys, and a third of the seeds
- * take backups meanwhile. In other profiles these functions do nothing, and draw nothing. */
+ * take backups meanwhile.
+ *
+ * The option --with-splits brings splits to any profile. It replaces the hash of keys, so that more
+ * than half of all keys and tags crowd into two buckets, which then move in parts of up to four
+ * keys. Without the profile or the option these functions do nothing, and draw nothing. */
 #ifndef KV_SIM_NODE_SPLITS_H
 #define KV_SIM_NODE_SPLITS_H
 
-#include <stdint.h>
+#include "multicast/wire/directory.h"
 
 /* Of a key's name, with its terminating zero. */
 #define SPLITS_NAME_BYTES 12
+
+/* With the option, the world needs several partitions and the newest feature level. */
+void splits_draw_world(void);
+
+/* With the option, any change of the cluster map allows splits, and may move crowded buckets. */
+void splits_amend(struct wire_directory *next, bool used[KV_BUCKETS]);
 
 /* Allow splits, and lengthen the caller's names in place so that they share a bucket. */
 void splits_begin(char names[][SPLITS_NAME_BYTES], uint32_t count);
@@ -16,7 +26,12 @@ void splits_begin(char names[][SPLITS_NAME_BYTES], uint32_t count);
 /* Now and then, ask for another home, whether the bucket has arrived at the last one or not. */
 void splits_maybe_move(void);
 
-/* In a healthy cluster without clients, the bucket has to arrive. */
+/* With the option, do that for some seconds, perhaps among faults. The cluster is healthy again. */
+void splits_move_for_a_while(void);
+
+/* In a healthy cluster without clients, the bucket has to arrive. With the option, every kind of
+ * command must then succeed, also while a lock halts a split, and scans must miss no key while
+ * that split goes on. */
 void splits_end(void);
 
 #endif

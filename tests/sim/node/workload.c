@@ -31,7 +31,10 @@
 #define ACCOUNTS 6
 
 /* Enough to fall on every partition. */
-#define PROBE_KEYS      32
+#define PROBE_KEYS 32
+
+/* Thirty election timeouts. */
+#define COMMAND_MS      30000
 
 #define LARGE_BYTES_MAX (64 * 1024)
 
@@ -466,6 +469,115 @@ static kv_result *must_execute(kv_client *client, const kv_op *op)
                 kv_status_name(status), kv_client_error(client));
     }
     return result;
+}
+
+static kv_token must_succeed(kv_client *client, kv_op op, const char *when)
+{
+    kv_result *result = NULL;
+    const kv_status status = kv_execute(client, &op, &result);
+    if (status != KV_OK) {
+        os_fail("commands", "%s, a command with the kv_op_code %d ends with %s: %s", when,
+                (int)op.code, kv_status_name(status), kv_client_error(client));
+    }
+    const kv_token token = kv_result_token(result);
+    kv_result_free(result);
+    return token;
+}
+
+static void try_on_one_key(kv_client *client, kv_bytes key, const char *when)
+{
+    static const kv_op_code codes[] = {KV_OP_PUT, KV_OP_GET,    KV_OP_CAS,    KV_OP_INCR,
+                                       KV_OP_TTL, KV_OP_APPEND, KV_OP_DELETE, KV_OP_PUT_IF_ABSENT};
+    kv_op op = {.key = key, .value = bytes_of("1"), .expect = bytes_of("1"), .number = 1};
+    for (size_t i = 0; i < sizeof codes / sizeof codes[0]; i++) {
+        op.code = codes[i];
+        (void)must_succeed(client, op, when);
+    }
+}
+
+static void try_lock_and_lease(kv_client *client, kv_op write, const char *when)
+{
+    const kv_op lock = {
+        .code = KV_OP_LOCK, .keys = write.keys, .count = write.count, .ttl_ms = COMMAND_MS};
+    const kv_op lease = {.code = KV_OP_SESSION, .ttl_ms = COMMAND_MS};
+    write.token = must_succeed(client, lock, when);
+    (void)must_succeed(client, write, when);
+    (void)must_succeed(client, (kv_op){.code = KV_OP_KEEPALIVE, .token = write.token}, when);
+    (void)must_succeed(client, (kv_op){.code = KV_OP_UNLOCK, .token = write.token}, when);
+    write.token = (kv_token){0};
+    write.session = must_succeed(client, lease, when);
+    (void)must_succeed(client, write, when);
+    (void)must_succeed(client, (kv_op){.code = KV_OP_UNLOCK, .token = write.session}, when);
+}
+
+/* The scan makes its commit a TXN with ranges. */
+static kv_status scan_and_write(kv_tx *tx, void *context)
+{
+    const kv_op *write = context;
+    const kv_op scan = {.code = KV_OP_SCAN, .from = write->keys[0], .to = write->keys[1]};
+    const kv_status status = kv_tx_execute(tx, &scan, NULL);
+    return status == KV_OK ? kv_tx_execute(tx, write, NULL) : status;
+}
+
+/* A new client has to learn from hints where the keys are. */
+static void try_views(kv_op write, const char *when)
+{
+    kv_client *client = clients_open(COMMAND_MS);
+    kv_snapshot *snapshot = NULL;
+    if (kv_transact(client, scan_and_write, &write, 0) != KV_OK ||
+        kv_snapshot_open(client, write.keys[0], write.keys[1], 0, &snapshot) != KV_OK) {
+        os_fail("commands", "%s, a transaction or a snapshot fails: %s", when,
+                kv_client_error(client));
+    }
+    kv_snapshot_close(&snapshot);
+    kv_client_close(&client);
+}
+
+void workload_try_every_command(kv_bytes low, kv_bytes high, const char *when)
+{
+    const kv_bytes keys[] = {low, high};
+    const uint32_t home = hosts_map()->homes.of[0];
+    const kv_step steps[] = {kv_step_of(KV_STEP_PUT, low, low), {.code = KV_STEP_GET, .key = high}};
+    const kv_op write = {.code = KV_OP_MPUT, .keys = keys, .values = keys, .count = 2};
+    const kv_op ops[] = {
+        write,
+        {.code = KV_OP_MGET, .keys = keys, .count = 2},
+        {.code = KV_OP_TXN, .steps = steps, .step_count = 2},
+        {.code = KV_OP_SCAN, .from = low, .to = high},
+        {.code = KV_OP_SCAN_REVERSE, .from = low, .to = high},
+        {.code = KV_OP_KEYS, .from = low, .to = high},
+        {.code = KV_OP_COUNT, .from = low, .to = high},
+        {.code = KV_OP_WHERE, .keys = keys, .count = 2},
+        {.code = KV_OP_PARTITIONS},
+        {.code = KV_OP_HISTORY},
+        {.code = KV_OP_LOCKS},
+        {.code = KV_OP_SESSIONS},
+        {.code = KV_OP_DELETE_RANGE, .from = low, .to = high},
+        {.code = KV_OP_DELETE, .key = high},
+        {.code = KV_OP_CREATE, .keys = keys, .values = keys, .count = 2, .partition = home},
+        {.code = KV_OP_MOVE,
+         .keys = keys,
+         .count = 2,
+         .partition = hosts_map()->wanted.homes.of[0]},
+        {.code = KV_OP_MPUT, .keys = keys, .values = keys, .count = 2, .ttl_ms = COMMAND_MS},
+        {.code = KV_OP_DELETE, .keys = keys, .count = 2}};
+    kv_client *client = clients_open(COMMAND_MS);
+    try_on_one_key(client, low, when);
+    try_on_one_key(client, high, when);
+    try_lock_and_lease(client, write, when);
+    try_views(write, when);
+    for (size_t i = 0; i < sizeof ops / sizeof ops[0]; i++) {
+        (void)must_succeed(client, ops[i], when);
+    }
+    (void)must_succeed(client, write, when);
+    if (workload.calls) {
+        const kv_op call = {.code = KV_OP_CALL,
+                            .key = bytes_of(TAG),
+                            .expect = bytes_of(PROCEDURES_COUNT),
+                            .value = bytes_of("probe")};
+        (void)must_succeed(client, call, when);
+    }
+    kv_client_close(&client);
 }
 
 void workload_read_all(kv_client *client, const struct clients_span *span, bool now)

@@ -30,6 +30,10 @@ void workload_mark_buckets(const struct wire_homes *homes, bool ret[KV_BUCKETS])
 /* Write, read and scan keys on all partitions. Returns what has failed, or NULL. */
 const char *workload_probe(kv_client *client);
 
+/* In a healthy cluster, every kind of command has to succeed on these two keys, which nobody else
+ * uses. Keys between them are deleted. `when` describes the situation, for the report. */
+void workload_try_every_command(kv_bytes low, kv_bytes high, const char *when);
+
 /* Read every key of the span's eras, as if within that span; or with `now`, when it happens. */
 void workload_read_all(kv_client *client, const struct clients_span *span, bool now);
 

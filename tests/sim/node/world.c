@@ -15,6 +15,7 @@
 #include "tests/sim/node/overload.h"
 #include "tests/sim/node/record.h"
 #include "tests/sim/node/sizes.h"
+#include "tests/sim/node/splits.h"
 
 #define KIB UINT64_C(1024)
 
@@ -163,6 +164,7 @@ static bool meets_need(void)
     switch (world.need) {
     case WORLD_NEEDS_NOTHING:
     case WORLD_NEEDS_OVERLOAD:
+    case WORLD_NEEDS_SPLITS:
     case WORLD_NEEDS_LONE_REPLICA: /* world_run has seen to it */
         return true;
     case WORLD_NEEDS_ONE_REPLICA:
@@ -278,13 +280,14 @@ void world_run(void)
     if (world.gateways) {
         gate_run_draw_world();
     }
+    splits_draw_world();
     const bool small = !world.gateways && !world.transactions && !os_one_in(4);
     sizes_catch_up_bytes = small ? 2 * world.chunk_bytes : SIZES_CATCH_UP_BYTES_REAL;
     sizes_bft_bytes = small ? world.chunk_bytes : SIZES_BFT_BYTES_REAL;
     draw_machines();
     overload_draw();
-    world.old_waits = !world.bft && !world.splits && !world.ordered && world.level_held == 0 &&
-                      os_one_in(world.transactions ? 2 : 4);
+    world.old_waits = !world.bft && !world.splits && !world.with_splits && !world.ordered &&
+                      world.level_held == 0 && os_one_in(world.transactions ? 2 : 4);
     world.cold_one_in = os_one_in(3) ? (uint32_t)os_between(2, 8) : 0;
     os_run(&world.machines[0], begin, NULL);
 }

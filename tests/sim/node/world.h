@@ -60,6 +60,7 @@ enum world_need {
     WORLD_NEEDS_BROKEN_LINK,  /* between such partitions; the operator breaks one more often */
     WORLD_NEEDS_OLD_WAITS,
     WORLD_NEEDS_OVERLOAD, /* every world then has it */
+    WORLD_NEEDS_SPLITS,   /* every world then has them */
     WORLD_NEEDS_APART     /* a group on nodes of its own */
 };
 
@@ -101,6 +102,7 @@ extern struct world {
     bool transactions;       /* the profile of transactions.h */
     bool backups;            /* that of backups.h, which includes it */
     bool splits;             /* that of splits.h, which includes it too */
+    bool with_splits;        /* the option of splits.h, in any profile */
     bool ordered;            /* that of ordered.h, which uses its worlds */
     bool clocks_differ;      /* by so much that a client's writes need not keep their order */
     bool bft;                /* the profile of bft.h */
