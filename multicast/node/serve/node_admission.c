@@ -127,7 +127,9 @@ static uint64_t needs_of(const struct node *node, const struct node_member *memb
                          const struct wire_request *request)
 {
     const struct node_window *window = &member->serve->window;
-    const bool sheds = node->now.us < window->sheds_until.us && window->open > 0;
+    const bool is_idle =
+        window->open == 0 && node->serve->admission.counts->waiting[member->group.value] == 0;
+    const bool sheds = node->now.us < window->sheds_until.us && !is_idle;
     return sheds && request->mode == WIRE_REQUEST_ORDERED && request->budget_ms != 0
                ? lag_of(member, request)
                : 0;
