@@ -183,11 +183,13 @@ cpu_us() {
 
 # measure CASE SYSTEM ROUND OPTION...
 measure() {
-    local case="$1" system="$2" round="$3" before
+    local case="$1" system="$2" round="$3" before defaults=()
     shift 3
+    [[ " $* " == *" -n "* ]] || defaults+=(-n "$records")
+    [[ " $* " == *" --value-bytes "* ]] || defaults+=(--value-bytes 100)
     before="$(cpu_us "$system")"
     # shellcheck disable=SC2046
-    kvbench run $(target "$system") -n "$records" --no-load --value-bytes 100 --seconds "$seconds" --seed "$round" -o json "$@" \
+    kvbench run $(target "$system") "${defaults[@]}" --no-load --seconds "$seconds" --seed "$round" -o json "$@" \
         >"$work/run" || say "$case, $system: some operations failed"
     jq --arg case "$case" --arg system "$system" --argjson round "$round" --argjson before "$before" --argjson after "$(cpu_us "$system")" \
         '[$after | to_entries[] | .value - ($before[.key] // 0)] as $cpu
