@@ -426,7 +426,17 @@ static kv_status kv_add_place(kv_client *client, const kv_op *op)
         kv_set_error(client, "there is no partition %u", op->partition);
         return KV_INVALID;
     }
-    return kv_add_each(client, op, op->code == KV_OP_CREATE);
+    if (op->code == KV_OP_CREATE && op->least_loaded && op->partition != 0) {
+        kv_set_error(client, "least_loaded chooses the partition, so give partition 0 with it");
+        return KV_INVALID;
+    }
+    const kv_status status = kv_add_each(client, op, op->code == KV_OP_CREATE);
+    if (status == KV_OK && op->count > 1 && op->partition == 0 && !op->least_loaded) {
+        kv_set_error(client, "a create of several keys needs a partition, because their homes may "
+                             "differ; name one, or create each key separately");
+        return KV_INVALID;
+    }
+    return status;
 }
 
 static kv_status kv_add_call(kv_client *client, const kv_op *op)

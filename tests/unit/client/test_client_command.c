@@ -83,6 +83,22 @@ static void a_key_may_not_be_placed_twice_in_one_operation(void **state)
     assert_int_equal(kv_read_op(client, &op), KV_INVALID);
 }
 
+static void a_create_says_what_is_wrong_with_its_partition(void **state)
+{
+    kv_client *client = *state;
+    const kv_bytes keys[] = {text("a"), text("b")};
+    kv_op op = {.code = KV_OP_CREATE, .keys = keys, .values = keys, .count = 1};
+    assert_int_equal(kv_read_op(client, &op), KV_OK);
+    op.count = 2;
+    assert_int_equal(kv_read_op(client, &op), KV_INVALID);
+    assert_non_null(strstr(kv_client_error(client), "several keys needs a partition"));
+    op.least_loaded = true;
+    assert_int_equal(kv_read_op(client, &op), KV_OK);
+    op.partition = 1;
+    assert_int_equal(kv_read_op(client, &op), KV_INVALID);
+    assert_non_null(strstr(kv_client_error(client), "least_loaded"));
+}
+
 static void a_move_needs_a_partition(void **state)
 {
     kv_client *client = *state;
@@ -183,6 +199,7 @@ int main(void)
         TEST(keys_of_placement_are_sorted_with_their_values),
         TEST(keys_in_order_are_left_alone),
         TEST(a_key_may_not_be_placed_twice_in_one_operation),
+        TEST(a_create_says_what_is_wrong_with_its_partition),
         TEST(a_move_needs_a_partition),
         TEST(steps_of_a_transaction_share_the_numbers_of_their_keys),
         TEST(guards_are_no_steps_and_steps_no_guards),
