@@ -153,6 +153,7 @@ def wide_commands(cluster: Cluster) -> dict[str, float]:
     found = {}
     terms = cluster.terms()
     for name, operation, batch, keys in [("MGET", "get", WIDE_KEYS, 0), ("MPUT", "put", WIDE_KEYS, 0), ("count", "count", 1, COUNTED_KEYS)]:
+        cluster.settle()  # followers may still be executing the last command, whose pages are about to be evicted
         with cluster.cold():
             beside = cluster.begin("get", 0, keys=1)
             cluster.load(operation, 1, batch, keys=keys)
