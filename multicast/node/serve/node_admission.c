@@ -121,15 +121,21 @@ static uint64_t lag_of(const struct node_member *member, const struct wire_reque
     return (is_shared ? SHARED_LAGS : 1) * member->serve->window.lag_us;
 }
 
+/* Waiting writes count only while a partner lags. Otherwise a stalled client would keep an old lag
+ * in force, since only an ordered write measures it again. */
+static bool is_busy(const struct node *node, const struct node_member *member)
+{
+    return member->serve->window.open > 0 ||
+           (node->serve->admission.counts->waiting[member->group.value] > 0 &&
+            order_offer_lags(member->order, kv_group_set_up_to(KV_GROUPS_MAX - 1), node->now));
+}
+
 /* [A30] Return the time that a write must have left. While requests are given up, one that is too
  * late would take the place of one that is not. An idle group takes any, and so measures again. */
 static uint64_t needs_of(const struct node *node, const struct node_member *member,
                          const struct wire_request *request)
 {
-    const struct node_window *window = &member->serve->window;
-    const bool is_idle =
-        window->open == 0 && node->serve->admission.counts->waiting[member->group.value] == 0;
-    const bool sheds = node->now.us < window->sheds_until.us && !is_idle;
+    const bool sheds = node->now.us < member->serve->window.sheds_until.us && is_busy(node, member);
     return sheds && request->mode == WIRE_REQUEST_ORDERED && request->budget_ms != 0
                ? lag_of(member, request)
                : 0;

@@ -18,6 +18,7 @@ static uint32_t served;
 static struct node_rig rig;
 static enum wire_request_mode mode;
 static bool is_backed_up; /* the connection of client 1 */
+static uint32_t budget_ms;
 
 static void ignore(const char *line, void *context)
 {
@@ -104,6 +105,7 @@ static int setup(void **state)
 {
     mode = *(const enum wire_request_mode *)*state;
     is_backed_up = false;
+    budget_ms = 0;
     memset(reads, 0, sizeof reads);
     served = 0;
     node_rig_open(&rig, 1,
@@ -128,8 +130,10 @@ static void ask(uint8_t client, uint32_t number)
     const struct wire_message message = {
         .kind = WIRE_MESSAGE_REQUEST,
         .group = {1},
-        .as.request = {
-            .mode = mode, .id.sequence = 1 + number, .body = kv_slice_of(&number, sizeof number)}};
+        .as.request = {.mode = mode,
+                       .budget_ms = budget_ms,
+                       .id.sequence = 1 + number,
+                       .body = kv_slice_of(&number, sizeof number)}};
     node_on_client(rig.node,
                    &(struct net_route){.size = 1, .bytes = {client}, .version = WIRE_VERSION},
                    &message);
@@ -214,6 +218,24 @@ static void a_request_waits_while_its_client_takes_no_answers(void **state)
     assert_int_equal(reads[0], SERVED);
 }
 
+/* [A30] Only a write that is ordered can correct the time that writes are believed to take. */
+static void a_stalled_client_does_not_keep_an_idle_group_refusing(void **state)
+{
+    struct node_window *window = &node_member_of(rig.node, (kv_group_id){1})->serve->window;
+    (void)state;
+    reads[0] = reads[1] = CACHED;
+    is_backed_up = true;
+    ask(1, 0);
+    turn();
+    budget_ms = 60000;
+    window->lag_us = UINT64_C(2000) * budget_ms;
+    window->sheds_until = KV_INSTANT_NEVER;
+    ask(2, 1);
+    turn();
+    assert_int_equal(reads[0], CACHED);
+    assert_int_equal(reads[1], SERVED);
+}
+
 static void a_read_is_served_although_its_pages_never_come(void **state)
 {
     (void)state;
@@ -236,6 +258,7 @@ int main(void)
         TEST(clients_take_turns_at_a_busy_disk, &writing),
         TEST(a_request_waits_while_its_client_takes_no_answers, &reading),
         TEST(a_request_waits_while_its_client_takes_no_answers, &writing),
+        TEST(a_stalled_client_does_not_keep_an_idle_group_refusing, &writing),
         TEST(a_read_is_served_although_its_pages_never_come, &reading),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
