@@ -112,8 +112,8 @@ void raft_maybe_promote(struct raft *raft)
             peer->progress != RAFT_PROGRESS_PIPELINE) {
             continue;
         }
-        /* [Raft thesis 4.2.1] The last round of catching up took no longer than a beat. And it has the configuration in force, as
-         * every change that makes a voter demands. */
+        /* [Raft thesis 4.2.1] A round of catching up may take an election timeout. Every change
+         * that makes a voter also demands that it has the configuration in force. */
         const kv_index in_force = raft->configs[raft->config_count - 1].index;
         if (peer->catch_up.value > 0 && peer->match.value >= peer->catch_up.value &&
             peer->match.value >= in_force.value) {
@@ -125,7 +125,10 @@ void raft_maybe_promote(struct raft *raft)
             KV_ASSERT(status == STATUS_OK);
             return; /* the peers are others now */
         }
-        peer->catch_up = raft->commit;
+        if (kv_instant_reached(peer->catch_up_until, raft->now)) {
+            peer->catch_up = raft->commit;
+            peer->catch_up_until = kv_instant_add(raft->now, raft->settings.election_timeout_us);
+        }
     }
     raft_maybe_walk(raft);
 }

@@ -44,13 +44,14 @@ struct raft_peer {
     kv_instant heard_at; /* last answer in this term, or when we began to lead or to know it */
     /* Readmission of a member whose disk was emptied (raft_readmit.c). */
     struct raft_used_disks used;
-    wire_tag tag;         /* of the life that was readmitted in this term; 0: none was */
-    kv_index admit_index; /* of the configuration that makes it a learner, once committed */
-    uint64_t round_first; /* answers of earlier rounds may be of a former life (R13) */
-    kv_index catch_up;    /* learner: when this matches, it is as far as we were a beat ago */
-    bool returns;         /* it was a voter when it was readmitted */
-    kv_index resume;      /* paced: its next APPEND leaves when the log has reached this, */
-    kv_instant resume_at; /* or at this time */
+    wire_tag tag;              /* of the life that was readmitted in this term; 0: none was */
+    kv_index admit_index;      /* of the configuration that makes it a learner, once committed */
+    uint64_t round_first;      /* answers of earlier rounds may be of a former life (R13) */
+    kv_index catch_up;         /* learner: it is promoted when it has this index */
+    kv_instant catch_up_until; /* a later index then replaces that */
+    bool returns;              /* it was a voter when it was readmitted */
+    kv_index resume;           /* paced: its next APPEND leaves when the log has reached this, */
+    kv_instant resume_at;      /* or at this time */
     /* Ring: the messages that have no answer yet. */
     uint32_t inflight_first, inflight_count;
     struct raft_inflight {

@@ -209,6 +209,7 @@ static void cluster_post(struct cluster *cluster, struct cluster_message message
     }
     message.at = kv_instant_add(cluster->now, kv_prng_between(&cluster->prng, options->delay_min_us,
                                                               options->delay_max_us));
+    message.at.us += message.from.value == options->distant ? CLUSTER_DISTANCE_US : 0;
     message.order = cluster->order++;
     cluster->bag[cluster->bag_count++] = message;
 }

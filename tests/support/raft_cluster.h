@@ -30,6 +30,7 @@
 #define CLUSTER_MS            1000u /* microseconds */
 #define CLUSTER_ELECTION_US   (100 * CLUSTER_MS)
 #define CLUSTER_HEARTBEAT_US  (20 * CLUSTER_MS)
+#define CLUSTER_DISTANCE_US   (50 * CLUSTER_MS)
 
 /* One record as the disk holds it. */
 struct cluster_record {
@@ -104,6 +105,7 @@ struct cluster_options {
     bool roll_calls;   /* data directories have tags: all members begin blank */
     uint64_t seed;
     uint64_t delay_min_us, delay_max_us;
+    uint32_t distant; /* this node's messages take CLUSTER_DISTANCE_US longer; 0: none */
     uint64_t sync_us; /* 0: at once; UINT64_MAX: only by cluster_sync */
     uint64_t news_us; /* as in the settings */
     bool paces;       /* as in every FLUSH */

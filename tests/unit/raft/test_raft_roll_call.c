@@ -292,6 +292,22 @@ static void an_emptied_member_comes_back_as_a_voter_with_the_log(void **state)
     cluster_close(&cluster);
 }
 
+static void a_distant_member_comes_back_although_writes_never_pause(void **state)
+{
+    (void)state;
+    const uint32_t leader = open_founded();
+    const uint32_t distant = another(leader, 0);
+    cluster.options.distant = distant;
+    empty(distant);
+    for (uint64_t us = 0; us < A_WHILE_US; us += CLUSTER_HEARTBEAT_US / 2) {
+        assert_int_equal(cluster_propose(&cluster, leader, 3 + us), STATUS_OK);
+        cluster_run(&cluster, CLUSTER_HEARTBEAT_US / 2);
+    }
+    assert_false(is_blank(distant));
+    assert_true(is_voter(leader, distant));
+    cluster_close(&cluster);
+}
+
 static void an_emptied_member_comes_back_by_a_snapshot(void **state)
 {
     (void)state;
@@ -544,6 +560,7 @@ int main(void)
         cmocka_unit_test(an_answer_from_before_the_bootstrap_founds_nothing),
         cmocka_unit_test(a_majority_of_empty_disks_founds_nothing),
         cmocka_unit_test(an_emptied_member_comes_back_as_a_voter_with_the_log),
+        cmocka_unit_test(a_distant_member_comes_back_although_writes_never_pause),
         cmocka_unit_test(an_emptied_member_comes_back_by_a_snapshot),
         cmocka_unit_test(a_new_leader_goes_on_with_a_readmission),
         cmocka_unit_test(a_readmitted_member_may_crash),
