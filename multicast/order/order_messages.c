@@ -7,6 +7,11 @@
 #include "multicast/base/assert.h"
 #include "multicast/base/hash_table.h"
 
+/* A command on several groups is looked up dozens of times, so this table grows at shorter chains
+ * than uthash's ten. */
+#undef HASH_BKT_CAPACITY_THRESH
+#define HASH_BKT_CAPACITY_THRESH 4U
+
 #pragma GCC diagnostic push
 #pragma GCC diagnostic ignored "-Wsign-conversion"
 #pragma GCC diagnostic ignored "-Wunused-function"

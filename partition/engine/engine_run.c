@@ -8,6 +8,11 @@
  *    because a vote is a fact (S2). */
 #include "partition/engine/engine_internal.h"
 
+/* A command on several groups is looked up dozens of times, so this table grows at shorter chains
+ * than uthash's ten. */
+#undef HASH_BKT_CAPACITY_THRESH
+#define HASH_BKT_CAPACITY_THRESH 4U
+
 struct engine_run *engine_run_find(const struct engine *engine, kv_message_id id)
 {
     const struct kv_message_key key = kv_message_key_of(id);
