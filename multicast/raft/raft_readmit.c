@@ -113,10 +113,11 @@ void raft_maybe_promote(struct raft *raft)
             continue;
         }
         /* [Raft thesis 4.2.1] A round of catching up may take an election timeout. Every change
-         * that makes a voter also demands that it has the configuration in force. */
+         * that makes a voter also demands that it has the configuration in force. After a snapshot
+         * or an outage the round's goal is old, and the learner may still be behind. */
         const kv_index in_force = raft->configs[raft->config_count - 1].index;
         if (peer->catch_up.value > 0 && peer->match.value >= peer->catch_up.value &&
-            peer->match.value >= in_force.value) {
+            peer->match.value >= in_force.value && !raft_is_behind(raft, peer)) {
             struct wire_config config = raft_config_with(raft, peer->node, true /* voter */);
             peer->returns = false;
             RAFT_TRACE(raft, TRACE_DECISION, "%u has up to %llu -> a voter again", peer->node.value,

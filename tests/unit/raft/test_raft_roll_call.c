@@ -292,6 +292,14 @@ static void an_emptied_member_comes_back_as_a_voter_with_the_log(void **state)
     cluster_close(&cluster);
 }
 
+static void write_for(uint32_t leader, uint64_t duration_us)
+{
+    for (uint64_t us = 0; us < duration_us; us += CLUSTER_HEARTBEAT_US / 2) {
+        assert_int_equal(cluster_propose(&cluster, leader, cluster.now.us), STATUS_OK);
+        cluster_run(&cluster, CLUSTER_HEARTBEAT_US / 2);
+    }
+}
+
 static void a_distant_member_comes_back_although_writes_never_pause(void **state)
 {
     (void)state;
@@ -299,10 +307,7 @@ static void a_distant_member_comes_back_although_writes_never_pause(void **state
     const uint32_t distant = another(leader, 0);
     cluster.options.distant = distant;
     empty(distant);
-    for (uint64_t us = 0; us < A_WHILE_US; us += CLUSTER_HEARTBEAT_US / 2) {
-        assert_int_equal(cluster_propose(&cluster, leader, 3 + us), STATUS_OK);
-        cluster_run(&cluster, CLUSTER_HEARTBEAT_US / 2);
-    }
+    write_for(leader, A_WHILE_US);
     assert_false(is_blank(distant));
     assert_true(is_voter(leader, distant));
     cluster_close(&cluster);
@@ -318,6 +323,36 @@ static void an_emptied_member_comes_back_by_a_snapshot(void **state)
     assert_all_equal();
     assert_int_equal(cluster.snapshots_installed, 1);
     cluster_close(&cluster);
+}
+
+/* A voter that is far behind would hold up commits if another voter failed. */
+static void a_learner_is_not_promoted_by_a_goal_from_before_its_snapshot(void **state)
+{
+    (void)state;
+    for (uint64_t us = 0; us < 4 * CLUSTER_ELECTION_US; us += CLUSTER_HEARTBEAT_US / 2) {
+        const uint32_t leader = open_founded();
+        const uint32_t learner = another(leader, 0);
+        cluster.options.distant = learner;
+        empty(learner);
+        write_for(leader, us);
+        cluster_isolate(&cluster, learner, true);
+        write_for(leader, CLUSTER_ELECTION_US);
+        cluster_snapshot(&cluster, leader);
+        write_for(leader, CLUSTER_ELECTION_US);
+        const kv_index wanted = raft_commit(cluster_raft(&cluster, leader));
+        cluster_run(&cluster, 2 * CLUSTER_ELECTION_US);
+        const bool was_voter = is_voter(leader, learner);
+        cluster_heal(&cluster);
+        for (uint64_t waited = 0; !is_voter(leader, learner); waited += CLUSTER_MS) {
+            assert_true(waited < A_WHILE_US);
+            cluster_run(&cluster, CLUSTER_MS);
+        }
+        struct raft_follower seen;
+        assert_true(
+            raft_follower(cluster_raft(&cluster, leader), (kv_node_id){(uint16_t)learner}, &seen));
+        assert_true(was_voter || seen.match.value >= wanted.value);
+        cluster_close(&cluster);
+    }
 }
 
 /* The next leader finishes what the one before has begun, wherever that stopped. */
@@ -562,6 +597,7 @@ int main(void)
         cmocka_unit_test(an_emptied_member_comes_back_as_a_voter_with_the_log),
         cmocka_unit_test(a_distant_member_comes_back_although_writes_never_pause),
         cmocka_unit_test(an_emptied_member_comes_back_by_a_snapshot),
+        cmocka_unit_test(a_learner_is_not_promoted_by_a_goal_from_before_its_snapshot),
         cmocka_unit_test(a_new_leader_goes_on_with_a_readmission),
         cmocka_unit_test(a_readmitted_member_may_crash),
         cmocka_unit_test(acknowledgements_of_a_former_life_do_not_count),
