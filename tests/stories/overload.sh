@@ -22,7 +22,8 @@ expect 0 kvctl top -o json
 same "its keys among the hot ones" 0 "$(jq -c .tables.heavy_keys <<<"$out" | grep -c kvgate)"
 
 say "a key with half of the work is first, even if it is not the first key of its commands"
-for i in $(seq 300); do
+# Each `kvctl top` lists the locks, which counts as much work as 80 of these reads.
+for i in $(seq 3000); do
     echo "{\"op\":\"mget\",\"keys\":[\"other$i\",\"secret-counter\"]}"
 done >"$work/commands"
 expect 0 kvctl pipe --identity "$ann" <"$work/commands"

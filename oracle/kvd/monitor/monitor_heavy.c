@@ -6,6 +6,7 @@
  * MONITOR_HEAVY_US. */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <xxhash.h>
 
 #include "oracle/kvd/monitor/monitor_internal.h"
@@ -25,8 +26,9 @@ static void adapt(struct monitor_heavy *heavy, kv_instant now)
     if (heavy->count % PERIOD_SAMPLES != 0 && took_us < 2 * PERIOD_US) {
         return;
     }
+    /* The distance at most doubles, so that one sample never outweighs those before it. */
     const uint64_t distance =
-        heavy->period_work / PERIOD_SAMPLES * PERIOD_US / (took_us + PERIOD_US / 16);
+        heavy->period_work / PERIOD_SAMPLES * PERIOD_US / MAX(took_us, PERIOD_US / 2);
     heavy->distance = distance < DISTANCE_MAX ? distance : DISTANCE_MAX;
     heavy->period_at = now;
     heavy->period_work = 0;
