@@ -12,6 +12,7 @@ import tempfile
 import threading
 import unittest
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 
 from rig import PATIENCE_S, Wire, pack, place, program, until
 from test_container import free_port
@@ -144,6 +145,24 @@ class MemoryLimit(unittest.TestCase):
                 self.assertGreater(statuses.count(200), 20)
 
         self.assert_within_limit(flood)
+
+    def test_watches_on_many_prefixes_open_at_once(self):
+        def flood():
+            watches = [self.enterContext(closing(http.client.HTTPConnection(*place(self.http), timeout=PATIENCE_S))) for _ in range(1000)]
+            for number, watch in enumerate(watches):
+                watch.request("GET", f"/v1/watch?prefix=w/{number}/", headers={"Authorization": login})
+            responses = [watch.getresponse() for watch in watches]
+            statuses = [response.status for response in responses]
+            self.assertLessEqual(set(statuses), {200, 503})
+            self.assertGreater(statuses.count(200), 100)
+            for response in responses:
+                while response.status == 200 and not (line := response.readline()).startswith(b"id: "):
+                    self.assertNotEqual(line, b"")
+
+        resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+        login = b"Basic " + base64.b64encode(f"gate:{self.password}".encode())
+        self.assertEqual(self.ask("GET", "/v1/keys/k")[0], 404)
+        self.assertLess(self.assert_within_limit(flood), LIMIT / 2)
 
     def test_requests_that_are_larger_than_the_budgets_are_served(self):
         wire = Wire(self.redis)

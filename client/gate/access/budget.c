@@ -95,7 +95,7 @@ static const struct {
     [ADMISSION_STALLED] = {.most = 1024}, /* a further one keeps its place among the requests */
     [ADMISSION_LOCK_WAITERS] = {512, .refusal = "the gateway has reached its limit of 512 requests "
                                                 "that wait for locks; not executed, try again"},
-    [ADMISSION_OPENINGS] = {512, .waits_at_most = true,
+    [ADMISSION_OPENINGS] = {512, .scales = true, .waits_at_most = true,
                             .refusal = "too many watches are opening or catching up; try again"},
     /* The three limits on requests and openings together. */
     [ADMISSION_CLIENTS] = {2048, .scales = true, .waits_at_most = true,
