@@ -16,10 +16,9 @@ monitor="$(kvctl status -o json | jq -r '.nodes[0].monitor')"
 
 say "the gateway's own background work is no hot key"
 expect 0 redis-cli -u "redis://$(kvctl cluster status -o json | jq -r .gate.redis)" ping
-has_work() { kvctl top -o json | jq -e '.tables.heavy_users != []'; }
+has_work() { kvctl top -o json >"$work/top" && jq -e '.tables.heavy_users != []' <"$work/top"; }
 await 60 has_work
-expect 0 kvctl top -o json
-same "its keys among the hot ones" 0 "$(jq -c .tables.heavy_keys <<<"$out" | grep -c kvgate)"
+same "its keys among the hot ones" 0 "$(jq -c .tables.heavy_keys <"$work/top" | grep -c kvgate)"
 
 say "a key with half of the work is first, even if it is not the first key of its commands"
 # Each `kvctl top` lists the locks, which counts as much work as 80 of these reads.

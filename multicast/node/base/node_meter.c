@@ -18,11 +18,16 @@ void node_meter_take(struct node *node, struct node_timing *timing, kv_slice bod
 void node_meter_work(struct node *node, const struct node_begun *request)
 {
     struct node_meter *meter = &node->meter;
+    if (kv_instant_reached(meter->sample_until, node->now)) {
+        meter->work = 0; /* or this request would stand for the work of a load that has ended */
+        meter->sample_after = 0;
+    }
     meter->work += request->work;
     if (meter->work > meter->sample_after && node->settings.observer != NULL) {
         struct node_begun sample = *request;
         sample.work = meter->work;
         meter->work = 0;
+        meter->sample_until = kv_instant_add(node->now, NODE_SAMPLE_PAUSE_US);
         meter->sample_after = node->settings.observer->sampled(node->settings.observer, &sample);
     }
 }

@@ -10,6 +10,7 @@
 
 struct node_meter {
     uint64_t work, sample_after; /* work since the last sample, and the threshold for the next */
+    kv_instant sample_until;     /* from then on, both are outdated */
     uint64_t sync_us;            /* total time of all syncs so far */
     kv_instant step_began;       /* start of the application's current step */
     bool was_aside;              /* the request that is being taken has waited aside */

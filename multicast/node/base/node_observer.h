@@ -70,6 +70,8 @@ struct node_passage {
     const struct net_route *route; /* set for RECEIVED, and otherwise NULL */
 };
 
+#define NODE_SAMPLE_PAUSE_US 500000
+
 /* A sample has a request that has been begun, and all work since the last sample
  * (node_admission.h). */
 struct node_begun {
@@ -88,7 +90,8 @@ struct node_observer {
     void (*label)(kv_slice body, struct node_label *ret);
     void (*answered)(struct node_observer *self, kv_group_id group, const struct node_label *label,
                      const uint64_t phases_us[NODE_PHASES]);
-    /* Return how much work is to pass before the next sample. */
+    /* Return how much work is to pass before the next sample. After NODE_SAMPLE_PAUSE_US without
+     * one, the next request is sampled anyway, and stands only for itself. */
     uint64_t (*sampled)(struct node_observer *self, const struct node_begun *sample);
     void (*turned_away)(struct node_observer *self, enum wire_outcome outcome);
     void (*synced)(struct node_observer *self, uint64_t took_us);

@@ -26,7 +26,8 @@ static void adapt(struct monitor_heavy *heavy, kv_instant now)
     if (heavy->count % PERIOD_SAMPLES != 0 && took_us < 2 * PERIOD_US) {
         return;
     }
-    /* The distance at most doubles, so that one sample never outweighs those before it. */
+    /* A burst raises the distance only to twice the work of its samples so far. Otherwise a few
+     * large samples would decide the order. */
     const uint64_t distance =
         heavy->period_work / PERIOD_SAMPLES * PERIOD_US / MAX(took_us, PERIOD_US / 2);
     heavy->distance = distance < DISTANCE_MAX ? distance : DISTANCE_MAX;
@@ -38,6 +39,13 @@ uint64_t monitor_sample(struct node_observer *self, const struct node_begun *giv
 {
     struct monitor *monitor = (struct monitor *)self;
     struct monitor_heavy *heavy = &monitor->heavy;
+    const kv_instant last = heavy->samples[(heavy->count - 1) % MONITOR_SAMPLES_MAX].at;
+    /* The earlier load has ended. Half of the node's pause suffices, since `now` is a turn old. */
+    if (monitor->now.us - last.us >= NODE_SAMPLE_PAUSE_US / 2) {
+        heavy->distance = 0;
+        heavy->period_work = 0;
+        heavy->period_at = monitor->now;
+    }
     struct monitor_sample *sample = &heavy->samples[heavy->count++ % MONITOR_SAMPLES_MAX];
     const uint64_t drawn = XXH3_64bits(&heavy->count, sizeof heavy->count);
     const struct wire_command *command = &monitor->command;

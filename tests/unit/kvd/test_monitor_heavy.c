@@ -4,77 +4,91 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
-#include <sys/param.h>
 
 #include <cmocka.h>
 
+#include "multicast/node/base/node_internal.h"
 #include "oracle/kvd/monitor/monitor_internal.h"
 
-#define REQUEST_WORK 800
+#define LIGHT_WORK 800
+#define HEAVY_WORK 100000
 
-/* The node's side of node_observer.sampled. */
-static struct {
-    struct monitor *monitor;
-    uint64_t work, sample_after, largest;
-} node;
+static struct node *node;
+static struct monitor *monitor;
 
 static int setup(void **state)
 {
     (void)state;
-    node.monitor = kv_alloc_zero(1, sizeof *node.monitor);
-    node.monitor->now.us = MONITOR_HEAVY_US;
-    node.work = node.sample_after = node.largest = 0;
+    monitor = kv_alloc_zero(1, sizeof *monitor);
+    node = kv_alloc_zero(1, sizeof *node);
+    node->now.us = MONITOR_HEAVY_US;
+    node->settings.observer = (struct node_observer *)monitor;
+    node->settings.observer->sampled = monitor_sample;
     return 0;
 }
 
 static int teardown(void **state)
 {
     (void)state;
-    kv_free(node.monitor);
+    kv_free(node);
+    kv_free(monitor);
     return 0;
 }
 
-static void request_after(uint64_t us)
+/* Returns the work of the sample that the request has become, or 0. */
+static uint64_t request_after(uint64_t us, uint64_t work)
 {
-    node.monitor->now.us += us;
-    node.work += REQUEST_WORK;
-    if (node.work > node.sample_after) {
-        const struct node_begun sample = {.body = kv_slice_of_text(""), .work = node.work};
-        node.sample_after = monitor_sample((struct node_observer *)node.monitor, &sample);
-        node.largest = MAX(node.largest, node.work);
-        node.work = 0;
-    }
+    const uint64_t count = monitor->heavy.count;
+    node->now.us += us;
+    monitor->now = node->now;
+    node_meter_work(node, &(struct node_begun){.body = kv_slice_of_text(""), .work = work});
+    return monitor->heavy.count == count ? 0
+                                         : monitor->heavy.samples[count % MONITOR_SAMPLES_MAX].work;
 }
 
 /* A sample gives all of its work to one key and one user, so a large one would decide the order. */
 static void no_sample_stands_for_much_of_a_burst(void **state)
 {
+    uint64_t sampled = 0;
     (void)state;
-    for (uint64_t count = 1; count <= 100000; count++) {
-        request_after(1);
-        assert_true(count < 16 ||
-                    MAX(node.largest, node.work) <= count * REQUEST_WORK / 10 + REQUEST_WORK);
+    for (uint64_t total = LIGHT_WORK; total <= 100000 * LIGHT_WORK; total += LIGHT_WORK) {
+        const uint64_t work = request_after(1, LIGHT_WORK);
+        const uint64_t most = total / 10 + LIGHT_WORK;
+        sampled += work;
+        assert_in_range(work, 0, most);
+        assert_in_range(total - sampled, 0, most);
     }
+}
+
+static void a_load_that_has_ended_does_not_distort_the_next_burst(void **state)
+{
+    for (uint64_t us = 0; us < MONITOR_HEAVY_US; us += 500) {
+        (void)request_after(500, HEAVY_WORK);
+    }
+    node->now.us += NODE_SAMPLE_PAUSE_US;
+    no_sample_stands_for_much_of_a_burst(state);
 }
 
 static void under_steady_load_the_ring_covers_about_five_seconds(void **state)
 {
-    const struct monitor_heavy *heavy = &node.monitor->heavy;
+    const struct monitor_heavy *heavy = &monitor->heavy;
     (void)state;
     for (uint64_t us = 0; us < 2 * MONITOR_HEAVY_US; us += 20) {
-        request_after(20);
+        (void)request_after(20, LIGHT_WORK);
     }
     const kv_instant oldest = heavy->samples[heavy->count % MONITOR_SAMPLES_MAX].at;
-    assert_in_range(node.monitor->now.us - oldest.us, MONITOR_HEAVY_US / 10 * 9,
+    assert_in_range(node->now.us - oldest.us, MONITOR_HEAVY_US / 10 * 9,
                     MONITOR_HEAVY_US / 10 * 11);
 }
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(no_sample_stands_for_much_of_a_burst, setup, teardown),
-        cmocka_unit_test_setup_teardown(under_steady_load_the_ring_covers_about_five_seconds, setup,
-                                        teardown),
+        TEST(no_sample_stands_for_much_of_a_burst),
+        TEST(a_load_that_has_ended_does_not_distort_the_next_burst),
+        TEST(under_steady_load_the_ring_covers_about_five_seconds),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
