@@ -4,6 +4,7 @@ import json
 import os
 import resource
 import select
+import signal
 import socket
 import subprocess
 import tempfile
@@ -136,10 +137,10 @@ class Requests(RequestCase):
 class Limits(RequestCase):
     """A limit is met with a refusal and one line of the log, and leaves room for what ends a wait."""
 
-    def open_gate(self, **more):
+    def open_gate(self, environment=(), **more):
         self.log = self.enterContext(tempfile.TemporaryFile("w+"))
         endpoints = json.loads(kvctl("status", "-o", "json"))["nodes"][0]["endpoint"].removeprefix("tcp://")
-        self.gate = Gate("--timeout=5m", "--endpoints=" + endpoints, stderr=self.log, environment={"KV_CLUSTER": ""}, **more)
+        self.gate = Gate("--timeout=5m", "--endpoints=" + endpoints, stderr=self.log, environment={"KV_CLUSTER": "", **dict(environment)}, **more)
         self.addCleanup(self.gate.close)
 
     def logged(self, text):
@@ -193,6 +194,28 @@ class Limits(RequestCase):
             self.enterContext(socket.create_connection(place(self.gate.http)))
         self.assert_refusal(self.send("GET", "/v1/keys/k"), "limit on connections")
         self.assertEqual((self.send("GET", "/livez").getresponse().status, self.logged("connections")), (200, 1))
+
+    def test_a_burst_of_more_connections_than_can_be_refused(self):
+        """Each is answered or closed. The limit of libmicrohttpd 0.9.75 deadlocks when it meets connections that were handed over together."""
+        def status_of(connection):
+            try:
+                return connection.getresponse().status
+            except ConnectionError:
+                return None
+            finally:
+                connection.close()
+
+        self.open_gate({"KV_MEMORY_MIB": "16"}, preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_NOFILE, (1024, 1024)))
+        for _ in range(144):  # all that get a thread; 32 more can be refused at once
+            self.enterContext(socket.create_connection(place(self.gate.http)))
+        for _ in range(50):
+            self.gate.process.send_signal(signal.SIGSTOP)
+            try:
+                burst = [self.send("GET", "/v1/keys/k") for _ in range(100)]
+            finally:
+                self.gate.process.send_signal(signal.SIGCONT)
+            self.assertLessEqual({status_of(connection) for connection in burst}, {404, 503, None})
+        until(lambda: status_of(self.send("GET", "/livez")) == 200)
 
     def test_the_limit_on_threads(self):
         """It does not bind root."""

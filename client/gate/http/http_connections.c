@@ -70,16 +70,31 @@ static int socket_of(struct MHD_Connection *connection)
     return MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
 }
 
-/* The second daemon gets a copy of the socket. If it is full too, it closes that. */
+/* The second daemon gets a copy of the socket, unless it is full too. Its own limit cannot be used:
+ * libmicrohttpd 0.9.75 deadlocks when a connection that was added meets that limit. */
 static void hand_to_refuser(struct http *http, int socket)
 {
     struct sockaddr_storage address;
     socklen_t size = sizeof address;
-    if (getpeername(socket, (struct sockaddr *)&address, &size) == 0) {
-        const int copy = fcntl(socket, F_DUPFD_CLOEXEC, 0);
-        if (copy >= 0) {
-            (void)MHD_add_connection(http->refuser, copy, (struct sockaddr *)&address, size);
-        }
+    if (http->refused >= http->refused_max ||
+        getpeername(socket, (struct sockaddr *)&address, &size) != 0) {
+        return;
+    }
+    const int copy = fcntl(socket, F_DUPFD_CLOEXEC, 0);
+    if (copy >= 0 &&
+        MHD_add_connection(http->refuser, copy, (struct sockaddr *)&address, size) == MHD_YES) {
+        http->refused++;
+    }
+}
+
+/* This runs on the thread of the second daemon. */
+static void refused_cb(void *context, struct MHD_Connection *connection, void **state,
+                       enum MHD_ConnectionNotificationCode code)
+{
+    struct http *http = context;
+    (void)connection, (void)state;
+    if (code == MHD_CONNECTION_NOTIFY_CLOSED) {
+        http->refused--;
     }
 }
 
@@ -174,8 +189,8 @@ struct http *http_new(struct gate *gate, int listener)
     const uint64_t files = gate_budget_follow_files(gate);
     struct http *http = kv_alloc_zero(1, sizeof *http);
     struct MHD_OptionItem refusing[] = {
-        {MHD_OPTION_CONNECTION_LIMIT, (intptr_t)MIN(REFUSED_MAX, files / REFUSED_FILES_PARTS),
-         NULL},
+        {MHD_OPTION_CONNECTION_LIMIT, INT32_MAX, NULL}, /* hand_to_refuser has the limit */
+        {MHD_OPTION_NOTIFY_CONNECTION, (intptr_t)refused_cb, http},
         {MHD_OPTION_CONNECTION_TIMEOUT, REFUSED_SILENCE_S, NULL},
         {MHD_OPTION_END, 0, NULL},
     };
@@ -188,6 +203,7 @@ struct http *http_new(struct gate *gate, int listener)
     };
     http->gate = gate;
     http->listener = -1;
+    http->refused_max = (int)MIN(REFUSED_MAX, files / REFUSED_FILES_PARTS);
     http->dummy = eventfd(1, EFD_CLOEXEC);
     pthread_mutex_init(&http->probing, NULL);
     if (http->dummy < 0 || !gate_shared_open(gate) || (http->hub = hub_new(gate)) == NULL ||

@@ -29,6 +29,8 @@ struct http {
     atomic_uint requests;    /* from their head to the end of their response */
     atomic_uint connections; /* that have a thread */
     atomic_uint watching;    /* of those, the ones that serve a watch */
+    atomic_int refused;      /* connections of the refuser; -1 if one ends before it is counted */
+    int refused_max;
     struct hub *hub;
     pthread_mutex_t probing; /* of what follows: the last outcome for /readyz */
     uint64_t probed_us;
