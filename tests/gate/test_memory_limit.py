@@ -147,20 +147,23 @@ class MemoryLimit(unittest.TestCase):
         self.assert_within_limit(flood)
 
     def test_watches_on_many_prefixes_open_at_once(self):
+        def has_opened(watch):
+            try:
+                response = watch.getresponse()
+            except ConnectionError:
+                return False  # more than the gateway can refuse at once
+            responses.append(response)
+            self.assertIn(response.status, {200, 503})
+            return response.status == 200 and any(line.startswith(b"id: ") for line in response)
+
         def flood():
-            watches = [self.enterContext(closing(http.client.HTTPConnection(*place(self.http), timeout=PATIENCE_S))) for _ in range(1000)]
+            watches = [self.enterContext(closing(http.client.HTTPConnection(*place(self.http), timeout=PATIENCE_S))) for _ in range(4000)]
             for number, watch in enumerate(watches):
                 watch.request("GET", f"/v1/watch?prefix=w/{number}/", headers={"Authorization": login})
-            responses = [watch.getresponse() for watch in watches]
-            statuses = [response.status for response in responses]
-            self.assertLessEqual(set(statuses), {200, 503})
-            self.assertGreater(statuses.count(200), 100)
-            for response in responses:
-                while response.status == 200 and not (line := response.readline()).startswith(b"id: "):
-                    self.assertNotEqual(line, b"")
+            self.assertGreater(sum(map(has_opened, watches)), 100)
 
         resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
-        login = b"Basic " + base64.b64encode(f"gate:{self.password}".encode())
+        responses, login = [], b"Basic " + base64.b64encode(f"gate:{self.password}".encode())
         self.assertEqual(self.ask("GET", "/v1/keys/k")[0], 404)
         self.assertLess(self.assert_within_limit(flood), LIMIT / 2)
 

@@ -95,8 +95,12 @@ static const struct {
     [ADMISSION_STALLED] = {.most = 1024}, /* a further one keeps its place among the requests */
     [ADMISSION_LOCK_WAITERS] = {512, .refusal = "the gateway has reached its limit of 512 requests "
                                                 "that wait for locks; not executed, try again"},
+    [ADMISSION_UNOPENED] = {HTTP_WATCHES_MAX, .unit_bytes = CONNECTION_BYTES,
+                            .refusal = "the gateway has no memory for more watches that wait to "
+                                       "open; try again, or raise its memory limit"},
     [ADMISSION_OPENINGS] = {512, .scales = true, .waits_at_most = true,
-                            .refusal = "too many watches are opening or catching up; try again"},
+                            .refusal = "too many watches are opening or catching up; try again, or "
+                                       "raise the gateway's memory limit if it has one"},
     /* The three limits on requests and openings together. */
     [ADMISSION_CLIENTS] = {2048, .scales = true, .waits_at_most = true,
                            .refusal = "the gateway has no memory for more connections to the "

@@ -15,7 +15,9 @@
 #include "client/gate/access/gate.h"
 #include "client/gate/admission/admission.h"
 
-#define GATE_MIB ((size_t)1024 * 1024)
+#define GATE_MIB         ((size_t)1024 * 1024)
+
+#define HTTP_WATCHES_MAX 16384
 
 /* The parts of the descriptors that may be filled by what waits for other requests, and by the
  * clients of other requests. The rest is for connections, so that an unlock gets in. */

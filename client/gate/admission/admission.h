@@ -31,6 +31,7 @@ enum admission_pool {
     ADMISSION_STALLED,      /* those that have waited long for the store */
     ADMISSION_WAITERS,      /* those that have asked to wait, for a lock or in a call */
     ADMISSION_LOCK_WAITERS, /* of those, the ones for a lock */
+    ADMISSION_UNOPENED,     /* watches that wait for a place among the openings */
     ADMISSION_OPENINGS,     /* watches that list rows or catch up */
     ADMISSION_CLIENTS,      /* libkv clients that requests have for themselves */
     ADMISSION_MEMORY,       /* bytes for parsing, executing and answering */

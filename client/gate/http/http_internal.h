@@ -16,8 +16,6 @@
 #include "client/gate/http/hub.h"
 #include "client/request/request.h"
 
-#define HTTP_WATCHES_MAX 16384
-
 struct http {
     struct gate *gate;
     struct MHD_Daemon *daemon;

@@ -250,7 +250,12 @@ static bool take_place(struct http_request *request, uint64_t number)
         http_send_busy(request, text);
         return false;
     }
-    if (!gate_share_await(&request->caller.share, ADMISSION_OPENINGS, 1, ADMISSION_WHOLE)) {
+    struct gate_share *share = &request->caller.share;
+    const bool opens = gate_share_insist(share, ADMISSION_UNOPENED, 1, ADMISSION_WHOLE) &&
+                       gate_share_await(share, ADMISSION_OPENINGS, 1, ADMISSION_WHOLE);
+    gate_share_hold(share, ADMISSION_UNOPENED, 0);
+    if (!opens) {
+        request->closes = true; /* or its idle thread would keep the memory that is short */
         http_send_refusal(request);
         return false;
     }
@@ -260,7 +265,7 @@ static bool take_place(struct http_request *request, uint64_t number)
         http_send_failure(request, status, /* wrote */ false);
         return false;
     }
-    if (!gate_share_add_event(&request->caller.share, request->running_bytes)) {
+    if (!gate_share_add_event(share, request->running_bytes)) {
         http_send_refusal(request);
         return false;
     }
