@@ -148,6 +148,17 @@ static bool is_plain_name(const char *name)
                '\0';
 }
 
+uint16_t kvctl_cluster_free_port(const struct node_config *file, uint16_t previous)
+{
+    uint16_t taken[KV_NODES_MAX + 1] = {0};
+    for (uint32_t i = 0; i < file->node_count; i++) {
+        const char *colon = strrchr(file->nodes[i].endpoint, ':');
+        taken[i] = colon == NULL ? 0 : (uint16_t)strtoul(colon + 1, NULL, 10);
+    }
+    taken[file->node_count] = previous;
+    return kvctl_free_port(taken, file->node_count + 1);
+}
+
 static enum kvctl_exit choose_ports(struct kvctl_cluster *cluster)
 {
     uint16_t ports[KV_NODES_MAX];

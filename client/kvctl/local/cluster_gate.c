@@ -38,9 +38,10 @@ static bool read_addresses(const struct kvctl_local *local, struct addresses *re
     return known;
 }
 
-static void choose_addresses(struct addresses *ret)
+static void choose_addresses(const struct node_config *file, struct addresses *ret)
 {
-    const uint16_t redis = kvctl_free_port(NULL, 0), http = kvctl_free_port(&redis, 1);
+    const uint16_t redis = kvctl_cluster_free_port(file, /* previous */ 0);
+    const uint16_t http = kvctl_cluster_free_port(file, redis);
     snprintf(ret->redis, sizeof ret->redis, "127.0.0.1:%u", redis);
     snprintf(ret->http, sizeof ret->http, "127.0.0.1:%u", http);
 }
@@ -81,7 +82,7 @@ static bool start(struct kvctl_cluster *cluster, struct file_path *program, char
     for (int attempt = 0; attempt < START_ATTEMPTS_MAX; attempt++) {
         kvctl_gate_stop(cluster);
         if (attempt > 0 || !read_addresses(&cluster->local, &at)) {
-            choose_addresses(&at);
+            choose_addresses(&cluster->file, &at);
         }
         if (start_at(&cluster->local, program, &at, error)) {
             return true;

@@ -15,6 +15,7 @@
 
 #include <cmocka.h>
 
+#include "client/kvctl/local/cluster.h"
 #include "client/kvctl/local/cluster_file.h"
 #include "client/kvctl/local/process.h"
 #include "tests/unit/kvctl/capture.h"
@@ -336,6 +337,19 @@ static void ports_are_free_distinct_and_below_the_ephemeral_range(void **state)
     }
 }
 
+/* Nothing listens on the port of a stopped node, but the node needs it again. */
+static void the_ports_of_stopped_nodes_are_not_given_away(void **state)
+{
+    static struct node_config file = {.node_count = KV_NODES_MAX};
+    const uint16_t previous = 20000;
+    (void)state;
+    for (uint32_t i = 0; i < KV_NODES_MAX; i++) {
+        (void)snprintf(file.nodes[i].endpoint, sizeof file.nodes[i].endpoint, "tcp://127.0.0.1:%u",
+                       previous + 1 + i);
+    }
+    assert_in_range(kvctl_cluster_free_port(&file, previous), previous + KV_NODES_MAX + 1, 32767);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -354,6 +368,7 @@ int main(void)
         TEST(the_directory_may_come_from_the_environment_as_file_or_directory),
         TEST(groups_are_spread_and_read_back_as_written),
         TEST(ports_are_free_distinct_and_below_the_ephemeral_range),
+        TEST(the_ports_of_stopped_nodes_are_not_given_away),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
