@@ -106,6 +106,7 @@ class Watches(WebCase):
             connections.append(self.send("GET", "/v1/watch", gate=gate))
             self.assertEqual(connections[-1].getresponse().status, 200)
         self.assertIn("limit of 200 watches", json.dumps(self.expect(503, "GET", "/v1/watch", gate=gate)))
+        self.assertEqual(self.send("GET", "/v1/watch", gate=gate).getresponse().getheader("Connection"), "close")
         self.expect(404, "GET", "/v1/keys/none", gate=gate)
         connections[0].close()
         until(lambda: self.metric("kvgate_http_watches", gate) < 200)

@@ -105,8 +105,9 @@ static struct http_connection *connection_new(struct http *http, int socket)
     const bool crowded = http->connections >= limit + limit / UNKNOWN_PARTS + http->watching;
     (void)gate_budget_follow_files(http->gate);
     if (crowded) {
-        gate_log_limit(&http->logged_us, "the gateway has reached its limit on HTTP connections; "
-                                         "further ones get 503");
+        gate_log_limit(&http->logged_us,
+                       "the gateway has reached its limit on HTTP connections; "
+                       "further ones get 503, or are closed if many come at once");
     }
     if (crowded || !gate_share_insist(&descriptor, ADMISSION_DESCRIPTORS, 1, ADMISSION_WHOLE)) {
         hand_to_refuser(http, socket);

@@ -255,7 +255,6 @@ static bool take_place(struct http_request *request, uint64_t number)
                        gate_share_await(share, ADMISSION_OPENINGS, 1, ADMISSION_WHOLE);
     gate_share_hold(share, ADMISSION_UNOPENED, 0);
     if (!opens) {
-        request->closes = true; /* or its idle thread would keep the memory that is short */
         http_send_refusal(request);
         return false;
     }
@@ -279,7 +278,12 @@ void http_on_watch(struct http_request *request)
     request->watch = watch;
     request->http->watching++;
     gate_share_close(&http_connection_of(request->connection)->place);
-    if (!read_request(request) || !take_place(request, number)) {
+    if (!read_request(request)) {
+        return;
+    }
+    /* A watch that does not open is closed, or its idle thread would keep scarce memory. */
+    request->closes = true;
+    if (!take_place(request, number)) {
         return;
     }
     const kv_status status =
@@ -290,6 +294,7 @@ void http_on_watch(struct http_request *request)
         http_send_failure(request, status, /* wrote */ false);
         return;
     }
+    request->closes = false;
     add_event(request, /* data */ NULL);
     kv_watch_probe(watch->listing.watch, gate_patience_us(request->caller.base.client));
     http_send_stream(request, "text/event-stream", more_events);
