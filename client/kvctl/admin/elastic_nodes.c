@@ -602,7 +602,7 @@ static enum kvctl_exit add_locally(struct kvctl_elastic *elastic, struct kvctl_c
     char error[NODE_CONFIG_ERROR_BYTES];
     (void)snprintf(path, sizeof path, "%s/" KVCTL_FILE_NAME, cluster->local.directory);
     (void)snprintf(elastic->endpoint, sizeof elastic->endpoint, "%s127.0.0.1:%u", scheme,
-                   (unsigned)kvctl_cluster_free_port(file, /* previous */ 0));
+                   (unsigned)kvctl_cluster_free_port(cluster, /* previous */ 0));
     if (!kvctl_cluster_file_is_made(path) || file->node_count == KV_NODES_MAX) {
         return kvctl_fail(elastic->options, KVCTL_EXIT_USAGE,
                           "cluster add-node: kvctl does not manage %s; use 'kvctl node add'", path);

@@ -148,15 +148,26 @@ static bool is_plain_name(const char *name)
                '\0';
 }
 
-uint16_t kvctl_cluster_free_port(const struct node_config *file, uint16_t previous)
+static uint16_t port_of(const char *address)
 {
-    uint16_t taken[KV_NODES_MAX + 1] = {0};
-    for (uint32_t i = 0; i < file->node_count; i++) {
-        const char *colon = strrchr(file->nodes[i].endpoint, ':');
-        taken[i] = colon == NULL ? 0 : (uint16_t)strtoul(colon + 1, NULL, 10);
+    const char *colon = strrchr(address, ':');
+    return colon == NULL ? 0 : (uint16_t)strtoul(colon + 1, NULL, 10);
+}
+
+uint16_t kvctl_cluster_free_port(const struct kvctl_cluster *cluster, uint16_t previous)
+{
+    uint16_t taken[KV_NODES_MAX + 3] = {0};
+    uint32_t count = 0;
+    for (; count < cluster->file.node_count; count++) {
+        taken[count] = port_of(cluster->file.nodes[count].endpoint);
     }
-    taken[file->node_count] = previous;
-    return kvctl_free_port(taken, file->node_count + 1);
+    struct kvctl_gate_addresses gate;
+    if (kvctl_gate_read_addresses(&cluster->local, &gate)) {
+        taken[count++] = port_of(gate.redis);
+        taken[count++] = port_of(gate.http);
+    }
+    taken[count++] = previous;
+    return kvctl_free_port(taken, count);
 }
 
 static enum kvctl_exit choose_ports(struct kvctl_cluster *cluster)

@@ -74,9 +74,9 @@ enum kvctl_exit kvctl_cluster_fill(struct kvctl_cluster *cluster);
 enum kvctl_exit kvctl_cluster_confirm(const struct kvctl_cluster *cluster);
 enum kvctl_exit kvctl_cluster_remove(const struct kvctl_cluster *cluster);
 
-/* Return a free port that no node of the file has, not even a stopped one; 0 if there is none. The
- * search begins after `previous`, or at random if that is 0. */
-uint16_t kvctl_cluster_free_port(const struct node_config *file, uint16_t previous);
+/* Return a free port that no node or gateway of the cluster has, not even a stopped one; 0 if there
+ * is none. The search begins after `previous`, or at random if that is 0. */
+uint16_t kvctl_cluster_free_port(const struct kvctl_cluster *cluster, uint16_t previous);
 
 /* Take or give back the lock on the directory. */
 enum kvctl_exit kvctl_cluster_lock(struct kvctl_cluster *cluster);

@@ -22,11 +22,7 @@
 #define USER                  "gate"
 #define PASSWORD_RANDOM_BYTES 16
 
-struct addresses {
-    char redis[64], http[64];
-};
-
-static bool read_addresses(const struct kvctl_local *local, struct addresses *ret)
+bool kvctl_gate_read_addresses(const struct kvctl_local *local, struct kvctl_gate_addresses *ret)
 {
     struct kv_buffer text = {0};
     (void)file_load(NULL, kvctl_node_path(local, KVCTL_GATE, "addresses"), 2 * sizeof *ret, &text,
@@ -38,10 +34,10 @@ static bool read_addresses(const struct kvctl_local *local, struct addresses *re
     return known;
 }
 
-static void choose_addresses(const struct node_config *file, struct addresses *ret)
+static void choose_addresses(const struct kvctl_cluster *cluster, struct kvctl_gate_addresses *ret)
 {
-    const uint16_t redis = kvctl_cluster_free_port(file, /* previous */ 0);
-    const uint16_t http = kvctl_cluster_free_port(file, redis);
+    const uint16_t redis = kvctl_cluster_free_port(cluster, /* previous */ 0);
+    const uint16_t http = kvctl_cluster_free_port(cluster, redis);
     snprintf(ret->redis, sizeof ret->redis, "127.0.0.1:%u", redis);
     snprintf(ret->http, sizeof ret->http, "127.0.0.1:%u", http);
 }
@@ -55,8 +51,8 @@ bool kvctl_gate_find(struct file_path *ret)
            access(ret->text, X_OK) == 0;
 }
 
-static bool start_at(struct kvctl_local *local, struct file_path *program, struct addresses *at,
-                     char error[ERROR_BYTES])
+static bool start_at(struct kvctl_local *local, struct file_path *program,
+                     struct kvctl_gate_addresses *at, char error[ERROR_BYTES])
 {
     struct file_path file;
     off_t log = 0;
@@ -66,7 +62,7 @@ static bool start_at(struct kvctl_local *local, struct file_path *program, struc
     (void)file_unlink(NULL, file.text, NULL);
     const pid_t pid = kvctl_process_start_with(local, KVCTL_GATE, words, &log, error, ERROR_BYTES);
     const uint64_t end_us = kv_now_us() + START_WAIT_US;
-    while (pid != 0 && !read_addresses(local, at)) {
+    while (pid != 0 && !kvctl_gate_read_addresses(local, at)) {
         if (kvctl_process_ended(pid) || kv_now_us() > end_us || kvctl_interrupted()) {
             kvctl_log_last_line(local, KVCTL_GATE, log, error, ERROR_BYTES);
             return false;
@@ -78,11 +74,11 @@ static bool start_at(struct kvctl_local *local, struct file_path *program, struc
 
 static bool start(struct kvctl_cluster *cluster, struct file_path *program, char error[ERROR_BYTES])
 {
-    struct addresses at;
+    struct kvctl_gate_addresses at;
     for (int attempt = 0; attempt < START_ATTEMPTS_MAX; attempt++) {
         kvctl_gate_stop(cluster);
-        if (attempt > 0 || !read_addresses(&cluster->local, &at)) {
-            choose_addresses(&cluster->file, &at);
+        if (attempt > 0 || !kvctl_gate_read_addresses(&cluster->local, &at)) {
+            choose_addresses(cluster, &at);
         }
         if (start_at(&cluster->local, program, &at, error)) {
             return true;
@@ -217,8 +213,8 @@ void kvctl_gate_print(const struct kvctl_local *local)
 {
     const pid_t pid = kvctl_process_of(local, KVCTL_GATE);
     const bool paused = kvctl_process_state(local, KVCTL_GATE) == KVCTL_PROCESS_PAUSED;
-    struct addresses at;
-    if (pid != 0 && read_addresses(local, &at)) {
+    struct kvctl_gate_addresses at;
+    if (pid != 0 && kvctl_gate_read_addresses(local, &at)) {
         printf("gate pid %d%s\nredis %s\nhttp %s\n", (int)pid, paused ? ", paused" : "", at.redis,
                at.http);
         if (password_file(local) != NULL) {
@@ -233,8 +229,8 @@ json_t *kvctl_gate_json(const struct kvctl_local *local)
 {
     const pid_t pid = kvctl_process_of(local, KVCTL_GATE);
     const char *state = kvctl_process_state_name(kvctl_process_state(local, KVCTL_GATE));
-    struct addresses at;
-    const bool known = read_addresses(local, &at);
+    struct kvctl_gate_addresses at;
+    const bool known = kvctl_gate_read_addresses(local, &at);
     const char *log = kvctl_node_path(local, KVCTL_GATE, "log");
     json_t *log_json = access(log, F_OK) == 0 ? format_text_json("%s", log) : json_null();
     return json_pack("{so ss so ss? ss? so?}", "pid", pid == 0 ? json_null() : json_integer(pid),

@@ -7,6 +7,13 @@
 #include "client/kvctl/local/cluster.h"
 #include "multicast/file/file.h"
 
+struct kvctl_gate_addresses {
+    char redis[64], http[64];
+};
+
+/* Read where the gateway listens, or has listened last. Return false if that is not known. */
+bool kvctl_gate_read_addresses(const struct kvctl_local *local, struct kvctl_gate_addresses *ret);
+
 /* The path of the kvgate next to this program. False: there is none. */
 bool kvctl_gate_find(struct file_path *ret);
 

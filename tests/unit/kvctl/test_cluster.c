@@ -337,17 +337,25 @@ static void ports_are_free_distinct_and_below_the_ephemeral_range(void **state)
     }
 }
 
-/* Nothing listens on the port of a stopped node, but the node needs it again. */
-static void the_ports_of_stopped_nodes_are_not_given_away(void **state)
+/* Nothing listens on the ports of a stopped node or gateway, but they are needed again. */
+static void the_ports_of_stopped_processes_are_not_given_away(void **state)
 {
-    static struct node_config file = {.node_count = KV_NODES_MAX};
+    static struct kvctl_cluster cluster = {.file.node_count = KV_NODES_MAX};
     const uint16_t previous = 20000;
     (void)state;
+    cluster.local = local;
+    assert_int_equal(mkdir(directory, 0700), 0);
+    assert_int_equal(mkdir(kvctl_node_path(&local, KVCTL_GATE, ""), 0700), 0);
+    FILE *addresses = fopen(kvctl_node_path(&local, KVCTL_GATE, "addresses"), "w");
+    fprintf(addresses, "redis 127.0.0.1:%u\nhttp 127.0.0.1:%u\n", previous + 1, previous + 2);
+    fclose(addresses);
     for (uint32_t i = 0; i < KV_NODES_MAX; i++) {
-        (void)snprintf(file.nodes[i].endpoint, sizeof file.nodes[i].endpoint, "tcp://127.0.0.1:%u",
-                       previous + 1 + i);
+        struct node_config_node *node = &cluster.file.nodes[i];
+        (void)snprintf(node->endpoint, sizeof node->endpoint, "tcp://127.0.0.1:%u",
+                       previous + 3 + i);
     }
-    assert_in_range(kvctl_cluster_free_port(&file, previous), previous + KV_NODES_MAX + 1, 32767);
+    assert_in_range(kvctl_cluster_free_port(&cluster, previous), previous + KV_NODES_MAX + 3,
+                    32767);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -368,7 +376,7 @@ int main(void)
         TEST(the_directory_may_come_from_the_environment_as_file_or_directory),
         TEST(groups_are_spread_and_read_back_as_written),
         TEST(ports_are_free_distinct_and_below_the_ephemeral_range),
-        TEST(the_ports_of_stopped_nodes_are_not_given_away),
+        TEST(the_ports_of_stopped_processes_are_not_given_away),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
