@@ -206,6 +206,12 @@ uint32_t engine_unfinished(const struct engine *engine)
     return engine->waiting_count;
 }
 
+bool engine_has_pending(const struct engine *engine, kv_message_id id)
+{
+    const struct engine_run *run = engine_run_find(engine, id);
+    return run != NULL && run->state != ENGINE_RUN_FINISHED && run->state != ENGINE_RUN_HELD;
+}
+
 uint32_t engine_runs(const struct engine *engine)
 {
     return engine->run_count;

@@ -227,6 +227,7 @@ uint64_t engine_digest(const struct engine *engine);
 
 /* Delivered messages that have not executed. 0: the digest is that of the delivered sequence. */
 uint32_t engine_unfinished(const struct engine *engine);
+bool engine_has_pending(const struct engine *engine, kv_message_id id); /* or an early vote on it */
 
 /* Messages that are remembered, finished or not; votes that came early included. */
 uint32_t engine_runs(const struct engine *engine);

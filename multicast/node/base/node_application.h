@@ -248,6 +248,8 @@ struct node_serve_ops {
     enum node_relief (*relief)(void *state, const struct wire_request *request);
     /* Return whether `admit` may say PAUSED now. */
     bool (*pauses)(const void *state);
+    /* Return whether this replica has a command, or a vote on it, and has yet to execute it. */
+    bool (*has_pending)(const void *state, kv_message_id id);
     /* Return what this group logs of a request: its body, or a shorter one that is valid until the
      * next call (multicast rule 47). */
     kv_slice (*trim)(void *state, const struct wire_request *request);

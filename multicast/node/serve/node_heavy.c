@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_heavy: see the header. A command has ended when nobody awaits its answer any more. That is
- * looked up from here, so that light commands cost nothing. */
+/* node_heavy: see the header. The end of a command is looked up from here, so that light commands
+ * cost nothing. */
 #include "multicast/node/serve/node_heavy.h"
 
 #include <sys/param.h>
@@ -80,6 +80,24 @@ static void adapt(struct node_heavy *heavy, uint64_t target_us, kv_instant now)
     }
 }
 
+/* [A21] One group may answer while values are still on their way to another. The oracle, for
+ * example, does not wait for those of a MOVE. */
+static bool is_pending(struct node *node, const struct node_heavy_command *command)
+{
+    if (node_waiters_timing(&node->waiters, command->group, command->id) != NULL) {
+        return true;
+    }
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        const struct node_application *application = &node->members[i].application;
+        if (kv_group_set_has(command->others, node->members[i].group) &&
+            application->serve_ops != NULL &&
+            application->serve_ops->has_pending(application->state, command->id)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void node_heavy_prune(struct node *node)
 {
     struct node_heavy *heavy = &node->serve->admission.heavy;
@@ -92,8 +110,7 @@ void node_heavy_prune(struct node *node)
     for (uint32_t i = heavy->count; i > 0; i--) {
         struct node_heavy_command *command = &heavy->running[i - 1];
         const uint64_t age_us = node->now.us - command->began.us;
-        const bool has_ended =
-            node_waiters_timing(&node->waiters, command->group, command->id) == NULL;
+        const bool has_ended = !is_pending(node, command);
         if (!has_ended && age_us < stuck_us + command->weight / STUCK_BYTES_PER_US) {
             continue;
         }
@@ -190,14 +207,15 @@ void node_heavy_take(struct node *node, const struct node_member *member,
 {
     struct node_heavy *heavy = &node->serve->admission.heavy;
     if (heavy->count < NODE_HEAVY_MAX && !is_running(heavy, request->id)) {
-        heavy->running[heavy->count] =
-            (struct node_heavy_command){.id = request->id,
-                                        .group = member->group,
-                                        .is_alone = heavy->count == 0 && heavy->count_max == 0 &&
-                                                    !node_admission_is_named(node, member, request),
-                                        .weight = weight,
-                                        .target_us = target_us_of(node, member, request),
-                                        .began = node->now};
+        heavy->running[heavy->count] = (struct node_heavy_command){
+            .id = request->id,
+            .group = member->group,
+            .others = kv_group_set_without(request->destinations, member->group),
+            .is_alone = heavy->count == 0 && heavy->count_max == 0 &&
+                        !node_admission_is_named(node, member, request),
+            .weight = weight,
+            .target_us = target_us_of(node, member, request),
+            .began = node->now};
         for (uint32_t i = 0; i < heavy->count; i++) {
             heavy->running[i].is_alone = false;
         }

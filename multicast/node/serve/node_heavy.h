@@ -35,8 +35,9 @@ struct node_heavy {
     kv_instant newest_until; /* the newest request goes first until then */
     struct node_heavy_command {
         kv_message_id id;
-        kv_group_id group; /* the first group that has ordered it on this node */
-        bool is_alone;     /* no other has run beside it */
+        kv_group_id group;   /* the first group that has ordered it on this node */
+        kv_group_set others; /* its other destinations */
+        bool is_alone;       /* no other has run beside it */
         uint64_t weight, target_us;
         kv_instant began;
     } running[NODE_HEAVY_MAX];

@@ -23,6 +23,7 @@
 static struct node_rig rig;
 static kv_group_id behind; /* the partition whose checkpoint is behind; 0: none */
 static uint64_t state_bytes;
+static uint64_t pending; /* the sequence that partition 2 has yet to execute; 0: none */
 
 bool __wrap_net_server_has_lost(const struct net_server *server, const struct net_route *route);
 bool __wrap_node_checkpoint_is_behind(const struct node *node, const struct node_member *member);
@@ -68,6 +69,11 @@ static bool pauses(const void *state)
     return false;
 }
 
+static bool has_pending(const void *state, kv_message_id id)
+{
+    return state != NULL && id.sequence == pending;
+}
+
 static enum node_relief relief(void *state, const struct wire_request *request)
 {
     (void)state;
@@ -87,19 +93,24 @@ static void notes(void *state, const struct order_silence *silence, struct kv_bu
 
 static struct node_application application_new(kv_group_id group, void *context)
 {
-    static const struct node_serve_ops serve_ops = {
-        .relief = relief, .pauses = pauses, .trim = trim, .notes = notes};
+    static const struct node_serve_ops serve_ops = {.relief = relief,
+                                                    .pauses = pauses,
+                                                    .has_pending = has_pending,
+                                                    .trim = trim,
+                                                    .notes = notes};
     static struct node_application_ops ops;
-    (void)group, (void)context;
+    (void)context;
     ops = node_rig_ops();
     ops.admit = admit;
-    return (struct node_application){.ops = &ops, .serve_ops = &serve_ops};
+    return (struct node_application){
+        .state = group.value == 2 ? kv_alloc(1) : NULL, .ops = &ops, .serve_ops = &serve_ops};
 }
 
 static int open_node(void **state)
 {
     (void)state;
     behind.value = 0;
+    pending = 0;
     node_rig_open(&rig, PARTITIONS,
                   (struct node_settings){.application = application_new,
                                          .report = ignore,
@@ -268,12 +279,22 @@ static void the_newest_goes_first_once_a_command_has_waited_in_vain(void **state
 static void the_oracle_counts_the_values_that_may_move(void **state)
 {
     (void)state;
-    for (uint64_t sequence = 1; sequence <= 4; sequence++) {
-        assert_true(offer(0, sequence, 100));
-    }
-    assert_false(offer(0, 5, 100));
+    assert_true(offer(0, 1, 100) && offer(0, 2, 100));
+    assert_false(offer(0, 3, 100));
     finish(0, 2);
-    assert_true(is_ordered(0, 5));
+    assert_true(is_ordered(0, 3));
+}
+
+static void a_heavy_command_counts_until_all_its_replicas_here_have_executed_it(void **state)
+{
+    (void)state;
+    assert_true(offer(0, 1, 100) && offer(0, 2, 100));
+    assert_false(offer(0, 3, 100));
+    pending = 2;
+    finish(0, 2);
+    assert_false(is_ordered(0, 3));
+    pending = 0;
+    assert_true(is_ordered(0, 3));
 }
 
 static void new_work_waits_for_the_window_of_the_oracle_and_a_renewal_does_not(void **state)
@@ -320,6 +341,7 @@ int main(void)
         TEST(stuck_commands_are_no_sign_of_load),
         TEST(the_newest_goes_first_once_a_command_has_waited_in_vain),
         TEST(the_oracle_counts_the_values_that_may_move),
+        TEST(a_heavy_command_counts_until_all_its_replicas_here_have_executed_it),
         TEST(new_work_waits_for_the_window_of_the_oracle_and_a_renewal_does_not),
         TEST(splits_are_advised_for_large_buckets_until_they_are_allowed),
     };
