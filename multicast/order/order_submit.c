@@ -107,6 +107,12 @@ bool order_has_seen(struct order *order, kv_message_id id)
            order_sessions_look(order_sessions_of(order, id), id) != ORDER_ID_NEW;
 }
 
+bool order_has_undelivered(struct order *order, kv_message_id id)
+{
+    const struct order_message *message = order_messages_find(&order->messages, id);
+    return message != NULL && !message->delivered;
+}
+
 enum status order_on_submit(struct order *order, const struct order_submit *submit)
 {
     const enum order_id_state state =

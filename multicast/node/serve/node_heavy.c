@@ -36,11 +36,14 @@
 #define CALM_US 2000000
 
 uint64_t node_heavy_weigh(const struct wire_request *request, size_t logged_bytes,
-                          uint64_t moved_bytes)
+                          uint64_t moved_bytes, uint64_t voted_bytes)
 {
-    const uint64_t weight =
-        logged_bytes * (uint64_t)kv_group_set_count(request->destinations) + moved_bytes;
-    return weight >= logged_bytes + NODE_HEAVY_BYTES ? weight : 0;
+    /* [A20] The source keeps a moved value until the target has logged its own copy. */
+    const uint64_t weight = logged_bytes * (uint64_t)kv_group_set_count(request->destinations) +
+                            2 * moved_bytes + voted_bytes;
+    const bool is_heavy =
+        weight >= logged_bytes + NODE_HEAVY_BYTES || moved_bytes >= NODE_HEAVY_MOVED_BYTES;
+    return is_heavy ? weight : 0;
 }
 
 static bool is_at_limit(const struct node_heavy *heavy)
@@ -80,22 +83,24 @@ static void adapt(struct node_heavy *heavy, uint64_t target_us, kv_instant now)
     }
 }
 
+static bool is_pending_at(const struct node_member *member, kv_message_id id)
+{
+    const struct node_application *application = &member->application;
+    return order_has_undelivered(member->order, id) ||
+           (application->serve_ops != NULL &&
+            application->serve_ops->has_pending(application->state, id));
+}
+
 /* [A21] One group may answer while values are still on their way to another. The oracle, for
  * example, does not wait for those of a MOVE. */
 static bool is_pending(struct node *node, const struct node_heavy_command *command)
 {
-    if (node_waiters_timing(&node->waiters, command->group, command->id) != NULL) {
-        return true;
+    bool is = node_waiters_timing(&node->waiters, command->group, command->id) != NULL;
+    for (uint32_t i = 0; i < node->member_count && !is; i++) {
+        const struct node_member *member = &node->members[i];
+        is = kv_group_set_has(command->others, member->group) && is_pending_at(member, command->id);
     }
-    for (uint32_t i = 0; i < node->member_count; i++) {
-        const struct node_application *application = &node->members[i].application;
-        if (kv_group_set_has(command->others, node->members[i].group) &&
-            application->serve_ops != NULL &&
-            application->serve_ops->has_pending(application->state, command->id)) {
-            return true;
-        }
-    }
-    return false;
+    return is;
 }
 
 void node_heavy_prune(struct node *node)

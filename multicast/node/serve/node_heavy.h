@@ -15,6 +15,9 @@
 /* A command is heavy if it weighs this much more than one copy. */
 #define NODE_HEAVY_BYTES (UINT64_C(64) * 1024)
 
+/* A MOVE is heavy from this size of its values, because no window counts them. */
+#define NODE_HEAVY_MOVED_BYTES 1024
+
 /* The weight of the heavy commands that run may reach this part of the queue's limit. */
 #define NODE_HEAVY_PART 4
 
@@ -44,9 +47,9 @@ struct node_heavy {
 };
 
 /* Return the weight of a request on several groups, or 0 if it is not heavy. The replica would log
- * `logged_bytes` of it. */
+ * `logged_bytes` of it. It moves `moved_bytes` of values, and its votes carry `voted_bytes` more. */
 uint64_t node_heavy_weigh(const struct wire_request *request, size_t logged_bytes,
-                          uint64_t moved_bytes);
+                          uint64_t moved_bytes, uint64_t voted_bytes);
 
 /* Return whether a heavy request has to step aside (AD3). */
 bool node_heavy_holds(struct node *node, const struct node_member *member,

@@ -55,8 +55,8 @@ static const struct callers {
     {"narrow", 1, PATIENCE_US, 1, true},
 };
 
-static const struct store VALUES = {"values", 2, 128, 16, 90000, 1, false};
-static const struct store NAMES = {"names", 2, 40000, 400, 0, 1, false};
+static const struct store VALUES = {"values", 2, 128, 16, 90000, 1, false, false};
+static const struct store NAMES = {"names", 2, 40000, 400, 0, 1, false, false};
 
 /* Each form makes a request or its reply about as large as one of the stored values. */
 static const struct form {

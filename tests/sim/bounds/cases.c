@@ -9,16 +9,18 @@
 
 #define CASES_MAX 1024
 
-/* The values of the first three exceed the budgets of memory and of one iteration, and so do the
+/* The values of the first five exceed the budgets of memory and of one iteration, and so do the
  * answers of all passes over MEDIUM. LARGE has one partition, because with two it would be a matter
  * of timing whether their halves of the work fall into the same iteration. */
-static const struct store LARGE = {"large", 1, 176, 16, 1000000, 1, false};
-static const struct store SPREAD = {"spread", 2, 176, 16, 1000000, 1, false};
-static const struct store BUCKET = {"bucket", 2, 176, 16, 1000000, 1, true};
-static const struct store MEDIUM = {"medium", 1, 512, 16, 8000, 24, false};
-static const struct store MANY = {"many", 2, 16384, 16, 8, 1, false};
-static const struct store NAMES = {"names", 4, 55000, 200, 0, 1, false};
-static const struct store SHORT = {"short", 2, 14 * 16384, 8, 0, 1, false};
+static const struct store LARGE = {"large", 1, 176, 16, 1000000, 1, false, false};
+static const struct store SPREAD = {"spread", 2, 176, 16, 1000000, 1, false, false};
+static const struct store BUCKET = {"bucket", 2, 176, 16, 1000000, 1, true, false};
+static const struct store APART = {"apart", 2, 176, 16, 1000000, 1, false, true};
+static const struct store MODEST = {"modest", 2, 5000, 16, 30000, 1, false, false};
+static const struct store MEDIUM = {"medium", 1, 512, 16, 8000, 24, false, false};
+static const struct store MANY = {"many", 2, 16384, 16, 8, 1, false, false};
+static const struct store NAMES = {"names", 4, 55000, 200, 0, 1, false, false};
+static const struct store SHORT = {"short", 2, 14 * 16384, 8, 0, 1, false, false};
 
 static bool is_any(const struct row *row)
 {
@@ -33,6 +35,11 @@ static bool carries_values(const struct row *row)
 static bool carries_buckets(const struct row *row)
 {
     return row->carries_values && row->driver == DRIVER_TOOL;
+}
+
+static bool is_move(const struct row *row)
+{
+    return row->code == KV_OP_MOVE;
 }
 
 static bool leaves_values(const struct row *row)
@@ -88,6 +95,8 @@ static const struct plan {
     {&LARGE, CIRCUMSTANCE_PIPELINE, ONE, reads_keys},
     {&SPREAD, CIRCUMSTANCE_PLAIN, ONE, carries_values},
     {&BUCKET, CIRCUMSTANCE_PLAIN, ONE, carries_buckets},
+    {&APART, CIRCUMSTANCE_PLAIN, ONE, is_move},
+    {&MODEST, CIRCUMSTANCE_PLAIN, ONE, is_move},
     {&MEDIUM, CIRCUMSTANCE_PLAIN, ONE, is_reading_step},
     {&MANY, CIRCUMSTANCE_PLAIN, WIDE, is_any},
     {&NAMES, CIRCUMSTANCE_PLAIN, WIDE, is_no_transaction},

@@ -15,6 +15,7 @@ struct store {
     uint32_t value_bytes; /* 0: the keys are absent */
     uint32_t passes;      /* the callers together name each key so many times */
     bool is_one_bucket;
+    bool is_led_apart; /* one node leads all partitions, and another the oracle */
 };
 
 /* X(NAME, name) */

@@ -105,7 +105,7 @@ static void start_nodes(uint32_t partitions)
     os_sleep(5 * OS_SECOND); /* the feature level rises */
     cluster.client = cluster_open_client();
     for (uint32_t group = 0; group <= partitions; group++) {
-        const uint32_t leader = group > 0 && group % 2 == 0 ? 2 : 1;
+        const uint32_t leader = group > 0 && (wanted->is_led_apart || group % 2 == 0) ? 2 : 1;
         cluster_require(kv_transfer_leader(cluster.client, group, leader, CLUSTER_PATIENCE_MS),
                         "move a leader");
     }
