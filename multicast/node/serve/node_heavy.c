@@ -91,8 +91,8 @@ static bool is_pending_at(const struct node_member *member, kv_message_id id)
             application->serve_ops->has_pending(application->state, id));
 }
 
-/* [A21] One group may answer while values are still on their way to another. The oracle, for
- * example, does not wait for those of a MOVE. */
+/* [A21] The oracle answers a MOVE while its values are still on their way. Other commands do not
+ * wait for this node's followers, which would cost throughput on narrow links. */
 static bool is_pending(struct node *node, const struct node_heavy_command *command)
 {
     bool is = node_waiters_timing(&node->waiters, command->group, command->id) != NULL;
@@ -208,19 +208,20 @@ static uint64_t target_us_of(const struct node *node, const struct node_member *
 }
 
 void node_heavy_take(struct node *node, const struct node_member *member,
-                     const struct wire_request *request, uint64_t weight)
+                     const struct wire_request *request, uint64_t weight, bool moves_values)
 {
     struct node_heavy *heavy = &node->serve->admission.heavy;
+    const kv_group_set others = kv_group_set_without(request->destinations, member->group);
     if (heavy->count < NODE_HEAVY_MAX && !is_running(heavy, request->id)) {
-        heavy->running[heavy->count] = (struct node_heavy_command){
-            .id = request->id,
-            .group = member->group,
-            .others = kv_group_set_without(request->destinations, member->group),
-            .is_alone = heavy->count == 0 && heavy->count_max == 0 &&
-                        !node_admission_is_named(node, member, request),
-            .weight = weight,
-            .target_us = target_us_of(node, member, request),
-            .began = node->now};
+        heavy->running[heavy->count] =
+            (struct node_heavy_command){.id = request->id,
+                                        .group = member->group,
+                                        .others = moves_values ? others : (kv_group_set){0},
+                                        .is_alone = heavy->count == 0 && heavy->count_max == 0 &&
+                                                    !node_admission_is_named(node, member, request),
+                                        .weight = weight,
+                                        .target_us = target_us_of(node, member, request),
+                                        .began = node->now};
         for (uint32_t i = 0; i < heavy->count; i++) {
             heavy->running[i].is_alone = false;
         }

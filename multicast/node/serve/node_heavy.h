@@ -39,7 +39,7 @@ struct node_heavy {
     struct node_heavy_command {
         kv_message_id id;
         kv_group_id group;   /* the first group that has ordered it on this node */
-        kv_group_set others; /* its other destinations */
+        kv_group_set others; /* the other groups of a MOVE */
         bool is_alone;       /* no other has run beside it */
         uint64_t weight, target_us;
         kv_instant began;
@@ -57,7 +57,7 @@ bool node_heavy_holds(struct node *node, const struct node_member *member,
 
 /* Count a heavy request that has been ordered, and whose caller awaits the answer here. */
 void node_heavy_take(struct node *node, const struct node_member *member,
-                     const struct wire_request *request, uint64_t weight);
+                     const struct wire_request *request, uint64_t weight, bool moves_values);
 
 /* Forget the commands that have ended. */
 void node_heavy_prune(struct node *node);

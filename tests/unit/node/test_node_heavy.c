@@ -285,7 +285,7 @@ static void the_oracle_counts_the_values_that_may_move(void **state)
     assert_true(is_ordered(0, 3));
 }
 
-static void a_heavy_command_counts_until_all_its_replicas_here_have_executed_it(void **state)
+static void a_move_counts_until_all_its_replicas_here_have_executed_it(void **state)
 {
     (void)state;
     assert_true(offer(0, 1, 100) && offer(0, 2, 100));
@@ -341,7 +341,7 @@ int main(void)
         TEST(stuck_commands_are_no_sign_of_load),
         TEST(the_newest_goes_first_once_a_command_has_waited_in_vain),
         TEST(the_oracle_counts_the_values_that_may_move),
-        TEST(a_heavy_command_counts_until_all_its_replicas_here_have_executed_it),
+        TEST(a_move_counts_until_all_its_replicas_here_have_executed_it),
         TEST(new_work_waits_for_the_window_of_the_oracle_and_a_renewal_does_not),
         TEST(splits_are_advised_for_large_buckets_until_they_are_allowed),
     };
