@@ -47,7 +47,7 @@ struct node_heavy {
 };
 
 /* Return the weight of a request on several groups, or 0 if it is not heavy. The replica would log
- * `logged_bytes` of it. It moves `moved_bytes` of values, and its votes carry `voted_bytes` more. */
+ * `logged_bytes` of it. It moves `moved_bytes` of values, and votes carry `voted_bytes`. */
 uint64_t node_heavy_weigh(const struct wire_request *request, size_t logged_bytes,
                           uint64_t moved_bytes, uint64_t voted_bytes);
 
