@@ -246,6 +246,16 @@ static bool client_is_answer_sound(struct client *client, const struct client_op
     KV_UNREACHABLE();
 }
 
+/* [lock-waits.md] The oracle says OK without a row if a GET that has waited finds no key. */
+static void client_mend_absent_key(const struct client_operation *operation,
+                                   struct wire_answer *answer)
+{
+    if (operation->op == WIRE_OP_GET && operation->exec && answer->verdict == WIRE_VERDICT_OK &&
+        answer->row_count == 0) {
+        answer->verdict = WIRE_VERDICT_NOT_FOUND;
+    }
+}
+
 static void client_on_unsound(struct client *client, struct client_operation *operation)
 {
     if (operation->role == CLIENT_ROLE_OPEN || operation->role == CLIENT_ROLE_LOADS) {
@@ -335,6 +345,7 @@ static void client_on_answered(struct client *client, struct client_operation *o
         client_on_unsound(client, operation);
         return;
     }
+    client_mend_absent_key(operation, client->answer);
     client_note_response(client, operation);
     if (leg != NULL) {
         client_overload_on_answer(client, operation, leg);

@@ -271,11 +271,7 @@ enum machine_outcome oracle_execute_shared(struct oracle_machine *machine,
     }
     struct oracle_waiter *waiter = dispatched_waiter(machine);
     if (waiter != NULL) {
-        /* A GET that succeeds may say NOT_FOUND. Release 0.6 records OK instead, and replicas must
-         * agree on their records. */
-        const bool keeps_answer =
-            verdict == WIRE_VERDICT_OK && machine->context.level >= WIRE_LEVEL_BOUNDS;
-        return end_dispatch(machine, waiter, keeps_answer ? ret->verdict : verdict, ret);
+        return end_dispatch(machine, waiter, verdict, ret);
     }
     if (verdict != WIRE_VERDICT_OK && has_met_lock(machine, votes, count, verdict)) {
         return on_lock_met(machine, ret);
