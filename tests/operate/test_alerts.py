@@ -43,8 +43,8 @@ class Alerts(Case):
         def write(size=1):
             return kvctl("put", "k", "-", input="v" * size, code=None, timeout="2s")
 
-        def lead(*to):
-            return kvctl("leader", "transfer", 1, *to, code=None, timeout="5s")
+        def lead():
+            return kvctl("leader", "transfer", 1, code=None, timeout="5s")
 
         run("promtool", "check", "config", EXAMPLES / "prometheus.yml")
         kvctl("put", "k", "v")
@@ -79,7 +79,9 @@ class Alerts(Case):
         options = SMALL_LOG + f"--monitor {self.targets[2]}"
         kvctl("cluster", "restart", 3, env={**os.environ, "KVD_OPTIONS": options}, code=9, timeout="2s")
         self.fires("KvDataDamaged", "KvReplicaSuspended")
-        self.restart(2)
-        self.restart(1, "--reserve-mib 1048576 --log-mib-max 1 --unsafe-no-sync")  # the second for a disk with more than a TiB free
-        self.fires("KvDiskLow", "KvRequestsRejected", "KvProblem", by=lambda: (lead("--to", 1), write(1000000)))
+        # A full node hands its groups over, so writes are rejected only if no running node has room.
+        kill(3)
+        for node in 2, 1:
+            self.restart(node, "--reserve-mib 1048576 --log-mib-max 1 --unsafe-no-sync")  # the second for a disk with more than a TiB free
+        self.fires("KvDiskLow", "KvRequestsRejected", "KvProblem", by=lambda: write(1000000))
         self.assertEqual(self.untried, set())
