@@ -183,6 +183,8 @@ static struct oracle_waiter *dispatched_waiter(const struct oracle_machine *mach
                : NULL;
 }
 
+/* [lock-waits.md] A GET's NOT_FOUND is recorded as OK without a row, and libkv reads it so. That
+ * must stay: records are in the digest, and a replica of 0.6 has to record the same answer. */
 static enum machine_outcome end_dispatch(struct oracle_machine *machine,
                                          struct oracle_waiter *waiter, enum wire_verdict verdict,
                                          struct wire_answer *ret)

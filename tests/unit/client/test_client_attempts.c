@@ -296,6 +296,40 @@ static void a_read_that_the_oracle_is_to_run_gets_a_session_and_an_order(void **
     bench_destroy(&bench);
 }
 
+/* Begin a GET, and reject it until the client asks the oracle to run it. */
+static struct bench_send begin_get_at_oracle(struct bench *bench, uintptr_t tag)
+{
+    struct bench_send send = begin(bench, tag, WIRE_OP_GET, 20 * SECOND);
+    for (uint32_t i = 0; i < CLIENT_NOES_MAX; i++) {
+        bench_say_no(bench, &send, WIRE_VERDICT_PINNED, 0, 0, 0);
+        send = bench_next_request(bench, SECOND);
+    }
+    assert_true(send.exec);
+    return send;
+}
+
+static void only_from_the_oracle_does_ok_without_a_row_mean_an_absent_key(void **state)
+{
+    static struct wire_answer answer;
+    struct bench *bench = *state;
+    wire_answer_begin(&answer, WIRE_VERDICT_OK);
+    struct bench_send send = begin_get_at_oracle(bench, 1);
+    bench_answer_with(bench, &send, &answer);
+    bench_assert_completed(bench, 1, CLIENT_ANSWERED);
+    assert_int_equal(bench_completion(bench, 1)->verdict, WIRE_VERDICT_NOT_FOUND);
+
+    send = begin(bench, 2, WIRE_OP_GET, SECOND);
+    bench_answer_with(bench, &send, &answer);
+    bench_assert_completed(bench, 2, CLIENT_PROTOCOL);
+
+    answer.row_count = 1;
+    answer.rows[0] = (struct wire_row){.value = kv_slice_of_text(""), .present = true};
+    send = begin_get_at_oracle(bench, 3);
+    bench_answer_with(bench, &send, &answer);
+    bench_assert_completed(bench, 3, CLIENT_ANSWERED);
+    assert_int_equal(bench_completion(bench, 3)->verdict, WIRE_VERDICT_OK);
+}
+
 static void a_command_on_several_partitions_ends_at_the_oracle_too(void **state)
 {
     struct bench *bench = *state;
@@ -437,6 +471,7 @@ int main(void)
         TEST(a_deadline_between_two_attempts_is_kept_and_leaves_no_doubt),
         TEST(after_three_noes_the_oracle_is_to_run_it),
         TEST(a_read_that_the_oracle_is_to_run_gets_a_session_and_an_order),
+        TEST(only_from_the_oracle_does_ok_without_a_row_mean_an_absent_key),
         TEST(a_command_on_several_partitions_ends_at_the_oracle_too),
         TEST(a_read_that_finds_its_keys_together_goes_on_without_its_sequence),
         TEST(an_oracle_that_says_no_is_asked_again_under_another_sequence),

@@ -297,6 +297,16 @@ static void a_move_counts_until_all_its_replicas_here_have_executed_it(void **st
     assert_true(is_ordered(0, 3));
 }
 
+static void another_heavy_command_counts_only_until_it_is_answered(void **state)
+{
+    (void)state;
+    assert_true(offer(1, 1, WIDE_BYTES) && offer(1, 2, WIDE_BYTES));
+    assert_false(offer(1, 3, WIDE_BYTES));
+    pending = 2;
+    finish(1, 2);
+    assert_true(is_ordered(1, 3));
+}
+
 static void new_work_waits_for_the_window_of_the_oracle_and_a_renewal_does_not(void **state)
 {
     (void)state;
@@ -342,6 +352,7 @@ int main(void)
         TEST(the_newest_goes_first_once_a_command_has_waited_in_vain),
         TEST(the_oracle_counts_the_values_that_may_move),
         TEST(a_move_counts_until_all_its_replicas_here_have_executed_it),
+        TEST(another_heavy_command_counts_only_until_it_is_answered),
         TEST(new_work_waits_for_the_window_of_the_oracle_and_a_renewal_does_not),
         TEST(splits_are_advised_for_large_buckets_until_they_are_allowed),
     };
