@@ -3,6 +3,7 @@ import json
 import os
 import pathlib
 import re
+import shutil
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
@@ -172,6 +173,8 @@ class Failures(FailureCase):
         self.check("overload", "put", self.take(2))
 
     def test_a_full_disk(self):
+        if shutil.disk_usage(self.work).free >= 1 << 40:
+            self.skipTest("the disk has more free space than the largest reserve")
         self.restart(4, KVD_OPTIONS="--reserve-mib 1048576")
         self.await_error("disk", "put", self.keys[3][0], "1")
         self.check("full disk", "put", self.take(3))

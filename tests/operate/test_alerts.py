@@ -2,6 +2,7 @@
 import json
 import os
 import re
+import shutil
 import urllib.parse
 
 from rig import SMALL_LOG, SOURCE, Case, fetch_json, kill, kvctl, monitors, restart, run, until
@@ -79,9 +80,15 @@ class Alerts(Case):
         options = SMALL_LOG + f"--monitor {self.targets[2]}"
         kvctl("cluster", "restart", 3, env={**os.environ, "KVD_OPTIONS": options}, code=9, timeout="2s")
         self.fires("KvDataDamaged", "KvReplicaSuspended")
+        free_tib = shutil.disk_usage(self.work).free >> 40
+        if free_tib >= 8:
+            self.skipTest("the disk has too much free space for KvDiskLow, even with the largest reserve")
         # A full node hands its groups over, so writes are rejected only if no running node has room.
+        # On a disk with more than a TiB free, the limit on the log rejects them instead.
         kill(3)
         for node in 2, 1:
-            self.restart(node, "--reserve-mib 1048576 --log-mib-max 1 --unsafe-no-sync")  # the second for a disk with more than a TiB free
+            self.restart(node, "--reserve-mib 1048576 --log-mib-max 1 --unsafe-no-sync")
         self.fires("KvDiskLow", "KvRequestsRejected", "KvProblem", by=lambda: write(1000000))
+        if free_tib == 0:
+            until(lambda: self.query('ALERTS{alertname="KvProblem",kind="disk_full"}'), "a problem that names the cause")
         self.assertEqual(self.untried, set())

@@ -3,6 +3,7 @@ import json
 import os
 import resource
 import shlex
+import shutil
 import socket
 import struct
 from pathlib import Path
@@ -139,7 +140,9 @@ class Monitor(Case):
         restart(3, KV_FAILPOINTS="wal.before_sync=delay:30@1+")
         resource.prlimit(int((self.cluster / "node-3/pid").read_text()), resource.RLIMIT_NOFILE, (500, 500))
         until(lambda: kvctl("leader", "transfer", 1, code=None, timeout="5s") and "sync: node 3: syncs" in findings(code=9))
-        for finding in ("sync: node 2 does not sync", "space: node 2", "--reserve-mib is 1048576 at node 2", "limits: node 3 can open only 500",
+        is_low = shutil.disk_usage(self.work).free < 4 << 40  # four times the largest reserve
+        for finding in ("sync: node 2 does not sync", "space: node 2" if is_low else ".", "--reserve-mib is 1048576 at node 2",
+                        "limits: node 3 can open only 500",
                         "clock: node 2: .* behind" if shim.exists() else "."):
             self.assertRegex(findings(code=9), finding)
         self.assertIn("sync: node 3: syncs of the last seconds", findings(code=9))
