@@ -35,6 +35,7 @@ if(KV_TESTS AND NOT KV_SANITIZE MATCHES thread)
   kv_compute(sim node_few kvsim-node --seeds 10 --first 1)
   kv_compute(sim node_more kvsim-node --seeds 70 --first 11)
   kv_compute(sim node_slices kvsim-node --slices --seeds 20 --first 1)
+  kv_compute(sim log_alone kvsim-node --seed 91241410) # a replica restarts twice without its checkpoint
   kv_compute(sim catch_up kvsim-node --catch-up --seeds 20 --first 1 --counts)
   kv_compute(sim node kvsim-node --seeds 100 --first 81 --counts)
   kv_compute(sim node_planted kvsim-node-planted --all-planted --first 1)

@@ -67,12 +67,16 @@ OS_WRAP(node_turn, bool, (struct node * node), (node))
 {
     os_sleep(os_between(1, TURN_US_MAX));
     for (uint32_t i = 0; i < node->member_count; i++) {
-        if (node_is_suspended(&node->members[i])) {
+        const struct node_member *member = &node->members[i];
+        if (node_is_suspended(member)) {
             os_count(COUNT_SUSPENDED_TURNS);
-            /* A replica that went on from its log alone may ask for its files at a later start. */
-            hosts_own()->resumed.bits &= ~kv_group_set_of(node->members[i].group).bits;
+        }
+        /* A replica that goes on from its log alone may ask for its files at a later start. */
+        const bool is_alone = member->storage->cut.last.value == 0 && !member->lost;
+        if (node_is_suspended(member) || is_alone) {
+            hosts_own()->resumed.bits &= ~kv_group_set_of(member->group).bits;
         } else {
-            hosts_own()->resumed.bits |= kv_group_set_of(node->members[i].group).bits;
+            hosts_own()->resumed.bits |= kv_group_set_of(member->group).bits;
         }
     }
     const bool busy = __real_node_turn(node);

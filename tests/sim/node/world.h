@@ -38,7 +38,7 @@ struct host {
     struct os_process *kvd; /* NULL: it does not run */
     struct node *open;      /* inside of that; NULL while it starts or reopens */
     uint64_t start_at;      /* not before */
-    kv_group_set resumed;   /* replicas that have run without being suspended */
+    kv_group_set resumed;   /* replicas that need their former checkpoint no more */
     uint32_t starts;        /* of kvd */
     uint64_t disk_errors;   /* before this start */
     bool lacked_memory;     /* since this start */
