@@ -110,7 +110,7 @@ restores "$work/backup.kvb"
 for lost in 1 2; do
     say "salvage takes the side of partition $lost from that backup"
     mapfile -t left < <(for data in "$work"/copy/node-*/data; do [ -d "$data/state/$lost" ] || echo "$data"; done)
-    expect 0 kvctl salvage "$work/$lost.kvb" "${left[@]}" --fill-from "$work/backup.kvb" <<<"lose data of group $lost"
+    salvage_losing "$lost" handover "$work/$lost.kvb" "${left[@]}" --fill-from "$work/backup.kvb"
     restores "$work/$lost.kvb"
 done
 done_

@@ -20,7 +20,7 @@ has_no_pages() { [ -z "$(own_keys P)$(own_keys G)" ]; }
 salvage() {
     mapfile -t left < <(for data in "$old"/node-*/data; do [ -d "$data/state/1" ] || echo "$data"; done)
     rm -f "$work/saved.kvb"
-    expect 0 kvctl salvage "$work/saved.kvb" "${left[@]}" "$@" <<<"lose data of group 1"
+    salvage_losing 1 txn "$work/saved.kvb" "${left[@]}" "$@" # of the gateway's sweeper
     report="$out"
     expect 0 kvctl restore "$work/saved.kvb" --nodes 1 --timeout 60s
 }

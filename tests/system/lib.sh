@@ -162,6 +162,17 @@ holds_snapshots() {
         ! compgen -G "$KV_CLUSTER/node-*/data/state/*.backup"
 }
 
+# salvage_losing GROUP OP ARGUMENT...: a confirmed salvage that reports the loss of that group, of a
+# cluster that may have stopped during a background command OP. The phrase then also names the groups
+# that drop this command, so a first run reads the report. Any other dropped command is a failure.
+salvage_losing() {
+    local groups
+    expect 4 kvctl salvage "${@:3}" </dev/null
+    same "other dropped commands" "" "$(grep ': dropped ' <<<"$out" | grep -vw "finished: $2")"
+    groups="$({ echo "$1" && sed -nE 's/^group ([0-9]+): dropped .*/\1/p' <<<"$out"; } | sort -nu | xargs)"
+    expect 0 kvctl salvage "${@:3}" <<<"lose data of group $groups"
+}
+
 # exits CODE COMMAND...: for await.
 exits() { "${@:2}"; [ $? = "$1" ]; }
 

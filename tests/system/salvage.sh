@@ -56,6 +56,7 @@ expect 0 kvctl cluster start --nodes 3 --replicas 1 --partitions 2
 expect 0 kvctl mput leaves old comes old
 expect 0 kvctl move leaves --to 1
 expect 0 kvctl move comes --to 2
+expect 0 kvctl put leaves old # partition 1 now has the votes on both moves in its log
 for node in 1 2 3; do [ -d "$(data $node)/state/1" ] && first=$node; done
 expect 0 kvctl cluster kill "$first"
 cp -r "$(data "$first")" "$work/earlier"
