@@ -48,8 +48,10 @@ enum net_lane { NET_PROMPT, NET_BULK };
 struct net_route {
     uint8_t size;
     uint8_t bytes[NET_ROUTE_BYTES_MAX];
-    uint16_t version; /* in which it is to be answered: a note of the caller, not looked at here */
-    uint16_t user;    /* who has asked: another one */
+    /* The caller's notes, which the transport ignores: */
+    bool has_epoch;   /* the frame named a cluster id */
+    uint16_t version; /* in which it is to be answered */
+    uint16_t user;    /* who has asked */
 };
 
 /* What tells a slow link from a dead one: both are false once no byte has moved for a second. */

@@ -336,6 +336,7 @@ static uint64_t on_frame(struct node *node, struct net_route *route, kv_slice by
     struct wire_frame_reader *reader = &node->loop->reader;
     enum status status = wire_frame_open(reader, bytes);
     route->version = status == STATUS_OK ? reader->version : WIRE_LEVEL_FIRST;
+    route->has_epoch = status == STATUS_OK && reader->epoch.value != 0;
     if (status == STATUS_VERSION && reader->from.value == 0) {
         node_refuse(node, route, WIRE_REFUSAL_VERSION, "unsupported protocol version");
     }

@@ -11,7 +11,7 @@ background() {
     local name="$1"
     shift
     KV_IDENTITY="$work/cluster/keys/user-admin.pem" KV_CLUSTER=/nonexistent "$@" >"$work/$name" 2>&1 < <(
-        until [ -e "$work/go" ] || [ ! -d "$work" ]; do sleep 0.05; done
+        until [ -e "$work/go" ] || [ -e "$work/go-$name" ] || [ ! -d "$work" ]; do sleep 0.05; done
         [ "$name" != pipe ] || echo '{"op":"put","key":"piped","value":"1"}'
     ) &
     started+=($!)
@@ -45,7 +45,8 @@ await 20 kvctl get leased
 await 20 grep begins "$work/watch"
 await 20 grep http "$work/gate"
 await 20 more_backups_than 0
-for name in idle_with_file idle_at_old_address; do await 20 said $name OK; done
+background idle_at_removed_node story_idle_client "$old"
+for name in idle_with_file idle_at_old_address idle_at_removed_node; do await 20 said $name OK; done
 has "HTTP before" 1 "$(http ann /v1/keys/leased)"
 [ "$failures" = 0 ] || done_
 
@@ -64,6 +65,13 @@ same "AUTH and KEYS" leased "$(redis bob keys 'lease*')"
 has "SUBSCRIBE" subscribe "$(printf 'AUTH bob secret-bob\r\nSUBSCRIBE news\r\nQUIT\r\n' |
     curl --noproxy '*' -s -m 20 "telnet://$(door redis)")"
 same "HTTP" 1 "$(http ann /v1/keys/leased)"
+
+say "a removed node that starts again tells its clients of the new nodes"
+kvd --config "$KV_CLUSTER/cluster.yaml" --node 2 --dir "$KV_CLUSTER/node-2/data" 2>"$work/node-2.log" &
+started+=($!)
+touch "$work/go-idle_at_removed_node"
+await 40 said idle_at_removed_node "OK OK OK"
+kill $! && wait $!
 
 say "a new node listens at an old address"
 kvctl node replace 3 "$first" --timeout 60s >"$work/replace" 2>&1 &

@@ -52,6 +52,22 @@ lead "$(kvctl where money -o json | jq '.. | .partition? // empty')" --to 1
 expect 0 kvctl get money; same "its value" 5 "$out"
 expect 0 kvctl rebalance status -o json; has "the planner after a restore" '"on"' "$out"
 
+say "a node that was removed before a restore does not give new clients the old cluster's id"
+cp "$KV_CLUSTER/cluster.yaml" "$work/three.yaml"
+expect 0 kvctl cluster add-node --timeout 60s
+removed="$(kvctl node list -o json | jq -r '.nodes[3].endpoint')"
+cp "$KV_CLUSTER/cluster.yaml" "$work/four.yaml"
+expect 0 kvctl node remove 4 --timeout 60s
+await 30 grep "node 4 was removed" "$KV_CLUSTER/node-4/log"
+expect 0 kvctl cluster stop
+cp "$work/three.yaml" "$KV_CLUSTER/cluster.yaml"
+for node in 1 2 3; do restore $node two; done
+launch 1 2 3
+await 60 status_is '.healthy and .id != null'
+kvd --config "$work/four.yaml" --node 4 --dir "$(data 4)" 2>"$work/removed" &
+expect 0 kvctl get money --endpoints "$removed" --timeout 30s; same "its value" 5 "$out"
+kill $! && wait $!
+
 say "directories that exist"
 into() { kvd restore --config "$KV_CLUSTER/cluster.yaml" --node 1 --dir "$1" "$work/two"; }
 mkdir -p "$work/slash" "$work/disk/lost+found" "$work/used" "$work/target" "$work/mounted"

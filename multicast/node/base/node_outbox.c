@@ -231,8 +231,10 @@ enum status node_outbox_add(struct node_outbox *outbox, const struct wire_messag
 
 static void begin_to_route(const struct node_outbox *outbox, struct node_outbox_route *to)
 {
+    const bool echoes = outbox->told_epoch.value == 0 && to->route.has_epoch;
+    const kv_epoch epoch = echoes ? outbox->echoed_epoch : outbox->told_epoch;
     wire_frame_begin(&to->frame, outbox->cluster, outbox->self, KV_NODE_NONE);
-    wire_frame_set_level(&to->frame, (struct wire_level){to->route.version, outbox->told_epoch});
+    wire_frame_set_level(&to->frame, (struct wire_level){to->route.version, epoch});
 }
 
 static void send_to_route(struct node_outbox *outbox, struct node_outbox_route *route)

@@ -32,6 +32,7 @@ struct node_outbox {
     kv_node_id self;
     struct wire_level level; /* of frames to peers */
     kv_epoch told_epoch;     /* to clients */
+    kv_epoch echoed_epoch;   /* until then, only to clients that have it already */
     struct wire_stamp stamp;
     bool stamped[KV_NODES_MAX + 1];   /* peers whose frames carry it */
     bool muted[KV_NODES_MAX + 1];     /* peers whose frames are dropped (node_bootstrap.h) */

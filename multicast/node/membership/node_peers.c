@@ -197,6 +197,11 @@ static void ask_around(struct node *node)
             maybe_greet(node, peer);
         }
     }
+    /* Nobody greets a removed node, and its clients accept its map only with the cluster's id. New
+     * clients must not learn that id, because the cluster may have been restored since. */
+    if (wire_directory_is_away(node->map, node->self)) {
+        node->outbox.echoed_epoch = node_epoch(node);
+    }
     /* An empty node needs one greeting: its start has to be named above those on its last disk. */
     const bool is_free = peers->was_empty && peers->start_at.us != KV_INSTANT_NEVER.us;
     const bool waits =
