@@ -575,6 +575,7 @@ int operator_run(void *unused)
     }
     clients_begin();
     operator_await_health();
+    (void)hosts_map(); /* a first copy: all nodes may be down when a task needs the map */
     if (world.level_held != 0) {
         faults_set(FAULTS_RAGE);
         (void)let_faults_rage();

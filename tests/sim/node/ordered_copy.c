@@ -22,6 +22,8 @@ struct row {
 struct copy {
     struct row rows[ROWS];
     uint32_t range_rows;
+    /* The highest of each writer. A put in doubt can land late, and overwrite a higher step. */
+    int64_t steps[ORDERED_WRITERS];
 };
 
 static const kv_bytes prefix = {ORDERED_PREFIX, sizeof ORDERED_PREFIX - 1};
@@ -42,6 +44,10 @@ static void set_row(struct copy *copy, uint32_t place, struct row row)
 {
     if (place >= ORDERED_KEYS) {
         copy->range_rows += (uint32_t)row.present - (uint32_t)copy->rows[place].present;
+    }
+    if (place >= ORDERED_STEPS && place < ORDERED_CALLS) {
+        int64_t *highest = &copy->steps[(place - ORDERED_STEPS) / ORDERED_STEP_KEYS];
+        *highest = MAX(*highest, row.value);
     }
     copy->rows[place] = row;
 }
@@ -71,10 +77,7 @@ static void check_step(const struct copy *copy, uint32_t place, int64_t step)
 {
     const uint32_t writer = (place - ORDERED_STEPS) / ORDERED_STEP_KEYS;
     const struct ordered_answered before = ordered.before[writer][step];
-    int64_t seen = 0;
-    for (uint32_t i = 0; i < ORDERED_STEP_KEYS; i++) {
-        seen = MAX(seen, copy->rows[ORDERED_STEPS + writer * ORDERED_STEP_KEYS + i].value);
-    }
+    const int64_t seen = copy->steps[writer];
     if (!world.clocks_differ &&
         (seen < before.step || copy->rows[ORDERED_CALLS + writer].value < before.calls)) {
         os_fail("ordered", "step %" PRId64 " of writer %u overtakes an earlier write", step,

@@ -10,7 +10,7 @@
 #include "tests/sim/check_lives.h"
 #include "tests/sim/check_locks.h"
 
-#define PENDING_MAX 256
+#define PENDING_MAX 512
 
 static struct history history;
 
