@@ -125,7 +125,10 @@ class Backups(Case):
         until(lambda: len(self.files()) > 1)
         self.assertIn("another kvctl", kvctl("backup", "--keep", 1, self.series, code=1).stderr)
         kvctl("cluster", "stop")
-        self.assertIn("UNAVAILABLE", series.stderr.readline())
+        line = series.stderr.readline()
+        if "backup: it is complete" in line:  # the cluster stopped just before this one was recorded
+            line = series.stderr.readline()
+        self.assertIn("UNAVAILABLE", line)
         count = len(self.files())
         self.start(1)
         until(lambda: len(self.files()) > count)
