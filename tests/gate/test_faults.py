@@ -1,13 +1,24 @@
 """Whatever dies or moves, a command is executed once or not at all, and its reply tells no lie."""
 import http.client
 import json
+import pathlib
 import select
+import subprocess
+import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import redis
 
-from rig import Case, Wire, client, kvctl, pack, place, until
+from rig import PATIENCE_S, Case, Wire, client, kvctl, pack, place, program, until
+
+# A killed process looks like this for some milliseconds: its first thread has ended, and another still holds its port.
+EXITING = """
+import ctypes, os, socket, sys, threading
+listener = socket.create_server(("127.0.0.1", int(sys.argv[1])))
+threading.Thread(target=lambda: (sys.stdin.read(), os._exit(0))).start()
+ctypes.CDLL(None).pthread_exit(None)
+"""
 
 
 class Faults(Case):
@@ -46,6 +57,20 @@ class Faults(Case):
         self.assertEqual(set(rows.values()), {b"1"})
         self.assertEqual(set(rows) - set(doubted), set(done))
         self.assertEqual(int(kvctl("get", "n")), len(rows))
+
+    def test_kvctl_waits_until_an_exiting_process_has_released_its_port(self):
+        node = json.loads(kvctl("cluster", "status", "-o", "json"))["nodes"][0]["endpoint"]
+        for name, home, address, command in (("gate", "gate", self.started["redis"], ("restart", "gate")), ("gate", "gate", self.started["redis"], ("start",)),
+                                             (1, "node-1", node, ("restart", "1")), (1, "node-1", node, ("start",))):
+            kvctl("cluster", "kill", name)
+            with subprocess.Popen([sys.executable, "-c", EXITING, str(place(address)[1])], stdin=subprocess.PIPE) as exiting:
+                until(lambda: ") Z " in pathlib.Path(f"/proc/{exiting.pid}/stat").read_text())
+                pathlib.Path(self.work, "cluster", home, "pid").write_text(f"{exiting.pid}\n")
+                starting = subprocess.Popen([program("kvctl"), "cluster", *command, "--timeout=60s"], stdout=subprocess.DEVNULL)
+                with self.assertRaises(subprocess.TimeoutExpired, msg=command):
+                    starting.wait(1)
+            self.assertEqual(starting.wait(2 * PATIENCE_S), 0, command)
+            self.assertEqual(json.loads(kvctl("cluster", "status", "-o", "json"))["gate"]["redis"], self.started["redis"], command)
 
     def test_without_an_answer_a_write_is_in_doubt_and_a_read_not_executed(self):
         gate = self.another_gate("--timeout=700ms")

@@ -29,6 +29,9 @@
 /* How long a killed process may take to go: the kernel writes nothing out, it only frees memory. */
 #define KILL_WAIT_MS 10000
 
+/* PF_EXITING among the flags in /proc/PID/stat. */
+#define PROCESS_FLAG_EXITING 0x4
+
 /* Bytes of a command line that are looked at: ours has two paths. */
 #define COMMAND_LINE_BYTES_MAX (4 * PATH_MAX)
 
@@ -110,16 +113,58 @@ static bool is_ours(const struct kvctl_local *local, uint32_t node, pid_t pid)
            has_option(words, size, "--node", number);
 }
 
-pid_t kvctl_process_of(const struct kvctl_local *local, uint32_t node)
+/* Returns 0 if the pid file names no process. */
+static pid_t read_pid(const struct kvctl_local *local, uint32_t node)
 {
     char text[32];
     uint64_t pid;
     read_file(kvctl_node_path(local, node, "pid"), text, sizeof(text));
     text[strcspn(text, "\n")] = '\0';
-    if (!format_number_parse(text, INT_MAX, &pid) || pid < 2 || !is_ours(local, node, (pid_t)pid)) {
-        return 0;
+    return format_number_parse(text, INT_MAX, &pid) && pid >= 2 ? (pid_t)pid : 0;
+}
+
+pid_t kvctl_process_of(const struct kvctl_local *local, uint32_t node)
+{
+    const pid_t pid = read_pid(local, node);
+    return pid != 0 && is_ours(local, node, pid) ? pid : 0;
+}
+
+/* The fields of /proc/PID/stat after the name, which may itself have spaces and parentheses. */
+enum { STAT_STATE = 0, STAT_FLAGS = 6, STAT_THREADS = 17 };
+
+struct process_stat {
+    char state;
+    uint64_t flags, threads;
+};
+
+/* Returns zeros if there is no such process. */
+static struct process_stat read_stat(pid_t pid)
+{
+    char path[64];
+    char text[512];
+    char *fields[STAT_THREADS + 1];
+    struct process_stat stat = {0};
+    snprintf(path, sizeof(path), "/proc/%d/stat", (int)pid);
+    read_file(path, text, sizeof(text));
+    char *rest = strrchr(text, ')'); /* "123 (kvd) T 1 ..." */
+    (void)strsep(&rest, " ");
+    for (int i = 0; i <= STAT_THREADS; i++) {
+        fields[i] = strsep(&rest, " ");
     }
-    return (pid_t)pid;
+    if (fields[STAT_THREADS] != NULL) {
+        stat.state = fields[STAT_STATE][0];
+        (void)format_number_parse(fields[STAT_FLAGS], UINT64_MAX, &stat.flags);
+        (void)format_number_parse(fields[STAT_THREADS], UINT64_MAX, &stat.threads);
+    }
+    return stat;
+}
+
+/* A process loses its command line when its first thread begins to exit, but keeps its ports and
+ * file locks until the last thread has ended. */
+static bool is_exiting(pid_t pid)
+{
+    const struct process_stat stat = read_stat(pid);
+    return (stat.flags & PROCESS_FLAG_EXITING) != 0 && (stat.state != 'Z' || stat.threads > 1);
 }
 
 enum kvctl_process_state kvctl_process_state(const struct kvctl_local *local, uint32_t node)
@@ -128,14 +173,7 @@ enum kvctl_process_state kvctl_process_state(const struct kvctl_local *local, ui
     if (pid == 0) {
         return KVCTL_PROCESS_DOWN;
     }
-    char path[64];
-    char text[512];
-    snprintf(path, sizeof(path), "/proc/%d/stat", (int)pid);
-    read_file(path, text, sizeof(text));
-    const char *behind_name = strrchr(text, ')'); /* "123 (kvd) T 1 ..." */
-    return behind_name != NULL && behind_name[1] == ' ' && behind_name[2] == 'T'
-               ? KVCTL_PROCESS_PAUSED
-               : KVCTL_PROCESS_RUNNING;
+    return read_stat(pid).state == 'T' ? KVCTL_PROCESS_PAUSED : KVCTL_PROCESS_RUNNING;
 }
 
 /* ---- Finding and starting kvd ---- */
@@ -309,6 +347,7 @@ pid_t kvctl_process_start_with(const struct kvctl_local *local, uint32_t node, c
     if (!make_home(local, node, error, error_size)) {
         return 0;
     }
+    (void)kvctl_process_wait(local, node, KILL_WAIT_MS); /* its predecessor may still be exiting */
     *ret_log = stat(log, &status) == 0 ? status.st_size : 0;
     pid_t pid;
     const int failure = spawn(words, log, &pid);
@@ -399,8 +438,8 @@ bool kvctl_process_wait(const struct kvctl_local *local, uint32_t node, uint64_t
 {
     const uint64_t end_us = kv_now_us() + ms * 1000;
     for (;;) {
-        const pid_t pid = kvctl_process_of(local, node);
-        if (pid == 0) {
+        const pid_t pid = read_pid(local, node);
+        if (pid == 0 || (!is_ours(local, node, pid) && !is_exiting(pid))) {
             return true;
         }
         kvctl_process_ended(pid); /* in case that it is our child */
@@ -416,10 +455,7 @@ bool kvctl_process_stop(const struct kvctl_local *local, uint32_t node, uint64_t
 {
     pid_t pid = kvctl_process_of(local, node);
     *ret_killed = false;
-    if (pid == 0) {
-        return true;
-    }
-    if (grace_ms > 0) {
+    if (pid != 0 && grace_ms > 0) {
         kill(pid, SIGTERM);
         kill(pid, SIGCONT); /* a paused process would never see it */
         if (kvctl_process_wait(local, node, grace_ms)) {

@@ -75,7 +75,8 @@ bool kvctl_process_restore(const struct kvctl_local *local, uint32_t node,
 /* Whether a child of this process has ended; reaps it. */
 bool kvctl_process_ended(pid_t pid);
 
-/* Wait until a node has no process. False: it still has after ms. */
+/* Wait until a node's process has ended and released its ports and files. Returns false if it has
+ * not after ms. */
 bool kvctl_process_wait(const struct kvctl_local *local, uint32_t node, uint64_t ms);
 
 /* End a node: SIGTERM, and SIGKILL if it is still there after the grace time. False: it is still
