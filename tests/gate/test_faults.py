@@ -3,6 +3,8 @@ import http.client
 import json
 import pathlib
 import select
+import signal
+import socket
 import subprocess
 import sys
 import threading
@@ -12,13 +14,17 @@ import redis
 
 from rig import PATIENCE_S, Case, Wire, client, kvctl, pack, place, program, until
 
-# A killed process looks like this for some milliseconds: its first thread has ended, and another still holds its port.
+# A killed process looks like this for some milliseconds: its main thread has ended, and another still holds its port.
 EXITING = """
 import ctypes, os, socket, sys, threading
 listener = socket.create_server(("127.0.0.1", int(sys.argv[1])))
 threading.Thread(target=lambda: (sys.stdin.read(), os._exit(0))).start()
 ctypes.CDLL(None).pthread_exit(None)
 """
+
+
+def local_status():
+    return json.loads(kvctl("cluster", "status", "-o", "json", check=False))
 
 
 class Faults(Case):
@@ -59,7 +65,7 @@ class Faults(Case):
         self.assertEqual(int(kvctl("get", "n")), len(rows))
 
     def test_kvctl_waits_until_an_exiting_process_has_released_its_port(self):
-        node = json.loads(kvctl("cluster", "status", "-o", "json"))["nodes"][0]["endpoint"]
+        node = local_status()["nodes"][0]["endpoint"]
         for name, home, address, command in (("gate", "gate", self.started["redis"], ("restart", "gate")), ("gate", "gate", self.started["redis"], ("start",)),
                                              (1, "node-1", node, ("restart", "1")), (1, "node-1", node, ("start",))):
             kvctl("cluster", "kill", name)
@@ -67,10 +73,28 @@ class Faults(Case):
                 until(lambda: ") Z " in pathlib.Path(f"/proc/{exiting.pid}/stat").read_text())
                 pathlib.Path(self.work, "cluster", home, "pid").write_text(f"{exiting.pid}\n")
                 starting = subprocess.Popen([program("kvctl"), "cluster", *command, "--timeout=60s"], stdout=subprocess.DEVNULL)
+                self.addCleanup(starting.kill)
                 with self.assertRaises(subprocess.TimeoutExpired, msg=command):
                     starting.wait(1)
             self.assertEqual(starting.wait(2 * PATIENCE_S), 0, command)
-            self.assertEqual(json.loads(kvctl("cluster", "status", "-o", "json"))["gate"]["redis"], self.started["redis"], command)
+            self.assertEqual(local_status()["gate"]["redis"], self.started["redis"], command)
+
+    def test_the_gateway_changes_its_ports_only_if_they_are_taken(self):
+        restart, addresses = [program("kvctl"), "cluster", "restart", "gate"], pathlib.Path(self.work, "cluster/gate/addresses")
+        for _ in range(5):
+            with subprocess.Popen(restart, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as restarting:
+                while addresses.exists() and restarting.poll() is None:  # the file is missing only while the gateway starts
+                    pass
+                restarting.send_signal(signal.SIGINT)
+            until(addresses.exists)
+            self.assertEqual(local_status()["gate"]["redis"], self.started["redis"])
+        kvctl("cluster", "kill", "gate")
+        with socket.create_server(place(self.started["redis"])):
+            said = subprocess.run(restart, capture_output=True, text=True, check=True)
+        self.started.update(local_status()["gate"])
+        self.assertRegex(said.stderr, "the gateway has new ports .*in use")
+        self.assertIn(self.started["redis"], said.stdout)
+        self.assertTrue(client(self.started["redis"]).ping())
 
     def test_without_an_answer_a_write_is_in_doubt_and_a_read_not_executed(self):
         gate = self.another_gate("--timeout=700ms")

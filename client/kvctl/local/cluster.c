@@ -451,11 +451,12 @@ static enum kvctl_exit stop_all(struct kvctl_cluster *cluster, uint64_t grace_ms
             kvctl_process_wait(local, node, end_us > now_us ? (end_us - now_us) / 1000 : 0)) {
             continue;
         }
+        const pid_t pid = kvctl_process_of(local, node);
         if (!kvctl_process_stop(local, node, 0, &killed)) {
             return kvctl_fail(
                 cluster->options, KVCTL_EXIT_FAILURE,
                 "%s: node %u (pid %d) did not exit even after SIGKILL; inspect it with ps",
-                cluster->command->name, node, (int)kvctl_process_of(local, node));
+                cluster->command->name, node, (int)pid);
         }
         if (killed && grace_ms > 0) {
             kvctl_note(cluster->options, "note: node %u did not exit within %llu s and was killed",

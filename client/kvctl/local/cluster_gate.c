@@ -51,8 +51,10 @@ bool kvctl_gate_find(struct file_path *ret)
            access(ret->text, X_OK) == 0;
 }
 
-static bool start_at(struct kvctl_local *local, struct file_path *program,
-                     struct kvctl_gate_addresses *at, char error[ERROR_BYTES])
+enum start { START_LISTENS, START_EXITED, START_FAILED };
+
+static enum start start_at(struct kvctl_local *local, struct file_path *program,
+                           struct kvctl_gate_addresses *at, char error[ERROR_BYTES])
 {
     struct file_path file;
     off_t log = 0;
@@ -63,28 +65,41 @@ static bool start_at(struct kvctl_local *local, struct file_path *program,
     const pid_t pid = kvctl_process_start_with(local, KVCTL_GATE, words, &log, error, ERROR_BYTES);
     const uint64_t end_us = kv_now_us() + START_WAIT_US;
     while (pid != 0 && !kvctl_gate_read_addresses(local, at)) {
-        if (kvctl_process_ended(pid) || kv_now_us() > end_us || kvctl_interrupted()) {
+        if (kvctl_process_ended(pid)) {
             kvctl_log_last_line(local, KVCTL_GATE, log, error, ERROR_BYTES);
-            return false;
+            return START_EXITED;
+        }
+        if (kv_now_us() > end_us || kvctl_interrupted()) {
+            snprintf(error, ERROR_BYTES, "%s while the gateway (pid %d) was starting; see %s",
+                     kvctl_interrupted() ? "interrupted" : "timed out", (int)pid,
+                     kvctl_node_path(local, KVCTL_GATE, "log"));
+            return START_FAILED;
         }
         kvctl_pause(START_LOOK_MS);
     }
-    return pid != 0;
+    return pid != 0 ? START_LISTENS : START_FAILED;
 }
 
+/* Clients are configured with the gateway's ports, so it gets others only if it exits on them. */
 static bool start(struct kvctl_cluster *cluster, struct file_path *program, char error[ERROR_BYTES])
 {
     struct kvctl_gate_addresses at;
-    for (int attempt = 0; attempt < START_ATTEMPTS_MAX; attempt++) {
-        kvctl_gate_stop(cluster);
-        if (attempt > 0 || !kvctl_gate_read_addresses(&cluster->local, &at)) {
+    enum start result = START_EXITED;
+    int attempt = 0;
+    kvctl_gate_stop(cluster);
+    const bool had_ports = kvctl_gate_read_addresses(&cluster->local, &at);
+    for (; attempt < START_ATTEMPTS_MAX && result == START_EXITED; attempt++) {
+        if (attempt > 0 || !had_ports) {
             choose_addresses(cluster, &at);
         }
-        if (start_at(&cluster->local, program, &at, error)) {
-            return true;
-        }
+        result = start_at(&cluster->local, program, &at, error);
     }
-    return false;
+    if (result == START_LISTENS && had_ports && attempt > 1) {
+        kvctl_note(cluster->options,
+                   "note: the gateway has new ports (%s); give its clients the new addresses",
+                   error);
+    }
+    return result == START_LISTENS;
 }
 
 void kvctl_gate_ensure(struct kvctl_cluster *cluster)

@@ -113,7 +113,7 @@ static bool is_ours(const struct kvctl_local *local, uint32_t node, pid_t pid)
            has_option(words, size, "--node", number);
 }
 
-/* Returns 0 if the pid file names no process. */
+/* Returns 0 if the pid file is missing or invalid. */
 static pid_t read_pid(const struct kvctl_local *local, uint32_t node)
 {
     char text[32];
@@ -159,7 +159,7 @@ static struct process_stat read_stat(pid_t pid)
     return stat;
 }
 
-/* A process loses its command line when its first thread begins to exit, but keeps its ports and
+/* A process loses its command line when its main thread begins to exit, but keeps its ports and
  * file locks until the last thread has ended. */
 static bool is_exiting(pid_t pid)
 {
@@ -455,7 +455,12 @@ bool kvctl_process_stop(const struct kvctl_local *local, uint32_t node, uint64_t
 {
     pid_t pid = kvctl_process_of(local, node);
     *ret_killed = false;
-    if (pid != 0 && grace_ms > 0) {
+    if (pid == 0) {
+        /* An exiting process may be a stranger with the old pid, so it must not fail the stop. */
+        (void)kvctl_process_wait(local, node, KILL_WAIT_MS);
+        return true;
+    }
+    if (grace_ms > 0) {
         kill(pid, SIGTERM);
         kill(pid, SIGCONT); /* a paused process would never see it */
         if (kvctl_process_wait(local, node, grace_ms)) {
