@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cluster_gate: the gate says that it listens, and where, by writing D/gate/addresses. */
+/* cluster_gate: the gate says that it listens, and where, by writing D/gate/addresses. Until it
+ * has, addresses.old keeps those of its predecessor. */
 #include "client/kvctl/local/cluster_gate.h"
 
 #include <signal.h>
@@ -22,16 +23,21 @@
 #define USER                  "gate"
 #define PASSWORD_RANDOM_BYTES 16
 
-bool kvctl_gate_read_addresses(const struct kvctl_local *local, struct kvctl_gate_addresses *ret)
+static bool read_addresses(const struct kvctl_local *local, const char *name,
+                           struct kvctl_gate_addresses *ret)
 {
     struct kv_buffer text = {0};
-    (void)file_load(NULL, kvctl_node_path(local, KVCTL_GATE, "addresses"), 2 * sizeof *ret, &text,
-                    NULL);
+    (void)file_load(NULL, kvctl_node_path(local, KVCTL_GATE, name), 2 * sizeof *ret, &text, NULL);
     kv_buffer_append(&text, "", 1);
     const bool known =
         sscanf((const char *)text.data, "redis %63[!-~] http %63[!-~]", ret->redis, ret->http) == 2;
     kv_buffer_close(&text);
     return known;
+}
+
+bool kvctl_gate_read_addresses(const struct kvctl_local *local, struct kvctl_gate_addresses *ret)
+{
+    return read_addresses(local, "addresses", ret) || read_addresses(local, "addresses.old", ret);
 }
 
 static void choose_addresses(const struct kvctl_cluster *cluster, struct kvctl_gate_addresses *ret)
@@ -61,12 +67,18 @@ static enum start start_at(struct kvctl_local *local, struct file_path *program,
     char *words[] = {program->text, "--cluster", local->directory, "--redis", at->redis,
                      "--http",      at->http,    "--addresses",    file.text, NULL};
     snprintf(file.text, sizeof file.text, "%s/gate/addresses", local->directory);
-    (void)file_unlink(NULL, file.text, NULL);
+    if (file_rename(NULL, file.text, kvctl_node_path(local, KVCTL_GATE, "addresses.old"), NULL) !=
+        STATUS_OK) {
+        (void)file_unlink(NULL, file.text, NULL);
+    }
     const pid_t pid = kvctl_process_start_with(local, KVCTL_GATE, words, &log, error, ERROR_BYTES);
     const uint64_t end_us = kv_now_us() + START_WAIT_US;
-    while (pid != 0 && !kvctl_gate_read_addresses(local, at)) {
+    while (pid != 0 && !read_addresses(local, "addresses", at)) {
         if (kvctl_process_ended(pid)) {
             kvctl_log_last_line(local, KVCTL_GATE, log, error, ERROR_BYTES);
+            if (error[0] == '\0') {
+                snprintf(error, ERROR_BYTES, "kvgate exited without a message");
+            }
             return START_EXITED;
         }
         if (kv_now_us() > end_us || kvctl_interrupted()) {
@@ -80,7 +92,7 @@ static enum start start_at(struct kvctl_local *local, struct file_path *program,
     return pid != 0 ? START_LISTENS : START_FAILED;
 }
 
-/* Clients are configured with the gateway's ports, so it gets others only if it exits on them. */
+/* Clients know the gateway by its ports, so it gets others only if it cannot start with them. */
 static bool start(struct kvctl_cluster *cluster, struct file_path *program, char error[ERROR_BYTES])
 {
     struct kvctl_gate_addresses at;
@@ -94,12 +106,16 @@ static bool start(struct kvctl_cluster *cluster, struct file_path *program, char
         }
         result = start_at(&cluster->local, program, &at, error);
     }
-    if (result == START_LISTENS && had_ports && attempt > 1) {
+    if (result != START_LISTENS) {
+        return false;
+    }
+    (void)file_unlink(NULL, kvctl_node_path(&cluster->local, KVCTL_GATE, "addresses.old"), NULL);
+    if (had_ports && attempt > 1) {
         kvctl_note(cluster->options,
                    "note: the gateway has new ports (%s); give its clients the new addresses",
                    error);
     }
-    return result == START_LISTENS;
+    return true;
 }
 
 void kvctl_gate_ensure(struct kvctl_cluster *cluster)
