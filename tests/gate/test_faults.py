@@ -86,10 +86,13 @@ class Faults(Case):
                 while addresses.exists() and restarting.poll() is None:  # the file is missing only while the gateway starts
                     pass
                 restarting.send_signal(signal.SIGINT)
+            until(addresses.exists)
+            self.assertEqual(local_status()["gate"]["redis"], self.started["redis"])
         log = addresses.with_name("log")
         log.unlink()
         log.mkdir()
         self.assertEqual(subprocess.run(restart, capture_output=True).returncode, 1)
+        self.assertIsNone(local_status()["gate"]["redis"])
         log.rmdir()
         self.assertIn(self.started["redis"], kvctl("cluster", "restart", "gate"))
         kvctl("cluster", "kill", "gate")

@@ -245,7 +245,7 @@ void kvctl_gate_print(const struct kvctl_local *local)
     const pid_t pid = kvctl_process_of(local, KVCTL_GATE);
     const bool paused = kvctl_process_state(local, KVCTL_GATE) == KVCTL_PROCESS_PAUSED;
     struct kvctl_gate_addresses at;
-    if (pid != 0 && kvctl_gate_read_addresses(local, &at)) {
+    if (pid != 0 && read_addresses(local, "addresses", &at)) {
         printf("gate pid %d%s\nredis %s\nhttp %s\n", (int)pid, paused ? ", paused" : "", at.redis,
                at.http);
         if (password_file(local) != NULL) {
@@ -261,7 +261,7 @@ json_t *kvctl_gate_json(const struct kvctl_local *local)
     const pid_t pid = kvctl_process_of(local, KVCTL_GATE);
     const char *state = kvctl_process_state_name(kvctl_process_state(local, KVCTL_GATE));
     struct kvctl_gate_addresses at;
-    const bool known = kvctl_gate_read_addresses(local, &at);
+    const bool known = read_addresses(local, "addresses", &at);
     const char *log = kvctl_node_path(local, KVCTL_GATE, "log");
     json_t *log_json = access(log, F_OK) == 0 ? format_text_json("%s", log) : json_null();
     return json_pack("{so ss so ss? ss? so?}", "pid", pid == 0 ? json_null() : json_integer(pid),
