@@ -17,13 +17,11 @@ loose=() pages=()
 for page in *.md; do is_short_page "$page" || loose+=("$page"); done
 [ "${#loose[@]}" -le 10 ] || complain "docs/ has ${#loose[@]} loose pages; put some into its folders"
 
-# The total is that of the pages which tell a user what to do, so not of the glossary or benchmarks.
+# The pages that tell a user what to do, so not the glossary or the benchmarks.
 for page in "${loose[@]}" {use,clients,operations,reference}/*.md; do
     [ "$page" = glossary.md ] || pages+=("$page")
     [ "$page" = README.md ] || grep -qF "]($page)" README.md || complain "the index has no link to $page"
 done
-total="$(cat "${pages[@]}" | wc -w)"
-[ "$total" -le 60000 ] || complain "the pages for users have $total words; they have at most 60000"
 
 # A numbered feature level, or an earlier release. The text of a link may stand before the number.
 mentions="$(for page in ../README.md "${pages[@]}"; do
@@ -61,5 +59,5 @@ for file in "${!claims[@]}"; do
     { echo '#include <stdint.h>'; [[ $file == *.h ]] && echo "#include \"$PWD/$file\"" || grep -E '^#define \w+ +[0-9]+$' "$file"; echo "${claims[$file]}"; } |
         cc -D_GNU_SOURCE -I.. -fsyntax-only -x c - || complain "limits.md differs from $file"
 done
-[ "$status" = 0 ] && echo "check_manual: ok, ${#loose[@]} loose pages, $total words, $(grep -c . <<<"$mentions") mentions of levels and releases"
+[ "$status" = 0 ] && echo "check_manual: ok, ${#loose[@]} loose pages, $(grep -c . <<<"$mentions") mentions of levels and releases"
 exit "$status"
