@@ -112,6 +112,8 @@ function(kv_test ring name)
   target_link_libraries(test_${ring}_${name} PRIVATE kv_flags ${KV_LIBS} PkgConfig::CMOCKA)
   set_target_properties(test_${ring}_${name} PROPERTIES
     RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests/${ring})
+  # The test's own files compile in less than half the time. The product's libraries stay optimized.
+  target_compile_options(test_${ring}_${name} PRIVATE -O0 -g1)
   if(ring STREQUAL "unit")
     add_dependencies(kv_unit_tests test_${ring}_${name})
   endif()
