@@ -16,7 +16,7 @@ checkout() {
     jq -n "[{directory: \"$PWD\", file: \"$PWD/a.c\", command: \"cc ${2:-} -o a.o -c $PWD/a.c\"}]" >compile_commands.json
 }
 tidy() { /usr/bin/python3 -B "$project/tests/tidy/cached_clang_tidy.py" . "${1:-a.h}" <<<a.c; }
-compile() { "$PWD/cmake/compile-cached.sh" cc -MD -c "$PWD/a.c" && test -s a.o; }
+compile() { "$PWD/cmake/compile-cached.sh" cc "$@" -MD -c "$PWD/a.c" && test -s a.o; }
 
 say "a second checkout finds the results of the first"
 for name in first second; do
@@ -40,6 +40,21 @@ sed -i 's/readability-braces-/misc-unused-/' .clang-tidy
 expect 1 tidy
 checkout flags -Dsign=1
 expect 1 tidy
+
+say "each checkout watches its own headers, whatever the name of the one that filled the cache"
+for name in 'a space' 'a#hash' "a\$dollar" plain; do
+    checkout "$name"
+    touch -d '1 hour ago' a.c a.h
+    expect 0 compile -DNAMES -I"$PWD" -ffile-prefix-map="$PWD"=.
+done
+expect 1 grep -E 'space|hash|dollar' a.d
+
+say "-Werror uses the objects of a build without it, but a warning still fails"
+ccache -d "$KV_CACHE/objects" --zero-stats
+expect 0 compile -Werror
+has "ccache" $'direct_cache_hit\t1' "$(ccache -d "$KV_CACHE/objects" --print-stats)"
+expect 0 compile -Wunused-parameter; has "the warning" unused "$err"
+expect 1 compile -Wunused-parameter -Werror
 
 say "a cache that cannot be written"
 export KV_CACHE=/dev/null/cache
