@@ -17,11 +17,14 @@ all: ## build the programs into build/bin, and the library
 demo: all ## a real 3-node cluster: commands over partitions, a YCSB load, a node killed
 	@docs/examples/demo.sh $(BUILD)/bin
 
+# Some shells leave the tilde of PREFIX=~/kv to make.
+INSTALL_PREFIX = $(patsubst ~,$$HOME,$(patsubst ~/%,$$HOME/%,$(or $(PREFIX),/usr/local)))
+
 install: ## install programs, library, manual and units into PREFIX=/usr/local
 	@cmake/install-dependencies.sh --programs
 	@cmake --preset release >/dev/null
 	@cmake --build $(BUILD) -j $(JOBS) --target kv_installed
-	@cmake --install $(BUILD) --prefix $(or $(PREFIX),/usr/local)
+	@cmake --install $(BUILD) --prefix "$(INSTALL_PREFIX)"
 
 deb: ## Debian packages in build/deb
 	@cmake/install-dependencies.sh --packages
@@ -69,36 +72,43 @@ deps-all:
 	@cmake/install-dependencies.sh --all
 
 ##@ Test
-.PHONY: check test test-slow test-long test-zeromq release-check
+.PHONY: test soak release-check test-zeromq check test-slow test-long
 
-check: deps-checks ## the quick tests: unit, protocol, tidy, and a few seeds and real clusters
-	@tests/run.sh $(BUILD) -L '^(check|unit|protocol|tidy)$$' -LE '^(slow|long)$$'
-
-# ALSO="slow share-3" adds the tests with those labels.
+# docs/internals/testing.md describes the tiers. "slow" is the earlier name of the gate.
 ALSO :=
-SHARES := $(addprefix share-,0 1 2 3 4 5 6 7 8 9)
-LEFT_OUT = $(filter-out $(ALSO),slow $(SHARES) $(if $(filter $(SHARES),$(ALSO)),,long))
+AREA :=
+MINUTES :=
+STRICT :=
+RUN = tests/run.sh $(BUILD) $(if $(AREA),--area '$(AREA)') $(if $(MINUTES),--minutes '$(MINUTES)')
 
-test: $(if $(ALSO),deps-all,deps-checks) ## all tests but the slow and long ones; ends with "N passed, N failed, N skipped"
-	$(if $(filter-out slow $(SHARES),$(ALSO)),$(error ALSO takes "slow" and "share-0" to "share-9", not "$(ALSO)"))
-	@tests/run.sh $(BUILD) -LE "^($$(echo none $(LEFT_OUT) | tr ' ' '|'))$$"
+test: ## the quick tests; ALSO=gate adds those of CI; ends with "N passed, N failed, N skipped"
+	$(if $(filter-out gate slow share-%,$(ALSO)),$(error ALSO takes "gate", not "$(ALSO)"; 'make soak' runs the other tests))
+	$(if $(filter share-%,$(ALSO)),$(warning the long tests have no shares now; 'make soak' runs them))
+	@cmake/install-dependencies.sh $(if $(ALSO),--ci,--quick)
+	@KV_TARGET=$(if $(ALSO),all,kv_quick) $(RUN) $(if $(filter-out 0,$(STRICT)),--strict) -L '^(quick$(if $(ALSO),|gate))$$'
 
-test-slow: deps-ci ## what CI adds for every commit: planted bugs, clang-tidy, older releases, sanitizers, Debian 13
-	@tests/run.sh $(BUILD) -L '^slow$$'
+soak: deps-all ## all other tests, in pieces that can be resumed; MINUTES=30 and AREA="backup restore" limit it
+	@$(RUN) --soak
 
-test-long: deps-all ## the long tests, of which CI runs a tenth; SHARE=3 runs only that tenth
-	@tests/run.sh $(BUILD) -L '^$(if $(SHARE),share-$(SHARE),long)$$'
-
-test-zeromq: deps-checks ## all system tests that apply to it, with libzmq as every process's transport
-	@KV_TRANSPORT=zeromq tests/run.sh $(BUILD) -L '^(system|story)$$' -LE '^(direct|long)$$'
-
-release-check: ## every test: those of CI, all ten shares of the long ones, and Kubernetes (root)
-	@KV_WERROR=ON $(MAKE) --no-print-directory test ALSO="slow $(SHARES)"
+release-check: deps-all ## CI, what the soak has not passed since the last feature, and Kubernetes (root)
+	@MAKEFLAGS= .ci/run
+	@$(RUN) --soak --release
 	@$(MAKE) --no-print-directory kubernetes
+
+test-zeromq: deps-ci ## CI's system tests that apply to it, with libzmq as every process's transport
+	@KV_TRANSPORT=zeromq $(RUN) -L '^(system|story)$$' -LE '^(direct|soak)$$'
+
+# The names of earlier versions.
+check: test
+test-long: deps-all
+	$(if $(SHARE),$(warning the long tests have no shares now; MINUTES and AREA limit the soak))
+	@$(RUN) --soak
+test-slow: deps-ci
+	@$(RUN) -L '^gate$$'
 
 ##@ Simulators, fuzzers and sanitizers
 .PHONY: sim sim-cores sim-bft bank build-fuzz fuzz asan build-asan asan-quick tsan build-tsan
-.PHONY: tsan-quick
+.PHONY: asan-light tsan-quick
 
 sim: everything ## SEEDS=2000 fresh seeds of the node and core simulators, ten times as many of the multicast one
 	@$(BUILD)/bin/kvsim-node --seeds $(SEEDS) --jobs $(JOBS)
@@ -124,7 +134,7 @@ sim-bft: everything ## 100,000 fresh seeds with Byzantine replicas, for each kin
 bank: everything ## BANK_SECONDS=600 of transfers while keys move and nodes die; then while nodes and partitions change
 	@KV_BIN=$(BUILD)/bin KV_BANK_SECONDS=$(BANK_SECONDS) bash tests/system/bank.sh
 	@KV_BIN=$(BUILD)/bin KV_BANK_SECONDS=30 bash tests/system/elastic_bank.sh
-	@for bank in procedure service; do KV_BIN=$(abspath $(BUILD))/bin KV_BANK_SECONDS=120 bash tests/system/$${bank}_bank.sh || exit 1; done
+	@for bank in procedure service; do KV_BIN="$(abspath $(BUILD))/bin" KV_BANK_SECONDS=120 bash tests/system/$${bank}_bank.sh || exit 1; done
 
 build-fuzz: deps-ci
 	@cmake --preset fuzz >/dev/null
@@ -136,20 +146,24 @@ fuzz: build-fuzz ## every fuzzer for FUZZ_SECONDS=60
 asan: deps-checks ## the tests under AddressSanitizer and UndefinedBehaviorSanitizer
 	@cmake --preset asan-ubsan >/dev/null
 	@cmake --build $(BUILD)/asan-ubsan -j $(JOBS)
-	@ctest --test-dir $(BUILD)/asan-ubsan --output-on-failure -j $(JOBS) -LE long
+	@ctest --test-dir $(BUILD)/asan-ubsan --output-on-failure -j $(JOBS) -LE soak
 
 build-asan: deps-checks
 	@cmake --preset asan-ubsan >/dev/null
 	@cmake --build $(BUILD)/asan-ubsan -j $(JOBS) --target kv_installed kv_unit_tests kvsim-node
 
 asan-quick: build-asan ## the same for the unit tests, 20 seeds of the node, and one cluster with a gateway
-	@ctest --test-dir $(BUILD)/asan-ubsan --output-on-failure --no-tests=error -j $(JOBS) -R '^(unit\..*|system\.gate_redis)$$' -LE '^long$$'
+	@ctest --test-dir $(BUILD)/asan-ubsan --output-on-failure --no-tests=error -j $(JOBS) -R '^(unit\..*|system\.gate_redis)$$'
 	@nice $(BUILD)/asan-ubsan/bin/kvsim-node --seeds 20 --first 1 --jobs $(JOBS)
+
+asan-light: build-asan ## the same for the quick unit tests, 5 seeds, and that cluster
+	@python3 -B tests/runner/main.py $(BUILD)/asan-ubsan -L '^quick$$' -R '^(unit\..*|system\.gate_redis)$$'
+	@$(BUILD)/asan-ubsan/bin/kvsim-node --seeds 5 --first 1 --jobs $(JOBS)
 
 tsan: deps-checks ## the tests under ThreadSanitizer
 	@cmake --preset tsan >/dev/null
 	@cmake --build $(BUILD)/tsan -j $(JOBS)
-	@tests/ci/without_races.sh ctest --test-dir $(BUILD)/tsan --output-on-failure -j $(JOBS) -LE long
+	@tests/ci/without_races.sh ctest --test-dir $(BUILD)/tsan --output-on-failure -j $(JOBS) -LE soak
 
 build-tsan: deps-checks
 	@cmake --preset tsan >/dev/null
@@ -162,12 +176,12 @@ tsan-quick: build-tsan ## the same for three scripts: the thread pool, backups, 
 .PHONY: redis-suite redis-apps kubernetes first-week fresh-debian-12 fresh-debian-13
 
 redis-suite: everything ## Redis' own tests against kvgate (needs tcl, and fetches Debian's source of Redis)
-	@KV_BIN=$(abspath $(BUILD))/bin tests/gate/redis_suite.sh
+	@KV_BIN="$(abspath $(BUILD))/bin" tests/gate/redis_suite.sh
 
 redis-apps: all ## Redis libraries for Python, Ruby, PHP and Node.js against kvgate (fetches from npm and Debian 13); 100,000 jobs through failovers
 	@cmake/install-dependencies.sh --redis-apps
 	@tests/gate/fetch_apps.sh $(BUILD)/redis-apps
-	@cd tests/gate && KV_GEMS=$(abspath $(BUILD))/redis-apps/gems KV_BIN=$(abspath $(BUILD))/bin NODE_PATH=$(abspath $(BUILD))/redis-apps/node_modules KV_JOBS=100000 \
+	@cd tests/gate && KV_GEMS="$(abspath $(BUILD))/redis-apps/gems" KV_BIN="$(abspath $(BUILD))/bin" NODE_PATH="$(abspath $(BUILD))/redis-apps/node_modules" KV_JOBS=100000 \
 		/usr/bin/python3 -B -W ignore -m unittest -v test_apps test_large_apps test_balancer test_failover test_job_costs
 
 kubernetes: ## test the image and the Helm chart against a real control plane (root); or only SCENARIOS="..."
@@ -175,7 +189,7 @@ kubernetes: ## test the image and the Helm chart against a real control plane (r
 
 first-week: everything ## the manual's commands on three fresh Debian systems; lintian; completions (root)
 	@cmake/install-dependencies.sh --first-week
-	@ctest --test-dir $(BUILD) --output-on-failure -L operate -L long
+	@ctest --test-dir $(BUILD) --output-on-failure -R '^operate\.(first_week_fresh|packages)$$'
 
 fresh-debian-12: deps-ci ## make demo, make install and the README's program on a minimal Debian 12 (root); then THEN="test deb"
 	@tests/operate/fresh_debian.sh bookworm $(THEN)
@@ -200,14 +214,14 @@ clang: deps-ci ## compile everything with clang, the fuzzers too; a warning is a
 coverage: deps-checks ## line coverage of the tests
 	@cmake --preset coverage >/dev/null
 	@cmake --build $(BUILD)/coverage -j $(JOBS)
-	@ctest --test-dir $(BUILD)/coverage -j $(JOBS) -LE long >/dev/null || true
+	@ctest --test-dir $(BUILD)/coverage -j $(JOBS) -LE soak >/dev/null || true
 	@tests/coverage.sh $(BUILD)/coverage
 
 reference: all ## regenerate the tables in docs/reference from the code
-	@KV_BIN=$(abspath $(BUILD))/bin bash tests/stories/reference_pages.sh --write
+	@KV_BIN="$(abspath $(BUILD))/bin" bash tests/stories/reference_pages.sh --write
 
-durations: ## record how long the tests took here, so that a new clone starts the longest first
-	@awk '$$3 >= 5 { printf "%s 1 %d\n", $$1, $$3 }' $(BUILD)/Testing/Temporary/CTestCostData.txt | sort >tests/ci/durations.txt
+durations: ## copy the CPU seconds of each test's last run to tests/tiers.txt; or only of AREA="..."
+	@python3 -B tests/runner/main.py $(BUILD) --record --area '$(AREA)'
 
 ##@ Benchmark
 .PHONY: bench bench-compare bench-scaling bench-scaling-curves bench-overload bench-locks
@@ -240,7 +254,7 @@ bench-locks: everything ## waiting for locks; OTHER_KVD=FILE adds a column for a
 	@bench/scripts/locks.sh $(BUILD)/bin 5 $(OTHER_KVD)
 
 bench-size: everything ## KEYS=3000000 keys, of which a tenth is cached; OTHER_KVD=FILE adds a column for an older version (root)
-	@bench/scripts/size.py $(BUILD)/bin $(or $(KEYS),3000000) $(or $(ROUNDS),3) $(OTHER_KVD) $(abspath $(BUILD))/bin/kvd
+	@bench/scripts/size.py $(BUILD)/bin $(or $(KEYS),3000000) $(or $(ROUNDS),3) $(OTHER_KVD) "$(abspath $(BUILD))/bin/kvd"
 
 bench-calls: everything ## benchmark procedures in each mode, in isolation and on 3 nodes
 	@bench/scripts/calls.sh $(BUILD)/bin
@@ -261,7 +275,7 @@ bench-services: everything ## benchmark BFT services against a crash-tolerant on
 	@bench/scripts/services.sh $(BUILD)/bin
 
 bench-service-pace: everything ## 21 minutes: a slow BFT leader is replaced, and a healthy one is not
-	@KV_BIN=$(abspath $(BUILD))/bin bash tests/service/pace.sh
+	@KV_BIN="$(abspath $(BUILD))/bin" bash tests/service/pace.sh
 
 # The names of earlier versions.
 RENAMED := services service-pace calls elastic catch-up regions scaling scaling-curves compare

@@ -7,9 +7,10 @@
 #   kv_fuzzer(NAME sources... LIBS ...)   a libFuzzer program (clang and KV_FUZZ=ON only)
 #   kv_script(RING NAME SCRIPT [ARGS ...] [ENV ...] [TIMEOUT s])  a test in bash, with the programs in KV_BIN; exit status 77: skipped
 #   kv_python(RING NAME MODULE ...)       the same for a module or class of Python's unittest
-#   kv_compute(RING NAME PROGRAM args...) a test or build that waits for no timer; it runs under nice, one for each core
-#   kv_long(SHARE tests...)               CI runs these only for one commit in ten; SHARE is 0 to 9
+#   kv_compute(RING NAME PROGRAM args...) a test or build that waits for no timer; one runs for each core
 #   kv_label(LABEL tests...)              one more label; CONTRIBUTING.md says what each label means
+#
+# Each test also gets its tier in tests/tiers.txt as a label.
 
 add_library(kv_flags INTERFACE)
 target_compile_definitions(kv_flags INTERFACE _GNU_SOURCE)
@@ -99,9 +100,31 @@ function(kv_program name)
   set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/bin)
 endfunction()
 
-if(KV_TESTS)
+if(KV_PROGRAMS)
   add_custom_target(kv_unit_tests)
+  add_custom_target(kv_quick) # what `make test` builds
+  add_dependencies(kv_quick kv_installed)
+  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/tests/tiers.txt)
+  file(STRINGS ${PROJECT_SOURCE_DIR}/tests/tiers.txt rows REGEX "^[a-z]")
+  foreach(row ${rows})
+    string(REGEX MATCH "^([^ ]+) +([a-z]+)" row "${row}")
+    set(kv_tier_${CMAKE_MATCH_1} ${CMAKE_MATCH_2})
+  endforeach()
 endif()
+
+# A test without a row runs in CI, where tidy.check_tiers asks for the row.
+function(kv_add_test_ ring name timeout slots program)
+  set(tier ${kv_tier_${ring}.${name}})
+  if(NOT tier)
+    set(tier gate)
+  endif()
+  if(tier STREQUAL "quick" AND TARGET ${program})
+    add_dependencies(kv_quick ${program})
+  endif()
+  add_test(NAME ${ring}.${name} COMMAND ${program} ${ARGN})
+  set_tests_properties(${ring}.${name} PROPERTIES LABELS "${ring};${tier}" TIMEOUT ${timeout} SKIP_RETURN_CODE 77
+    RESOURCE_GROUPS ${slots} ENVIRONMENT KV_BIN=${PROJECT_BINARY_DIR}/bin)
+endfunction()
 
 function(kv_test ring name)
   if(NOT KV_TESTS)
@@ -117,9 +140,7 @@ function(kv_test ring name)
   if(ring STREQUAL "unit")
     add_dependencies(kv_unit_tests test_${ring}_${name})
   endif()
-  add_test(NAME ${ring}.${name} COMMAND test_${ring}_${name})
-  set_tests_properties(${ring}.${name} PROPERTIES LABELS ${ring} TIMEOUT 300
-    ENVIRONMENT "KV_BIN=${PROJECT_BINARY_DIR}/bin")
+  kv_add_test_(${ring} ${name} 300 cores:1 test_${ring}_${name})
 endfunction()
 
 if(KV_FUZZ)
@@ -150,11 +171,9 @@ function(kv_script ring name script)
   if(NOT KV_TIMEOUT)
     set(KV_TIMEOUT 300)
   endif()
-  list(APPEND KV_ENV KV_BIN=${PROJECT_BINARY_DIR}/bin)
   get_filename_component(script ${script} ABSOLUTE)
-  add_test(NAME ${ring}.${name} COMMAND bash ${script} ${KV_ARGS})
-  set_tests_properties(${ring}.${name} PROPERTIES LABELS ${ring} TIMEOUT ${KV_TIMEOUT} SKIP_RETURN_CODE 77 ENVIRONMENT "${KV_ENV}"
-    RESOURCE_GROUPS clusters:1)
+  kv_add_test_(${ring} ${name} ${KV_TIMEOUT} clusters:1 bash ${script} ${KV_ARGS})
+  set_property(TEST ${ring}.${name} APPEND PROPERTY ENVIRONMENT ${KV_ENV})
 endfunction()
 
 function(kv_python ring name module)
@@ -164,22 +183,14 @@ endfunction()
 
 # Its duration says only how busy the machine is, so the timeout merely ends a hang.
 function(kv_compute ring name program)
-  if(TARGET ${program})
-    set(program $<TARGET_FILE:${program}>)
-  endif()
-  add_test(NAME ${ring}.${name} COMMAND nice ${program} ${ARGN})
-  set_tests_properties(${ring}.${name} PROPERTIES LABELS ${ring} TIMEOUT 14400 SKIP_RETURN_CODE 77 RESOURCE_GROUPS cores:1)
+  kv_add_test_(${ring} ${name} 14400 cores:1 ${program} ${ARGN})
 endfunction()
 
-# Each of these needs two cores to meet its timeouts, so it takes the slots of both (tests/run.sh).
+# Each of these needs two cores to meet its timeouts, so it takes the slots of both (tests/runner).
 function(kv_heavy)
   foreach(test ${ARGN})
     if(TEST ${test})
       set_tests_properties(${test} PROPERTIES RESOURCE_GROUPS clusters:4)
     endif()
   endforeach()
-endfunction()
-
-function(kv_long share)
-  kv_label("long;share-${share}" ${ARGN})
 endfunction()

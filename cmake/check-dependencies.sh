@@ -20,6 +20,8 @@ need() {
 need program "${CC:-cc}" "a C compiler"
 need program cmake "CMake 3.22 or later"
 need program ninja Ninja
+[ "${1:-}" != --tests ] || need program python3 "Python 3.11 or later"
+[ "${1:-}" != --tests ] || need program jq jq
 need program pkg-config pkg-config
 if has_program pkg-config; then
     need module libzmq ZeroMQ

@@ -4,13 +4,16 @@
 # --programs: only what building the programs and the library needs. --demo: that, the drivers of kvbench, and jq. --checks: what all checks need, too.
 # --packages: what `make deb` needs. --clients, --ci, --first-week, --kubernetes, --redis-apps and --scaling-curves:
 # what the make targets of those names need.
-# --all: what every test needs, also the long ones.
+# --quick: what `make test` needs. --all: what every test needs, also the soak.
+# With --quick, --ci and --all, a package that only some tests use may be missing; they then say so.
 set -euo pipefail
 
 programs="gcc g++ libc6-dev make cmake ninja-build pkg-config libzmq3-dev libmsgpack-dev liblmdb-dev libxxhash-dev libyaml-dev
 libjansson-dev libbsd-dev libev-dev libmicrohttpd-dev libedit-dev uthash-dev libgnutls28-dev libsodium-dev
 liblua5.1-0-dev lua-cjson-dev lua-bitop-dev libseccomp-dev libhiredis-dev zlib1g-dev"
-tests="libcmocka-dev git jq libnghttp2-dev
+runner="libnghttp2-dev jq libcmocka-dev python3"
+quick="python3-redis python3-jsonschema redis-tools curl iproute2"
+tests="$runner git
 redis-server redis-tools python3-redis python3-rq python3-zmq curl openssl
 etcd-server etcd-client python3-jsonschema"
 clients="python3-pip python3-setuptools python3-wheel nodejs node-typescript"
@@ -28,6 +31,7 @@ operating="prometheus chromium adduser"
 case "${1:-}" in
 --programs) wanted="$programs" ;;
 --demo) wanted="$programs libnghttp2-dev jq" ;;
+--quick) wanted="$programs $runner $quick" ;;
 --checks) wanted="$programs $tests $checks $packages $operating" ;;
 --ci) wanted="$programs $tests $checks $packages $operating mmdebstrap libclang-rt-dev $npm" ;;
 --clients) wanted="$clients" ;;
@@ -49,26 +53,39 @@ if ! command -v apt-get >/dev/null || ! command -v dpkg-query >/dev/null; then
     exec "$(dirname "$0")/check-dependencies.sh" "$scope"
 fi
 
-missing=""
-for package in $wanted; do
-    dpkg-query -W -f='${Status}' "$package" 2>/dev/null | grep -q 'install ok installed' || missing="$missing $package"
-done
+case "${1:-}" in --quick | --ci | --all) needed="$programs $runner" ;; *) needed="$wanted" ;; esac
+
+missing_of() {
+    for package in $1; do
+        dpkg-query -W -f='${Status}' "$package" 2>/dev/null | grep -q 'install ok installed' || printf ' %s' "$package"
+    done
+}
+install() { $as_root apt-get install -y -qq --no-install-recommends "$@" >/dev/null; }
+
+missing="$(missing_of "$wanted")"
 [ -z "$missing" ] && exit 0
 
-echo "installing:$missing" >&2
 as_root=""
 [ "$(id -u)" = 0 ] || as_root="sudo"
-if [ -n "$as_root" ] && ! command -v sudo >/dev/null; then
-    echo "cannot install these packages without sudo; as root, run: apt-get install$missing" >&2
-    exit 1
-fi
 export DEBIAN_FRONTEND=noninteractive
-$as_root apt-get update -qq
-# shellcheck disable=SC2086
-$as_root apt-get install -y -qq --no-install-recommends $missing >/dev/null
+echo "installing:$missing" >&2
+# shellcheck disable=SC2086 # a list of packages
+if [ -z "$as_root" ] || { command -v sudo >/dev/null && sudo true; }; then
+    $as_root apt-get update -qq || true
+    install $missing || for package in $missing; do install "$package" 2>/dev/null || true; done
+else
+    echo "installing needs root or sudo" >&2
+fi
+left="$(missing_of "$missing")"
+if [ -n "$left" ]; then
+    echo "some packages could not be installed; as root, run: apt-get install$left" >&2
+    [ -z "$(missing_of "$needed")" ] || exit 1
+    echo "continuing, because only some tests use them" >&2
+fi
 
 # The tests start their own servers.
 for package in $missing; do
+    [ -z "$(missing_of "$package")" ] || continue
     case "$package" in
     prometheus | redis-server | haproxy) service="$package" ;;
     etcd-server) service=etcd ;;

@@ -56,6 +56,20 @@ has "ccache" $'direct_cache_hit\t1' "$(ccache -d "$KV_CACHE/objects" --print-sta
 expect 0 compile -Wunused-parameter; has "the warning" unused "$err"
 expect 1 compile -Wunused-parameter -Werror
 
+say "shellcheck sees a change of a script, and of what it sources"
+lint() { "$project/tests/tidy/cached_shellcheck.sh" a.sh; }
+echo external-sources=true >.shellcheckrc
+printf '%s\n' '#!/bin/sh' '. ./b.sh' "echo \"\$name\"" >a.sh
+echo name=1 >b.sh
+expect 0 lint
+same "clean results" 1 "$(find "$KV_CACHE/shellcheck" -type f | wc -l)"
+echo : >b.sh
+expect 1 lint
+expect 1 lint
+echo name=1 >b.sh
+echo unused=1 >>a.sh
+expect 1 lint
+
 say "a cache that cannot be written"
 export KV_CACHE=/dev/null/cache
 checkout without

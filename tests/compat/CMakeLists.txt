@@ -1,23 +1,23 @@
 # The two promises of docs/reference/compatibility.md, checked with the programs of each released version.
 # These are built from the repository's history. Without it, the tests are skipped.
-function(kv_compat version labels)
+function(kv_compat version)
   set(released ${PROJECT_BINARY_DIR}/released-${version})
   kv_compute(compat build_${version} bash ${CMAKE_CURRENT_SOURCE_DIR}/build_released.sh ${version} ${released})
-  set_tests_properties(compat.build_${version} PROPERTIES LABELS "${labels}" FIXTURES_SETUP released_${version})
+  set_tests_properties(compat.build_${version} PROPERTIES FIXTURES_SETUP released_${version})
   foreach(test ${ARGN})
     string(REGEX REPLACE "^(backups|rolling|splits|vetoes|waiting)_.*" "\\1" script ${test}) # these serve several releases
     kv_script(compat ${test} ${script}.sh ARGS ${version} TIMEOUT 600
       ENV KV_RELEASED=${released} KV_LIBRARY=$<TARGET_FILE:kv_shared> KV_SANITIZE=${KV_SANITIZE})
-    set_tests_properties(compat.${test} PROPERTIES LABELS "${labels}" FIXTURES_REQUIRED released_${version})
+    set_tests_properties(compat.${test} PROPERTIES FIXTURES_REQUIRED released_${version})
   endforeach()
 endfunction()
 
 kv_script(compat abbreviations abbreviations.sh)
 
-kv_compat(0.1 "compat;slow" data programs upgrade secure recycled tags waiting_0.1)
-kv_compat(0.2 "compat;slow" backups_0.2 data_0.2 service_0.2 rolling_0.2 vetoes_0.2 waiting_0.2 splits_0.2)
-kv_compat(0.3 "compat;long;share-1" data_0.3 rolling_0.3 vetoes_0.3 waiting_0.3 splits_0.3)
-kv_compat(0.4 "compat;slow" backups_0.4 data_0.4 rolling_0.4 vetoes_0.4 waiting_0.4 splits_0.4)
-kv_compat(0.5 "compat;slow" backups_0.5 data_0.5 rolling_0.5 quarantine_0.5 set_aside_0.5 waiting_0.5 splits_0.5)
-kv_compat(0.6 compat backups_0.6 data_0.6 rolling_0.6 waiting_0.6 splits_0.6)
-kv_label(slow compat.splits_0.6)
+kv_compat(0.1 data programs upgrade secure recycled tags waiting_0.1)
+kv_compat(0.2 backups_0.2 data_0.2 service_0.2 rolling_0.2 vetoes_0.2 waiting_0.2 splits_0.2)
+kv_compat(0.3 data_0.3 rolling_0.3 vetoes_0.3 waiting_0.3 splits_0.3)
+kv_compat(0.4 backups_0.4 data_0.4 rolling_0.4 vetoes_0.4 waiting_0.4 splits_0.4)
+kv_compat(0.5 backups_0.5 data_0.5 rolling_0.5 quarantine_0.5 set_aside_0.5 waiting_0.5 splits_0.5)
+kv_compat(0.6 backups_0.6 data_0.6 rolling_0.6 waiting_0.6 splits_0.6)
+kv_compat(0.7 backups_0.7 data_0.7 rolling_0.7 waiting_0.7 splits_0.7)

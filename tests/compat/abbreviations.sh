@@ -17,6 +17,7 @@ kvgate_2="redis http zeromq cluster endpoints timeout identity anonymous tls-cer
 kvgate_3="$kvgate_2 allow-host paging pipeline-order"
 kvd_6="$kvd_4 or-join restore zone machine stop-wait backup-seconds no-relay backup-key"
 kvctl_6="$kvctl_4 keys-only separators skip-databases full-every backup-key fill-from cluster-name"
+kvctl_7="$kvctl_6 keep-ttl off ordered previous show"
 kvgate_6="$kvgate_3 plaintext notify-keyspace-events"
 
 # abbreviations NAME...: the proper prefixes that exactly one of the names has.
@@ -51,6 +52,6 @@ check() {
 }
 
 check kvd "$(kvd --help)" "$kvd_1" "$kvd_2" "$kvd_3" "$kvd_4" "$kvd_6"
-check kvctl "$(kvctl completion bash)" "$kvctl_1" "$kvctl_2" "$kvctl_3" "$kvctl_4" "$kvctl_6"
+check kvctl "$(kvctl completion bash)" "$kvctl_1" "$kvctl_2" "$kvctl_3" "$kvctl_4" "$kvctl_6" "$kvctl_7"
 check kvgate "$(kvgate --help)" "$kvgate_2" "$kvgate_3" "$kvgate_6"
 done_

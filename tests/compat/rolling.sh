@@ -12,6 +12,7 @@ case "$release" in
     0.4) held=15 ;;
     0.5) held=19 ;;
     0.6) held=22 ;;
+    0.7) held=28 ;;
 esac
 declare -A bins=([old]="$KV_RELEASED/bin" [new]="$KV_BIN")
 started=()

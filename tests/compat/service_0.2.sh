@@ -2,7 +2,7 @@
 # A BFT service of 0.2 keeps its data, client file and receipts through a rolling renewal, and fails no command of a client of 0.2.
 # Its new features begin only when all replicas are new.
 . "$(dirname "$0")/../system/lib.sh"
-[ -x "${KV_RELEASED:-}/bin/kvcounter" ] || exit 77
+[ -x "${KV_RELEASED:-}/bin/kvcounter" ] || { echo "skipped: the release is not built; that needs a clone with history"; exit 77; }
 cd "$work" || exit 1
 export KV_CLUSTER="$work/vault.kvs"
 trap 'touch enough; wait; kvctl service destroy vault.yaml --yes -q; finish' EXIT

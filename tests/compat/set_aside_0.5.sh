@@ -6,7 +6,7 @@
 . "$(dirname "$0")/lib.sh"
 # shellcheck source=tests/operate/manual.sh
 . "$(dirname "$0")/../operate/manual.sh"
-[ -n "${KV_OWN_NETWORK:-}" ] || exit 77 # a service has fixed ports
+[ -n "${KV_OWN_NETWORK:-}" ] || skip "it needs a network of its own" # a service has fixed ports
 cd "$work" || exit 1
 export KV_CLUSTER="$work/vault.kvs"
 trap 'cd "$work"; kvctl service destroy vault.yaml --yes -q; finish' EXIT

@@ -4,7 +4,7 @@
 export PATH="$PATH:/usr/sbin:/sbin"
 if [ -z "${KV_OWN_NETWORK:-}" ]; then
     unshare -rnmpf --mount-proc sh -c 'mount -t tmpfs none /run && ip link add name hub type bridge && ip link add type veth &&
-        tc qdisc add dev veth0 root tbf rate 1mbit burst 16k latency 50ms && ip netns add n' || exit 77
+        tc qdisc add dev veth0 root tbf rate 1mbit burst 16k latency 50ms && ip netns add n' || { echo "skipped: it needs namespaces and network devices of its own"; exit 77; }
     KV_OWN_NETWORK=1 exec unshare -rnmpf --mount-proc --kill-child bash "$0" "$@"
 fi
 . "$(dirname "$0")/../system/lib.sh"

@@ -12,7 +12,9 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-PATIENCE_S = 60
+PATIENCE_S = 60 * int(os.environ.get("KV_PATIENCE", 1))
+# False if the machine may be too busy for checks of a duration, a rate or peak memory.
+TIMED = os.environ.get("KV_TIMED") != "0"
 
 
 def program(name):
@@ -22,7 +24,8 @@ def program(name):
 def until(condition):
     end = time.monotonic() + PATIENCE_S
     while not condition():
-        assert time.monotonic() < end, "the condition did not come true"
+        if time.monotonic() >= end:
+            raise TimeoutError("the condition did not come true")
         time.sleep(0.01)
 
 

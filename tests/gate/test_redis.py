@@ -7,9 +7,7 @@ import socket
 import subprocess
 import textwrap
 import time
-import unittest
 from concurrent.futures import ThreadPoolExecutor
-from unittest import mock
 
 from rig import Case, Wire, client, kvctl, pack, place, program, until
 
@@ -179,24 +177,6 @@ class Redis(Case):
         each = (gate.resident_bytes() - before) // count
         print(f"{count} idle connections of {each} bytes")
         self.assertLess(each, 20000)
-
-
-@unittest.skipUnless("KV_RELEASED" in os.environ, "needs the programs of 0.6")
-class BesideRelease(Case):
-    def test_an_older_gateway_sees_all_plain_channels_and_no_sharded_one(self):
-        with mock.patch.dict(os.environ, KV_BIN=os.environ["KV_RELEASED"] + "/bin"):
-            old = self.another_gate("--timeout=30s")
-        asker, subscriber, wire = Wire(old.redis), Wire(old.redis), Wire(self.gate.redis)
-        subscriber("psubscribe", "*")
-        listeners = [Wire(self.gate.redis), Wire(self.started["redis"])]
-        for listener in listeners:
-            listener("ssubscribe", "sharded")
-            listener("subscribe", "plain")
-        until(lambda: asker("pubsub", "numsub", "plain")[2] == b":2")
-        self.assertEqual([asker("pubsub", "channels"), asker("pubsub", "numpat")], [[b"*", b"$plain"], b":1"])
-        wire("eval", "for i = 1, 4 do redis.call(i % 2 == 0 and 'publish' or 'spublish', 'news', i) end", 0)
-        wire("publish", "news", 5)
-        self.assertEqual([subscriber.read()[-1] for _ in range(3)], [b"$2", b"$4", b"$5"])
 
 
 class BesideRedis(Case):

@@ -2,7 +2,6 @@
 foreach(test monitor backups alerts page)
   kv_python(operate ${test} test_${test} TIMEOUT 600)
 endforeach()
-kv_label(slow operate.alerts)
 
 if(NOT KV_SANITIZE AND NOT KV_COVERAGE) # nobody packages those
   kv_script(operate dependencies dependencies.sh)
@@ -12,7 +11,4 @@ if(NOT KV_SANITIZE AND NOT KV_COVERAGE) # nobody packages those
   # `cmake --install` writes libkv.pc in the build directory.
   set_tests_properties(operate.first_week operate.first_week_fresh operate.packages PROPERTIES RESOURCE_LOCK install)
   kv_script(operate chart kubernetes/lint.sh)
-  kv_label(slow operate.first_week operate.chart)
-  kv_long(5 operate.packages)
-  kv_long(6 operate.first_week_fresh)
 endif()

@@ -4,7 +4,7 @@
 # shellcheck source=tests/system/lib.sh
 . "$(dirname "$0")/../system/lib.sh"
 project="$(realpath "$(dirname "$0")/../..")"
-command -v apt-cache >/dev/null || exit 77
+command -v apt-cache >/dev/null || skip "this system has no apt"
 
 say "CMake sees only the files of the demo's packages, and of what they depend on"
 read -rd '' -a packages < <("$project/cmake/install-dependencies.sh" --demo --list)

@@ -9,7 +9,9 @@ import urllib.error
 import urllib.request
 from pathlib import Path
 
-PATIENCE_S = 60
+PATIENCE_S = 60 * int(os.environ.get("KV_PATIENCE", 1))
+# False if the machine may be too busy for checks of a duration, a rate or peak memory.
+TIMED = os.environ.get("KV_TIMED") != "0"
 SOURCE = Path(__file__).resolve().parents[2]
 SMALL_LOG = "--segment-mib 1 "
 os.environ.update(PATH=os.environ["KV_BIN"] + ":" + os.environ["PATH"], KV_ENDPOINTS="", no_proxy="*", KVD_OPTIONS=SMALL_LOG)
@@ -19,7 +21,8 @@ def until(condition, what="the condition"):
     """Returns its first true value."""
     end = time.monotonic() + PATIENCE_S
     while not (value := condition()):
-        assert time.monotonic() < end, f"{what} did not come true"
+        if time.monotonic() >= end:
+            raise TimeoutError(f"{what} did not come true")
         time.sleep(0.05)
     return value
 
@@ -27,6 +30,8 @@ def until(condition, what="the condition"):
 def run(*words, code=0, **options):
     """code=None: any."""
     done = subprocess.run(list(map(str, words)), capture_output=True, **{"text": True, **options})
+    if code == 0 and done.returncode in (5, 6) and words[0] == "kvctl":
+        raise TimeoutError(done)
     assert code in (None, done.returncode), done
     return done
 

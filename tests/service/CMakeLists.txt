@@ -14,18 +14,10 @@ kv_program(kvd-liar kvd_liar.c LIBS kv_bft_store -Wl,--wrap=link_send,--wrap=eng
   -Wl,--wrap=replica_maybe_propose,--wrap=replica_maybe_vote,--wrap=bft_vote_pack,--wrap=bft_store_plan)
 
 # SCRIPT or SCRIPT.ARGUMENT. Services have TLS.
-set(quick addresses backup_age clients distant features.process liars.machine liars.process life.crash life.process operator)
-set(long certificates.crash certificates.process crashes features.machine life.machine images interrupted.crash interrupted.process kills units lists procedures shared)
-foreach(test ${quick} ${long})
+foreach(test addresses backup_age clients distant features.process liars.machine liars.process life.crash life.process operator
+    certificates.crash certificates.process crashes features.machine life.machine images interrupted.crash interrupted.process kills units lists procedures shared)
   string(REPLACE . ";" words ${test})
   list(POP_FRONT words script)
   kv_script(system service.${test} ${script}.sh ARGS ${words} TIMEOUT 1500)
   kv_label(direct system.service.${test})
-  if(test IN_LIST long)
-    list(FIND long ${test} position)
-    math(EXPR share "${position} % 10")
-    kv_long(${share} system.service.${test})
-  endif()
 endforeach()
-kv_label(slow system.service.features.process system.service.liars.machine system.service.liars.process
-  system.service.life.crash system.service.backup_age)

@@ -8,8 +8,8 @@ names() { printf '10.0.0.%s host%s\n' 1 1 "$1" 2 3 3 4 4 >hosts; }
 a_reaches() { ip netns exec a ss -Htn state established "( dst 10.0.0.$1:7400 )" | grep .; }
 names 2
 echo 'hosts: files' >nsswitch
-mount --bind hosts /etc/hosts || exit 77
-mount --bind nsswitch /etc/nsswitch.conf || exit 77
+mount --bind hosts /etc/hosts || skip "it cannot mount file systems here"
+mount --bind nsswitch /etc/nsswitch.conf || skip "it cannot mount file systems here"
 describe process 3
 sed -i 's/address: 10.0.0./address: host/' vault.yaml
 deploy

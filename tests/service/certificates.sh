@@ -2,7 +2,7 @@
 # A service of the kind $1 whose certificates have all expired serves again after one deploy, and a running one needs no restart.
 source "$(dirname "$0")/lib.sh"
 make_clock
-[ -n "$shim" ] || exit 77
+[ -n "$shim" ] || skip "a build with a sanitizer cannot preload a library"
 export LD_PRELOAD="$shim"
 describe "$1" 3
 deploy

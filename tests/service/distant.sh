@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # A service of kind process whose replica c is 100 ms away. Its TLS handshake ends long after the others have answered.
 source "$(dirname "$0")/lib.sh"
-[ -w /dev/net/tun ] || exit 77
+[ -w /dev/net/tun ] || skip "it needs /dev/net/tun and a network of its own"
 
 python3 "$root/bench/scripts/delay_link.py" near far 50 100000000 >delay &
 await 60 grep ready delay

@@ -3,7 +3,7 @@
 # No process outlives it. Skipped where that cannot be had.
 export PATH="$PATH:/usr/sbin:/sbin"
 if [ -z "${KV_OWN_NETWORK:-}" ]; then
-    unshare -rnmpf --mount-proc sh -c 'mount -t tmpfs none /run && ip link add name hub type bridge && ip link add type veth && ip netns add n && ip netns exec n true' || exit 77
+    unshare -rnmpf --mount-proc sh -c 'mount -t tmpfs none /run && ip link add name hub type bridge && ip link add type veth && ip netns add n && ip netns exec n true' || { echo "skipped: it needs namespaces and network devices of its own"; exit 77; }
     KV_OWN_NETWORK=1 exec unshare -rnmpf --mount-proc --kill-child bash "$0" "$@"
 fi
 . "$(dirname "$0")/../system/lib.sh"

@@ -3,7 +3,7 @@
 # And members that have come by an image, or from their own checkpoint, answer scans and transactions like the others.
 source "$(dirname "$0")/lib.sh"
 make_clock
-[ -n "$shim" ] || exit 77
+[ -n "$shim" ] || skip "a build with a sanitizer cannot preload a library"
 write_clock $((31 * 86400))
 later() { LD_PRELOAD="$shim" kvctl "$@"; }
 describe machine 4 "security: none"

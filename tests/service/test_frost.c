@@ -51,6 +51,7 @@ static void the_vectors_of_the_rfc_are_reproduced(void **unused)
     bft_signature signature;
     (void)unused;
     if (path == NULL) {
+        print_message("skipped: KV_FROST_VECTORS does not name the test vectors of RFC 9591\n");
         skip();
     }
     json_t *root = json_load_file(path, 0, NULL), *inputs = json_object_get(root, "inputs");

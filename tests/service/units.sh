@@ -4,13 +4,13 @@
 export PATH="$PATH:/usr/sbin:/sbin"
 sshd="${SSHD:-/usr/sbin/sshd}"
 if [ $$ != 1 ]; then
-    [ -x "$sshd" ] && command -v systemd-analyze >/dev/null && unshare -nmpf --mount-proc true || exit 77
+    [ -x "$sshd" ] && command -v systemd-analyze >/dev/null && unshare -nmpf --mount-proc true || { echo "skipped: it needs root, sshd and systemd"; exit 77; }
     exec unshare -nmpf --kill-child --mount-proc bash "$0"
 fi
 KV_OWN_NETWORK=1 . "$(dirname "$0")/../system/lib.sh"
-for directory in /run /var/lib /var/log; do mount -t tmpfs -o mode=755 none $directory || exit 77; done
+for directory in /run /var/lib /var/log; do mount -t tmpfs -o mode=755 none $directory || skip "it cannot mount file systems here"; done
 mkdir -p /run/{etc,scratch,sshd,systemd/system}
-mount -t overlay -o lowerdir=/etc,upperdir=/run/etc,workdir=/run/scratch none /etc && cd "$work" || exit 77
+mount -t overlay -o lowerdir=/etc,upperdir=/run/etc,workdir=/run/scratch none /etc && cd "$work" || skip "it cannot mount file systems here"
 ip link set lo up
 
 cat >systemctl <<'END'
@@ -27,7 +27,7 @@ enable)
 esac
 END
 chmod +x systemctl
-mount --bind systemctl "$(command -v systemctl)" || exit 77
+mount --bind systemctl "$(command -v systemctl)" || skip "it cannot mount file systems here"
 
 id sshd &>/dev/null || useradd --system sshd
 for key in host user; do ssh-keygen -q -t ed25519 -N '' -f $key; done

@@ -6,7 +6,7 @@
 . "$(dirname "$0")/../system/lib.sh"
 trap 'touch "$work/stop"; finish' EXIT
 make_clock
-[ -n "$shim" ] || exit 77
+[ -n "$shim" ] || skip "a build with a sanitizer cannot preload a library"
 
 start --nodes 3 --replicas 1 --partitions 2
 printf '%s delay_us=200000\n' 1 2 3 >"$work/links"

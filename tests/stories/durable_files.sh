@@ -2,7 +2,7 @@
 # Whatever a command has created is durable when it exits with 0: the bytes, and every name.
 # shellcheck source=tests/system/lib.sh
 . "$(dirname "$0")/../system/lib.sh"
-[ -f "$KV_BIN/libsync_shim.so" ] || exit 77
+[ -f "$KV_BIN/libsync_shim.so" ] || skip "a build with a sanitizer cannot preload a library"
 rest_needs_tls
 
 export SYNC_SHIM="$work/synced"

@@ -29,8 +29,8 @@ trap 'kill -9 $(jobs -p) 2>/dev/null; wait 2>/dev/null
 
 names 11 12 13
 echo 'hosts: files' >"$work/nsswitch"
-mount --bind "$work/hosts" /etc/hosts || exit 77
-mount --bind "$work/nsswitch" /etc/nsswitch.conf || exit 77
+mount --bind "$work/hosts" /etc/hosts || skip "it cannot mount file systems here"
+mount --bind "$work/nsswitch" /etc/nsswitch.conf || skip "it cannot mount file systems here"
 security=none
 [ -z "${KV_SECURE:-}" ] || security=keys
 printf 'cluster: moved\npartitions: 1\nsecurity: %s\nnodes:\n' $security >"$work/head"

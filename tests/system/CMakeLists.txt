@@ -14,6 +14,7 @@ endif()
 
 # A client of users.sh and keys.sh.
 kv_program(guest guest.c LIBS kv_client)
+add_dependencies(kv_quick guest)
 
 # The clients of bundles.sh and forks.sh.
 kv_program(bundles bundles.c LIBS kv_client)
@@ -38,7 +39,6 @@ if(NOT KV_SANITIZE) # which reserve terabytes
   kv_script(system address_space address_space.sh)
   kv_script(system kept_memory kept_memory.sh)
   kv_script(system kept_memory_long kept_memory.sh ENV KV_REST=1)
-  kv_long(0 system.kept_memory_long)
 endif()
 
 kv_script(system shared_faults.rows shared_faults.sh ARGS rows)
@@ -46,15 +46,17 @@ kv_script(system shared_faults.files shared_faults.sh ARGS files)
 kv_script(system shared_faults.two_of_three shared_faults.sh ARGS two)
 kv_script(system shared_faults.checkpoints shared_faults.sh ARGS failpoints
   ENV KV_POINTS=^state.after_commit "KV_ACTIONS=nospace error")
-kv_script(system shared_faults.failpoints shared_faults.sh ARGS failpoints TIMEOUT 3600
-  ENV KV_POINTS=. "KV_ACTIONS=kill nospace error")
-kv_label(slow system.shared_faults.files)
-kv_long(7 system.shared_faults.failpoints)
+foreach(action kill nospace error)
+  kv_script(system shared_faults.failpoints.${action} shared_faults.sh ARGS failpoints TIMEOUT 3600
+    ENV KV_POINTS=. KV_ACTIONS=${action})
+endforeach()
 
 # Each point at several passings, failing in each way.
-kv_script(system failpoints_long failpoints.sh TIMEOUT 3600 ENV
-  "KV_FAILPOINT_ROUNDS=kill@1 kill@2 kill@5:lead kill@40:lead kill@100 error@1 error@7:lead \
-nospace@1 nospace@30:lead abort@3 delay:300@1 delay:1500@20+:lead")
+foreach(rounds "kill@1 kill@2 kill@5:lead" "kill@40:lead kill@100" "error@1 error@7:lead" "nospace@1 nospace@30:lead"
+    "abort@3 delay:300@1 delay:1500@20+:lead")
+  string(REGEX REPLACE "^([a-z]+)@([0-9]+).*" "\\1_\\2" name ${rounds})
+  kv_script(system failpoints_long.${name} failpoints.sh TIMEOUT 3600 ENV "KV_FAILPOINT_ROUNDS=${rounds}")
+endforeach()
 
 kv_script(system bundles bundles.sh)
 kv_label(direct system.bundles)
@@ -75,19 +77,13 @@ kv_script(system zeromq.documented documented.sh ENV ${library} KV_TRANSPORT=zer
 kv_script(system secure.documented documented.sh ENV ${library} KV_SECURE=1)
 kv_label(direct system.secure.documented)
 
-kv_long(4 system.failpoints_long)
-kv_long(5 system.elastic_bank)
-kv_label(slow system.failpoints system.full_buffer system.full_disks system.elastic_partitions system.elastic_planner)
 kv_label(direct system.addresses system.slow_links system.keys system.users system.large_delete)
-kv_label(check system.dev_store system.cli_exit_codes system.emptied_disk)
 
 # Examples of the documentation, and procedures, which the scripts run.
 if(KV_TESTS)
   kv_program(bank ${PROJECT_SOURCE_DIR}/docs/examples/bank.c LIBS kv_multicast)
   kv_program(multicast_log ${PROJECT_SOURCE_DIR}/docs/examples/multicast_log.c LIBS kv_multicast)
-  add_test(NAME system.multicast_log
-    COMMAND ${PROJECT_SOURCE_DIR}/tests/system/multicast_log.sh $<TARGET_FILE:multicast_log>)
-  set_tests_properties(system.multicast_log PROPERTIES LABELS system TIMEOUT 300)
+  kv_script(system multicast_log multicast_log.sh ARGS $<TARGET_FILE:multicast_log>)
 
   # A machine of somebody else's behind the same node: docs/examples.
   set(examples ${PROJECT_SOURCE_DIR}/docs/examples)

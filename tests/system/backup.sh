@@ -168,7 +168,7 @@ if mount -t tmpfs -o size=600k kv-test "$work/small" 2>/dev/null; then
     done
     umount "$work/small"
 else
-    echo "  left out: no small file system can be mounted here"
+    echo "skipped: no small file system can be mounted here"
 fi
 
 say "kvd restore by itself"

@@ -43,7 +43,7 @@ delete_all() {
 
 mounted=0
 for kind in ${KV_DISKS:-tmpfs ext4 btrfs quota}; do
-    mount_disk "$kind" 220 || { echo "  $kind: left out: it cannot be made or mounted here"; continue; }
+    mount_disk "$kind" 220 || { echo "skipped: $kind cannot be made or mounted here"; continue; }
     mounted=$((mounted + 1))
     export KV_CLUSTER="$disk/cluster"
     [ "$kind" != quota ] || KV_CLUSTER="$disk/limited/cluster"

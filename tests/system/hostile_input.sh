@@ -23,6 +23,9 @@ greeting() {
 }
 ready() { printf '\004\031\005READY\013Socket-Type\000\000\000\006DEALER'; }
 
+# noise BYTES: other bytes in each round $i.
+noise() { perl -e 'srand shift; print map { chr rand 256 } 1 .. shift' $((KV_SEED * 10000 + $1 + i)) "$1"; }
+
 before="$(rss)"
 say "connections that say nothing, or end at once"
 for i in $(seq 50); do send </dev/null; done
@@ -34,11 +37,11 @@ printf '*1\r\n$4\r\nPING\r\n' | send
 printf 'SSH-2.0-OpenSSH_9.2\r\n' | send
 
 say "random bytes"
-for i in $(seq 40); do head -c $((i * 97)) /dev/urandom | send; done
+for i in $(seq 40); do noise $((i * 97)) | send; done
 
 say "a right greeting and then nonsense"
-for i in $(seq 20); do { greeting; head -c 200 /dev/urandom; } | send; done
-for i in $(seq 20); do { greeting; ready; head -c 500 /dev/urandom; } | send; done
+for i in $(seq 20); do { greeting; noise 200; } | send; done
+for i in $(seq 20); do { greeting; ready; noise 500; } | send; done
 
 say "frames that claim 2^63, 8 GiB and 1 GiB"
 for length in '\177\377\377\377\377\377\377\377' '\000\000\000\002\000\000\000\000' '\000\000\000\000\100\000\000\000'; do
@@ -51,7 +54,7 @@ say "messages of many parts, and one that never ends its parts"
 
 say "frames of ours that are damaged"
 for i in $(seq 30); do
-    { greeting; ready; printf '\000\100KVF1\001\000'; head -c 58 /dev/urandom; } | send
+    { greeting; ready; printf '\000\100KVF1\001\000'; noise 58; } | send
 done
 
 same "the data" "intact" "$(kvctl get witness)"

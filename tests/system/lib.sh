@@ -15,6 +15,8 @@ export KV_CLUSTER="$work/cluster"
 export XDG_CONFIG_HOME="$work/config"
 unset KV_ENDPOINTS KV_IDENTITY
 checks=0 failures=0
+keep_logs="$(realpath "$(dirname "${BASH_SOURCE[0]}")/../support/keep_logs.sh")"
+: "${KV_PATIENCE:=1}" "${KV_SEED:=1}"
 
 finish() {
     if [ "$failures" -gt 0 ]; then
@@ -31,9 +33,43 @@ trap finish EXIT
 say() { echo "* $*"; }
 
 complain() {
+    [[ "$failures" != 0 || ! -e "$work/missing" ]] || skip "$(<"$work/missing") is not installed"
     failures=$((failures + 1))
     echo "FAILED: $*"
+    "$keep_logs" "$work"
 }
+
+# timed_out WHAT: a failure that a busy machine can cause. As the first one it ends the test with
+# status 75, because the later checks would fail only in consequence (tests/runner/supervise.py).
+timed_out() {
+    complain "$@"
+    [[ "$failures" != 1 || "$BASHPID" != "$$" ]] || exit 75
+}
+trap 'timed_out "the test was stopped"; exit 1' TERM
+
+# wrong_exit WANTED FOUND WHAT: kvctl ends with 5 or 6 if it has no answer in time, and timeout with 124.
+wrong_exit() {
+    if [[ "$2" = 124 || ("$2" = [56] && "$1" != [56] && "$3" != jq*) ]]; then timed_out "$3"; else complain "$3"; fi
+}
+
+# skip REASON: ends a test that cannot run here.
+skip() {
+    [ "$failures" = 0 ] || done_
+    echo "skipped: $*"
+    exit 77
+}
+
+# A test that fails for lack of one of these programs is skipped. Bash calls this in a subshell.
+command_not_found_handle() {
+    case "$1" in
+        ccache | curl | etcd | etcdctl | git | ip | openssl | promtool | redis-* | strace | tc) echo "$1" >"$work/missing" ;;
+    esac
+    echo "$1: command not found" >&2
+    return 127
+}
+
+# is_timed: false if the machine may be too busy for checks of a duration, a rate or peak memory.
+is_timed() { [ "${KV_TIMED:-1}" != 0 ]; }
 
 # expect CODE COMMAND...: its exit code. Output is in $out, errors are in $err.
 expect() {
@@ -42,13 +78,13 @@ expect() {
     checks=$((checks + 1))
     "$@" >"$work/out" 2>"$work/err" || code=$?
     out="$(cat "$work/out")" err="$(cat "$work/err")"
-    [ "$code" = "$wanted" ] || complain "$* ended with $code, not $wanted; stdout '$out'; stderr '$err'"
+    [ "$code" = "$wanted" ] || wrong_exit "$wanted" "$code" "$* ended with $code, not $wanted; stdout '$out'; stderr '$err'"
 }
 
 # expect_soon CODE TEXT COMMAND...: for a command with a short timeout, which a busy machine may miss.
 # It is repeated until it ends with CODE and prints TEXT. An unexpected success fails at once.
 expect_soon() {
-    local end=$((SECONDS + 60)) code
+    local end=$((SECONDS + 60 * KV_PATIENCE)) code
     checks=$((checks + 1))
     while true; do
         code=0
@@ -58,7 +94,7 @@ expect_soon() {
         [[ ("$code" != 0 || "$1" = 0) && "$SECONDS" -lt "$end" ]] || break
         sleep 0.05
     done
-    complain "${*:3} ended with $code, not with $1 and '$2'; stdout '$out'; stderr '$err'"
+    wrong_exit "$1" "$code" "${*:3} ended with $code, not with $1 and '$2'; stdout '$out'; stderr '$err'"
 }
 
 # same WHAT EXPECTED FOUND
@@ -78,21 +114,20 @@ has() {
 
 # start OPTION...: a cluster that serves, or the end. With KV_SECURE=1 it is a closed one.
 start() {
-    if ! kvctl cluster start ${KV_SECURE:+--secure} "$@" >"$work/out" 2>"$work/err"; then
-        complain "kvctl cluster start: $(cat "$work/err")"
-        done_
-    fi
+    kvctl cluster start ${KV_SECURE:+--secure} "$@" >"$work/out" 2>"$work/err" && return
+    wrong_exit 0 $? "kvctl cluster start: $(cat "$work/err")"
+    done_
 }
 
 # await SECONDS COMMAND...: until it succeeds. A long wait polls less often, because each poll starts
 # programs and so takes CPU time from the other tests.
 await() {
-    local end=$((SECONDS + $1)) polls=0
+    local end=$((SECONDS + ($1) * KV_PATIENCE)) polls=0
     shift
     checks=$((checks + 1))
     until "$@" >"$work/awaited" 2>&1; do
         if [ "$SECONDS" -ge "$end" ]; then
-            complain "$* did not succeed in time; its last output: $(tail -c 1000 "$work/awaited")"
+            timed_out "$* did not succeed in time; its last output: $(tail -c 1000 "$work/awaited")"
             return 1
         fi
         if ((++polls < 4)); then sleep 0.05; else sleep 0.25; fi
@@ -129,7 +164,7 @@ status_of() { { kvctl status -o json --timeout 30s || true; } | strict_jq -rc "$
 
 # leader_of GROUP: waits while the group is between two leaders.
 leader_of() {
-    local end=$((SECONDS + 60))
+    local end=$((SECONDS + 60 * KV_PATIENCE))
     until status_is ".groups[$1].leader // empty" 2>/dev/null || [ "$SECONDS" -ge "$end" ]; do sleep 0.05; done
 }
 
@@ -152,6 +187,7 @@ on_time() {
 kept_time() {
     : "${late?kept_time needs on_time}"
     echo "  $1: $2 ms"
+    is_timed || return 0
     checks=$((checks + 1))
     [ "$2" -le "$3" ] || late="$1: $2 ms, not at most $3"
 }

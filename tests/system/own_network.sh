@@ -3,7 +3,7 @@
 # that cannot be had.
 if [ -z "${KV_OWN_NETWORK:-}" ]; then
     export PATH="$PATH:/usr/sbin:/sbin"
-    unshare -rnm ip link set lo up || exit 77
+    unshare -rnm ip link set lo up || { echo "skipped: it needs namespaces and network devices of its own"; exit 77; }
     KV_OWN_NETWORK=1 exec unshare -rnm bash "$0"
 fi
 ip link set lo up

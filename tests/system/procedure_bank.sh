@@ -11,12 +11,12 @@ use_procedures examples
 expect 0 kvctl mput $(printf '%s 100 ' "${accounts[@]}")
 
 orders() {
-    awk -v seed=$RANDOM 'BEGIN { srand(seed); for (i = 0; i < 500; i++) {
+    awk -v seed="$1" 'BEGIN { srand(seed); for (i = 0; i < 500; i++) {
         from = int(rand() * 10); to = int(rand() * 10); order = from " " to " " 1 + int(rand() * 30)
         printf "{\"id\":\"%s\",\"op\":\"call\",\"tag\":\"{bank}\",\"procedure\":\"transfer\",\"argument\":\"%s\"%s}\n", order, order,
             seed % 2 ? ",\"keys\":[\"" from "\",\"" to "\"]" : "" } }'
 }
-while [ ! -e "$work/enough" ]; do orders | kvctl pipe --timeout 300s; done >"$work/answers" &
+while [ ! -e "$work/enough" ]; do KV_SEED=$((KV_SEED + 1)); orders $KV_SEED | kvctl pipe --timeout 300s; done >"$work/answers" &
 while [ ! -e "$work/enough" ]; do
     kvctl mget "${accounts[@]}" --timeout 300s | awk '{ sum += $2 } END { print sum }'
 done >"$work/audits" &

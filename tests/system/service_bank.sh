@@ -32,7 +32,8 @@ say "payments, while nodes die"
 payers=()
 for payer in 1 2 3 4 5 6; do
     while [ ! -e "$work/enough" ]; do
-        for _ in {1..200}; do echo "pay $RANDOM $RANDOM $((RANDOM % 50))"; done | bank ask "$endpoints" || exit 1
+        KV_SEED=$((KV_SEED + 6))
+        { RANDOM=$((KV_SEED + payer)); for _ in {1..200}; do echo "pay $RANDOM $RANDOM $((RANDOM % 50))"; done; } | bank ask "$endpoints" || exit 1
     done >"$work/paid-$payer" &
     payers+=($!)
 done

@@ -3,7 +3,7 @@
 . "$(dirname "$0")/own_network.sh"
 ip link set lo mtu 1500
 rate() { tc qdisc replace dev lo root tbf rate "$1" burst 16k latency 50ms; }
-rate 1gbit || exit 77
+rate 1gbit || skip "tc cannot limit the rate of a link here"
 head -c 1000000 /dev/urandom >"$work/value"
 carried() { tc -s qdisc show dev lo | awk '$1 == "Sent" { print $2 }'; }
 terms() { status_of '[.groups[].term]'; }

@@ -6,6 +6,7 @@ and of every file that the source includes. A finding is never kept.
 """
 import collections
 import contextlib
+import functools
 import hashlib
 import json
 import os
@@ -30,6 +31,11 @@ for entry in json.loads(Path(BUILD, "compile_commands.json").read_text()):
     COMMANDS[Path(entry["file"]).resolve()].append(entry)
 
 
+@functools.cache
+def describe(path, name, _changed_ns):
+    return [name, bool(re.search(HEADER_FILTER, name)), hashlib.sha256(Path(path).read_bytes()).hexdigest()]
+
+
 def entry_of(source):
     """The entry for the source as it is now; None if there is no cache, or its headers are unknown."""
     commands = COMMANDS.get(Path(source).resolve())
@@ -44,8 +50,8 @@ def entry_of(source):
             return None
         inputs.append(words)
         for name in re.split(r"(?<!\\)\s+", listed.stdout.replace("\\\n", "").strip())[1:]:
-            path = Path(command["directory"], name.replace("\\", ""))
-            inputs.append([name, bool(re.search(HEADER_FILTER, name)), hashlib.sha256(path.read_bytes()).hexdigest()])
+            path = os.path.join(command["directory"], name.replace("\\", ""))
+            inputs.append(describe(path, name, os.stat(path).st_ctime_ns))
     return Path(CACHE, hashlib.sha256(repr(inputs).replace(os.getcwd(), ".").encode()).hexdigest())
 
 

@@ -9,4 +9,3 @@ foreach(kind process machine)
 endforeach()
 
 kv_compute(sim bft_core.mutants kvsim-bft-planted --all-planted --first 1)
-kv_label(slow sim.bft_core.mutants)

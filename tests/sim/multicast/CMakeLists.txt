@@ -22,7 +22,4 @@ if(KV_TESTS)
   kv_compute(sim multicast_mutants_rare kvsim-multicast-mutants --all-planted --long --first 1 --jobs 2)
   kv_compute(sim multicast_profiles ${CMAKE_CURRENT_SOURCE_DIR}/profiles.sh
     $<TARGET_FILE:kvsim-multicast-mutants>)
-  kv_label(slow sim.multicast_mutants)
-  kv_long(2 sim.multicast_mutants_rare)
-  kv_long(3 sim.multicast_profiles)
 endif()

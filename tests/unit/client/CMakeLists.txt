@@ -14,15 +14,13 @@ kv_test(unit client_command test_client_command.c LIBS kv_client)
 # The header is valid in all its languages, and the example of the documentation builds with the shared library.
 set(pedantic -Wall -Wextra -Wpedantic -Werror -fsyntax-only)
 foreach(standard c99 c11)
-  add_test(NAME unit.kv_h_${standard}
-    COMMAND ${CMAKE_C_COMPILER} -std=${standard} ${pedantic} -include ${PROJECT_SOURCE_DIR}/client/lib/kv.h -x c /dev/null)
-  set_tests_properties(unit.kv_h_${standard} PROPERTIES LABELS unit)
+  kv_compute(unit kv_h_${standard}
+    ${CMAKE_C_COMPILER} -std=${standard} ${pedantic} -include ${PROJECT_SOURCE_DIR}/client/lib/kv.h -x c /dev/null)
 endforeach()
 find_program(KV_CXX NAMES c++ g++ clang++)
 if(KV_CXX)
-  add_test(NAME unit.kv_h_cxx
-    COMMAND ${KV_CXX} -std=c++11 ${pedantic} -include ${PROJECT_SOURCE_DIR}/client/lib/kv.h -x c++ /dev/null)
-  set_tests_properties(unit.kv_h_cxx PROPERTIES LABELS unit)
+  kv_compute(unit kv_h_cxx
+    ${KV_CXX} -std=c++11 ${pedantic} -include ${PROJECT_SOURCE_DIR}/client/lib/kv.h -x c++ /dev/null)
 endif()
 add_executable(client_hello ${PROJECT_SOURCE_DIR}/docs/examples/client_hello.c)
 set_target_properties(client_hello PROPERTIES C_STANDARD 99 RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests/unit)
@@ -34,9 +32,10 @@ if(KV_SANITIZE)
 endif()
 add_dependencies(test_unit_client_lib client_hello)
 kv_program(transfer ${PROJECT_SOURCE_DIR}/docs/examples/transfer.c LIBS kv_client)
+add_dependencies(kv_quick transfer) # for story.snapshots
 target_include_directories(transfer PRIVATE ${PROJECT_SOURCE_DIR}/client/lib)
 target_compile_definitions(test_unit_client_lib PRIVATE CLIENT_HELLO="$<TARGET_FILE:client_hello>")
 if(NOT KV_SANITIZE AND NOT KV_COVERAGE) # whose libraries other programs would need, too
-  add_test(NAME unit.client_installed COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/installed.sh ${PROJECT_SOURCE_DIR} ${PROJECT_BINARY_DIR})
-  set_tests_properties(unit.client_installed PROPERTIES LABELS "unit;slow" TIMEOUT 600 RESOURCE_LOCK install)
+  kv_compute(unit client_installed ${CMAKE_CURRENT_SOURCE_DIR}/installed.sh ${PROJECT_SOURCE_DIR} ${PROJECT_BINARY_DIR})
+  set_tests_properties(unit.client_installed PROPERTIES TIMEOUT 600 RESOURCE_LOCK install)
 endif()

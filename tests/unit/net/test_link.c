@@ -261,7 +261,8 @@ static uint16_t listen_at(const char *host)
     const union names_address address = address_of(host, 0);
     const int port = link_set_listen(set, &address);
     if (port < 0) {
-        skip(); /* a machine without IPv6 */
+        print_message("skipped: this machine has no IPv6\n");
+        skip();
     }
     return (uint16_t)port;
 }

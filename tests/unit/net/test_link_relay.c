@@ -124,6 +124,7 @@ static void tunnels_are_bounded_and_reused(void **state)
     assert_int_equal(getrlimit(RLIMIT_NOFILE, &limit), 0);
     limit.rlim_cur = (rlim_t)5 * LINK_TUNNELS_MAX; /* this process has all four ends of each */
     if (setrlimit(RLIMIT_NOFILE, &limit) != 0) {
+        print_message("skipped: the limit on open files is too low\n");
         skip();
     }
     for (size_t i = 0; i < LINK_TUNNELS_MAX; i++) {

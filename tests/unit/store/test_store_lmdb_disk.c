@@ -102,6 +102,7 @@ static void a_scrub_rewrites_a_cached_page_that_the_disk_has_lost(void **state)
     struct lmdb_fixture *fixture = *state;
     const int direct = open_file(fixture, O_RDONLY | O_DIRECT);
     if (direct < 0) {
+        print_message("skipped: the file system has no O_DIRECT\n");
         skip();
     }
     close(direct);
@@ -128,6 +129,7 @@ static void a_scrub_never_writes_a_bad_cached_page(void **state)
     const struct store_lmdb_view *view = fixture->view;
     const int direct = open_file(fixture, O_RDONLY | O_DIRECT);
     if (direct < 0) {
+        print_message("skipped: the file system has no O_DIRECT\n");
         skip();
     }
     close(direct);
@@ -165,7 +167,8 @@ static void a_scrub_leaves_the_cache_as_it_was(void **state)
     const uint64_t before = cached_pages(fixture->view);
     file_pages_release(fixture->view->map, fixture->view->page_bytes);
     if (before > all / 4 || cached_pages(fixture->view) >= before) {
-        skip(); /* the file system is in memory, or the kernel takes no such advice */
+        print_message("skipped: the file system is in memory, or the kernel ignores advice\n");
+        skip();
     }
     assert_int_equal(scrub(fixture), STATUS_OK);
     print_message("%llu of %llu pages stay\n", (unsigned long long)cached_pages(fixture->view),

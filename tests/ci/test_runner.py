@@ -1,0 +1,129 @@
+"""The runner's verdicts, retries and ledger, on stand-in tests that use the real rigs."""
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+import textwrap
+import unittest
+from pathlib import Path
+
+TESTS = Path(__file__).resolve().parents[1]
+# A daemon that has ended when this returns. The runner adopts it, since its parent ends first.
+DEATH = """cp /bin/sh kvd; mkfifo go; pid=$(./kvd -c 'read x <go; exit 3' >/dev/null & echo $!); echo >go; await 60 test ! -e /proc/$pid"""
+LATE_ONCE = "[ -e again ] || { touch again; await 0 false; }"
+
+
+class Runner(unittest.TestCase):
+    def setUp(self):
+        self.top = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="kv runner ")))
+        self.build = self.top / "build"
+        self.build.mkdir()
+        shutil.copytree(TESTS / "runner", self.top / "tests/runner")
+        self.append("CMakeLists.txt", "project(kv VERSION 1.0.0 LANGUAGES C)")
+        for name in "tests/ledger.txt", "tests/skips.txt", "CHANGELOG.md":
+            self.append(name, "")
+
+    def append(self, name, line):
+        with open(self.top / name, "a") as file:
+            print(line, file=file)
+
+    def declare(self, name, command, tier="gate", properties="RESOURCE_GROUPS clusters:1", cost=1):
+        self.append("build/CTestTestfile.cmake", f"add_test({name} {command})\nset_tests_properties({name} PROPERTIES LABELS {tier} {properties})")
+        self.append("tests/tiers.txt", f"{name} {tier} {cost}")
+
+    def script(self, name, text, **options):
+        self.append(f"build/{name}.sh", f". '{TESTS}/system/lib.sh'\n{text}\ndone_")
+        self.declare(name, f"bash {name}.sh", **options)
+
+    def python(self, name, *cases):
+        body = "".join(f"def test_{i}(self): {case}\n" for i, case in enumerate(cases))
+        self.append(f"build/{name}.py", "import subprocess, unittest\nclass Case(unittest.TestCase):\n" + textwrap.indent(body, "  "))
+        self.declare(name, f'bash "{TESTS}/support/unittest.sh" {name}')
+
+    def command(self, *options, program="main.py"):
+        return [sys.executable, "-B", self.top / "tests/runner" / program, self.build, *options]
+
+    def says(self, code, *options, **which):
+        done = subprocess.run(self.command(*options, **which), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        self.assertEqual(done.returncode, code, done.stdout)
+        return done.stdout
+
+    def test_a_timeout_runs_once_more_is_named_and_keeps_the_logs_of_that_moment(self):
+        self.script("a", f"""mkdir $work/gate; echo first >$work/gate/log; trap 'echo later >>$work/gate/log; complain x >/dev/null; finish' EXIT
+            {LATE_ONCE}""")
+        self.assertRegex(self.says(0), "retried: a .*\n1 passed, 0 failed, 0 skipped\n$")
+        self.assertEqual([log.read_text() for log in self.build.glob("logs/a-*/gate/log")], ["first\n"])
+
+    def test_a_second_timeout_fails(self):
+        self.script("a", "echo >>runs; await 0 false")
+        self.python("b", "raise TimeoutError")
+        self.script("hangs", "tail -f /dev/null", properties="TIMEOUT 1")
+        self.assertRegex(self.says(1), "(?s)retried: b .*0 passed, 3 failed")
+        self.assertEqual((self.build / "runs").read_text(), "\n\n")
+
+    def test_no_other_failure_is_retried(self):
+        causes = ["same answer 1 2", "(same answer 1 2)", "expect 0 false", "echo ALARM >$work/log", "echo AddressSanitizer >$work/a.log", DEATH]
+        for i, cause in enumerate(causes):
+            self.script(f"a{i}", cause + "; await 0 false")
+        self.python("b", "self.fail()", "raise TimeoutError")
+        self.python("c", "subprocess.run(['kvmissing'])")
+        said = self.says(1)
+        self.assertNotIn("retried", said)
+        self.assertRegex(said, "(?s)kvd ended with 3.*0 passed, 8 failed")
+
+    def test_a_skip_is_counted_with_its_reason_and_fails_in_ci_unless_it_is_listed(self):
+        self.script("a", "expect 0 redis-absent", properties="FIXTURES_SETUP tool")
+        self.script("user", "expect 0 false", properties="FIXTURES_REQUIRED tool")
+        self.script("part", "echo skipped: absent part")
+        self.python("b", "pass", "self.skipTest('absent case')")
+        self.python("c", "subprocess.run(['absent-browser'])")
+        self.assertRegex(self.says(0), "(skipped: .*absent.*\n){5}0 passed, 0 failed, 5 skipped")
+        self.append("tests/skips.txt", "a redis-absent\nb another reason")
+        self.assertIn("0 passed, 4 failed, 1 skipped", self.says(1, "--strict"))
+
+    def test_a_daemon_counts_and_does_not_outlive_its_test(self):
+        self.script("a", """setsid -f perl -e '1 until (times)[0] > 0.3; $| = 1; print $$; sleep' >pid; await 60 test -s pid""", cost="-")
+        self.says(0)
+        self.says(0, "--record")
+        self.assertGreaterEqual(float((self.top / "tests/tiers.txt").read_text().split()[-1]), 0.3)
+        self.assertFalse(os.path.exists("/proc/" + (self.build / "pid").read_text()))
+
+    def test_only_the_soak_checks_durations_and_it_retries_nothing(self):
+        self.script("slow", "on_time kept_time it 2 1")
+        self.says(0)
+        self.script("late", LATE_ONCE, tier="soak")
+        self.assertRegex(self.says(1, "--soak"), "(?s)passed +slow@loaded.*1 passed, 2 failed")
+
+    def test_the_soak_resumes_after_a_kill_with_failures_first(self):
+        for name, text in ("a", ""), ("b", "expect 0 test -e mended"), ("c", "[ -e mended ] || tail -f /dev/null"):
+            self.script(name, text, tier="soak", properties="RESOURCE_LOCK one")
+        self.assertIn("3 pieces are left", self.says(0, "--soak", "--minutes=0"))
+        with subprocess.Popen(self.command("--soak"), stdout=subprocess.PIPE, text=True) as soak:
+            next(line for line in soak.stdout if line.startswith("[2/3]"))
+            soak.send_signal(signal.SIGKILL)
+            soak.stdout.read()
+        self.assertEqual(self.says(0, "--soak", "--list").split(), ["b", "c"])
+        self.append("tests/source.c", "a change")
+        self.assertEqual(self.says(0, "--soak", "--list").split(), ["b", "c", "a"])
+        self.append("build/mended", "")
+        self.assertIn("2 passed", self.says(0, "--soak", "--area=b c"))
+        self.assertIn("'typo'", self.says(1, "--soak", "--area=b typo"))
+
+    def test_a_release_needs_every_piece_but_not_again_after_a_fix(self):
+        self.script("a", "[ -e tool ] || skip no tool", tier="soak")
+        self.assertIn("still needs 1", self.says(1, "--soak", "--release"))
+        self.assertIn("calls 1.0.0 released", self.says(1, program="check_tiers.py"))
+        self.append("build/tool", "")
+        self.says(0, "--soak", "--release")
+        self.append("tests/source.c", "a fix")
+        self.says(0, program="check_tiers.py")
+
+    def test_ci_has_a_budget_and_no_seed_from_the_clock(self):
+        self.append("CHANGELOG.md", "## 1.0.0 (not released)")
+        self.declare("explores", "true --seeds 1", tier="soak", cost=9999)
+        self.says(0, program="check_tiers.py")
+        self.declare("a", "true --seeds 1", cost=9999)
+        self.declare("b", "true", cost="-")
+        self.assertRegex(self.says(1, program="check_tiers.py"), "a takes its seeds from the clock.*\n.*b needs a tier.*\n.*9999 CPU seconds")

@@ -1,0 +1,40 @@
+#!/usr/bin/env bash
+# CI includes `make test` and runs the same tests for every commit, and the soak runs all others.
+# shellcheck source=tests/system/lib.sh
+. "$(dirname "$0")/../system/lib.sh"
+project="$(realpath "$(dirname "$0")/../..")"
+unset MAKEFLAGS
+
+# A copy of the entry points, in which the tests are listed instead of run.
+cd "$work" && mkdir -p tests/operate/kubernetes cmake build || exit 1
+cp -r "$project"/{Makefile,CMakeLists.txt,.ci} .
+cp -r "$project"/tests/{runner,tiers.txt} tests
+touch tests/ledger.txt
+ln -s /bin/true cmake/install-dependencies.sh
+ln -s /bin/true tests/operate/kubernetes/run.sh
+echo "subdirs(\"$KV_BIN/..\")" >build/CTestTestfile.cmake
+printf '#!/bin/sh\npython3 -B tests/runner/main.py "$@" --list\n' >tests/run.sh
+chmod +x tests/run.sh
+names() { "$@" | grep -v '@loaded$' | sort -u; }
+
+ctest --test-dir build -N | sed -n 's/^ *Test *#[0-9]*: //p' | sort >all
+names make -s test >quick
+names .ci/run >gate
+names make -s soak >soak
+expect 0 grep -x system.survive_kills quick
+expect 0 grep -x ci.tiers gate
+same "what CI lacks of make test" "" "$(comm -23 quick gate)"
+same "the linters that CI lacks" "" "$(grep '^tidy' all | comm -23 - gate)"
+expect 0 grep -x "$(grep '^compat.rolling_' all | sort -V | tail -n 1)" gate
+same "tests that no tier runs" "" "$(sort -u gate soak | comm -23 all -)"
+same "make release-check" "$(cat all)" "$(names make -s release-check)"
+git init -q 2>/dev/null
+git -c user.name=test -c user.email=test@example.com -c commit.gpgsign=false commit -q --allow-empty -m change
+same "CI after a commit" "$(cat gate)" "$(names .ci/run)"
+
+say "the targets of earlier versions"
+same "make check" "$(cat quick)" "$(names make -s check)"
+same "ALSO=slow" "$(cat gate)" "$(names make -s test ALSO="slow share-3" 2>/dev/null)"
+same "make test-slow" "$(comm -13 quick gate)" "$(names make -s test-slow)"
+same "make test-long" "$(cat soak)" "$(names make -s test-long)"
+done_

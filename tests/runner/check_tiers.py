@@ -1,0 +1,34 @@
+"""usage: check_tiers.py BUILD
+
+Every test has a tier, the tiers keep their budgets, only the soak takes seeds from the clock, and a
+released version has passed the whole soak.
+"""
+import sys
+from pathlib import Path
+
+import schedule
+import tables
+
+# CPU seconds, with a warm cache. Each is what its time on two cores leaves after the build.
+BUDGETS = {("quick",): 300, ("quick", "gate"): 1600}
+
+
+def faults(tests, tiers):
+    tier_of = {test: tiers.get(test.name, [""])[0] for test in tests}
+    for test, tier in tier_of.items():
+        if tier not in ("quick", "gate", "soak") or tier != "soak" and tiers[test.name][1:] in ([], ["-"]):
+            yield f"{test.name} needs a tier and its CPU seconds in tests/tiers.txt; run it, and then 'make durations AREA={test.name}'"
+        if tier != "soak" and {"--seeds", "--all-planted"} & {*test.command} and "--first" not in test.command:
+            yield f"{test.name} takes its seeds from the clock; give it --first, or move it to the soak"
+    for names, budget in BUDGETS.items():
+        chosen = schedule.fixtures_first([test for test in tests if tier_of[test] in names], tests)
+        yield from (f"{test.name} prepares a test of an earlier tier; move it there" for test in chosen if tier_of[test] not in names)
+        if (total := sum(tables.cost_of(tiers, test) for test in chosen)) > budget:
+            yield f"the tests of {' and '.join(names)} take {total:.0f} CPU seconds, of at most {budget}; move some to a later tier"
+    is_released = f"## {tables.version()} (not released)" not in (tables.TOP / "CHANGELOG.md").read_text()
+    if is_released and (owed := tables.Ledger().owed(tables.pieces_of(tests))):
+        yield f"CHANGELOG.md calls {tables.version()} released, but {len(owed)} pieces of the soak have not passed; run 'make release-check'"
+
+
+if __name__ == "__main__":
+    sys.exit("\n".join(f"check_tiers: {fault}" for fault in faults(schedule.declared(Path(sys.argv[1])), tables.Table("tiers.txt"))) or 0)

@@ -1,0 +1,137 @@
+"""Runs the tests of a finished build; see docs/internals/testing.md. Other options select tests, as for ctest."""
+import argparse
+import collections
+import math
+import os
+import random
+import signal
+import sys
+import time
+from pathlib import Path
+
+import schedule
+import tables
+
+OUTPUT_LINES_MAX = 150
+RETRIES_MAX = 5  # More timeouts than that are no accident.
+
+
+def parse():
+    parser = argparse.ArgumentParser(description=__doc__, allow_abbrev=False)
+    parser.add_argument("build", type=Path)
+    parser.add_argument("--strict", action="store_true", help="a skip fails, unless tests/skips.txt lists it")
+    parser.add_argument("--soak", action="store_true", help="run the soak's pieces, and note each in tests/ledger.txt")
+    parser.add_argument("--release", action="store_true", help="of the soak, run what has not passed since the last feature")
+    parser.add_argument("--minutes", type=float, default=math.inf, help="of the soak, start no piece after that time")
+    parser.add_argument("--area", default="", help="only names that contain one of these words")
+    parser.add_argument("--list", action="store_true", help="print the names, and run nothing")
+    parser.add_argument("--record", action="store_true", help="copy the CPU seconds of the latest runs to tests/tiers.txt, and run nothing")
+    if not os.environ.get("KV_PATIENCE", "1").lstrip("0").isdigit():
+        parser.error("KV_PATIENCE must be a whole number from 1 on")
+    return parser.parse_known_args()
+
+
+def in_area(tests, area):
+    words = area.replace(",", " ").lower().split()
+    for word in words:
+        if not any(word in test.name.lower() for test in tests):
+            sys.exit(f"No test of this tier has '{word}' in its name; tests/tiers.txt lists the names.")
+    return [test for test in tests if not words or any(word in test.name.lower() for word in words)]
+
+
+class Report:
+    def __init__(self, total):
+        self.total, self.results, self.notes = total, {}, []
+
+    def add(self, test, result, logs):
+        self.results[test] = result
+        logs /= test.name
+        print(f"[{len(self.results)}/{self.total}] {result.verdict:7} {test.name} ({result.seconds:.1f} s, CPU {result.cpu_seconds:.1f} s)")
+        if result.verdict == "passed":
+            (logs / "cpu").write_text(f"{result.cpu_seconds:.1f}")
+            return
+        self.notes.append(f"{result.verdict}: {test.name}: {'; '.join(result.reasons)}")
+        if result.verdict != "skipped" and result.seconds:
+            print(*(logs / "output").read_text(errors="replace").splitlines()[-OUTPUT_LINES_MAX:], sep="\n")
+            kept = logs.rename(logs.with_name(f"{test.name}-{time.strftime('%m%d-%H%M%S')}-{os.getpid()}-{len(self.notes)}"))
+            self.notes[-1] += f"; its logs are in {kept}"
+
+    def close(self):
+        counts = collections.Counter(result.verdict for result in self.results.values())
+        failed = counts["failed"] + counts["late"]
+        print(*self.notes, f"{counts['passed']} passed, {failed} failed, {counts['skipped']} skipped", sep="\n")
+        return int(failed > 0)
+
+
+def run_once(tests, options):
+    logs, report = options.build / "logs", Report(len(tests))
+
+    def run(some):
+        for test, result in schedule.run(some, logs):
+            if options.strict and result.verdict == "skipped" and not tables.may_skip(test, result.reasons):
+                result = schedule.Result("failed", ["tests/skips.txt does not allow this skip", *result.reasons])
+            report.add(test, result, logs)
+
+    run(tests)
+    for test in [test for test, result in report.results.items() if result.verdict == "late"][:RETRIES_MAX]:
+        run([test])
+        report.notes.append(f"retried: {test.name} ran once more, alone: {report.results[test].verdict}")
+    return report
+
+
+def run_soak(pieces, options, source):
+    logs, report = options.build / "logs", Report(len(pieces))
+    print(f"Scripts draw from KV_SEED={os.environ.setdefault('KV_SEED', str(random.randrange(2**15)))}.")
+    for piece, result in schedule.run(pieces, logs, time.monotonic() + 60 * options.minutes):
+        tables.Ledger().record(piece, result, source)
+        report.add(piece, result, logs)
+    if left := len(pieces) - len(report.results):
+        report.notes.append(f"{left} pieces are left; the same command continues with them.")
+    return report
+
+
+def record(tests, tiers, logs):
+    for test in tests:
+        row = tiers.setdefault(test.name, ["gate", "-"])
+        if (cpu := logs / test.name / "cpu").exists():
+            row[1] = cpu.read_text()
+    tiers.save()
+
+
+def main():
+    options, selection = parse()
+    tests, tiers, began = schedule.declared(options.build, *selection), tables.Table("tiers.txt"), time.monotonic()
+    if options.record:
+        return record(in_area(tests, options.area), tiers, options.build / "logs")
+    if not tests:
+        sys.exit("No test is selected. Unit tests need cmocka, and tests/tiers.txt lists the names.")
+    # Those that need the machine for themselves start first, then the builds, then the longest.
+    tests.sort(key=lambda test: (-test.slots.get("clusters", 1), not test.provides, -tables.cost_of(tiers, test)))
+    if options.soak:
+        tests, ledger, source = tables.pieces_of(tests), tables.Ledger(), tables.source_hash()
+    chosen = in_area(tests, options.area)
+    if options.soak:
+        if options.release and not options.list:
+            ledger.freeze()
+        chosen = ledger.by_urgency(ledger.owed(chosen) if options.release else ledger.unfinished(chosen, source) or chosen)
+    chosen = schedule.fixtures_first(chosen, tests)
+    if options.list:
+        return print(*(test.name for test in chosen), sep="\n")
+    report = run_soak(chosen, options, source) if options.soak else run_once(chosen, options)
+    print(f"The tests took {time.monotonic() - began:.0f} s, and {sum(result.cpu_seconds for result in report.results.values()):.0f} s of CPU time.")
+    if owed := options.release and tables.Ledger().owed(tests):
+        report.notes.append(f"The release still needs {len(owed)} pieces to pass, such as {owed[0].name}.")
+    return report.close() or int(bool(owed))
+
+
+if __name__ == "__main__":
+    sys.stdout.reconfigure(line_buffering=True, errors="replace")
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    # A user's settings must not lead a test to a real cluster, nor make's into the makes that tests run.
+    for name in "KV_ENDPOINTS", "KV_CLUSTER", "KV_IDENTITY", "MAKEFLAGS", "MAKELEVEL":
+        os.environ.pop(name, None)
+    try:
+        sys.exit(main())
+    except KeyboardInterrupt:
+        print("Interrupted; the running tests are stopping their processes.")
+        sys.exit(130)

@@ -1,0 +1,94 @@
+"""The committed tables: tiers.txt, ledger.txt and skips.txt. Each file explains its columns."""
+import dataclasses
+import hashlib
+import re
+import time
+from pathlib import Path
+
+TOP = Path(__file__).resolve().parents[2]
+
+
+class Table(dict):
+    """The words of each row, by its first word."""
+
+    def __init__(self, name):
+        self.path = TOP / "tests" / name
+        lines = self.path.read_text().splitlines()
+        self.comments = [line for line in lines if line.startswith("#")]
+        super().__init__((line.split()[0], line.split()[1:]) for line in lines if line.strip() and not line.startswith("#"))
+
+    def save(self):
+        new = self.path.with_suffix(".new")
+        new.write_text("\n".join([*self.comments, *(" ".join([name, *self[name]]) for name in sorted(self)), ""]))
+        new.replace(self.path)
+
+
+def cost_of(tiers, test):
+    """Its recorded CPU seconds; 0 if it has none."""
+    return float(tiers.get(test.name.split("@")[0], ["-"])[-1].replace("-", "0"))
+
+
+def may_skip(test, reasons):
+    listed = Table("skips.txt").get(test.name)
+    return test.mode == "loaded" or bool(listed) and all(re.search(" ".join(listed), reason) for reason in reasons)
+
+
+def pieces_of(tests):
+    """The soak: its own tests, and the other tiers' tests of real processes in both modes."""
+    real = [test for test in tests if "soak" not in test.labels and "ci" not in test.labels and "clusters" in test.slots]
+    needed = {fixture for test in tests if "soak" in test.labels or test in real for fixture in test.requires}
+    timed = [test for test in tests if "soak" in test.labels or test in real or needed.intersection(test.provides)]
+    return ([dataclasses.replace(test, mode="timed") for test in timed]
+            + [dataclasses.replace(test, mode="loaded", name=test.name + "@loaded") for test in real])
+
+
+def version():
+    return re.search(r"project\(kv VERSION (\S+)", (TOP / "CMakeLists.txt").read_text())[1]
+
+
+def source_hash():
+    """The hash covers all folders of the project, except for the tables that a run changes."""
+    digest = hashlib.sha256()
+    for folder in "bench", "client", "cmake", "docs", "multicast", "oracle", "partition", "tests":
+        for file in sorted((TOP / folder).rglob("*")):
+            if file.is_file() and file.name not in ("ledger.txt", "tiers.txt") and file.suffix != ".pyc":
+                digest.update(bytes(file.relative_to(TOP)) + file.read_bytes())
+    return digest.hexdigest()[:10]
+
+
+def now():
+    return time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime())
+
+
+class Ledger(Table):
+    def __init__(self):
+        super().__init__("ledger.txt")
+
+    def last(self, piece):
+        """Its result, date and source hash."""
+        return self.get(piece.name, ["never", "", ""])[:3]
+
+    def record(self, piece, result, source):
+        verdict = {"late": "failed"}.get(result.verdict, result.verdict)
+        if verdict == "skipped" and self.last(piece)[0] == "failed":
+            return  # Only a pass ends a failure.
+        if verdict == "skipped" and may_skip(piece, result.reasons):
+            verdict = "excused"
+        self[piece.name] = [verdict, now(), source, f"{result.seconds:.0f}"]
+        self.save()
+
+    def by_urgency(self, pieces):
+        return sorted(pieces, key=lambda piece: (self.last(piece)[0] != "failed", self.last(piece)[1]))
+
+    def unfinished(self, pieces, source):
+        return [piece for piece in pieces if self.last(piece)[0] == "failed" or self.last(piece)[2] != source]
+
+    def freeze(self):
+        if self.get("FROZEN", [""])[0] != version():
+            self["FROZEN"] = [version(), now()]
+            self.save()
+
+    def owed(self, pieces):
+        """Those that have not passed since this version's last feature."""
+        frozen, since = self.get("FROZEN", ["", ""])
+        return [piece for piece in pieces if frozen != version() or self.last(piece)[0] not in ("passed", "excused") or self.last(piece)[1] < since]
