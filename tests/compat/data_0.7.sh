@@ -33,7 +33,7 @@ expect 0 old kvctl cluster kill 1 2 3 gate
 say "this version opens it"
 start --kvd "$KV_BIN/kvd" --timeout 60s
 await 60 status_is '.level == .nodes[0].level_max'
-same "the number of rows" 4002 "$(ctl count --prefix row)"
+same "the number of rows" 4002 "$(ctl scan --count-only --prefix row)"
 same "the rows" "$written" "$(contents)"
 for name in checkpointed logged; do
     same "the value with a kept TTL" 2 "$(ctl get "expiring-$name")"
