@@ -82,6 +82,9 @@ mutate(client/gate/feeds/feeds.c
 mutate(client/gate/feeds/feeds.c
   "change->after > watcher->start.of[change->group - 1];"
   "change->after + PLANTED(HW2_LAST_CHANGE_AGAIN) > watcher->start.of[change->group - 1];")
+mutate(client/gate/feeds/feeds.c
+  "item->exceptions = copy_to(&room, kv_buffer_slice(&feed->exceptions));"
+  "if (!PLANTED(FEED_WITHOUT_EXCEPTIONS)) { @OLD@ }")
 
 mutate(client/request/request_key.c
   "status = write_guarded(caller, key, &guard, ret);"

@@ -3,6 +3,7 @@ set(sources ${KV_SIM_OS} procedures.c world.c hosts.c check_nodes.c faults.c
   record.c workload.c clients.c operator.c operator_nodes.c operator_backups.c operator_return.c
   operator_isolation.c operator_planner.c operator_zones.c outage.c expiry.c large.c limits.c serial.c transactions.c)
 list(APPEND sources serial_search.c watched.c backups.c operator_minority.c shared.c overload.c slices.c operator_locks.c splits.c ordered.c ordered_copy.c os_sockets.c bft_hosts.c bft_operator.c)
+list(APPEND sources provoked.c provoked_feed.c)
 foreach(name garbage gateways isolation libc loop model requests run scripts session streams watchers)
   list(APPEND sources ../gate/${name}.c)
 endforeach()
@@ -58,6 +59,8 @@ if(KV_TESTS AND NOT KV_SANITIZE MATCHES thread)
   foreach(profile transactions backups catch-up ordered gateways)
     kv_compute(sim with_splits.${profile} kvsim-node --${profile} --with-splits --seeds 5 --first 1)
   endforeach()
+  kv_compute(sim provoked kvsim-node --provoked --seeds 20 --first 1 --counts)
+  kv_compute(sim provoked_planted kvsim-node-planted --provoked --all-planted --first 1)
   kv_compute(sim ordered kvsim-node --ordered --seeds 30 --first 1 --counts)
   kv_compute(sim ordered_planted kvsim-node-planted --ordered --all-planted --first 1)
   foreach(profile transactions gateways) # also the bugs that may need more than 100 seeds

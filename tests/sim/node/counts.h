@@ -12,7 +12,8 @@ enum count_scope {
     COUNT_IN_CATCH_UP,
     COUNT_IN_SPLITS,
     COUNT_IN_WITH_SPLITS,
-    COUNT_IN_ORDERED
+    COUNT_IN_ORDERED,
+    COUNT_IN_PROVOKED
 };
 
 /* X(NAME, SCOPE, "what is counted") */
@@ -74,6 +75,10 @@ enum count_scope {
     X(ORDERED_EVENTS, ORDERED, "transactions after which a copy was checked")                      \
     X(ORDERED_RANGES, ORDERED, "deleted ranges that a copy has applied")                           \
     X(ORDERED_EXCEPTIONS, ORDERED, "tokens that cover a command which was delivered later")        \
+    X(DATED_READS, PROVOKED, "reads of keys with expiry dates that needed no log entry")           \
+    X(FEED_EXCEPTIONS, PROVOKED, "ids with an exception from a shared feed")                       \
+    X(RESENT_BUNDLES, PROVOKED, "bundles that were refused while a sending was unanswered")        \
+    X(REPLACED_LEADERS, PROVOKED, "answers of a replaced leader that a client has set aside")      \
     X(GATE_ORDERED, GATEWAYS, "histories of Redis clients that were found strictly serializable")  \
     X(GATE_DOUBTS, GATEWAYS, "Redis commands in doubt")                                            \
     X(GATE_WATCH_HELD, GATEWAYS, "EXECs that ran after a WATCH")                                   \

@@ -38,10 +38,11 @@ enum profile {
     PROFILE_BACKUPS,
     PROFILE_CATCH_UP,
     PROFILE_SPLITS,
-    PROFILE_ORDERED
+    PROFILE_ORDERED,
+    PROFILE_PROVOKED
 };
 static const char *const profiles[] = {"cluster",  "transactions", "bft",     "gateways", "backups",
-                                       "catch-up", "splits",       "ordered", NULL};
+                                       "catch-up", "splits",       "ordered", "provoked", NULL};
 
 #ifdef PLANTED_IN_CORES
 
@@ -70,27 +71,31 @@ static enum world_need need_of(uint32_t bug)
 
 #else
 
-static const struct sim_bug bugs[PLANTED_COUNT] = {{0},
+static const struct sim_bug bugs[PLANTED_COUNT] = {
+    {0},
 #define X(NAME, name, seeds) {name, NULL, PROFILE_CLUSTER, seeds},
-                                                   PLANTED_MAP(X)
+    PLANTED_MAP(X)
 #undef X
 #define X(NAME, name, seeds) {name, NULL, PROFILE_TRANSACTIONS, seeds},
-                                                       PLANTED_TRANSACTIONS_MAP(X)
+        PLANTED_TRANSACTIONS_MAP(X)
 #undef X
 #define X(NAME, name, seeds) {name, NULL, PROFILE_BFT, seeds},
-                                                           PLANTED_BFT_MAP(X)
+            PLANTED_BFT_MAP(X)
 #undef X
 #define X(NAME, name, seeds) {name, NULL, PROFILE_GATEWAYS, seeds},
-                                                               PLANTED_GATEWAYS_MAP(X)
+                PLANTED_GATEWAYS_MAP(X)
 #undef X
 #define X(NAME, name, seeds) {name, NULL, PROFILE_BACKUPS, seeds},
-                                                                   PLANTED_BACKUPS_MAP(X)
+                    PLANTED_BACKUPS_MAP(X)
 #undef X
 #define X(NAME, name, seeds) {name, NULL, PROFILE_SPLITS, seeds},
-                                                                       PLANTED_SPLITS_MAP(X)
+                        PLANTED_SPLITS_MAP(X)
 #undef X
 #define X(NAME, name, seeds) {name, NULL, PROFILE_ORDERED, seeds},
-                                                                           PLANTED_ORDERED_MAP(X)
+                            PLANTED_ORDERED_MAP(X)
+#undef X
+#define X(NAME, name, seeds) {name, NULL, PROFILE_PROVOKED, seeds},
+                                PLANTED_PROVOKED_MAP(X)
 #undef X
 };
 
@@ -187,6 +192,7 @@ static void start(struct job *job)
     world.ordered = options.profile == PROFILE_ORDERED;
     world.transactions =
         options.profile == PROFILE_TRANSACTIONS || world.backups || world.splits || world.ordered;
+    world.provoked = options.profile == PROFILE_PROVOKED;
     world.bft = options.profile == PROFILE_BFT;
     world.gateways = options.profile == PROFILE_GATEWAYS;
     world.catch_up = options.profile == PROFILE_CATCH_UP;
@@ -270,10 +276,11 @@ static bool is_counted(enum count count)
 #undef X
     };
     static const enum count_scope own[] = {
-        [PROFILE_CLUSTER] = COUNT_IN_CLUSTER, [PROFILE_TRANSACTIONS] = COUNT_IN_CLUSTER,
-        [PROFILE_BFT] = COUNT_IN_BFT,         [PROFILE_GATEWAYS] = COUNT_IN_GATEWAYS,
-        [PROFILE_BACKUPS] = COUNT_IN_BACKUPS, [PROFILE_CATCH_UP] = COUNT_IN_CATCH_UP,
-        [PROFILE_SPLITS] = COUNT_IN_SPLITS,   [PROFILE_ORDERED] = COUNT_IN_ORDERED};
+        [PROFILE_CLUSTER] = COUNT_IN_CLUSTER,  [PROFILE_TRANSACTIONS] = COUNT_IN_CLUSTER,
+        [PROFILE_BFT] = COUNT_IN_BFT,          [PROFILE_GATEWAYS] = COUNT_IN_GATEWAYS,
+        [PROFILE_BACKUPS] = COUNT_IN_BACKUPS,  [PROFILE_CATCH_UP] = COUNT_IN_CATCH_UP,
+        [PROFILE_SPLITS] = COUNT_IN_SPLITS,    [PROFILE_ORDERED] = COUNT_IN_ORDERED,
+        [PROFILE_PROVOKED] = COUNT_IN_PROVOKED};
     if (with_splits) {
         return scopes[count] == COUNT_IN_SPLITS || scopes[count] == COUNT_IN_WITH_SPLITS;
     }
@@ -408,15 +415,16 @@ int main(int argc, char **argv)
         {"counts", "print how often rare events happen; each must, if need be in more seeds",
          &prints_counts, NULL},
         {"slices", "let every node execute in slices of one entry", &slices_all, NULL},
-        {"with-splits", "let buckets move in parts, in any profile but bft", &with_splits, NULL},
+        {"with-splits", "let buckets move in parts, except in bft and provoked", &with_splits,
+         NULL},
         {"cpu-seconds", "how long kvsim-node-mutants searches each profile for a bug", NULL,
          take_cpu_seconds},
         {0}};
     static struct sim_syntax syntax = {NULL, profiles, bugs, BUG_COUNT, own};
     syntax.program = argv[0];
     options = sim_command_read(&syntax, argc, argv);
-    if (with_splits && options.profile == PROFILE_BFT) {
-        fputs("kvsim-node: a BFT service has no buckets to split; omit --with-splits\n", stderr);
+    if (with_splits && (options.profile == PROFILE_BFT || options.profile == PROFILE_PROVOKED)) {
+        fputs("kvsim-node: this profile has no buckets to split; omit --with-splits\n", stderr);
         return SIM_EXIT_USAGE;
     }
     options.trace = options.trace || world.tells_decisions;

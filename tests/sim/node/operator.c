@@ -11,6 +11,7 @@
 #include "tests/sim/node/network.h"
 #include "tests/sim/node/ordered.h"
 #include "tests/sim/node/procedures.h"
+#include "tests/sim/node/provoked.h"
 #include "tests/sim/node/record.h"
 #include "tests/sim/node/transactions.h"
 
@@ -567,6 +568,10 @@ int operator_run(void *unused)
     faults_begin();
     if (world.transactions) {
         world.ordered ? ordered_run() : transactions_run();
+        os_finish();
+    }
+    if (world.provoked) {
+        provoked_run();
         os_finish();
     }
     if (world.gateways) {

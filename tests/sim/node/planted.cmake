@@ -434,3 +434,15 @@ mutate(client/lib/watch/kv_ordered.c
 mutate(partition/kv/kv_places.c
   "if (lent != NULL) {"
   "if (lent != NULL && !PLANTED(OW12_FROM_STORE)) {")
+
+mutate(partition/kv/kv_read.c
+  "since = state->present ? state->version"
+  "since = PLANTED(STAMP_OF_DATE) && state->present && state->bond.end_ms != 0
+       ? (kv_timestamp){.clock = {state->bond.end_ms}} : state->present ? state->version")
+mutate(client/core/client_attempt.c
+  "!operation->changed && !client_is_in_doubt(operation);"
+  "!operation->changed &&
+   (!client_is_in_doubt(operation) || (PLANTED(BUNDLE_SPLIT_IN_DOUBT) && operation->bundled > 0));")
+mutate(client/core/client_confirmers.c
+  "*awaited = 0;"
+  "@OLD@ if (PLANTED(ONE_CONFIRMER_AWAITED)) { confirming->awaited = (struct wire_confirmers){0}; }")

@@ -158,11 +158,18 @@
     X(OW9_RANGE_LAST, "ow9_range_last", 200)                                                       \
     X(OW12_FROM_STORE, "ow12_from_store", 200)
 
+/* These are for the profile of provoked.h, in which almost every seed finds them. */
+#define PLANTED_PROVOKED_MAP(X)                                                                    \
+    X(STAMP_OF_DATE, "stamp_of_date", 4)                                                           \
+    X(FEED_WITHOUT_EXCEPTIONS, "feed_without_exceptions", 4)                                       \
+    X(BUNDLE_SPLIT_IN_DOUBT, "bundle_split_in_doubt", 4)                                           \
+    X(ONE_CONFIRMER_AWAITED, "one_confirmer_awaited", 4)
+
 enum planted {
     PLANTED_NONE,
 #define X(NAME, name, seeds) PLANTED_##NAME,
     PLANTED_MAP(X) PLANTED_TRANSACTIONS_MAP(X) PLANTED_BFT_MAP(X) PLANTED_GATEWAYS_MAP(X)
-        PLANTED_BACKUPS_MAP(X) PLANTED_SPLITS_MAP(X) PLANTED_ORDERED_MAP(X)
+        PLANTED_BACKUPS_MAP(X) PLANTED_SPLITS_MAP(X) PLANTED_ORDERED_MAP(X) PLANTED_PROVOKED_MAP(X)
 #undef X
             PLANTED_COUNT
 };

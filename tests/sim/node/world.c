@@ -13,6 +13,7 @@
 #include "tests/sim/node/bft.h"
 #include "tests/sim/node/network.h"
 #include "tests/sim/node/overload.h"
+#include "tests/sim/node/provoked.h"
 #include "tests/sim/node/record.h"
 #include "tests/sim/node/sizes.h"
 #include "tests/sim/node/splits.h"
@@ -289,5 +290,8 @@ void world_run(void)
     world.old_waits = !world.bft && !world.splits && !world.with_splits && !world.ordered &&
                       world.level_held == 0 && os_one_in(world.transactions ? 2 : 4);
     world.cold_one_in = os_one_in(3) ? (uint32_t)os_between(2, 8) : 0;
+    if (world.provoked) {
+        provoked_draw_world();
+    }
     os_run(&world.machines[0], begin, NULL);
 }

@@ -107,6 +107,7 @@ extern struct world {
     bool clocks_differ;      /* by so much that a client's writes need not keep their order */
     bool bft;                /* the profile of bft.h */
     bool gateways;           /* the profile of ../gate/run.h */
+    bool provoked;           /* the profile of provoked.h */
     bool catch_up;           /* the profile in which every task lets a node come back */
     enum world_need need;    /* end at once in a world that lacks this */
     const char *needed_task; /* end at once unless the operator plans this; may be NULL */

@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* provoked: the profile of that name. Every seed sets up situations that random faults hardly ever
+ * reach, and judges only what clients see. Each group has five voters, and partition 2 has nodes of
+ * its own. The counts of the profile show that the situations still arise. */
+#ifndef TESTS_SIM_NODE_PROVOKED_H
+#define TESTS_SIM_NODE_PROVOKED_H
+
+#include "tests/sim/node/world.h"
+
+/* Only FAR is in partition 2. Writers raise NEAR and FAR together, and LONE by itself. */
+enum provoked_key { PROVOKED_NEAR, PROVOKED_FAR, PROVOKED_LONE, PROVOKED_KEYS };
+
+/* All keys begin with this. A digit for their enum provoked_key follows. */
+#define PROVOKED_PREFIX "p"
+
+void provoked_draw_world(void);
+void provoked_run(void);
+
+/* Follow the keys, which must grow in steps of one, through a gateway's shared feed. */
+void provoked_check_feed(void);
+
+#endif
