@@ -30,6 +30,8 @@ static struct bft_host {
     struct os_process *counter;      /* NULL: it does not run */
     uint64_t counter_start_at;       /* not before */
     uint64_t counter_disk_errors;    /* before the counter's start */
+    uint64_t saved_index;            /* of the replica's newest checkpoint */
+    uint64_t damaged_index;          /* of the last checkpoint that the operator has damaged */
     bool lost_counter;               /* since the replica's start */
     struct counter_view released;    /* with the last attestation that has left the counter */
     struct kv_buffer copies[COPIES]; /* of the counter's file, before its last changes */
@@ -129,7 +131,14 @@ OS_WRAP(store_lmdb_open, enum status,
         return __real_store_lmdb_open(options, ret);
     }
     host->checkpoint = HOST_REBUILDING;
+    bft_host_of(host)->damaged_index = bft_host_of(host)->saved_index;
     return STATUS_CORRUPT;
+}
+
+OS_WRAP(replica_disk_turn, void, (struct replica * replica), (replica))
+{
+    __real_replica_disk_turn(replica);
+    bft_host_of(hosts_own())->saved_index = replica->saved.at.index;
 }
 
 OS_WRAP(replica_execute, void, (struct replica * replica, const struct bft_entry *entry),
@@ -164,7 +173,9 @@ static void check_recovered(const struct bft_host *bft, const struct bft *core)
         os_fail("counter", "%s serves with a counter that has forgotten an attestation",
                 os.self->name);
     }
-    if (bft_epoch_of(last.term) == epoch && bft_reach(core, last) == BFT_REACH_LACKING) {
+    /* The log need not have the entries that a damaged checkpoint covered [rule 13]. */
+    if (bft_epoch_of(last.term) == epoch && bft_reach(core, last) == BFT_REACH_LACKING &&
+        bft_descend(core, last, bft->damaged_index).index > bft->damaged_index) {
         os_fail("durable", "%s has attested entry %" PRIu64 ", which its log lacks", os.self->name,
                 last.index);
     }
