@@ -128,6 +128,10 @@ sim: everything ## SEEDS=2000 fresh seeds of the node and core simulators, ten t
 sim-cores: everything ## which planted bugs of the core simulator the node simulator finds; 15 minutes
 	@$(BUILD)/bin/kvsim-node-mutants --all-planted --first 1 --jobs $(JOBS) || test $$? = 1
 
+leads: everything ## store a good scenario for each planted bug of the node simulator, or for BUGS="a b"
+	@tests/sim/node/leads.sh $(BUILD)/bin/kvsim-node-planted 30 $(BUGS)
+.PHONY: leads
+
 sim-bft: everything ## 100,000 fresh seeds with Byzantine replicas, for each kind of service
 	@for kind in process machine; do $(BUILD)/bin/kvsim-bft --$$kind --seeds 100000 --jobs $(JOBS) || exit 1; done
 

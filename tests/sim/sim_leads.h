@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* sim_leads: the seeds that last found the rarer planted bugs. A search tries that seed first.
+/* sim_leads: the seeds that last found the rarer planted bugs of kvsim. A search tries that seed
+ * first. The leads of kvsim-node are in node/leads.inc.
  *
  * A change of the product or of a simulator can outdate a lead, which costs only time. The search
  * then prints how many seeds it needed, and with `--first 1 --jobs 1` that is the new lead. */

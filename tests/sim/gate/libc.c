@@ -54,7 +54,7 @@ OS_WRAP(mkostemp, int, (char *path, int flags), (path, flags))
 {
     const size_t letters = strlen("XXXXXX");
     (void)snprintf(path + strlen(path) - letters, letters + 1, "%06u",
-                   (unsigned)os_between(0, 999999) % 1000000);
+                   (unsigned)os_jitter(0, 999999) % 1000000);
     return open(path, flags | O_RDWR | O_CREAT | O_EXCL, 0600);
 }
 

@@ -205,7 +205,7 @@ static struct entry *draw_pending(struct ev_loop *loop)
     struct entry *chosen = NULL;
     uint64_t count = 0;
     for (struct entry *entry = loop->entries; entry < loop->entries + loop->count; entry++) {
-        if (entry->pending != 0 && os_one_in(++count)) {
+        if (entry->pending != 0 && os_jitter_one_in(++count)) {
             chosen = entry;
         }
     }
@@ -234,7 +234,7 @@ void loop_turn(struct ev_loop *loop)
         entry->pending = entry->kind == EV_PREPARE ? EV_PREPARE : 0;
     }
     call_pending(loop);
-    os_sleep(os_between(1, TURN_US_MAX));
+    os_sleep(os_jitter(1, TURN_US_MAX));
     await_event(loop);
     ev_now_update(loop);
     call_pending(loop);

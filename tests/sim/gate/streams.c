@@ -83,7 +83,7 @@ ssize_t gate_stream_receive(struct gate_stream *stream, void *bytes, size_t room
         return streams_find(stream->socket)->closed_by_client ? 0 : -1;
     }
     const size_t available = MIN(room, requests->size);
-    const size_t size = os_one_in(4) ? os_between(1, available) : available;
+    const size_t size = os_jitter_one_in(4) ? os_jitter(1, available) : available;
     memcpy(bytes, requests->data, size);
     requests->size -= size;
     memmove(requests->data, requests->data + size, requests->size);

@@ -53,7 +53,7 @@ static struct bft_host *bft_host_of(const struct host *host)
 OS_WRAP(randombytes_buf, void, (void *const ret, const size_t size), (ret, size))
 {
     for (size_t i = 0; i < size; i++) {
-        ((uint8_t *)ret)[i] = (uint8_t)os_between(0, UINT8_MAX);
+        ((uint8_t *)ret)[i] = (uint8_t)os_jitter(0, UINT8_MAX);
     }
 }
 

@@ -61,7 +61,7 @@ struct disk *disk_new(uint64_t sync_us)
 static void take_time(void)
 {
     if (!OS_METERED) {
-        os_sleep(os_between(1, CALL_US_MAX));
+        os_sleep(os_jitter(1, CALL_US_MAX));
     }
 }
 
@@ -339,7 +339,7 @@ int disk_sync(struct disk_file *file, size_t from, size_t to)
     const uint64_t until = disk->changes;
     const size_t size = to < file->size ? to : file->size;
     const bool fails = disk->fails_in > 0 && --disk->fails_in == 0;
-    const uint64_t us = os_between(disk->sync_us / 2, 2 * disk->sync_us + disk->slow_us);
+    const uint64_t us = os_jitter(disk->sync_us / 2, 2 * disk->sync_us + disk->slow_us);
     os_wake(&disk->moments[DISK_IN_SYNC], os.now + us / 2);
     if (file->is_directory || file->is_mapped) {
         os_wake(&disk->moments[DISK_IN_OTHER_SYNC], os.now + us / 2);
@@ -394,11 +394,11 @@ struct survivors {
 
 static struct survivors draw_survivors(size_t count)
 {
-    switch (os_between(0, 4)) {
+    switch (os_jitter(0, 4)) {
     case 0:
         return (struct survivors){count, false};
     case 1:
-        return (struct survivors){os_between(0, count), false};
+        return (struct survivors){os_jitter(0, count), false};
     case 2:
         return (struct survivors){0, true};
     default:
@@ -408,7 +408,7 @@ static struct survivors draw_survivors(size_t count)
 
 static bool survives(struct survivors survivors, size_t place)
 {
-    return place < survivors.first || (survivors.others && os_one_in(2));
+    return place < survivors.first || (survivors.others && os_jitter_one_in(2));
 }
 
 static void cut_file(struct disk_file *file)
@@ -422,7 +422,7 @@ static void cut_file(struct disk_file *file)
             memcpy(file->data + sectors[i - 1].offset, sectors[i - 1].bytes, SECTOR_BYTES);
         }
     }
-    file->size = os_one_in(2) ? file->size : file->durable_size;
+    file->size = os_jitter_one_in(2) ? file->size : file->durable_size;
     for (size_t i = 0; i < count; i++) {
         if (sectors[i].offset >= file->size) {
             memset(file->data + sectors[i].offset, 0, SECTOR_BYTES);

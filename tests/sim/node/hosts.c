@@ -65,7 +65,7 @@ OS_WRAP(node_close, void, (struct node * *node), (node))
 
 OS_WRAP(node_turn, bool, (struct node * node), (node))
 {
-    os_sleep(os_between(1, TURN_US_MAX));
+    os_sleep(os_jitter(1, TURN_US_MAX));
     for (uint32_t i = 0; i < node->member_count; i++) {
         const struct node_member *member = &node->members[i];
         if (node_is_suspended(member)) {

@@ -14,7 +14,6 @@
 #include "tests/sim/node/planted.h"
 #include "tests/sim/node/world.h"
 #include "tests/sim/sim_command.h"
-#include "tests/sim/sim_leads.h"
 #include "tests/sim/sim_mutants.h"
 
 /* One seed in so many runs twice, the second time with other garbage in fresh memory. */
@@ -29,6 +28,12 @@
 
 /* Ends a process that loops without waiting. A seed takes less than a second. */
 #define CPU_SECONDS_MAX 300
+
+/* A search tries so many schedules of a bug's lead, before it tries other scenarios. */
+#define LEAD_SCHEDULES 20
+
+/* A scenario is a good lead if at least half of so many further schedules find the bug. */
+#define RATED_SCHEDULES 4
 
 enum profile {
     PROFILE_CLUSTER,
@@ -150,19 +155,32 @@ static enum world_need need_of(uint32_t bug)
 #endif
 
 static struct sim_command options;
-static bool prints_counts, slices_all, with_splits;
+static bool prints_counts, slices_all, with_splits, ignores_leads, chooses_leads;
+static uint64_t first_schedule;
+static uint64_t share, shares = 1;
+static const char *wanted_checker; /* NULL: any checker may find a planted bug */
 
-/* For each profile of a bug that states no number of seeds. */
+/* For each profile of a bug that states no number of seeds, and for a better lead. */
 static uint64_t search_cpu_seconds = 5;
 
 struct job {
     pid_t pid; /* 0: it is free */
-    uint64_t seed;
-    bool repeats;
+    uint64_t seed, schedule;
+    bool rates, repeats;
     struct os_result result, first; /* of a seed that runs twice */
 };
 
+/* A series of runs, which differ in the scenario or in the schedule. */
+struct series {
+    uint64_t seed, schedule; /* of the first run */
+    uint64_t runs;
+    bool varies_schedule;
+    bool rates;            /* only count the violations, and repeat no run */
+    uint64_t until_cpu_ms; /* no run starts once cpu_ms_of_runs has reached this; 0: no limit */
+};
+
 struct totals {
+    uint64_t failed_seed; /* the last one */
     uint64_t seeds, violations, virtual_us, operations, faults, digest;
     uint64_t counts[COUNTS], seeds_with[COUNTS];
     struct sim_verdicts verdicts[SIM_JUDGES];
@@ -205,7 +223,7 @@ static void start(struct job *job)
     if (job->repeats && options.all_planted) {
         sim_planted = 0;
     }
-    kv_prng_init(&os.prng, job->seed);
+    os_seed(job->seed, job->schedule);
     os.result = &job->result;
     os.trace = options.trace ? stdout : NULL;
     world_run();
@@ -226,6 +244,17 @@ static void add_verdicts(struct sim_report *report, uint64_t seed, struct totals
     }
 }
 
+static void print_violation(const struct job *job, const struct sim_report *report)
+{
+    printf("seed %" PRIu64 ": VIOLATION of %s: %s\n  %s%s%s", job->seed, report->checker,
+           report->text, sim_command_replay(&options, job->seed).text,
+           slices_all ? " --slices" : "", with_splits ? " --with-splits" : "");
+    if (job->schedule != 0) {
+        printf(" --schedule %" PRIu64, job->schedule);
+    }
+    putchar('\n');
+}
+
 /* Returns false if the seed has to run again. */
 static bool judge(struct job *job, int ended, struct totals *totals)
 {
@@ -234,16 +263,23 @@ static bool judge(struct job *job, int ended, struct totals *totals)
         sim_report_fail(&result->report, "crash", "%s",
                         WIFSIGNALED(ended) ? strsignal(WTERMSIG(ended)) : "it has exited early");
     }
+    if (wanted_checker != NULL && !job->repeats && result->report.failed) {
+        result->report.failed = strcmp(result->report.checker, wanted_checker) == 0;
+    }
     /* A planted bug counts as found only by a seed that is clean without it. */
     const bool again = options.all_planted
                            ? result->report.failed
                            : !result->report.failed && job->seed % REPEAT_ONE_IN == 0;
-    if (again && !job->repeats && !options.trace) {
+    if (again && !job->repeats && !job->rates && !options.trace) {
         job->repeats = true;
         job->first = *result;
         return false;
     }
     if (job->repeats && options.all_planted) {
+        if (result->report.failed) {
+            printf("seed %" PRIu64 ", schedule %" PRIu64 " also fails without the bug: %s\n",
+                   job->seed, job->schedule, result->report.text);
+        }
         job->first.report.failed = !result->report.failed;
         result = &job->first;
     } else if (job->repeats && result->digest != job->first.digest) {
@@ -259,11 +295,11 @@ static bool judge(struct job *job, int ended, struct totals *totals)
         totals->counts[count] += result->counts[count];
         totals->seeds_with[count] += result->counts[count] > 0;
     }
-    if (result->report.failed && (totals->violations++ == 0 || !options.all_planted)) {
-        printf("seed %" PRIu64 ": VIOLATION of %s: %s\n  %s%s%s\n", job->seed,
-               result->report.checker, result->report.text,
-               sim_command_replay(&options, job->seed).text, slices_all ? " --slices" : "",
-               with_splits ? " --with-splits" : "");
+    if (result->report.failed) {
+        totals->failed_seed = job->seed;
+        if ((totals->violations++ == 0 || !options.all_planted) && !job->rates) {
+            print_violation(job, &result->report);
+        }
     }
     return true;
 }
@@ -321,17 +357,32 @@ static uint64_t cpu_ms_of_runs(void)
            (uint64_t)(usage.ru_utime.tv_usec + usage.ru_stime.tv_usec) / 1000;
 }
 
-/* No seed starts once cpu_ms_of_runs has reached `until_cpu_ms`. */
-static struct totals run_seeds(struct job *jobs, uint64_t first, uint64_t seeds,
-                               uint64_t until_cpu_ms)
+static uint64_t search_deadline_ms(void)
+{
+    return cpu_ms_of_runs() + search_cpu_seconds * 1000 + 1;
+}
+
+static struct series scenarios(uint64_t runs)
+{
+    return (struct series){.seed = options.first, .schedule = first_schedule, .runs = runs};
+}
+
+static struct series schedules(uint64_t seed, uint64_t runs)
+{
+    return (struct series){
+        .seed = seed, .schedule = first_schedule, .runs = runs, .varies_schedule = true};
+}
+
+static struct totals run_series(struct job *jobs, struct series series)
 {
     struct totals totals = {0};
     uint64_t started = 0;
     uint64_t running = 0;
     for (;;) {
-        const uint64_t wanted = lacks_a_count(&totals) ? COUNTS_SEEDS_FACTOR * seeds : seeds;
-        const bool more = started < wanted && cpu_ms_of_runs() < until_cpu_ms &&
-                          (!options.all_planted || totals.violations == 0);
+        const uint64_t wanted = series.runs * (lacks_a_count(&totals) ? COUNTS_SEEDS_FACTOR : 1);
+        const bool more = started < wanted &&
+                          (series.until_cpu_ms == 0 || cpu_ms_of_runs() < series.until_cpu_ms) &&
+                          (!options.all_planted || series.rates || totals.violations == 0);
         struct job *job = jobs;
         int ended = 0;
         if (!more && running == 0) {
@@ -342,7 +393,11 @@ static struct totals run_seeds(struct job *jobs, uint64_t first, uint64_t seeds,
             job++;
         }
         if (pid == 0) {
-            *job = (struct job){.seed = first + started++};
+            *job =
+                (struct job){.seed = series.seed + (series.varies_schedule ? 0 : started),
+                             .schedule = series.schedule + (series.varies_schedule ? started : 0),
+                             .rates = series.rates};
+            started++;
             running++;
         }
         if (pid == 0 || !judge(job, ended, &totals)) {
@@ -354,19 +409,73 @@ static struct totals run_seeds(struct job *jobs, uint64_t first, uint64_t seeds,
     }
 }
 
-/* A bug that needs more seeds than stated is an error, too: the simulator has become weaker. */
-static bool find_within_seeds(struct job *jobs, const struct sim_bug *bug)
+/* Returns 0 if the bug has no lead among the seeds within which it must be found. */
+static uint64_t lead_of(const struct sim_bug *bug)
 {
-    const uint64_t lead = sim_lead_of(bug->name);
-    const bool has_lead = lead >= options.first && lead - options.first < bug->seeds;
-    if (has_lead && run_seeds(jobs, lead, 1, UINT64_MAX).violations > 0) {
-        printf("%s: found by its lead\n", bug->name);
-        return true;
+    static const struct {
+        const char *bug;
+        uint64_t seed;
+    } leads[] = {
+#include "tests/sim/node/leads.inc"
+    };
+    for (size_t i = 0; i < sizeof leads / sizeof leads[0] && !ignores_leads; i++) {
+        if (strcmp(leads[i].bug, bug->name) == 0 && leads[i].seed - options.first < bug->seeds) {
+            return leads[i].seed;
+        }
     }
-    const struct totals totals = run_seeds(jobs, options.first, bug->seeds, UINT64_MAX);
-    printf("%s: %s %" PRIu64 " seeds\n", bug->name,
-           totals.violations > 0 ? "found within" : "NOT FOUND in", totals.seeds);
+    return 0;
+}
+
+/* Returns true and a scenario that shows the bug. A bug that needs more seeds than stated is an
+ * error, too: the simulator has become weaker. */
+static bool find_within_seeds(struct job *jobs, const struct sim_bug *bug, uint64_t *ret_seed)
+{
+    const uint64_t lead = lead_of(bug);
+    struct totals totals = run_series(jobs, schedules(lead, lead != 0 ? LEAD_SCHEDULES : 0));
+    if (totals.violations > 0) {
+        printf("%s: found by its lead within %" PRIu64 " schedules\n", bug->name, totals.seeds);
+    } else {
+        totals = run_series(jobs, scenarios(bug->seeds));
+        printf("%s: %s %" PRIu64 " seeds\n", bug->name,
+               totals.violations > 0 ? "found within" : "NOT FOUND in", totals.seeds);
+    }
+    if (totals.violations > 0) {
+        *ret_seed = totals.failed_seed;
+    }
     return totals.violations > 0;
+}
+
+/* The first schedule is left out, because the scenario was picked for its success there. */
+static uint64_t rate(struct job *jobs, uint64_t seed)
+{
+    struct series series = schedules(seed, RATED_SCHEDULES);
+    series.schedule++;
+    series.rates = true;
+    return run_series(jobs, series).violations;
+}
+
+/* Prints a row of leads.inc: the first good scenario from `seed` on, or the best that is found. */
+static void choose_lead(struct job *jobs, const struct sim_bug *bug, uint64_t seed)
+{
+    uint64_t best = seed;
+    uint64_t best_hits = rate(jobs, seed);
+    struct series rest = {.schedule = first_schedule, .until_cpu_ms = search_deadline_ms()};
+    while (2 * best_hits < RATED_SCHEDULES) {
+        rest.seed = seed + 1;
+        rest.runs = options.first + bug->seeds - rest.seed;
+        const struct totals totals = run_series(jobs, rest);
+        if (totals.violations == 0) {
+            break;
+        }
+        seed = totals.failed_seed;
+        const uint64_t hits = rate(jobs, seed);
+        if (hits > best_hits) {
+            best = seed;
+            best_hits = hits;
+        }
+    }
+    printf("{\"%s\", %" PRIu64 "}, /* %" PRIu64 " of %d */\n", bug->name, best, best_hits,
+           RATED_SCHEDULES);
 }
 
 static bool find_within_time(struct job *jobs, const struct sim_bug *bug)
@@ -377,8 +486,9 @@ static bool find_within_time(struct job *jobs, const struct sim_bug *bug)
          options.profile++) {
         const bool has_no_calls = options.profile == PROFILE_TRANSACTIONS;
         if (!has_no_calls || need_of(sim_planted) != WORLD_NEEDS_PROCEDURES) {
-            const uint64_t until_ms = cpu_ms_of_runs() + search_cpu_seconds * 1000;
-            found = run_seeds(jobs, options.first, UINT32_MAX, until_ms).violations > 0;
+            struct series series = scenarios(UINT32_MAX);
+            series.until_cpu_ms = search_deadline_ms();
+            found = run_series(jobs, series).violations > 0;
         }
     }
     printf("%s: %s %" PRIu64 " ms of CPU time\n", bug->name,
@@ -388,15 +498,23 @@ static bool find_within_time(struct job *jobs, const struct sim_bug *bug)
 
 static int find_all_planted(struct job *jobs)
 {
+    const uint32_t only = sim_planted;
     int status = EXIT_SUCCESS;
     for (sim_planted = 1; sim_planted < options.syntax->bug_count; sim_planted++) {
         const struct sim_bug *bug = &bugs[sim_planted];
         const bool too_rare = options.seeds > 0 && bug->seeds > options.seeds;
-        bool found = true;
+        if ((only != 0 && sim_planted != only) || sim_planted % shares != share) {
+            continue;
+        }
+        bool found = only == 0;
         if (bug->name != NULL && bug->seeds == 0) {
             found = find_within_time(jobs, bug);
         } else if (bug->name != NULL && bug->profile == options.profile && !too_rare) {
-            found = find_within_seeds(jobs, bug);
+            uint64_t seed = 0;
+            found = find_within_seeds(jobs, bug, &seed);
+            if (found && chooses_leads) {
+                choose_lead(jobs, bug, seed);
+            }
         }
         status = found ? status : SIM_EXIT_VIOLATION;
     }
@@ -408,6 +526,24 @@ static bool take_cpu_seconds(const char *text)
     return sim_command_number(text, &search_cpu_seconds) && search_cpu_seconds <= UINT32_MAX;
 }
 
+static bool take_schedule(const char *text)
+{
+    return sim_command_number(text, &first_schedule);
+}
+
+static bool take_share(const char *text)
+{
+    char *end = NULL;
+    share = strtoull(text, &end, 10);
+    return end != text && *end == '/' && sim_command_number(end + 1, &shares) && share < shares;
+}
+
+static bool take_checker(const char *name)
+{
+    wanted_checker = name;
+    return true;
+}
+
 int main(int argc, char **argv)
 {
     static const struct sim_option own[] = {
@@ -417,14 +553,28 @@ int main(int argc, char **argv)
         {"slices", "let every node execute in slices of one entry", &slices_all, NULL},
         {"with-splits", "let buckets move in parts, except in bft and provoked", &with_splits,
          NULL},
-        {"cpu-seconds", "how long kvsim-node-mutants searches each profile for a bug", NULL,
-         take_cpu_seconds},
+        {"schedule", "N: run a seed's scenario with other delays; the default is 0", NULL,
+         take_schedule},
+        {"no-leads", "with --all-planted, search unaided", &ignores_leads, NULL},
+        {"choose-leads", "with --all-planted, print the best scenario for each bug", &chooses_leads,
+         NULL},
+        {"share", "I/N: with --all-planted, take every Nth bug; I is below N", NULL, take_share},
+        {"checker", "NAME: with --all-planted, count only what this check finds", NULL,
+         take_checker},
+        {"cpu-seconds", "how long to search for a better lead, or a profile for a bug of the cores",
+         NULL, take_cpu_seconds},
         {0}};
     static struct sim_syntax syntax = {NULL, profiles, bugs, BUG_COUNT, own};
     syntax.program = argv[0];
     options = sim_command_read(&syntax, argc, argv);
     if (with_splits && (options.profile == PROFILE_BFT || options.profile == PROFILE_PROVOKED)) {
         fputs("kvsim-node: this profile has no buckets to split; omit --with-splits\n", stderr);
+        return SIM_EXIT_USAGE;
+    }
+    if (!options.all_planted &&
+        (ignores_leads || chooses_leads || shares > 1 || wanted_checker != NULL)) {
+        fputs("kvsim-node: --no-leads, --choose-leads, --share and --checker need --all-planted\n",
+              stderr);
         return SIM_EXIT_USAGE;
     }
     options.trace = options.trace || world.tells_decisions;
@@ -437,8 +587,7 @@ int main(int argc, char **argv)
     if (options.all_planted) {
         return find_all_planted(jobs);
     }
-    const struct totals totals =
-        run_seeds(jobs, options.first, options.seeds > 0 ? options.seeds : 1, UINT64_MAX);
+    const struct totals totals = run_series(jobs, scenarios(options.seeds > 0 ? options.seeds : 1));
     if (prints_counts) {
         print_counts(&totals);
     }

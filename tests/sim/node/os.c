@@ -25,6 +25,9 @@
 #define VIRTUAL_US_MAX (3600 * OS_SECOND)
 #define SWITCHES_MAX   (OS_METERED ? 2000000000 : 20000000)
 
+/* A run draws at some hundred pairs of a process name and a site. */
+#define STREAMS_MAX 4096
+
 /* From being woken to running. */
 #define WAKE_US_MAX (OS_METERED ? 20 : 60)
 
@@ -123,19 +126,58 @@ void os_trace(const char *format, ...)
 
 /* ---- Chance ---- */
 
-uint64_t os_between(uint64_t low, uint64_t high)
+static struct {
+    uint64_t scenario;
+    uint32_t count;
+    struct {
+        uint64_t name; /* a hash; 0: the slot is free */
+        struct kv_prng prng;
+    } slots[2 * STREAMS_MAX];
+} streams;
+
+void os_seed(uint64_t scenario, uint64_t schedule)
+{
+    streams.scenario = scenario;
+    kv_prng_init(&os.prng, XXH3_64bits_withSeed(&schedule, sizeof schedule, scenario));
+}
+
+struct kv_prng *os_stream(const char *function, const char *arguments)
+{
+    if (OS_METERED) {
+        return &os.prng;
+    }
+    const char *const parts[] = {os.self != NULL ? os.self->name : "", function, arguments};
+    uint64_t name = streams.scenario;
+    for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
+        name = XXH64(parts[i], strlen(parts[i]), name);
+    }
+    const size_t slot_count = sizeof streams.slots / sizeof streams.slots[0];
+    size_t at = name % slot_count;
+    while (streams.slots[at].name != name && streams.slots[at].name != 0) {
+        at = (at + 1) % slot_count;
+    }
+    if (streams.slots[at].name == 0) {
+        KV_ASSERT(streams.count < STREAMS_MAX);
+        streams.count++;
+        streams.slots[at].name = name;
+        kv_prng_init(&streams.slots[at].prng, name);
+    }
+    return &streams.slots[at].prng;
+}
+
+uint64_t os_spread_from(struct kv_prng *stream, uint64_t low, uint64_t high)
+{
+    const uint64_t doublings = (uint64_t)(63 - __builtin_clzll(high / low));
+    const uint64_t from = low << kv_prng_between(stream, 0, doublings);
+    return kv_prng_between(stream, from, 2 * from < high ? 2 * from : high);
+}
+
+uint64_t os_jitter(uint64_t low, uint64_t high)
 {
     return kv_prng_between(&os.prng, low, high);
 }
 
-uint64_t os_spread(uint64_t low, uint64_t high)
-{
-    const uint64_t doublings = (uint64_t)(63 - __builtin_clzll(high / low));
-    const uint64_t from = low << os_between(0, doublings);
-    return os_between(from, 2 * from < high ? 2 * from : high);
-}
-
-bool os_one_in(uint64_t times)
+bool os_jitter_one_in(uint64_t times)
 {
     return kv_prng_below(&os.prng, times) == 0;
 }
@@ -231,7 +273,7 @@ static struct os_fiber *new_fiber(struct os_process *process, void *(*run)(void 
     struct os_fiber *fiber = kv_alloc(sizeof *fiber);
     KV_ASSERT(fibers.count < FIBERS_MAX);
     *fiber = (struct os_fiber){.process = process,
-                               .due = os.now + os_between(1, WAKE_US_MAX),
+                               .due = os.now + os_jitter(1, WAKE_US_MAX),
                                .run = run,
                                .context = context,
                                .stack = new_stack()};
@@ -293,7 +335,7 @@ void os_wake(const void *channel, uint64_t at)
     for (uint32_t i = 0; i < fibers.count; i++) {
         struct os_fiber *fiber = fibers.alive[i];
         if (fiber->channel == channel && at < fiber->due) {
-            const uint64_t due = at + os_between(1, WAKE_US_MAX);
+            const uint64_t due = at + os_jitter(1, WAKE_US_MAX);
             fiber->due = due < fiber->due ? due : fiber->due;
             fiber->woken = true;
         }

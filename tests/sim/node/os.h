@@ -74,7 +74,7 @@ struct os_result {
 
 extern struct os {
     uint64_t now;
-    struct kv_prng prng;
+    struct kv_prng prng;     /* the schedule */
     struct os_process *self; /* whose fiber runs; NULL outside of a run */
     bool forked;             /* this is a real child of a fiber, which only reads files */
     FILE *trace;             /* NULL: none */
@@ -97,10 +97,24 @@ void os_say(const char *format, ...) __attribute__((format(printf, 1, 2)));
 void os_trace(const char *format, ...) __attribute__((format(printf, 1, 2)));
 void os_digest(const void *data, size_t size);
 
-/* Uniform in [low, high]; spread evenly over the orders of magnitude; true once in `times`. */
-uint64_t os_between(uint64_t low, uint64_t high);
-uint64_t os_spread(uint64_t low, uint64_t high);
-bool os_one_in(uint64_t times);
+/* The scenario decides what happens: the cluster, the faults, and what clients and operator do.
+ * Each process name has a stream of its own for each site, so a draw moves no other site's draws.
+ * A site is named by its function and its arguments' text, which outlast most edits of a file.
+ *
+ * Uniform in [low, high]; spread evenly over the orders of magnitude; true once in `times`. */
+#define os_between(low, high) kv_prng_between(os_stream(__func__, #low "," #high), low, high)
+#define os_spread(low, high)  os_spread_from(os_stream(__func__, #low "," #high), low, high)
+#define os_one_in(times)      (kv_prng_below(os_stream(__func__, #times), times) == 0)
+struct kv_prng *os_stream(const char *function, const char *arguments);
+uint64_t os_spread_from(struct kv_prng *stream, uint64_t low, uint64_t high);
+
+/* The schedule decides the rest: wake-ups, the disk, the network and the product's random bytes.
+ * One more message changes all later draws. Uniform in [low, high]; true once in `times`. */
+uint64_t os_jitter(uint64_t low, uint64_t high);
+bool os_jitter_one_in(uint64_t times);
+
+/* Call this before the first draw. With OS_METERED, seed os.prng instead: it serves all draws. */
+void os_seed(uint64_t scenario, uint64_t schedule);
 
 /* A process begins to run when its creator next waits. os_exec splits `line` at spaces. */
 struct os_process *os_spawn(struct os_machine *machine, const char *name, int (*run)(void *context),

@@ -93,8 +93,8 @@ OS_WRAP(pthread_mutex_trylock, int, (pthread_mutex_t * mutex), (mutex))
 
 OS_WRAP(pthread_mutex_lock, int, (pthread_mutex_t * mutex), (mutex))
 {
-    if (!OS_METERED && os_one_in(PREEMPT_ONE_IN)) {
-        os_sleep(os_between(1, PREEMPT_US_MAX));
+    if (!OS_METERED && os_jitter_one_in(PREEMPT_ONE_IN)) {
+        os_sleep(os_jitter(1, PREEMPT_US_MAX));
     }
     while (pthread_mutex_trylock(mutex) != 0) {
         ((uint8_t *)mutex)[WANTED] = true;

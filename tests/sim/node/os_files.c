@@ -472,7 +472,7 @@ OS_WRAP(mkdtemp, char *, (char *path), (path))
 {
     const size_t letters = strlen("XXXXXX");
     (void)snprintf(path + strlen(path) - letters, letters + 1, "%06u",
-                   (unsigned)os_between(0, 999999) % 1000000);
+                   (unsigned)os_jitter(0, 999999) % 1000000);
     return mkdir(path, 0700) == 0 ? path : NULL;
 }
 
@@ -523,7 +523,7 @@ OS_WRAP(readdir, struct dirent *, (DIR * directory), (directory))
     if (listing->count == 0) {
         return NULL;
     }
-    struct disk_name *name = &listing->names[os_between(0, --listing->count)];
+    struct disk_name *name = &listing->names[os_jitter(0, --listing->count)];
     memcpy(listing->entry.d_name, name->text, sizeof name->text);
     *name = listing->names[listing->count];
     return &listing->entry;

@@ -51,7 +51,7 @@ OS_WRAP(store_lmdb_view_new, enum status, (struct store_lmdb * lmdb, struct stor
 OS_WRAP(file_pages_missing, const void *, (const void *at, size_t bytes), (at, bytes))
 {
     (void)bytes;
-    if (world.cold_one_in == 0 || !os_one_in(world.cold_one_in)) {
+    if (world.cold_one_in == 0 || !os_jitter_one_in(world.cold_one_in)) {
         return NULL;
     }
     os_count(COUNT_MISSING_PAGES);
@@ -61,7 +61,7 @@ OS_WRAP(file_pages_missing, const void *, (const void *at, size_t bytes), (at, b
 OS_WRAP(file_page_wait, void, (const void *at), (at))
 {
     (void)at;
-    os_sleep(os_between(1, PAGE_US_MAX));
+    os_sleep(os_jitter(1, PAGE_US_MAX));
 }
 
 /* ---- Missing checkpoints ---- */

@@ -123,7 +123,8 @@ static void end(struct serial_operation *operation, kv_status status)
 
 static void think(uint64_t times)
 {
-    os_sleep((run.writes_alone ? os_between : os_spread)(1, times * run.think_us));
+    const uint64_t us_max = times * run.think_us;
+    os_sleep(run.writes_alone ? os_between(1, us_max) : os_spread(1, us_max));
 }
 
 /* ---- Reads of a snapshot or a transaction ---- */

@@ -144,7 +144,7 @@ struct world_text world_zone(const struct host *host);
 void world_certify(const struct os_machine *machine, uint16_t node, const char *user);
 void world_identify(struct os_process *process);
 
-/* Draw the world from os.prng, and run it. */
+/* Draw the world from the scenario, and run it. */
 _Noreturn void world_run(void);
 
 /* ---- hosts.c ---- */
