@@ -18,7 +18,7 @@ demo: all ## a real 3-node cluster: commands over partitions, a YCSB load, a nod
 	@docs/examples/demo.sh $(BUILD)/bin
 
 # Some shells leave the tilde of PREFIX=~/kv to make.
-INSTALL_PREFIX = $(patsubst ~,$$HOME,$(patsubst ~/%,$$HOME/%,$(or $(PREFIX),/usr/local)))
+INSTALL_PREFIX = $(if $(filter ~ ~/%,$(firstword $(PREFIX))),$(patsubst ~%,$$HOME%,$(PREFIX)),$(or $(PREFIX),/usr/local))
 
 install: ## install programs, library, manual and units into PREFIX=/usr/local
 	@cmake/install-dependencies.sh --programs

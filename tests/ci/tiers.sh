@@ -20,13 +20,13 @@ names() { "$@" | grep -v '@loaded$' | sort -u; }
 ctest --test-dir build -N | sed -n 's/^ *Test *#[0-9]*: //p' | sort >all
 names make -s test >quick
 names .ci/run >gate
-names make -s soak >soak
+names make -s soak >pieces
 expect 0 grep -x system.survive_kills quick
 expect 0 grep -x ci.tiers gate
 same "what CI lacks of make test" "" "$(comm -23 quick gate)"
 same "the linters that CI lacks" "" "$(grep '^tidy' all | comm -23 - gate)"
 expect 0 grep -x "$(grep '^compat.rolling_' all | sort -V | tail -n 1)" gate
-same "tests that no tier runs" "" "$(sort -u gate soak | comm -23 all -)"
+same "tests that no tier runs" "" "$(sort -u gate pieces | comm -23 all -)"
 same "make release-check" "$(cat all)" "$(names make -s release-check)"
 git init -q 2>/dev/null
 git -c user.name=test -c user.email=test@example.com -c commit.gpgsign=false commit -q --allow-empty -m change
@@ -36,5 +36,5 @@ say "the targets of earlier versions"
 same "make check" "$(cat quick)" "$(names make -s check)"
 same "ALSO=slow" "$(cat gate)" "$(names make -s test ALSO="slow share-3" 2>/dev/null)"
 same "make test-slow" "$(comm -13 quick gate)" "$(names make -s test-slow)"
-same "make test-long" "$(cat soak)" "$(names make -s test-long)"
+same "make test-long" "$(cat pieces)" "$(names make -s test-long)"
 done_

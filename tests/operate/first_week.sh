@@ -24,7 +24,7 @@ KV_OWN_NETWORK=1 . "$here/../system/lib.sh"
 . "$here/manual.sh"
 trap '[ "$failures" = 0 ] || tail -n 20 "$work"/db?/root/var/log/kv*' EXIT
 export no_proxy='*'
-mount -t tmpfs tmpfs "$work" && cd "$work" || skip "it cannot mount file systems here"
+{ mount -t tmpfs tmpfs "$work" && cd "$work"; } || skip "it cannot mount file systems here"
 
 ssh() { nsenter --net="$work/$1/net" chroot "$work/$1/root" env -i PATH=/usr/local/bin:/usr/bin:/usr/sbin:/bin:/sbin sh -ec "cd /root; ${*:2}"; }
 scp() { local to="${*: -1}"; cp "${@:1:$#-1}" "$work/${to/://root}"; }
@@ -34,7 +34,7 @@ make_host() {
     local host="db$1"
     mkdir -p "$host"/{root,upper,scratch} && touch "$host/net" && unshare --net="$host/net" true &&
         mount -t overlay -o "lowerdir=$base,upperdir=$work/$host/upper,workdir=$work/$host/scratch" overlay "$host/root" &&
-        mount --rbind /dev "$host/root/dev" && mount -t proc proc "$host/root/proc" || skip "it cannot mount file systems here"
+        { mount --rbind /dev "$host/root/dev" && mount -t proc proc "$host/root/proc"; } || skip "it cannot mount file systems here"
     ip link add "$host" up master lan type veth peer eth0 netns "$work/$host/net"
     nsenter --net="$host/net" sh -c "ip link set lo up; ip link set eth0 up; ip address add 192.0.2.$1/24 dev eth0"
     # What this machine has of kv and of mirrors is not the host's.

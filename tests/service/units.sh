@@ -4,13 +4,13 @@
 export PATH="$PATH:/usr/sbin:/sbin"
 sshd="${SSHD:-/usr/sbin/sshd}"
 if [ $$ != 1 ]; then
-    [ -x "$sshd" ] && command -v systemd-analyze >/dev/null && unshare -nmpf --mount-proc true || { echo "skipped: it needs root, sshd and systemd"; exit 77; }
+    { [ -x "$sshd" ] && command -v systemd-analyze >/dev/null && unshare -nmpf --mount-proc true; } || { echo "skipped: it needs root, sshd and systemd"; exit 77; }
     exec unshare -nmpf --kill-child --mount-proc bash "$0"
 fi
 KV_OWN_NETWORK=1 . "$(dirname "$0")/../system/lib.sh"
 for directory in /run /var/lib /var/log; do mount -t tmpfs -o mode=755 none $directory || skip "it cannot mount file systems here"; done
 mkdir -p /run/{etc,scratch,sshd,systemd/system}
-mount -t overlay -o lowerdir=/etc,upperdir=/run/etc,workdir=/run/scratch none /etc && cd "$work" || skip "it cannot mount file systems here"
+{ mount -t overlay -o lowerdir=/etc,upperdir=/run/etc,workdir=/run/scratch none /etc && cd "$work"; } || skip "it cannot mount file systems here"
 ip link set lo up
 
 cat >systemctl <<'END'

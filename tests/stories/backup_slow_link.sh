@@ -2,7 +2,7 @@
 # A backup over a link on which one chunk takes seconds succeeds, and receives each chunk once.
 # shellcheck source=tests/system/lib.sh
 . "$(dirname "$0")/../system/lib.sh"
-[ -n "${KV_OWN_NETWORK:-}" ] && [ -w /dev/net/tun ] || skip "it needs /dev/net/tun and a network of its own"
+{ [ -n "${KV_OWN_NETWORK:-}" ] && [ -w /dev/net/tun ]; } || skip "it needs /dev/net/tun and a network of its own"
 PATH="$PATH:/usr/sbin:/sbin"
 
 start --nodes 1 --partitions 1

@@ -6,7 +6,7 @@ ip -6 address show lo | grep -q ::1 || six=127.0.0.2
 hosts() { printf '127.0.0.1 localhost\n%s two\n%s three\n' "$six" "$1" >"$work/hosts"; }
 hosts 127.0.0.3
 echo 'hosts: files' >"$work/nsswitch"
-mount --bind "$work/hosts" /etc/hosts && mount --bind "$work/nsswitch" /etc/nsswitch.conf || skip "it cannot mount file systems here"
+{ mount --bind "$work/hosts" /etc/hosts && mount --bind "$work/nsswitch" /etc/nsswitch.conf; } || skip "it cannot mount file systems here"
 mkdir "$KV_CLUSTER"
 file="$KV_CLUSTER/cluster.yaml"
 cat >"$file" <<EOF

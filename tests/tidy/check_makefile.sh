@@ -21,5 +21,10 @@ for old in calls catch-up compare elastic regions scaling scaling-curves service
 done
 same_commands sim-sealed sim-bft
 
+# The last argument that `make install` passes to CMake.
+prefix_of() { bash -c 'cmake() { echo "${!#}"; }; '"$(make -n install PREFIX="$1" | grep -e --prefix)"; }
+[ "$(prefix_of "/opt/Ann's  kv")" = "/opt/Ann's  kv" ] || complain "make install splits a PREFIX with spaces"
+[ "$(prefix_of \~/kv)" = "$HOME/kv" ] || complain "make install does not expand the tilde of PREFIX"
+
 [ "$status" = 0 ] && echo "check_makefile: ok"
 exit "$status"
