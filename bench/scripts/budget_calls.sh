@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# System calls, syncs and messages of one client's operation on three real nodes, all four processes together, counted by strace. A figure
-# is the lowest decile over the operations: a call that every operation makes shows in it, while the calls of timers do not, although a slow
-# machine has them in most operations. Prints a table; with --check fails if a figure is more
-# than a twentieth above that of BUDGET.md.
+# budget_calls.sh [BIN [--check]]: system calls, syncs and messages of one client's operation on
+# three real nodes, all four processes together, counted by strace. Prints the lowest decile over
+# the operations: a call that every operation makes shows in it, while the calls of timers do not.
+# --check fails if that decile is above the figure in BUDGET.md, or the upper quartile is below it.
 set -euo pipefail
 here="$(cd "$(dirname "$0")" && pwd)"
 bin="$(realpath "${1:-$here/../../build/bin}")" check="${2:-}"
@@ -16,30 +16,54 @@ kvctl cluster start --nodes 3 --partitions 1 >/dev/null
 kvbench run -w put -n 100 --load-only >/dev/null 2>&1
 nodes="$(cat "$KV_CLUSTER"/node-*/pid | paste -sd ,)"
 
-decile() { cut -d ' ' -f "$1" "$work/counts" | sort -n | awk '{ at[NR] = $1 } END { if (NR < 500) exit 1; print at[int(NR / 10)] }'; }
+# percentile COLUMN PERCENT
+percentile() {
+    cut -d ' ' -f "$1" "$work/counts" | sort -n |
+        awk -v percent="$2" '{ at[NR] = $1 } END { print at[int(NR * percent / 100)] }'
+}
 
-printf '| operation | system calls | syncs | frames | messages |\n|---|---|---|---|---|\n'
+columns=(operation "system calls" syncs frames messages "calls that neither wait nor receive")
+printf '| %s ' "${columns[@]}"
+printf '|\n|---|---|---|---|---|---|\n'
+misses=()
 for operation in put get; do
     # The tracer would stay with the nodes: its command ends it.
     strace -qq -I 1 -f -xx -s 8 -o "$work/trace" -p "$nodes" sh -c \
         "kvbench run -w $operation -n 100 --no-load --clients 1 --operations 1000 >/dev/null; kill \$PPID" &
     wait $! 2>/dev/null || true
     grep -q "^${nodes%%,*} " "$work/trace" || exit 77 # it may not attach here
-    # An operation begins with a frame of the client. The seventh byte of a frame counts its messages.
+    # An operation begins with the client's first frame after an answer; a get sends two.
+    # The seventh byte of a frame counts its messages.
     awk -v nodes=",$nodes," '
-        $2 ~ /^sendmsg/ && !index(nodes, "," $1 ",") { print calls + 0, syncs + 0, frames + 0, messages + 0; calls = syncs = frames = messages = 0 }
-        $2 ~ /^[a-z]/ { calls++ }
+        { is_client = !index(nodes, "," $1 ",") }
+        is_client && $2 ~ /^recv/ { answered = 1 }
+        is_client && $2 ~ /^sendmsg/ && answered {
+            print calls + 0, syncs + 0, frames + 0, messages + 0, active + 0
+            answered = calls = syncs = frames = messages = active = 0
+        }
+        $2 ~ /^[a-z]/ { calls++; active += $2 !~ /^(recv|epoll_p?wait)/ }
         $2 ~ /^f(data)?sync/ { syncs++ }
         $2 ~ /^sendmsg/ && (at = index($0, "\\x4b\\x56\\x46\\x31")) { frames++; messages += index("123456789abcdef", substr($0, at + 27, 1)) }
     ' "$work/trace" >"$work/counts"
+    if (($(wc -l <"$work/counts") < 900)); then
+        echo "the trace shows fewer than 900 of the 1000 ${operation}s" >&2
+        exit 1
+    fi
+    read -ra budget < <(grep -E "^\| $operation( \| [0-9]+){5} \|$" "$here/../BUDGET.md" | tr -d '|')
     row="| $operation |"
-    for column in 1 2 3 4; do row+=" $(decile $column) |"; done
-    echo "$row" | tee -a "$work/found"
+    for column in 1 2 3 4 5; do
+        low="$(percentile "$column" 10)" high="$(percentile "$column" 75)"
+        slack=$((column == 1)) # frames that arrive together share a wake-up
+        row+=" $low |"
+        if ((low > budget[column] + slack || high < budget[column] - slack)); then
+            misses+=("$operation: $low to $high ${columns[column]}, the budget is ${budget[column]}")
+        fi
+    done
+    echo "$row"
 done
 [ "$check" = --check ] || exit 0
-
-grep -E '^\| (put|get)( \| [0-9]+){4} \|$' "$here/../BUDGET.md" | paste - "$work/found" | tr -d '|' | awk '
-    NF != 10 { bad = 1 }
-    { for (i = 2; i <= 5; i++) if ($(i + 5) > $i * 1.05) { print $1 ": " $(i + 5) " in column " i ", the budget is " $i; bad = 1 } }
-    END { exit bad }'
+if ((${#misses[@]} > 0)); then
+    printf '%s\n' "${misses[@]}"
+    exit 1
+fi
 echo "within the budget"

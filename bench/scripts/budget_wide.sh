@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # budget_wide.sh [BIN]: instructions that ordering and execution take for one MPUT on several
 # partitions, at all replicas together, counted by callgrind in the simulator. Fails if a figure is
-# more than a tenth above the one here.
+# more than 3 % above or below the one here.
 set -euo pipefail
 bin="$(realpath "${1:-$(dirname "$0")/../../build/bin}")"
 work="$(mktemp -d "${TMPDIR:-/tmp}/kv-budget-XXXXXX")"
@@ -16,9 +16,9 @@ while read -r partitions budget; do
     total="$(sed -n 's/^totals: //p' "$work/counts")"
     found=$((total * 3 * partitions / deliveries))
     echo "$partitions partitions: $found instructions, the budget is $budget"
-    [ "$found" -le $((budget + budget / 10)) ] || status=1
+    ((found * 100 <= budget * 103 && found * 100 >= budget * 97)) || status=1
 done <<'END'
-2 157000
-8 1080000
+2 143400
+8 959100
 END
 exit $status
