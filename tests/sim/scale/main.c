@@ -11,6 +11,7 @@
 #include "oracle/kvd/kvd.h"
 #include "tests/sim/node/disk.h"
 #include "tests/sim/node/network.h"
+#include "tests/sim/node/procedures.h"
 #include "tests/sim/scale/scale.h"
 
 #define REPLICAS 3
@@ -127,10 +128,12 @@ static int operate(void *unused)
     for (uint32_t i = 1; i <= nodes; i++) {
         char line[256];
         disk_put_bytes(machines[i].disk, "cluster.yaml", file);
+        procedures_install(machines[i].disk);
         (void)snprintf(line, sizeof line,
                        "kvd --config cluster.yaml --node %u --dir data --security none "
-                       "--monitor off --segment-mib 16 --slow-ms 60000 --workers 0%s",
-                       i, scale.isolation ? "" : " --isolation off");
+                       "--monitor off --segment-mib 16 --slow-ms 60000 --workers 0%s%s",
+                       i, scale.isolation ? "" : " --isolation off",
+                       scale.calls ? " --procedures " PROCEDURES_DIRECTORY : "");
         (void)os_exec(&machines[i], "node", kvd_main, line);
         os_sleep(100);
     }
