@@ -76,8 +76,6 @@ deps-all:
 
 # docs/internals/testing.md describes the tiers. "slow" is the earlier name of the gate.
 ALSO :=
-AREA :=
-MINUTES :=
 STRICT :=
 RUN = tests/run.sh $(BUILD) $(if $(AREA),--area '$(AREA)') $(if $(MINUTES),--minutes '$(MINUTES)')
 
@@ -152,7 +150,7 @@ asan: deps-checks ## the tests under AddressSanitizer and UndefinedBehaviorSanit
 	@cmake --build $(BUILD)/asan-ubsan -j $(JOBS)
 	@ctest --test-dir $(BUILD)/asan-ubsan --output-on-failure -j $(JOBS) -LE soak
 
-build-asan: deps-checks
+build-asan: deps
 	@cmake --preset asan-ubsan >/dev/null
 	@cmake --build $(BUILD)/asan-ubsan -j $(JOBS) --target kv_installed kv_unit_tests kvsim-node
 
@@ -161,7 +159,7 @@ asan-quick: build-asan ## the same for the unit tests, 20 seeds of the node, and
 	@nice $(BUILD)/asan-ubsan/bin/kvsim-node --seeds 20 --first 1 --jobs $(JOBS)
 
 asan-light: build-asan ## the same for the quick unit tests, 5 seeds, and that cluster
-	@python3 -B tests/runner/main.py $(BUILD)/asan-ubsan -L '^quick$$' -R '^(unit\..*|system\.gate_redis)$$'
+	@python3 -B tests/runner/main.py $(BUILD)/asan-ubsan --strict -L '^quick$$' -R '^(unit\..*|system\.gate_redis)$$'
 	@$(BUILD)/asan-ubsan/bin/kvsim-node --seeds 5 --first 1 --jobs $(JOBS)
 
 tsan: deps-checks ## the tests under ThreadSanitizer
@@ -169,7 +167,7 @@ tsan: deps-checks ## the tests under ThreadSanitizer
 	@cmake --build $(BUILD)/tsan -j $(JOBS)
 	@tests/ci/without_races.sh ctest --test-dir $(BUILD)/tsan --output-on-failure -j $(JOBS) -LE soak
 
-build-tsan: deps-checks
+build-tsan: deps
 	@cmake --preset tsan >/dev/null
 	@cmake --build $(BUILD)/tsan -j $(JOBS) --target kv_installed
 

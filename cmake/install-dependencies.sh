@@ -5,7 +5,7 @@
 # --packages: what `make deb` needs. --clients, --ci, --first-week, --kubernetes, --redis-apps and --scaling-curves:
 # what the make targets of those names need.
 # --quick: what `make test` needs. --all: what every test needs, also the soak.
-# With --quick, --ci and --all, a package that only some tests use may be missing; they then say so.
+# With --quick, --checks, --ci and --all, a package that only some tests use may be missing; they then say so.
 set -euo pipefail
 
 programs="gcc g++ libc6-dev make cmake ninja-build pkg-config libzmq3-dev libmsgpack-dev liblmdb-dev libxxhash-dev libyaml-dev
@@ -53,7 +53,7 @@ if ! command -v apt-get >/dev/null || ! command -v dpkg-query >/dev/null; then
     exec "$(dirname "$0")/check-dependencies.sh" "$scope"
 fi
 
-case "${1:-}" in --quick | --ci | --all) needed="$programs $runner" ;; *) needed="$wanted" ;; esac
+case "${1:-}" in --quick | --checks | --ci | --all) needed="$programs $runner" ;; *) needed="$wanted" ;; esac
 
 missing_of() {
     for package in $1; do

@@ -20,7 +20,7 @@ kv_sanitized(asan asan asan-quick)
 kv_sanitized(tsan tsan tsan-quick)
 kv_sanitized(fuzz fuzz fuzz FUZZ_SECONDS=20)
 kv_compute(ci clang ${make} clang)
-kv_script(ci debian_12 ../operate/fresh_debian.sh ARGS bookworm test TIMEOUT 3600)
+kv_script(ci debian_12 ../operate/fresh_debian.sh ARGS bookworm test STRICT=1 TIMEOUT 3600)
 kv_script(ci debian_13 ../operate/fresh_debian.sh ARGS trixie TIMEOUT 3600)
 
 kv_script(ci cache cache.sh)

@@ -12,6 +12,7 @@ from pathlib import Path
 TESTS = Path(__file__).resolve().parents[1]
 # A daemon that has ended when this returns. The runner adopts it, since its parent ends first.
 DEATH = """cp /bin/sh kvd; mkfifo go; pid=$(./kvd -c 'read x <go; exit 3' >/dev/null & echo $!); echo >go; await 60 test ! -e /proc/$pid"""
+THREAD = "import threading; thread = threading.Thread(target=self.fail); thread.start(); thread.join()"
 LATE_ONCE = "[ -e again ] || { touch again; await 0 false; }"
 
 
@@ -64,14 +65,24 @@ class Runner(unittest.TestCase):
         self.assertEqual((self.build / "runs").read_text(), "\n\n")
 
     def test_no_other_failure_is_retried(self):
-        causes = ["same answer 1 2", "(same answer 1 2)", "expect 0 false", "echo ALARM >$work/log", "echo AddressSanitizer >$work/a.log", DEATH]
+        causes = ["same answer 1 2", "(same answer 1 2)", "expect 0 false", "echo ALARM >$work/log", "echo AddressSanitizer >$work/a.log", DEATH,
+                  "sh -c 'exit 3' kvd & await 60 test ! -e /proc/$!"]
         for i, cause in enumerate(causes):
             self.script(f"a{i}", cause + "; await 0 false")
         self.python("b", "self.fail()", "raise TimeoutError")
         self.python("c", "subprocess.run(['kvmissing'])")
+        self.python("d", THREAD + "; raise TimeoutError")
+        self.python("e", "\n try: self.fail()\n finally: raise TimeoutError")
         said = self.says(1)
         self.assertNotIn("retried", said)
-        self.assertRegex(said, "(?s)kvd ended with 3.*0 passed, 8 failed")
+        self.assertRegex(said, "(?s)kvd ended with 3.*0 passed, 11 failed")
+
+    def test_a_failure_that_the_test_has_not_noticed_counts(self):
+        self.script("a", "(same answer 1 2)")
+        self.script("b", DEATH.replace("exit 3", "kill -SEGV $$"))
+        self.script("c", "redis-absent; same unrelated 1 1; same answer 1 2")
+        self.python("d", THREAD)
+        self.assertRegex(self.says(1), "(?s)kvd ended with SIGSEGV.*0 passed, 4 failed")
 
     def test_a_skip_is_counted_with_its_reason_and_fails_in_ci_unless_it_is_listed(self):
         self.script("a", "expect 0 redis-absent", properties="FIXTURES_SETUP tool")
@@ -79,7 +90,7 @@ class Runner(unittest.TestCase):
         self.script("part", "echo skipped: absent part")
         self.python("b", "pass", "self.skipTest('absent case')")
         self.python("c", "subprocess.run(['absent-browser'])")
-        self.assertRegex(self.says(0), "(skipped: .*absent.*\n){5}0 passed, 0 failed, 5 skipped")
+        self.assertRegex(self.says(0), "(. skipped: .*absent.*\n){5}0 passed, 0 failed, 5 skipped")
         self.append("tests/skips.txt", "a redis-absent\nb another reason")
         self.assertIn("0 passed, 4 failed, 1 skipped", self.says(1, "--strict"))
 
@@ -99,17 +110,25 @@ class Runner(unittest.TestCase):
     def test_the_soak_resumes_after_a_kill_with_failures_first(self):
         for name, text in ("a", ""), ("b", "expect 0 test -e mended"), ("c", "[ -e mended ] || tail -f /dev/null"):
             self.script(name, text, tier="soak", properties="RESOURCE_LOCK one")
-        self.assertIn("3 pieces are left", self.says(0, "--soak", "--minutes=0"))
+        self.assertIn("3 pieces are left", self.says(0, "--soak", "--minutes=1e-12"))
         with subprocess.Popen(self.command("--soak"), stdout=subprocess.PIPE, text=True) as soak:
             next(line for line in soak.stdout if line.startswith("[2/3]"))
             soak.send_signal(signal.SIGKILL)
             soak.stdout.read()
-        self.assertEqual(self.says(0, "--soak", "--list").split(), ["b", "c"])
+        self.assertEqual(self.says(0, "--soak", "--list").split(), ["c"])
         self.append("tests/source.c", "a change")
         self.assertEqual(self.says(0, "--soak", "--list").split(), ["b", "c", "a"])
         self.append("build/mended", "")
         self.assertIn("2 passed", self.says(0, "--soak", "--area=b c"))
         self.assertIn("'typo'", self.says(1, "--soak", "--area=b typo"))
+
+    def test_a_failure_of_the_soak_keeps_its_seed_and_ends_only_with_a_change(self):
+        self.script("a", "echo $KV_SEED >>seeds; " + LATE_ONCE, tier="soak")
+        self.says(1, "--soak", "--release")
+        self.assertIn("1 passed", self.says(1, "--soak", "--release"))
+        self.append("tests/source.c", "a fix")
+        self.says(0, "--soak", "--release")
+        self.assertEqual(len(set((self.build / "seeds").read_text().split())), 1)
 
     def test_a_release_needs_every_piece_but_not_again_after_a_fix(self):
         self.script("a", "[ -e tool ] || skip no tool", tier="soak")

@@ -18,7 +18,7 @@ def faults(tests, tiers):
     for test, tier in tier_of.items():
         if tier not in ("quick", "gate", "soak") or tier != "soak" and tiers[test.name][1:] in ([], ["-"]):
             yield f"{test.name} needs a tier and its CPU seconds in tests/tiers.txt; run it, and then 'make durations AREA={test.name}'"
-        if tier != "soak" and {"--seeds", "--all-planted"} & {*test.command} and "--first" not in test.command:
+        if tier != "soak" and tables.wants_seed(test):
             yield f"{test.name} takes its seeds from the clock; give it --first, or move it to the soak"
     for names, budget in BUDGETS.items():
         chosen = schedule.fixtures_first([test for test in tests if tier_of[test] in names], tests)

@@ -1,4 +1,4 @@
-"""Runs the tests of a finished build; see docs/internals/testing.md. Other options select tests, as for ctest."""
+"""Runs the tests of a finished build; see docs/internals/testing.md. -R, -E, -L and -LE select tests, as for ctest."""
 import argparse
 import collections
 import math
@@ -12,6 +12,7 @@ from pathlib import Path
 import schedule
 import tables
 
+SELECTORS = ("-R", "-E", "-L", "-LE")
 OUTPUT_LINES_MAX = 150
 RETRIES_MAX = 5  # More timeouts than that are no accident.
 
@@ -28,7 +29,12 @@ def parse():
     parser.add_argument("--record", action="store_true", help="copy the CPU seconds of the latest runs to tests/tiers.txt, and run nothing")
     if not os.environ.get("KV_PATIENCE", "1").lstrip("0").isdigit():
         parser.error("KV_PATIENCE must be a whole number from 1 on")
-    return parser.parse_known_args()
+    options, selection = parser.parse_known_args()
+    if unknown := [word for word in selection if word.startswith("-") and word not in SELECTORS]:
+        parser.error(f"{unknown[0]} is unknown; of ctest's options, only {', '.join(SELECTORS)} apply")
+    if not options.minutes > 0 or options.minutes != math.inf and not options.soak:
+        parser.error("MINUTES must be above 0, and limits only the soak")
+    return options, selection
 
 
 def in_area(tests, area):
@@ -49,9 +55,9 @@ class Report:
         print(f"[{len(self.results)}/{self.total}] {result.verdict:7} {test.name} ({result.seconds:.1f} s, CPU {result.cpu_seconds:.1f} s)")
         if result.verdict == "passed":
             (logs / "cpu").write_text(f"{result.cpu_seconds:.1f}")
-            return
-        self.notes.append(f"{result.verdict}: {test.name}: {'; '.join(result.reasons)}")
-        if result.verdict != "skipped" and result.seconds:
+        if result.reasons:
+            self.notes.append(f"{result.verdict}: {test.name}: {'; '.join(result.reasons)}")
+        if result.verdict in ("late", "failed") and result.seconds:
             print(*(logs / "output").read_text(errors="replace").splitlines()[-OUTPUT_LINES_MAX:], sep="\n")
             kept = logs.rename(logs.with_name(f"{test.name}-{time.strftime('%m%d-%H%M%S')}-{os.getpid()}-{len(self.notes)}"))
             self.notes[-1] += f"; its logs are in {kept}"
@@ -59,7 +65,7 @@ class Report:
     def close(self):
         counts = collections.Counter(result.verdict for result in self.results.values())
         failed = counts["failed"] + counts["late"]
-        print(*self.notes, f"{counts['passed']} passed, {failed} failed, {counts['skipped']} skipped", sep="\n")
+        print(*(f"* {note}" for note in self.notes), f"{counts['passed']} passed, {failed} failed, {counts['skipped']} skipped", sep="\n")
         return int(failed > 0)
 
 
@@ -81,12 +87,21 @@ def run_once(tests, options):
 
 def run_soak(pieces, options, source):
     logs, report = options.build / "logs", Report(len(pieces))
-    print(f"Scripts draw from KV_SEED={os.environ.setdefault('KV_SEED', str(random.randrange(2**15)))}.")
+    ledger, fresh = tables.Ledger(), os.environ.get("KV_SEED") or str(random.randrange(1, 2**30))
+    print(f"The soak has {len(pieces)} pieces to run, {'without a limit' if options.minutes == math.inf else f'for {options.minutes:g} minutes'}.")
+    for piece in pieces:
+        last = ledger.last(piece)
+        seed = last.seed if last.result == "failed" else fresh
+        piece.environment = {**piece.environment, "KV_SEED": seed}
+        if tables.wants_seed(piece):
+            piece.command = [*piece.command, "--first", seed]
     for piece, result in schedule.run(pieces, logs, time.monotonic() + 60 * options.minutes):
         tables.Ledger().record(piece, result, source)
         report.add(piece, result, logs)
     if left := len(pieces) - len(report.results):
         report.notes.append(f"{left} pieces are left; the same command continues with them.")
+    if failures := [name for name, row in tables.Ledger().items() if row[0] == "failed"]:
+        report.notes.append(f"The ledger keeps these failures until they pass on a changed source: {' '.join(failures)}")
     return report
 
 
@@ -113,7 +128,7 @@ def main():
     if options.soak:
         if options.release and not options.list:
             ledger.freeze()
-        chosen = ledger.by_urgency(ledger.owed(chosen) if options.release else ledger.unfinished(chosen, source) or chosen)
+        chosen = ledger.by_urgency(ledger.owed(chosen) if options.release else ledger.unfinished(chosen, source) or chosen, source)
     chosen = schedule.fixtures_first(chosen, tests)
     if options.list:
         return print(*(test.name for test in chosen), sep="\n")
@@ -128,7 +143,7 @@ if __name__ == "__main__":
     sys.stdout.reconfigure(line_buffering=True, errors="replace")
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     # A user's settings must not lead a test to a real cluster, nor make's into the makes that tests run.
-    for name in "KV_ENDPOINTS", "KV_CLUSTER", "KV_IDENTITY", "MAKEFLAGS", "MAKELEVEL":
+    for name in "KV_ENDPOINTS", "KV_CLUSTER", "KV_IDENTITY", "MAKEFLAGS", "MAKELEVEL", "AREA", "MINUTES":
         os.environ.pop(name, None)
     try:
         sys.exit(main())

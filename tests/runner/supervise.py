@@ -22,8 +22,9 @@ from pathlib import Path
 PR_SET_PDEATHSIG, PR_SET_CHILD_SUBREAPER = 1, 36
 CLEANUP_S = 20
 NOBODY = 65534
+CRASHES = ("SIGABRT", "SIGBUS", "SIGFPE", "SIGILL", "SIGSEGV")
 DAEMONS = ("kvd", "kvgate", "kvcounter")
-FAULT = re.compile(r"(?m)^.*(?:ALARM|\bBUG \S+:\d+|Sanitizer|runtime error:|Segmentation fault|\bAborted\b).*")
+FAULT = re.compile(r"(?m)^.*(?:ALARM|\bBUG \S+:\d+|Sanitizer|runtime error:|Segmentation fault|\bAborted\b|^ended early: ).*")
 
 
 @dataclass
@@ -53,7 +54,7 @@ def reap(deaths):
         name = Path(f"/proc/{pid}/comm").read_text(errors="replace").strip()
     code = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
     if name in DAEMONS and code not in (0, -signal.SIGKILL, -signal.SIGTERM):
-        deaths.append(f"{name} ended with {code}")
+        deaths.append(f"{name} ended with {signal.Signals(-code).name if code < 0 else code}")
     return pid, code
 
 
@@ -71,8 +72,9 @@ def execute(test, **options):
         stops.append(number)
         signal.alarm(CLEANUP_S)
 
+    # A signal that the runner ignores, as under nohup, gets an empty handler, which the test does not inherit.
     for number in signal.SIGALRM, signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT:
-        signal.signal(number, stop)
+        signal.signal(number, (lambda *_: None) if signal.getsignal(number) == signal.SIG_IGN else stop)
     ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
     end_with_parent(signal.SIGTERM)
     process = subprocess.Popen(test.command, cwd=test.directory, stdin=subprocess.DEVNULL, stderr=subprocess.STDOUT, start_new_session=True, **options)
@@ -89,19 +91,24 @@ def execute(test, **options):
     return 1 if stops and ended[1] != 75 else ended[1], deaths
 
 
-def judge(code, deaths, logs):
+def judge(test, code, deaths, logs):
     output = (logs / "output").read_text(errors="replace")
+    # A script prints the failure of a check in a subshell, but cannot count it.
+    complaints = re.findall(r"(?m)^FAILED: .{,200}", output) if "clusters" in test.slots else []
     if code == 75:
         faults = deaths + [line for file in logs.rglob("*") if file.is_file() for line in FAULT.findall(file.read_text(errors="replace"))]
-        # A subshell's failure is printed, but not counted.
-        faults += re.findall(r"(?m)^FAILED: .*", output)[:-1]
+        faults += complaints[:-1]
         return ("failed", faults[:1]) if faults else ("late", ["it timed out"])
     if code not in (0, 77):
         return "failed", [f"exit status {code}", *deaths[:1]]
+    if faults := complaints + [death for death in deaths if death.endswith(CRASHES) and "crashes" not in test.labels]:
+        return "failed", faults[:1]
     reasons = re.findall(r"(?m)^skipped: (.*)", output) or re.findall(r"(?m)^\[  SKIPPED \] (\w+)$", output)
     if code == 77 and not reasons:
         reasons = output.strip().splitlines()[-1:] or ["it gave no reason"]
-    return "skipped" if reasons else "passed", list(dict.fromkeys(reasons))
+    if reasons:
+        return "skipped", list(dict.fromkeys(reasons))
+    return "passed", re.findall(r"(?m)^\* (retried: .*)", output)  # The test may have run this runner.
 
 
 def as_ordinary_user(test, home, environment):
@@ -132,4 +139,4 @@ def supervise(test, logs):
         if os.path.isdir(home + "/logs"):
             shutil.copytree(home + "/logs", logs, dirs_exist_ok=True)
     usage = resource.getrusage(resource.RUSAGE_CHILDREN)
-    return Result(*judge(code, deaths, logs), time.monotonic() - began, usage.ru_utime + usage.ru_stime)
+    return Result(*judge(test, code, deaths, logs), time.monotonic() - began, usage.ru_utime + usage.ru_stime)

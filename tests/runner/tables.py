@@ -1,4 +1,5 @@
 """The committed tables: tiers.txt, ledger.txt and skips.txt. Each file explains its columns."""
+import collections
 import dataclasses
 import hashlib
 import re
@@ -6,6 +7,7 @@ import time
 from pathlib import Path
 
 TOP = Path(__file__).resolve().parents[2]
+Run = collections.namedtuple("Run", "result date source seconds seed", defaults=[""] * 5)
 
 
 class Table(dict):
@@ -14,6 +16,8 @@ class Table(dict):
     def __init__(self, name):
         self.path = TOP / "tests" / name
         lines = self.path.read_text().splitlines()
+        if any(line.startswith("<<<<<<<") for line in lines):
+            raise SystemExit(f"{self.path} has a merge conflict; keep the newer row of each name.")
         self.comments = [line for line in lines if line.startswith("#")]
         super().__init__((line.split()[0], line.split()[1:]) for line in lines if line.strip() and not line.startswith("#"))
 
@@ -26,6 +30,11 @@ class Table(dict):
 def cost_of(tiers, test):
     """Its recorded CPU seconds; 0 if it has none."""
     return float(tiers.get(test.name.split("@")[0], ["-"])[-1].replace("-", "0"))
+
+
+def wants_seed(test):
+    """Without --first, a simulator takes its seeds from the clock."""
+    return {"--seeds", "--all-planted"} & {*test.command} and "--first" not in test.command
 
 
 def may_skip(test, reasons):
@@ -47,8 +56,8 @@ def version():
 
 
 def source_hash():
-    """The hash covers all folders of the project, except for the tables that a run changes."""
-    digest = hashlib.sha256()
+    """The hash covers the build and all folders of the project, except for the tables that a run changes."""
+    digest = hashlib.sha256(b"".join(file.read_bytes() for file in sorted(TOP.glob("*Make*")) if file.is_file()))
     for folder in "bench", "client", "cmake", "docs", "multicast", "oracle", "partition", "tests":
         for file in sorted((TOP / folder).rglob("*")):
             if file.is_file() and file.name not in ("ledger.txt", "tiers.txt") and file.suffix != ".pyc":
@@ -65,23 +74,23 @@ class Ledger(Table):
         super().__init__("ledger.txt")
 
     def last(self, piece):
-        """Its result, date and source hash."""
-        return self.get(piece.name, ["never", "", ""])[:3]
+        return Run(*self.get(piece.name, []))
 
     def record(self, piece, result, source):
-        verdict = {"late": "failed"}.get(result.verdict, result.verdict)
-        if verdict == "skipped" and self.last(piece)[0] == "failed":
-            return  # Only a pass ends a failure.
+        verdict, last = {"late": "failed"}.get(result.verdict, result.verdict), self.last(piece)
+        if last.result == "failed" and (verdict == "skipped" or last.source == source):
+            verdict = "failed"  # Only a repair ends a failure, and not luck.
         if verdict == "skipped" and may_skip(piece, result.reasons):
             verdict = "excused"
-        self[piece.name] = [verdict, now(), source, f"{result.seconds:.0f}"]
+        self[piece.name] = Run(verdict, now(), source, f"{result.seconds:.0f}", piece.environment["KV_SEED"])
         self.save()
 
-    def by_urgency(self, pieces):
-        return sorted(pieces, key=lambda piece: (self.last(piece)[0] != "failed", self.last(piece)[1]))
+    def by_urgency(self, pieces, source):
+        """First the failures that may have been repaired, and then the oldest."""
+        return sorted(pieces, key=lambda piece: ((last := self.last(piece)).result != "failed" or last.source == source, last.date))
 
     def unfinished(self, pieces, source):
-        return [piece for piece in pieces if self.last(piece)[0] == "failed" or self.last(piece)[2] != source]
+        return [piece for piece in pieces if self.last(piece).source != source]
 
     def freeze(self):
         if self.get("FROZEN", [""])[0] != version():
@@ -91,4 +100,4 @@ class Ledger(Table):
     def owed(self, pieces):
         """Those that have not passed since this version's last feature."""
         frozen, since = self.get("FROZEN", ["", ""])
-        return [piece for piece in pieces if frozen != version() or self.last(piece)[0] not in ("passed", "excused") or self.last(piece)[1] < since]
+        return [piece for piece in pieces if frozen != version() or self.last(piece).result not in ("passed", "excused") or self.last(piece).date < since]

@@ -19,3 +19,4 @@ endforeach()
 
 kv_label(direct story.catching_up story.clients_outlive_nodes story.replaced_nodes story.stale_reads)
 kv_label(direct story.backup_slow_link story.certificate_chains story.rights_end)
+kv_label(crashes story.procedure_crashes)

@@ -9,6 +9,7 @@ import re
 import signal
 import subprocess
 import sys
+import threading
 import unittest
 from pathlib import Path
 
@@ -18,6 +19,10 @@ PACKAGES = {name: "python3-" + name for name in ("redis", "jsonschema", "zmq", "
 
 
 def is_timeout(error):
+    earlier = error
+    while earlier := earlier.__context__:
+        if isinstance(earlier, AssertionError):
+            return False
     if isinstance(error, subprocess.CalledProcessError):
         return str(error.cmd[0]).endswith("kvctl") and error.returncode in (5, 6)
     return type(error).__name__ in ("TimeoutError", "TimeoutExpired")
@@ -67,7 +72,15 @@ def on_terminate(*_):
     raise TimeoutError("the test was stopped")
 
 
+def on_thread_error(caught):
+    """The runner fails a test that has printed this line."""
+    threading.__excepthook__(caught)
+    if isinstance(caught.exc_value, AssertionError):
+        print(f"\nFAILED: in a thread: {caught.exc_value}")
+
+
 def main():
+    threading.excepthook = on_thread_error
     sys.path[0] = os.getcwd()
     os.environ.pop("KV_CLUSTER", None)
     random.seed(os.environ.get("KV_SEED", "1"))
@@ -77,6 +90,7 @@ def main():
     for test, reason in result.skipped:
         print(f"skipped: {reason} ({test.id()})")
     if not result.wasSuccessful():
+        print("FAILED:", *(test.id() for test, _ in result.errors + result.failures))
         return 75 if 0 < result.timeouts == len(result.errors + result.failures) else 1
     return 77 if result.skipped else int(result.testsRun == 0)
 

@@ -78,6 +78,7 @@ kv_script(system secure.documented documented.sh ENV ${library} KV_SECURE=1)
 kv_label(direct system.secure.documented)
 
 kv_label(direct system.addresses system.slow_links system.keys system.users system.large_delete)
+kv_label(crashes system.procedure_faults system.failpoints_long.abort_3)
 
 # Examples of the documentation, and procedures, which the scripts run.
 if(KV_TESTS)

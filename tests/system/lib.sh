@@ -33,7 +33,11 @@ trap finish EXIT
 say() { echo "* $*"; }
 
 complain() {
-    [[ "$failures" != 0 || ! -e "$work/missing" ]] || skip "$(<"$work/missing") is not installed"
+    local program at
+    if [[ "$failures" = 0 && -e "$work/missing" ]] && read -r program at <"$work/missing" && ((checks <= at + 1)); then
+        echo "not checked: $*"
+        skip "$program is not installed"
+    fi
     failures=$((failures + 1))
     echo "FAILED: $*"
     "$keep_logs" "$work"
@@ -42,6 +46,7 @@ complain() {
 # timed_out WHAT: a failure that a busy machine can cause. As the first one it ends the test with
 # status 75, because the later checks would fail only in consequence (tests/runner/supervise.py).
 timed_out() {
+    jobs | sed -nE 's/^.*(Exit [0-9]+ .*kv(d|gate))/ended early: \1/p'
     complain "$@"
     [[ "$failures" != 1 || "$BASHPID" != "$$" ]] || exit 75
 }
@@ -49,20 +54,22 @@ trap 'timed_out "the test was stopped"; exit 1' TERM
 
 # wrong_exit WANTED FOUND WHAT: kvctl ends with 5 or 6 if it has no answer in time, and timeout with 124.
 wrong_exit() {
-    if [[ "$2" = 124 || ("$2" = [56] && "$1" != [56] && "$3" != jq*) ]]; then timed_out "$3"; else complain "$3"; fi
+    if [[ "$2" = 124 || ("$2" = [56] && "$1" != [56] && "${3%% *}" != *@(jq|curl|status_is)) ]]; then timed_out "$3"; else complain "$3"; fi
 }
 
 # skip REASON: ends a test that cannot run here.
 skip() {
-    [ "$failures" = 0 ] || done_
+    rm -f "$work/missing"
+    check_alarms
+    [ "$failures" = 0 ] || exit 1
     echo "skipped: $*"
     exit 77
 }
 
-# A test that fails for lack of one of these programs is skipped. Bash calls this in a subshell.
+# A test is skipped if the check that lacks one of these programs fails. Bash calls this in a subshell.
 command_not_found_handle() {
     case "$1" in
-        ccache | curl | etcd | etcdctl | git | ip | openssl | promtool | redis-* | strace | tc) echo "$1" >"$work/missing" ;;
+        ccache | curl | etcd | etcdctl | git | ip | openssl | promtool | redis-* | strace | tc) echo "$1 $checks" >"$work/missing" ;;
     esac
     echo "$1: command not found" >&2
     return 127
@@ -232,12 +239,17 @@ write_clock() {
     printf "$bytes" | dd of="$work/clock" conv=notrunc status=none
 }
 
-# Ends the test. Members whose states differ have said so; alarms_expected=1: the test has seen to it.
-done_() {
+# Members whose states differ have said so; alarms_expected=1: the test has seen to it.
+check_alarms() {
     checks=$((checks + 1))
     if [ "${alarms_expected:-0}" = 0 ] && grep -l ALARM "$KV_CLUSTER"/node-*/log >"$work/alarms" 2>/dev/null; then
         complain "an alarm in $(tr '\n' ' ' <"$work/alarms")"
     fi
+}
+
+# Ends the test.
+done_() {
+    check_alarms
     touch "$work/fields-read" "$work/fields-found"
     same "fields that were read but never existed" "" "$(sort -u "$work/fields-read" | grep -vxFf "$work/fields-found" | xargs)"
     if [ "$failures" -gt 0 ]; then
