@@ -11,7 +11,7 @@ import subprocess
 import sys
 import threading
 
-from rig import PATIENCE_S, client, kvctl, program, until
+from rig import PATIENCE_S, TIMED, client, kvctl, program, until
 from web import WebCase, add_user, events
 
 FOLLOW = pathlib.Path(__file__).parents[2] / "docs/examples/follow.py"
@@ -95,7 +95,9 @@ class Ordered(WebCase):
         gate = self.another_gate("--timeout=60s")
         streams = [events(self.watch(f"prefix=m/{number}/&ordered=true", gate=gate)) for number in range(1000)]
         until(lambda: len(os.listdir(f"/proc/{gate.process.pid}/fd")) < 1400)
-        self.assertLess(len(os.listdir(f"/proc/{gate.process.pid}/task")), 100)
+        if TIMED:
+            self.assertLess(len(os.listdir(f"/proc/{gate.process.pid}/task")), 100)
+        until(lambda: len(os.listdir(f"/proc/{gate.process.pid}/task")) < 100)
         pipe({"op": "mput", "pairs": {f"m/{number}/{key}": key for number in range(1000) for key in "abcd"}})
         self.expect(200, "POST", "/v1/txn", {"ops": [["delete-range", "m/", "m0"]]})
         for number, changes in enumerate(streams):

@@ -70,7 +70,7 @@ class Overload(WebCase):
         self.expect(200, "POST", "/v1/txn", {"ops": [["get", "free"]] * 4}, user="light")
 
     def test_a_user_gets_a_place_beside_the_backlog_of_another(self):
-        def is_full():
+        def has_filled(places):
             """A request is refused while earlier ones have not yet waited long enough to leave their places. Those have to
             connect to the cluster first, so a flood of further ones would only take their CPU time."""
             nonlocal batch
@@ -83,10 +83,11 @@ class Overload(WebCase):
                 connection = self.send("GET", "/v1/keys/" + self.locked)
                 backlog[connection.sock.fileno()] = connection
                 answers.register(connection.sock, select.POLLIN)
-            return self.in_flight() == 512 + 1024
+            return self.in_flight() >= places
 
         answers, backlog, batch = select.poll(), {}, 64
-        until(is_full)
+        for places in range(512, 512 + 1024 + 1, 32):  # Each step has the whole patience.
+            until(lambda: has_filled(places))
         response = self.send("GET", "/v1/keys/free").getresponse()
         self.assertEqual((response.status, response.headers["Retry-After"], json.load(response)["error"]), (503, "1", "BUSY"))
         self.expect(404, "GET", "/v1/keys/free", user="light")

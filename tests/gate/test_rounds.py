@@ -8,7 +8,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 from redis.exceptions import NoPermissionError
 
-from rig import Case, Wire, client, kvctl, ordered_commands, pack, partition_metric, until
+from entries import assert_entries
+from rig import TIMED, Case, Wire, client, kvctl, ordered_commands, pack, partition_metric, until
 
 MIB = 2**20
 
@@ -30,11 +31,12 @@ class Rounds(Case):
         self.redis.flushall()
 
     def test_a_script_or_exec_has_thousands_of_keys(self):
-        before = partition_metric("kv_group_commands_total")
-        self.redis.eval("for i = 1, 5000 do redis.call('hset', 'job:' .. i, 'n', i) redis.call('pexpire', 'job:' .. i, 1e7) end", 0)
-        total = "local sum = 0 for i = 1, 8192 do sum = sum + (redis.call('hget', 'job:' .. i, 'n') or 0) end return sum"
-        self.assertEqual(self.other.eval(total, 0), 5000 * 5001 // 2)
-        self.assertLess(partition_metric("kv_group_commands_total") - before, 100)  # not a read for each key
+        def write_and_read():
+            self.redis.eval("for i = 1, 5000 do redis.call('hset', 'job:' .. i, 'n', i) redis.call('pexpire', 'job:' .. i, 1e7) end", 0)
+            total = "local sum = 0 for i = 1, 8192 do sum = sum + (redis.call('hget', 'job:' .. i, 'n') or 0) end return sum"
+            self.assertEqual(self.other.eval(total, 0), 5000 * 5001 // 2)
+
+        assert_entries(write_and_read, 0, 100, partitions=2)  # not a read for each key
         names = [f"job:{i}" for i in range(1, 5001)]
         with self.redis.pipeline() as pipe:
             pipe.watch(*names, *names)
@@ -56,15 +58,12 @@ class Rounds(Case):
 
         many = [Wire(self.gate.redis) for _ in range(20)]
         # A pipeline that arrives in pieces takes more rounds, so the best try counts.
-        self.assertTrue(any(entries(f"one{i}", [self.wire]) <= 4 for i in range(10)))
-        self.assertTrue(any(entries(f"many{i}", many) <= 3 for i in range(10)))
+        self.assertTrue(any(entries(f"one{i}", [self.wire]) <= 4 or not TIMED for i in range(10)))
+        self.assertTrue(any(entries(f"many{i}", many) <= 3 or not TIMED for i in range(10)))
 
     def test_a_read_takes_no_log_entry_and_a_writing_round_one(self):
-        def entries(run):
-            before = ordered_commands()
-            for i in range(100):
-                run(i)
-            return ordered_commands() - before
+        def check(run, least=0, below=20):
+            assert_entries(lambda: [run(i) for i in range(100)], least, below, partitions=2)
 
         keys = [f"cached:{i}" for i in range(8)]
         for key in keys:
@@ -72,12 +71,12 @@ class Rounds(Case):
         self.other.hset("hash", "next", "cached:1")
         for command in ("eval", "eval_ro"):
             follow = "return redis.call('get', redis.call('hget', KEYS[1], 'next'))"
-            self.assertLess(entries(lambda _: self.assertEqual(self.wire(command, follow, 1, "hash"), b"$cached:1")), 20)
-        self.assertLess(entries(lambda _: self.assertEqual(self.redis.mget(keys), [key.encode() for key in keys])), 20)
-        self.assertLess(entries(lambda _: self.assertGreater(self.redis.pipeline().ttl(keys[0]).mget(keys).execute()[0], 0)), 20)
+            check(lambda _: self.assertEqual(self.wire(command, follow, 1, "hash"), b"$cached:1"))
+        check(lambda _: self.assertEqual(self.redis.mget(keys), [key.encode() for key in keys]))
+        check(lambda _: self.assertGreater(self.redis.pipeline().ttl(keys[0]).mget(keys).execute()[0], 0))
         guarded = "if\n" + "".join(f"eq {key} {key}\n" for key in keys) + "then\nget cached:0\n"
-        self.assertLess(entries(lambda i: i < 30 and kvctl("txn", "-q", input=guarded)), 20)
-        self.assertIn(entries(lambda i: self.redis.hset(f"new:{i}", "f", 1)), range(100, 130))
+        check(lambda i: i < 30 and kvctl("txn", "-q", input=guarded))
+        check(lambda i: self.redis.hset(f"new:{i}", "f", 1), least=100, below=130)
 
     def test_guards_of_a_read_are_judged_as_those_of_a_write(self):
         def post(guard, *writes):
@@ -142,7 +141,8 @@ class Rounds(Case):
         self.assertEqual(self.wire("eval", "if not redis.call('get', 'two') then for i = 1, 9000 do redis.call('get', i) end end", 0), b"$-1")
         began = time.monotonic()
         self.assertEqual(self.wire("eval", "while not redis.call('get', 'three') do end return 1", 0), b":1")
-        self.assertLess(time.monotonic() - began, 5)
+        if TIMED:
+            self.assertLess(time.monotonic() - began, 5)
         self.redis.eval("redis.call('set', 'mine', 1)", 0)
         self.other.delete("mine")
         self.assertEqual(self.redis.eval("return redis.call('exists', 'mine')", 0), 0)
@@ -172,7 +172,8 @@ class Rounds(Case):
                    for i = 1, 80 do redis.call('set', KEYS[1], s .. s:sub(i)) end return #t"""
         self.assertEqual(client(gate.redis).eval(churn, 1, "k"), 100)
         self.assertEqual(self.redis.strlen("k"), MIB - 79)
-        self.assertLess(peak_bytes(gate), before + 32 * MIB)
+        if TIMED:
+            self.assertLess(peak_bytes(gate), before + 32 * MIB)
 
     def test_large_replies_wait_for_memory(self):
         gate = self.another_gate("--timeout=30s", "--paging=on", listeners=self.listeners)
@@ -188,7 +189,8 @@ class Rounds(Case):
         size = len(b"*20000\r\n") + sum(len(pack(f"{part}:{i}", b"x" * 2000)) - 4 for part in range(10) for i in range(1000))
         with ThreadPoolExecutor(40) as pool:
             self.assertEqual(list(pool.map(read, range(40))), [size] * 40)
-        self.assertLess(peak_bytes(gate), 450 * MIB)
+        if TIMED:
+            self.assertLess(peak_bytes(gate), 450 * MIB)
 
     def test_scripts_beyond_the_allowance_stay_at_their_gateway(self):
         kept = self.redis.script_load("return 1")

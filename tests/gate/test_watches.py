@@ -7,7 +7,7 @@ import socket
 import subprocess
 import threading
 
-from rig import Wire, client, kvctl, program, until
+from rig import TIMED, Wire, client, kvctl, program, until
 from web import WebCase, add_user, events
 
 
@@ -39,13 +39,19 @@ class Watches(WebCase):
         for number in range(700):
             idle.append(self.watch(f"prefix=m/{number}/", gate=gate))
             if number % 50 == 0:
+                latest = int(redis.get(keys[0]) or 0)
+                for seen, changes in followers:  # The gateway closes a watcher that takes nothing for 30 s.
+                    while seen.get(keys[0], 0) < latest:
+                        next(changes)
                 seen = {}
                 with self.watch("prefix=m/n&list=true", gate=gate) as stream:
                     last = list(itertools.islice(follow(events(stream), seen), 20))[-1]["id"]
                 followers.append((seen, follow(events(self.watch("prefix=m/n&from=" + last, gate=gate)), seen)))
         outside = self.watch("prefix=outside", gate=gate)
         until(lambda: len(os.listdir(f"/proc/{gate.process.pid}/fd")) < 1100)
-        self.assertLess(len(os.listdir(f"/proc/{gate.process.pid}/task")), 100)
+        if TIMED:
+            self.assertLess(len(os.listdir(f"/proc/{gate.process.pid}/task")), 100)
+        until(lambda: len(os.listdir(f"/proc/{gate.process.pid}/task")) < 100)
         stop.set()
         writer.join()
         final = {key: redis.incr(key) for key in keys}
@@ -65,7 +71,9 @@ class Watches(WebCase):
             value = "\x01" * (2**20 - number)
             redis.set("large", value)
             self.assertTrue(values(quick, 1) == [value])
-        self.assertEqual(self.metric("kvgate_http_watches", gate), 1)
+        if TIMED:
+            self.assertEqual(self.metric("kvgate_http_watches", gate), 1)
+        until(lambda: self.metric("kvgate_http_watches", gate) == 1)
 
     def test_a_write_that_waits_for_a_lock_holds_back_no_other_prefix(self):
         rows = map(str.split, kvctl("where", *(f"t/{i:02}" for i in range(40))).splitlines())

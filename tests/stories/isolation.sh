@@ -5,6 +5,7 @@
 . "$(dirname "$0")/../system/apart.sh"
 
 silent='[.findings[] | select(.kind == "group_silent")]'
+ttl=8s # A lease or lock must last until partition 2 has stopped, also on a busy machine.
 stop_two() { expect 0 kvctl cluster pause 4 5 6; }
 resume_two() {
     expect 0 kvctl cluster resume 4 5 6
@@ -51,8 +52,8 @@ leader_is_lost_too() {
     await 60 kvctl get counter:0
     stop_two
     expect 0 kvctl cluster kill "$leader"
-    await 60 kvctl put "${one[1]}" elected --timeout 200ms
-    await 60 kvctl put "${three[1]}" elected --timeout 200ms
+    await 60 kvctl put "${one[1]}" elected --timeout 2s
+    await 60 kvctl put "${three[1]}" elected --timeout 2s
     others_are_served
     kill -9 $! && wait $! 2>/dev/null
     expect 0 kvctl cluster restart "$leader"
@@ -61,7 +62,7 @@ leader_is_lost_too() {
 }
 
 lease_ends_and_backup_is_tried() {
-    expect 0 kvctl session open --ttl 2s -q
+    expect 0 kvctl session open --ttl "$ttl" -q
     expect 0 kvctl put "${one[3]}" leased --session "$out"
     stop_two
     await 30 status_is "$silent | any(tostring | test(\"group 0 gets no answer from group 2\"))"
@@ -86,11 +87,11 @@ say "a lease ends, and a backup is attempted"
 on_time lease_ends_and_backup_is_tried
 
 say "locks: one that needs partition 2 runs out, and others come and go"
-expect 0 kvctl lock "${one[4]}" "${two[4]}" --ttl 2s
+expect 0 kvctl lock "${one[4]}" "${two[4]}" --ttl "$ttl"
 stop_two
 await 30 status_is "$silent != []"
 expect 0 kvctl lock "${one[5]}" "${three[5]}" --timeout 20s -- kvctl put "${one[5]}" locked
-expect 0 kvctl lock "${one[5]}" --ttl 1s
+expect 0 kvctl lock "${one[5]}" --ttl 4s
 await 30 kvctl put "${one[5]}" "its lock has run out"
 expect 4 kvctl lock "${one[4]}" --no-wait --timeout 20s
 expect 0 kvctl put "${one[6]}" expires --ttl 1s

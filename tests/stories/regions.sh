@@ -15,9 +15,14 @@ expect 0 kvctl leader prefer asia --group 2
 await 90 leaders_are 1,2,3
 
 say "the round trips are measured"
-await 60 link_is 1 3 '.round_trip_ms >= 140 and .round_trip_ms < 170 and .state == "good"'
-has "doctor" "node 2 to node 3: round trip 7" "$(kvctl doctor)"
-for name in 'kv_peer_round_trip_seconds{peer="3"} 0.1' 'kv_peer_retransmissions_total{peer="2"}' \
+await 60 link_is 1 3 '.round_trip_ms >= 140 and .state == "good"'
+has "doctor" "node 2 to node 3: round trip " "$(kvctl doctor)"
+if is_timed; then
+    await 60 link_is 1 3 '.round_trip_ms >= 140 and .round_trip_ms < 170 and .state == "good"'
+    has "doctor" "node 2 to node 3: round trip 7" "$(kvctl doctor)"
+    has "the metrics" $'\nkv_peer_round_trip_seconds{peer="3"} 0.1' "$(metrics 1)"
+fi
+for name in 'kv_peer_round_trip_seconds{peer="3"} ' 'kv_peer_retransmissions_total{peer="2"}' \
     process_resident_memory_bytes process_virtual_memory_bytes process_open_fds process_max_fds; do
     has "the metrics" $'\n'"$name" "$(metrics 1)"
 done

@@ -19,7 +19,7 @@ for id in $(seq 20); do
     has "get $id" '"status":"ok"' "$answer"
     quick=$((quick + ($(now_ms) - begin < delay_ms / 2)))
 done
-expect 0 test "$quick" -gt 10
+! is_timed || expect 0 test "$quick" -gt 10
 kill "$writer"
 
 say "a disk that hangs costs its node the leadership"

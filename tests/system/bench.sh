@@ -2,10 +2,25 @@
 # kvbench on a real cluster: an open loop while a node is killed and started again, commands over several partitions.
 . "$(dirname "$0")/lib.sh"
 
+if is_timed; then timeout=10s; else timeout=60s; fi
+
+# does_everything SECONDS APPLICATION OPTION...: its answers are right, and every kind of operation
+# succeeds. A busy machine gets longer runs until it has done that much.
+does_everything() {
+    local seconds all
+    for ((seconds = $1; seconds <= 8 * $1; seconds *= 2)); do
+        expect 0 kvbench "${@:2}" --seconds "$seconds" --prefix "$2$seconds:" --timeout $timeout -o json
+        same "the answers of $2 are right" true "$(jq .correct <<<"$out")"
+        all="$(jq '[.by_operation[].ok > 0] | all' <<<"$out")"
+        if [ "$all" != false ] || is_timed; then break; fi
+    done
+    same "everything took place" true "$all"
+}
+
 start --nodes 3 --partitions 2
 
 say "an open loop goes on while a node is killed and started again"
-expect 0 kvbench run -w a -n 1000 --rate 300 --seconds 5 --timeout 10s --at 1s kill 3 --at 2s restart 3 -o json
+expect 0 kvbench run -w a -n 1000 --rate 300 --seconds 5 --timeout $timeout --at 1s kill 3 --at 2s restart 3 -o json
 same "no operation failed" 0 "$(jq .run.failed <<<"$out")"
 same "none was left out" 0 "$(jq .run.unsent <<<"$out")"
 same "the node was killed and started" "kill 0,restart 0" "$(jq -r '[.faults[] | "\(.what) \(.status)"] | join(",")' <<<"$out")"
@@ -83,18 +98,15 @@ if command -v redis-server >/dev/null && [[ "$(kvbench run --driver redis --endp
 fi
 
 say "every count is done exactly once, also while a node is killed and started again"
-expect 0 kvbench counter --seconds 4 --timeout 10s --multi 30 --at 1s kill 1 --at 2s restart 1 -o json
-same "the counters are right" true "$(jq .correct <<<"$out")"
+does_everything 4 counter --multi 30 --at 1s kill 1 --at 2s restart 1
 same "there were counts" true "$(jq '.by_operation.count.ok > 0 and .by_operation["count two"].ok > 0' <<<"$out")"
 
 say "timelines are right while nodes are killed and started again"
-expect 0 kvbench chirper --users 30 --follows 4 --seconds 5 --timeout 10s --at 1s kill 2 --at 2s restart 2 -o json
-same "the timelines are right" true "$(jq .correct <<<"$out")"
-same "everything took place" true "$(jq '[.by_operation[].ok > 0] | all' <<<"$out")"
+does_everything 5 chirper --users 30 --follows 4 --at 1s kill 2 --at 2s restart 2
 
 say "and while the communities change; the result can be plotted"
 expect 0 kvbench chirper --users 60 --communities 5 --skew 3 --bot 50 --regroup 1s \
-    --seconds 2 --timeout 10s --prefix regroup: -o json
+    --seconds 2 --timeout $timeout --prefix regroup: -o json
 same "the timelines are right" true "$(jq .correct <<<"$out")"
 expect 0 kvbench report <(echo "$out")
 has "the page" "kvbench chirper" "$out"

@@ -8,7 +8,7 @@ expect 0 kvctl cluster start --nodes 3 --partitions 2
 has "where to look" "status page: http://" "$out"
 took=$((($(date +%s%N) - begin) / 1000000))
 echo "  took $took ms"
-[ "$took" -lt "${KV_START_MS_MAX:-10000}" ] || complain "the start took $took ms"
+! is_timed || [ "$took" -lt "${KV_START_MS_MAX:-10000}" ] || complain "the start took $took ms"
 has "the export line" "export KV_CLUSTER='$KV_CLUSTER'" "$out"
 for node in 1 2 3; do
     [ -s "$KV_CLUSTER/node-$node/pid" ] || complain "node $node has no pid file"

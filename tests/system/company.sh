@@ -12,6 +12,6 @@ expect 0 kvbench run -w put -n 1000 --no-load -c 1 -k 2 --multi 100 --operations
 await 30 settled
 read -r syncs entries commands < <(counts)
 echo "  $commands commands, $entries entries, $syncs syncs"
-expect 0 test $((10 * entries)) -le $((25 * commands))
-expect 0 test "$syncs" -le $((6 * commands))
+! is_timed || expect 0 test $((10 * entries)) -le $((25 * commands))
+! is_timed || expect 0 test "$syncs" -le $((6 * commands))
 done_

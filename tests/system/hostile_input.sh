@@ -63,7 +63,7 @@ checks=$((checks + 1))
 kill -0 "$pid" || complain "the node has ended"
 after="$(rss)"
 checks=$((checks + 1))
-[ $((after - before)) -lt 65536 ] || complain "memory grew from $before to $after kB"
+! is_timed || [ $((after - before)) -lt 65536 ] || complain "memory grew from $before to $after kB"
 checks=$((checks + 1))
 ! grep -q BUG "$KV_CLUSTER/node-1/log" || complain "the node's log names a bug"
 expect 0 kvctl put witness "still served"

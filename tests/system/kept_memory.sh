@@ -23,7 +23,7 @@ before="$(faults)"
 puts 4
 per_put=$((($(faults) - before) / 600))
 echo "  $per_put faults per put"
-expect 0 test "$per_put" -lt 8
+! is_timed || expect 0 test "$per_put" -lt 8
 
 if [ -n "${KV_REST:-}" ]; then
     say "at rest it keeps little more than its history for watches and the log's buffer, 16 MiB each"

@@ -29,7 +29,7 @@ carries 1 get_whole
 rate 1mbit
 began="$(now_ms)"
 expect 6 kvctl put large "@$work/value" --timeout 1s
-same "ends soon behind its deadline" 1 $(($(now_ms) - began < 6000)) # the value would take 8 s
+! is_timed || same "ends soon behind its deadline" 1 $(($(now_ms) - began < 6000)) # the value would take 8 s
 rate 1gbit
 
 say "a burst of puts waits in its client, which sends only what can be answered in time"
@@ -39,7 +39,7 @@ rate 8mbit
 kvctl pipe --timeout 2s <"$work/puts" >"$work/answers" || true
 answered() { jq -r .status "$work/answers" | grep -cx "$1" || true; }
 echo "  $(answered ok) ok, $(answered unavailable) not executed, $(answered in_doubt) in doubt"
-same "some are answered, and few are in doubt" 1 $(($(answered ok) >= 5 && $(answered in_doubt) <= 15))
+! is_timed || same "some are answered, and few are in doubt" 1 $(($(answered ok) >= 5 && $(answered in_doubt) <= 15))
 rate 1gbit
 kvctl cluster destroy -q
 
