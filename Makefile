@@ -93,8 +93,8 @@ release-check: deps-all ## CI, what the soak has not passed since the last featu
 	@$(RUN) --soak --release
 	@$(MAKE) --no-print-directory kubernetes
 
-test-zeromq: deps-ci ## CI's system tests that apply to it, with libzmq as every process's transport
-	@KV_TRANSPORT=zeromq $(RUN) -L '^(system|story)$$' -LE '^(direct|soak)$$'
+test-zeromq: deps-ci ## all system tests that apply to it, with libzmq as every process's transport
+	@KV_TRANSPORT=zeromq $(RUN) -L '^(system|story)$$' -LE '^direct$$' -E '_long|_all|impatient'
 
 # The names of earlier versions.
 check: test
@@ -116,6 +116,7 @@ sim: everything ## SEEDS=2000 fresh seeds of the node and core simulators, ten t
 	@$(BUILD)/bin/kvsim-node --with-splits --seeds $(SEEDS) --jobs $(JOBS)
 	@$(BUILD)/bin/kvsim-node --ordered --seeds $(SEEDS) --jobs $(JOBS)
 	@$(BUILD)/bin/kvsim-node --catch-up --seeds $(SEEDS) --jobs $(JOBS)
+	@$(BUILD)/bin/kvsim-node --provoked --seeds $(SEEDS) --jobs $(JOBS)
 	@$(BUILD)/bin/kvsim-node --bft --seeds $(SEEDS) --jobs $(JOBS)
 	@$(BUILD)/bin/kvsim-node --gateways --seeds $(SEEDS) --jobs $(JOBS)
 	@$(BUILD)/bin/kvsim-node-planted --gateways --all-planted --first 1 --jobs $(JOBS)

@@ -88,7 +88,7 @@ def kvctl(*words, **options):
 
 def partition_metric(name, label=""):
     """A metric of the first node, summed over its groups without the oracle."""
-    monitor = json.loads(kvctl("status", "-o", "json", check=False))["nodes"][0]["monitor"]
+    monitor = json.loads(kvctl("status", "-o", "json", "--timeout=30s", check=False))["nodes"][0]["monitor"]
     with urllib.request.urlopen(monitor + "/metrics") as answer:
         lines = answer.read().decode().splitlines()
     lines = [line for line in lines if line.startswith((name + " ", name + "{")) and label in line and 'group="0"' not in line]
@@ -98,7 +98,7 @@ def partition_metric(name, label=""):
 
 def ordered_commands():
     """How many commands the first node's partitions have executed. Metrics may be a moment old, but this is not."""
-    return sum(group["members"][0]["commands"] for group in json.loads(kvctl("status", "-o", "json", check=False))["groups"][1:])
+    return sum(group["members"][0]["commands"] for group in json.loads(kvctl("status", "-o", "json", "--timeout=30s", check=False))["groups"][1:])
 
 
 def client(address, **options):

@@ -1,4 +1,4 @@
-"""The first examples of Redis libraries run unchanged. `make test` runs Quick, and `make redis-apps` also the others.
+"""The first examples of Redis libraries run unchanged. CI runs Quick, and `make redis-apps` also the others.
 
 Where a library has a worker or a lock, one is killed while it holds a job or the lock."""
 import asyncio

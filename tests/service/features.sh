@@ -17,6 +17,8 @@ while read -r name; do expect 0 grep "^$name " scraped; done < <(grep -o 'kv_bft
 if command -v promtool >/dev/null; then
     expect 0 promtool check metrics <scraped
     expect 0 promtool test rules "$root/tests/service/alerts_test.yml"
+else
+    echo "skipped: promtool is not installed"
 fi
 
 say "a replica that hurries the clock ends nothing early, and sets no time"

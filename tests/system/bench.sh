@@ -73,6 +73,8 @@ if command -v etcd >/dev/null && [[ "$(kvbench run --driver etcd --endpoints 127
     kill "$etcd"
     wait "$etcd" 2>/dev/null
     expect 5 kvbench run --driver etcd --endpoints "$at" -n 500 --no-load
+else
+    echo "skipped: etcd is not installed, or kvbench has no driver for it"
 fi
 
 if command -v redis-server >/dev/null && [[ "$(kvbench run --driver redis --endpoints 127.0.0.1:1 2>&1)" != *"has no driver"* ]]; then
@@ -95,6 +97,8 @@ if command -v redis-server >/dev/null && [[ "$(kvbench run --driver redis --endp
     kill "$redis"
     wait "$redis" 2>/dev/null
     expect 5 kvbench run --driver redis --endpoints "127.0.0.1:$port" -n 500 --no-load
+else
+    echo "skipped: redis-server is not installed, or kvbench has no driver for it"
 fi
 
 say "every count is done exactly once, also while a node is killed and started again"
