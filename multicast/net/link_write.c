@@ -233,10 +233,12 @@ bool link_is_congested(struct link *link)
         return false;
     }
     net_pace_note_time(&output->pace, link->set->now_us);
-    if (net_pace_is_exceeded(&output->pace, output->given) && link->state == LINK_OPEN &&
-        ioctl(link->fd, SIOCOUTQNSD, &unsent) == 0 &&
-        output->written > output->pace.left + (uint64_t)unsent) {
-        output->pace.left = output->written - (uint64_t)unsent;
+    if (net_pace_is_exceeded(&output->pace, output->given) && link->state == LINK_OPEN) {
+        /* If the kernel does not tell, as under gVisor, all that it has accepted counts as sent. */
+        (void)ioctl(link->fd, SIOCOUTQNSD, &unsent);
+        if (output->written > output->pace.left + (uint64_t)unsent) {
+            output->pace.left = output->written - (uint64_t)unsent;
+        }
     }
     /* A client may collect its answers later. That says nothing about its link. */
     return link_is_backed_up(link) || (net_pace_is_exceeded(&output->pace, output->given) &&
