@@ -73,7 +73,7 @@ class Cluster:
 
     def kvctl(self, *words: object) -> str:
         return subprocess.run([self.programs + "/kvctl", *map(str, words)], check=True, stdout=subprocess.PIPE, text=True,
-                              env=os.environ | {"KV_CLUSTER": str(self.directory)}).stdout
+                              env=os.environ | {"KV_CLUSTER": str(self.directory), "KV_ENDPOINTS": ""}).stdout
 
     def start(self, *options: object) -> None:
         self.kvctl("cluster", "start", "-q", "--kvd", self.kvd, LONG, *options)

@@ -4,6 +4,7 @@ set -euo pipefail
 bin="$(realpath "${1:-build/bin}")"
 export PATH="$bin:$PATH"
 work="$(mktemp -d /tmp/kv-demo-XXXXXX)"
+unset KV_ENDPOINTS KV_IDENTITY
 export KV_CLUSTER="$work/cluster"
 
 finish() {

@@ -4,7 +4,7 @@ kv_program(oracle_away oracle_away.c LIBS kv_client)
 # Clients of locks.sh, and what makes the wall clock jump.
 kv_program(lock_contenders lock_contenders.c LIBS kv_client)
 if(NOT KV_SANITIZE) # whose runtime has to be the first that is loaded
-  foreach(shim clock_shim load_shim sync_shim)
+  foreach(shim clock_shim hint_shim load_shim sync_shim)
     add_library(${shim} SHARED ${shim}.c)
     target_compile_definitions(${shim} PRIVATE _GNU_SOURCE)
     target_link_libraries(${shim} PRIVATE dl)
@@ -58,8 +58,10 @@ foreach(rounds "kill@1 kill@2 kill@5:lead" "kill@40:lead kill@100" "error@1 erro
   kv_script(system failpoints_long.${name} failpoints.sh TIMEOUT 3600 ENV "KV_FAILPOINT_ROUNDS=${rounds}")
 endforeach()
 
+kv_script(system scratch_cluster scratch_cluster.sh)
+kv_script(system missing_hints missing_hints.sh)
 kv_script(system bundles bundles.sh)
-kv_label(direct system.bundles)
+kv_label(direct system.bundles system.missing_hints)
 
 # Some of the above once more: with libzmq in every process, and with mutual TLS.
 foreach(test dev_store forks link_faults)
