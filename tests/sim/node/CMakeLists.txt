@@ -41,7 +41,10 @@ if(KV_TESTS AND NOT KV_SANITIZE MATCHES thread)
   endforeach()
   kv_compute(sim node_more kvsim-node --seeds 70 --first 11)
   kv_compute(sim node_slices kvsim-node --slices --seeds 20 --first 1)
-  kv_compute(sim log_alone kvsim-node --seed 91241410) # a replica restarts twice without its checkpoint
+  kv_compute(sim log_alone kvsim-node --seed 15 --trace) # fails if its scenario misses the situation
+  set_tests_properties(sim.log_alone PROPERTIES
+    PASS_REGULAR_EXPRESSION "from its log alone.*puts the checkpoints back.*: 0 violations"
+    FAIL_REGULAR_EXPRESSION "NO VERDICT")
   kv_compute(sim catch_up kvsim-node --catch-up --seeds 20 --first 1 --counts)
   kv_compute(sim node kvsim-node --seeds 100 --first 81 --counts)
   kv_compute(sim node_planted kvsim-node-planted --all-planted --first 1)
@@ -66,6 +69,16 @@ if(KV_TESTS AND NOT KV_SANITIZE MATCHES thread)
   kv_compute(sim ordered_planted kvsim-node-planted --ordered --all-planted --first 1)
   foreach(profile transactions gateways) # also the bugs that may need more than 100 seeds
     kv_compute(sim ${profile}_planted_rare kvsim-node-planted --${profile} --all-planted --first 1 --jobs 2)
+  endforeach()
+  kv_compute(sim easy_planted bash ${CMAKE_CURRENT_SOURCE_DIR}/easy.sh $<TARGET_FILE:kvsim-node-planted>)
+  set(profiles cluster transactions gateways ordered backups splits bft)
+  set(share_counts 6 3 4 2 1 1 1) # so that a share takes less than five minutes
+  foreach(profile shares IN ZIP_LISTS profiles share_counts)
+    math(EXPR last "${shares} - 1")
+    foreach(share RANGE ${last})
+      kv_compute(sim unaided.${profile}.${share} kvsim-node-planted --${profile} --all-planted --no-leads
+        --first 1 --share ${share}/${shares})
+    endforeach()
   endforeach()
   kv_compute(sim node_same_trace bash ${CMAKE_CURRENT_SOURCE_DIR}/same_trace.sh)
   set(simulated kv_base kv_file kv_log kv_node kv_node_config kv_node_workers kv_store_lmdb kv_calls_host kv_backup kvd_replica kvd_offline

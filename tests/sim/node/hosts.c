@@ -73,6 +73,11 @@ OS_WRAP(node_turn, bool, (struct node * node), (node))
         }
         /* A replica that goes on from its log alone may ask for its files at a later start. */
         const bool is_alone = member->storage->cut.last.value == 0 && !member->lost;
+        static bool has_told;
+        if (world.lacks_checkpoints && is_alone && !node_is_suspended(member) && !has_told) {
+            has_told = true;
+            os_trace("a replica runs from its log alone"); /* for the test sim.log_alone */
+        }
         if (node_is_suspended(member) || is_alone) {
             hosts_own()->resumed.bits &= ~kv_group_set_of(member->group).bits;
         } else {

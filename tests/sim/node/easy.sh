@@ -1,0 +1,31 @@
+#!/usr/bin/env bash
+# easy.sh KVSIM_NODE_PLANTED: each of these checkers finds one planted bug that has a good lead.
+set -euo pipefail
+status=0
+while read -r checker bug; do
+    "$1" --all-planted --planted "$bug" --checker "$checker" --first 1 || status=1
+done <<'END'
+alarm checkpoint_file_sync
+client client_stays
+commands split_hint_unversioned
+digest mixed_restores
+durable ack_before_sync
+exit bft_counter_sync
+garbage r33_old_pages_stay
+health lone_replica_unseen
+linear watch_cuts_value
+liveness void_without_leader
+locks lw2_waiter_not_kept
+minority stale_needs_leader
+ordered ow12_from_store
+overload expired_is_begun
+raft bootstrap_again
+read read_not_confirmed_again
+redis r7_reads_unguarded
+requests r55_condition_unguarded
+scan part_leaves_unnoted
+serial no_own_writes
+transfer prune_ahead
+watchers hw1_floor_stays
+END
+exit "$status"
