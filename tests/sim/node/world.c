@@ -99,7 +99,7 @@ static void draw_apart(void)
     }
     world.nodes = world.replicas * (1 + (uint32_t)__builtin_popcountll(world.apart.bits));
     os_count(COUNT_APART);
-    if (os_one_in(3)) {
+    if (os_one_in(3) && world.need != WORLD_NEEDS_SLOW_LINKS) {
         network.distant = ((UINT64_C(1) << world.replicas) - 1)
                           << (1 + world.nodes - world.replicas);
         os_count(COUNT_DISTANT);
@@ -166,6 +166,7 @@ static bool meets_need(void)
     case WORLD_NEEDS_NOTHING:
     case WORLD_NEEDS_OVERLOAD:
     case WORLD_NEEDS_SPLITS:
+    case WORLD_NEEDS_SLOW_LINKS:
     case WORLD_NEEDS_LONE_REPLICA: /* world_run has seen to it */
         return true;
     case WORLD_NEEDS_ONE_REPLICA:
@@ -264,7 +265,8 @@ void world_run(void)
     } else if (world.need == WORLD_NEEDS_LONE_REPLICA) {
         world.nodes = 2;
         world.replicas = world.partitions = 1;
-    } else if (os_one_in(world.backups || world.ordered ? 2 : 4)) {
+    } else if (world.need == WORLD_NEEDS_SLOW_LINKS ||
+               os_one_in(world.backups || world.ordered ? 2 : 4)) {
         draw_apart();
     }
     if (os_one_in(3)) {

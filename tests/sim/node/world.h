@@ -61,7 +61,8 @@ enum world_need {
     WORLD_NEEDS_OLD_WAITS,
     WORLD_NEEDS_OVERLOAD, /* every world then has it */
     WORLD_NEEDS_SPLITS,   /* every world then has them */
-    WORLD_NEEDS_APART     /* a group on nodes of its own */
+    WORLD_NEEDS_SLOW_LINKS,
+    WORLD_NEEDS_APART /* a group on nodes of its own */
 };
 
 extern struct world {
