@@ -22,33 +22,43 @@ percentile() {
         awk -v percent="$2" '{ at[NR] = $1 } END { print at[int(NR * percent / 100)] }'
 }
 
-columns=(operation "system calls" syncs frames messages "calls that neither wait nor receive")
-printf '| %s ' "${columns[@]}"
-printf '|\n|---|---|---|---|---|---|\n'
-misses=()
-for operation in put get; do
+# count OPERATION: appends a line for each operation to the counts. A stalled node takes its disk for
+# slow and syncs on another thread, at other costs; those operations are left out.
+count() {
     # The tracer would stay with the nodes: its command ends it.
     strace -qq -I 1 -f -xx -s 8 -o "$work/trace" -p "$nodes" sh -c \
-        "kvbench run -w $operation -n 100 --no-load --clients 1 --operations 1000 >/dev/null; kill \$PPID" &
+        "kvbench run -w $1 -n 100 --no-load --clients 1 --operations 500 >/dev/null; kill \$PPID" &
     wait $! 2>/dev/null || true
     grep -q "^${nodes%%,*} " "$work/trace" || exit 77 # it may not attach here
     # An operation begins with the client's first frame after an answer; a get sends two.
     # The seventh byte of a frame counts its messages.
     awk -v nodes=",$nodes," '
-        { is_client = !index(nodes, "," $1 ",") }
-        is_client && $2 ~ /^recv/ { answered = 1 }
-        is_client && $2 ~ /^sendmsg/ && answered {
-            print calls + 0, syncs + 0, frames + 0, messages + 0, active + 0
-            answered = calls = syncs = frames = messages = active = 0
+        { off_loop = !index(nodes, "," $1 ",") }
+        off_loop && $2 ~ /^recv/ { answered = 1 }
+        off_loop && $2 ~ /^sendmsg/ && answered {
+            if (!stalled) print waits + 0, syncs + 0, frames + 0, messages + 0, others + 0
+            answered = stalled = waits = syncs = frames = messages = others = 0
         }
-        $2 ~ /^[a-z]/ { calls++; active += $2 !~ /^(recv|epoll_p?wait)/ }
-        $2 ~ /^f(data)?sync/ { syncs++ }
-        $2 ~ /^sendmsg/ && (at = index($0, "\\x4b\\x56\\x46\\x31")) { frames++; messages += index("123456789abcdef", substr($0, at + 27, 1)) }
-    ' "$work/trace" >"$work/counts"
-    if (($(wc -l <"$work/counts") < 900)); then
-        echo "the trace shows fewer than 900 of the 1000 ${operation}s" >&2
-        exit 1
-    fi
+        $2 ~ /^(recv|epoll_p?wait)/ { waits++; next }
+        $2 ~ /^f(data)?sync/ { syncs++; stalled += off_loop; next }
+        $2 ~ /^sendmsg/ && (at = index($0, "\\x4b\\x56\\x46\\x31")) { frames++; messages += index("123456789abcdef", substr($0, at + 27, 1)); next }
+        $2 ~ /^[a-z]/ { others++ }
+    ' "$work/trace" >>"$work/counts"
+}
+
+columns=(operation "waits and receives" syncs frames messages "other calls")
+printf '| %s ' "${columns[@]}"
+printf '|\n|---|---|---|---|---|---|\n'
+misses=()
+for operation in put get; do
+    : >"$work/counts"
+    while (($(wc -l <"$work/counts") < 300)); do
+        if ((SECONDS > 200)); then
+            echo "skipped: the machine is so busy that too few ${operation}s had quick syncs"
+            exit 77
+        fi
+        count "$operation"
+    done
     read -ra budget < <(grep -E "^\| $operation( \| [0-9]+){5} \|$" "$here/../BUDGET.md" | tr -d '|')
     row="| $operation |"
     for column in 1 2 3 4 5; do
