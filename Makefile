@@ -159,8 +159,11 @@ asan-quick: build-asan ## the same for the unit tests, 20 seeds of the node, and
 	@ctest --test-dir $(BUILD)/asan-ubsan --output-on-failure --no-tests=error -j $(JOBS) -R '^(unit\..*|system\.gate_redis)$$'
 	@nice $(BUILD)/asan-ubsan/bin/kvsim-node --seeds 20 --first 1 --jobs $(JOBS)
 
-asan-light: build-asan ## the same for the quick unit tests, 5 seeds, and that cluster
-	@python3 -B tests/runner/main.py $(BUILD)/asan-ubsan --strict -L '^quick$$' -R '^(unit\..*|system\.gate_redis)$$'
+# Each of these quick tests takes from 5 to 100 s under ASan.
+HEAVY_IN_ASAN := client_(keys|large|scan|verdicts)|engine_(cut.*|locks|model|overtaking|state|workers)|kv_kv_model|oracle(_locks|_planner.*)?|sim_costs|store(_map)?
+
+asan-light: build-asan ## the same for the light unit tests, 5 seeds, and that cluster
+	@python3 -B tests/runner/main.py $(BUILD)/asan-ubsan --strict -L '^quick$$' -R '^(unit\..*|system\.gate_redis)$$' -E '^unit\.($(HEAVY_IN_ASAN))$$'
 	@$(BUILD)/asan-ubsan/bin/kvsim-node --seeds 5 --first 1 --jobs $(JOBS)
 
 tsan: deps-checks ## the tests under ThreadSanitizer
