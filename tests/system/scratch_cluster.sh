@@ -12,7 +12,8 @@ export KV_ENDPOINTS
 
 say "the shell that evaluates the output of cluster start"
 in_scratch() (eval "$(kvctl cluster start -q --nodes 1 --dir "$work/scratch")" && "$@")
-expect 0 in_scratch kvctl put greeting scratch
+touch "$work/other.pem"
+KV_IDENTITY="$work/other.pem" expect 0 in_scratch kvctl put greeting scratch
 same "the scratch cluster" scratch "$(kvctl get greeting --cluster "$work/scratch")"
 same "the variable keeps its precedence" real "$(KV_CLUSTER="$work/scratch" kvctl get greeting)"
 

@@ -112,6 +112,9 @@ static void print_result(const struct kvctl_cluster *cluster, bool with_export)
     if (with_export && endpoints != NULL && endpoints[0] != '\0') {
         printf("export KV_ENDPOINTS=\n"); /* which would take precedence over KV_CLUSTER */
     }
+    if (with_export && cluster->hidden_identity != NULL) {
+        printf("export KV_IDENTITY=\n"); /* which belongs to another cluster */
+    }
     if (with_export) { /* quoted, so that eval takes any path */
         printf("export KV_CLUSTER='");
         for (const char *c = directory; *c != '\0'; c++) {
