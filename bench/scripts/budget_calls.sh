@@ -29,7 +29,7 @@ count() {
     strace -qq -I 1 -f -xx -s 8 -o "$work/trace" -p "$nodes" sh -c \
         "kvbench run -w $1 -n 100 --no-load --clients 1 --operations 500 >/dev/null; kill \$PPID" &
     wait $! 2>/dev/null || true
-    grep -q "^${nodes%%,*} " "$work/trace" || exit 77 # it may not attach here
+    grep -q "^${nodes%%,*} " "$work/trace" || { echo "skipped: strace cannot attach to the nodes"; exit 77; }
     # An operation begins with the client's first frame after an answer; a get sends two.
     # The seventh byte of a frame counts its messages.
     awk -v nodes=",$nodes," '
@@ -53,9 +53,9 @@ misses=()
 for operation in put get; do
     : >"$work/counts"
     while (($(wc -l <"$work/counts") < 300)); do
-        if ((SECONDS > 200)); then
-            echo "skipped: the machine is so busy that too few ${operation}s had quick syncs"
-            exit 77
+        if ((SECONDS > 200 * ${KV_PATIENCE:-1})); then
+            echo "timed out: too few ${operation}s had quick syncs; the machine may be too busy"
+            exit 75
         fi
         count "$operation"
     done

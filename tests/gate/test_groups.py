@@ -154,8 +154,9 @@ class Groups(GroupCase):
             before = received_bytes(gate)
             self.assertNotEqual(wire(*words)[:1], b"-", words)
             # A late page is sent twice. Two commands miss the limit: their many lookups set off the tree's read-ahead.
-            if TIMED and words[:2] not in [("xinfo", "stream"), ("xautoclaim", "s")]:
-                self.assertIn(received_bytes(gate) - before, range(1, 700_000), words)
+            limit = 3_000_000 if words[:2] in [("xinfo", "stream"), ("xautoclaim", "s")] else 700_000
+            if TIMED:
+                self.assertIn(received_bytes(gate) - before, range(1, limit), words)
             gate.close()
         self.redis.xtrim("s", 0)
         until(lambda: page_count() == 0)

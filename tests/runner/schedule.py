@@ -18,6 +18,8 @@ from supervise import Result, end_with_parent, supervise
 CORES = len(os.sched_getaffinity(0))
 # Tests of real processes often wait for timers, so two run for each core. Any other slot is a lock.
 SLOTS = {"cores": CORES, "clusters": min(max(2 * CORES, 4), 24)}
+PROPERTIES = {"ENVIRONMENT", "FIXTURES_REQUIRED", "FIXTURES_SETUP", "DEPENDS", "LABELS", "RESOURCE_GROUPS", "RESOURCE_LOCK", "RUN_SERIAL",
+              "SKIP_RETURN_CODE", "TIMEOUT", "WORKING_DIRECTORY"}
 
 
 @dataclass(eq=False)
@@ -37,6 +39,8 @@ class Test:
 
 def from_json(test):
     has = collections.defaultdict(list, {each["name"]: each["value"] for each in test["properties"]})
+    if unknown := [name for name in has.keys() - PROPERTIES if not name.startswith("_")]:
+        raise SystemExit(f"{test['name']} has the property {unknown[0]}, which this runner does not apply; let the test's exit status decide.")
     slots = {need[".type"]: need["slots"] for group in has["RESOURCE_GROUPS"] for need in group["requirements"]}
     slots |= dict.fromkeys(has["RESOURCE_LOCK"], 1) | (SLOTS if has["RUN_SERIAL"] else {})
     return Test(test["name"], test.get("command", [f"the program of {test['name']}"]), has["WORKING_DIRECTORY"],

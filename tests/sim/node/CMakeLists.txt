@@ -41,10 +41,7 @@ if(KV_TESTS AND NOT KV_SANITIZE MATCHES thread)
   endforeach()
   kv_compute(sim node_more kvsim-node --seeds 70 --first 11)
   kv_compute(sim node_slices kvsim-node --slices --seeds 20 --first 1)
-  kv_compute(sim log_alone kvsim-node --seed 15 --trace) # fails if its scenario misses the situation
-  set_tests_properties(sim.log_alone PROPERTIES
-    PASS_REGULAR_EXPRESSION "from its log alone.*puts the checkpoints back.*: 0 violations"
-    FAIL_REGULAR_EXPRESSION "NO VERDICT")
+  kv_compute(sim log_alone ${CMAKE_CURRENT_SOURCE_DIR}/log_alone.sh)
   kv_compute(sim catch_up kvsim-node --catch-up --seeds 20 --first 1 --counts)
   kv_compute(sim node kvsim-node --seeds 100 --first 81 --counts)
   kv_compute(sim node_planted kvsim-node-planted --all-planted --first 1)

@@ -157,6 +157,7 @@ static enum world_need need_of(uint32_t bug)
 
 static struct sim_command options;
 static bool prints_counts, slices_all, with_splits, ignores_leads, chooses_leads;
+static bool has_real_violation; /* a search has met one that needs no planted bug */
 static uint64_t first_schedule;
 static uint64_t share, shares = 1;
 static const char *wanted_checker; /* NULL: any checker may find a planted bug */
@@ -280,6 +281,7 @@ static bool judge(struct job *job, int ended, struct totals *totals)
         if (result->report.failed) {
             printf("seed %" PRIu64 ", schedule %" PRIu64 " also fails without the bug: %s\n",
                    job->seed, job->schedule, result->report.text);
+            has_real_violation = true;
         }
         job->first.report.failed = !result->report.failed;
         result = &job->first;
@@ -501,6 +503,7 @@ static int find_all_planted(struct job *jobs)
 {
     const uint32_t only = sim_planted;
     int status = EXIT_SUCCESS;
+    uint32_t searched = 0;
     for (sim_planted = 1; sim_planted < options.syntax->bug_count; sim_planted++) {
         const struct sim_bug *bug = &bugs[sim_planted];
         const bool too_rare = options.seeds > 0 && bug->seeds > options.seeds;
@@ -509,9 +512,11 @@ static int find_all_planted(struct job *jobs)
         }
         bool found = only == 0;
         if (bug->name != NULL && bug->seeds == 0) {
+            searched++;
             found = find_within_time(jobs, bug);
         } else if (bug->name != NULL && bug->profile == options.profile && !too_rare) {
             uint64_t seed = 0;
+            searched++;
             found = find_within_seeds(jobs, bug, &seed);
             if (found && chooses_leads) {
                 choose_lead(jobs, bug, seed);
@@ -519,7 +524,11 @@ static int find_all_planted(struct job *jobs)
         }
         status = found ? status : SIM_EXIT_VIOLATION;
     }
-    return status;
+    if (searched == 0) {
+        fputs("kvsim-node: these options select no planted bug; --help lists the bugs\n", stderr);
+        return SIM_EXIT_VIOLATION;
+    }
+    return has_real_violation ? SIM_EXIT_VIOLATION : status;
 }
 
 static bool take_cpu_seconds(const char *text)
