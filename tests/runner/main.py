@@ -121,7 +121,7 @@ def main():
     if not tests:
         sys.exit("No test is selected. Unit tests need cmocka, and tests/tiers.txt lists the names.")
     # Those that need the machine for themselves start first, then the builds, then the longest.
-    tests.sort(key=lambda test: (-test.slots.get("clusters", 1), not test.provides, -tables.cost_of(tiers, test)))
+    tests.sort(key=lambda test: (-test.slots.get("clusters", 1), -len(test.slots), not test.provides, -tables.cost_of(tiers, test)))
     if options.soak:
         tests, ledger, source = tables.pieces_of(tests), tables.Ledger(), tables.source_hash()
     chosen = in_area(tests, options.area)
