@@ -67,7 +67,9 @@ def fixtures_first(tests, among):
 
 @contextlib.contextmanager
 def busy_loops(count):
-    loops = [subprocess.Popen(["sh", "-c", "while :; do :; done"], preexec_fn=lambda: end_with_parent(signal.SIGKILL)) for _ in range(count)]
+    """Each has its own session, like a test, because Linux may share the cores out among sessions."""
+    loops = [subprocess.Popen(["sh", "-c", "while :; do :; done"], start_new_session=True, preexec_fn=lambda: end_with_parent(signal.SIGKILL))
+             for _ in range(count)]
     try:
         yield
     finally:

@@ -78,6 +78,10 @@ def execute(test, **options):
     ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
     end_with_parent(signal.SIGTERM)
     process = subprocess.Popen(test.command, cwd=test.directory, stdin=subprocess.DEVNULL, stderr=subprocess.STDOUT, start_new_session=True, **options)
+    if test.mode == "timed" and "cores" in test.slots:  # It yields to the tests that measure time.
+        with contextlib.suppress(OSError):
+            os.setpriority(os.PRIO_PGRP, process.pid, 10)
+            Path(f"/proc/{process.pid}/autogroup").write_text("10")
     signal.alarm(test.timeout_s * int(os.environ.get("KV_PATIENCE", 1)))
     while (ended := reap(deaths))[0] != process.pid:
         pass
@@ -127,8 +131,6 @@ def supervise(test, logs):
     began = time.monotonic()
     shutil.rmtree(logs, ignore_errors=True)
     logs.mkdir(parents=True)
-    if test.mode == "timed" and "cores" in test.slots:
-        os.nice(10)
     with tempfile.TemporaryDirectory(prefix="kv-test-", ignore_cleanup_errors=True) as home, open(logs / "output", "a") as output:
         environment = {**os.environ, "KV_TIMED": str(int(test.mode == "timed")), "KV_LOGS": home + "/logs", **test.environment}
         user = as_ordinary_user(test, home, environment) if test.mode == "loaded" else {}
