@@ -32,10 +32,9 @@ kvctl() { "$work/db1/root/usr/bin/kvctl" "$@"; }
 
 make_host() {
     local host="db$1"
-    mkdir -p "$host"/{root,upper,scratch} && touch "$host/net" && unshare --net="$host/net" true &&
-        mount -t overlay -o "lowerdir=$base,upperdir=$work/$host/upper,workdir=$work/$host/scratch" overlay "$host/root" ||
-            skip "it cannot mount an overlay here"
-        { mount --rbind /dev "$host/root/dev" && mount -t proc proc "$host/root/proc"; } || skip "it cannot mount file systems here"
+    { mkdir -p "$host"/{root,upper,scratch} && touch "$host/net" && unshare --net="$host/net" true &&
+        mount -t overlay -o "lowerdir=$base,upperdir=$work/$host/upper,workdir=$work/$host/scratch" overlay "$host/root" &&
+        mount --rbind /dev "$host/root/dev" && mount -t proc proc "$host/root/proc"; } || skip "it cannot mount file systems here"
     ip link add "$host" up master lan type veth peer eth0 netns "$work/$host/net"
     nsenter --net="$host/net" sh -c "ip link set lo up; ip link set eth0 up; ip address add 192.0.2.$1/24 dev eth0"
     # What this machine has of kv and of mirrors is not the host's.

@@ -3,6 +3,7 @@
 Runs modules, classes or cases of unittest from the current directory. The exit status is that of
 the tests in bash: 77 if a case was skipped, and 75 if the only failure was a timeout.
 """
+import collections
 import os
 import random
 import re
@@ -87,8 +88,8 @@ def main():
     signal.signal(signal.SIGTERM, on_terminate)
     os.register_at_fork(after_in_child=lambda: signal.signal(signal.SIGTERM, signal.SIG_DFL))
     result = unittest.main(module=None, exit=False, testRunner=unittest.TextTestRunner(resultclass=Result)).result
-    for test, reason in result.skipped:
-        print(f"skipped: {reason} ({test.id()})")
+    for reason, count in collections.Counter(reason for _, reason in result.skipped).items():
+        print(f"skipped: {reason} ({count} of its cases)")
     if not result.wasSuccessful():
         print("FAILED:", *(test.id() for test, _ in result.errors + result.failures))
         return 75 if 0 < result.timeouts == len(result.errors + result.failures) else 1
