@@ -20,6 +20,7 @@ kv_python(system gate_bounds test_bounds ENV KV_SHARE=0/40)
 foreach(share RANGE 2)
   kv_python(system gate_bounds_all.${share} test_bounds TIMEOUT 1800 ENV KV_SHARE=${share}/3)
 endforeach()
+kv_label(loaded system.gate_groups.Groups system.gate_groups.Failures system.gate_overload system.gate_rounds system.gate_watches)
 kv_heavy(system.gate_rounds) # Its pipelines must arrive whole.
 kv_heavy(system.gate_overload) # a thousand TLS handshakes
 kv_script(story impatient_callers impatient.sh TIMEOUT 900)

@@ -44,7 +44,7 @@ def may_skip(test, reasons):
 
 def pieces_of(tests):
     """The soak: its own tests, and the other tiers' tests of real processes in both modes."""
-    real = [test for test in tests if "soak" not in test.labels and "ci" not in test.labels and "clusters" in test.slots]
+    real = [test for test in tests if "loaded" in test.labels or "soak" not in test.labels and "ci" not in test.labels and "clusters" in test.slots]
     needed = {fixture for test in tests if "soak" in test.labels or test in real for fixture in test.requires}
     timed = [test for test in tests if "soak" in test.labels or test in real or needed.intersection(test.provides)]
     return ([dataclasses.replace(test, mode="timed") for test in timed]
