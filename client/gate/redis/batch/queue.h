@@ -55,7 +55,7 @@ void gate_queue_prepare(struct gate_queue *queue, struct gate_task *task, uint64
 void gate_queue_add(struct gate_queue *queue, struct gate_task *task);
 
 /* `earlier` is an unordered task of the queue that is not done, and `task` is about to be added. If
- * they may share a key, `task` must not read an older state, so it stops being unordered.
+ * they share a sequence or may share a key, `task` will not read an older state.
  * False: `earlier` is already at the store, and `task` has to wait until it is done. */
 bool gate_queue_follow(struct gate_queue *queue, struct gate_task *earlier, struct gate_task *task);
 
