@@ -118,9 +118,15 @@ static bool make_rows(struct reading *reading, const kv_result *found)
         const int64_t end_ms = reading->has_stats ? kv_result_end(found, row) : found->number;
         made->value = needs_stat(&reading->steps[i]) ? kv_slice_of(stat, WIRE_STAT_BYTES)
                                                      : found->rows[row].value;
+        made->stat = needs_stat(&reading->steps[i]) ? stat : NULL;
         sound = sound && (stat != NULL || !reading->has_stats) && (end_ms == 0 || end_ms > now_ms);
     }
     return sound;
+}
+
+bool kv_result_tells_ttl(const kv_result *result, uint32_t row)
+{
+    return row < kv_result_count(result) && result->rows[row].stat != NULL;
 }
 
 /* An absent key counts as 0, and only the shortest decimal form is a number. */

@@ -78,4 +78,7 @@ static inline bool kv_is_plain_read(const kv_op *op)
 kv_status kv_submit_read(kv_client *client, const kv_op *op, bool shared, kv_done done,
                          void *context);
 
+/* Return whether kv_result_ttl knows the row of a STAT step. It does not if the TXN was ordered. */
+bool kv_result_tells_ttl(const kv_result *result, uint32_t row);
+
 #endif

@@ -39,6 +39,29 @@ class Promises(Case):
             seen = [int(each[1:]) for each in (replies[0][1], replies[1], replies[3])]
             self.assertEqual(seen, sorted(seen))
 
+    def test_a_read_does_not_overtake_an_earlier_one_of_another_key(self) -> None:
+        keys = [f"data{i}" for i in range(6)]
+        self.redis.mset(dict.fromkeys(keys, "old"))
+        release = self.hold("flag")
+        self.wire.send(pack("get", "flag") + b"".join(pack("get", key) for key in keys) + pack("ttl", "late"))
+        Wire(self.gate.redis)("get", "other")  # The gateway has begun the pipeline.
+        self.assertEqual(Wire(self.started["redis"])("mset", "late", 1, *(word for key in keys for word in (key, "new"))), b"+OK")
+        release()
+        self.assertEqual([self.wire.read() for _ in range(8)], [b"$-1", *[b"$new"] * 6, b":-1"])
+
+    def test_every_command_sees_a_native_ttl(self) -> None:
+        """After APPEND the gateway guesses the key. After the next put that guess fails, and a commit reads the key."""
+        for commands, wanted in [("ttl k", [True]), ("rename k to; ttl to", [b"+OK", True]), ("copy k to replace; ttl to", [b":1", True]),
+                                 ("expire k 9 nx; expire k 9 gt; expire k 9999 lt; expire k 99 xx", [b":0", b":0", b":0", b":1"]),
+                                 ("persist k; ttl k", [b":1", b":-1"]), ("getex k persist; ttl k", [b"$v", b":-1"]),
+                                 ("eval return(redis.call('ttl','k')) 0", [True])]:
+            for is_guessed in (True, False):
+                kvctl("put", "k", "v", "--ttl=1h")
+                if is_guessed:
+                    self.wire("append", "k", "")
+                replies = [self.wire(*each.split()) for each in commands.split(";")]
+                self.assertEqual([(each[:1] == b":" and 3000 < int(each[1:]) <= 3600) or each for each in replies], wanted, commands)
+
     def test_a_subscriber_has_the_message_when_publish_has_counted_it(self):
         for channel in ["news", "__keyboard"] * 25:
             self.wire("subscribe", channel)

@@ -14,7 +14,7 @@
 struct recent {
     uint64_t written_us;
     int64_t end_ms;
-    bool absent;
+    bool absent, may_have_ttl;
     uint8_t version[KV_VERSION_BYTES];
 };
 
@@ -25,7 +25,10 @@ void gate_recent_note(struct gate_batch *batch, const kv_result *stats, uint32_t
     for (uint32_t i = 0; i < batch->view.count; i++) {
         const struct redis_entry *entry = &batch->view.entries[i];
         const kv_bytes version = kv_result_version(stats, first_row + i);
-        struct recent recent = {kv_now_us(), kv_result_end(stats, first_row + i), false, {0}};
+        struct recent recent = {.written_us = kv_now_us(),
+                                .end_ms = kv_result_end(stats, first_row + i),
+                                .may_have_ttl =
+                                    entry->life == REDIS_LIFE_KEPT && entry->ttl_ms != 0};
         redis_cache_forget(cache, entry->key);
         /* Scripts declare keys that seldom exist, and a busy list is often empty. */
         if (stats != NULL && version.size == 0 && batch->keys[i].copy == NULL) {
@@ -87,4 +90,5 @@ void gate_recent_add_entry(struct redis_view *view, const struct gate_key *key)
     struct redis_entry *entry = redis_view_add(view, key->key, &value);
     entry->version = kv_slice_of(recent->version, sizeof recent->version);
     entry->end_ms = recent->end_ms;
+    entry->ttl_ms = recent->may_have_ttl ? REDIS_TTL_UNKNOWN : 0;
 }

@@ -74,7 +74,10 @@ static bool copy(struct redis_call *call)
         return false;
     }
     to->life = from->life == REDIS_LIFE_KEPT ? REDIS_LIFE_ENDS : from->life;
-    to->end_ms = from->end_ms;
+    to->end_ms = redis_entry_end(call->view, from);
+    if (to->end_ms != from->end_ms) { /* The rest of a TTL must not depend on this clock. */
+        to->life = REDIS_LIFE_LASTS;
+    }
     return true;
 }
 
@@ -151,15 +154,15 @@ static int condition_at(const struct redis_call *call, uint32_t i)
 }
 
 /* The conditions that a new expiry time meets. A key without one counts as expiring last. */
-static int conditions_met(const struct redis_entry *entry, int64_t end_ms)
+static int conditions_met(int64_t old_ms, int64_t end_ms)
 {
-    if (entry->end_ms == 0) {
+    if (old_ms == 0) {
         return NX | LT;
     }
-    if (end_ms == entry->end_ms) {
+    if (end_ms == old_ms) {
         return XX;
     }
-    return end_ms > entry->end_ms ? XX | GT : XX | LT;
+    return end_ms > old_ms ? XX | GT : XX | LT;
 }
 
 static bool read_conditions(struct redis_call *call, int *ret)
@@ -194,7 +197,8 @@ static void run_expire(struct redis_call *call)
         !redis_end_at(call, 2, form, /* positive */ false, &end_ms)) {
         return;
     }
-    const int holding = conditions_met(entry, end_ms);
+    const int holding =
+        wanted == 0 ? 0 : conditions_met(redis_entry_end(call->view, entry), end_ms);
     const bool sets = redis_entry_exists(entry) && (wanted & ~holding) == 0;
     if (sets) {
         redis_entry_expire(call->view, entry,
@@ -207,7 +211,8 @@ static void run_ttl(struct redis_call *call)
 {
     const struct redis_entry *entry = redis_entry(call, 1);
     const int form = call->command->variant;
-    int64_t time = entry->end_ms - ((form & REDIS_UNIX) != 0 ? 0 : call->view->now_ms);
+    const int64_t end_ms = redis_entry_end(call->view, entry);
+    int64_t time = end_ms - ((form & REDIS_UNIX) != 0 ? 0 : call->view->now_ms);
     if (time < 0) {
         time = 0;
     }
@@ -217,15 +222,16 @@ static void run_ttl(struct redis_call *call)
     if (!redis_entry_exists(entry)) {
         redis_integer(&call->reply, -2);
     } else {
-        redis_integer(&call->reply, entry->end_ms == 0 ? -1 : time);
+        redis_integer(&call->reply, end_ms == 0 ? -1 : time);
     }
 }
 
 static void run_persist(struct redis_call *call)
 {
     struct redis_entry *entry = redis_entry(call, 1);
-    redis_integer(&call->reply, entry->end_ms != 0);
-    if (entry->end_ms != 0) {
+    const bool expires = redis_entry_end(call->view, entry) != 0;
+    redis_integer(&call->reply, expires);
+    if (expires) {
         redis_entry_persist(entry);
     }
 }

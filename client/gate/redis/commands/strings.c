@@ -186,7 +186,7 @@ static void run_getex(struct redis_call *call)
     reply_string(call, entry);
     if (redis_entry_exists(entry) && options.form != 0) {
         expire(call, entry, &options);
-    } else if (options.untimed && entry->end_ms != 0) {
+    } else if (options.untimed && redis_entry_end(call->view, entry) != 0) {
         redis_entry_persist(entry);
     }
 }

@@ -136,6 +136,7 @@ void redis_view_clear(struct redis_view *view)
         close_value(&view->entries[--view->count].value);
     }
     redis_pager_clear(&view->pager);
+    view->lacks_ttls = false;
     view->found = 0;
     view->indexed = 0;
 }
@@ -183,6 +184,18 @@ void redis_entry_store(struct redis_entry *entry, struct redis_collection *items
     redis_entry_remove(entry);
     entry->value.items = items;
     redis_entry_changed(entry);
+}
+
+int64_t redis_entry_end(struct redis_view *view, const struct redis_entry *entry)
+{
+    if (entry->life != REDIS_LIFE_KEPT || entry->end_ms != 0 || entry->ttl_ms == 0) {
+        return entry->end_ms;
+    }
+    if (entry->ttl_ms == REDIS_TTL_UNKNOWN) {
+        view->lacks_ttls = true;
+        return 0;
+    }
+    return view->now_ms + entry->ttl_ms;
 }
 
 void redis_entry_expire(const struct redis_view *view, struct redis_entry *entry,

@@ -12,10 +12,12 @@
 
 /* What a round does to a key's expiry. */
 enum redis_life {
-    REDIS_LIFE_KEPT, /* even a native TTL or lease, which Redis commands do not see */
+    REDIS_LIFE_KEPT, /* even a native TTL or lease */
     REDIS_LIFE_ENDS, /* at end_ms; 0: never */
     REDIS_LIFE_LASTS /* for end_ms - now_ms, counted by the store's clock */
 };
+
+#define REDIS_TTL_UNKNOWN (-1)
 
 /* Zero is no value. */
 struct redis_value {
@@ -33,6 +35,7 @@ struct redis_entry {
     bool changed;   /* the value */
     enum redis_life life;
     int64_t end_ms; /* Unix time; 0: none */
+    int64_t ttl_ms; /* the rest of its native TTL as it was read, 0, or REDIS_TTL_UNKNOWN */
 };
 
 /* An empty view is zero, except for the pager's cache. */
@@ -44,7 +47,8 @@ struct redis_view {
     uint32_t slot_count, indexed; /* the table has the first `indexed` entries */
     int64_t now_ms;               /* Unix time */
     bool has_groups;              /* the cluster's feature level allows new consumer groups */
-    bool is_blind; /* its keys could not be read, and only seem absent [gate.md, R28] */
+    bool is_blind;   /* its keys could not be read, and only seem absent [gate.md, R28] */
+    bool lacks_ttls; /* a command has needed an unknown TTL, so the replies do not count */
     struct kv_prng chance;
     uint64_t nonce;             /* for sealing: see redis_collection_seal */
     size_t plain_message_bytes; /* messages.c: where the sharded messages begin in their value */
@@ -94,6 +98,9 @@ void redis_entry_changed(struct redis_entry *entry);
 
 /* The entry becomes a collection that was made for its key, without an expiry time. */
 void redis_entry_store(struct redis_entry *entry, struct redis_collection *items);
+
+/* [R73] Return the Unix time in ms at which the entry expires by its date or its TTL, or 0. */
+int64_t redis_entry_end(struct redis_view *view, const struct redis_entry *entry);
 
 /* Set the entry's expiry time, and remove the entry if that has passed; clear its expiry time. */
 void redis_entry_expire(const struct redis_view *view, struct redis_entry *entry,
