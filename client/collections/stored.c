@@ -270,6 +270,15 @@ static const char *why_too_large(const struct redis_collection *collection)
                : TOO_LARGE "; start kvgate with --paging on for larger collections";
 }
 
+bool redis_collection_is_nearly_full(const struct redis_collection *collection)
+{
+    /* The weight omits up to one byte in 256 for the lengths of strings. */
+    enum { SPARE_BYTES = KV_VALUE_BYTES_MAX / 256 + 4096 };
+    return !collection->paged &&
+           !(collection->home.pager->converts && redis_collection_can_page(collection)) &&
+           redis_weight(collection) > KV_VALUE_BYTES_MAX - SPARE_BYTES;
+}
+
 kv_slice redis_collection_seal(struct redis_collection *collection, uint64_t nonce)
 {
     struct redis_pager *pager = collection->home.pager;

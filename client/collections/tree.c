@@ -8,6 +8,7 @@
 #include <endian.h>
 #include <math.h>
 #include <string.h>
+#include <sys/param.h>
 #include <xxhash.h>
 
 #include "client/collections/names.h"
@@ -25,6 +26,11 @@ enum { LEAF_SLOT_BYTES = 4, SCORE_BYTES = 10, INNER_SLOT_BYTES = 44 };
  * many each time, so that a command on all of a collection starts over only a few times. */
 #define EXACT_FETCHES        4
 #define READ_AHEAD_SHIFT_MAX 22
+
+/* A few lookups in a row also take many fetches. So a tree reads ahead only as many items as it has
+ * used, times its used leaves over this number, and only so many bytes in each direction. */
+#define READ_AHEAD_LEAVES    8
+#define READ_AHEAD_BYTES_MAX ((size_t)32 * 1024 * 1024)
 
 #define HASH_BITS            52
 
@@ -248,20 +254,32 @@ static void read_ahead(struct redis_tree *tree, struct redis_node *node, size_t 
     }
 }
 
+/* Return how many items to read on each side of a missing page. */
+static size_t reach_of(const struct redis_tree *tree)
+{
+    const uint32_t shift = 2 * (tree->home->pager->fetches - EXACT_FETCHES + 1);
+    const size_t by_fetches = (size_t)1 << MIN(shift, READ_AHEAD_SHIFT_MAX);
+    const size_t by_use = tree->used_items * tree->used_leaves / READ_AHEAD_LEAVES;
+    const size_t by_bytes = READ_AHEAD_BYTES_MAX / (tree->root->weight / tree->root->count + 1);
+    return MIN(by_fetches, MIN(by_use, by_bytes));
+}
+
 /* As load, but it leaves if the page is wanted. `at` is the child's first rank. */
 static struct redis_node *child_of(struct redis_tree *tree, const struct redis_node *node,
                                    struct slot *slot, size_t at)
 {
     struct redis_pager *pager = tree->home->pager;
     const bool known = slot->child == &absent;
+    if (slot->child == NULL && node->height == 1) {
+        tree->used_leaves++;
+        tree->used_items += slot->count;
+    }
     struct redis_node *child = load(tree, node, slot);
     if (child != NULL) {
         return child;
     }
     if (!known && pager->fetches >= EXACT_FETCHES) {
-        const uint32_t shift = 2 * (pager->fetches - EXACT_FETCHES + 1);
-        const size_t reach = (size_t)1
-                             << (shift < READ_AHEAD_SHIFT_MAX ? shift : READ_AHEAD_SHIFT_MAX);
+        const size_t reach = reach_of(tree);
         read_ahead(tree, tree->root, 0, at < reach ? 0 : at - reach, at + slot->count + reach);
     }
     redis_pager_leave(pager, /* error */ NULL);

@@ -59,6 +59,8 @@ struct redis_tree {
     struct redis_node *root; /* NULL: it is empty */
     struct redis_node *leaf; /* that was read last, and the rank of its first item */
     size_t leaf_at;
+    size_t used_leaves,
+        used_items; /* the pages of leaves that commands have needed, and their items */
 };
 
 size_t redis_tree_count(const struct redis_tree *tree);

@@ -117,6 +117,27 @@ class Groups(GroupCase):
         self.assertRegex(self.wire("xclaim", "s", "g", "ann", 0, *[1] * 100000, "force"), b"32 MiB")
         self.assertEqual(self.redis.xpending("s", "g")["pending"], 0)
 
+    def test_a_backlog_beyond_the_largest_reply_is_drained(self) -> None:
+        self.redis.xgroup_create("s", "g", mkstream=True)
+        added = [self.redis.xadd("s", {"n": bytes(500_000)}) for _ in range(70)]
+        for read in (lambda after: self.redis.xread({"s": after}), lambda _: self.redis.xreadgroup("g", "ann", {"s": ">"}),
+                     lambda after: self.redis.xreadgroup("g", "ann", {"s": after})):
+            first = ids_of(read(0))
+            self.assertEqual(first + ids_of(read(first[-1])), added)
+        cursor, first, _ = self.redis.xautoclaim("s", "g", "bob", 0)
+        self.assertEqual([entry[0] for entry in first + self.redis.xautoclaim("s", "g", "bob", 0, cursor)[1]], added)
+        for form in ((), ("full", "count", 1)):
+            self.assertEqual(self.wire("xinfo", "stream", "s", *form)[3:6:2], [b"$radix-tree-keys", b"$radix-tree-nodes"])
+
+    def test_a_backlog_without_pages_is_drained_although_it_cannot_all_be_pending(self) -> None:
+        flat, drained = client(self.another_gate("--timeout=30s", "--paging=off", listeners=self.listeners).redis), 0
+        flat.xgroup_create("s", "g", mkstream=True)
+        for _ in range(4):
+            flat.eval(FILL, 1, "s", 500)
+        while got := ids_of(flat.xreadgroup("g", "x" * 500, {"s": ">"})):
+            drained += flat.xack("s", "g", *got)
+        self.assertEqual(drained, 2000)
+
     def test_the_lag_is_exact_after_deletions(self):
         self.fill("s", 5)
         later = [self.redis.xadd("s", {"n": i}) for i in range(4)]
@@ -153,10 +174,8 @@ class Groups(GroupCase):
             wire("get", "warm")
             before = received_bytes(gate)
             self.assertNotEqual(wire(*words)[:1], b"-", words)
-            # A late page is sent twice. Two commands miss the limit: their many lookups set off the tree's read-ahead.
-            limit = 3_000_000 if words[:2] in [("xinfo", "stream"), ("xautoclaim", "s")] else 700_000
             if TIMED:
-                self.assertIn(received_bytes(gate) - before, range(1, limit), words)
+                self.assertIn(received_bytes(gate) - before, range(1, 700_000), words)  # A late page is sent twice.
             gate.close()
         self.redis.xtrim("s", 0)
         until(lambda: page_count() == 0)

@@ -419,6 +419,19 @@ static void prepend_cursor(struct redis_reply *reply, stream_id cursor)
     redis_elements(reply, &rest);
 }
 
+/* XAUTOCLAIM ends where its reply is full, and its cursor leads to the rest. */
+static bool has_room_for(const struct redis_call *call, const struct claim *claim, stream_id id,
+                         size_t gone_count)
+{
+    enum { ID_BYTES_MAX = 48 };
+    struct redis_collection *stream = group_stream(&claim->group);
+    const size_t more =
+        (gone_count + 3) * ID_BYTES_MAX; /* with this ID, the cursor and the heads */
+    size_t at;
+    return stream_find(stream, id, &at) ? stream_entry_fits(&call->reply, stream, at, more)
+                                        : call->reply.bytes.size + more <= REDIS_REPLY_BYTES_MAX;
+}
+
 static void run_xautoclaim(struct redis_call *call)
 {
     struct claim claim = {.delivered_ms = call->view->now_ms, .deliveries = -1};
@@ -434,6 +447,9 @@ static void run_xautoclaim(struct redis_call *call)
                                          (MIN(attempts, (size_t)most) + 1) * sizeof *gone);
     for (size_t i = 0; i < attempts && claim.count + gone_count < (size_t)most; i++) {
         const stream_id id = group_pending_at(&claim.group, NULL, span.at).id;
+        if (!has_room_for(call, &claim, id, gone_count)) {
+            break;
+        }
         if (!claim_entry(call, &claim, id)) {
             gone[gone_count++] = id;
         }

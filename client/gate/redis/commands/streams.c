@@ -131,6 +131,16 @@ void stream_reply_entry(struct redis_reply *reply, struct redis_collection *stre
     redis_array_at(reply, first, count);
 }
 
+bool stream_entry_fits(const struct redis_reply *reply, struct redis_collection *stream, size_t at,
+                       size_t more)
+{
+    /* An empty string grows most, from 2 bytes to 6. The frame has the key, the ID and the heads. */
+    enum { GROWTH_MAX = 3, FRAME_BYTES = 1024 };
+    return reply->bytes.size + GROWTH_MAX * redis_item_at(stream, at).value.size + FRAME_BYTES +
+               more <=
+           REDIS_REPLY_BYTES_MAX;
+}
+
 void stream_reply_entries(struct redis_reply *reply, struct redis_collection *stream, size_t low,
                           size_t high, size_t most, bool reversed)
 {

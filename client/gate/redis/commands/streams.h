@@ -37,6 +37,10 @@ bool stream_find(struct redis_collection *stream, stream_id id, size_t *ret_at);
 void stream_reply_id(struct redis_reply *reply, stream_id id);
 void stream_reply_entry(struct redis_reply *reply, struct redis_collection *stream, size_t at);
 
+/* Return whether a reply has room for the entry, and for so many more bytes. */
+bool stream_entry_fits(const struct redis_reply *reply, struct redis_collection *stream, size_t at,
+                       size_t more);
+
 /* The first entries between two ranks, or the last ones backwards; `most` 0: all. */
 void stream_reply_entries(struct redis_reply *reply, struct redis_collection *stream, size_t low,
                           size_t high, size_t most, bool reversed);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* xinfo: XINFO STREAM, GROUPS and CONSUMERS, without Redis' figures on its radix tree. */
+/* xinfo: XINFO STREAM, GROUPS and CONSUMERS. */
 #include <sys/param.h>
 
 #include "client/gate/redis/commands/group.h"
@@ -74,10 +74,13 @@ static void reply_full_group(struct redis_reply *reply, const struct group *grou
     }
 }
 
-/* Five fields. */
+/* Seven fields. Clients require those on Redis' radix tree, so they get an estimate of the pages. */
 static void reply_counters(struct redis_reply *reply, struct redis_collection *stream)
 {
+    const int64_t pages = (int64_t)howmany(redis_weight(stream), REDIS_PAGE_BYTES);
     reply_number(reply, "length", (int64_t)redis_count(stream));
+    reply_number(reply, "radix-tree-keys", pages);
+    reply_number(reply, "radix-tree-nodes", pages + 1);
     redis_text(reply, "last-generated-id");
     stream_reply_id(reply, stream->last);
     redis_text(reply, "max-deleted-entry-id");
@@ -91,7 +94,7 @@ static void reply_full_stream(struct redis_reply *reply, struct redis_entry *ent
 {
     struct redis_collection *stream = entry->value.items;
     struct group_span span = group_all(entry);
-    redis_map(reply, 7);
+    redis_map(reply, 9);
     reply_counters(reply, stream);
     redis_text(reply, "entries");
     stream_reply_entries(reply, stream, 0, redis_count(stream), most, /* reversed */ false);
@@ -124,7 +127,7 @@ static void describe_stream(struct redis_call *call, struct redis_entry *entry)
         reply_full_stream(reply, entry, most == 0 ? SIZE_MAX : (size_t)most);
         return;
     }
-    redis_map(reply, 8);
+    redis_map(reply, 10);
     reply_counters(reply, stream);
     reply_count(reply, "groups", group_all(entry));
     for (int last = 0; last < 2; last++) {

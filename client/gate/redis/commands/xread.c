@@ -1,8 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* xread: XREAD and XREADGROUP. */
+/* xread: XREAD and XREADGROUP. Both give as many entries as fit, so any backlog can be drained. */
 #include <sys/param.h>
 
 #include "client/gate/redis/commands/group.h"
+#include "multicast/base/limits.h"
+
+/* The memory in which one command delivers. Its pages and its commit need the rest. */
+#define WORK_BYTES_MAX (REDIS_PAGER_BYTES_MAX / 4)
+
+/* A key with the heads of its arrays takes at most so much of a reply. */
+#define KEY_BYTES_MAX ((size_t)KV_KEY_BYTES_MAX + 32)
 
 struct reading {
     bool in_group, blocks, without_ack;
@@ -10,6 +17,7 @@ struct reading {
     uint32_t group_at; /* the word of the group, which that of the consumer follows; 0: none */
     uint32_t first;    /* the word of the first key */
     size_t served;     /* streams in the reply */
+    size_t work_end;   /* delivery ends when the pager has so many bytes */
 };
 
 static bool refuse(struct redis_call *call, const char *error)
@@ -54,8 +62,9 @@ static bool read_option(struct redis_call *call, uint32_t *i, struct reading *re
 static bool read_options(struct redis_call *call, struct reading *ret)
 {
     uint32_t i = 1;
-    *ret =
-        (struct reading){.in_group = call->command->variant == STREAM_IN_GROUP, .most = SIZE_MAX};
+    *ret = (struct reading){.in_group = call->command->variant == STREAM_IN_GROUP,
+                            .most = SIZE_MAX,
+                            .work_end = call->view->pager.bytes + WORK_BYTES_MAX};
     for (; i < call->count && !redis_word_is(call, i, "streams"); i++) {
         if (!read_option(call, &i, ret)) {
             return false;
@@ -81,6 +90,42 @@ static void reply_key(struct redis_call *call, struct reading *reading, uint32_t
     }
     redis_bulk(&call->reply, redis_user_key(call->words[i]));
     reading->served++;
+}
+
+static bool has_room(const struct redis_call *call, const struct reading *reading,
+                     struct redis_collection *stream, size_t at)
+{
+    return call->view->pager.bytes < reading->work_end &&
+           stream_entry_fits(&call->reply, stream, at, call->key_count * KEY_BYTES_MAX);
+}
+
+/* Reply with the stream in word i from a rank on, and return the number of entries. They become
+ * pending in the group, unless that is NULL. */
+static size_t reply_from(struct redis_call *call, struct reading *reading, uint32_t i, size_t first,
+                         const struct group *group)
+{
+    struct redis_collection *stream = redis_entry(call, i)->value.items;
+    const size_t end = first + MIN(reading->most, redis_count(stream) - first);
+    size_t at = first;
+    if (at == end || !has_room(call, reading, stream, at)) {
+        return 0;
+    }
+    reply_key(call, reading, i);
+    const size_t head_at = call->reply.bytes.size;
+    do {
+        stream_reply_entry(&call->reply, stream, at);
+        if (group != NULL) {
+            group_pending_save(
+                group, (struct group_pending){.id = stream_id_at_rank(stream, at),
+                                              .consumer = call->words[reading->group_at + 1],
+                                              .delivered_ms = call->view->now_ms,
+                                              .deliveries = 1});
+        }
+        at++;
+    } while (at < end && has_room(call, reading, stream, at) &&
+             (group == NULL || !redis_collection_is_nearly_full(stream)));
+    redis_array_at(&call->reply, head_at, at - first);
+    return at - first;
 }
 
 /* ---- XREAD ---- */
@@ -132,11 +177,7 @@ static bool read_alone(struct redis_call *call, struct reading *reading)
             redis_pager_leave(&call->view->pager, REDIS_PAGES_BROKEN);
         }
         const size_t at = stream_rank(stream, ((const stream_id *)call->ends.data)[i], true);
-        if (at < redis_count(stream)) {
-            reply_key(call, reading, reading->first + i);
-            stream_reply_entries(&call->reply, stream, at, redis_count(stream), reading->most,
-                                 /* reversed */ false);
-        }
+        (void)reply_from(call, reading, reading->first + i, at, /* group */ NULL);
     }
     return true;
 }
@@ -181,21 +222,9 @@ static size_t deliver_new(struct redis_call *call, struct reading *reading, uint
 {
     struct redis_collection *stream = group_stream(group);
     const size_t first = stream_rank(stream, group->last, /* through */ true);
-    const size_t count = MIN(reading->most, redis_count(stream) - first);
+    const size_t count = reply_from(call, reading, i, first, reading->without_ack ? NULL : group);
     if (count == 0) {
         return 0;
-    }
-    reply_key(call, reading, i);
-    stream_reply_entries(&call->reply, stream, first, first + count, count, /* reversed */ false);
-    if (redis_reply_is_too_large(&call->reply)) {
-        redis_pager_leave(&call->view->pager, REDIS_REPLY_TOO_LARGE "; give a COUNT");
-    }
-    for (size_t at = first; at < first + count && !reading->without_ack; at++) {
-        group_pending_save(group,
-                           (struct group_pending){.id = stream_id_at_rank(stream, at),
-                                                  .consumer = call->words[reading->group_at + 1],
-                                                  .delivered_ms = call->view->now_ms,
-                                                  .deliveries = 1});
     }
     group->last = stream_id_at_rank(stream, first + count - 1);
     group_save(group);
@@ -215,8 +244,10 @@ static void deliver_again(struct redis_call *call, struct reading *reading, uint
     }
     const size_t count = MIN(reading->most, group_span_count(span));
     reply_key(call, reading, i);
-    redis_array(reply, count);
-    for (size_t at = span.at; at < span.at + count && !redis_reply_is_too_large(reply); at++) {
+    const size_t head_at = reply->bytes.size;
+    const size_t bytes_max = REDIS_REPLY_BYTES_MAX - (call->key_count + 1) * KEY_BYTES_MAX;
+    size_t at = span.at;
+    for (; at < span.at + count && reply->bytes.size < bytes_max; at++) {
         struct group_pending pending = group_pending_at(group, consumer, at);
         size_t rank;
         if (!stream_find(group_stream(group), pending.id, &rank)) {
@@ -225,11 +256,15 @@ static void deliver_again(struct redis_call *call, struct reading *reading, uint
             redis_null_array(reply);
             continue;
         }
+        if (!has_room(call, reading, group_stream(group), rank)) {
+            break;
+        }
         stream_reply_entry(reply, group_stream(group), rank);
         pending.delivered_ms = call->view->now_ms;
         pending.deliveries += pending.deliveries < INT64_MAX ? 1 : 0;
         group_pending_save(group, pending);
     }
+    redis_array_at(reply, head_at, at - span.at);
 }
 
 static bool read_in_group(struct redis_call *call, struct reading *reading)
