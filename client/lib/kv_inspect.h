@@ -40,6 +40,9 @@ static inline bool kv_cluster_status_knows_level(const kv_cluster_status *status
 /* The cluster's feature level, as far as this client has heard of it. */
 uint32_t kv_client_level(const kv_client *client);
 
+/* Return the cluster's id, or 0 if this client has not heard of one. */
+uint64_t kv_client_cluster_id(const kv_client *client);
+
 /* Whether kv_client_run still has to finish or withdraw an operation that ended in doubt. */
 bool kv_has_abandoned(const kv_client *client);
 

@@ -67,3 +67,8 @@ kv_status kv_await_level(kv_client *client, uint16_t level, const char *subject,
     kv_explain_silence(client);
     return is_too_low ? KV_REFUSED : KV_UNAVAILABLE;
 }
+
+uint64_t kv_client_cluster_id(const kv_client *client)
+{
+    return client->spent ? 0 : client_level(client->core).epoch.value;
+}

@@ -6,6 +6,11 @@ import shutil
 from rig import Case, Wire, kvctl, until
 
 
+def older() -> dict[str, str]:
+    """A cluster that begins in this environment is like one of an earlier release."""
+    return {**os.environ, "KV_LEVEL_MAX": "27"}
+
+
 class Default(Case):
     cluster = ("--nodes", 1, "--partitions", 2)
     listeners = ("redis",)
@@ -20,9 +25,9 @@ class Default(Case):
         shutil.copy(directory + "/cluster.yaml", self.work)
         return self.another_gate("--timeout=30s", "--cluster", self.work + "/cluster.yaml", *options, listeners=self.listeners).redis
 
-    def start(self, name, *words):
+    def start(self, name, *words, **options):
         directory = os.path.join(self.work, name)
-        started = json.loads(kvctl(*words, "--dir", directory, "--nodes", 1, "--timeout=60s", "-o", "json"))
+        started = json.loads(kvctl(*words, "--dir", directory, "--nodes", 1, "--timeout=60s", "-o", "json", **options))
         self.addCleanup(kvctl, "cluster", "destroy", "--dir", directory)
         return directory, started["gate"]["redis"]
 
@@ -37,14 +42,15 @@ class Default(Case):
         self.assertTrue(self.pages(self.gate_at(os.environ["KV_CLUSTER"])))
         self.assertFalse(self.pages(self.gate_at(os.environ["KV_CLUSTER"], "--paging=off")))
 
-    def test_a_cluster_that_its_first_gateway_finds_empty_pages_also_after_a_restore(self):
+    def test_a_new_cluster_pages_despite_a_put_before_its_first_gateway_and_after_a_restore(self):
         directory, _ = self.start("new", "cluster", "start")
-        first = self.gate_at(directory)
         kvctl("put", "k", 1, "--cluster", directory)
+        first = self.gate_at(directory)
         self.assertEqual([self.pages(at) for at in (self.gate_at(directory), first, self.restored(directory))], [True] * 3)
 
     def test_a_cluster_with_older_data_does_not_page_also_after_a_restore(self):
-        directory, _ = self.start("old", "cluster", "start")
+        directory, _ = self.start("old", "cluster", "start", env=older())
+        kvctl("upgrade", "--cluster", directory)
         kvctl("put", "k", 1, "--cluster", directory)
         self.assertEqual([self.pages(at) for at in (self.gate_at(directory), self.restored(directory))], [False] * 2)
         self.assertTrue(self.pages(self.gate_at(directory, "--paging=on")))
@@ -55,8 +61,8 @@ class Default(Case):
         kvctl("backup", "-q", directory + ".kvb", "--cluster", directory)
         self.assertTrue(self.pages(self.start("local", "restore", directory + ".kvb")[1]))
 
-    def test_a_gateway_that_starts_before_its_cluster_learns_the_setting(self):
-        directory, _ = self.start("late", "cluster", "start")
+    def test_a_gateway_that_starts_before_an_empty_older_cluster_learns_the_setting(self):
+        directory, _ = self.start("late", "cluster", "start", env=older())
         kvctl("cluster", "pause", 1, "--dir", directory)
         early = self.gate_at(directory)
         kvctl("cluster", "resume", 1, "--dir", directory)

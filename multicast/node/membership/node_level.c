@@ -7,6 +7,7 @@
 
 #include "multicast/node/membership/node_identity.h"
 #include "multicast/node/membership/membership_internal.h"
+#include "multicast/wire/founding.h"
 
 /* A node's HELLO counts only this long, because the node may have gone back to an older program. */
 #define HELLO_COUNTS_US (3 * NODE_HELLO_US)
@@ -104,6 +105,15 @@ void node_level_on_hello(struct node *node, kv_node_id from, const struct wire_h
     }
 }
 
+/* Only a node that has begun empty is ready to bootstrap, and a restore keeps its backup's level. */
+static kv_epoch draw_id(struct node *node, uint16_t level, uint16_t wanted_level)
+{
+    const uint64_t random = node_random(node);
+    const bool is_new = node->membership->bootstrap.ready && level < WIRE_LEVEL_EPOCH;
+    return is_new && wanted_level >= WIRE_LEVEL_GROUPS ? wire_founding_id(random)
+                                                       : (kv_epoch){random};
+}
+
 void node_level_maybe_raise(struct node *node)
 {
     struct node_level *level = &node->membership->level;
@@ -125,7 +135,7 @@ void node_level_maybe_raise(struct node *node)
         return;
     }
     if (wanted.epoch.value == 0) {
-        wanted.epoch.value = node_random(node);
+        wanted.epoch = draw_id(node, has.number, wanted.number);
     }
     if (!wire_level_equal(wanted, level->wanted) || level->partitions != node->config->partitions) {
         level->partitions = node->config->partitions;

@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* paging: whether a gateway without --paging converts large collections. [gate.md, R42]
  *
- * The cluster's setting is a reserved key, so upgrades and backups keep it. The first gateway that
- * finds the cluster without any keys stores it. */
+ * The cluster's setting is a reserved key, so upgrades and backups keep it. The first gateway
+ * stores it if the cluster's id says that it is new, or if the cluster has no keys. */
 #include "client/gate/redis/server/paging.h"
 
 #include <unistd.h>
 
 #include "client/gate/redis/server/server_internal.h"
+#include "client/lib/kv_inspect.h"
 #include "multicast/file/file.h"
+#include "multicast/wire/founding.h"
 
 /* Of one operation. The first one delays the start of a gateway whose cluster is down by this
  * much. */
@@ -26,10 +28,30 @@ static bool is_new_local_cluster(const struct gate *gate)
            access(path.text, F_OK) == 0;
 }
 
-static kv_status try_once(const struct gate *gate, kv_op op, kv_result **ret)
+static kv_status try_once(const struct gate *gate, kv_op op)
 {
     op.deadline_us = kv_now_us() + TRY_US;
-    return server_execute_as_gate(gate, &op, ret);
+    return server_execute_as_gate(gate, &op, /* ret */ NULL);
+}
+
+/* Find out whether no program of an earlier release can depend on the cluster's collections. */
+static kv_status ask_if_new(const struct gate *gate, bool *ret)
+{
+    const kv_op list = {.code = KV_OP_KEYS, .limit = 1, .deadline_us = kv_now_us() + TRY_US};
+    kv_client *client = NULL;
+    kv_result *page = NULL;
+    kv_status status = gate->stopping ? KV_CLOSED : gate_account_take(gate->own, &client);
+    if (status == KV_OK) {
+        status = kv_execute(client, &list, &page);
+    }
+    if (status == KV_OK) {
+        const kv_epoch id = {kv_client_cluster_id(client)};
+        *ret = wire_founding_is_marked(id) || kv_result_count(page) == 0;
+        status = *ret || id.value != 0 ? KV_OK : KV_UNAVAILABLE;
+    }
+    kv_result_free(page);
+    gate_account_give(gate->own, &client);
+    return status;
 }
 
 /* The keys are listed before the setting is read. Another gateway stores it before its clients
@@ -37,22 +59,18 @@ static kv_status try_once(const struct gate *gate, kv_op op, kv_result **ret)
  * off. */
 static kv_status settle(const struct gate *gate, bool is_new)
 {
-    const kv_op list = {.code = KV_OP_KEYS, .limit = 1};
     kv_op op = {.code = KV_OP_GET, .key = gate_bytes(REDIS_PAGING_KEY)};
-    kv_result *page = NULL;
-    kv_status status = is_new ? KV_OK : try_once(gate, list, &page);
-    const bool is_empty = kv_result_count(page) == 0;
-    kv_result_free(page);
+    kv_status status = is_new ? KV_OK : ask_if_new(gate, &is_new);
     if (status != KV_OK) {
         return status;
     }
-    status = try_once(gate, op, NULL);
-    if (status != KV_NOT_FOUND || !is_empty) {
+    status = try_once(gate, op);
+    if (status != KV_NOT_FOUND || !is_new) {
         return status;
     }
     op.code = KV_OP_PUT;
     op.value = gate_bytes(kv_slice_of_text("on"));
-    return try_once(gate, op, NULL);
+    return try_once(gate, op);
 }
 
 static void try_to_settle(struct server_job *job)
