@@ -38,6 +38,9 @@
 /* Nodes that are asked for their map before a partition is said not to exist. */
 #define WATCH_MAPS_MAX 3
 
+/* No history reaches this index, so it gives a gap wherever it is resumed. JSON holds it exactly. */
+#define WATCH_INDEX_FOREIGN ((UINT64_C(1) << 53) - WIRE_WATCH_PLACES)
+
 struct watch_group {
     uint32_t group;
     struct kv_stream *stream;
@@ -305,6 +308,25 @@ uint64_t kv_watch_due_us(const kv_watch *watch)
 
 /* ---- Opening ---- */
 
+/* Return whether these are the positions of a whole watch with more partitions than the map. */
+static bool exceeds_map(const kv_client *client, const kv_watch_position *positions, uint32_t count)
+{
+    bool exceeds = count > client_partitions(client->core);
+    for (uint32_t i = 0; i < count && exceeds; i++) {
+        exceeds = positions[i].group == i + 1 && positions[i].index != 0;
+    }
+    return exceeds;
+}
+
+/* [OW13] Each stream gets a gap up to the present, which only a leader can tell. */
+static void begin_with_gaps(kv_watch *watch)
+{
+    for (uint32_t i = 0; i < watch->group_count; i++) {
+        watch->streams[i].position = WATCH_INDEX_FOREIGN;
+        kv_streams_skip(watch->streams, watch->group_count, i, /* first */ 0);
+    }
+}
+
 static bool takes_positions(kv_watch *watch, const kv_watch_position *positions, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
@@ -387,6 +409,28 @@ static bool try_to_begin(kv_client *client, struct kv_wait *wait)
     return has_begun(wait->context);
 }
 
+static kv_status begin(kv_watch *watch, const kv_watch_position *positions, uint32_t count,
+                       uint64_t until_us)
+{
+    kv_client *client = watch->client;
+    const bool seems_foreign = exceeds_map(client, positions, count);
+    if (seems_foreign) {
+        begin_with_gaps(watch);
+    } else if (!takes_positions(watch, positions, count)) {
+        return KV_INVALID;
+    }
+    if (!kv_wait(client, until_us, try_to_begin, watch) ||
+        (seems_foreign && !kv_discovery_await(client, until_us))) {
+        kv_set_error(client, "not every partition reported its current position");
+        return kv_no_answer(client);
+    }
+    if (seems_foreign && !exceeds_map(client, positions, count)) {
+        kv_set_error(client, "the cluster map was out of date; try again");
+        return KV_UNAVAILABLE;
+    }
+    return KV_OK;
+}
+
 kv_status kv_watch_open(kv_client *client, kv_bytes prefix, const kv_watch_position *positions,
                         uint32_t count, uint64_t timeout_ms, kv_watch **ret)
 {
@@ -418,11 +462,7 @@ kv_status kv_watch_open(kv_client *client, kv_bytes prefix, const kv_watch_posit
         watch->groups[i] = (struct watch_group){.group = i + 1, .stream = &watch->streams[i]};
     }
     client->watcher = &watch->listener;
-    kv_status status = takes_positions(watch, positions, count) ? KV_OK : KV_INVALID;
-    if (status == KV_OK && !kv_wait(client, until_us, try_to_begin, watch)) {
-        kv_set_error(client, "not every partition reported its current position");
-        status = kv_no_answer(client);
-    }
+    const kv_status status = begin(watch, positions, count, until_us);
     if (status != KV_OK) {
         kv_watch_close(&watch);
         return status;
@@ -439,11 +479,13 @@ static bool try_to_probe(kv_client *client, struct kv_wait *wait)
     return kv_watch_due_us(wait->context) == UINT64_MAX;
 }
 
-void kv_watch_probe(kv_watch *watch, uint64_t wait_us)
+bool kv_watch_probe(kv_watch *watch, uint64_t wait_us)
 {
     watch->probing = true;
-    (void)kv_wait(watch->client, kv_now_us() + wait_us, try_to_probe, watch);
+    const bool answered =
+        kv_wait(watch->client, kv_instant_add(kv_now(), wait_us).us, try_to_probe, watch);
     watch->probing = false;
+    return answered;
 }
 
 bool kv_watch_is_confirmed(const kv_watch *watch)
@@ -519,10 +561,11 @@ void kv_watch_want(kv_watch *watch, unsigned wants)
     const uint64_t scale = wire_watch_places(wants) / wire_watch_places(watch->wants);
     for (uint32_t i = 0; i < watch->group_count; i++) {
         struct kv_stream *stream = &watch->streams[i];
+        const bool confirmed = watch->groups[i].confirmed && stream->gap_state == KV_GAP_NONE;
         *stream = (struct kv_stream){.position = kv_stream_resume_at(stream) * scale,
                                      .answer = stream->answer};
-        watch->groups[i] = (struct watch_group){
-            .group = i + 1, .stream = stream, .confirmed = watch->groups[i].confirmed};
+        watch->groups[i] =
+            (struct watch_group){.group = i + 1, .stream = stream, .confirmed = confirmed};
     }
     watch->wants = wants;
     watch->last = (struct wire_change){0};

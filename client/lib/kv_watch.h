@@ -11,8 +11,8 @@
 bool kv_watch_is_confirmed(const kv_watch *watch);
 
 /* Asks the partitions that have not, for an answer at once. That also brings the positions up to
- * date where nothing has changed. Blocks for wait_us at most. */
-void kv_watch_probe(kv_watch *watch, uint64_t wait_us);
+ * date where nothing has changed. Blocks for wait_us at most, and returns whether all answered. */
+bool kv_watch_probe(kv_watch *watch, uint64_t wait_us);
 
 /* Return how much of the watch's prefix has to stay for previous values to be available. It is 0 if
  * the watch does not ask for them. */

@@ -32,6 +32,8 @@ foreach(version 0.5 0.6 0.7)
 endforeach()
 kv_python(compat channels_0.6 test_beside_release ENV KV_RELEASED=${PROJECT_BINARY_DIR}/released-0.6)
 set_tests_properties(compat.channels_0.6 PROPERTIES FIXTURES_REQUIRED released_0.6)
+kv_python(compat positions test_positions ENV KV_RELEASED=${PROJECT_BINARY_DIR}/released-0.7)
+set_tests_properties(compat.positions PROPERTIES FIXTURES_REQUIRED released_0.7)
 
 # Libraries for Redis, of which some come from npm and Debian 13.
 set(libraries ${PROJECT_BINARY_DIR}/redis-apps)

@@ -296,6 +296,6 @@ void http_on_watch(struct http_request *request)
     }
     request->closes = false;
     add_event(request, /* data */ NULL);
-    kv_watch_probe(watch->listing.watch, gate_patience_us(request->caller.base.client));
+    (void)kv_watch_probe(watch->listing.watch, gate_patience_us(request->caller.base.client));
     http_send_stream(request, "text/event-stream", more_events);
 }

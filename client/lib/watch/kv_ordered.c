@@ -266,6 +266,20 @@ static kv_status adopt(kv_client *client, kv_watch *watch, const struct token *s
     return KV_OK;
 }
 
+/* [OW13] A token with too few partitions was cut short, unless its positions give a gap. */
+static kv_status check_short_token(kv_client *client, kv_watch *watch, uint32_t count)
+{
+    if (!kv_watch_probe(watch, client->timeout_ms * 1000)) {
+        kv_set_error(client, "not every partition reported its current position");
+        return kv_no_answer(client);
+    }
+    if (kv_watch_is_confirmed(watch)) {
+        kv_set_error(client, "that token lacks partition %u; copy the whole token", count + 1);
+        return KV_INVALID;
+    }
+    return KV_OK;
+}
+
 kv_status kv_ordered_open_at(kv_client *client, kv_bytes prefix, const struct token *start,
                              unsigned flags, kv_ordered **ret)
 {
@@ -276,15 +290,19 @@ kv_status kv_ordered_open_at(kv_client *client, kv_bytes prefix, const struct to
         positions[i] = (kv_watch_position){i + 1, wire_watch_index(start->of[i].first)};
     }
     kv_status status = check_cluster(client, prefix, flags);
-    if (status == KV_OK && start->count < client_founded(client->core)) {
-        kv_set_error(client, "that token lacks partition %u; copy the whole token",
-                     start->count + 1);
-        return KV_INVALID;
-    }
     if (status == KV_OK) {
         status = kv_watch_open(client, prefix, positions, start->count, client->timeout_ms, &watch);
     }
-    return status == KV_OK ? adopt(client, watch, start, flags, ret) : status;
+    const bool is_short = status == KV_OK && start->count < client_founded(client->core);
+    if (is_short) {
+        status = check_short_token(client, watch, start->count);
+    }
+    if (status != KV_OK) {
+        kv_watch_close(&watch);
+        return status;
+    }
+    const bool is_foreign = is_short || start->count > kv_watch_positions(watch, NULL, 0);
+    return adopt(client, watch, is_foreign ? NULL : start, flags, ret);
 }
 
 /* [OW6] A gap during the first round is given as the first event. */
