@@ -182,6 +182,11 @@ static void hear_gap(kv_watch *watch, struct watch_group *group, uint64_t first)
     if (!group->forgotten) {
         group->since_us = kv_now_us();
     }
+    if (first < group->stream->position) {
+        /* A leader says that the position is beyond its log. Its followers cannot tell, so the gap
+         * waits only for the end of this round. */
+        group->since_us = kv_now_us() - WATCH_GAP_US;
+    }
     group->first = !group->forgotten || first < group->first ? first : group->first;
     group->forgotten = true;
     ask_another(watch, group);
