@@ -298,6 +298,10 @@ static bool all_are_ready(kv_client *client, uint64_t until_us)
 
 kv_status kv_backup_prepare(kv_client *client, uint64_t timeout_ms)
 {
+    KV_CLAIM(claim, client);
+    if (!claim.is_held) {
+        return KV_INVALID;
+    }
     const uint64_t until_us = kv_instant_add(kv_now(), timeout_ms * 1000).us;
     const kv_status status = begin(client, until_us);
     if (status != KV_OK) {
@@ -371,6 +375,10 @@ kv_status kv_backup_fetch(kv_client *client, const struct kv_backup_pass *pass, 
 kv_status kv_backup_read(kv_client *client, uint64_t cut, uint32_t group, uint64_t offset,
                          uint64_t timeout_ms, kv_backup_piece *ret)
 {
+    KV_CLAIM(claim, client);
+    if (!claim.is_held) {
+        return KV_INVALID;
+    }
     const uint64_t until_us = kv_instant_add(kv_now(), timeout_ms * 1000).us;
     const struct kv_backup_pass pass = {.cut = cut, .group = group};
     kv_backup_piece piece = {0};
@@ -409,7 +417,8 @@ void kv_backup_renew(kv_client *client, uint32_t node, uint32_t group, const kv_
 void kv_backup_drop(kv_client *client, uint64_t cut)
 {
     const struct wire_backup_request request = {.step = WIRE_BACKUP_DROP, .cut = cut};
-    if (client == NULL || client->in_callback) {
+    KV_CLAIM(claim, client);
+    if (!claim.is_held || client->in_callback) {
         return;
     }
     stop_reading_ahead(&client->read_ahead);

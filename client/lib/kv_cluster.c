@@ -356,7 +356,8 @@ static kv_status kv_status_within(kv_client *client, uint32_t node, struct kv_ti
                                   kv_cluster_status **ret)
 {
     *ret = NULL;
-    if (client == NULL || client->in_callback || node > KV_NODES_MAX) {
+    KV_CLAIM(claim, client);
+    if (!claim.is_held || client->in_callback || node > KV_NODES_MAX) {
         return KV_INVALID;
     }
     const struct kv_nodes nodes = kv_nodes_of(node);
@@ -526,7 +527,8 @@ static bool kv_ask_transfer(kv_client *client, struct kv_transfer_listener *list
 
 kv_status kv_transfer_leader(kv_client *client, uint32_t group, uint32_t node, uint64_t timeout_ms)
 {
-    if (client == NULL || client->in_callback || node > KV_NODES_MAX) {
+    KV_CLAIM(claim, client);
+    if (!claim.is_held || client->in_callback || node > KV_NODES_MAX) {
         return KV_INVALID;
     }
     const uint64_t until_us = kv_instant_add(kv_now(), timeout_ms * 1000).us;
@@ -641,7 +643,8 @@ kv_status kv_set_workers(kv_client *client, uint32_t node, uint32_t workers, uin
 {
     struct wire_message question = {.kind = WIRE_MESSAGE_WORKERS_REQUEST};
     const bool automatic = workers == KV_WORKERS_AUTOMATIC;
-    if (client == NULL || client->in_callback || node > KV_NODES_MAX ||
+    KV_CLAIM(claim, client);
+    if (!claim.is_held || client->in_callback || node > KV_NODES_MAX ||
         (!automatic && workers > KV_WORKERS_MAX)) {
         return KV_INVALID;
     }
@@ -699,7 +702,8 @@ static kv_status kv_look_at(kv_client *client, struct kv_nodes *nodes, uint64_t 
 
 kv_status kv_checkpoint(kv_client *client, uint32_t node, uint64_t timeout_ms)
 {
-    if (client == NULL || client->in_callback || node > KV_NODES_MAX) {
+    KV_CLAIM(claim, client);
+    if (!claim.is_held || client->in_callback || node > KV_NODES_MAX) {
         return KV_INVALID;
     }
     const uint64_t until_us = kv_instant_add(kv_now(), timeout_ms * 1000).us;

@@ -46,7 +46,8 @@ static kv_status edit(kv_client *client, uint32_t group, const char *places,
 
 kv_status kv_prefer_leaders(kv_client *client, uint32_t group, const char *places)
 {
-    if (client == NULL || client->in_callback || places == NULL) {
+    KV_CLAIM(claim, client);
+    if (!claim.is_held || client->in_callback || places == NULL) {
         return KV_INVALID;
     }
     struct wire_directory *map = kv_try_alloc(client, sizeof *map);

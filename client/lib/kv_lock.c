@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "client/lib/kv_internal.h"
+#include "client/lib/kv_shared.h"
 #include "multicast/base/assert.h"
 #include "multicast/base/clock.h"
 
@@ -213,6 +214,10 @@ static kv_status kv_keep(kv_client *client, kv_token token, kv_bytes key, uint64
 
 static kv_status kv_take(kv_client *client, const kv_op *op, kv_token *ret)
 {
+    KV_CLAIM(claim, client);
+    if (!claim.is_held) {
+        return KV_INVALID;
+    }
     const uint64_t sent_at = kv_lock_now_us();
     kv_result *result = NULL;
     kv_status status = kv_execute(client, op, &result);
@@ -244,7 +249,8 @@ kv_status kv_lock(kv_client *client, const kv_bytes *keys, uint32_t count,
 
 kv_status kv_lock_keep(kv_client *client, kv_token token, kv_bytes key, uint32_t ttl_ms)
 {
-    if (client == NULL || client->in_callback || token.clock == 0 || ttl_ms == 0 ||
+    KV_CLAIM(claim, client);
+    if (!claim.is_held || client->in_callback || token.clock == 0 || ttl_ms == 0 ||
         !kv_fits_key(key) || kv_held_find(client, token) != NULL) {
         return KV_INVALID;
     }
@@ -265,6 +271,10 @@ static void kv_await_end(kv_client *client, kv_token token, kv_bytes key)
 
 kv_status kv_unlock(kv_client *client, kv_token token)
 {
+    KV_CLAIM(claim, client);
+    if (!claim.is_held) {
+        return KV_INVALID;
+    }
     struct kv_held_key key = {.size = 0};
     struct kv_held *held = kv_held_find(client, token);
     if (held != NULL) {
@@ -282,10 +292,17 @@ kv_status kv_unlock(kv_client *client, kv_token token)
     return status;
 }
 
-bool kv_lock_is_lost(const kv_client *client, kv_token token)
+uint64_t kv_lock_left_us(const kv_client *client, kv_token token)
 {
     const struct kv_held *held = kv_held_find(client, token);
-    return held == NULL || held->lost || client->spent || kv_lock_now_us() >= held->good_until;
+    const uint64_t now = kv_lock_now_us();
+    const bool is_lost = held == NULL || held->lost || client->spent || now >= held->good_until;
+    return is_lost ? 0 : held->good_until - now;
+}
+
+bool kv_lock_is_lost(const kv_client *client, kv_token token)
+{
+    return kv_lock_left_us(client, token) == 0;
 }
 
 bool kv_lock_has_ended(const kv_client *client, kv_token token)

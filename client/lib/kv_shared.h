@@ -18,4 +18,7 @@ const char *kv_client_why_full(const kv_client *client, uint64_t since_us);
  * this number as those of one client. It begins as 0, and must outlast them. */
 void kv_client_share_clock(kv_client *client, _Atomic uint64_t *highest_clock);
 
+/* Return the time for which a lock or lease of this client is certain to last without a renewal. */
+uint64_t kv_lock_left_us(const kv_client *client, kv_token token);
+
 #endif

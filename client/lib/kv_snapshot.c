@@ -359,7 +359,8 @@ kv_status kv_snapshot_open(kv_client *client, kv_bytes from, kv_bytes to, unsign
                            kv_snapshot **ret)
 {
     *ret = NULL;
-    if (client == NULL || client->in_callback ||
+    KV_CLAIM(claim, client);
+    if (!claim.is_held || client->in_callback ||
         flags > (KV_SNAPSHOT_FOR_WATCH | KV_SNAPSHOT_NO_PAUSE)) {
         return KV_INVALID;
     }
@@ -393,7 +394,8 @@ kv_status kv_snapshot_open(kv_client *client, kv_bytes from, kv_bytes to, unsign
 kv_status kv_snapshot_attach(kv_client *client, const char *name, kv_snapshot **ret)
 {
     *ret = NULL;
-    if (client == NULL || client->in_callback || name == NULL) {
+    KV_CLAIM(claim, client);
+    if (!claim.is_held || client->in_callback || name == NULL) {
         return KV_INVALID;
     }
     const kv_status status =
@@ -429,9 +431,9 @@ void kv_snapshot_detach(kv_snapshot **snapshot)
 
 void kv_snapshot_close(kv_snapshot **snapshot)
 {
+    KV_CLAIM(claim, *snapshot == NULL ? NULL : (*snapshot)->client);
     /* A child only detaches, because its parent may still be reading. */
-    if (*snapshot != NULL && !(*snapshot)->client->in_callback &&
-        (*snapshot)->forks == kv_forks()) {
+    if (claim.is_held && !(*snapshot)->client->in_callback && (*snapshot)->forks == kv_forks()) {
         tell_all(*snapshot, WIRE_VIEW_CLOSE);
     }
     kv_snapshot_detach(snapshot);
@@ -593,7 +595,8 @@ kv_status kv_snapshot_execute(kv_snapshot *snapshot, const kv_op *op, kv_result 
     if (ret != NULL) {
         *ret = NULL;
     }
-    if (snapshot == NULL || op == NULL || snapshot->client->in_callback) {
+    KV_CLAIM(claim, snapshot == NULL ? NULL : snapshot->client);
+    if (!claim.is_held || op == NULL || snapshot->client->in_callback) {
         return KV_INVALID;
     }
     kv_client *client = snapshot->client;
@@ -631,7 +634,8 @@ kv_status kv_snapshot_watch(kv_snapshot *snapshot, kv_bytes prefix, kv_watch **r
     kv_watch_position positions[KV_GROUPS_MAX];
     uint8_t room[KV_KEY_BYTES_MAX];
     *ret = NULL;
-    if (snapshot == NULL || !kv_fits_key(prefix)) {
+    KV_CLAIM(claim, snapshot == NULL ? NULL : snapshot->client);
+    if (!claim.is_held || !kv_fits_key(prefix)) {
         return KV_INVALID;
     }
     if ((snapshot->flags & KV_SNAPSHOT_FOR_WATCH) == 0 ||

@@ -687,6 +687,10 @@ static void work(kv_client *client, void *context)
 /* Run an operation of the transaction, or with `op` NULL its commit. */
 static kv_status call(kv_tx *tx, const kv_op *op, kv_result **ret)
 {
+    KV_CLAIM(claim, tx->client);
+    if (!claim.is_held) {
+        return KV_INVALID;
+    }
     if (tx->failure != KV_OK) {
         memcpy(tx->client->error, tx->error, sizeof tx->error);
         return tx->failure;
@@ -759,7 +763,8 @@ static bool is_transient(kv_status status)
 kv_status kv_transact(kv_client *client, kv_status (*body)(kv_tx *tx, void *context), void *context,
                       uint64_t timeout_ms)
 {
-    if (client == NULL || body == NULL || client->in_callback) {
+    KV_CLAIM(claim, client);
+    if (!claim.is_held || body == NULL || client->in_callback) {
         return KV_INVALID;
     }
     if (timeout_ms == 0) {

@@ -153,6 +153,10 @@ static kv_status set_with_password(kv_client *client, struct change change, cons
 static kv_status change_user(kv_client *client, struct change change, const char *name,
                              const char *password)
 {
+    KV_CLAIM(claim, client);
+    if (!claim.is_held) {
+        return KV_INVALID;
+    }
     if (name == NULL || !wire_user_is_name(kv_slice_of_text(name))) {
         return invalid(
             client,
@@ -168,6 +172,10 @@ static kv_status change_user(kv_client *client, struct change change, const char
 
 kv_status kv_user_set(kv_client *client, const kv_user *user, const char *password)
 {
+    KV_CLAIM(claim, client);
+    if (!claim.is_held) {
+        return KV_INVALID;
+    }
     struct change change = {.kind = WIRE_USER_SET};
     for (enum wire_user_role role = WIRE_USER_READER;
          role <= WIRE_USER_ADMIN && user != NULL && user->role != NULL; role++) {
@@ -235,6 +243,10 @@ kv_status kv_users_fetch(kv_client *client, struct wire_users *ret)
 kv_status kv_user_list(kv_client *client, void (*each)(void *context, const kv_user *user),
                        void *context)
 {
+    KV_CLAIM(claim, client);
+    if (!claim.is_held) {
+        return KV_INVALID;
+    }
     struct wire_users users = {0};
     const struct wire_user *user;
     const kv_status status = each == NULL ? KV_INVALID : kv_users_fetch(client, &users);
@@ -305,6 +317,10 @@ static bool is_password_of(kv_client *client, const struct wire_user *user, cons
 
 kv_status kv_client_login(kv_client *client, const char *name, const char *password)
 {
+    KV_CLAIM(claim, client);
+    if (!claim.is_held) {
+        return KV_INVALID;
+    }
     struct wire_users users = {0};
     if (client == NULL || name == NULL || client->keys.login[0] != '\0' ||
         kv_client_outstanding(client) > 0) {
@@ -365,6 +381,10 @@ kv_status kv_audit(kv_client *client, uint32_t node,
                                 const char *what),
                    void *context)
 {
+    KV_CLAIM(claim, client);
+    if (!claim.is_held) {
+        return KV_INVALID;
+    }
     const struct wire_message question = {.kind = WIRE_MESSAGE_ACCESS_REQUEST,
                                           .as.access_request.what = WIRE_ACCESS_AUDIT};
     const kv_node_id id = {(uint16_t)node};

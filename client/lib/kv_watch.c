@@ -440,6 +440,10 @@ kv_status kv_watch_open(kv_client *client, kv_bytes prefix, const kv_watch_posit
                         uint32_t count, uint64_t timeout_ms, kv_watch **ret)
 {
     *ret = NULL;
+    KV_CLAIM(claim, client);
+    if (!claim.is_held) {
+        return KV_INVALID;
+    }
     if (client != NULL && prefix.size > KV_KEY_BYTES_MAX) {
         kv_set_error(client, "the prefix has %zu bytes, at most %d are allowed", prefix.size,
                      KV_KEY_BYTES_MAX);
@@ -506,7 +510,8 @@ bool kv_watch_is_confirmed(const kv_watch *watch)
 void kv_watch_close(kv_watch **watch_ref)
 {
     kv_watch *watch = *watch_ref;
-    if (watch == NULL || watch->client->in_callback) {
+    KV_CLAIM(claim, watch == NULL ? NULL : watch->client);
+    if (!claim.is_held || watch->client->in_callback) {
         return;
     }
     watch->client->watcher = NULL;
@@ -578,7 +583,8 @@ void kv_watch_want(kv_watch *watch, unsigned wants)
 
 kv_status kv_watch_ask_previous(kv_watch *watch)
 {
-    if (watch->client->in_callback) {
+    KV_CLAIM(claim, watch->client);
+    if (!claim.is_held || watch->client->in_callback) {
         return KV_INVALID;
     }
     const kv_status status = kv_watch_check(
@@ -685,7 +691,8 @@ static bool try_to_take(kv_client *client, struct kv_wait *wait)
 bool kv_watch_next(kv_watch *watch, int timeout_ms, kv_change *ret)
 {
     kv_client *client = watch->client;
-    if (client->in_callback) {
+    KV_CLAIM(claim, client);
+    if (!claim.is_held || client->in_callback) {
         return false;
     }
     const uint64_t until_us =

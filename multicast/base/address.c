@@ -60,3 +60,19 @@ kv_slice kv_address_unbracket(kv_slice host)
     const bool brackets = host.size >= 2 && host.data[0] == '[' && host.data[host.size - 1] == ']';
     return brackets ? kv_slice_of(host.data + 1, host.size - 2) : host;
 }
+
+static bool is_blank(uint8_t byte)
+{
+    return byte == ' ' || byte == '\t' || byte == '\r' || byte == '\n';
+}
+
+kv_slice kv_address_trim(kv_slice text)
+{
+    while (text.size > 0 && is_blank(text.data[0])) {
+        text = kv_slice_of(text.data + 1, text.size - 1);
+    }
+    while (text.size > 0 && is_blank(text.data[text.size - 1])) {
+        text.size--;
+    }
+    return text;
+}

@@ -35,4 +35,7 @@ struct kv_address kv_address_parse(kv_slice text);
 /* A host without the brackets of an IPv6 address; unchanged if it is not in brackets. */
 kv_slice kv_address_unbracket(kv_slice host);
 
+/* An item of a list of addresses, without the white space around it. */
+kv_slice kv_address_trim(kv_slice text);
+
 #endif

@@ -327,6 +327,10 @@ kv_status kv_ordered_open(kv_client *client, kv_bytes prefix, kv_snapshot *snaps
     struct token start;
     kv_watch *watch = NULL;
     *ret = NULL;
+    KV_CLAIM(claim, client);
+    if (!claim.is_held) {
+        return KV_INVALID;
+    }
     if (client != NULL && token != NULL && kv_fits_key(prefix)) {
         const char *why = snapshot != NULL
                               ? "an ordered watch begins after a snapshot or a token, not both"
@@ -365,7 +369,8 @@ static void disown_questions(kv_ordered *ordered)
 void kv_ordered_close(kv_ordered **ordered_ref)
 {
     kv_ordered *ordered = *ordered_ref;
-    if (ordered == NULL || ordered->client->in_callback) {
+    KV_CLAIM(claim, ordered == NULL ? NULL : ordered->client);
+    if (!claim.is_held || ordered->client->in_callback) {
         return;
     }
     disown_questions(ordered);
@@ -440,7 +445,8 @@ static void give(kv_client *client, void *context)
 bool kv_ordered_next(kv_ordered *ordered, int timeout_ms, kv_commit *ret)
 {
     kv_client *client = ordered->client;
-    if (client->in_callback) {
+    KV_CLAIM(claim, client);
+    if (!claim.is_held || client->in_callback) {
         return false;
     }
     const uint64_t until_us =
@@ -479,7 +485,8 @@ static void write_token(kv_client *client, void *context)
 
 const char *kv_ordered_token(kv_ordered *ordered)
 {
-    return !ordered->has_gap && kv_try(ordered->client, write_token, ordered)
+    KV_CLAIM(claim, ordered->client);
+    return claim.is_held && !ordered->has_gap && kv_try(ordered->client, write_token, ordered)
                ? (const char *)ordered->token.data
                : "";
 }
