@@ -120,14 +120,29 @@ static uint32_t size_of(const kv_cluster_status *status, const struct node_confi
     return voters > 0 ? voters : heard > placed ? heard : placed;
 }
 
-/* Only the first group without a majority gets the advice, which is the same for all. */
-static const char *advise_recovery(struct health *health)
+/* Return whether a replica that has answered has ever been part of a working group. */
+static bool has_formed(const kv_cluster_status *status)
 {
-    const bool told = health->told_recovery;
+    for (uint32_t i = 0; i < kv_cluster_status_members(status); i++) {
+        if (kv_cluster_status_member(status, i).term > 0) {
+            return true;
+        }
+    }
+    return kv_cluster_status_id(status) != 0;
+}
+
+/* Only the first group without a majority gets the advice, which is the same for all. */
+static const char *advise_recovery(const kv_cluster_status *status, struct health *health)
+{
+    if (health->told_recovery) {
+        return "";
+    }
     health->told_recovery = true;
-    return told ? ""
-                : "; start the missing nodes, or if their data are lost, restore a backup or "
-                  "salvage the rest (docs/operations/recovery.md)";
+    return has_formed(status)
+               ? "; start the missing nodes, or if their data are lost, restore a backup or "
+                 "salvage the rest (docs/operations/recovery.md)"
+               : "; start the missing nodes, or if they are running, check in their logs that they "
+                 "listen where the others can reach them (docs/operations/network.md)";
 }
 
 static void count_behind(const kv_cluster_status *status, uint32_t place, struct health *health)
@@ -252,11 +267,11 @@ static void judge_group(const kv_cluster_status *status, const struct node_confi
     }
     if (judged->reachable * 2 <= judged->members) {
         find(health, PROBLEM_NO_QUORUM, "%s has no quorum: %u of %u replicas are reachable%s",
-             name.text, judged->reachable, judged->members, advise_recovery(health));
+             name.text, judged->reachable, judged->members, advise_recovery(status, health));
     } else if ((judged->reachable - judged->learners) * 2 <= judged->members) {
         find(health, PROBLEM_NO_QUORUM, "%s has no quorum: %u of %u replicas have their data%s",
              name.text, judged->reachable - judged->learners, judged->members,
-             advise_recovery(health));
+             advise_recovery(status, health));
     } else if (judged->leader != 0 && judged->reachable < judged->members &&
                !health_has_quorum(judged, 0)) {
         find(health, PROBLEM_NO_QUORUM,

@@ -173,7 +173,7 @@ static int await_events(struct link_set *set, struct epoll_event *events, uint64
         const struct __kernel_timespec timeout = {time.tv_sec, time.tv_nsec};
         const long count =
             syscall(SYS_epoll_pwait2, set->epoll_fd, events, EVENTS_MAX, &timeout, NULL, 0);
-        set->coarse = count < 0 && (errno == ENOSYS || errno == EPERM);
+        set->coarse = count < 0 && errno != EINTR;
         if (!set->coarse) {
             return (int)count;
         }

@@ -110,10 +110,23 @@ bool names_is_loopback(const union names_address *address)
                : IN6_IS_ADDR_LOOPBACK(&address->v6.sin6_addr);
 }
 
+static bool has_ipv6(void)
+{
+    const int fd = socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    if (fd < 0) {
+        return errno != EAFNOSUPPORT;
+    }
+    (void)close(fd);
+    return true;
+}
+
 const char *names_to_bind(const struct names_endpoint *endpoint, struct names_addresses *ret)
 {
     struct ifaddrs *list = NULL;
     ret->count = 0;
+    if (strcmp(endpoint->host, "::") == 0 && !has_ipv6()) { /* [::] includes IPv4. */
+        return resolve(&(struct names_endpoint){"*", endpoint->port}, AI_NUMERICHOST, ret);
+    }
     if (!names_numeric(endpoint, ret) && getifaddrs(&list) == 0) {
         for (const struct ifaddrs *found = list; found != NULL; found = found->ifa_next) {
             if (found->ifa_addr != NULL && found->ifa_addr->sa_family == AF_INET &&

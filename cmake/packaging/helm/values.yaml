@@ -26,6 +26,7 @@ podAnnotations: {}
 options: [] # further options of kvd, such as [--log-format, json]
 levelMax: "" # holds the feature level during an upgrade
 procedures: {} # a volume with procedure files, such as {configMap: {name: procedures}}
+ipv6: false # listen on IPv6 too, which pods without an IPv4 address need
 podMonitor: false # PodMonitors for the Prometheus operator, of the nodes and the gateways
 
 # How long a new pod stays unready, which is the pause between two pods of an update or a drain. Keep

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "multicast/file/file_stamp.h"
+#include "multicast/net/listen_choice.h"
 #include "multicast/node/membership/membership_internal.h"
 
 /* A replica that catches up gets no more while so much waits for its node. With one more burst
@@ -48,23 +49,45 @@ enum status node_links_set(struct node *node, kv_node_id peer, const char *endpo
     return status;
 }
 
+/* Return the endpoint of a node on another host, or "". */
+static const char *other_host(const struct node_config *config, const char *own)
+{
+    struct names_endpoint here, there;
+    for (uint32_t i = 0; i < config->node_count && names_parse(own, &here); i++) {
+        if (names_parse(config->nodes[i].endpoint, &there) && strcmp(here.host, there.host) != 0) {
+            return config->nodes[i].endpoint;
+        }
+    }
+    return "";
+}
+
 enum status node_links_open(struct node *node, struct node_error *error)
 {
-    const struct net_settings settings = {
-        .listen = node_config_listen(node_config_find(node->settings.config, node->self)),
-        .transport = node->settings.transport,
-        .refusal = node_guard_refusal,
-        .refusal_context = node,
-        .report = node->settings.report,
-        .report_context = node->settings.report_context};
+    const struct node_config_node *self = node_config_find(node->settings.config, node->self);
+    const struct listen_choice choice =
+        listen_choose(node_config_listen(self), self->endpoint,
+                      other_host(node->settings.config, self->endpoint));
+    if (choice.is_hidden) {
+        node_complain(node, NODE_WARN,
+                      "%s is a loopback address on this machine, so the other nodes cannot reach "
+                      "this one; correct /etc/hosts, or set 'listen: tcp://*%s'",
+                      choice.endpoint, strrchr(choice.endpoint, ':'));
+    }
+    const struct net_settings settings = {.listen = choice.endpoint,
+                                          .transport = node->settings.transport,
+                                          .refusal = node_guard_refusal,
+                                          .refusal_context = node,
+                                          .report = node->settings.report,
+                                          .report_context = node->settings.report_context};
     const char *why = NULL;
     enum status status = net_server_open(&settings, &node->net, &why);
     if (status != STATUS_OK && errno == EADDRNOTAVAIL) {
         snprintf(error->text, sizeof error->text,
-                 "cannot listen on %s: %s; 'listen: tcp://*%s' listens on all interfaces",
+                 "cannot listen on %.200s: %s; 'listen: tcp://*%s' listens on all interfaces",
                  settings.listen, why, strrchr(settings.listen, ':'));
     } else if (status != STATUS_OK) {
-        snprintf(error->text, sizeof error->text, "cannot listen on %s: %s", settings.listen, why);
+        snprintf(error->text, sizeof error->text, "cannot listen on %.200s: %s", settings.listen,
+                 why);
     } else if (node->settings.relays) {
         net_server_relay(node->net, node->self);
     }

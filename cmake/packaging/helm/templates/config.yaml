@@ -22,7 +22,7 @@ partitions: {{ int .Values.partitions }}
 security: {{ .Values.security }}
 nodes:
 {{- range $i, $address := splitList "," (include "kv.founders" .) }}
-  - {id: {{ add1 $i }}, endpoint: "tcp://{{ $address }}", listen: "tcp://*:7400"}
+  - {id: {{ add1 $i }}, endpoint: "tcp://{{ $address }}", listen: "tcp://{{ if $.Values.ipv6 }}[::]{{ else }}*{{ end }}:7400"}
 {{- end }}
 {{- end }}
 

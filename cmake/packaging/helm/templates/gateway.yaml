@@ -43,8 +43,8 @@ spec:
           {{- include "kv.client" . | nindent 10 }}
           command:
             - kvgate
-            - --redis=0.0.0.0:6379
-            - --http=0.0.0.0:7380
+            - --redis={{ if $.Values.ipv6 }}[::]{{ else }}0.0.0.0{{ end }}:6379
+            - --http={{ if $.Values.ipv6 }}[::]{{ else }}0.0.0.0{{ end }}:7380
             {{- if $gateway.plaintext }}
             - --plaintext
             {{- else }}

@@ -57,7 +57,7 @@ spec:
             - --config=/etc/kv/cluster.yaml
             - --node=$(NODE)
             - --dir=/var/lib/kv/data # the volume's root has lost+found
-            - --monitor=0.0.0.0:7480
+            - --monitor={{ if $.Values.ipv6 }}[::]{{ else }}0.0.0.0{{ end }}:7480
             {{- if eq .Values.security "keys" }}
             - --identity=$(KV_IDENTITY)
             {{- end }}
