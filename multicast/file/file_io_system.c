@@ -9,6 +9,7 @@
 #include <linux/fs.h>
 #include <linux/magic.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/ioctl.h>
@@ -169,6 +170,10 @@ static int system_random(struct file_io *io, void *data, size_t size)
 {
     (void)io;
     ssize_t done = getrandom(data, size, 0);
+    if (done < 0 && errno == ENOSYS) {
+        arc4random_buf(data, size); /* It then reads /dev/urandom. */
+        return 0;
+    }
     if (done < 0) {
         return -errno;
     }

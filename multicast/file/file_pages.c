@@ -2,7 +2,6 @@
 /* file_pages: see the header. */
 #include "multicast/file/file_pages.h"
 
-#include <errno.h>
 #include <stdatomic.h>
 #include <stdint.h>
 #include <sys/mman.h>
@@ -71,7 +70,7 @@ void file_pages_release(const void *at, size_t bytes)
 
 void file_page_wait(const void *at)
 {
-    if (madvise(page_of(at), 1, MADV_POPULATE_READ) != 0 && errno == EINVAL) {
+    if (madvise(page_of(at), 1, MADV_POPULATE_READ) != 0) {
         (void)nanosleep(&(struct timespec){.tv_nsec = MOMENT_NS}, NULL);
     }
 }

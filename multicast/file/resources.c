@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 
 /* Version 1 writes "no limit" as -1, or as nearly 2^63. */
 #define LIMIT_MAX (UINT64_C(1) << 62)
@@ -116,8 +117,9 @@ uint64_t resources_memory_bytes(void)
 uint32_t resources_cores(void)
 {
     cpu_set_t set;
-    uint64_t cores =
-        sched_getaffinity(0, sizeof set, &set) == 0 ? (uint64_t)CPU_COUNT(&set) : CPU_SETSIZE;
+    uint64_t cores = sched_getaffinity(0, sizeof set, &set) == 0
+                         ? (uint64_t)CPU_COUNT(&set)
+                         : (uint64_t)sysconf(_SC_NPROCESSORS_ONLN);
     pthread_once(&own_once, read_own);
     lower(&cores, own.cores);
     return (uint32_t)cores;

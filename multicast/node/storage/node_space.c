@@ -2,6 +2,8 @@
 /* node_space: looks at the disk now and then, and tells the operator of changes. */
 #include "multicast/node/storage/node_space.h"
 
+#include <errno.h>
+
 #include "multicast/node/storage/storage_internal.h"
 
 /* The disk is measured before its timer is due if this part of the reserve has gone to the log. */
@@ -29,7 +31,7 @@ uint64_t node_space_for_copy(const struct node_space *space, uint64_t reserve_by
     const uint64_t above =
         space->free_bytes > reserve_bytes ? space->free_bytes - reserve_bytes : 0;
     const uint64_t quarter = space->free_bytes / 4;
-    return above > quarter ? above : quarter;
+    return space->is_unknown ? UINT64_MAX : above > quarter ? above : quarter;
 }
 
 bool node_space_set(struct node_space *space, uint64_t free_bytes, uint64_t reserve_bytes)
@@ -111,7 +113,8 @@ bool node_space_allows_frees(const struct node *node)
 
 bool node_space_allows_help(const struct node *node)
 {
-    return node->storage->space.free_bytes >= node->settings.reserve_bytes / SPACE_HELP_PART;
+    return node->storage->space.is_unknown ||
+           node->storage->space.free_bytes >= node->settings.reserve_bytes / SPACE_HELP_PART;
 }
 
 /* A few bytes in the log, such as an EXPIRE, can make a checkpoint write a large value again. */
@@ -161,7 +164,9 @@ void node_space_measure(struct node *node, uint64_t kept_bytes)
     node->storage->space.starved =
         node->storage->space.starved && !log_reserve(node->log, LOG_ROOM_CLIENTS_BYTES);
     node->storage->space.kept_bytes = node->storage->space.starved ? 0 : kept_bytes;
-    if (settings->free_bytes(settings->directory, &free_bytes) != 0 ||
+    const int result = settings->free_bytes(settings->directory, &free_bytes);
+    node->storage->space.is_unknown = result == -ENOSYS || result == -EOPNOTSUPP;
+    if (result != 0 ||
         !node_space_set(&node->storage->space, node->storage->space.starved ? 0 : free_bytes,
                         settings->reserve_bytes)) {
         return; /* a disk that cannot be asked is judged by its writes */

@@ -18,6 +18,7 @@
 struct node_space {
     bool is_stale; /* The log has just found no room. */
     uint64_t free_bytes;
+    bool is_unknown; /* The disk does not tell its free space, so work that needs room is tried. */
     uint64_t kept_bytes; /* of log for other replicas, which is deleted before a write is refused */
     uint64_t accepted_bytes; /* for the log in this turn */
     uint64_t unseen_bytes;   /* the same in earlier turns, since the last look */

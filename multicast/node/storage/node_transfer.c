@@ -192,7 +192,8 @@ static bool has_room(struct node *node, struct node_member *member,
 {
     const uint64_t free_bytes = node->storage->space.free_bytes,
                    reserve = node->settings.reserve_bytes;
-    if (free_bytes >= reserve && chunk->total <= (free_bytes - reserve) / INCOMING_TIMES) {
+    if (node->storage->space.is_unknown ||
+        (free_bytes >= reserve && chunk->total <= (free_bytes - reserve) / INCOMING_TIMES)) {
         member->storage->snapshot_failed_at = (kv_instant){0};
         return true;
     }

@@ -9,6 +9,7 @@
 #include <unistd.h>
 #include <xxhash.h>
 
+#include "multicast/file/file_facts.h"
 #include "partition/backup/backup_chain.h"
 #include "partition/backup/backup_file.h"
 #include "multicast/base/assert.h"
@@ -473,6 +474,7 @@ enum status restore_node(const struct restore_settings *settings, struct node_er
     enum status status =
         backup_file_check(settings->file, key, NULL, &restore->head, restore->parts, &found);
     if (status != STATUS_OK) {
+        (void)file_needs_unpacking(settings->file, found.text, sizeof found.text);
         snprintf(error->text, sizeof error->text, "%s", found.text);
     } else if (restore->head.partitions != settings->config->partitions) {
         snprintf(error->text, sizeof error->text,

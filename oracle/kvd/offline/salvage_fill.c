@@ -8,6 +8,7 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
+#include "multicast/file/file_facts.h"
 #include "multicast/wire/codec.h"
 #include "oracle/core/oracle_internal.h"
 #include "oracle/kvd/offline/salvage_internal.h"
@@ -74,6 +75,7 @@ enum status salvage_fill_open(struct salvage *salvage, const char *scratch)
     status =
         status == STATUS_OK ? backup_file_peek(path, salvage->key, head, &id, &damage) : status;
     if (status != STATUS_OK) {
+        (void)file_needs_unpacking(path, damage.text, sizeof damage.text);
         return fail(salvage, status, damage.text);
     }
     if (!is_of_cluster(salvage, id)) {

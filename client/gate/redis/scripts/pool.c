@@ -2,6 +2,7 @@
 /* pool: each process is this program, executed again with no environment and no descriptor but its
  * socket, so it has none of the gateway's keys or passwords. libev reaps it. */
 #include "client/gate/redis/scripts/pool.h"
+#include "multicast/file/file_facts.h"
 
 #include <errno.h>
 #include <ev.h>
@@ -141,7 +142,7 @@ static bool spawn(struct script_process *process)
     const bool spawned =
         posix_spawn_file_actions_adddup2(&actions, sockets[1], STDIN_FILENO) == 0 &&
         posix_spawn_file_actions_addclosefrom_np(&actions, STDOUT_FILENO) == 0 &&
-        posix_spawn(&process->pid, "/proc/self/exe", &actions, NULL, words, environment) == 0;
+        posix_spawn(&process->pid, file_own_program(), &actions, NULL, words, environment) == 0;
     posix_spawn_file_actions_destroy(&actions);
     close(sockets[1]);
     if (!spawned) {

@@ -347,19 +347,22 @@ static void serve(lua_State *lua)
 
 /* ---- Confinement ---- */
 
-/* Sanitizers map much at the start, so the limit counts from there. */
+/* Sanitizers map much at the start, so the limit counts from there, or without /proc from 0. */
 static bool limit_memory(void)
 {
     char line[256] = "", *at = line;
     unsigned long pages = 0;
     FILE *file = fopen("/proc/self/statm", "re");
-    const bool known = file != NULL && fgets(line, sizeof line, file) != NULL;
+    if (file != NULL) {
+        (void)!fgets(line, sizeof line, file);
+        (void)fclose(file);
+    }
     for (int field = 0; field < 6; field++) { /* the sixth is the data */
         pages = strtoul(at, &at, 10);
     }
     const rlim_t bytes = pages * (rlim_t)getpagesize() + DATA_BYTES_MAX;
     struct rlimit limit;
-    if (file == NULL || fclose(file) != 0 || !known || getrlimit(RLIMIT_DATA, &limit) != 0) {
+    if (getrlimit(RLIMIT_DATA, &limit) != 0) {
         return false;
     }
     if (limit.rlim_cur > bytes) {
@@ -409,7 +412,7 @@ int script_process_main(void)
         (void)receive_frame(&payload);
         redis_error(begin_frame(/* resp3 */ false),
                     "ERR scripts are not available: the gateway could not confine Lua, which needs "
-                    "seccomp and /proc");
+                    "seccomp");
         send_frame(SCRIPT_DONE, 0);
     }
 }
