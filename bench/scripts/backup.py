@@ -124,7 +124,9 @@ def main() -> None:
     parser.add_argument("--rates", type=int, nargs="*", default=[400, 4000], metavar="MB", help="default: 400 4000")
     parser.add_argument("--increments", type=int, nargs="*", default=[1000], metavar="MB", help="default: 1000")
     options = parser.parse_args()
-    os.environ.update(PATH=f"{options.bin.resolve()}:{os.environ['PATH']}", KV_ENDPOINTS="")
+    os.environ.update(PATH=f"{options.bin.resolve()}:{os.environ['PATH']}")
+    for variable in "KV_ENDPOINTS", "KV_IDENTITY", "KV_LOCK_TOKEN", "KVGATE_OPTIONS":
+        os.environ.pop(variable, None)
     random.seed(1)
     if options.rates:
         print("| size | step | MB/s | ratio to `cp` | memory | node's memory | longest put |\n" + "|---" * 7 + "|")

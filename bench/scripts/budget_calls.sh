@@ -10,7 +10,7 @@ strace -o /dev/null true || exit 77
 # In memory, where it can be: behind a slow sync the leader has news for its followers.
 work="$(mktemp -d /dev/shm/kv-budget-XXXXXX 2>/dev/null || mktemp -d)"
 export PATH="$bin:$PATH" KV_CLUSTER="$work/cluster" KV_TRANSPORT=direct KVD_OPTIONS="--segment-mib 4 --reserve-mib 1"
-unset KV_ENDPOINTS
+unset KV_ENDPOINTS KV_IDENTITY KV_LOCK_TOKEN KVGATE_OPTIONS
 trap 'kvctl cluster destroy -q; rm -rf "$work"' EXIT
 kvctl cluster start --nodes 3 --partitions 1 >/dev/null
 kvbench run -w put -n 100 --load-only >/dev/null 2>&1

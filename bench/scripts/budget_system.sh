@@ -8,7 +8,7 @@ bin="$(realpath "${1:-$here/../../build/bin}")" seconds="${2:-5}"
 export PATH="$bin:$PATH"
 perf stat -e raw_syscalls:sys_enter -- true 2>/dev/null || { echo "perf cannot count system calls here" >&2; exit 1; }
 work="$(mktemp -d "${TMPDIR:-/tmp}/kv-budget-XXXXXX")"
-unset KV_ENDPOINTS KV_IDENTITY
+unset KV_ENDPOINTS KV_IDENTITY KV_LOCK_TOKEN KVGATE_OPTIONS
 export KV_CLUSTER="$work/cluster"
 trap 'kvctl cluster destroy -q >/dev/null 2>&1; rm -rf "$work"' EXIT
 kvctl cluster start --nodes 3 --partitions 1 >/dev/null

@@ -4,7 +4,7 @@
 set -euo pipefail
 bin="$(realpath "${1:-build/bin}")" work="$(mktemp -d "${TMPDIR:-/tmp}/kv-bench-XXXXXX")"
 export PATH="$bin:$PATH" KV_CLUSTER="$work/cluster" KVD_PROCEDURES="$bin/procedures"
-unset KV_ENDPOINTS
+unset KV_ENDPOINTS KV_IDENTITY KV_LOCK_TOKEN KVGATE_OPTIONS
 trap 'kvctl cluster destroy -q 2>/dev/null || true; rm -rf "$work"' EXIT
 
 [ "${MS:-300}" = 0 ] || kvcalls "${ROUNDS:-7}" "${MS:-300}"

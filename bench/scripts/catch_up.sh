@@ -13,7 +13,7 @@ rounds="${2:-3}" parts=("${@:3}")
 [ "${#parts[@]}" -gt 0 ] || parts=(absence link writes memory clients)
 work="$(mktemp -d "${TMPDIR:-/tmp}/kv-catch-up-XXXXXX")"
 export KV_CLUSTER="$work/cluster.yaml"
-unset KV_ENDPOINTS
+unset KV_ENDPOINTS KV_IDENTITY KV_LOCK_TOKEN KVGATE_OPTIONS
 declare -A pids
 
 now_ms() { echo $((${EPOCHREALTIME/[.,]/} / 1000)); }

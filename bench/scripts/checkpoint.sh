@@ -7,7 +7,7 @@ set -euo pipefail
 bin="$(realpath "${1:-build/bin}")" rounds="${2:-5}" seconds="${3:-6}" records="${4:-1000000}" pause="${5:-3}"
 export PATH="$bin:$PATH"
 work="$(mktemp -d "${TMPDIR:-/tmp}/kv-checkpoint-XXXXXX")"
-unset KV_ENDPOINTS KV_IDENTITY
+unset KV_ENDPOINTS KV_IDENTITY KV_LOCK_TOKEN KVGATE_OPTIONS
 export KV_CLUSTER="$work/cluster" KVD_OPTIONS="--checkpoint-mib 4096 --checkpoint-seconds 86400"
 finish() {
     kvctl cluster destroy -q >/dev/null 2>&1 || true

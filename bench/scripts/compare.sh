@@ -23,7 +23,7 @@ declare -A pids
 export PATH="$bin:$PATH"
 work="$(mktemp -d "${TMPDIR:-/tmp}/kv-compare-XXXXXX")"
 export KV_CLUSTER="$work/cluster"
-unset KV_ENDPOINTS
+unset KV_ENDPOINTS KV_IDENTITY KV_LOCK_TOKEN KVGATE_OPTIONS
 keep="${KEEP:-$work/results}"
 mkdir -p "$keep"
 servers=()

@@ -5,7 +5,7 @@
 set -euo pipefail
 PATH="$(realpath "${1:-build/bin}"):$PATH"
 work="$(mktemp -d)" machines="${MACHINES:-3}" shares=(1 "${NODES:-4}") seconds="${RUN_SECONDS:-2}"
-unset KV_ENDPOINTS KV_IDENTITY
+unset KV_ENDPOINTS KV_IDENTITY KV_LOCK_TOKEN KVGATE_OPTIONS
 trap 'jobs -p | xargs -r kill; wait; rm -rf "$work"' EXIT
 
 # start NODES: a cluster with a partition for each node.

@@ -4,7 +4,7 @@
 set -euo pipefail
 [ $# -gt 0 ] || set -- build/bin
 work="$(mktemp -d "${TMPDIR:-/tmp}/kv-bench-XXXXXX")" bins=("$@")
-unset KV_ENDPOINTS
+unset KV_ENDPOINTS KV_IDENTITY KV_LOCK_TOKEN KVGATE_OPTIONS
 
 # on INDEX PROGRAM ARGUMENT...
 on() { KV_CLUSTER="$work/$1" "${bins[$1]}/$2" "${@:3}"; }

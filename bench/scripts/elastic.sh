@@ -5,7 +5,7 @@ set -euo pipefail
 PATH="$(realpath "${1:-build/bin}"):$PATH"
 work="$(mktemp -d "${TMPDIR:-/tmp}/kv-bench-XXXXXX")" calm=8 clients="${CLIENTS:-64}"
 export KV_CLUSTER="$work/cluster"
-unset KV_ENDPOINTS
+unset KV_ENDPOINTS KV_IDENTITY KV_LOCK_TOKEN KVGATE_OPTIONS
 trap 'kill $(jobs -p) 2>/dev/null || true; kvctl cluster destroy -q 2>/dev/null || true; rm -rf "$work"' EXIT
 load=(kvbench run -w a -n "${KEYS:-200000}" --value-bytes 100)
 lib='def mean: map(.operations) | add / length; def two: . * 100 | round / 100;'

@@ -8,7 +8,7 @@ PATH="$(realpath "${1:-build/bin}"):$PATH"
 rounds="${2:-5}" seconds="${3:-2}" keys=10000
 work="$(mktemp -d "${TMPDIR:-/tmp}/kv-gate-XXXXXX")"
 export KV_CLUSTER="$work/cluster"
-unset KV_ENDPOINTS
+unset KV_ENDPOINTS KV_IDENTITY KV_LOCK_TOKEN KVGATE_OPTIONS
 trap 'kvctl cluster destroy -q; jobs -p | xargs -r kill; wait; rm -rf "$work"' EXIT
 gate="$(kvctl cluster start | sed -n 's/^redis .*://p')"
 until redis=$((RANDOM % 10000 + 10000)) && ! (: <>"/dev/tcp/127.0.0.1/$redis") 2>/dev/null; do :; done

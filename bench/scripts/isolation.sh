@@ -7,7 +7,7 @@ set -euo pipefail
 PATH="$(realpath "${1:-build/bin}"):$PATH"
 work="$(mktemp -d "${TMPDIR:-/tmp}/kv-bench-XXXXXX")"
 export KV_CLUSTER="$work/cluster"
-unset KV_ENDPOINTS
+unset KV_ENDPOINTS KV_IDENTITY KV_LOCK_TOKEN KVGATE_OPTIONS
 trap 'kvctl cluster destroy -q || true; rm -rf "$work"' EXIT
 
 create_cluster() {

@@ -8,7 +8,7 @@ set -euo pipefail
 PATH="$(realpath "${1:-build/bin}"):$PATH"
 sizes="${*:2}"
 work="$(mktemp -d "${TMPDIR:-/tmp}/kv-keys-XXXXXX")"
-unset KV_ENDPOINTS KV_IDENTITY
+unset KV_ENDPOINTS KV_IDENTITY KV_LOCK_TOKEN KVGATE_OPTIONS
 export KV_CLUSTER="$work/cluster"
 trap 'kvctl cluster destroy -q 2>/dev/null || true; rm -rf "$work"' EXIT
 rate() { kvbench run -n "$records" -c 256 --timeout 60s -o json "$@" | jq '(.run // .load).throughput | floor'; }

@@ -113,7 +113,8 @@ RATIOS = [("HTTP PUT", "Redis SET"), ("HTTP GET", "Redis GET"), ("HTTP PUT on 25
 
 
 def main(rounds: str, *builds: str) -> None:
-    os.environ["KV_ENDPOINTS"] = ""
+    for variable in "KV_ENDPOINTS", "KV_IDENTITY", "KV_LOCK_TOKEN", "KVGATE_OPTIONS":
+        os.environ.pop(variable, None)
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     figures: dict[str, list[list[float]]] = collections.defaultdict(list)
     with contextlib.ExitStack() as stack:

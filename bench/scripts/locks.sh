@@ -6,7 +6,7 @@ set -euo pipefail
 bin="$(realpath "$1")"
 servers=("$bin/kvd" ${3:+"$3"})
 work="$(mktemp -d)"
-unset KV_ENDPOINTS KV_IDENTITY
+unset KV_ENDPOINTS KV_IDENTITY KV_LOCK_TOKEN KVGATE_OPTIONS
 export KV_CLUSTER="$work/cluster"
 trap '"$bin/kvctl" cluster destroy >/dev/null 2>&1 || true; rm -rf "$work"' EXIT
 

@@ -71,7 +71,9 @@ def measure(programs: str, port: int) -> dict[str, float]:
 
 def main(programs: str, rounds: str = "5") -> None:
     with tempfile.TemporaryDirectory() as work:
-        os.environ.update(KV_CLUSTER=work + "/cluster", KV_ENDPOINTS="")
+        os.environ.update(KV_CLUSTER=work + "/cluster")
+        for variable in "KV_ENDPOINTS", "KV_IDENTITY", "KV_LOCK_TOKEN", "KVGATE_OPTIONS":
+            os.environ.pop(variable, None)
         started = json.loads(subprocess.check_output([programs + "/kvctl", "cluster", "start", "-o", "json"]))
         try:
             results = [measure(programs, int(started["gate"]["http"].rsplit(":", 1)[1])) for _ in range(int(rounds))]

@@ -4,7 +4,7 @@
 set -euo pipefail
 [ $# -gt 0 ] || set -- build/bin
 work="$(mktemp -d "${TMPDIR:-/tmp}/kv-bench-XXXXXX")" bins=("$@") records=(-n 20000 --value-bytes 100)
-unset KV_ENDPOINTS
+unset KV_ENDPOINTS KV_IDENTITY KV_LOCK_TOKEN KVGATE_OPTIONS
 
 # on INDEX CLUSTER PROGRAM ARGUMENT...
 on() { KV_CLUSTER="$work/$1-$2" "${bins[$1]}/$3" "${@:4}"; }

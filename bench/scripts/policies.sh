@@ -6,7 +6,7 @@ set -euo pipefail
 bin="$(realpath "${1:-build/bin}")" rounds="${2:-5}" seconds="${3:-4}"
 export PATH="$bin:$PATH"
 work="$(mktemp -d "${TMPDIR:-/tmp}/kv-policies-XXXXXX")"
-unset KV_ENDPOINTS KV_IDENTITY
+unset KV_ENDPOINTS KV_IDENTITY KV_LOCK_TOKEN KVGATE_OPTIONS
 export KV_CLUSTER="$work/cluster"
 finish() {
     kvctl cluster destroy -q >/dev/null 2>&1 || true

@@ -9,7 +9,7 @@ PATH="$(realpath "${1:-build/bin}"):$PATH"
 old_bin="${2:-}" rounds="${3:-5}" elements="${KV_ELEMENTS:-1000000}"
 work="$(mktemp -d "${TMPDIR:-/tmp}/kv-redis-apps-XXXXXX")"
 export KV_CLUSTER="$work/cluster"
-unset KV_ENDPOINTS
+unset KV_ENDPOINTS KV_IDENTITY KV_LOCK_TOKEN KVGATE_OPTIONS
 trap 'jobs -p | xargs -r kill; wait; kvctl cluster destroy -q; rm -rf "$work"' EXIT
 gate="$(kvctl cluster start | sed -n 's/^redis .*://p')"
 

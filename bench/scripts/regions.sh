@@ -15,7 +15,7 @@ rounds="${2:-3}" parts=("${@:3}")
 [ "${#parts[@]}" -gt 0 ] || parts=(latency connect snapshots cut unwell)
 work="$(mktemp -d "${TMPDIR:-/tmp}/kv-regions-XXXXXX")"
 export KV_CLUSTER="$work/cluster.yaml" ETCDCTL_API=3
-unset KV_ENDPOINTS KV_IDENTITY http_proxy https_proxy HTTP_PROXY HTTPS_PROXY
+unset KV_ENDPOINTS KV_IDENTITY KV_LOCK_TOKEN KVGATE_OPTIONS http_proxy https_proxy HTTP_PROXY HTTPS_PROXY
 declare -A links nodes
 trap 'set +e; { jobs -p | xargs kill -9; wait; } 2>/dev/null; umount "$work"/host-?; rm -rf "$work"' EXIT
 

@@ -11,7 +11,7 @@ released="$bin/../released/bin"
 [ -x "$released/kvd" ] || released="$bin"
 declare -A programs=([this]="$bin" [other]="$(realpath "${OTHER:-$released}")") options=([this]="${START:-}" [other]="")
 work="$(mktemp -d "${TMPDIR:-/tmp}/kv-bench-XXXXXX")"
-unset KV_ENDPOINTS
+unset KV_ENDPOINTS KV_IDENTITY KV_LOCK_TOKEN KVGATE_OPTIONS
 
 # on SIDE COMMAND...
 on() { PATH="${programs[$1]}:$PATH" KV_CLUSTER="$work/$1" "${@:2}"; }

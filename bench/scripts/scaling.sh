@@ -18,7 +18,7 @@ partitions_list="${PARTITIONS:-1 2 4 8}" shares="${SHARES:-0 1 5 10}" records="$
 export PATH="$bin:$PATH"
 [ -n "${TMPDIR:-}" ] || { [ -w /dev/shm ] && TMPDIR=/dev/shm; }
 work="$(mktemp -d "${TMPDIR:-/tmp}/kv-scaling-XXXXXX")"
-unset KV_ENDPOINTS KV_IDENTITY
+unset KV_ENDPOINTS KV_IDENTITY KV_LOCK_TOKEN KVGATE_OPTIONS
 export KV_CLUSTER="$work/cluster"
 keep="${KEEP:-$work/results}"
 mkdir -p "$keep"

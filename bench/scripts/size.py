@@ -73,7 +73,7 @@ class Cluster:
 
     def kvctl(self, *words: object) -> str:
         return subprocess.run([self.programs + "/kvctl", *map(str, words)], check=True, stdout=subprocess.PIPE, text=True,
-                              env=os.environ | {"KV_CLUSTER": str(self.directory), "KV_ENDPOINTS": ""}).stdout
+                              env=os.environ | {"KV_CLUSTER": str(self.directory)}).stdout
 
     def start(self, *options: object) -> None:
         self.kvctl("cluster", "start", "-q", "--kvd", self.kvd, LONG, *options)
@@ -264,6 +264,8 @@ def measure(work: pathlib.Path, programs: str, keys: int, rounds: int, servers: 
 
 
 if __name__ == "__main__":
+    for variable in "KV_ENDPOINTS", "KV_IDENTITY", "KV_LOCK_TOKEN", "KVGATE_OPTIONS":
+        os.environ.pop(variable, None)
     if len(sys.argv) < 5 or os.geteuid() != 0:
         sys.exit(__doc__)
     with tempfile.TemporaryDirectory(dir=os.environ.get("TMPDIR", "/var/tmp")) as scratch:

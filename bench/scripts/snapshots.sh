@@ -8,7 +8,7 @@ PATH="$(realpath "${1:-build/bin}"):$PATH"
 rows="${KV_ROWS:-1000000}"
 work="$(mktemp -d "${TMPDIR:-/tmp}/kv-snapshots-XXXXXX")"
 export KV_CLUSTER="$work/cluster"
-unset KV_ENDPOINTS
+unset KV_ENDPOINTS KV_IDENTITY KV_LOCK_TOKEN KVGATE_OPTIONS
 trap 'kvctl cluster destroy -q || true; rm -rf "$work"' EXIT
 
 new_cluster() {

@@ -7,6 +7,7 @@ set -euo pipefail
 bin="$(realpath "${1:-build/bin}")" rounds="${2:-5}" seconds="${3:-6}" records="${4:-1000000}"
 export PATH="$bin:$PATH"
 work="$(mktemp -d "${TMPDIR:-/tmp}/kv-stagger-XXXXXX")"
+unset KV_ENDPOINTS KV_IDENTITY KV_LOCK_TOKEN KVGATE_OPTIONS
 trap 'for kind in with without; do kvctl cluster destroy -q --dir "$work/$kind" || true; done; rm -rf "$work"' EXIT
 
 # put KIND OPTION...: and a checkpoint, so that the other cluster has the machine to itself.

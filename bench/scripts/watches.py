@@ -76,7 +76,9 @@ def measure(pid: int, port: int, count: int) -> dict[str, float]:
 def main(programs: str, rounds: str = "3", count: str = "10000") -> None:
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     with tempfile.TemporaryDirectory() as work:
-        os.environ.update(KV_CLUSTER=work + "/cluster", KV_ENDPOINTS="")
+        os.environ.update(KV_CLUSTER=work + "/cluster")
+        for variable in "KV_ENDPOINTS", "KV_IDENTITY", "KV_LOCK_TOKEN", "KVGATE_OPTIONS":
+            os.environ.pop(variable, None)
         subprocess.run([programs + "/kvctl", "cluster", "start"], check=True, stdout=subprocess.DEVNULL)
         gate = subprocess.Popen([programs + "/kvgate", "--http=127.0.0.1:0"], stdout=subprocess.PIPE)
         try:

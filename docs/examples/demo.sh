@@ -4,7 +4,7 @@ set -euo pipefail
 bin="$(realpath "${1:-build/bin}")"
 export PATH="$bin:$PATH"
 work="$(mktemp -d /tmp/kv-demo-XXXXXX)"
-unset KV_ENDPOINTS KV_IDENTITY
+unset KV_ENDPOINTS KV_IDENTITY KV_LOCK_TOKEN KVGATE_OPTIONS
 export KV_CLUSTER="$work/cluster"
 
 finish() {

@@ -143,7 +143,8 @@ if __name__ == "__main__":
     sys.stdout.reconfigure(line_buffering=True, errors="replace")
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     # A user's settings must not lead a test to a real cluster, nor make's into the makes that tests run.
-    for name in "KV_ENDPOINTS", "KV_CLUSTER", "KV_IDENTITY", "MAKEFLAGS", "MAKELEVEL", "AREA", "MINUTES":
+    for name in ("KV_ENDPOINTS", "KV_CLUSTER", "KV_IDENTITY", "KV_LOCK_TOKEN", "KVGATE_OPTIONS",
+                 "MAKEFLAGS", "MAKELEVEL", "AREA", "MINUTES"):
         os.environ.pop(name, None)
     try:
         sys.exit(main())
