@@ -34,6 +34,21 @@ static bool is_host(kv_slice host)
     return name.size > 0;
 }
 
+static const char *why_no_host(kv_slice host)
+{
+    if (memchr(host.data, ':', host.size) == NULL) {
+        return "has no valid host";
+    }
+    for (const char *separator = " \t\n;"; *separator != '\0'; separator++) {
+        if (memchr(host.data, *separator, host.size) != NULL) {
+            return "has several addresses; separate them with commas";
+        }
+    }
+    return memmem(host.data, host.size, "://", strlen("://")) != NULL
+               ? "is a URL; give the host:port of a node"
+               : "has no valid host (put an IPv6 address in brackets)";
+}
+
 /* Whether the list holds exactly these bytes between its commas. */
 static bool has_endpoint(const struct kv_buffer *list, const char *text, size_t size)
 {
@@ -54,7 +69,7 @@ static bool has_endpoint(const struct kv_buffer *list, const char *text, size_t 
 enum status endpoints_add(struct endpoints_builder *builder, const char *text, size_t size,
                           const char **ret_why)
 {
-    const struct kv_address address = kv_address_parse(kv_slice_of(text, size));
+    const struct kv_address address = kv_address_parse(kv_address_trim(kv_slice_of(text, size)));
 
     *ret_why = NULL;
     text = (const char *)address.text.data;
@@ -69,7 +84,7 @@ enum status endpoints_add(struct endpoints_builder *builder, const char *text, s
                address.port_text.size > PORT_DIGITS_MAX) {
         *ret_why = "has no port between 1 and 65535";
     } else if (!is_host(address.host)) {
-        *ret_why = "has no valid host (put an IPv6 address in brackets)";
+        *ret_why = why_no_host(address.host);
     } else if (has_endpoint(&builder->text, text, size)) {
         *ret_why = "is listed twice";
     } else if (builder->count == KV_ENDPOINTS_MAX) {

@@ -14,6 +14,7 @@
 #include "client/lib/service_card.h"
 #include "multicast/file/file.h"
 #include "multicast/config/node_config.h"
+#include "multicast/file/file_facts.h"
 
 /* The command line of a node has three paths. */
 #define COMMAND_LINE_BYTES_MAX (4 * FILE_PATH_BYTES)
@@ -23,13 +24,6 @@ struct process {
     unsigned long node;
     struct file_path config, data;
 };
-
-static bool is_same_file(const char *a, const char *b)
-{
-    struct stat of_a, of_b;
-    return stat(a, &of_a) == 0 && stat(b, &of_b) == 0 && of_a.st_dev == of_b.st_dev &&
-           of_a.st_ino == of_b.st_ino;
-}
 
 static void read_path(long pid, const char *word, struct file_path *ret)
 {
@@ -64,7 +58,7 @@ static bool read_process(long pid, struct process *ret)
     kv_buffer_close(&words);
     snprintf(path, sizeof path, "/proc/%ld/ns/net", pid);
     return ret->node != 0 && ret->config.text[0] != '\0' && ret->data.text[0] != '\0' &&
-           (access(path, F_OK) != 0 || is_same_file(path, "/proc/self/ns/net"));
+           (access(path, F_OK) != 0 || file_is_same(path, "/proc/self/ns/net"));
 }
 
 static bool is_of(const char *directory, const struct process *process)
@@ -73,7 +67,7 @@ static bool is_of(const char *directory, const struct process *process)
     snprintf(config.text, sizeof config.text, "%s/cluster.yaml", directory);
     snprintf(data.text, sizeof data.text, "%s/node-%lu/data", directory, process->node);
     /* By directories where it can be: a copy made of hard links has the same files. */
-    return is_same_file(data.text, process->data.text) ||
+    return file_is_same(data.text, process->data.text) ||
            strcmp(config.text, process->config.text) == 0;
 }
 

@@ -112,8 +112,6 @@ const char *format_hint(kv_status status)
         return "try again in a moment";
     case KV_NO_SPACE:
         return "find the node with 'kvctl status' and free disk space there; writes then resume";
-    case KV_REFUSED:
-        return "check the user's role and prefixes, and --identity, --cluster or --endpoints";
     case KV_NOT_A_NUMBER:
         return "incr needs a decimal 64-bit integer";
     case KV_LOCKED:
@@ -132,6 +130,7 @@ const char *format_hint(kv_status status)
         return "start again with a new snapshot";
     case KV_FAILED:
         return "see the nodes' logs";
+    case KV_REFUSED:
     case KV_INTERRUPTED:
     case KV_DECLINED:
     case KV_OK:
@@ -154,8 +153,30 @@ bool format_blames_level(const char *error)
     return strstr(error, "feature level") != NULL;
 }
 
+/* Only its text tells the cause of a refusal. Most texts have their own remedy. */
+static const char *hint_for_refusal(const char *error)
+{
+    static const struct {
+        const char *cause, *hint;
+    } hints[] = {
+        {"belongs to another user", "check --identity"},
+        {"permission denied", "check the user's role and prefixes, and --identity"},
+        {"another cluster", "check --cluster or --endpoints"},
+        {"certificate", "check --identity, and --cluster or --endpoints"},
+    };
+    for (size_t i = 0; i < sizeof hints / sizeof hints[0]; i++) {
+        if (strstr(error, hints[i].cause) != NULL) {
+            return hints[i].hint;
+        }
+    }
+    return "";
+}
+
 const char *format_hint_after(kv_status status, const char *error)
 {
+    if (status == KV_REFUSED) {
+        return hint_for_refusal(error);
+    }
     const bool has_advice = (status == KV_NO_SPACE && strstr(error, "for a checkpoint") != NULL) ||
                             (status == KV_LOCK_LOST && strstr(error, "still held") != NULL);
     return has_advice || format_blames_level(error) ? "" : format_hint(status);

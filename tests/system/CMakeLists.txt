@@ -10,6 +10,7 @@ if(NOT KV_SANITIZE) # whose runtime has to be the first that is loaded
     target_link_libraries(${shim} PRIVATE dl)
     set_target_properties(${shim} PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/bin)
   endforeach()
+  target_link_libraries(hint_shim PRIVATE seccomp)
 endif()
 
 # A client of users.sh and keys.sh.
@@ -58,6 +59,10 @@ foreach(rounds "kill@1 kill@2 kill@5:lead" "kill@40:lead kill@100" "error@1 erro
   kv_script(system failpoints_long.${name} failpoints.sh TIMEOUT 3600 ENV "KV_FAILPOINT_ROUNDS=${rounds}")
 endforeach()
 
+foreach(test ipv6 jobs missing_calls slips)
+  kv_script(system ${test} ${test}.sh)
+  kv_label(direct system.${test})
+endforeach()
 kv_script(system scratch_cluster scratch_cluster.sh)
 kv_script(system missing_hints missing_hints.sh)
 kv_script(system bundles bundles.sh)

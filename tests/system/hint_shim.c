@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* hint_shim: preloaded into a program, it makes the optional uses of the functions that $HINT_SHIM
- * names fail, as a sandbox or an emulator does. */
+ * names fail, as a sandbox or an emulator does. If it names another system call, all uses fail. */
 #include <errno.h>
 #include <linux/sockios.h>
 #include <netinet/in.h>
+#include <seccomp.h>
 #include <stdarg.h>
 #include <stdbool.h>
 #include <stdlib.h>
@@ -21,6 +22,23 @@ static bool fails(const char *function)
     }
     errno = EOPNOTSUPP;
     return true;
+}
+
+/* A filter also reaches the calls that the C library makes itself. Children inherit it. */
+__attribute__((constructor)) static void remove_system_call(void)
+{
+    const char *name = getenv("HINT_SHIM");
+    if (name == NULL || fails("ioctl") || fails("sockopt")) {
+        return;
+    }
+    scmp_filter_ctx filter = seccomp_init(SCMP_ACT_ALLOW);
+    if (seccomp_rule_add(filter, SCMP_ACT_ERRNO(ENOSYS), seccomp_syscall_resolve_name(name), 0) !=
+            0 ||
+        seccomp_load(filter) != 0) {
+        abort();
+    }
+    seccomp_release(filter);
+    (void)unsetenv("HINT_SHIM");
 }
 
 int ioctl(int fd, unsigned long request, ...)

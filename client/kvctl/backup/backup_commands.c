@@ -6,9 +6,11 @@
 
 #include "client/kvctl/backup/backup.h"
 #include "client/kvctl/backup/backup_commands.h"
+#include "client/kvctl/cli/target.h"
 #include "client/kvctl/health/inspect.h"
 #include "client/kvctl/local/local_commands.h"
 #include "client/kvctl/service/service_backup.h"
+#include "multicast/file/file_facts.h"
 #include "partition/backup/backup_chain.h"
 
 static enum kvctl_exit back_up(const struct kvctl_options *options, const struct backup_key *key,
@@ -20,6 +22,9 @@ static enum kvctl_exit back_up(const struct kvctl_options *options, const struct
     const bool series = kvctl_given(options, KVCTL_OPTION_EVERY) ||
                         kvctl_given(options, KVCTL_OPTION_KEEP) ||
                         kvctl_given(options, KVCTL_OPTION_FULL_EVERY);
+    if (kvctl_check_output(options, "backup", path) != KVCTL_EXIT_OK) {
+        return KVCTL_EXIT_USAGE;
+    }
     if (service_is_named(options)) {
         return series || parent.path != NULL || key != NULL
                    ? kvctl_fail(options, KVCTL_EXIT_USAGE,
@@ -40,6 +45,7 @@ static enum kvctl_exit back_up(const struct kvctl_options *options, const struct
     }
     if (parent.path != NULL && backup_file_check(parent.path, key, NULL, &parent.head, parent.parts,
                                                  &error) != STATUS_OK) {
+        (void)file_needs_unpacking(parent.path, error.text, sizeof error.text);
         return kvctl_fail(options, KVCTL_EXIT_FAILURE, "backup: --since %s", error.text);
     }
     return kvctl_backup_once(options, key, path, &parent);
@@ -133,7 +139,7 @@ static const struct kvctl_command commands[] = {
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(BACKUP_KEY)), 0, run_backup_check,
      "verify the checksums of backup files",
      "Needs no cluster. Exit code 1 if a backup is damaged, or a file that it depends on is "
-     "missing. The FILE '-' is stdin. A pipe is first copied to $TMPDIR or /var/tmp.\n"
+     "missing. The FILE '-' is stdin. A pipe or gzip file is first copied to $TMPDIR or /var/tmp.\n"
      "\n"
      "  kvctl backup check backups/*.kvb\n"
      "  zcat monday.kvb.gz | kvctl backup check -\n"},
@@ -173,12 +179,12 @@ static const struct kvctl_command commands[] = {
      "it is damaged. The cluster gets a new id, so it refuses running clients of the old one. "
      "It runs without TLS unless --secure is given. Given a DIR, it restores the newest backup "
      "there, or the newest that is not later than --at; a TIME without a zone is local. "
-     "A pipe is first copied to $TMPDIR or /var/tmp.\n"
+     "A pipe or gzip file is first copied to $TMPDIR or /var/tmp.\n"
      "\n"
      "  kvctl restore monday.kvb --dir /tmp/kv-monday\n"
      "  kvctl restore backups --dir /tmp/kv-latest\n"
      "  kvctl restore backups --at 2026-12-25T22:50:00Z --dir /tmp/kv-before\n"
-     "  zcat monday.kvb.gz | kvctl restore - --dir /tmp/kv-monday\n"
+     "  kvctl restore monday.kvb.gz --dir /tmp/kv-monday\n"
      "  kvctl restore monday.kvb --dir /tmp/kv-monday --nodes 5 --name monday\n"},
 };
 

@@ -7,10 +7,12 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
+#include <zlib.h>
 
 #include "client/kvctl/backup/backup.h"
 #include "client/kvctl/cli/progress.h"
 #include "client/kvctl/cli/report.h"
+#include "multicast/file/file_facts.h"
 #include "partition/backup/backup_chain.h"
 
 /* Bytes that are copied from a pipe at once. */
@@ -25,18 +27,26 @@ enum kvctl_exit kvctl_backup_key(const struct kvctl_options *options, struct bac
     return KVCTL_EXIT_OK;
 }
 
-/* False: errno says why. */
-static bool copy_all(int from, FILE *to)
+/* zlib unpacks gzip, and passes other data through. Returns 0, an errno, or EILSEQ for damage. */
+static int copy_all(int from, FILE *to)
 {
     char piece[SPOOL_BYTES];
-    ssize_t size = 1;
-    while (size != 0 && !kvctl_interrupted()) {
-        size = read(from, piece, sizeof piece);
-        if (size < 0 ? errno != EINTR : fwrite(piece, 1, (size_t)size, to) != (size_t)size) {
-            return false;
+    gzFile source = gzdopen(dup(from), "r");
+    if (source == NULL) {
+        return errno;
+    }
+    int failure = 0, state = Z_OK;
+    for (int size = 1; size > 0 && failure == 0 && !kvctl_interrupted();) {
+        size = gzread(source, piece, sizeof piece);
+        (void)gzerror(source, &state);
+        if (size < 0 || (size == 0 && state != Z_OK)) {
+            failure = state == Z_ERRNO ? errno : EILSEQ;
+        } else if (fwrite(piece, 1, (size_t)size, to) != (size_t)size || fflush(to) != 0) {
+            failure = errno;
         }
     }
-    return fflush(to) == 0;
+    (void)gzclose(source);
+    return failure;
 }
 
 static enum kvctl_exit spool(struct kvctl_backup_input *input, int from, const char *name)
@@ -52,8 +62,7 @@ static enum kvctl_exit spool(struct kvctl_backup_input *input, int from, const c
     snprintf(input->path.text, sizeof input->path.text, "%s/kvctl-restore-XXXXXX", directory);
     const int handle = mkostemp(input->path.text, O_CLOEXEC);
     FILE *copy = handle < 0 ? NULL : fdopen(handle, "w");
-    const bool copied = copy != NULL && copy_all(from, copy);
-    const int failure = errno;
+    const int failure = copy == NULL ? errno : copy_all(from, copy);
     input->pipe = handle < 0 ? NULL : name;
     if (copy != NULL) {
         fclose(copy);
@@ -61,7 +70,12 @@ static enum kvctl_exit spool(struct kvctl_backup_input *input, int from, const c
     if (kvctl_interrupted()) {
         return kvctl_fail(options, KVCTL_EXIT_INTERRUPTED, "%s: interrupted", input->command);
     }
-    if (!copied) {
+    if (failure == EILSEQ) {
+        return kvctl_fail(options, KVCTL_EXIT_FAILURE,
+                          "%s: %s: the gzip data is damaged or incomplete; use another copy",
+                          input->command, name);
+    }
+    if (failure != 0) {
         return kvctl_fail(options, KVCTL_EXIT_FAILURE,
                           "%s: cannot copy %s into %s: %s; set TMPDIR to use another directory",
                           input->command, name, directory, strerror(failure));
@@ -70,7 +84,7 @@ static enum kvctl_exit spool(struct kvctl_backup_input *input, int from, const c
                ? KVCTL_EXIT_OK
                : kvctl_fail(options, KVCTL_EXIT_FAILURE,
                             "%s: %s is an incremental backup; save it beside the backups that "
-                            "it depends on, and give its path",
+                            "it depends on, all uncompressed, and give its path",
                             input->command, name);
 }
 
@@ -81,7 +95,9 @@ enum kvctl_exit kvctl_backup_input_open(struct kvctl_backup_input *input, const 
         return spool(input, STDIN_FILENO, "standard input");
     }
     (void)stat(word, &about); /* the check says what is wrong with it */
-    int handle = S_ISFIFO(about.st_mode) ? open(word, O_RDONLY | O_CLOEXEC) : -1;
+    const char *compressor = file_compressor(word);
+    const bool is_gzip = compressor != NULL && strcmp(compressor, "gzip") == 0;
+    int handle = S_ISFIFO(about.st_mode) || is_gzip ? open(word, O_RDONLY | O_CLOEXEC) : -1;
     snprintf(input->path.text, sizeof input->path.text, "%s", word);
     const enum kvctl_exit code = handle < 0 ? KVCTL_EXIT_OK : spool(input, handle, word);
     file_close(NULL, &handle);
@@ -113,6 +129,7 @@ enum kvctl_exit kvctl_backup_input_check(struct kvctl_backup_input *input, struc
         path, input->key, &(struct backup_progress){tell, &progress}, ret, parts, &error);
     kvctl_progress_clear(&progress);
     if (status != STATUS_OK) {
+        (void)file_needs_unpacking(path, error.text, sizeof error.text);
         const bool renamed = input->pipe != NULL && strncmp(error.text, path, strlen(path)) == 0;
         return kvctl_fail(input->options, KVCTL_EXIT_FAILURE, "%s: %s%s", input->command,
                           renamed ? input->pipe : "", error.text + (renamed ? strlen(path) : 0));

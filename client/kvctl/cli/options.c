@@ -116,8 +116,8 @@ static bool set_option(struct kvctl_options *options, enum kvctl_option option, 
 
 static bool is_negative_number(const char *text)
 {
-    return text[0] == '-' && isdigit((unsigned char)text[1]) &&
-           text[1 + strspn(text + 1, "0123456789")] == '\0';
+    return text[0] == '-' && isdigit((unsigned char)text[text[1] == '.' ? 2 : 1]) &&
+           text[strspn(text, "0123456789.,eE+-")] == '\0';
 }
 
 /* Scripts may have these from before there were other options that begin so. */
@@ -244,9 +244,11 @@ static void parse(struct kvctl_options *options, int argc, char *const *argv, ch
     const char *lease = NULL;
     bool repeats_lease = false;
     int code;
-    while ((code = getopt_long(argc, shadow, letters, longs, NULL)) != -1) {
-        const char *last = argv[optind - 1];
-        struct value value = {.text = optarg == shadow[optind - 1] ? last : optarg};
+    for (int at = 1; (code = getopt_long(argc, shadow, letters, longs, NULL)) != -1; at = optind) {
+        /* optind stays at a word of several letters until the last of them. */
+        const char *last = argv[code == '?' ? at : optind - 1];
+        struct value value = {.text =
+                                  optarg == NULL || optarg == shadow[optind - 1] ? last : optarg};
         if (code == 1) {
             options->arguments[options->argument_count++] = value.text;
         } else if (code == '?' && guess_option(last) != NULL) {

@@ -82,7 +82,9 @@
       "file with the password of the Redis; default: $KV_SOURCE_PASSWORD")                         \
     X(GATEWAY_PASSWORD_FILE, "gateway-password-file", 0, "FILE", TEXT(gateway_password_file),      \
       "file with the password for the gateway; default: $KV_GATEWAY_PASSWORD")                     \
-    X(STRICT, "strict", 0, NULL, SWITCH, "reject unknown fields, and exit with 1 if a line fails") \
+    X(STRICT, "strict", 0, NULL, SWITCH,                                                           \
+      "pipe: reject unknown fields, and exit with 1 if a line fails; lock, session open: end "     \
+      "the command before its token can expire")                                                   \
     X(YES, "yes", 'y', NULL, SWITCH, "do not ask for confirmation")                                \
     X(WATCH, "watch", 'w', NULL, SWITCH, "repeat until interrupted")                               \
     X(INTERVAL, "interval", 0, "TIME", TIME(interval_ms), "time between repetitions; default: 1s") \

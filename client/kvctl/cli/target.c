@@ -4,10 +4,14 @@
 
 #include <poll.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "client/endpoints/scout.h"
 #include "client/lib/kv_read.h"
+#include "client/lib/service_card.h"
+#include "multicast/file/file_facts.h"
+#include "multicast/net/keys.h"
 #include "multicast/net/net.h"
 
 /* How long an interrupt may wait to be seen. */
@@ -69,6 +73,44 @@ void kvctl_target_close(struct kvctl_target *target)
     kv_endpoints_close(&target->endpoints);
     kv_free(target->config);
     memset(target, 0, sizeof(*target));
+}
+
+enum kvctl_exit kvctl_check_output(const struct kvctl_options *options, const char *command,
+                                   const char *path)
+{
+    const struct kv_endpoints_options given = {.list = options->endpoints,
+                                               .path = options->cluster};
+    struct kv_endpoints found = {0};
+    struct kv_endpoints_error error;
+    struct file_path directory, admin = {""};
+    if (strcmp(path, "-") == 0) {
+        return KVCTL_EXIT_OK;
+    }
+    if (kv_endpoints_find(&given, &found, &error) == STATUS_OK && found.file != NULL &&
+        file_path_parent(&directory, found.file, NULL) == STATUS_OK) {
+        (void)file_path_join(&admin, directory.text, KEYS_ADMIN_FILE, NULL);
+    }
+    const struct {
+        const char *path, *name;
+    } inputs[] = {
+        {options->backup_key, "the backup key"},
+        {getenv("KV_IDENTITY"), "the identity file"},
+        {admin.text, "the admin's identity file"},
+        {getenv("KV_CLIENT_KEY"), "the client's key"},
+        {found.file, "the cluster file"},
+        {found.list != NULL && service_is_card(found.list) ? found.list : NULL,
+         "the service's client file"},
+    };
+    enum kvctl_exit code = KVCTL_EXIT_OK;
+    for (size_t i = 0; i < sizeof inputs / sizeof inputs[0] && code == KVCTL_EXIT_OK; i++) {
+        if (inputs[i].path != NULL && file_is_same(inputs[i].path, path)) {
+            code = kvctl_fail(options, KVCTL_EXIT_USAGE,
+                              "%s: %s is %s, and would be overwritten; name another file", command,
+                              path, inputs[i].name);
+        }
+    }
+    kv_endpoints_close(&found);
+    return code;
 }
 
 static kv_client_options client_options_of(const struct kvctl_options *options,

@@ -67,4 +67,8 @@ static inline uint64_t kvctl_timeout_ms(const struct kvctl_options *options, uin
 /* Wait up to ms, or until interrupted. */
 void kvctl_pause(uint64_t ms);
 
+/* Refuse an output file that the command also reads, such as its key. A failure has been reported. */
+enum kvctl_exit kvctl_check_output(const struct kvctl_options *options, const char *command,
+                                   const char *path);
+
 #endif

@@ -316,20 +316,21 @@ static const struct kvctl_command commands[] = {
      "  kvctl ttl code:7\n"},
     {"lock", "KEY... [-- COMMAND...]", 1, KVCTL_ARGUMENTS_MAX,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(TTL), KVCTL_WITH(SHARED),
-               KVCTL_WITH(NO_WAIT)),
+               KVCTL_WITH(NO_WAIT), KVCTL_WITH(STRICT)),
      KV_OP_LOCK, kvctl_run_lock, "lock keys while a command runs",
      "Waits for the keys in first-come order (up to --timeout; by default without limit), runs "
      "COMMAND while renewing the lock, then unlocks. Other commands on these keys wait, "
      "whether or not they use locks. COMMAND gets the fencing token in $KV_LOCK_TOKEN. With "
      "it, kvctl commands take effect only on the locked keys and while the lock is held; "
      "otherwise they exit with 4. Signals are forwarded to COMMAND, and kvctl exits with its "
-     "exit code. If the lock is lost, COMMAND is terminated and the exit code is 4. Without "
+     "exit code. If the lock is lost, COMMAND and the processes that it started are terminated, "
+     "and the exit code is 4. --strict does that before an unrenewed lock can expire. Without "
      "COMMAND, prints the token; the lock then lasts until --ttl passes or you run 'kvctl "
      "unlock'.\n"
      "\n"
-     "  kvctl lock account:1 account:2 --ttl 10s -- ./transfer\n"
+     "  kvctl lock account:1 account:2 --ttl 10s --strict -- ./transfer\n"
      "  kvctl lock report --shared -- kvctl get report\n"
-     "  kvctl lock job --no-wait -- ./job              exit code 4 if it is locked\n"},
+     "  kvctl lock job --no-wait --strict -- ./job     exit code 4 if it is locked\n"},
     {"unlock", "TOKEN", 1, 1, KVCTL_SET(KVCTL_WITH_CLIENT), KV_OP_UNLOCK, kvctl_run_unlock,
      "release a lock",
      "Exit code 4 if the lock was already released or has expired.\n"
@@ -345,14 +346,14 @@ static const struct kvctl_command commands[] = {
      "  kvctl locks\n"
      "  kvctl locks -o json\n"},
     {"session open", "[-- COMMAND...]", 0, KVCTL_ARGUMENTS_MAX,
-     KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(TTL)), 0, kvctl_run_session_open,
+     KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(TTL), KVCTL_WITH(STRICT)), 0, kvctl_run_session_open,
      "hold a lease while a command runs",
      "Keys written with --lease expire with the lease: when COMMAND exits, or after --ttl if "
      "kvctl dies. COMMAND gets the lease in $KV_SESSION. Signals and exit codes work as in "
      "'kvctl lock'. Without COMMAND, prints the lease; it then lasts until --ttl passes or you "
      "run 'kvctl session end'.\n"
      "\n"
-     "  kvctl session open --ttl 5s -- sh -c 'kvctl put node:7 up --lease $KV_SESSION; "
+     "  kvctl session open --strict -- sh -c 'kvctl put node:7 up --lease $KV_SESSION; "
      "./serve'\n"},
     {"session list", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(LIMIT)), KV_OP_SESSIONS,
      kvctl_run_session_list, "list leases and client sessions",

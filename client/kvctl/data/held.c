@@ -7,18 +7,24 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "client/kvctl/data/job.h"
 #include "client/kvctl/data/request.h"
 #include "client/kvctl/cli/target.h"
-
-/* How often it is looked whether the command has ended; short, since others wait. */
-#define CHILD_LOOK_MS 20
+#include "client/lib/kv_shared.h"
 
 /* How long a command that was told that its lock is lost has to end. */
 #define CHILD_GRACE_US (5 * 1000 * 1000)
+
+/* With --strict, the job is told to end when this part of the TTL is left, and killed after half
+ * of that. A renewal is due when two thirds are left. */
+#define STRICT_TTL_PARTS 4
+
+#define MARK_BYTES       (sizeof "KV_LOCK_TOKEN=" + KVCTL_TOKEN_BYTES_MAX)
 
 /* After SIGINT or SIGTERM, the release is awaited this long. Closing the client waits 2 s more. */
 #define RELEASE_GRACE_MS 500
@@ -32,7 +38,7 @@ static const int passed_on[] = {SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUS
 #define PASSED_ON (sizeof(passed_on) / sizeof(passed_on[0]))
 
 static volatile sig_atomic_t arrived[PASSED_ON];
-static volatile sig_atomic_t is_told_to_end, has_child_ended;
+static volatile sig_atomic_t is_told_to_end, has_child_ended, is_signalled;
 
 /* While the command runs, waits must not end, because the client would renew nothing. */
 static void maybe_stop_waiting(void)
@@ -45,6 +51,7 @@ static void maybe_stop_waiting(void)
 static void on_signal(int number, siginfo_t *info, void *context)
 {
     (void)context;
+    is_signalled = 1;
     if (number == SIGINT || number == SIGTERM) {
         is_told_to_end = 1;
         maybe_stop_waiting();
@@ -68,8 +75,7 @@ static void pass_signals_on(pid_t child)
 }
 
 /* In the child: become the command, with signals as if kvctl were not there, except that it ends when kvctl dies. */
-static void become(const char *const *words, const char *variable, const char *text, pid_t parent,
-                   const sigset_t *mask)
+static void become(const char *const *words, char *mark, pid_t parent, const sigset_t *mask)
 {
     for (size_t i = 0; i < PASSED_ON; i++) {
         struct sigaction action;
@@ -83,14 +89,14 @@ static void become(const char *const *words, const char *variable, const char *t
         _exit(EXIT_NOT_RUN); /* it has died before that */
     }
     (void)sigprocmask(SIG_SETMASK, mask, NULL);
-    (void)setenv(variable, text, 1);
+    (void)putenv(mark);
     (void)execvp(words[0], (char *const *)words);
     fprintf(stderr, "kvctl: %s: %s\n", words[0], strerror(errno));
     _exit(EXIT_NOT_RUN);
 }
 
 /* Start the command. No signal is lost on the way: what comes meanwhile waits. */
-static pid_t start(const char *const *words, const char *variable, const char *text)
+static pid_t start(const char *const *words, struct kvctl_job *job)
 {
     sigset_t all, before;
     struct sigaction action = {.sa_flags = SA_SIGINFO};
@@ -105,66 +111,99 @@ static pid_t start(const char *const *words, const char *variable, const char *t
         }
     }
     fflush(NULL);
+    is_told_to_end = 0;
+    has_child_ended = 0;
+    is_signalled = 0;
+    kvctl_job_prepare(job);
     const pid_t parent = getpid();
     /* An interrupted client renews nothing, so the command must not run under it. */
     errno = EINTR;
     const pid_t child = kvctl_interrupted() ? -1 : fork();
     if (child == 0) {
-        become(words, variable, text, parent, &before);
+        become(words, job->mark, parent, &before);
+    }
+    if (child > 0) {
+        kvctl_job_begin(job, child);
     }
     (void)sigprocmask(SIG_SETMASK, &before, NULL);
     return child;
 }
 
-/* Tell the command, once, that it has lost what it runs under; later kill it. */
-static void end_child(const struct kvctl_options *options, pid_t child, const char *name,
-                      uint64_t *told_us)
+/* Return why the job must end, or NULL. */
+static const char *why_lost(const kv_client *client, kv_token token, uint64_t margin_us)
 {
-    const uint64_t now_us = kv_now_us();
-    if (*told_us == 0) {
-        *told_us = now_us;
-        (void)kvctl_fail(options, KVCTL_EXIT_CONDITION,
-                         "%s: lost; its token is no longer valid, so the command is being "
-                         "terminated",
-                         name);
-        (void)kill(child, SIGTERM);
-        (void)kill(child, SIGCONT);
-    } else if (now_us - *told_us >= CHILD_GRACE_US) {
-        (void)kill(child, SIGKILL);
+    if (kv_lock_has_ended(client, token)) {
+        return "lost; its token is no longer valid";
     }
+    return kv_lock_left_us(client, token) < margin_us
+               ? "it was not renewed in time and may expire (see 'kvctl status', or raise --ttl)"
+               : NULL;
+}
+
+/* Only a command that has finished its work may leave processes behind. */
+static bool was_cut_short(const struct kvctl_job *job)
+{
+    return job->command == 0 && (WIFSIGNALED(job->status) || is_told_to_end != 0 ||
+                                 (is_signalled != 0 && job->status != 0));
+}
+
+/* Renew until the job has ended. Return whether it was ended for the loss of its token. */
+static bool supervise(const struct kvctl_options *options, kv_client *client, const char *name,
+                      kv_token token, uint64_t margin_us, struct kvctl_job *job)
+{
+    bool lost = false, unsure = false, remains = false;
+    while (job->command != 0 || remains) {
+        (void)kv_client_run(client, KVCTL_JOB_LOOK_MS);
+        kvctl_job_reap(job);
+        if (job->command != 0) {
+            pass_signals_on(job->command);
+        }
+        const char *why = lost ? NULL : why_lost(client, token, margin_us);
+        lost = lost || why != NULL;
+        if (lost || was_cut_short(job)) {
+            remains = kvctl_job_terminate(job);
+        }
+        if (why != NULL) {
+            (void)kvctl_fail(options, KVCTL_EXIT_CONDITION,
+                             "%s: %s, so the command is being terminated", name, why);
+        } else if (!lost && !unsure && kv_lock_is_lost(client, token)) {
+            unsure = true;
+            kvctl_note(options,
+                       "%s: it was not renewed within its ttl (is --ttl too short?), so it "
+                       "may be lost; the command keeps running until that is known, which "
+                       "--strict prevents",
+                       name);
+        }
+    }
+    return lost;
 }
 
 int kvctl_run_held(const struct kvctl_options *options, kv_client *client, struct kvctl_kind kind,
                    kv_token token, const char *const *words, bool *ret_lost)
 {
-    char text[KVCTL_TOKEN_BYTES_MAX];
-    format_token_text(token, text);
-    const pid_t child = start(words, kind.variable, text);
-    int status = 0;
-    bool unsure = false;
-    uint64_t told_us = 0;
-    while (child > 0 && waitpid(child, &status, WNOHANG) == 0) {
-        (void)kv_client_run(client, CHILD_LOOK_MS);
-        pass_signals_on(child);
-        if (kv_lock_has_ended(client, token)) {
-            end_child(options, child, kind.name, &told_us);
-        } else if (!unsure && kv_lock_is_lost(client, token)) {
-            unsure = true;
-            kvctl_note(options,
-                       "%s: it was not renewed within its ttl (is --ttl too short?), so it "
-                       "may be lost; the command keeps running until that is known",
-                       kind.name);
-        }
+    char text[KVCTL_TOKEN_BYTES_MAX], mark[MARK_BYTES];
+    struct kvctl_job job = {.mark = mark, .grace_us = CHILD_GRACE_US};
+    uint64_t margin_us = 0;
+    if (kvctl_given(options, KVCTL_OPTION_STRICT)) {
+        const uint64_t ttl_ms = options->ttl_ms == 0 ? KV_LOCK_TTL_MS_DEFAULT : options->ttl_ms;
+        margin_us = ttl_ms * 1000 / STRICT_TTL_PARTS;
+        job.grace_us = MIN(job.grace_us, margin_us / 2);
     }
+    format_token_text(token, text);
+    snprintf(mark, sizeof mark, "%s=%s", kind.variable, text);
+    const pid_t child = start(words, &job);
+    if (child < 0) {
+        kvctl_note(options, "%s: cannot create a process: %s", kind.name, strerror(errno));
+    }
+    *ret_lost = supervise(options, client, kind.name, token, margin_us, &job);
+    kvctl_job_close(&job);
     kvctl_set_grace_ms(RELEASE_GRACE_MS);
     has_child_ended = 1;
     maybe_stop_waiting();
-    *ret_lost = told_us != 0;
     if (child < 0) {
-        kvctl_note(options, "%s: cannot create a process: %s", kind.name, strerror(errno));
         return EXIT_NOT_RUN;
     }
-    return WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_SIGNAL + WTERMSIG(status);
+    return WIFEXITED(job.status) ? WEXITSTATUS(job.status) : EXIT_SIGNAL + WTERMSIG(job.status);
 }
 
 enum kvctl_exit kvctl_print_token(const struct kvctl_options *options, struct kvctl_kind kind,
@@ -172,6 +211,9 @@ enum kvctl_exit kvctl_print_token(const struct kvctl_options *options, struct kv
 {
     char text[KVCTL_TOKEN_BYTES_MAX];
     format_token_text(token, text);
+    if (kvctl_given(options, KVCTL_OPTION_STRICT)) {
+        kvctl_warn(options, "%s: --strict has no effect without a command after --", kind.name);
+    }
     if (options->output == KVCTL_OUTPUT_JSON) {
         json_t *json = json_object();
         json_object_set_new(json, "op", json_string(kind.name));

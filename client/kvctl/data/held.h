@@ -13,7 +13,7 @@ struct kvctl_kind {
 };
 
 /* Run words (ending with NULL) with the token in the environment. Signals that reach kvctl reach the command, too; when the lock or session
- * has ended it is told by SIGTERM, and killed if it does not end. *ret_lost: whether it had; that has been reported. Returns the command's exit
+ * has ended the whole job (job.h) is terminated. *ret_lost: whether it had; that has been reported. Returns the command's exit
  * code, as a shell would tell it. */
 int kvctl_run_held(const struct kvctl_options *options, kv_client *client, struct kvctl_kind kind,
                    kv_token token, const char *const *words, bool *ret_lost);

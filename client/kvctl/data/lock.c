@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* lock: 'kvctl lock' holds keys while a command runs; 'kvctl unlock' and 'kvctl locks'. */
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,6 +10,7 @@
 #include "client/kvctl/cli/report.h"
 #include "client/kvctl/data/request.h"
 #include "client/kvctl/cli/target.h"
+#include "client/kvctl/cli/programs.h"
 #include "multicast/base/bytes.h"
 
 /* The keys in front of "--", as bytes. */
@@ -77,6 +79,24 @@ static enum kvctl_exit hold(const struct kvctl_options *options, kv_client **cli
     return lost ? KVCTL_EXIT_CONDITION : (enum kvctl_exit)code;
 }
 
+/* etcdctl and flock take the command as their second word, without "--". */
+static void maybe_warn_of_command(const struct kvctl_options *options,
+                                  struct kvctl_arguments arguments)
+{
+    char path[PATH_MAX];
+    for (uint32_t i = 1; i < arguments.count; i++) {
+        const char *word = arguments.words[i];
+        if (strncmp(word, "./", strlen("./")) == 0 || kvctl_is_program(word) ||
+            (i == 1 && kvctl_find_in_path(word, path, sizeof path))) {
+            kvctl_warn(options,
+                       "lock: '%s' is locked as a key, and nothing is run; to run it, put -- "
+                       "before it",
+                       word);
+            return;
+        }
+    }
+}
+
 enum kvctl_exit kvctl_run_lock(const struct kvctl_command *command,
                                const struct kvctl_options *options)
 {
@@ -87,6 +107,9 @@ enum kvctl_exit kvctl_run_lock(const struct kvctl_command *command,
     if (count == 0 || count > KV_COMMAND_KEYS_MAX) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE, "lock takes 1 to %d keys before --",
                           KV_COMMAND_KEYS_MAX);
+    }
+    if (!runs) {
+        maybe_warn_of_command(options, arguments);
     }
     struct kv_buffer *buffers = kv_alloc_zero(count, sizeof(*buffers));
     kv_bytes *keys = kv_alloc_zero(count, sizeof(*keys));

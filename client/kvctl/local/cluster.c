@@ -22,6 +22,7 @@
 #include "client/kvctl/local/security.h"
 #include "client/survey/survey.h"
 #include "multicast/file/file.h"
+#include "multicast/net/keys.h"
 
 /* How often a new cluster is made on other ports before we give up: two collisions in a row mean
  * something else. */
@@ -194,21 +195,36 @@ static enum kvctl_exit choose_ports(struct kvctl_cluster *cluster)
     return KVCTL_EXIT_OK;
 }
 
-/* A new cluster has a new CA or none, so an identity file from elsewhere would make this process
- * and its gateway distrust the nodes. */
+static bool is_foreign(const struct kvctl_cluster *cluster, const char *identity)
+{
+    char path[PATH_MAX];
+    struct keys *given = NULL, *own = NULL;
+    struct keys_error error;
+    snprintf(path, sizeof(path), "%s/" KEYS_DIRECTORY, cluster->local.directory);
+    if (access(path, F_OK) != 0) { /* It gets a new CA, or has none. */
+        return cluster->created || cluster->file.security <= NODE_SECURITY_NONE;
+    }
+    snprintf(path, sizeof(path), "%s/" KEYS_ADMIN_FILE, cluster->local.directory);
+    const bool differs = keys_load(path, &own, &error) == STATUS_OK &&
+                         keys_load(identity, &given, &error) == STATUS_OK &&
+                         !keys_may_replace(own, given);
+    keys_drop(&given);
+    keys_drop(&own);
+    return differs;
+}
+
+/* Another cluster's identity file would make this process and its gateway distrust the nodes. */
 static void ignore_identity(struct kvctl_cluster *cluster)
 {
     const char *identity = getenv("KV_IDENTITY");
-    struct file_path keys;
-    if (identity == NULL || identity[0] == '\0' ||
-        file_path_join(&keys, cluster->local.directory, "keys", NULL) != STATUS_OK ||
-        access(keys.text, F_OK) == 0) {
+    if (identity == NULL || identity[0] == '\0' || !is_foreign(cluster, identity)) {
         return;
     }
-    kvctl_note(cluster->options,
-               "note: the identity file %s predates this cluster and is ignored; unset KV_IDENTITY "
-               "before you connect",
-               identity);
+    kvctl_note(
+        cluster->options,
+        "note: the identity file %s is not of this cluster and is ignored; unset KV_IDENTITY "
+        "before you connect",
+        identity);
     cluster->hidden_identity = strdup(identity);
     (void)unsetenv("KV_IDENTITY");
 }
@@ -266,7 +282,6 @@ static enum kvctl_exit describe(struct kvctl_cluster *cluster)
     file->security =
         kvctl_given(options, KVCTL_OPTION_SECURE) ? NODE_SECURITY_KEYS : NODE_SECURITY_UNSAID;
     cluster->created = true;
-    ignore_identity(cluster);
     return KVCTL_EXIT_OK;
 }
 
@@ -355,11 +370,7 @@ static enum kvctl_exit start_once(struct kvctl_cluster *cluster, enum kvctl_wait
     if (cluster->created) { /* its nodes need not wait for an existing cluster to reach them */
         (void)setenv("KVD_NEW_CLUSTER", "1", 1);
     }
-    for (uint32_t i = 0; i < cluster->file.node_count && code == KVCTL_EXIT_OK; i++) {
-        if (kvctl_process_of(&cluster->local, cluster->file.nodes[i].node.value) == 0) {
-            code = kvctl_cluster_start_node(cluster, i);
-        }
-    }
+    code = code == KVCTL_EXIT_OK ? kvctl_cluster_start_missing(cluster) : code;
     (void)unsetenv("KVD_NEW_CLUSTER");
     if (code != KVCTL_EXIT_OK) {
         return code;
@@ -395,6 +406,9 @@ enum kvctl_exit kvctl_cluster_start(struct kvctl_cluster *cluster)
     }
     code = code == KVCTL_EXIT_OK && !cluster->created ? check_alone(cluster) : code;
     const bool started = code == KVCTL_EXIT_OK;
+    if (started) {
+        ignore_identity(cluster);
+    }
     for (int attempt = 0; attempt < START_ATTEMPTS_MAX && code == KVCTL_EXIT_OK; attempt++) {
         code = start_once(cluster, &wait, &place);
         const bool port_lost = cluster->created && wait == KVCTL_WAIT_ENDED &&
@@ -437,11 +451,33 @@ enum kvctl_exit kvctl_run_cluster_start(const struct kvctl_command *command,
 
 /* ---- stop, destroy ---- */
 
+static enum kvctl_exit check_stoppable(const struct kvctl_cluster *cluster)
+{
+    if (access("/proc/self", F_OK) != 0) {
+        return kvctl_fail(cluster->options, KVCTL_EXIT_FAILURE,
+                          "%s: cannot find the nodes' processes; mount /proc",
+                          cluster->command->name);
+    }
+    for (uint32_t i = 0; i < cluster->file.node_count; i++) {
+        const uint32_t node = cluster->file.nodes[i].node.value;
+        const pid_t pid = kvctl_process_of(&cluster->local, node);
+        if (pid != 0 && kill(pid, 0) != 0 && errno == EPERM) {
+            return kvctl_fail(cluster->options, KVCTL_EXIT_FAILURE,
+                              "%s: another user started node %u (pid %d); run this as that user",
+                              cluster->command->name, node, (int)pid);
+        }
+    }
+    return KVCTL_EXIT_OK;
+}
+
 /* End all nodes at once, then wait for each. */
 static enum kvctl_exit stop_all(struct kvctl_cluster *cluster, uint64_t grace_ms)
 {
     const struct kvctl_local *local = &cluster->local;
     const uint64_t end_us = kv_now_us() + grace_ms * 1000;
+    if (check_stoppable(cluster) != KVCTL_EXIT_OK) {
+        return KVCTL_EXIT_FAILURE;
+    }
     kvctl_gate_stop(cluster);
     for (uint32_t i = 0; i < cluster->file.node_count && grace_ms > 0; i++) {
         const pid_t pid = kvctl_process_of(local, cluster->file.nodes[i].node.value);
@@ -689,6 +725,7 @@ enum kvctl_exit kvctl_run_cluster_restart(const struct kvctl_command *command,
     code = code == KVCTL_EXIT_OK ? kvctl_cluster_lock(cluster) : code;
     if (code == KVCTL_EXIT_OK) {
         kvctl_cluster_protect_keys(cluster);
+        ignore_identity(cluster);
         code = check_alone(cluster);
     }
     for (uint32_t i = 0; i < arguments.count && code == KVCTL_EXIT_OK; i++) {

@@ -53,6 +53,9 @@ enum kvctl_exit kvctl_cluster_find_kvd(struct kvctl_cluster *cluster);
 /* Start one node; by its place in the file. A failure has been reported. */
 enum kvctl_exit kvctl_cluster_start_node(struct kvctl_cluster *cluster, uint32_t place);
 
+/* The same for each node that is not running and has not been removed from the cluster. */
+enum kvctl_exit kvctl_cluster_start_missing(struct kvctl_cluster *cluster);
+
 /* Report a wait that did not end well. */
 enum kvctl_exit kvctl_cluster_fail_wait(const struct kvctl_cluster *cluster, enum kvctl_wait wait,
                                         uint32_t place);

@@ -57,21 +57,62 @@ bool kvctl_gate_find(struct file_path *ret)
            access(ret->text, X_OK) == 0;
 }
 
+void kvctl_gate_split_options(const struct kvctl_cluster *cluster, char *text,
+                              struct kv_buffer *words)
+{
+    if (strpbrk(text, "\"'") != NULL) {
+        kvctl_warn(cluster->options,
+                   "%s: the quotes in " KVCTL_GATE_OPTIONS
+                   " reach kvgate as part of its options; remove them",
+                   cluster->command->name);
+    }
+    for (const char *word; (word = strsep(&text, " \t\r\n")) != NULL;) {
+        if (word[0] != '\0') {
+            kv_buffer_append(words, (const void *)&word, sizeof word);
+        }
+    }
+}
+
+bool kvctl_gate_has_option(const struct kv_buffer *words, const char *prefix)
+{
+    const char *const *all = (const char *const *)words->data;
+    for (size_t i = 0; i < words->size / sizeof *all; i++) {
+        if (strncmp(all[i], prefix, strlen(prefix)) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static const char *given_options(void)
+{
+    const char *text = getenv(KVCTL_GATE_OPTIONS);
+    return text == NULL ? "" : text;
+}
+
 enum start { START_LISTENS, START_EXITED, START_FAILED };
 
 static enum start start_at(struct kvctl_local *local, struct file_path *program,
-                           struct kvctl_gate_addresses *at, char error[ERROR_BYTES])
+                           const struct kv_buffer *options, struct kvctl_gate_addresses *at,
+                           char error[ERROR_BYTES])
 {
     struct file_path file;
     off_t log = 0;
-    char *words[] = {program->text, "--cluster", local->directory, "--redis", at->redis,
-                     "--http",      at->http,    "--addresses",    file.text, NULL};
+    /* The last of two options counts, so the user's choose the ports but not the cluster. */
+    char *const first[] = {program->text, "--redis", at->redis, "--http", at->http};
+    char *const last[] = {"--cluster", local->directory, "--addresses", file.text, NULL};
+    struct kv_buffer words = {0};
+    kv_buffer_append(&words, (const void *)first, sizeof first);
+    kv_buffer_append(&words, options->data, options->size);
+    kv_buffer_append(&words, (const void *)last, sizeof last);
     snprintf(file.text, sizeof file.text, "%s/gate/addresses", local->directory);
     if (file_rename(NULL, file.text, kvctl_node_path(local, KVCTL_GATE, "addresses.old"), NULL) !=
         STATUS_OK) {
         (void)file_unlink(NULL, file.text, NULL);
     }
-    const pid_t pid = kvctl_process_start_with(local, KVCTL_GATE, words, &log, error, ERROR_BYTES);
+    const pid_t pid = kvctl_process_start_with(local, KVCTL_GATE, (char *const *)words.data, &log,
+                                               error, ERROR_BYTES);
+    kv_buffer_close(&words);
     const uint64_t end_us = kv_now_us() + START_WAIT_US;
     while (pid != 0 && !read_addresses(local, "addresses", at)) {
         if (kvctl_process_ended(pid)) {
@@ -93,7 +134,8 @@ static enum start start_at(struct kvctl_local *local, struct file_path *program,
 }
 
 /* Clients know the gateway by its ports, so it gets others only if it cannot start with them. */
-static bool start(struct kvctl_cluster *cluster, struct file_path *program, char error[ERROR_BYTES])
+static enum start start_with(struct kvctl_cluster *cluster, struct file_path *program,
+                             const struct kv_buffer *options, char error[ERROR_BYTES])
 {
     struct kvctl_gate_addresses at;
     enum start result = START_EXITED;
@@ -104,10 +146,10 @@ static bool start(struct kvctl_cluster *cluster, struct file_path *program, char
         if (attempt > 0 || !had_ports) {
             choose_addresses(cluster, &at);
         }
-        result = start_at(&cluster->local, program, &at, error);
+        result = start_at(&cluster->local, program, options, &at, error);
     }
     if (result != START_LISTENS) {
-        return false;
+        return result;
     }
     (void)file_unlink(NULL, kvctl_node_path(&cluster->local, KVCTL_GATE, "addresses.old"), NULL);
     if (had_ports && attempt > 1) {
@@ -115,7 +157,31 @@ static bool start(struct kvctl_cluster *cluster, struct file_path *program, char
                    "note: the gateway has new ports (%s); give its clients the new addresses",
                    error);
     }
-    return true;
+    return result;
+}
+
+/* Earlier versions ignored the variable, so the gateway must still start with an unusable one. */
+static bool start(struct kvctl_cluster *cluster, struct file_path *program, char error[ERROR_BYTES])
+{
+    struct kv_buffer text = {0}, options = {0};
+    enum start result = START_EXITED;
+    kv_buffer_append(&text, given_options(), strlen(given_options()) + 1);
+    kvctl_gate_split_options(cluster, (char *)text.data, &options);
+    if (kvctl_gate_has_option(&options, "--e")) {
+        snprintf(error, ERROR_BYTES, "--endpoints would lead it to another cluster");
+    } else {
+        result = start_with(cluster, program, &options, error);
+    }
+    if (result == START_EXITED && options.size > 0) {
+        kvctl_warn(cluster->options,
+                   "the gateway starts without " KVCTL_GATE_OPTIONS " (%s); correct that, and run "
+                   "'kvctl cluster restart gate'",
+                   error);
+        result = start_with(cluster, program, &(struct kv_buffer){0}, error);
+    }
+    kv_buffer_close(&options);
+    kv_buffer_close(&text);
+    return result == START_LISTENS;
 }
 
 void kvctl_gate_ensure(struct kvctl_cluster *cluster)
@@ -128,9 +194,14 @@ void kvctl_gate_ensure(struct kvctl_cluster *cluster)
         (void)file_replace(NULL, kvctl_node_path(&cluster->local, KVCTL_GATE, "paging"),
                            (kv_slice){0}, NULL);
     }
+    if (given_options()[0] != '\0' && kvctl_process_is_current(&cluster->local, KVCTL_GATE)) {
+        kvctl_note(cluster->options, "note: the gateway is running already; if " KVCTL_GATE_OPTIONS
+                                     " has changed, run 'kvctl cluster restart gate'");
+    }
     if (kvctl_gate_find(&program) &&
         (cluster->local.lock >= 0 || kvctl_cluster_lock(cluster) == KVCTL_EXIT_OK) &&
-        kvctl_process_of(&cluster->local, KVCTL_GATE) == 0 && !start(cluster, &program, error)) {
+        !kvctl_process_is_current(&cluster->local, KVCTL_GATE) &&
+        !start(cluster, &program, error)) {
         kvctl_note(cluster->options, "note: the gateway did not start: %s",
                    kvctl_interrupted() ? "interrupted" : error);
     }
@@ -253,6 +324,10 @@ void kvctl_gate_print(const struct kvctl_local *local)
                    "; the password is in %s\n",
                    password_file(local));
         }
+    } else if (pid != 0) {
+        printf("gate pid %d, %s\n", (int)pid, paused ? "paused" : "starting");
+    } else if (access(kvctl_node_path(local, KVCTL_GATE, "log"), F_OK) == 0) {
+        printf("gate down, log %s\n", kvctl_node_path(local, KVCTL_GATE, "log"));
     }
 }
 

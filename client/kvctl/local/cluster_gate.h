@@ -17,6 +17,15 @@ bool kvctl_gate_read_addresses(const struct kvctl_local *local, struct kvctl_gat
 /* The path of the kvgate next to this program. False: there is none. */
 bool kvctl_gate_find(struct file_path *ret);
 
+#define KVCTL_GATE_OPTIONS "KVGATE_OPTIONS"
+
+/* Split that variable's value in place, and append a pointer to each word to `words`. */
+void kvctl_gate_split_options(const struct kvctl_cluster *cluster, char *text,
+                              struct kv_buffer *words);
+
+/* Return whether one of such words begins with `prefix`. */
+bool kvctl_gate_has_option(const struct kv_buffer *words, const char *prefix);
+
 /* Start it unless it runs, on its ports of before if they are free; takes the lock on the
  * directory. A failure is a note. */
 void kvctl_gate_ensure(struct kvctl_cluster *cluster);
@@ -30,7 +39,7 @@ enum kvctl_exit kvctl_gate_secure(struct kvctl_cluster *cluster, const char *cho
 /* kill, pause, resume or restart it, as the command says. A failure has been reported. */
 enum kvctl_exit kvctl_gate_act(struct kvctl_cluster *cluster);
 
-/* Its process and addresses, if it runs; as an object with pid, state, log, redis, http and
+/* Its state, process and addresses; as an object with pid, state, log, redis, http and
  * password_file. */
 void kvctl_gate_print(const struct kvctl_local *local);
 json_t *kvctl_gate_json(const struct kvctl_local *local);

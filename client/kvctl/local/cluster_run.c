@@ -40,7 +40,6 @@
 #define GATE_MEMORY_MIB_MAX 2112
 
 #define PASSWORD_VARIABLE   "KV_GATEWAY_PASSWORD_FILE"
-#define OPTIONS_VARIABLE    "KVGATE_OPTIONS"
 
 enum { ADDRESS_NODE, ADDRESS_REDIS, ADDRESS_HTTP, ADDRESSES };
 
@@ -267,24 +266,14 @@ static enum kvctl_exit start_gateway(struct run *run)
                                addresses.text};
     struct file_path program;
     struct kv_buffer words = {0}, text = {0};
-    bool sets_paging = false;
     if (!kvctl_gate_find(&program)) {
         return fail(run, "there is no kvgate next to kvctl", "install kv-server");
     }
     add_word(&words, program.text);
-    if (strpbrk(run->gate_options, "\"'") != NULL) {
-        kvctl_warn(run->cluster->options, "cluster run: the quotes in " OPTIONS_VARIABLE
-                                          " reach kvgate as part of its options; remove them");
-    }
     kv_buffer_append(&text, run->gate_options, strlen(run->gate_options) + 1);
-    for (char *rest = (char *)text.data, *word; (word = strsep(&rest, " \t\r\n")) != NULL;) {
-        if (word[0] != '\0') {
-            add_word(&words, word);
-            sets_paging |= strncmp(word, "--pa", strlen("--pa")) == 0;
-        }
-    }
+    kvctl_gate_split_options(run->cluster, (char *)text.data, &words);
     kv_buffer_append(&words, (const void *)own, sizeof own);
-    if (!sets_paging) {
+    if (!kvctl_gate_has_option(&words, "--pa")) {
         add_word(&words, "--paging=on");
     }
     add_word(&words, NULL);
@@ -298,7 +287,7 @@ static enum kvctl_exit start_gateway(struct run *run)
 static enum kvctl_exit start_without_options(struct run *run)
 {
     kvctl_warn(run->cluster->options,
-               "cluster run: kvgate refuses " OPTIONS_VARIABLE
+               "cluster run: kvgate refuses " KVCTL_GATE_OPTIONS
                " (see its message above), so it starts without any of those options");
     run->gate_options = "";
     return start_gateway(run);
@@ -363,7 +352,7 @@ enum kvctl_exit kvctl_run_cluster_run(const struct kvctl_command *command,
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
                           "cluster run: give three addresses (node, Redis and HTTP), or none");
     }
-    const char *gate_options = getenv(OPTIONS_VARIABLE);
+    const char *gate_options = getenv(KVCTL_GATE_OPTIONS);
     struct run run = {.cluster = kvctl_cluster_new(command, options),
                       .addresses = arguments.count == 0 ? defaults : arguments.words,
                       .lock = -1,

@@ -15,6 +15,7 @@
 #include "client/kvctl/health/health.h"
 #include "client/kvctl/cli/target.h"
 #include "client/lib/kv_inspect.h"
+#include "multicast/wire/directory_file.h"
 
 /* How long the nodes have for one answer, and the pause between two questions: a new cluster is
  * up within some hundred ms. */
@@ -151,6 +152,46 @@ enum kvctl_exit kvctl_cluster_start_node(struct kvctl_cluster *cluster, uint32_t
     return cluster->pids[place] != 0 ? KVCTL_EXIT_OK
                                      : kvctl_fail(cluster->options, KVCTL_EXIT_FAILURE, "%s: %s",
                                                   cluster->command->name, error);
+}
+
+/* A removal is for ever, so any node's stored cluster map proves it. */
+static void find_removed(const struct kvctl_cluster *cluster, bool ret[KV_NODES_MAX + 1])
+{
+    struct wire_directory *map = kv_alloc(sizeof *map);
+    for (uint32_t i = 0; i < cluster->file.node_count; i++) {
+        struct kv_buffer bytes = {0};
+        const char *path = kvctl_node_path(&cluster->local, cluster->file.nodes[i].node.value,
+                                           "data/" WIRE_DIRECTORY_FILE_NAME);
+        const bool is_known =
+            file_load(NULL, path, WIRE_DIRECTORY_BYTES_MAX, &bytes, NULL) == STATUS_OK &&
+            wire_directory_file_decode(kv_buffer_slice(&bytes), map, &(kv_group_set){0});
+        for (uint32_t node = 1; is_known && node <= KV_NODES_MAX; node++) {
+            ret[node] = ret[node] || map->wanted.nodes[node].state == WIRE_NODE_OUT;
+        }
+        kv_buffer_close(&bytes);
+    }
+    kv_free(map);
+}
+
+enum kvctl_exit kvctl_cluster_start_missing(struct kvctl_cluster *cluster)
+{
+    bool is_removed[KV_NODES_MAX + 1] = {false};
+    enum kvctl_exit code = KVCTL_EXIT_OK;
+    find_removed(cluster, is_removed);
+    for (uint32_t i = 0; i < cluster->file.node_count && code == KVCTL_EXIT_OK; i++) {
+        const uint32_t node = cluster->file.nodes[i].node.value;
+        if (kvctl_process_is_current(&cluster->local, node)) {
+            continue;
+        }
+        /* A node from before a rename of the directory cannot create files any more. */
+        (void)kvctl_process_stop(&cluster->local, node, /* grace_ms */ 0, &(bool){false});
+        if (is_removed[node]) {
+            kvctl_note(cluster->options, "note: node %u was removed, so it is not started", node);
+        } else {
+            code = kvctl_cluster_start_node(cluster, i);
+        }
+    }
+    return code;
 }
 
 /* Whether all members that a node hosts answer and know a leader. */

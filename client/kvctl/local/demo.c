@@ -80,6 +80,7 @@ enum kvctl_exit kvctl_run_demo(const struct kvctl_command *command,
     unsetenv("KV_ENDPOINTS"); /* nothing of the tour may reach a cluster of the user's */
     unsetenv("KV_LOCK_TOKEN");
     unsetenv("KV_IDENTITY");
+    unsetenv("KVGATE_OPTIONS");
     setenv("KV_CLUSTER", local.directory, 1);
     for (size_t i = 0; i < sizeof tour / sizeof tour[0] && code == KVCTL_EXIT_OK; i++) {
         maybe_wait(waits && i > 0 && tour[i].story != NULL, "continue");

@@ -20,11 +20,13 @@ static const struct kvctl_command commands[] = {
      "resume and restart call it 'gate'. A new cluster gets free ports and D/cluster.yaml. For "
      "an existing cluster, starts the nodes that are not running. Waits up to --timeout (15s) "
      "until every group has a leader. With -q, prints only the export line, and those that "
-     "clear another cluster's $KV_ENDPOINTS and $KV_IDENTITY.\n"
+     "clear another cluster's $KV_ENDPOINTS and $KV_IDENTITY. $KVD_OPTIONS and $KVGATE_OPTIONS "
+     "hold further options for the two programs, such as the gateway's ports.\n"
      "\n"
      "  kvctl cluster start\n"
      "  kvctl cluster start --dir /tmp/kv --nodes 5 --partitions 4\n"
      "  kvctl cluster start --dir /tmp/far --zones eu,us,asia --delay 70ms\n"
+     "  KVGATE_OPTIONS='--redis 127.0.0.1:6379' kvctl cluster start --dir /tmp/app\n"
      "  eval \"$(kvctl cluster start -q)\"\n"},
     {"cluster run", "[NODE REDIS HTTP]", 0, 3, KVCTL_SET(KVCTL_WITH(DIR), KVCTL_WITH(KVD)), 0,
      kvctl_run_cluster_run, "run one node and a gateway in the foreground",

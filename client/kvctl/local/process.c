@@ -5,6 +5,7 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <glob.h>
 #include <limits.h>
 #include <signal.h>
 #include <spawn.h>
@@ -17,8 +18,10 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "client/kvctl/cli/programs.h"
 #include "client/kvctl/cli/target.h"
 #include "multicast/file/file.h"
+#include "multicast/file/file_facts.h"
 
 /* How often a process that shall end is looked at. */
 #define PROCESS_POLL_MS 5
@@ -83,12 +86,12 @@ static size_t read_file(const char *path, char *text, size_t text_size)
     return size;
 }
 
-/* Whether a command line (words that end with NUL) has `option` followed by `value`. */
+/* Whether a command line (words that end with NUL) has `option` followed by `value` (NULL: any). */
 static bool has_option(const char *words, size_t size, const char *option, const char *value)
 {
     bool found = false;
     for (size_t i = 0; i < size; i += strlen(words + i) + 1) {
-        if (found && strcmp(words + i, value) == 0) {
+        if (found && (value == NULL || strcmp(words + i, value) == 0)) {
             return true;
         }
         found = strcmp(words + i, option) == 0;
@@ -96,7 +99,25 @@ static bool has_option(const char *words, size_t size, const char *option, const
     return false;
 }
 
-static bool is_ours(const struct kvctl_local *local, uint32_t node, pid_t pid)
+/* The kernel's names of open files follow a rename of the directory, but not a copy. */
+static bool has_file_in(pid_t pid, const char *home)
+{
+    char pattern[64];
+    glob_t files = {0};
+    bool has = false;
+    snprintf(pattern, sizeof(pattern), "/proc/%d/fd/*", (int)pid);
+    (void)glob(pattern, GLOB_NOSORT, NULL, &files);
+    for (size_t i = 0; i < files.gl_pathc && !has; i++) {
+        char path[PATH_MAX] = "";
+        has = readlink(files.gl_pathv[i], path, sizeof(path) - 1) > 0 &&
+              strncmp(path, home, strlen(home)) == 0 && path[strlen(home)] == '/';
+    }
+    globfree(&files);
+    return has;
+}
+
+/* Whether a process has the command line of this node, for this directory or for `any`. */
+static bool runs_as(const struct kvctl_local *local, uint32_t node, pid_t pid, bool any)
 {
     char path[64];
     char config[PATH_MAX];
@@ -107,10 +128,18 @@ static bool is_ours(const struct kvctl_local *local, uint32_t node, pid_t pid)
     snprintf(number, sizeof(number), "%u", node);
     const size_t size = read_file(path, words, sizeof(words)); /* empty for a zombie */
     if (node == KVCTL_GATE) {
-        return has_option(words, size, "--addresses", kvctl_node_path(local, node, "addresses"));
+        return has_option(words, size, "--addresses",
+                          any ? NULL : kvctl_node_path(local, node, "addresses"));
     }
-    return size > 0 && has_option(words, size, "--config", config) &&
+    return size > 0 && has_option(words, size, "--config", any ? NULL : config) &&
            has_option(words, size, "--node", number);
+}
+
+static bool is_ours(const struct kvctl_local *local, uint32_t node, pid_t pid)
+{
+    return runs_as(local, node, pid, /* any */ false) ||
+           (runs_as(local, node, pid, /* any */ true) &&
+            has_file_in(pid, kvctl_node_path(local, node, "")));
 }
 
 /* Returns 0 if the pid file is missing or invalid. */
@@ -129,41 +158,16 @@ pid_t kvctl_process_of(const struct kvctl_local *local, uint32_t node)
     return pid != 0 && is_ours(local, node, pid) ? pid : 0;
 }
 
-/* The fields of /proc/PID/stat after the name, which may itself have spaces and parentheses. */
-enum { STAT_STATE = 0, STAT_FLAGS = 6, STAT_THREADS = 17 };
-
-struct process_stat {
-    char state;
-    uint64_t flags, threads;
-};
-
-/* Returns zeros if there is no such process. */
-static struct process_stat read_stat(pid_t pid)
+bool kvctl_process_is_current(const struct kvctl_local *local, uint32_t node)
 {
-    char path[64];
-    char text[512];
-    char *fields[STAT_THREADS + 1];
-    struct process_stat stat = {0};
-    snprintf(path, sizeof(path), "/proc/%d/stat", (int)pid);
-    read_file(path, text, sizeof(text));
-    char *rest = strrchr(text, ')'); /* "123 (kvd) T 1 ..." */
-    (void)strsep(&rest, " ");
-    for (int i = 0; i <= STAT_THREADS; i++) {
-        fields[i] = strsep(&rest, " ");
-    }
-    if (fields[STAT_THREADS] != NULL) {
-        stat.state = fields[STAT_STATE][0];
-        (void)format_number_parse(fields[STAT_FLAGS], UINT64_MAX, &stat.flags);
-        (void)format_number_parse(fields[STAT_THREADS], UINT64_MAX, &stat.threads);
-    }
-    return stat;
+    return runs_as(local, node, read_pid(local, node), /* any */ false);
 }
 
 /* A process loses its command line when its main thread begins to exit, but keeps its ports and
  * file locks until the last thread has ended. */
 static bool is_exiting(pid_t pid)
 {
-    const struct process_stat stat = read_stat(pid);
+    const struct kvctl_stat stat = kvctl_read_stat(pid);
     return (stat.flags & PROCESS_FLAG_EXITING) != 0 && (stat.state != 'Z' || stat.threads > 1);
 }
 
@@ -173,37 +177,17 @@ enum kvctl_process_state kvctl_process_state(const struct kvctl_local *local, ui
     if (pid == 0) {
         return KVCTL_PROCESS_DOWN;
     }
-    return read_stat(pid).state == 'T' ? KVCTL_PROCESS_PAUSED : KVCTL_PROCESS_RUNNING;
+    return kvctl_read_stat(pid).state == 'T' ? KVCTL_PROCESS_PAUSED : KVCTL_PROCESS_RUNNING;
 }
 
 /* ---- Finding and starting kvd ---- */
-
-static bool is_program(const char *path)
-{
-    struct stat status;
-    return stat(path, &status) == 0 && S_ISREG(status.st_mode) && access(path, X_OK) == 0;
-}
-
-static bool find_in_path(char *kvd, size_t kvd_size)
-{
-    const char *list = getenv("PATH");
-    while (list != NULL && *list != '\0') {
-        const size_t size = strcspn(list, ":");
-        snprintf(kvd, kvd_size, "%.*s/kvd", (int)size, list);
-        if (size > 0 && is_program(kvd)) {
-            return true;
-        }
-        list += size + (list[size] == '\0' ? 0 : 1);
-    }
-    return false;
-}
 
 bool kvctl_find_kvd(struct kvctl_local *local, const char *given, char *error, size_t error_size)
 {
     if (given != NULL) {
         char *absolute = realpath(given, NULL);
         const bool found =
-            absolute != NULL && strlen(absolute) < sizeof(local->kvd) && is_program(absolute);
+            absolute != NULL && strlen(absolute) < sizeof(local->kvd) && kvctl_is_program(absolute);
         snprintf(local->kvd, sizeof(local->kvd), "%s", found ? absolute : "");
         free(absolute);
         if (!found) {
@@ -217,11 +201,11 @@ bool kvctl_find_kvd(struct kvctl_local *local, const char *given, char *error, s
         self[size] = '\0';
         *strrchr(self, '/') = '\0';
         snprintf(local->kvd, sizeof(local->kvd), "%.*s/kvd", PATH_MAX - 8, self);
-        if (is_program(local->kvd)) {
+        if (kvctl_is_program(local->kvd)) {
             return true;
         }
     }
-    if (find_in_path(local->kvd, sizeof(local->kvd))) {
+    if (kvctl_find_in_path("kvd", local->kvd, sizeof(local->kvd))) {
         return true;
     }
     local->kvd[0] = '\0';
@@ -319,7 +303,7 @@ int kvctl_process_run_self(const char *const *words)
         all[i + 2] = NULL;
     }
     fflush(stdout);
-    if (posix_spawn(&pid, "/proc/self/exe", NULL, NULL, all, environ) != 0) {
+    if (posix_spawn(&pid, file_own_program(), NULL, NULL, all, environ) != 0) {
         return KVCTL_EXIT_FAILURE;
     }
     while (waitpid(pid, &status, 0) < 0 && errno == EINTR) {

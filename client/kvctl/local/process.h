@@ -8,7 +8,8 @@
  *   D/gate            pid, log and addresses of its kvgate
  *
  * A pid file is only a hint: a process is ours if its command line has our "--config
- * D/cluster.yaml --node N". Nothing else is ever signalled. */
+ * D/cluster.yaml --node N", or, after D was renamed, "--node N" and an open file in D/node-N.
+ * Nothing else is ever signalled. */
 #ifndef KVCTL_PROCESS_H
 #define KVCTL_PROCESS_H
 
@@ -42,6 +43,9 @@ const char *kvctl_node_path(const struct kvctl_local *local, uint32_t node, cons
 pid_t kvctl_process_of(const struct kvctl_local *local, uint32_t node);
 enum kvctl_process_state kvctl_process_state(const struct kvctl_local *local, uint32_t node);
 const char *kvctl_process_state_name(enum kvctl_process_state state);
+
+/* Whether a node runs, and knows the directory by its present name. */
+bool kvctl_process_is_current(const struct kvctl_local *local, uint32_t node);
 
 /* Find kvd: given, next to this program, or in PATH. False: error says where it was looked for. */
 bool kvctl_find_kvd(struct kvctl_local *local, const char *given, char *error, size_t error_size);

@@ -106,6 +106,11 @@ enum kvctl_exit kvctl_run_ready(const struct kvctl_command *command,
     enum kvctl_exit code = kvctl_cluster_open(cluster, /* required */ true);
     json_t *gate = code == KVCTL_EXIT_OK ? kvctl_gate_json(&cluster->local) : NULL;
     const char *address = json_string_value(json_object_get(gate, "http"));
+    struct kv_endpoints_error other;
+    if (code == KVCTL_EXIT_OK &&
+        kv_endpoints_are_taken(cluster->local.directory, &cluster->file, &other)) {
+        code = kvctl_fail(options, KVCTL_EXIT_UNAVAILABLE, "ready: %s", other.text);
+    }
     if (code == KVCTL_EXIT_OK) {
         code = address != NULL
                    ? ask(options, address)

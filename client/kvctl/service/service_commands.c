@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "client/kvctl/service/service_backup.h"
+#include "multicast/file/file_facts.h"
 
 /* How often the service is polled until all replicas serve. One may lag briefly after the last
  * change, or be choosing a leader. */
@@ -196,6 +197,11 @@ static bool act(struct service *service, enum kvctl_service_act what,
     case KVCTL_SERVICE_VERIFY:
         return service_verify(service, path);
     case KVCTL_SERVICE_BACKUP:
+        if (file_is_same(path, arguments.words[1])) {
+            return service_fail(
+                service, KVCTL_EXIT_USAGE,
+                "%s is the service's file, and would be overwritten; name another file", path);
+        }
         return service_read(service, path) && open_locked(service) &&
                service_backup_write(service, arguments.words[1]);
     case KVCTL_SERVICE_SKIP:

@@ -228,6 +228,9 @@ static enum kvctl_exit run(struct export *export, kv_bytes prefix, const char *p
     kv_client *client = NULL;
     uint64_t damaged = 0;
     export->file = stdout;
+    if (kvctl_check_output(options, "export", path) != KVCTL_EXIT_OK) {
+        return KVCTL_EXIT_USAGE;
+    }
     if (!is_stdout && !open_file(export, path)) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE, "export: cannot write %s: %s", path,
                           file_explain(path, errno).text);

@@ -41,6 +41,7 @@ struct entry {
     size_t at;         /* of its key and value in the window's bytes */
     kv_bytes key, value;
     kv_status status;
+    struct import *import;      /* set in the first entry of a command */
     const struct entry *winner; /* another row of its key is stored instead */
 };
 
@@ -68,7 +69,8 @@ struct import {
     uint64_t stored, kept, failed;
     uint64_t expired; /* rows whose date had passed when they were read */
     struct failures failures;
-    kv_status stop; /* not OK: the cluster takes no more */
+    char refusal[sizeof((struct rows *)0)->why]; /* the reason of the last one */
+    kv_status stop;                              /* not OK: the cluster takes no more */
 };
 
 /* ---- Failures ---- */
@@ -120,6 +122,10 @@ static void on_done(void *context, kv_status status, kv_result *result)
 {
     struct entry *first = context;
     (void)result;
+    if (status == KV_REFUSED) {
+        (void)snprintf(first->import->refusal, sizeof first->import->refusal,
+                       "the cluster refused it: %s", kv_client_error(first->import->client));
+    }
     for (uint32_t i = 0; i < first->batched; i++) {
         first[i].status = status;
     }
@@ -131,6 +137,7 @@ static void submit(struct import *import, struct entry *first, uint32_t count, k
     op.no_wait = true; /* one locked key must not hold up the others */
     op.policy = KV_POLICY_EXCHANGE;
     first->batched = count;
+    first->import = import;
     while ((status = kv_submit(import->client, &op, on_done, first)) == KV_BUSY) {
         (void)kv_client_run(import->client, -1);
     }
@@ -292,8 +299,7 @@ static void count_entry(struct import *import, const struct entry *entry)
         return;
     }
     fail_row(import, entry->line, entry->item,
-             entry->status == KV_REFUSED
-                 ? "the cluster refused it; check the user's role and prefixes"
+             entry->status == KV_REFUSED && import->refusal[0] != '\0' ? import->refusal
              : entry->status == KV_LOCKED ? "the key stayed locked; 'kvctl locks' shows the holder"
                                           : kv_status_text(entry->status));
 }

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_directory: see the header. The file is msgpack: form, hosted groups, the cluster map as
- * bytes, XXH3-64 of all before. */
+/* node_directory: see the header. */
 #include "multicast/node/membership/node_directory.h"
 
 #include <inttypes.h>
@@ -11,10 +10,8 @@
 #include "multicast/file/file_stamp.h"
 #include "multicast/node/base/node_host.h"
 #include "multicast/node/membership/membership_internal.h"
+#include "multicast/wire/directory_file.h"
 #include "multicast/wire/fields.h"
-
-#define FILE_NAME "DIRECTORY"
-#define FILE_FORM 1
 
 /* These are the times between two NEWS with nothing new but homes, and between two that repair a
  * loss. */
@@ -82,18 +79,13 @@ enum status node_directory_read(const char *path, struct wire_directory *ret,
     struct file_path file;
     struct file_error failure = {{0}};
     struct kv_buffer bytes = {0};
-    if (file_path_join(&file, path, FILE_NAME, NULL) != STATUS_OK ||
+    if (file_path_join(&file, path, WIRE_DIRECTORY_FILE_NAME, NULL) != STATUS_OK ||
         !file_has_changed(file.text, &(uint64_t){0})) {
         return STATUS_NOT_FOUND;
     }
     enum status status = file_load(NULL, file.text, WIRE_DIRECTORY_BYTES_MAX, &bytes, &failure);
-    struct wire_reader reader = wire_reader_of(kv_buffer_slice(&bytes));
-    wire_reader_require(&reader, wire_read_u64(&reader) == FILE_FORM);
-    ret_hosted->bits = wire_read_u64(&reader);
-    const kv_slice directory = wire_read_bytes(&reader, WIRE_DIRECTORY_BYTES_MAX);
-    const uint64_t checksum = XXH3_64bits(bytes.data, bytes.size - wire_reader_rest(&reader));
-    if (status == STATUS_OK && (wire_read_u64(&reader) != checksum ||
-                                wire_directory_decode(directory, ret) != STATUS_OK)) {
+    if (status == STATUS_OK &&
+        !wire_directory_file_decode(kv_buffer_slice(&bytes), ret, ret_hosted)) {
         status = file_fail(
             &failure, STATUS_CORRUPT,
             "%.300s: damaged; nothing was changed; if the other nodes are serving, start this one "
@@ -113,11 +105,11 @@ enum status node_directory_write(const char *path, const struct wire_directory *
     struct kv_buffer inner = {0};
     struct kv_buffer bytes = {0};
     encode(directory, &inner);
-    wire_pack_uint(&bytes, FILE_FORM);
+    wire_pack_uint(&bytes, WIRE_DIRECTORY_FILE_FORM);
     wire_pack_uint(&bytes, hosted.bits);
     wire_pack_bytes(&bytes, kv_buffer_slice(&inner));
     wire_pack_uint(&bytes, XXH3_64bits(bytes.data, bytes.size));
-    enum status status = file_path_join(&file, path, FILE_NAME, &failure);
+    enum status status = file_path_join(&file, path, WIRE_DIRECTORY_FILE_NAME, &failure);
     if (status == STATUS_OK) {
         status = file_replace(NULL, file.text, kv_buffer_slice(&bytes), &failure);
     }

@@ -100,12 +100,12 @@ static void a_wrong_endpoint_of_a_list_is_named_with_its_place(void **state)
         {"a:", "x: endpoint 1 \"a:\" has no port between 1 and 65535"},
         {"a:0", "x: endpoint 1 \"a:0\" has no port between 1 and 65535"},
         {"a:65536", "x: endpoint 1 \"a:65536\" has no port between 1 and 65535"},
-        {"a:1 ", "x: endpoint 1 \"a:1 \" has no port between 1 and 65535"},
+        {"a:1 , a:1", "x: endpoint 2 \" a:1\" is listed twice"},
+        {"a:1 b:2", "x: endpoint 1 \"a:1 b:2\" has several addresses; separate them with commas"},
         {"a:*", "x: endpoint 1 \"a:*\" has no port between 1 and 65535"},
-        {":1", "x: endpoint 1 \":1\" has no valid host (put an IPv6 address in brackets)"},
+        {":1", "x: endpoint 1 \":1\" has no valid host"},
         {"::1:7", "x: endpoint 1 \"::1:7\" has no valid host (put an IPv6 address in brackets)"},
-        {"udp://a:1",
-         "x: endpoint 1 \"udp://a:1\" has no valid host (put an IPv6 address in brackets)"},
+        {"udp://a:1", "x: endpoint 1 \"udp://a:1\" is a URL; give the host:port of a node"},
         {"a:1,b:2,tcp://a:1", "x: endpoint 3 \"tcp://a:1\" is listed twice"},
     };
     struct fixture *fixture = *state;

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/lib/kv_shared.h"
 #include "client/lib/kv_watch.h"
 #include "client/lib/watch/kv_ordered.h"
 #include "client/lib/kv_backup.h"
@@ -291,6 +292,11 @@ bool kv_lock_has_ended(const kv_client *client, kv_token token)
 {
     (void)client, (void)token;
     return fake.lock_ended;
+}
+
+uint64_t kv_lock_left_us(const kv_client *client, kv_token token)
+{
+    return kv_lock_is_lost(client, token) ? 0 : UINT64_MAX;
 }
 
 bool kv_lock_is_lost(const kv_client *client, kv_token token)

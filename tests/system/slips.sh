@@ -1,0 +1,84 @@
+#!/usr/bin/env bash
+# An everyday slip works, or gets a message that names its cause.
+# shellcheck source=tests/system/lib.sh
+. "$(dirname "$0")/lib.sh"
+cd "$work" || exit
+trap 'kvctl cluster destroy -q --dir renamed; kvctl cluster destroy -q --dir restored; finish' EXIT
+start --nodes 1 --partitions 1
+node="$(status_of '.nodes[0].endpoint')"
+
+say "arguments"
+expect 0 kvctl lock nightly ./job.sh; has "a path" "nothing is run" "$err"
+expect 0 kvctl lock weekly sleep 1; has "a program" "nothing is run" "$err"
+expect 0 kvctl lock key:a key/b; same "two keys" "" "$err"
+expect 0 kvctl mput celsius -3.5 small -.1e-3
+expect 2 kvctl put k -xyz; has "the word" "'-xyz'" "$err"
+expect 0 kvctl get celsius --endpoints " $node, localhost:${node##*:} "; same "value" -3.5 "$out"
+sed 's/^cluster: .*/cluster: other/' cluster/cluster.yaml >other.yaml
+kvctl get celsius --cluster other.yaml 2>said
+has "a refusal's advice" "; check --cluster" "$(cat said)"
+
+say "no output replaces an input"
+expect 0 kvctl keygen backup k.key
+expect 2 kvctl backup --backup-key k.key ./k.key; has "why" "is the backup key" "$err"
+expect 2 kvctl export --cluster other.yaml other.yaml; has "why" "is the cluster file" "$err"
+
+say "compressed backups"
+kvctl backup - -q | gzip >b.gz
+expect 0 kvctl restore b.gz --nodes 1 --dir restored --secure
+expect 0 kvctl get celsius --cluster restored
+expect 1 kvctl backup check - < <(head -c -4 b.gz); has "cut off" "gzip data is damaged" "$err"
+expect 1 kvctl backup --since b.gz next; has "remedy" "gzip -d" "$err"
+
+say "cluster start clears only another cluster's identity"
+expect 0 kvctl keygen --cluster-name demo --nodes 1
+KV_IDENTITY=keys/user-admin.pem expect 0 kvctl cluster start -q --dir restored
+has "foreign" "export KV_IDENTITY=" "$out"
+KV_IDENTITY=restored/keys/user-admin.pem expect 0 kvctl cluster start -q --dir restored
+same "its own" 1 "$(wc -l <<<"$out")"
+
+say "a file that the node may not use"
+expect 0 kvctl checkpoint --cluster restored
+expect 0 kvctl cluster stop --dir restored
+chmod 0 restored/node-1/data/state/1/data.mdb
+plain=()
+[ "$(id -u)" != 0 ] || plain=(setpriv --bounding-set=-all --inh-caps=-all)
+expect 1 "${plain[@]}" kvctl cluster start --dir restored
+has "file and reason" "state/1/data.mdb: Permission denied" "$err"
+
+say "the gateway"
+chosen="127.0.0.2:${node##*:}"
+expect 0 kvctl cluster kill gate
+expect_soon 0 "gate down" kvctl cluster status
+KVGATE_OPTIONS="--http $chosen" start
+expect_soon 0 OK kvctl ready "$chosen"
+for options in --unknown "--redis ${node#tcp://}" "--endpoints $node"; do
+    KVGATE_OPTIONS="$options" expect 0 kvctl cluster restart gate
+    has "warning" "without KVGATE_OPTIONS" "$err"
+    has "it keeps its address" "$chosen" "$out"
+done
+
+say "a copied and a renamed directory"
+cp -al cluster copy
+expect 5 kvctl ready --dir copy
+expect 0 kvctl cluster stop --dir copy
+expect 0 kvctl put last 1
+mv cluster renamed
+expect 0 kvctl cluster stop --dir renamed
+expect 0 flock -n renamed/node-1/data/LOCK true
+expect 1 test -e cluster
+start --dir renamed
+mv renamed cluster
+start
+expect 0 kvctl incr last; same "its data" 2 "$out"
+expect 0 kvctl checkpoint
+
+say "a removed node stays down"
+expect 0 kvctl cluster add-node
+expect 0 kvctl node remove 1 --timeout 60s
+expect 0 kvctl cluster stop
+rm -r cluster/node-1/data
+expect 0 kvctl cluster start -o json
+same "nodes" "down running" "$(jq -r '.nodes[].state' <<<"$out" | xargs)"
+expect 0 kvctl get last
+done_
