@@ -9,8 +9,8 @@ PATH="$(realpath "${1:-build/bin}"):$PATH:/usr/sbin"
 rounds="${2:-5}" seconds="${3:-3}" kinds=(crash process machine) port=7400
 work="$(mktemp -d "${TMPDIR:-/tmp}/kv-services-XXXXXX")"
 cd "$work"
-# shellcheck disable=SC2154 # the loop sets it
 unset KV_ENDPOINTS KV_IDENTITY KV_LOCK_TOKEN KVGATE_OPTIONS
+# shellcheck disable=SC2154 # the loop sets it
 trap 'for file in *.yaml; do kvctl service destroy "$file" --yes -q; done; rm -rf "$work"' EXIT
 ip link set lo up
 
