@@ -91,6 +91,7 @@ void client_make(const struct client_settings *settings, kv_instant now, struct 
     TAILQ_INIT(&client->waiting_session);
     TAILQ_INIT(&client->waiting_loads);
     TAILQ_INIT(&client->waiting_room);
+    TAILQ_INIT(&client->kept_back);
     TAILQ_INIT(&client->held);
     TAILQ_INIT(&client->spanning.line);
     TAILQ_INIT(&client->sessions);
@@ -290,6 +291,9 @@ enum status client_step(struct client *client, const struct client_event *event,
     switch (event->kind) {
     case CLIENT_EVENT_SUBMIT:
         status = client_on_submit(client, &event->submit);
+        break;
+    case CLIENT_EVENT_LET_GO:
+        client_on_let_go(client, event->submit.context);
         break;
     case CLIENT_EVENT_MESSAGE:
         client_recycle(client);

@@ -86,13 +86,15 @@ struct client_submit {
     bool stale_ok;             /* read-only: any member's state will do, if one group has it all */
     bool apart;                /* with that, an MGET takes each group's part from any member */
     bool checks_ends;          /* the caller compares an MGET's expiry times with its clock */
+    bool skips_count;          /* the caller of a SCAN of keys does not need the store's count */
     enum client_policy policy; /* of an ACCESS command (footprint.h) on several partitions */
     kv_group_id target;        /* for MOVE and BORROW; 0: the lowest partition with the most keys */
     bool
         least_loaded; /* CREATE with target 0: the partition with the fewest placed keys, as the oracle counts */
-    bool map_is_old;  /* a target that the map lacks is judged by the next map, and REFUSED then */
-    bool shared;      /* it ends as STUCK rather than wait for a stuck key [waiting.md, SK6] */
-    bool is_accepted; /* its callers were promised room before, so it is never FULL */
+    bool map_is_old;   /* a target that the map lacks is judged by the next map, and REFUSED then */
+    bool shared;       /* it ends as STUCK rather than wait for a stuck key [waiting.md, SK6] */
+    bool is_accepted;  /* its callers were promised room before, so it is never FULL */
+    bool is_kept_back; /* it is not sent before its LET_GO [bundles.md, BU4] */
     const struct client_aim *aim; /* NULL, unless it is for a snapshot or a bundle */
     void *context;                /* given back with the completion */
 };
@@ -106,6 +108,7 @@ struct client_submit {
 
 enum client_event_kind {
     CLIENT_EVENT_SUBMIT,
+    CLIENT_EVENT_LET_GO,  /* send what is kept back with `submit.context`, unless it has ended */
     CLIENT_EVENT_MESSAGE, /* `message` came in through `slot` */
     CLIENT_EVENT_TIME,    /* `now` has come */
     CLIENT_EVENT_ROOM,    /* the link to `node` is nearly empty (client_links.h) */
@@ -231,6 +234,12 @@ struct wire_level client_level(const struct client *client);
 /* Partitions of the cluster, 0 until a node has answered; and where a key is, as far as this client knows. */
 uint32_t client_partitions(const struct client *client);
 kv_group_id client_partition_of(const struct client *client, kv_slice key);
+
+/* [tags.md, TG3] Return the partition that is believed to have the whole range, or 0. */
+kv_group_id client_partition_of_range(const struct client *client, struct wire_range range);
+
+/* A read of such a range asks at most this many partitions in turn, and then all at once. */
+#define CLIENT_RANGE_TRIES_MAX 3
 
 /* Partitions that the store began with. */
 uint32_t client_founded(const struct client *client);

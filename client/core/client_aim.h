@@ -13,7 +13,8 @@ struct client_view {
 };
 
 struct client_aim {
-    /* A SCAN reads these views, of partitions 1 to view_count. */
+    /* A SCAN reads these views, of partitions 1 to view_count; or only that of `group`, unless it
+     * is 0. */
     const struct client_view *views;
     uint32_t view_count;
 

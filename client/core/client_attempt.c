@@ -111,6 +111,9 @@ void client_on_no(struct client *client, struct client_operation *operation, str
         client_resolve_all(operation);
         if (verdict == WIRE_VERDICT_LOCK_LOST) {
             operation->noes = CLIENT_NOES_MAX;
+        } else if (verdict == WIRE_VERDICT_DEFERRED && operation->exec &&
+                   operation->op == WIRE_OP_MOVE) {
+            operation->noes = 0; /* [lock-waits.md, LW7] */
         }
         /* Only STALE teaches something that another attempt can use at once. */
         client_try_again(client, operation, verdict != WIRE_VERDICT_DEFERRED,

@@ -125,7 +125,8 @@ static inline bool client_limits_are_large(struct client_limits limits)
 
 /* [locks.md, L6] */
 #define CLIENT_WHY_MOVED                                                                           \
-    "a key outside its home partition cannot be deleted under a lock; unlock it first"
+    "a key outside its home partition cannot be deleted under a lock that was taken below "        \
+    "feature level 29, or by an older client; unlock it first"
 
 /* Why a command is refused that was submitted before the cluster had told its limits. */
 #define CLIENT_WHY_LARGE                                                                           \

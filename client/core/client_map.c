@@ -542,6 +542,13 @@ kv_group_id client_partition_of(const struct client *client, kv_slice key)
                                                             : client_home_of(client, key);
 }
 
+kv_group_id client_partition_of_range(const struct client *client, struct wire_range range)
+{
+    const kv_slice tag = wire_tag_of_range(&client->homes, range);
+    return tag.size > 0 && client->level.number >= WIRE_LEVEL_PLACED ? client_home_of(client, tag)
+                                                                     : KV_GROUP_ORACLE;
+}
+
 struct client_limits client_limits(const struct client *client)
 {
     return client->limits;

@@ -359,6 +359,9 @@ static const char *client_why_waiting(const struct client *client,
         return "earlier large commands of this client left no time for this one; submit fewer at "
                "once, or allow more time";
     }
+    if (operation->list == &client->kept_back) {
+        return "an earlier put of this client, which this operation must follow, got no answer";
+    }
     if (operation->list == &client->spanning.line) {
         return CLIENT_WHY_OVERLOADED;
     }

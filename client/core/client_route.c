@@ -120,6 +120,8 @@ static bool client_route_over(struct client *client, struct client_operation *op
     command->refuses_moved = command->exec && wire_command_has_token(command) &&
                              wire_op_runs_under_lock(command->op) &&
                              client->level.number >= WIRE_LEVEL_SCALE;
+    const bool may_hold_homes = client->level.number >= WIRE_LEVEL_PLACED; /* [locks.md, L13] */
+    command->holds_homes = may_hold_homes && command->op == WIRE_OP_LOCK;
     const bool is_too_new = command->op == WIRE_OP_TXN && command->number != 0 &&
                             client->level.number < WIRE_LEVEL_RECORDS;
     command->number = is_too_new ? 0 : command->number; /* Its failed step stays unnamed. */
@@ -140,7 +142,7 @@ static bool client_route_over(struct client *client, struct client_operation *op
     }
     if (wire_command_has_token(command) && !operation->exec &&
         kv_group_set_has(operation->destinations, KV_GROUP_ORACLE)) {
-        if (client->homes_move) { /* it may be at home after all */
+        if (may_hold_homes || client->homes_move) { /* it may be at home after all */
             operation->exec = true;
             return client_route_over(client, operation);
         }

@@ -12,7 +12,9 @@
  *    may be in both, and is given once. So that it is not in none, each part says when rows left it, and a partition
  *    that was read before they arrived, or not at all, is read again [elastic.md, B10].
  * 5. Views are of one moment, so none is read again. A reverse page is the same in the other order. A count asks each
- *    partition until it has counted its whole range [snapshots.md, SN9]. */
+ *    partition until it has counted its whole range [snapshots.md, SN9].
+ * 6. A range within one tag is read from one partition, whose answer says whether that was enough
+ *    [tags.md, TG3]. */
 #include "client/core/client_internal.h"
 
 #include <string.h>
@@ -37,8 +39,9 @@ struct client_scan {
     int64_t form; /* bits WIRE_SCAN_ */
     struct wire_digest digest;
     uint8_t digest_bytes[WIRE_DIGEST_BYTES];
-    uint32_t left; /* parts without an answer */
-    uint32_t part_count;
+    uint32_t left;              /* parts without an answer */
+    uint32_t first, part_count; /* the parts below `first` are not asked */
+    uint32_t tries;             /* of one partition alone; 0: all are asked */
     uint32_t row_count;
     uint32_t refills; /* rounds so far */
     bool more;
@@ -111,14 +114,42 @@ static void client_scan_ask(struct client *client, struct client_operation *oper
     client_start(client, part);
 }
 
+/* Ask this partition, or all if it is 0, from the start of the range. */
+static void client_scan_begin(struct client *client, struct client_operation *operation,
+                              kv_group_id alone, uint32_t count)
+{
+    struct client_scan *scan = operation->scan;
+    scan->first = alone.value != 0 ? alone.value - 1u : 0;
+    scan->part_count = alone.value != 0 ? alone.value : count;
+    scan->tries = alone.value != 0 ? scan->tries + 1 : 0;
+    scan->digest = (struct wire_digest){0};
+    const kv_group_set live = {kv_group_set_up_to(count).bits & ~client->retired.bits};
+    const uint32_t holders = (uint32_t)kv_group_set_count(live) - 1; /* without the oracle */
+    const uint32_t share = holders < 2 || alone.value != 0 || client_scan_is(scan, WIRE_SCAN_COUNT)
+                               ? scan->limit
+                               : client_scan_likely_rows(scan->limit, holders);
+    for (uint32_t i = 0; i < KV_GROUPS_MAX; i++) {
+        scan->shares[i].limit = share;
+    }
+    for (uint32_t i = scan->first; i < scan->part_count; i++) {
+        client_scan_ask(client, operation, i, (kv_slice){0});
+    }
+}
+
 void client_scan_start(struct client *client, struct client_operation *operation)
 {
     const struct wire_command *command =
         client_decode(client, kv_buffer_slice(&operation->command));
-    const uint32_t count = operation->aimed
-                               ? (uint32_t)(operation->body.size / sizeof(struct client_view))
-                               : client->partitions;
-    if (client_spanning_holds(client, operation,
+    uint32_t count = client->partitions;
+    kv_group_id alone = {0};
+    if (operation->aimed) {
+        count = (uint32_t)(operation->body.size / sizeof(struct client_view));
+        alone = operation->target;
+    } else if (command->number != WIRE_SCAN_KEYS || operation->skips_count) {
+        alone = client_partition_of_range(client, wire_command_range(command));
+    }
+    if (alone.value == 0 &&
+        client_spanning_holds(client, operation,
                               kv_group_set_without(kv_group_set_up_to(count), KV_GROUP_ORACLE))) {
         return;
     }
@@ -129,22 +160,24 @@ void client_scan_start(struct client *client, struct client_operation *operation
     struct client_scan *scan = kv_alloc_zero(1, sizeof *scan);
     scan->limit = command->limit;
     scan->form = command->number;
-    scan->part_count = count;
-    const kv_group_set live = {kv_group_set_up_to(count).bits & ~client->retired.bits};
-    const uint32_t holders = (uint32_t)kv_group_set_count(live) - 1; /* without the oracle */
-    const uint32_t share = holders < 2 || client_scan_is(scan, WIRE_SCAN_COUNT)
-                               ? scan->limit
-                               : client_scan_likely_rows(scan->limit, holders);
-    for (uint32_t i = 0; i < KV_GROUPS_MAX; i++) {
-        scan->shares[i].limit = share;
-    }
-
     operation->scan = scan;
     scan->rows = kv_alloc_zero(scan->limit, sizeof *scan->rows);
     client_set_state(operation, CLIENT_OPERATION_GATHERING);
-    for (uint32_t i = 0; i < scan->part_count; i++) {
-        client_scan_ask(client, operation, i, (kv_slice){0});
+    client_scan_begin(client, operation, alone, count);
+}
+
+/* [TG3] The only partition that was asked does not have the whole range. */
+static void client_scan_redirect(struct client *client, struct client_operation *operation)
+{
+    struct client_scan *scan = operation->scan;
+    const uint32_t next = scan->tries < CLIENT_RANGE_TRIES_MAX ? client->answer->hint : 0;
+    kv_buffer_close(&scan->answers[scan->first]);
+    client_ask_map(client, next > client->partitions ? 0 : CLIENT_PAUSE_US);
+    if (client->parts + client->partitions > CLIENT_PARTS_MAX) {
+        client_fail(client, operation, CLIENT_UNAVAILABLE, "too many scans are in progress");
+        return;
     }
+    client_scan_begin(client, operation, (kv_group_id){(uint16_t)next}, client->partitions);
 }
 
 void client_scan_drop(struct client *client, struct client_operation *operation)
@@ -164,7 +197,7 @@ void client_scan_free(struct client_operation *operation)
     if (scan == NULL) {
         return;
     }
-    for (uint32_t i = 0; i < scan->part_count; i++) {
+    for (uint32_t i = scan->first; i < scan->part_count; i++) {
         kv_buffer_close(&scan->answers[i]);
     }
     kv_free(scan->rows);
@@ -234,7 +267,7 @@ static void client_scan_merge_all(struct client *client, struct client_scan *sca
     scan->key_count = 0;
     scan->more = false;
     scan->has_horizon = false;
-    for (uint32_t i = 0; i < scan->part_count; i++) {
+    for (uint32_t i = scan->first; i < scan->part_count; i++) {
         struct client_scan_share *share = &scan->shares[i];
         const enum status status =
             wire_answer_decode(kv_buffer_slice(&scan->answers[i]), client->answer);
@@ -272,7 +305,7 @@ static kv_group_set client_scan_find_short(const struct client_scan *scan)
 {
     const bool estimates = scan->refills < CLIENT_SCAN_ESTIMATES_MAX;
     kv_group_set found = {0};
-    for (uint32_t i = 0; i < scan->part_count; i++) {
+    for (uint32_t i = scan->first; i < scan->part_count; i++) {
         const struct client_scan_share *share = &scan->shares[i];
         if (!client_scan_is_held_back(scan, i)) {
             if (share->more && client_scan_compare(scan, share->last, scan->horizon) == 0) {
@@ -334,8 +367,8 @@ static void client_scan_finish(struct client *client, struct client_operation *o
     client->answer->number = (int64_t)scan->key_count;
     client->answer->row_count = scan->row_count;
     memcpy(client->answer->rows, scan->rows, scan->row_count * sizeof *scan->rows);
-    const bool alone = scan->part_count == 1;
-    operation->answered_by = (kv_group_id){alone ? 1 : 0};
+    const bool alone = scan->part_count == scan->first + 1;
+    operation->answered_by = (kv_group_id){alone ? (uint16_t)scan->part_count : 0};
     client_spanning_on_answer(client, operation);
     client_tell(client, operation, CLIENT_ANSWERED, alone ? reply : NULL, "");
     client_release(client, operation);
@@ -363,7 +396,7 @@ static bool client_scan_ask_again(struct client *client, struct client_operation
     if (scan->part_count > client->partitions) {
         client_ask_map(client, 0);
     }
-    for (uint32_t i = 0; i < scan->part_count; i++) {
+    for (uint32_t i = scan->first; i < scan->part_count; i++) {
         const bool early = kv_timestamp_compare(scan->arrived[i], scan->needed[i]) < 0;
         if (scan->answers[i].size > 0 &&
             (!early || operation->stale_ok || client_scan_is(scan, WIRE_SCAN_COUNT))) {
@@ -395,13 +428,17 @@ void client_scan_on_part(struct client *client, struct client_operation *part,
         return;
     }
     scan->arrived[part->part] = reply->timestamp;
-    if (!operation->aimed) {
+    if (!operation->aimed && scan->tries == 0) {
         client_scan_note(scan, part->part, client->answer);
     }
     operation->sendings += part->sendings;
     scan->parts[part->part] = NULL;
     scan->left--;
     client_release(client, part);
+    if (!operation->aimed && scan->tries > 0 && client->answer->hint != part->part + 1) {
+        client_scan_redirect(client, operation);
+        return;
+    }
     if (client_scan_is(scan, WIRE_SCAN_COUNT)) {
         wire_digest_add(&scan->digest, wire_digest_read(client->answer->rows[0].value.data));
         if (client->answer->more) {

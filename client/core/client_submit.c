@@ -165,6 +165,7 @@ enum status client_on_submit(struct client *client, const struct client_submit *
     operation->apart_tries = submit->stale_ok && submit->apart ? CLIENT_APART_TRIES_MAX : 0;
     operation->shared = submit->shared;
     operation->checks_ends = submit->checks_ends;
+    operation->skips_count = submit->skips_count;
     operation->never_ordered =
         command->ranges.count > 0 ||
         (command->number != 0 && (command->op == WIRE_OP_GET || command->op == WIRE_OP_MGET));
@@ -183,10 +184,25 @@ enum status client_on_submit(struct client *client, const struct client_submit *
     if (submit->map_is_old && !client_has_targets(client, submit)) {
         client_wait(operation, &client->waiting_map);
         client_refresh(client);
+    } else if (submit->is_kept_back) {
+        client_wait(operation, &client->kept_back);
     } else if (client->map_known && !kv_instant_reached(operation->deadline, client->now)) {
         client_route(client, operation, command);
     } else {
         client_wait(operation, &client->waiting_map);
     }
     return STATUS_OK;
+}
+
+void client_on_let_go(struct client *client, const void *context)
+{
+    struct client_operation *operation = TAILQ_FIRST(&client->kept_back);
+    while (operation != NULL && operation->context != context) {
+        operation = TAILQ_NEXT(operation, link);
+    }
+    if (operation != NULL && !kv_instant_reached(operation->deadline, client->now)) {
+        /* Its submission goes on here, so client_fail must not complete it in this step. */
+        client_set_state(operation, CLIENT_OPERATION_FREE);
+        client_attempt(client, operation);
+    }
 }

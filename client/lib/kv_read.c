@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "client/lib/kv_internal.h"
 #include "client/lib/kv_variant.h"
@@ -247,20 +248,80 @@ static kv_status submit_reading(struct reading *reading)
     return kv_submit_variant(client, &op, variant, on_read, reading);
 }
 
+/* Return a prefix that all keys of the range have. */
+static kv_slice prefix_of(kv_bytes from, kv_bytes to)
+{
+    const struct wire_range range = {{from.data, from.size}, {to.data, to.size}};
+    size_t size = 0;
+    while (size < from.size && size < to.size && range.from.data[size] == range.to.data[size]) {
+        size++;
+    }
+    const bool ends_next =
+        size < from.size && size + 1 == to.size && range.from.data[size] + 1 == range.to.data[size];
+    return kv_slice_of(from.data, MIN(ends_next ? size + 1 : size, KV_KEY_BYTES_MAX));
+}
+
+/* Returns whether any step has a range, for which its prefix stands. */
+static bool add_steps(struct wire_command *command, const kv_step *steps, uint32_t count)
+{
+    bool has_range = false;
+    for (uint32_t i = 0; i < count; i++) {
+        const kv_step *step = &steps[i];
+        const bool is_range = step->code == KV_STEP_DELETE_RANGE || step->code == KV_GUARD_RANGE;
+        command->keys[command->key_count++] = is_range
+                                                  ? prefix_of(step->key, step->value)
+                                                  : kv_slice_of(step->key.data, step->key.size);
+        has_range |= is_range;
+    }
+    return has_range;
+}
+
+void kv_narrow_locks(kv_client *client, const kv_op *op)
+{
+    struct wire_command *command = client->command;
+    const unsigned level = client_level(client->core).number;
+    bool has_range = op->from.size > 0;
+    const uint64_t count =
+        (uint64_t)op->count + op->guard_count + op->step_count + op->otherwise_count + has_range;
+    if (level < WIRE_LEVEL_USERS || count > KV_COMMAND_KEYS_MAX) {
+        return;
+    }
+    wire_command_reserve(command, (uint32_t)count);
+    for (uint32_t i = 0; i < op->count; i++) {
+        command->keys[command->key_count++] = kv_slice_of(op->keys[i].data, op->keys[i].size);
+    }
+    if (has_range) {
+        command->keys[command->key_count++] = prefix_of(op->from, op->to);
+    }
+    has_range |= add_steps(command, op->guards, op->guard_count);
+    has_range |= add_steps(command, op->steps, op->step_count);
+    has_range |= add_steps(command, op->otherwise, op->otherwise_count);
+    bool are_keys = true;
+    size_t bytes = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        are_keys &= command->keys[i].size > 0 && command->keys[i].size <= KV_KEY_BYTES_MAX;
+        bytes += command->keys[i].size + WIRE_BODY_ITEM_BYTES_MAX;
+    }
+    /* A node adds the user's prefixes, so the question must leave room. */
+    if (are_keys && !has_range && level >= WIRE_LEVEL_PLACED && bytes <= KV_BODY_BYTES_MAX / 2) {
+        return;
+    }
+    command->key_count = 0;
+    for (uint32_t i = 0; are_keys && count <= WIRE_USER_PREFIXES_MAX && i < count; i++) {
+        command->values[command->value_count++] = command->keys[i];
+    }
+}
+
 static kv_status submit_locks(kv_client *client, const kv_op *op, kv_done done, void *context)
 {
     const unsigned level = client_level(client->core).number;
     const kv_op all = {.code = KV_OP_LOCKS, .limit = op->limit, .deadline_us = op->deadline_us};
-    struct kv_variant variant = {0};
+    struct kv_variant variant = {.locks_of = op};
     if (level >= WIRE_LEVEL_READS) {
         variant.number =
             op->token.clock != 0 ? -(int64_t)(op->token.clock & INT64_MAX) : op->number;
     } else if (op->number != 0) {
         return KV_UNSUPPORTED;
-    }
-    if (level >= WIRE_LEVEL_USERS && op->count <= WIRE_USER_PREFIXES_MAX) {
-        variant.prefixes = op->keys;
-        variant.prefix_count = op->count;
     }
     return kv_submit_variant(client, &all, variant, done, context);
 }
@@ -322,6 +383,7 @@ kv_status kv_submit_read(kv_client *client, const kv_op *op, bool shared, kv_don
     }
     const struct kv_variant variant = {.shared = shared,
                                        .apart = true,
+                                       .skips_count = true,
                                        .checks_ends = op->code == KV_OP_MGET &&
                                                       op->number == KV_MGET_CHECKS_ENDS,
                                        .number = number_for(client, op)};

@@ -73,8 +73,11 @@ static inline bool kv_is_plain_read(const kv_op *op)
  * The number of a TXN that a step has failed is that of WIRE_TXN_NAMES_STEP, from feature level 27.
  * From level 28, a TXN may instead be given the `number` WIRE_TXN_GUARDS_NAMES.
  *
- * KV_OP_LOCKS skips `number` rows; KV_UNSUPPORTED below feature level 21. It may leave out the keys
- * that begin with none of up to 16 `keys`, and the locks other than `token`. */
+ * KV_OP_LOCKS skips `number` rows; KV_UNSUPPORTED below feature level 21. It may leave out the locks
+ * other than `token`. If it has `keys`, a range or steps, it may show only one holder and the first
+ * waiters of each of their keys.
+ *
+ * The number of a KV_OP_KEYS within one tag may count only the keys of that tag's partition. */
 kv_status kv_submit_read(kv_client *client, const kv_op *op, bool shared, kv_done done,
                          void *context);
 

@@ -32,18 +32,20 @@
 #define TOUCH_WAIT_US 1000000
 
 /* A name is "s" and, in base64url: u8 flags, each bound with its u16 size, and for each view u16
- * node, u64 id and, for a watch, u64 position. */
-#define NAME_BYTES_MAX (1 + 2 * (2 + KV_KEY_BYTES_MAX) + KV_GROUPS_MAX * 18)
-#define NAME_ENCODING  sodium_base64_VARIANT_URLSAFE_NO_PADDING
+ * node, u64 id and, for a watch, u64 position. From this bit on, the flags count the partitions
+ * before the first view. */
+#define NAME_FIRST_SHIFT 2
+#define NAME_BYTES_MAX   (1 + 2 * (2 + KV_KEY_BYTES_MAX) + KV_GROUPS_MAX * 18)
+#define NAME_ENCODING    sodium_base64_VARIANT_URLSAFE_NO_PADDING
 
 struct kv_snapshot {
     kv_client *client;
     unsigned flags;
     struct wire_range range;
     uint64_t opener;
-    uint64_t forks;      /* This was kv_forks in the process that opened or attached it. */
-    uint64_t touched_us; /* when every view was last asked */
-    uint32_t count;      /* of partitions */
+    uint64_t forks;        /* This was kv_forks in the process that opened or attached it. */
+    uint64_t touched_us;   /* when every view was last asked */
+    uint32_t first, count; /* The partitions from `first` up to `count` have its views. */
     struct client_view views[KV_GROUPS_MAX]; /* by group, as are the next three */
     uint64_t positions[KV_GROUPS_MAX];
     bool keeps_date[KV_GROUPS_MAX]; /* while it is opened */
@@ -271,6 +273,35 @@ static kv_status find_quiet_moment(kv_snapshot *snapshot, uint64_t deadline_us)
     }
 }
 
+/* [tags.md, TG4] One view of a whole range is a snapshot at once. A watch needs all partitions. */
+static kv_status open_views(kv_snapshot *snapshot, uint64_t until_us)
+{
+    struct client *core = snapshot->client->core;
+    uint32_t group = (snapshot->flags & KV_SNAPSHOT_FOR_WATCH) == 0
+                         ? client_partition_of_range(core, snapshot->range).value
+                         : 0;
+    for (uint32_t tries = 0; group != 0 && tries < CLIENT_RANGE_TRIES_MAX; tries++) {
+        snapshot->first = group;
+        snapshot->count = group;
+        ask_view(snapshot, group, WIRE_VIEW_ALONE, until_us);
+        const kv_status status = await_replies(snapshot);
+        const kv_result *result = snapshot->replies[group].result;
+        const bool has_view = status == KV_OK && result->count == 1;
+        if (has_view) {
+            snapshot->views[group] = (struct client_view){(uint64_t)result->number, result->node};
+        }
+        group = status == KV_OK ? result->hint : 0;
+        forget_replies(snapshot);
+        if (has_view || status != KV_OK) {
+            return status;
+        }
+        client_ask_map(core, 0);
+    }
+    snapshot->first = 1;
+    snapshot->count = client_partitions(core);
+    return find_quiet_moment(snapshot, until_us);
+}
+
 static kv_slice keep_bound(uint8_t to[KV_KEY_BYTES_MAX], const void *data, size_t size)
 {
     if (size > 0) {
@@ -289,12 +320,13 @@ static void make_name(kv_snapshot *snapshot)
         memcpy(bytes + size + 2, bounds[i].data, bounds[i].size);
         size += 2 + bounds[i].size;
     }
-    for (uint32_t g = 1; g <= snapshot->count; g++) {
+    for (uint32_t g = snapshot->first; g <= snapshot->count; g++) {
         kv_le_put_u16(bytes + size, snapshot->views[g].node.value);
         kv_le_put_u64(bytes + size + 2, snapshot->views[g].id);
         kv_le_put_u64(bytes + size + 10, snapshot->positions[g]);
         size += bytes[0] != 0 ? 18 : 10;
     }
+    bytes[0] |= (uint8_t)((snapshot->first - 1) << NAME_FIRST_SHIFT);
     snapshot->name[0] = 's';
     sodium_bin2base64(snapshot->name + 1, sizeof snapshot->name - 1, bytes, size, NAME_ENCODING);
 }
@@ -319,7 +351,10 @@ static bool read_name(kv_snapshot *snapshot, const char *name)
         return false;
     }
     struct kv_le_reader reader = {kv_slice_of(bytes, size), false};
-    snapshot->flags = kv_le_read_u8(&reader);
+    const unsigned flags = kv_le_read_u8(&reader);
+    snapshot->flags = flags % (1U << NAME_FIRST_SHIFT);
+    snapshot->count = flags >> NAME_FIRST_SHIFT;
+    snapshot->first = snapshot->count + 1;
     if (!read_bound(&reader, snapshot->from, &snapshot->range.from) ||
         !read_bound(&reader, snapshot->to, &snapshot->range.to)) {
         return false;
@@ -333,7 +368,9 @@ static bool read_name(kv_snapshot *snapshot, const char *name)
         sound = !reader.failed && view->id != 0 && view->node.value >= 1 &&
                 view->node.value <= KV_NODES_MAX;
     }
-    return sound && kv_le_reader_is_done(&reader) && snapshot->count > 0;
+    const bool is_alone = snapshot->count == snapshot->first && snapshot->flags == 0;
+    return sound && kv_le_reader_is_done(&reader) && snapshot->count > 0 &&
+           (snapshot->first == 1 || is_alone);
 }
 
 /* Find the cluster, and allocate a snapshot that has no views yet. */
@@ -379,9 +416,8 @@ kv_status kv_snapshot_open(kv_client *client, kv_bytes from, kv_bytes to, unsign
         wire_range_fit((struct wire_range){{from.data, from.size}, {to.data, to.size}}, room);
     snapshot->range.from = keep_bound(snapshot->from, range.from.data, range.from.size);
     snapshot->range.to = keep_bound(snapshot->to, range.to.data, range.to.size);
-    snapshot->count = client_partitions(client->core);
     snapshot->opener = kv_random();
-    status = find_quiet_moment(snapshot, until_us);
+    status = open_views(snapshot, until_us);
     if (status != KV_OK) {
         kv_snapshot_close(ret);
         return status;
@@ -474,7 +510,7 @@ static bool is_asked(const struct lookup *lookup, uint32_t i, uint32_t group, bo
 /* A view that is only touched must not fail the read because its node is slow. */
 static void forgive_touches(kv_snapshot *snapshot, const bool touched[KV_GROUPS_MAX])
 {
-    for (uint32_t g = 1; g <= snapshot->count; g++) {
+    for (uint32_t g = snapshot->first; g <= snapshot->count; g++) {
         struct reply *reply = &snapshot->replies[g];
         if (touched[g] && reply->status != KV_SNAPSHOT_TOO_OLD) {
             reply->status = KV_OK;
@@ -488,7 +524,7 @@ static kv_status look_up(kv_snapshot *snapshot, struct lookup *lookup, bool beli
     struct wire_command *command = snapshot->client->command;
     bool touched[KV_GROUPS_MAX] = {false};
     KV_ASSERT(lookup->count <= command->room.count); /* checking the operation has made room */
-    for (uint32_t g = 1; g <= snapshot->count; g++) {
+    for (uint32_t g = snapshot->first; g <= snapshot->count; g++) {
         uint64_t until_us = lookup->until_us;
         await_room(snapshot->client);
         wire_command_begin(command, WIRE_OP_MGET);
@@ -509,7 +545,7 @@ static kv_status look_up(kv_snapshot *snapshot, struct lookup *lookup, bool beli
     (void)await_replies(snapshot);
     forgive_touches(snapshot, touched);
     const kv_status status = await_replies(snapshot);
-    for (uint32_t g = 1; g <= snapshot->count && status == KV_OK; g++) {
+    for (uint32_t g = snapshot->first; g <= snapshot->count && status == KV_OK; g++) {
         kv_result *result = snapshot->replies[g].result;
         for (uint32_t i = 0, row = 0; i < lookup->count; i++) {
             if (!is_asked(lookup, i, g, believed)) {
@@ -567,7 +603,9 @@ static kv_status read_range(kv_snapshot *snapshot, const kv_op *op, kv_result **
     kv_client *client = snapshot->client;
     struct wire_command *command = client->command;
     const struct wire_range range = wire_range_common(wire_command_range(command), snapshot->range);
-    const struct client_aim aim = {.views = snapshot->views + 1, .view_count = snapshot->count};
+    const struct client_aim aim = {.views = snapshot->views + 1,
+                                   .view_count = snapshot->count,
+                                   .group = {snapshot->first > 1 ? (uint16_t)snapshot->first : 0}};
     command->keys[0] = range.from;
     command->keys[1] = range.to;
     command->number |= WIRE_SCAN_VERSIONS;
@@ -582,7 +620,7 @@ static kv_status read_range(kv_snapshot *snapshot, const kv_op *op, kv_result **
 static bool has_lost_a_node(const kv_snapshot *snapshot)
 {
     bool lost = false;
-    for (uint32_t g = 1; g <= snapshot->count; g++) {
+    for (uint32_t g = snapshot->first; g <= snapshot->count; g++) {
         const kv_node_id node = snapshot->views[g].node;
         lost = lost || client_node_endpoint(snapshot->client->core, node).size == 0 ||
                strstr(kv_link_why(snapshot->client, node), "connection refused") != NULL;
@@ -645,7 +683,7 @@ kv_status kv_snapshot_watch(kv_snapshot *snapshot, kv_bytes prefix, kv_watch **r
                                        "and its range must contain the prefix");
         return KV_INVALID;
     }
-    for (uint32_t g = 1; g <= snapshot->count; g++) {
+    for (uint32_t g = snapshot->first; g <= snapshot->count; g++) {
         positions[g - 1] = (kv_watch_position){g, wire_watch_index(snapshot->positions[g] + 1)};
     }
     return kv_watch_open(snapshot->client, prefix, positions, snapshot->count,

@@ -5,15 +5,18 @@
 
 #include "client/lib/kv.h"
 
-/* What a command has beside its kv_op. The prefixes are those of rights.h. */
+/* What a command has beside its kv_op. */
 struct kv_variant {
     bool shared;
-    bool apart, checks_ends; /* as in client_submit */
+    bool apart, checks_ends, skips_count; /* as in client_submit */
     int64_t number;
-    const kv_bytes *prefixes;
-    uint32_t prefix_count;
+    const kv_op *locks_of; /* a LOCKS needs only the locks that can be in the way of this */
 };
 kv_status kv_submit_variant(kv_client *client, const kv_op *op, struct kv_variant variant,
                             kv_done done, void *context);
+
+/* Narrow client->command, which is a LOCKS, as far as the cluster's feature level allows. It then
+ * borrows from `op`. Call this inside of kv_try. */
+void kv_narrow_locks(kv_client *client, const kv_op *op);
 
 #endif

@@ -182,7 +182,8 @@ static bool find_obstacle(const kv_result *locks, const kv_op *op, const char *s
     return false;
 }
 
-/* An exclusive LOCK finds its own request in the list, after those that it waits for. */
+/* An exclusive LOCK finds its own request in the list, with a later token than those that it waits
+ * for. */
 static void find_waiter(const kv_result *locks, const kv_op *op, struct request_reason *ret)
 {
     struct obstacle first;
@@ -191,47 +192,39 @@ static void find_waiter(const kv_result *locks, const kv_op *op, struct request_
     if (!find_obstacle(locks, op, "waits", &at, &first)) {
         return;
     }
+    const struct obstacle *oldest = &first;
     bool may_be_own = op->code == KV_OP_LOCK && !op->shared;
     while (may_be_own && find_obstacle(locks, op, "waits", &at, &later)) {
         may_be_own = strcmp(first.fields[2], later.fields[2]) == 0;
+        oldest = later.token.clock < first.token.clock ? &later : &first;
     }
     if (!may_be_own) {
         snprintf(ret->reserved, sizeof ret->reserved,
                  "; '%s' is reserved by a waiting lock (%.40s), which needs other keys too; see "
                  "'kvctl locks'",
-                 first.key, first.fields[2]);
+                 oldest->key, oldest->fields[2]);
     }
 }
 
-/* False: the question cannot name all keys. */
-static bool name_steps(struct request_search *search, const kv_step *steps, uint32_t count)
-{
-    for (uint32_t i = 0; i < count; i++) {
-        if (has_range(&steps[i]) || search->question.count == WIRE_USER_PREFIXES_MAX) {
-            return false;
-        }
-        search->keys[search->question.count++] = steps[i].key;
-    }
-    return true;
-}
-
-/* An operation on few keys asks only for their locks. */
+/* The question names what the operation names, so its cost does not depend on other locks. */
 static void begin_search(struct request_search *search)
 {
     const kv_op *op = search->op;
-    kv_op *question = &search->question;
-    *question = (kv_op){
-        .code = KV_OP_LOCKS, .keys = search->keys, .deadline_us = kv_now_us() + QUESTION_US};
+    const bool has_one_key = op->count == 0 && op->key.size > 0;
+    search->question = (kv_op){.code = KV_OP_LOCKS,
+                               .keys = has_one_key ? &op->key : op->keys,
+                               .count = has_one_key ? 1 : op->count,
+                               .from = op->from,
+                               .to = op->to,
+                               .guards = op->guards,
+                               .guard_count = op->guard_count,
+                               .steps = op->steps,
+                               .step_count = op->step_count,
+                               .otherwise = op->otherwise,
+                               .otherwise_count = op->otherwise_count,
+                               .deadline_us = kv_now_us() + QUESTION_US};
     search->reason->held[0] = '\0';
     search->reason->reserved[0] = '\0';
-    if (op->count > 0 || op->key.size > 0) {
-        question->keys = op->count > 0 ? op->keys : &op->key;
-        question->count = op->count > 0 ? op->count : 1;
-    } else if (!name_steps(search, op->guards, op->guard_count) ||
-               !name_steps(search, op->steps, op->step_count) ||
-               !name_steps(search, op->otherwise, op->otherwise_count)) {
-        question->count = 0;
-    }
 }
 
 /* Take a page, which may be NULL. Returns whether the next one is needed. */

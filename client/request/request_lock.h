@@ -28,7 +28,6 @@ struct request_search {
 
     kv_client *client;
     kv_op question;
-    kv_bytes keys[WIRE_USER_PREFIXES_MAX];
     kv_token holder;
 };
 

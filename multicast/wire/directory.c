@@ -6,6 +6,8 @@
  *     tags  [name, hash ...]  [tag, mode ...]        unless that and the next lines are zero
  *     [group, leader preference ...]                 if there ever was one; else nil, or nothing
  *     splits                                         if it was ever set
+ *     [kept prefix ...]                              if there ever was one; else nil, or nothing
+ *     [tag, bucket, partition ...]                   if a tag was ever placed
  *
  * A node's empty labels are left out from the end. Homes are a byte for each bucket; none if they
  * are those of the founding. A configuration is nil where it is not known. */
@@ -16,7 +18,7 @@
 #include "multicast/wire/codec_internal.h"
 #include "multicast/wire/zones.h"
 
-enum { NODE_FIELDS = 3, GROUP_FIELDS = 4 };
+enum { NODE_FIELDS = 3, GROUP_FIELDS = 4, PLACED_FIELDS = 3 };
 
 void wire_homes_found(struct wire_homes *homes, uint32_t founded)
 {
@@ -35,6 +37,24 @@ uint32_t wire_homes_count(const struct wire_homes *homes, kv_group_id group)
     return count;
 }
 
+bool wire_wanted_follow_tags(struct wire_wanted *wanted)
+{
+    struct wire_placed_tags *placed = &wanted->placed;
+    uint32_t count = 0;
+    bool has_changed = false;
+    for (uint32_t i = 0; i < placed->count; i++) {
+        const struct wire_placed_tag tag = placed->of[i];
+        if (tag.partition < wanted->group_count &&
+            !kv_group_set_has(wanted->retired, (kv_group_id){tag.partition})) {
+            has_changed |= wanted->homes.of[tag.bucket] != tag.partition;
+            wanted->homes.of[tag.bucket] = tag.partition;
+            placed->of[count++] = tag;
+        }
+    }
+    placed->count = count;
+    return has_changed;
+}
+
 static void want_what_is(struct wire_directory *directory)
 {
     struct wire_wanted *wanted = &directory->wanted;
@@ -46,6 +66,7 @@ static void want_what_is(struct wire_directory *directory)
         wanted->retired =
             kv_group_set_without(wanted->retired, (kv_group_id){wanted->homes.of[bucket]});
     }
+    (void)wire_wanted_follow_tags(wanted);
 }
 
 void wire_directory_found(struct wire_directory *directory, uint32_t founded)
@@ -75,7 +96,9 @@ void wire_directory_renew(struct wire_directory *directory)
     const bool rebalances = directory->wanted.rebalance == WIRE_REBALANCE_ON;
     const enum wire_splits splits = directory->wanted.splits;
     const struct wire_kept_prefixes kept = directory->wanted.kept;
+    const struct wire_placed_tags placed = directory->wanted.placed;
     memset(&directory->wanted, 0, sizeof directory->wanted);
+    directory->wanted.placed = placed;
     directory->wanted.splits = splits;
     directory->wanted.kept = kept;
     directory->wanted.rebalance = rebalances ? WIRE_REBALANCE_ON : WIRE_REBALANCE_OFF;
@@ -110,6 +133,7 @@ static bool merge_facts(struct wire_directory *directory, const struct wire_dire
         directory->partitions = other->partitions;
     }
     if (directory->wanted.version == 0) {
+        directory->wanted.placed = other->wanted.placed;
         want_what_is(directory);
         directory->wanted.procedures = other->wanted.procedures; /* of a backup */
         directory->wanted.rebalance = other->wanted.rebalance;
@@ -172,6 +196,11 @@ void wire_wanted_even(struct wire_wanted *wanted)
                             ~wanted->retired.bits};
     serving = kv_group_set_without(serving, KV_GROUP_ORACLE);
     KV_ASSERT(serving.bits != 0);
+    bool is_placed[KV_BUCKETS] = {false};
+    (void)wire_wanted_follow_tags(wanted);
+    for (uint32_t i = 0; i < wanted->placed.count; i++) {
+        is_placed[wanted->placed.of[i].bucket] = true;
+    }
     for (int left = kv_group_set_count(serving); left > 0; left--) {
         const int share = (buckets + left - 1) / left;
         excess[kv_group_set_take(&serving).value] = -share;
@@ -183,7 +212,7 @@ void wire_wanted_even(struct wire_wanted *wanted)
     uint8_t to = 0;
     for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
         uint8_t *home = &wanted->homes.of[bucket];
-        if (excess[*home] > 0) {
+        if (excess[*home] > 0 && !is_placed[bucket]) {
             do {
                 to = (uint8_t)((to + 1) % KV_GROUPS_MAX);
             } while (excess[to] >= 0); /* the sum is 0, so some partition lacks one */
@@ -258,11 +287,22 @@ static void pack_node(struct kv_buffer *ret, uint32_t id, const struct wire_dire
     }
 }
 
+static void pack_placed(struct kv_buffer *ret, const struct wire_placed_tags *placed)
+{
+    wire_pack_array(ret, PLACED_FIELDS * placed->count);
+    for (uint32_t i = 0; i < placed->count; i++) {
+        wire_pack_bytes(ret, wire_placed_slice(&placed->of[i]));
+        wire_pack_uint(ret, placed->of[i].bucket);
+        wire_pack_uint(ret, placed->of[i].partition);
+    }
+}
+
 /* Each part is left out unless it or a later one is in use, so that older programs can read. */
 static void pack_settings(const struct wire_directory *directory, struct kv_buffer *ret)
 {
     const struct wire_wanted *wanted = &directory->wanted;
-    const bool has_splits = wanted->splits != WIRE_SPLITS_UNSET || wanted->kept.present;
+    const bool has_splits =
+        wanted->splits != WIRE_SPLITS_UNSET || wanted->kept.present || wanted->placed.present;
     if (directory->homes.tags || wanted->preferences.present || has_splits ||
         wanted->procedures.module_count + wanted->procedures.mode_count > 0) {
         pack_procedures(ret, directory->homes.tags, &wanted->procedures);
@@ -280,6 +320,11 @@ static void pack_settings(const struct wire_directory *directory, struct kv_buff
         for (uint32_t i = 0; i < wanted->kept.count; i++) {
             wire_pack_bytes(ret, wire_kept_slice(&wanted->kept.of[i]));
         }
+    } else if (wanted->placed.present) {
+        wire_pack_nil(ret);
+    }
+    if (wanted->placed.present) {
+        pack_placed(ret, &wanted->placed);
     }
 }
 
@@ -382,6 +427,31 @@ static void read_kept(struct wire_reader *reader, struct wire_kept_prefixes *ret
     }
 }
 
+static void read_placed(struct wire_reader *reader, struct wire_placed_tags *ret)
+{
+    ret->present = true;
+    ret->count = wire_read_array(reader, PLACED_FIELDS * WIRE_PLACED_TAGS_MAX) / PLACED_FIELDS;
+    for (struct wire_placed_tag *tag = ret->of; tag < ret->of + ret->count; tag++) {
+        const kv_slice name = wire_read_bytes(reader, WIRE_TAG_BYTES_MAX);
+        tag->size = (uint8_t)name.size;
+        if (name.size > 0) {
+            memcpy(tag->bytes, name.data, name.size);
+        }
+        tag->bucket = (uint16_t)wire_read_uint(reader, KV_BUCKETS - 1);
+        tag->partition = (uint8_t)wire_read_choice(reader, 1, KV_GROUPS_MAX - 1);
+    }
+}
+
+static void read_after_splits(struct wire_reader *reader, struct wire_wanted *ret)
+{
+    if (!wire_read_nil(reader)) {
+        read_kept(reader, &ret->kept);
+    }
+    if (!ret->kept.present || wire_reader_rest(reader) > 0) {
+        read_placed(reader, &ret->placed);
+    }
+}
+
 static void read_node(struct wire_reader *reader, struct wire_wanted *ret)
 {
     const uint32_t fields = wire_read_array(reader, NODE_FIELDS + 2);
@@ -450,7 +520,7 @@ enum status wire_directory_decode(kv_slice bytes, struct wire_directory *ret)
     if (is_skipped || wire_reader_rest(&reader) > 0) {
         wanted->splits = wire_read_choice(&reader, WIRE_SPLITS_UNSET, WIRE_SPLITS_ON);
         if (wanted->splits == WIRE_SPLITS_UNSET || wire_reader_rest(&reader) > 0) {
-            read_kept(&reader, &wanted->kept);
+            read_after_splits(&reader, wanted);
         }
     }
     const bool sound = wire_reader_finish(&reader) == STATUS_OK &&

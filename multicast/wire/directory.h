@@ -91,6 +91,24 @@ static inline kv_slice wire_kept_slice(const struct wire_kept_prefix *prefix)
 /* Return the first prefix with which the key begins, or NULL. */
 const struct wire_kept_prefix *wire_kept_find(const struct wire_kept_prefixes *kept, kv_slice key);
 
+/* The buckets of these tags stay in the partitions that an admin has chosen [tags.md, TG1]. */
+#define WIRE_PLACED_TAGS_MAX 256
+struct wire_placed_tags {
+    bool present; /* any has ever been set; a map without them leaves the oracle's as they are */
+    uint32_t count;
+    struct wire_placed_tag {
+        uint16_t bucket;
+        uint8_t partition;
+        uint8_t size;
+        uint8_t bytes[WIRE_TAG_BYTES_MAX]; /* with its braces */
+    } of[WIRE_PLACED_TAGS_MAX];
+};
+
+static inline kv_slice wire_placed_slice(const struct wire_placed_tag *tag)
+{
+    return kv_slice_of(tag->bytes, tag->size);
+}
+
 struct wire_wanted {
     uint64_t version; /* 0: as the cluster file says; the oracle knows no nodes and members then */
     char name[WIRE_CLUSTER_NAME_BYTES_MAX + 1];
@@ -110,6 +128,7 @@ struct wire_wanted {
     struct wire_procedures procedures;
     struct wire_preferences preferences;
     struct wire_kept_prefixes kept;
+    struct wire_placed_tags placed;
 };
 
 struct wire_directory {
@@ -145,8 +164,12 @@ bool wire_directory_merge(struct wire_directory *directory, const struct wire_di
  * nodes. */
 bool wire_wanted_may_follow(const struct wire_wanted *wanted, const struct wire_wanted *next);
 
+/* [TG1] Forget the placed tags whose partition does not serve, and want the bucket of each other
+ * one in its partition. Returns whether a wanted home has changed. */
+bool wire_wanted_follow_tags(struct wire_wanted *wanted);
+
 /* Spread the wanted homes evenly over the partitions that are not retired, of which there is one at
- * least; as few as possible change. */
+ * least; as few as possible change, and none of a placed tag whose partition serves. */
 void wire_wanted_even(struct wire_wanted *wanted);
 
 /* Append at most WIRE_DIRECTORY_BYTES_MAX. STATUS_CORRUPT: *ret is undefined. */

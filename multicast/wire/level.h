@@ -84,11 +84,14 @@ enum {
     WIRE_LEVEL_STAMPED_ENDS = WIRE_LEVEL_GROUPS,
     /* The range guards of a TXN may ignore versions. */
     WIRE_LEVEL_NAMES = WIRE_LEVEL_GROUPS,
+    /* The cluster map may place tags; a range within a tag is read from one partition; a lock holds
+     * a placed key at its home too; a LOCKS may name keys. */
+    WIRE_LEVEL_PLACED = 29,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_GROUPS
+#define WIRE_VERSION     WIRE_LEVEL_PLACED
 
 /* A level, and the cluster that has it. */
 struct wire_level {

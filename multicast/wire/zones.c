@@ -63,6 +63,9 @@ uint16_t wire_wanted_level(const struct wire_wanted *wanted)
 {
     bool machines = false;
     bool zones = wanted->preferences.present;
+    if (wanted->placed.present) {
+        return WIRE_LEVEL_PLACED;
+    }
     if (wanted->kept.present) {
         return WIRE_LEVEL_ORDERED;
     }
@@ -84,6 +87,10 @@ uint16_t wire_wanted_level(const struct wire_wanted *wanted)
 
 void wire_wanted_limit(struct wire_wanted *wanted, uint16_t level)
 {
+    if (level < WIRE_LEVEL_PLACED) {
+        wanted->placed.present = false;
+        wanted->placed.count = 0;
+    }
     if (level < WIRE_LEVEL_ORDERED) {
         memset(&wanted->kept, 0, sizeof wanted->kept);
     }
@@ -129,6 +136,14 @@ void wire_wanted_inherit(struct wire_wanted *next, const struct wire_wanted *wan
     }
     if (!next->kept.present) {
         next->kept = wanted->kept;
+    }
+    if (!next->placed.present) {
+        next->placed = wanted->placed;
+    }
+    /* [tags.md, TG2] The sender keeps its own copy until it hears of a later version, and would
+     * wait for ever for a bucket that stays. */
+    if (wire_wanted_follow_tags(next)) {
+        next->version++;
     }
 }
 

@@ -8,16 +8,19 @@
 /* A row's text begins with room for its key, if that is a token. */
 #define KEY_TEXT_BYTES 24
 
+/* A question about a key shows this many waiters of each mode. The first may be the asker. */
+#define WAITERS_SHOWN 2
+
 /* A lock's text has the state, the mode, the token, the client, the age and the milliseconds that
  * are left: "held write 1234.1 5678 12 9988". A session's text has only the last three. */
 static kv_slice lease_text(const struct oracle_leases *leases, const struct oracle_lease *lease,
-                           const struct wire_command *asked, char *text)
+                           char *text)
 {
     const size_t room = ORACLE_LEASE_TEXT_BYTES - KEY_TEXT_BYTES;
     size_t size = 0;
-    if (asked->op == WIRE_OP_LOCK) {
+    if (lease->locks) {
         size = (size_t)snprintf(text, room, "%s %s %llu.%u ", lease->held ? "held" : "waits",
-                                asked->shared ? "read" : "write",
+                                lease->shared ? "read" : "write",
                                 (unsigned long long)lease->key.clock, (unsigned)lease->key.group);
     }
     size += (size_t)snprintf(text + size, room - size, "%llu %llu %llu",
@@ -48,22 +51,27 @@ static struct wire_row *next_row(struct oracle_machine *machine, struct wire_ans
     return row;
 }
 
-/* Keys borrow from the lease, which does not change before the answer is encoded. */
-static void read_lock(struct oracle_machine *machine, const struct oracle_lease *lease,
-                      const struct wire_command *lock, int64_t *skipped, struct wire_answer *ret)
+/* The key borrows from the oracle's state, which does not change before the answer is encoded. */
+static void read_key(struct oracle_machine *machine, const struct oracle_lease *lease, kv_slice key,
+                     int64_t *skipped, struct wire_answer *ret)
 {
     char *text;
-    for (uint32_t i = 0; i < lock->key_count; i++) {
-        if (!wire_command_shows(&machine->command, lock->keys[i]) ||
-            (*skipped)++ < machine->command.number) {
-            continue;
-        }
-        struct wire_row *row = next_row(machine, ret, &text);
-        if (row == NULL) {
-            return;
-        }
-        row->key = lock->keys[i];
-        row->value = lease_text(&machine->leases, lease, lock, text + KEY_TEXT_BYTES);
+    if (!wire_command_shows(&machine->command, key) || (*skipped)++ < machine->command.number) {
+        return;
+    }
+    struct wire_row *row = next_row(machine, ret, &text);
+    if (row != NULL) {
+        row->key = key;
+        row->value = lease_text(&machine->leases, lease, text + KEY_TEXT_BYTES);
+    }
+}
+
+static void read_lock(struct oracle_machine *machine, const struct oracle_lease *lease,
+                      int64_t *skipped, struct wire_answer *ret)
+{
+    const struct wire_command *lock = oracle_lease_asked(machine, lease);
+    for (uint32_t i = 0; i < lock->key_count && !ret->more; i++) {
+        read_key(machine, lease, lock->keys[i], skipped, ret);
     }
 }
 
@@ -74,7 +82,7 @@ static bool shows_client(const struct oracle_machine *machine, kv_session_id cli
 }
 
 static void read_session(struct oracle_machine *machine, const struct oracle_lease *lease,
-                         const struct wire_command *begin, struct wire_answer *ret)
+                         struct wire_answer *ret)
 {
     char *text;
     struct wire_row *row =
@@ -83,7 +91,7 @@ static void read_session(struct oracle_machine *machine, const struct oracle_lea
             : NULL;
     if (row != NULL) {
         row->key = token_text(lease->key, text);
-        row->value = lease_text(&machine->leases, lease, begin, text + KEY_TEXT_BYTES);
+        row->value = lease_text(&machine->leases, lease, text + KEY_TEXT_BYTES);
     }
 }
 
@@ -101,16 +109,22 @@ static void read_clients(struct oracle_machine *machine, struct wire_answer *ret
 }
 
 /* A waiter is shown as a lease that waits, with its ticket as the token. */
+static struct oracle_lease lease_of(const struct oracle_waiter *waiter)
+{
+    return (struct oracle_lease){.key = {waiter->ticket.clock.value, waiter->ticket.group.value},
+                                 .session = waiter->id.session,
+                                 .since = waiter->since,
+                                 .locks = true,
+                                 .shared = (waiter->claims[0].kind & ORACLE_CLAIM_WRITES) == 0,
+                                 .asked = waiter->asked};
+}
+
 static void read_waiter(struct oracle_machine *machine, const struct oracle_waiter *waiter,
                         int64_t *skipped, struct wire_answer *ret)
 {
-    const struct oracle_lease shown = {
-        .key = {waiter->ticket.clock.value, waiter->ticket.group.value},
-        .session = waiter->id.session,
-        .since = waiter->since,
-        .asked = waiter->asked};
     if (waiter->locks && machine->command.number >= 0) {
-        read_lock(machine, &shown, oracle_lease_asked(machine, &shown), skipped, ret);
+        const struct oracle_lease shown = lease_of(waiter);
+        read_lock(machine, &shown, skipped, ret);
     }
 }
 
@@ -130,9 +144,9 @@ static void read_lease(struct oracle_machine *machine, const struct oracle_lease
         return;
     }
     if (!wants_locks) {
-        read_session(machine, lease, oracle_lease_asked(machine, lease), ret);
+        read_session(machine, lease, ret);
     } else if (!is_shown_as_waiter(machine, lease)) {
-        read_lock(machine, lease, oracle_lease_asked(machine, lease), skipped, ret);
+        read_lock(machine, lease, skipped, ret);
     }
 }
 
@@ -174,6 +188,38 @@ static bool read_prefixes(struct oracle_machine *machine, struct wire_answer *re
     return is_whole;
 }
 
+/* This is enough to say what keeps a command from the key, however many others are locked. */
+static void read_obstacles(struct oracle_machine *machine, const struct oracle_key *key,
+                           int64_t *skipped, struct wire_answer *ret)
+{
+    const struct oracle_hold *hold = LIST_FIRST(&key->holds);
+    while (hold != NULL && !hold->lease->held && LIST_NEXT(hold, link) != NULL) {
+        hold = LIST_NEXT(hold, link);
+    }
+    if (hold != NULL && !is_shown_as_waiter(machine, hold->lease)) {
+        read_key(machine, hold->lease, key->name, skipped, ret);
+    }
+    for (unsigned kind = ORACLE_CLAIM_LOCKS; kind < ORACLE_CLAIMS; kind++) {
+        const struct oracle_claim *claim = TAILQ_FIRST(&key->claims[kind]);
+        for (unsigned i = 0; i < WAITERS_SHOWN && claim != NULL; i++) {
+            const struct oracle_lease shown = lease_of(claim->waiter);
+            read_key(machine, &shown, key->name, skipped, ret);
+            claim = TAILQ_NEXT(claim, link);
+        }
+    }
+}
+
+static void read_keys(struct oracle_machine *machine, struct wire_answer *ret)
+{
+    int64_t skipped = 0;
+    for (uint32_t i = 0; i < machine->command.key_count && !ret->more; i++) {
+        const struct oracle_key *key = oracle_keys_find(&machine->line, machine->command.keys[i]);
+        if (key != NULL) {
+            read_obstacles(machine, key, &skipped, ret);
+        }
+    }
+}
+
 void oracle_lease_read(struct oracle_machine *machine, struct wire_answer *ret)
 {
     struct oracle_leases *leases = &machine->leases;
@@ -182,7 +228,9 @@ void oracle_lease_read(struct oracle_machine *machine, struct wire_answer *ret)
     }
     const bool has_prefixes =
         machine->command.op == WIRE_OP_LOCKS && machine->command.value_count > 0;
-    if (!has_prefixes || !read_prefixes(machine, ret)) {
+    if (machine->command.key_count > 0) {
+        read_keys(machine, ret);
+    } else if (!has_prefixes || !read_prefixes(machine, ret)) {
         read_all(machine, ret);
     }
 }

@@ -103,7 +103,7 @@ struct oracle_waiter {
     struct kv_buffer asked; /* as an EXEC */
 
     /* The rest follows from that, or is this replica's own. Times are replicated time. */
-    bool locks;
+    bool locks, moves;
     uint32_t claim_count;
     struct oracle_claim *claims;
     enum oracle_waiter_phase phase;

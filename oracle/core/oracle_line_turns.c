@@ -14,7 +14,10 @@
 /* An election or a restart takes less, and must not change the order of the line. */
 #define LOST_US UINT64_C(5000000)
 
-#define NEVER   UINT64_MAX
+/* [LW7] A move is small, but its values may take megabytes, and a dispatch passes no admission. */
+#define MOVES_SENT_MAX 4
+
+#define NEVER          UINT64_MAX
 
 /* ---- Whose turn it is ---- */
 
@@ -165,6 +168,7 @@ void oracle_line_hear(struct oracle_machine *machine, kv_message_id id, uint32_t
 static void address(struct oracle_machine *machine, struct oracle_waiter *waiter)
 {
     wire_command_decode_again(kv_buffer_slice(&waiter->asked), &machine->dispatch);
+    waiter->moves = machine->dispatch.op == WIRE_OP_MOVE;
     waiter->destinations = oracle_address(machine, &machine->dispatch);
 }
 
@@ -256,10 +260,23 @@ static void follow_moment(struct oracle_machine *machine, const struct machine_m
     }
 }
 
+static bool has_room_for_move(const struct oracle_line *line)
+{
+    uint32_t count = 0;
+    for (const struct oracle_waiter *sent = TAILQ_FIRST(&line->sent);
+         sent != NULL && count < MOVES_SENT_MAX; sent = TAILQ_NEXT(sent, in_phase)) {
+        count += sent->moves && sent->caller == ORACLE_CALLER_WAITS && !needs_any(sent, line->down);
+    }
+    return count < MOVES_SENT_MAX;
+}
+
 /* [LW5] A dismissal is the EXEC itself, and goes to the oracle alone. */
 static void send(struct oracle_machine *machine, struct oracle_waiter *waiter)
 {
     struct oracle_line *line = &machine->line;
+    if (waiter->moves && !has_room_for_move(line)) {
+        waiter->caller = ORACLE_CALLER_GONE;
+    }
     if (waiter->caller == ORACLE_CALLER_GONE) {
         waiter->destinations = kv_group_set_of(KV_GROUP_ORACLE);
         kv_buffer_append(&waiter->body, waiter->asked.data, waiter->asked.size);

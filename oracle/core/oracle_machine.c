@@ -49,7 +49,9 @@ static void take_all_keys(const struct wire_command *command, bool write,
 {
     machine_footprint_clear(ret);
     ret->answers = true;
-    ret->count = command->op == WIRE_OP_USER ? 0 : command->key_count; /* a name is no key */
+    /* A user's name is no key, and a question about locks must not wait for what it asks about. */
+    const bool takes_none = command->op == WIRE_OP_USER || command->op == WIRE_OP_LOCKS;
+    ret->count = takes_none ? 0 : command->key_count;
     for (uint32_t i = 0; i < command->key_count; i++) {
         ret->variables[i] = (struct machine_variable){.key = command->keys[i], .write = write};
     }
@@ -88,6 +90,7 @@ static bool oracle_machine_open(void *state, const struct machine_context *conte
     if (!wire_command_fits(command, context->destinations, kv_message_id_is_execution(context->id),
                            machine->partitions) ||
         (command->exec && !oracle_exec_fits(command, body)) ||
+        (command->exec && command->holds_homes && wire_command_has_token(command)) ||
         (context->admitting && !can_be_sent_on(command, body.size))) {
         return false;
     }

@@ -190,8 +190,8 @@ bool oracle_exec_fits(const struct wire_command *command, kv_slice body)
 /* What may be kept. Under a token it names its owners already. */
 static bool is_kept(const struct wire_command *command, kv_slice asked)
 {
-    return wire_command_has_token(command) ? asked.size <= KV_BODY_BYTES_MAX
-                                           : oracle_exec_fits(command, asked);
+    return wire_command_keeps_places(command) ? asked.size <= KV_BODY_BYTES_MAX
+                                              : oracle_exec_fits(command, asked);
 }
 
 bool oracle_exec_is_full(const struct oracle_machine *machine)
@@ -233,7 +233,7 @@ enum wire_verdict oracle_exec_begin(struct oracle_machine *machine)
 /* As a client asked, or, under a token, with the owners that it has. */
 static bool exec_is_sound(const struct oracle_machine *machine, const struct wire_command *command)
 {
-    if (!wire_command_has_token(command)) {
+    if (!wire_command_keeps_places(command)) {
         return command->exec && wire_command_fits(command, kv_group_set_of(KV_GROUP_ORACLE), false,
                                                   machine->partitions);
     }
@@ -295,7 +295,10 @@ enum machine_outcome oracle_exec_end(struct oracle_machine *machine, enum wire_v
     if (exec == NULL) {
         return MACHINE_DONE; /* nobody asked: a forgery, answered like any other command */
     }
-    const bool late = verdict == WIRE_VERDICT_STALE || verdict == WIRE_VERDICT_PINNED;
+    /* [locks.md, L13] Such a command has no pins, so its client tries again. */
+    const bool is_unpinned = machine->command.holds_homes && exec->pin_count == 0;
+    const bool late =
+        !is_unpinned && (verdict == WIRE_VERDICT_STALE || verdict == WIRE_VERDICT_PINNED);
     if (late && exec->dispatches < ORACLE_DISPATCHES_MAX) {
         machine->pins.alarms++; /* D7 says that it cannot be */
         exec_dispatch(machine, exec);

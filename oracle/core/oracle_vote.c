@@ -25,7 +25,7 @@ enum wire_verdict oracle_vote(struct oracle_machine *machine)
     const struct wire_command *command = &machine->command;
     const bool per_key = wire_op_is_per_key(command->op);
     /* Then the pins are its own. */
-    const bool execution = is_for_client(machine->context.id) &&
+    const bool execution = is_for_client(machine->context.id) && !wire_command_has_token(command) &&
                            oracle_line_find(&machine->line, machine->context.id) == NULL;
     enum wire_verdict verdict = WIRE_VERDICT_OK;
     placement_vote_begin(&machine->own);
@@ -265,7 +265,8 @@ enum machine_outcome oracle_execute_shared(struct oracle_machine *machine,
             answer_places(machine, ret);
         }
     }
-    if (machine->command.home_count > 0 && wire_command_is_inside(&machine->command)) {
+    if (machine->command.home_count > 0 && wire_command_is_inside(&machine->command) &&
+        wire_command_keeps_places(&machine->command)) {
         verdict = keep_held_places(&machine->command, ret);
     }
     if (machine->command.op == WIRE_OP_MOVE && wire_command_is_own(&machine->command)) {

@@ -17,6 +17,15 @@ kv_slice wire_tag_of(kv_slice key)
                        end == NULL || end == key.data + 1 ? 0 : (size_t)(end - key.data) + 1);
 }
 
+kv_slice wire_tag_of_range(const struct wire_homes *homes, struct wire_range range)
+{
+    uint8_t room[KV_KEY_BYTES_MAX];
+    const kv_slice tag = wire_tag_of(range.from);
+    const bool is_within =
+        homes->tags && tag.size > 0 && wire_range_is_within(range, wire_range_of_prefix(tag, room));
+    return is_within ? tag : (kv_slice){0};
+}
+
 bool wire_command_has_tags(const struct wire_command *command)
 {
     bool has = false;

@@ -34,6 +34,9 @@ static inline bool wire_is_tag(kv_slice text)
 }
 bool wire_command_has_tags(const struct wire_command *command);
 
+/* Return the tag that all keys of the range have, if tags count; else nothing. */
+kv_slice wire_tag_of_range(const struct wire_homes *homes, struct wire_range range);
+
 /* The bucket of a key under these homes. */
 static inline uint32_t wire_bucket_in(const struct wire_homes *homes, kv_slice key)
 {

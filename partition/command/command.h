@@ -22,7 +22,8 @@ enum { WIRE_GET_TTL = 1, WIRE_TTL_NONE = -1, WIRE_TTL_SESSION = -2 };
 enum { WIRE_GET_STAT = 2, WIRE_GET_STAT_ONLY };
 
 /* Also from that level, a positive `number` of a LOCKS is how many rows to skip. A negative one
- * asks only for the locks whose token has the clock -number. */
+ * asks only for the locks whose token has the clock -number. From level 29, a LOCKS with keys asks
+ * only for one holder and the first waiters of each of them. */
 
 /* The `number` of an MGET that is not ordered and asks for a stamp of its keys, which is the
  * `number` of its answer: with their values, or without [placement.md, R5]; or with values and
@@ -41,14 +42,16 @@ enum { WIRE_SCAN_VERSIONS = 2, WIRE_SCAN_REVERSE = 4, WIRE_SCAN_COUNT = 8 };
  * is answered with the view's id as `number`, the partitions that it needs as `hint`, and one row: the
  * u64 position that it shows. Without a row, `number` says in how many us to ask for the pause
  * again. `more` says that the view is new only because a key has expired by date; with KEEP_DATE
- * that is no reason for a new view. POSITION makes no view (watches.md, OW2). */
+ * that is no reason for a new view. POSITION makes no view (watches.md, OW2). With ALONE, `hint` is
+ * as that of a SCAN, and only that partition makes a view. */
 enum {
     WIRE_VIEW_PAUSE = 1,
     WIRE_VIEW_FOR_WATCH = 2,
     WIRE_VIEW_CLOSE = 4,
     WIRE_VIEW_RESUME = 8,
     WIRE_VIEW_KEEP_DATE = 16,
-    WIRE_VIEW_POSITION = 32
+    WIRE_VIEW_POSITION = 32,
+    WIRE_VIEW_ALONE = 64
 };
 /* After a pause a leader grants no other for this many times its length. */
 #define WIRE_VIEW_PAUSE_COST 10
@@ -101,6 +104,9 @@ struct wire_command {
     bool shared;  /* LOCK: others may share the keys for reading */
     /* [locks.md, L6] Under a token: deleting a moved key is UNSUPPORTED instead of LOCK_LOST. */
     bool refuses_moved;
+    /* [L13] A LOCK, unless it is shared, and its REVOKE also go to the homes of their keys. The oracle
+     * sets this in the commands that it runs under such a lock, which may then delete a moved key. */
+    bool holds_homes;
     /* LOCK, SESSION_BEGIN: 1..KV_LOCK_TTL_MS_MAX. Of a command that sets keys: how long what it sets lasts; 0: for ever. Else 0. */
     uint64_t ttl_ms;
     kv_timestamp
@@ -177,8 +183,10 @@ struct wire_answer {
             present; /* MGET, TXN: false for an absent key, and for steps that give nothing; else true */
         const uint8_t *stat; /* WIRE_ROW_STAT_BYTES, if versions were asked for; else NULL */
     } * rows;
-    bool more;     /* SCAN: there are rows behind the last one */
-    uint32_t hint; /* MAP: partitions; SESSION_OPEN, EXISTS: group of the id; else 0 */
+    bool more; /* SCAN: there are rows behind the last one */
+    /* MAP: partitions; SESSION_OPEN, EXISTS: group of the id; SCAN: the partition that has the whole
+     * range, if one is known to [tags.md, TG3]; else 0. */
+    uint32_t hint;
     /* CREATE, DELETE, MOVE, WHERE: one per key. STALE: of keys that are elsewhere, as far as known. HISTORY: one per row. OK to
      * a command that went through the oracle: one per key. Else 0. */
     uint32_t place_count;

@@ -11,7 +11,7 @@
  *   txn        [guards, then, [step ...]] or nil; how many of the steps are guards and the first branch
  *   step       [kind, key, operand ...]
  *   lock       [token clock, token group, no wait, shared, ttl, session clock, session group]
- *              with a token, `refuses_moved` takes the place of `shared`
+ *              with a token, `refuses_moved` takes the place of `shared`; true follows for `holds_homes`
  *   answer     [verdict, number, [[key, value or nil] ...], more, hint]             without places
  *              [verdict, number, [[key, value or nil] ...], more, hint, [place ...]]
  *              a row may have a third field, its stat
@@ -176,6 +176,7 @@ static bool lock_fits(const struct wire_command *command)
            (!command->no_wait || (!has_token && (on_keys || op == WIRE_OP_LOCK))) &&
            (!command->shared || op == WIRE_OP_LOCK) &&
            (!command->refuses_moved || (has_token && under)) && life_fits(command) &&
+           (!command->holds_homes || (has_token && under) || wire_op_is_lock(op)) &&
            (!wire_command_is_bundle(command) || bundle_fits(command));
 }
 
@@ -311,7 +312,7 @@ static void pack_txn(struct kv_buffer *packer, const struct wire_command *comman
 
 static void pack_lock(struct kv_buffer *packer, const struct wire_command *command)
 {
-    wire_pack_array(packer, LOCK_FIELDS);
+    wire_pack_array(packer, command->holds_homes ? LOCK_FIELDS + 1 : LOCK_FIELDS);
     wire_pack_uint(packer, command->token.clock.value);
     wire_pack_uint(packer, command->token.group.value);
     wire_pack_bool(packer, command->no_wait);
@@ -319,6 +320,9 @@ static void pack_lock(struct kv_buffer *packer, const struct wire_command *comma
     wire_pack_uint(packer, command->ttl_ms);
     wire_pack_uint(packer, command->session.clock.value);
     wire_pack_uint(packer, command->session.group.value);
+    if (command->holds_homes) {
+        wire_pack_bool(packer, true);
+    }
 }
 
 static void pack_more(struct kv_buffer *packer, const struct wire_command *command)
@@ -517,7 +521,8 @@ static void read_txn(struct wire_reader *reader, struct wire_command *ret)
 
 static void read_lock(struct wire_reader *reader, struct wire_command *ret)
 {
-    wire_read_arity(reader, LOCK_FIELDS);
+    const uint32_t fields = wire_read_array(reader, LOCK_FIELDS + 1);
+    wire_reader_require(reader, fields >= LOCK_FIELDS);
     ret->token.clock.value = wire_read_uint(reader, UINT64_MAX);
     ret->token.group.value = (uint16_t)wire_read_uint(reader, KV_GROUPS_MAX - 1);
     ret->no_wait = wire_read_bool(reader);
@@ -527,6 +532,8 @@ static void read_lock(struct wire_reader *reader, struct wire_command *ret)
     ret->ttl_ms = wire_read_uint(reader, WIRE_TTL_KEPT);
     ret->session.clock.value = wire_read_uint(reader, UINT64_MAX);
     ret->session.group.value = (uint16_t)wire_read_uint(reader, KV_GROUPS_MAX - 1);
+    ret->holds_homes = fields > LOCK_FIELDS;
+    wire_reader_require(reader, !ret->holds_homes || wire_read_bool(reader));
     wire_reader_require(reader, has_lock(ret)); /* else the field is not there */
 }
 

@@ -45,6 +45,12 @@ static struct parties parties_of(const struct wire_command *command, uint32_t i,
     return parties;
 }
 
+/* [locks.md, L13] */
+static bool locks_homes(const struct wire_command *command)
+{
+    return command->holds_homes && wire_op_is_lock(command->op) && !command->shared;
+}
+
 unsigned wire_command_all_duties(const struct wire_command *command, uint32_t i, kv_group_id group,
                                  kv_group_set destinations, uint32_t partitions)
 {
@@ -56,7 +62,8 @@ unsigned wire_command_all_duties(const struct wire_command *command, uint32_t i,
     if (kv_group_equal(group, parties.owner) && command->op != WIRE_OP_CREATE) {
         duties |= WIRE_DUTY_OWNER;
     }
-    if (kv_group_equal(group, parties.home) && (parties.places || command->op == WIRE_OP_CREATE)) {
+    if (kv_group_equal(group, parties.home) &&
+        (parties.places || command->op == WIRE_OP_CREATE || locks_homes(command))) {
         duties |= WIRE_DUTY_HOME;
     }
     const bool comes = parties.target.value != 0 && !kv_group_equal(parties.target, parties.owner);
@@ -162,7 +169,7 @@ kv_group_set wire_command_destinations(const struct wire_command *command, uint3
         if (parties.target.value != 0) {
             set.bits |= kv_group_set_of(parties.target).bits;
         }
-        if (parties.places) {
+        if (parties.places || locks_homes(command)) {
             set.bits |= kv_group_set_of(KV_GROUP_ORACLE).bits | kv_group_set_of(parties.home).bits;
         }
     }
@@ -273,7 +280,7 @@ bool wire_command_fits(const struct wire_command *command, kv_group_set destinat
     }
     kv_group_set wanted = wire_command_destinations(command, partitions);
     if (wire_command_is_inside(command) && !wire_op_is_lock(command->op) &&
-        kv_group_set_has(wanted, KV_GROUP_ORACLE)) {
+        kv_group_set_has(wanted, KV_GROUP_ORACLE) && !(execution && command->holds_homes)) {
         return false; /* a key that is held keeps its place [locks.md, L6] */
     }
     if (execution && !expires) {

@@ -16,7 +16,7 @@
 /* What a group is to a key of a command: bits. */
 enum wire_duty {
     WIRE_DUTY_OWNER = 1,  /* judges whether it has the key, reads and writes it */
-    WIRE_DUTY_HOME = 2,   /* sets or drops the stub; judges existence for CREATE */
+    WIRE_DUTY_HOME = 2,   /* sets or drops the stub; judges existence for CREATE; holds a lock */
     WIRE_DUTY_TARGET = 4, /* takes the key in, or executes on its borrowed value */
     WIRE_DUTY_ORACLE = 8  /* notes where the key is; refuses while it is pinned */
 };
@@ -34,6 +34,13 @@ static inline unsigned wire_command_use(const struct wire_command *command, uint
 
 /* Whether it has its place inside of the lock of its token [locks.md, L4, L5]. */
 bool wire_command_is_inside(const struct wire_command *command);
+
+/* [L6] Whether it has a token, and must take none of the oracle's key queues. */
+static inline bool wire_command_keeps_places(const struct wire_command *command)
+{
+    return wire_command_has_token(command) &&
+           (!command->holds_homes || command->op == WIRE_OP_REVOKE);
+}
 
 /* Steps of an ACCESS command that is no TXN are made up: GET of each key of an MGET, and so on. */
 static inline uint32_t wire_command_steps(const struct wire_command *command,
@@ -88,7 +95,8 @@ static inline kv_group_id wire_command_owner(const struct wire_command *command,
  * hashing them. */
 static inline bool wire_command_key_stays(const struct wire_command *command, uint32_t i)
 {
-    return command->target.value == 0 && (wire_command_use(command, i) & WIRE_USE_REMOVE) == 0;
+    return command->target.value == 0 && !command->holds_homes &&
+           (wire_command_use(command, i) & WIRE_USE_REMOVE) == 0;
 }
 
 /* For wire_command_duties: every case. */

@@ -70,7 +70,7 @@
     X(HISTORY, history, 25, 0, 0, 0, QUESTION, NONE, NONE, READER, FIRST, NO, PLACED,              \
       READS | UNORDERED | WHOLE | LISTS | LIMIT,                                                   \
       "oracle: the last changes of placement, newest first; limit rows")                           \
-    X(LOCKS, locks, 26, 0, 0, 0, QUESTION, NONE, NONE, READER, FIRST, NO, ANY,                     \
+    X(LOCKS, locks, 26, 0, KV_COMMAND_KEYS_MAX, 0, QUESTION, NONE, READ, READER, FIRST, NO, ANY,   \
       READS | UNORDERED | LISTS | LIMIT,                                                           \
       "oracle: a row for each key that is locked, by its holders; limit rows")                     \
     X(SESSION_BEGIN, session_begin, 27, 0, 0, 0, SESSION, NONE, NONE, WRITER, FIRST, NO, NONE,     \

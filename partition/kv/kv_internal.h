@@ -258,6 +258,10 @@ void kv_note_left(struct kv_machine *machine, kv_slice key, kv_group_id to);
 void kv_drop_stub(struct kv_machine *machine, kv_slice key);
 kv_group_id kv_home_of(const struct kv_machine *machine, kv_slice key);
 
+/* [tags.md, TG3] Return the partition that has the whole range of the open command, or 0. Only an
+ * answer that names this partition is certain. */
+kv_group_id kv_home_of_range(const struct kv_machine *machine);
+
 /* [B1] Whether the command that is open relies on this partition as the home of key i, and it is not; then *ret is the hint. */
 bool kv_is_false_home(const struct kv_machine *machine, uint32_t i, struct wire_place *ret);
 

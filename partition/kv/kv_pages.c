@@ -184,11 +184,16 @@ void kv_pages_view(struct kv_machine *machine, struct wire_answer *ret)
         kv_views_close(&machine->views, command);
         return;
     }
+    const bool is_alone = (command->number & WIRE_VIEW_ALONE) != 0; /* [tags.md, TG4] */
+    ret->hint = is_alone ? kv_home_of_range(machine).value
+                         : kv_left_span(&machine->left, wire_command_range(command));
+    if (is_alone && ret->hint != machine->group.value) {
+        return;
+    }
     const uint64_t position = htobe64(machine->context.position);
     kv_arena_reset(&machine->arena);
     ret->more = maybe_outdate_view(machine);
     ret->number = (int64_t)kv_views_open(&machine->views, command, kv_moment_of(machine));
-    ret->hint = kv_left_span(&machine->left, wire_command_range(command));
     ret->rows[ret->row_count++] = (struct wire_row){
         .value = kv_arena_copy(&machine->arena, kv_slice_of(&position, sizeof position)),
         .present = true};

@@ -29,6 +29,7 @@ static void tell_passages(const struct kv_machine *machine, struct wire_answer *
 {
     kv_timestamp last[KV_GROUPS_MAX];
     struct wire_range range = wire_command_range(&machine->command);
+    ret->hint = kv_home_of_range(machine).value;
     if (ret->more) {
         const bool reverse = (machine->command.number & WIRE_SCAN_REVERSE) != 0;
         *(reverse ? &range.from : &range.to) = ret->rows[ret->row_count - 1].key;

@@ -34,3 +34,16 @@ void kv_tags_begin(struct kv_machine *machine)
     kv_lists_destroy(&machine->drive.lists); /* they are by the buckets of before */
     machine->drive.rests = false;
 }
+
+kv_group_id kv_home_of_range(const struct kv_machine *machine)
+{
+    const kv_slice tag = wire_tag_of_range(&machine->homes, wire_command_range(&machine->command));
+    if (tag.size == 0) {
+        return (kv_group_id){0};
+    }
+    const struct placement_split *split =
+        placement_split_of(&machine->moves.splits, &machine->homes, tag);
+    const bool is_divided =
+        split != NULL && kv_slice_equal(placement_divided_tag(&machine->homes, split->edge), tag);
+    return is_divided ? (kv_group_id){0} : kv_home_of(machine, tag);
+}

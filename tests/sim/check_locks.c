@@ -18,7 +18,7 @@ struct lock_event {
 
 static bool is_changing(const struct lock_event *event)
 {
-    return wire_op_is_access(event->command->op) && !wire_op_is_read_only(event->command->op);
+    return wire_op_runs_under_lock(event->command->op) && !wire_op_is_read_only(event->command->op);
 }
 
 static bool share_a_key(const struct wire_command *a, const struct wire_command *b)

@@ -77,6 +77,7 @@ struct sim_result {
 };
 
 struct sim {
+    uint64_t raised_us; /* when an engine first had the newest level; 0: none has */
     struct sim_options options;
     struct sim_parameters parameters;
     struct sim_report report;

@@ -133,6 +133,9 @@ static void carry_proposals(struct sim *sim, struct sim_node *node, struct sim_m
 static void raise_level(struct sim *sim, struct sim_node *node, struct sim_member *member)
 {
     const struct sim_parameters *p = &sim->parameters;
+    if (sim->raised_us == 0 && engine_level(member->engine).number == WIRE_VERSION) {
+        sim->raised_us = sim->now;
+    }
     if (p->raise_us == 0 || sim->now < p->raise_us || member->raises_at > sim->now ||
         !kv_group_equal(member->group, KV_GROUP_ORACLE) ||
         engine_level(member->engine).number == WIRE_VERSION) {

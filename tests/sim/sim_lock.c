@@ -56,12 +56,15 @@ static void draw_under(struct sim *sim, struct sim_lock *lock)
     const bool all = lock->count > 1 && happens(sim, 50);
     wire_command_begin(command, all ? (reads ? WIRE_OP_MGET : WIRE_OP_MPUT)
                                     : (reads ? WIRE_OP_GET : WIRE_OP_PUT));
+    if (!reads && !all && lock->deletes && happens(sim, 40)) {
+        command->op = WIRE_OP_DELETE;
+    }
     command->token = lock->token;
     const uint32_t first = all ? 0 : below(sim, lock->count);
     const uint32_t count = all ? lock->count : 1;
     for (uint32_t i = 0; i < count; i++) {
         command->keys[command->key_count++] = kv_slice_of_text(lock->keys[first + i]);
-        if (!reads) {
+        if (wire_op_sets(command->op)) {
             snprintf(sim->work.texts[i], sizeof(sim->work.texts[i]), "l%llu",
                      (unsigned long long)++sim->work.values);
             command->values[command->value_count++] = kv_slice_of_text(sim->work.texts[i]);
@@ -117,7 +120,9 @@ void sim_lock_granted(struct sim *sim, struct sim_client *client, uint32_t numbe
     *lock = (struct sim_lock){.token = operation->timestamp,
                               .asks = below(sim, ASKS_MAX),
                               .count = command->key_count,
-                              .shared = command->shared};
+                              .shared = command->shared,
+                              .deletes = sim->parameters.level_us == 0 && sim->raised_us != 0 &&
+                                         operation->asked_us > sim->raised_us};
     for (uint32_t i = 0; i < command->key_count; i++) {
         memcpy(lock->keys[i], command->keys[i].data, command->keys[i].size);
     }

@@ -62,8 +62,11 @@ void sim_serve_hello(struct sim *sim, struct sim_node *node, uint32_t client,
     message->group = (kv_group_id){0};
     message->from = node->id;
     message->to = KV_NODE_NONE;
+    /* Where the engines keep their first level, clients take the locks of earlier versions. */
+    const bool has_old_locks = sim->parameters.locks_percent > 0 && sim->parameters.raise_us == 0;
+    const uint16_t newest = has_old_locks ? WIRE_LEVEL_PLACED - 1 : WIRE_VERSION;
     *welcome = (struct wire_welcome){
-        .version = sim_level(sim, node) == WIRE_VERSION ? WIRE_VERSION : WIRE_LEVEL_TRUST,
+        .version = sim_level(sim, node) == WIRE_VERSION ? newest : WIRE_LEVEL_TRUST,
         .cluster_name = kv_slice_of_text("sim"),
         .map_version = 1,
         .partitions = (uint32_t)sim->parameters.partitions,

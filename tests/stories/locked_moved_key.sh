@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Deleting a moved key under its own lock is refused. It must not look as if the lock were lost.
+# Below feature level 29, deleting a moved key under its own lock is refused.
+# It must not look as if the lock were lost.
 # shellcheck source=tests/system/lib.sh
 . "$(dirname "$0")/../system/lib.sh"
 
@@ -19,7 +20,7 @@ delete_under_lock() {
     expect 0 kvctl delete "$1"
 }
 
-start
+KV_LEVEL_MAX=28 start
 await 60 status_is '.level >= 19'
 say "in a new cluster"
 delete_under_lock first

@@ -17,8 +17,9 @@ endif()
 kv_program(guest guest.c LIBS kv_client)
 add_dependencies(kv_quick guest)
 
-# The clients of bundles.sh and forks.sh.
+# The clients of bundles.sh, placed.sh and forks.sh.
 kv_program(bundles bundles.c LIBS kv_client)
+kv_program(placed placed.c LIBS kv_client)
 kv_program(forks forks.c LIBS kv_client)
 
 # Scripts that run real processes on the loopback network.
@@ -66,6 +67,8 @@ endforeach()
 kv_script(system scratch_cluster scratch_cluster.sh)
 kv_script(system missing_hints missing_hints.sh)
 kv_script(system bundles bundles.sh)
+kv_script(system refusal_cost refusal_cost.sh)
+kv_script(system placed placed.sh)
 kv_label(direct system.bundles system.missing_hints)
 
 # Some of the above once more: with libzmq in every process, and with mutual TLS.

@@ -190,6 +190,51 @@ static void a_moved_key_is_found(void)
     }
 }
 
+/* Each key is put, and at once written again in one of several ways. */
+static void overwrite_all_but(unsigned but)
+{
+    static const kv_op_code codes[] = {KV_OP_PUT, KV_OP_DELETE, KV_OP_APPEND, KV_OP_MPUT};
+    const kv_bytes value = text("!");
+    submit_all(KV_OP_PUT);
+    for (unsigned i = 0; i < COUNT; i++) {
+        const kv_bytes key = text(outcomes[i].key);
+        const kv_op one = {codes[i % 4], .key = key, .value = value};
+        const kv_op many = {KV_OP_MPUT, .keys = &key, .values = &value, .count = 1};
+        CHECK(i == but || kv_submit(client, i % 4 == 3 ? &many : &one, NULL, NULL) == KV_OK);
+    }
+    run_until(1);
+}
+
+static void check_overwritten(unsigned but)
+{
+    run_until(0);
+    submit_all(KV_OP_GET);
+    run_until(0);
+    for (unsigned i = 0; i < COUNT; i++) {
+        const size_t sizes[] = {1, 0, strlen(outcomes[i].key) + 1, 1};
+        CHECK(i == but || outcomes[i].size == sizes[i % 4]);
+    }
+}
+
+static void another_key_does_not_change_the_order_of_writes(void)
+{
+    kv_client *other = open_client(0);
+    kv_token token;
+    name_keys("a/order");
+    const kv_bytes key = text(outcomes[50].key);
+    CHECK(kv_lock(other, &key, 1, &(kv_lock_options){.ttl_ms = PATIENCE_MS}, &token) == KV_OK);
+    overwrite_all_but(50);
+    CHECK(kv_unlock(other, token) == KV_OK);
+    check_overwritten(50);
+
+    CHECK(kv_move(other, &key, 1, 3 - kv_client_partition_of(other, key), NULL) == KV_OK);
+    kv_client_close(&other);
+    kv_client_close(&client);
+    client = open_client(0);
+    overwrite_all_but(50);
+    check_overwritten(50);
+}
+
 static void large_values_arrive(void)
 {
     static const char value[LARGE_BYTES];
@@ -269,6 +314,7 @@ static void lone_gets_have_confirmers(void)
     X(a_watch_shows_each_write_in_order)                                                           \
     X(only_the_locked_key_waits)                                                                   \
     X(a_moved_key_is_found)                                                                        \
+    X(another_key_does_not_change_the_order_of_writes)                                             \
     X(large_values_arrive)                                                                         \
     X(each_caller_keeps_its_deadline)                                                              \
     X(the_limit_counts_operations)                                                                 \

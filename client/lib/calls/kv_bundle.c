@@ -4,7 +4,6 @@
 #include "client/lib/calls/kv_bundle.h"
 
 #include <sys/param.h>
-#include <xxhash.h>
 
 #include "client/lib/kv_internal.h"
 #include "partition/command/bundle.h"
@@ -40,7 +39,8 @@ struct kv_bundle {
     uint32_t count;
     kv_instant gathers_until;
     struct kv_buffer bytes;
-    uint32_t hashes[WIRE_BUNDLE_KEYS_MAX]; /* only puts have their keys hashed */
+    struct kv_pending pending; /* only puts have this and the claims */
+    struct kv_key_claim claims[WIRE_BUNDLE_KEYS_MAX];
     struct member members[WIRE_BUNDLE_KEYS_MAX];
 };
 
@@ -84,6 +84,14 @@ static void submit(kv_client *client, struct client_submit wanted)
     KV_ASSERT(status == STATUS_OK); /* a client that closes has no bundles left to submit */
 }
 
+/* [BU4] */
+static void let_followers_go(kv_client *client, struct kv_bundle *bundle)
+{
+    if (bundle->kind == KV_BUNDLE_PUTS) {
+        kv_order_end(client, &bundle->pending, bundle->claims, bundle->count);
+    }
+}
+
 static void submit_singly(kv_client *client, struct kv_bundle *bundle)
 {
     struct wire_command *command = client->bundles.command;
@@ -95,6 +103,7 @@ static void submit_singly(kv_client *client, struct kv_bundle *bundle)
         submit(client,
                (struct client_submit){.deadline = member->deadline, .context = member->call});
     }
+    let_followers_go(client, bundle);
     destroy(bundle);
 }
 
@@ -176,6 +185,7 @@ void kv_bundles_make_way(kv_client *client)
 void kv_bundles_leave_to_parent(kv_client *client)
 {
     struct kv_bundle *bundle;
+    kv_order_forget_all(client->bundles.order);
     LIST_FOREACH(bundle, &client->bundles.all, in_all)
     {
         bundle->members[0].deadline = (kv_instant){0};
@@ -210,17 +220,12 @@ static uint64_t slack_of(const struct client_event *event)
                (event->submit.deadline.us - event->now.us) / DEADLINE_SLACK_PARTS);
 }
 
-/* [BU2, BU4] */
-static bool has_room(const struct kv_bundle *bundle, const struct client_event *event,
-                     uint32_t hash)
+/* [BU2] */
+static bool has_room(const struct kv_bundle *bundle, const struct client_event *event)
 {
     const uint64_t deadline_us = event->submit.deadline.us;
     const uint64_t first_us = bundle->members[0].deadline.us;
-    bool repeats = false;
-    for (uint32_t i = 0; bundle->kind == KV_BUNDLE_PUTS && i < bundle->count; i++) {
-        repeats |= bundle->hashes[i] == hash;
-    }
-    return !repeats && deadline_us >= first_us && deadline_us - first_us <= slack_of(event);
+    return deadline_us >= first_us && deadline_us - first_us <= slack_of(event);
 }
 
 static struct kv_bundle *open_bundle(struct kv_bundles *bundles, enum kv_bundle_kind kind,
@@ -239,10 +244,13 @@ static struct kv_bundle *open_bundle(struct kv_bundles *bundles, enum kv_bundle_
     bundles->lines[kind].open[group.value] = bundle;
     bundles->lines[kind].groups.bits |= kv_group_set_of(group).bits;
     bundles->open_count++;
+    if (kind == KV_BUNDLE_PUTS) {
+        kv_order_begin(&bundles->order, &bundle->pending, group);
+    }
     return bundle;
 }
 
-static void join(struct kv_bundle *bundle, const struct client_submit *wanted, uint32_t hash)
+static void join(struct kv_bundle *bundle, const struct client_submit *wanted)
 {
     const kv_slice key = wanted->command->keys[0];
     const kv_slice value =
@@ -254,7 +262,6 @@ static void join(struct kv_bundle *bundle, const struct client_submit *wanted, u
                                   .value_size = (uint16_t)value.size};
     kv_buffer_append(&bundle->bytes, key.data, key.size);
     kv_buffer_append(&bundle->bytes, value.data, value.size);
-    bundle->hashes[bundle->count] = hash;
     bundle->members[bundle->count++] = member;
 }
 
@@ -277,9 +284,14 @@ bool kv_bundles_take(kv_client *client, const struct client_event *event)
     }
     const kv_slice key = event->submit.command->keys[0];
     const kv_group_id group = client_partition_of(client->core, key);
-    const uint32_t hash = kind == KV_BUNDLE_PUTS ? (uint32_t)XXH3_64bits(key.data, key.size) : 0;
+    const uint64_t hash = kind == KV_BUNDLE_PUTS ? kv_order_hash(key) : 0;
+    if (kind == KV_BUNDLE_PUTS && !kv_order_is_free(client->bundles.order, key, hash, group)) {
+        const enum status status = kv_order_submit(client, event);
+        KV_ASSERT(status == STATUS_OK); /* it is small, and there is room */
+        return true;
+    }
     struct kv_bundle *bundle = client->bundles.lines[kind].open[group.value];
-    if (bundle != NULL && !has_room(bundle, event, hash)) {
+    if (bundle != NULL && !has_room(bundle, event)) {
         launch_early(client, bundle);
         bundle = NULL;
     }
@@ -287,7 +299,11 @@ bool kv_bundles_take(kv_client *client, const struct client_event *event)
         bundle = open_bundle(&client->bundles, kind, group);
         bundle->gathers_until = kv_instant_add(event->now, MIN(GATHER_US, slack_of(event)));
     }
-    join(bundle, &event->submit, hash);
+    if (kind == KV_BUNDLE_PUTS) {
+        kv_order_claim(client->bundles.order, &bundle->pending, &bundle->claims[bundle->count],
+                       hash);
+    }
+    join(bundle, &event->submit);
     if (bundle->count == kinds[kind].count_max) {
         launch_early(client, bundle);
     }
@@ -322,6 +338,7 @@ void kv_bundle_complete(kv_client *client, const struct client_completion *compl
         submit_singly(client, bundle);
         return;
     }
+    let_followers_go(client, bundle);
     if (completion->result == CLIENT_ANSWERED) {
         tell_answers(client, bundle, completion);
     } else {
@@ -336,6 +353,7 @@ void kv_bundle_complete(kv_client *client, const struct client_completion *compl
 
 void kv_bundles_close(struct kv_bundles *bundles)
 {
+    kv_order_close(&bundles->order);
     struct kv_bundle *next = LIST_FIRST(&bundles->all);
     while (next != NULL) {
         struct kv_bundle *bundle = next;

@@ -10,7 +10,7 @@
 #include <sys/queue.h>
 
 #include "client/core/client.h"
-#include "client/lib/calls/kv_call.h"
+#include "client/lib/calls/kv_order.h"
 
 enum kv_bundle_kind { KV_BUNDLE_PUTS, KV_BUNDLE_GETS, KV_BUNDLE_STATS, KV_BUNDLE_KINDS };
 
@@ -25,10 +25,12 @@ struct kv_bundles {
         kv_instant rests_until;
     } lines[KV_BUNDLE_KINDS];
     uint32_t open_count;
+    struct kv_order *order;
     struct wire_command *command; /* scratch; the client's own may be in use */
 };
 
-/* Take the call if it may join a bundle. The event would submit client->command by itself. */
+/* Take the call if it may join a bundle, or is a put that must wait for one. The event would submit
+ * client->command by itself. */
 bool kv_bundles_take(kv_client *client, const struct client_event *event);
 
 /* [BU4] Call this before an operation that has not joined is submitted. */

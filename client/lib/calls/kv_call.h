@@ -18,6 +18,7 @@ struct kv_call {
     uint32_t *place_of;    /* the place of the caller's key i in the command; NULL: i */
     struct kv_call *next;  /* free list */
     struct kv_call *older; /* list of all, free or not */
+    struct kv_kept *kept;  /* NULL, unless it waits for a bundle (kv_order.h) */
     bool flying, writes, of_procedure, has_ranges;
     uint8_t summary;        /* enum kv_summary */
     uint16_t level;         /* that its command needs; 0: the cluster is known to have it */

@@ -292,17 +292,31 @@ const struct wire_user *node_guard_restricted(const struct node *node,
     return node_guard_sees_all(node, route) ? NULL : wire_users_at(&node->auth->users, route->user);
 }
 
-/* Leave the prefixes that share keys with one of the user's. */
+static bool shares_keys(const struct wire_user *user, kv_slice prefix)
+{
+    bool shares = wire_prefixes_reach(user->prefixes, user->prefix_count, prefix);
+    for (uint32_t own = 0; own < user->prefix_count; own++) {
+        shares = shares || wire_prefixes_reach(&prefix, 1, user->prefixes[own]);
+    }
+    return shares;
+}
+
+static void hide_placed(struct wire_placed_tags *placed, const struct wire_user *user)
+{
+    uint32_t shown = 0;
+    for (uint32_t i = 0; i < placed->count && user != NULL; i++) {
+        if (shares_keys(user, wire_placed_slice(&placed->of[i]))) {
+            placed->of[shown++] = placed->of[i];
+        }
+    }
+    placed->count = shown;
+}
+
 static void hide_kept(struct wire_kept_prefixes *kept, const struct wire_user *user)
 {
     uint32_t shown = 0;
     for (uint32_t i = 0; i < kept->count && user != NULL; i++) {
-        const kv_slice prefix = wire_kept_slice(&kept->of[i]);
-        bool shares = wire_prefixes_reach(user->prefixes, user->prefix_count, prefix);
-        for (uint32_t own = 0; own < user->prefix_count; own++) {
-            shares = shares || wire_prefixes_reach(&prefix, 1, user->prefixes[own]);
-        }
-        if (shares) {
+        if (shares_keys(user, wire_kept_slice(&kept->of[i]))) {
             kept->of[shown++] = kept->of[i];
         }
     }
@@ -323,6 +337,7 @@ kv_slice node_guard_map(const struct node *node, const struct net_route *route, 
     wire_wanted_limit(&map->wanted, route->version);
     if (!node_guard_sees_all(node, route)) {
         hide_kept(&map->wanted.kept, user);
+        hide_placed(&map->wanted.placed, user);
     }
     shown->mode_count = hides ? 0 : all->mode_count;
     for (uint32_t i = 0; hides && i < all->mode_count && user != NULL; i++) {

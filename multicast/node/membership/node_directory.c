@@ -39,6 +39,7 @@ static void encode(const struct wire_directory *directory, struct kv_buffer *ret
         told->wanted.preferences = directory->wanted.preferences; /* a restore has kept them */
         told->wanted.splits = directory->wanted.splits;
         told->wanted.kept = directory->wanted.kept;
+        told->wanted.placed = directory->wanted.placed;
     }
     wire_directory_encode(told, ret);
     kv_free(told);

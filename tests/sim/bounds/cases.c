@@ -96,6 +96,8 @@ static const struct plan {
     {&SPREAD, CIRCUMSTANCE_PLAIN, ONE, carries_values},
     {&BUCKET, CIRCUMSTANCE_PLAIN, ONE, carries_buckets},
     {&APART, CIRCUMSTANCE_PLAIN, ONE, is_move},
+    {&SPREAD, CIRCUMSTANCE_LOCKED, ONE, is_move},
+    {&APART, CIRCUMSTANCE_LOCKED, ONE, is_move},
     {&MODEST, CIRCUMSTANCE_PLAIN, ONE, is_move},
     {&MEDIUM, CIRCUMSTANCE_PLAIN, ONE, is_reading_step},
     {&MANY, CIRCUMSTANCE_PLAIN, WIDE, is_any},

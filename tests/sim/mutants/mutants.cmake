@@ -331,8 +331,8 @@ mutate(partition/command/footprint.c
 
 # delete_without_home, move_without_home
 mutate(partition/command/footprint.c
-  "    if (kv_group_equal(group, parties.home) && (parties.places || command->op == WIRE_OP_CREATE)) {"
-  "    if (kv_group_equal(group, parties.home) && (parties.places || command->op == WIRE_OP_CREATE) &&
+  "    if (kv_group_equal(group, parties.home) && (parties.places || command->op == WIRE_OP_CREATE || locks_homes(command))) {"
+  "    if (kv_group_equal(group, parties.home) && (parties.places || command->op == WIRE_OP_CREATE || locks_homes(command)) &&
         !(PLANTED(DELETE_WITHOUT_HOME) && command->op == WIRE_OP_DELETE) &&
         !(PLANTED(MOVE_WITHOUT_HOME) && command->op == WIRE_OP_MOVE &&
           !kv_group_equal(parties.home, parties.owner) && !kv_group_equal(parties.home, parties.target))) {")

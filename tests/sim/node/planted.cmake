@@ -446,3 +446,10 @@ mutate(client/core/client_attempt.c
 mutate(client/core/client_confirmers.c
   "*awaited = 0;"
   "@OLD@ if (PLANTED(ONE_CONFIRMER_AWAITED)) { confirming->awaited = (struct wire_confirmers){0}; }")
+mutate(client/lib/calls/kv_order.c
+  "marked.submit.is_kept_back = ahead.serial != 0;"
+  "marked.submit.is_kept_back = ahead.serial != 0 && !PLANTED(BUNDLE_OVERTAKEN);")
+mutate(partition/kv/kv_tags.c
+  "return is_divided ?"
+  "if (PLANTED(FORMER_HOME_READ_ALONE) && !is_divided) { return machine->group; }
+   return is_divided && !PLANTED(DIVIDED_TAG_READ_ALONE) ?")

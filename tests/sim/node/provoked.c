@@ -28,7 +28,7 @@
 
 static kv_bytes keys[PROVOKED_KEYS];
 
-static void expect_ok(const kv_client *client, kv_status status)
+void provoked_expect_ok(const kv_client *client, kv_status status)
 {
     if (status != KV_OK) {
         os_fail("client", "every group has a majority, but a command ends with %s: %s",
@@ -70,7 +70,7 @@ static int raise_keys(void *context)
     const uint32_t count = writer->first == PROVOKED_NEAR ? 2 : 1;
     kv_client *client = clients_open(TIMEOUT_MS);
     while (!writer->stops) {
-        expect_ok(client, kv_txn(client, NULL, 0, steps, count, NULL, 0, NULL));
+        provoked_expect_ok(client, kv_txn(client, NULL, 0, steps, count, NULL, 0, NULL));
         os.result->operations++;
         os_sleep(os_between(0, writer->pause_us_max));
     }
@@ -96,7 +96,7 @@ static void stop_writer(struct writer *writer)
 
 static void on_pair(void *client, kv_status status, kv_result *result)
 {
-    expect_ok(client, status);
+    provoked_expect_ok(client, status);
     const int64_t near = ordered_number(kv_result_value(result, 0));
     const int64_t far = ordered_number(kv_result_value(result, 1));
     if (near != far) {
@@ -118,12 +118,12 @@ static void read_dated_keys(kv_client *client)
     const kv_op reads[] = {{KV_OP_MGET, .keys = keys, .count = 2, .number = KV_MGET_CHECKS_ENDS},
                            {KV_OP_TXN, .steps = steps, .step_count = 3}};
     struct writer writer;
-    expect_ok(client, kv_txn(client, NULL, 0, dates, 2, NULL, 0, NULL));
+    provoked_expect_ok(client, kv_txn(client, NULL, 0, dates, 2, NULL, 0, NULL));
     start_writer(&writer, PROVOKED_NEAR, 150 * OS_MS);
     network.spike_us[os.self->machine->number] = 100 * OS_MS;
     for (uint32_t i = 0; i < DATED_READS; i++) {
-        expect_ok(client,
-                  kv_submit_read(client, &reads[i % 2], /* shared */ false, on_pair, client));
+        provoked_expect_ok(
+            client, kv_submit_read(client, &reads[i % 2], /* shared */ false, on_pair, client));
         await_all(client);
     }
     network.spike_us[os.self->machine->number] = 0;
@@ -150,7 +150,7 @@ static void watch_passing_commands(void)
 static void on_put(void *client, kv_status status, kv_result *result)
 {
     (void)result;
-    expect_ok(client, status);
+    provoked_expect_ok(client, status);
 }
 
 static void set_syncs(uint64_t near_us, uint64_t far_us)
@@ -170,17 +170,17 @@ static void put_bundle(kv_bytes value)
                           {KV_OP_PUT, .key = keys[PROVOKED_LONE], .value = value}};
     /* A new client has short timeouts. It first learns the keys' places, and gets a session. */
     kv_client *client = clients_open(TIMEOUT_MS);
-    expect_ok(client, kv_get(client, keys[PROVOKED_LONE], NULL));
-    expect_ok(client, kv_put(client, keys[PROVOKED_FAR], value));
-    expect_ok(client, kv_put(client, keys[PROVOKED_NEAR], value));
+    provoked_expect_ok(client, kv_get(client, keys[PROVOKED_LONE], NULL));
+    provoked_expect_ok(client, kv_put(client, keys[PROVOKED_FAR], value));
+    provoked_expect_ok(client, kv_put(client, keys[PROVOKED_NEAR], value));
     const uint64_t refusals = client_counters(client->core).busy;
-    expect_ok(client, kv_submit(client, &spanning, on_put, client));
+    provoked_expect_ok(client, kv_submit(client, &spanning, on_put, client));
     clients_let_run(client, FAR_US / 2);
     set_syncs(2 * FAR_US, SLOW_SYNC_US);
     clients_let_run(client, os_between(FAR_US, 2 * FAR_US));
     set_syncs(SLOW_SYNC_US, SLOW_SYNC_US);
-    expect_ok(client, kv_submit(client, &puts[0], on_put, client));
-    expect_ok(client, kv_submit(client, &puts[1], on_put, client));
+    provoked_expect_ok(client, kv_submit(client, &puts[0], on_put, client));
+    provoked_expect_ok(client, kv_submit(client, &puts[1], on_put, client));
     /* Without these reads, the client would take the leader for silent, and avoid it. */
     for (const uint64_t until = os.now + SLOW_SYNC_US; os.now < until;) {
         clients_let_run(client, FAR_US);
@@ -198,14 +198,15 @@ static void resend_bundles(kv_client *client)
 {
     kv_watch *watch = NULL;
     kv_change change;
-    expect_ok(client, kv_watch_open(client, keys[PROVOKED_LONE], NULL, 0, TIMEOUT_MS, &watch));
+    provoked_expect_ok(client,
+                       kv_watch_open(client, keys[PROVOKED_LONE], NULL, 0, TIMEOUT_MS, &watch));
     set_distance(outage_machines_of((kv_group_id){2}), FAR_US);
     for (uint32_t i = 0; i < BUNDLES; i++) {
         const struct world_text value = world_format("%u", i);
         put_bundle(kv_bytes_of(value.of, strlen(value.of)));
         clients_let_run(client, 2 * SLOW_SYNC_US);
     }
-    expect_ok(client, kv_incr(client, keys[PROVOKED_LONE], 1, NULL));
+    provoked_expect_ok(client, kv_incr(client, keys[PROVOKED_LONE], 1, NULL));
     for (uint32_t i = 0; i <= BUNDLES; i++) {
         if (!kv_watch_next(watch, TIMEOUT_MS, &change) || ordered_number(change.value) != i) {
             os_fail("bundles", "each put was made once, but change %u is not that of put %u", i, i);
@@ -219,7 +220,7 @@ static void resend_bundles(kv_client *client)
 static void expect_value(kv_client *client, int64_t written)
 {
     kv_result *result = NULL;
-    expect_ok(client, kv_get(client, keys[PROVOKED_LONE], &result));
+    provoked_expect_ok(client, kv_get(client, keys[PROVOKED_LONE], &result));
     const int64_t found = ordered_number(kv_result_value(result, 0));
     if (found != written) {
         os_fail("confirmers", "a read gives %" PRId64 " after %" PRId64 " was acknowledged", found,
@@ -233,7 +234,7 @@ static void expect_value(kv_client *client, int64_t written)
 static void read_beside_replaced_leader(kv_client *writer)
 {
     int64_t written = 0;
-    expect_ok(writer, kv_incr(writer, keys[PROVOKED_LONE], 1, &written));
+    provoked_expect_ok(writer, kv_incr(writer, keys[PROVOKED_LONE], 1, &written));
     operator_insist("leader transfer 1 --to 1");
     struct host *pair[] = {&world.hosts[0], &world.hosts[os_between(1, VOTERS - 1)]};
     const uint64_t minority = host_bit(pair[0]) | host_bit(pair[1]);
@@ -249,7 +250,7 @@ static void read_beside_replaced_leader(kv_client *writer)
     for (uint32_t i = 0; i < 2; i++) {
         network_cut(own, pair[i]->machine->number, /* cut */ false);
     }
-    expect_ok(writer, kv_incr(writer, keys[PROVOKED_LONE], 1, &written));
+    provoked_expect_ok(writer, kv_incr(writer, keys[PROVOKED_LONE], 1, &written));
     for (uint32_t i = 0; i < 2; i++) {
         struct os_machine *machine = pair[i]->machine;
         machine->monotonic_base_us -= (os.now - began) * machine->rate_permille / 1000;
@@ -283,8 +284,8 @@ static void create_keys(kv_client *client)
                                         PROVOKED_PREFIX "2"};
     for (enum provoked_key key = 0; key < PROVOKED_KEYS; key++) {
         keys[key] = kv_bytes_of(names[key], strlen(names[key]));
-        expect_ok(client,
-                  kv_create(client, keys[key], kv_bytes_of("0", 1), key == PROVOKED_FAR ? 2 : 1));
+        provoked_expect_ok(
+            client, kv_create(client, keys[key], kv_bytes_of("0", 1), key == PROVOKED_FAR ? 2 : 1));
     }
 }
 
@@ -301,6 +302,8 @@ void provoked_run(void)
     watch_passing_commands();
     os_say("sends bundles again");
     resend_bundles(client);
+    set_distance(0, 0);
+    provoked_check_placement();
     os_say("reads beside a replaced leader");
     read_beside_replaced_leader(client);
     kv_client_close(&client);

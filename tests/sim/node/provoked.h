@@ -19,4 +19,9 @@ void provoked_run(void);
 /* Follow the keys, which must grow in steps of one, through a gateway's shared feed. */
 void provoked_check_feed(void);
 
+/* Check that bundles, locks and ranges give the same results wherever their keys are. */
+void provoked_check_placement(void);
+
+void provoked_expect_ok(const kv_client *client, kv_status status);
+
 #endif

@@ -60,7 +60,7 @@ OS_WRAP(kv_machine_new, struct machine, (kv_group_id group, uint32_t partitions)
         (group, partitions))
 {
     const struct machine machine = __real_kv_machine_new(group, partitions);
-    if (world.splits || world.with_splits) {
+    if (world.splits || world.with_splits || world.provoked) {
         kv_machine_set_part_keys(&machine, (uint32_t)os_between(1, world.splits ? 2 : 4));
     }
     return machine;

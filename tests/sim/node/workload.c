@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/lib/kv_inspect.h"
 #include "multicast/base/assert.h"
 #include "partition/command/call.h"
 #include "partition/command/trim.h"
@@ -510,6 +511,18 @@ static void try_lock_and_lease(kv_client *client, kv_op write, const char *when)
     (void)must_succeed(client, (kv_op){.code = KV_OP_UNLOCK, .token = write.session}, when);
 }
 
+static void try_delete_under_lock(kv_client *client, kv_op write, const char *when)
+{
+    const kv_op lock = {KV_OP_LOCK, .keys = write.keys, .count = write.count, .ttl_ms = COMMAND_MS};
+    write.token = must_succeed(client, lock, when);
+    for (uint32_t i = 0; i < write.count; i++) {
+        (void)must_succeed(client,
+                           (kv_op){KV_OP_DELETE, .key = write.keys[i], .token = write.token}, when);
+    }
+    (void)must_succeed(client, write, when);
+    (void)must_succeed(client, (kv_op){.code = KV_OP_UNLOCK, .token = write.token}, when);
+}
+
 /* The scan makes its commit a TXN with ranges. */
 static kv_status scan_and_write(kv_tx *tx, void *context)
 {
@@ -568,6 +581,10 @@ void workload_try_every_command(kv_bytes low, kv_bytes high, const char *when)
     try_views(write, when);
     for (size_t i = 0; i < sizeof ops / sizeof ops[0]; i++) {
         (void)must_succeed(client, ops[i], when);
+        if (ops[i].code == KV_OP_MOVE && kv_client_level(client) >= WIRE_LEVEL_PLACED) {
+            try_delete_under_lock(client, write, when);
+            (void)must_succeed(client, ops[i], when);
+        }
     }
     (void)must_succeed(client, write, when);
     if (workload.calls) {

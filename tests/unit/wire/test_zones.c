@@ -164,8 +164,44 @@ static void the_largest_map_fits_its_limit(void **state)
     for (uint32_t i = 0; i < WIRE_KEPT_PREFIXES_MAX; i++) {
         wanted->kept.of[i].size = WIRE_KEPT_PREFIX_BYTES_MAX;
     }
+    wanted->placed = (struct wire_placed_tags){.present = true, .count = WIRE_PLACED_TAGS_MAX};
+    for (uint32_t i = 0; i < WIRE_PLACED_TAGS_MAX; i++) {
+        wanted->placed.of[i] = (struct wire_placed_tag){
+            .bucket = KV_BUCKETS - 1, .partition = 1, .size = WIRE_TAG_BYTES_MAX};
+    }
     map.homes.of[0] = wanted->homes.of[0] = 2;
     assert_in_range(recode(), 1, WIRE_DIRECTORY_BYTES_MAX - 1024 /* for its file's frame */);
+}
+
+static void a_placed_tag_stays_until_its_partition_retires(void **state)
+{
+    (void)state;
+    struct wire_wanted *wanted = begin();
+    wanted->placed = (struct wire_placed_tags){true, 1, {{.partition = 2, .size = 3, "{a}"}}};
+    assert_true(wire_wanted_follow_tags(wanted));
+    (void)recode();
+    assert_memory_equal(&other.wanted.placed, &wanted->placed, sizeof wanted->placed);
+    assert_false(other.wanted.kept.present);
+
+    /* An earlier program adds a partition, and has to learn that its map was amended. */
+    wire_wanted_limit(&other.wanted, WIRE_LEVEL_PLACED - 1);
+    other.wanted.group_count++;
+    wire_wanted_even(&other.wanted);
+    assert_int_equal(other.wanted.homes.of[0], 3);
+    wire_wanted_inherit(&other.wanted, wanted);
+    assert_int_equal(other.wanted.homes.of[0], 2);
+    assert_int_equal(other.wanted.version, 1);
+
+    wire_directory_renew(&map);
+    wanted->group_count++;
+    wire_wanted_even(wanted);
+    assert_int_equal(wanted->homes.of[0], 2);
+    assert_int_equal(wire_homes_count(&wanted->homes, (kv_group_id){2}), KV_BUCKETS / 3);
+
+    wanted->retired = kv_group_set_of((kv_group_id){2});
+    wire_wanted_even(wanted);
+    assert_int_equal(wanted->placed.count, 0);
+    assert_int_equal(wire_homes_count(&wanted->homes, (kv_group_id){2}), 0);
 }
 
 static void a_welcome_tells_the_longest_round_trip_only_to_clients_that_read_it(void **state)
@@ -198,6 +234,7 @@ int main(void)
         cmocka_unit_test(a_shared_zone_weighs_more_than_any_shared_machines),
         cmocka_unit_test(what_an_earlier_program_cannot_read_survives_its_change),
         cmocka_unit_test(the_largest_map_fits_its_limit),
+        cmocka_unit_test(a_placed_tag_stays_until_its_partition_retires),
         cmocka_unit_test(a_welcome_tells_the_longest_round_trip_only_to_clients_that_read_it),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

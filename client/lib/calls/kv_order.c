@@ -1,0 +1,268 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* kv_order: see the header.
+ *
+ * 1. A write that is kept back claims its own keys, with all that it waits for. So a later write of
+ *    one of them waits at least as long, and the newest claim of a key speaks for all of its claims.
+ * 2. Writes are let go in the order of their submission, and join no bundle then. So none waits for
+ *    a bundle that was begun after it. */
+#include "client/lib/calls/kv_order.h"
+
+#include <sys/param.h>
+#include <xxhash.h>
+
+#include "client/lib/kv_internal.h"
+
+#define CHAINS 1024
+
+struct kv_kept {
+    TAILQ_ENTRY(kv_kept) link;
+    struct kv_call *call;
+    struct kv_ahead ahead;
+    kv_group_set groups; /* that it writes to */
+    /* A wide command does not name its keys. It may write any that `range` has in `groups`. */
+    bool is_wide;
+    struct wire_range range; /* its bytes follow the claims */
+    uint32_t count;
+    struct kv_key_claim claims[];
+};
+
+struct kv_order {
+    uint64_t serial;
+    uint32_t wide_count;
+    TAILQ_HEAD(, kv_pending) pending;         /* oldest first */
+    TAILQ_HEAD(, kv_kept) kept;               /* oldest first; at most outstanding_max */
+    LIST_HEAD(, kv_key_claim) chains[CHAINS]; /* newest first */
+};
+
+uint64_t kv_order_hash(kv_slice key)
+{
+    return XXH3_64bits(key.data, key.size);
+}
+
+static void widen(struct kv_ahead *ahead, struct kv_ahead other)
+{
+    ahead->groups.bits |= other.groups.bits;
+    ahead->serial = MAX(ahead->serial, other.serial);
+}
+
+static struct kv_ahead ahead_of_key(const struct kv_order *order, kv_slice key, uint64_t hash,
+                                    kv_group_id group)
+{
+    const struct kv_key_claim *claim = LIST_FIRST(&order->chains[hash % CHAINS]);
+    while (claim != NULL && claim->hash != hash) {
+        claim = LIST_NEXT(claim, link);
+    }
+    struct kv_ahead ahead = claim != NULL ? *claim->ahead : (struct kv_ahead){0};
+    for (const struct kv_kept *kept = TAILQ_FIRST(&order->kept);
+         order->wide_count > 0 && kept != NULL; kept = TAILQ_NEXT(kept, link)) {
+        if (kept->is_wide && kv_group_set_has(kept->groups, group) &&
+            wire_range_has(kept->range, key)) {
+            widen(&ahead, kept->ahead);
+        }
+    }
+    return ahead;
+}
+
+static struct kv_ahead ahead_of_groups(const struct kv_order *order, kv_group_set groups)
+{
+    struct kv_ahead ahead = {0};
+    const struct kv_pending *pending;
+    const struct kv_kept *kept;
+    TAILQ_FOREACH(pending, &order->pending, link)
+    {
+        if ((pending->self.groups.bits & groups.bits) != 0) {
+            widen(&ahead, pending->self);
+        }
+    }
+    TAILQ_FOREACH(kept, &order->kept, link)
+    {
+        if ((kept->groups.bits & groups.bits) != 0) {
+            widen(&ahead, kept->ahead);
+        }
+    }
+    return ahead;
+}
+
+bool kv_order_is_free(const struct kv_order *order, kv_slice key, uint64_t hash, kv_group_id group)
+{
+    return order == NULL || ahead_of_key(order, key, hash, group).serial == 0;
+}
+
+static void add_claim(struct kv_order *order, struct kv_key_claim *claim, uint64_t hash,
+                      const struct kv_ahead *ahead)
+{
+    claim->hash = hash;
+    claim->ahead = ahead;
+    LIST_INSERT_HEAD(&order->chains[hash % CHAINS], claim, link);
+}
+
+static void remove_claims(struct kv_key_claim *claims, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        LIST_REMOVE(&claims[i], link);
+    }
+}
+
+/* ---- Bundles ---- */
+
+void kv_order_begin(struct kv_order **order, struct kv_pending *pending, kv_group_id group)
+{
+    if (*order == NULL) {
+        *order = kv_alloc_zero(1, sizeof **order);
+        TAILQ_INIT(&(*order)->pending);
+        TAILQ_INIT(&(*order)->kept);
+    }
+    (*order)->serial++;
+    pending->self = (struct kv_ahead){kv_group_set_of(group), (*order)->serial};
+    TAILQ_INSERT_TAIL(&(*order)->pending, pending, link);
+}
+
+void kv_order_claim(struct kv_order *order, const struct kv_pending *pending,
+                    struct kv_key_claim *claim, uint64_t hash)
+{
+    add_claim(order, claim, hash, &pending->self);
+}
+
+static bool has_pending(const struct kv_order *order, struct kv_ahead ahead)
+{
+    for (const struct kv_pending *pending = TAILQ_FIRST(&order->pending);
+         pending != NULL && pending->self.serial <= ahead.serial;
+         pending = TAILQ_NEXT(pending, link)) {
+        if ((pending->self.groups.bits & ahead.groups.bits) != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void kv_order_end(kv_client *client, struct kv_pending *pending, struct kv_key_claim *claims,
+                  uint32_t count)
+{
+    struct kv_order *order = client->bundles.order;
+    remove_claims(claims, count);
+    TAILQ_REMOVE(&order->pending, pending, link);
+    struct kv_kept *next = TAILQ_FIRST(&order->kept);
+    while (next != NULL) {
+        struct kv_kept *kept = next;
+        next = TAILQ_NEXT(kept, link);
+        if (!has_pending(order, kept->ahead)) {
+            const struct client_event event = {
+                .kind = CLIENT_EVENT_LET_GO, .now = kv_now(), .submit.context = kept->call};
+            kv_order_forget(order, kept->call);
+            const enum status status = client_step(client->core, &event, &client->effects);
+            KV_ASSERT(status == STATUS_OK);
+        }
+    }
+    KV_ASSERT(!TAILQ_EMPTY(&order->pending) || TAILQ_EMPTY(&order->kept)); /* BU4 */
+}
+
+/* ---- Writes that are kept back ---- */
+
+static bool is_wide(const struct wire_command *command)
+{
+    return command->ranges.count > 0 || command->op == WIRE_OP_CALL;
+}
+
+/* Return the smallest range that has all of these. Without any, it has every key. */
+static struct wire_range hull_of(const struct wire_ranges *ranges)
+{
+    struct wire_range hull = ranges->count > 0 ? ranges->of[0].range : (struct wire_range){0};
+    for (uint32_t i = 1; i < ranges->count; i++) {
+        const struct wire_range range = ranges->of[i].range;
+        if (kv_slice_compare(range.from, hull.from) < 0) {
+            hull.from = range.from;
+        }
+        if (range.to.size == 0 || (hull.to.size > 0 && kv_slice_compare(range.to, hull.to) > 0)) {
+            hull.to = range.to;
+        }
+    }
+    return hull;
+}
+
+static kv_slice copy_to(uint8_t *room, kv_slice bytes)
+{
+    if (bytes.size > 0) {
+        memcpy(room, bytes.data, bytes.size);
+    }
+    return kv_slice_of(room, bytes.size);
+}
+
+static void keep(struct kv_order *order, const struct client_submit *submit, struct kv_ahead ahead,
+                 kv_group_set groups)
+{
+    const struct wire_command *command = submit->command;
+    const struct wire_range hull = hull_of(&command->ranges);
+    struct kv_kept *kept = kv_alloc(sizeof *kept + command->key_count * sizeof *kept->claims +
+                                    hull.from.size + hull.to.size);
+    uint8_t *room = (uint8_t *)&kept->claims[command->key_count];
+    *kept = (struct kv_kept){
+        .call = submit->context,
+        .ahead = ahead,
+        .groups = groups,
+        .is_wide = is_wide(command),
+        .range = {copy_to(room, hull.from), copy_to(room + hull.from.size, hull.to)},
+        .count = command->key_count};
+    for (uint32_t i = 0; i < kept->count; i++) {
+        add_claim(order, &kept->claims[i], kv_order_hash(command->keys[i]), &kept->ahead);
+    }
+    TAILQ_INSERT_TAIL(&order->kept, kept, link);
+    order->wide_count += kept->is_wide;
+    kept->call->kept = kept;
+}
+
+/* A bundled put of a locked key waits for the lock, so its holder must not wait for that put. */
+static bool may_wait(const struct kv_order *order, const struct wire_command *command)
+{
+    return order != NULL && !TAILQ_EMPTY(&order->pending) && !wire_op_is_read_only(command->op) &&
+           !wire_command_has_token(command);
+}
+
+enum status kv_order_submit(kv_client *client, const struct client_event *event)
+{
+    struct kv_order *order = client->bundles.order;
+    const struct wire_command *command = event->submit.command;
+    if (!may_wait(order, command)) {
+        return client_step(client->core, event, &client->effects);
+    }
+    struct kv_ahead ahead = {0};
+    kv_group_set groups = {command->ranges.count > 0 ? UINT64_MAX : 0};
+    for (uint32_t i = 0; i < command->key_count; i++) {
+        const kv_slice key = command->keys[i];
+        const kv_group_id group = client_partition_of(client->core, key);
+        groups.bits |= kv_group_set_of(group).bits;
+        widen(&ahead, ahead_of_key(order, key, kv_order_hash(key), group));
+    }
+    if (is_wide(command)) {
+        widen(&ahead, ahead_of_groups(order, groups));
+    }
+    struct client_event marked = *event;
+    marked.submit.is_kept_back = ahead.serial != 0;
+    if (marked.submit.is_kept_back) {
+        keep(order, &event->submit, ahead, groups);
+    }
+    return client_step(client->core, &marked, &client->effects);
+}
+
+void kv_order_forget(struct kv_order *order, struct kv_call *call)
+{
+    struct kv_kept *kept = call->kept;
+    call->kept = NULL;
+    remove_claims(kept->claims, kept->count);
+    TAILQ_REMOVE(&order->kept, kept, link);
+    order->wide_count -= kept->is_wide;
+    kv_free(kept);
+}
+
+void kv_order_forget_all(struct kv_order *order)
+{
+    while (order != NULL && !TAILQ_EMPTY(&order->kept)) {
+        kv_order_forget(order, TAILQ_FIRST(&order->kept)->call);
+    }
+}
+
+void kv_order_close(struct kv_order **order)
+{
+    kv_order_forget_all(*order);
+    kv_free(*order);
+    *order = NULL;
+}

@@ -1,0 +1,62 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* kv_order: keeps a write from overtaking a bundled put of the same key. A bundle that is refused
+ * for one key sends all of its members again, so later writes of their keys wait for its answer.
+ * [docs/internals/protocol/bundles.md, BU4]
+ *
+ * Everything here runs on the client's thread. What allocates or steps the core runs inside of
+ * kv_try, and leaves it to the caller to carry out the effects. */
+#ifndef CLIENT_LIB_CALLS_KV_ORDER_H
+#define CLIENT_LIB_CALLS_KV_ORDER_H
+
+#include <sys/queue.h>
+
+#include "client/core/client.h"
+#include "client/lib/calls/kv_call.h"
+
+/* This stands for the bundles of these partitions up to this serial number. Zero is none. */
+struct kv_ahead {
+    kv_group_set groups;
+    uint64_t serial;
+};
+
+/* A write of the key with this hash must wait for `ahead`. */
+struct kv_key_claim {
+    LIST_ENTRY(kv_key_claim) link;
+    uint64_t hash;
+    const struct kv_ahead *ahead;
+};
+
+/* An unanswered bundle of puts. */
+struct kv_pending {
+    TAILQ_ENTRY(kv_pending) link;
+    struct kv_ahead self;
+};
+
+/* NULL is a client that has not bundled a put yet. */
+struct kv_order;
+
+uint64_t kv_order_hash(kv_slice key);
+
+/* Return whether a put of this key, which belongs to this partition, has nothing to wait for. */
+bool kv_order_is_free(const struct kv_order *order, kv_slice key, uint64_t hash, kv_group_id group);
+
+/* The caller owns `pending` and the claims, which must stay in place until kv_order_end. */
+void kv_order_begin(struct kv_order **order, struct kv_pending *pending, kv_group_id group);
+void kv_order_claim(struct kv_order *order, const struct kv_pending *pending,
+                    struct kv_key_claim *claim, uint64_t hash);
+
+/* The bundle has ended, or its members have been submitted singly. Send what has waited for it. */
+void kv_order_end(kv_client *client, struct kv_pending *pending, struct kv_key_claim *claims,
+                  uint32_t count);
+
+/* Submit an operation that joins no bundle. The core keeps it back if it has to wait. */
+enum status kv_order_submit(kv_client *client, const struct client_event *event);
+
+/* Forget a call that is kept back, or all of them. The core then never sends them. */
+void kv_order_forget(struct kv_order *order, struct kv_call *call);
+void kv_order_forget_all(struct kv_order *order);
+
+/* Call this before the calls and bundles are freed. */
+void kv_order_close(struct kv_order **order);
+
+#endif
