@@ -24,4 +24,11 @@ static inline bool wire_founding_is_marked(kv_epoch id)
     return wire_founding_id(id.value).value == id.value;
 }
 
+/* [watches.md, OW14] Return what nodes add to each position that they tell a client. It is below
+ * 2^40, so that indexes stay below 2^53. */
+static inline uint64_t wire_founding_offset(kv_epoch id)
+{
+    return wire_founding_is_marked(id) ? id.value >> WIRE_FOUNDING_MARK_BITS : 0;
+}
+
 #endif

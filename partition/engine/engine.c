@@ -82,6 +82,7 @@ static void engine_on_event(struct engine *engine, const struct engine_event *ev
         break;
     case ENGINE_EVENT_READ:
         engine->loaded = event->position;
+        engine->read_epoch = event->epoch;
         engine_on_read(engine, event->token, event->body);
         break;
     case ENGINE_EVENT_WORKED:

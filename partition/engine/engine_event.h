@@ -49,6 +49,7 @@ struct engine_event {
     /* DELIVER: in the group's delivered sequence; 0: nobody will watch. READ: of the last
      * delivery. */
     uint64_t position;
+    kv_epoch epoch; /* READ: the node knows the cluster's id before a new partition does. */
     const struct wire_message *message;
     uint64_t token; /* WORKED: the job's number */
     kv_slice body;

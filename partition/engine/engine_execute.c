@@ -12,6 +12,7 @@
  * is never answered with values after a wait: its client is told to start again. */
 #include <string.h>
 
+#include "multicast/wire/founding.h"
 #include "partition/engine/engine_internal.h"
 #include "partition/engine/engine_slice.h"
 #include "partition/store/store_walk.h"
@@ -65,7 +66,7 @@ bool engine_open(struct engine *engine, kv_slice body, const struct machine_cont
         return opened;
     }
     if (engine->footprint.view.kind == MACHINE_VIEW_ROWS && engine->footprint.view.keeps) {
-        told.position = engine_scan_position(engine);
+        told.position = engine_scan_position(engine) + wire_founding_offset(engine->read_epoch);
         engine->sweep_at =
             kv_instant_min(engine->sweep_at, kv_instant_add(engine->now, MACHINE_SWEEP_US));
     } else if (engine->bringing_count == 0) {

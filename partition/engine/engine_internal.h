@@ -146,6 +146,7 @@ struct engine {
         begun; /* position of the first delivery since then; 0: none, or positions are not told */
 
     uint64_t loaded;     /* while begun is 0: the position of the state, as the last READ told */
+    kv_epoch read_epoch; /* The last READ told this cluster id. */
     kv_instant sweep_at; /* NEVER: the machine has no views */
     struct engine_run *by_id;        /* uthash: messages to several groups */
     struct engine_run_list expected; /* EXPECTED, oldest first */

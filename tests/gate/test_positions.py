@@ -85,6 +85,14 @@ class Positions(Web):
             for kvctl_path, position in itertools.product(self.programs, stored):
                 self.assertIn(self.resume(kvctl_path, position), right, (action, kvctl_path, position))
 
+    def test_a_cluster_that_is_made_again_gives_gaps(self) -> None:
+        self.start(2)
+        stored = self.store()
+        for partitions in (2, 1, 3):
+            kvctl("cluster", "destroy")
+            self.start(partitions)
+            self.assert_gaps(stored, self.programs if partitions == 2 else self.programs[:1])
+
     def test_a_restore_and_a_salvage_give_gaps(self) -> None:
         self.start(2)
         kvctl("backup", "-q", self.work + "/early.kvb")

@@ -14,6 +14,7 @@ struct node_port node_port_of(struct node *node, struct node_member *member)
         .member = member,
         .now = node->now,
         .position = member->position,
+        .epoch = node_epoch(node),
         .directory = node->map,
         .members = raft_config(order_raft(member->order)),
         .silent = order_silent_groups(member->order),

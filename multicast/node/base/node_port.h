@@ -42,6 +42,7 @@ struct node_port {
     kv_instant now;
     bool leads;
     uint64_t position;                      /* position of the application's last delivery */
+    kv_epoch epoch;                         /* the cluster's id, as the node knows it */
     const struct wire_directory *directory; /* the node's copy of the cluster map */
     const struct wire_config *members;      /* the replicas of the group */
     kv_group_set silent;                    /* node_port_submit refuses messages to these groups */

@@ -105,13 +105,14 @@ void node_level_on_hello(struct node *node, kv_node_id from, const struct wire_h
     }
 }
 
-/* Only a node that has begun empty is ready to bootstrap, and a restore keeps its backup's level. */
+/* Only a node that has begun empty is ready to bootstrap, and a restore keeps its backup's level.
+ * At its own levels, version 0.7 could join, and would not add the offset of a marked id. */
 static kv_epoch draw_id(struct node *node, uint16_t level, uint16_t wanted_level)
 {
     const uint64_t random = node_random(node);
     const bool is_new = node->membership->bootstrap.ready && level < WIRE_LEVEL_EPOCH;
-    return is_new && wanted_level >= WIRE_LEVEL_GROUPS ? wire_founding_id(random)
-                                                       : (kv_epoch){random};
+    return is_new && wanted_level > WIRE_LEVEL_GROUPS ? wire_founding_id(random)
+                                                      : (kv_epoch){random};
 }
 
 void node_level_maybe_raise(struct node *node)

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "multicast/node/serve/serve_internal.h"
+#include "multicast/wire/founding.h"
 
 /* A watch that has yielded is looked at again after this time. */
 #define YIELD_US 2000
@@ -40,25 +41,54 @@ static struct node_watch *place_for(struct node_watches *watches, const struct n
 }
 
 /* Whether a position lies behind all that the member's log could bring: it lags, or the position is of another cluster. */
-static bool is_beyond(const struct node_member *member, const struct node_watch *watch)
+static bool is_beyond(const struct node_member *member, const struct node_watch *watch,
+                      uint64_t from)
 {
     const struct raft *raft = order_raft(member->order);
     const uint64_t to_come = order_undelivered(member->order) + raft_last(raft).value -
                              order_delivered_index(member->order).value;
-    return watch->from >
-           (order_delivered(member->order) + to_come + 1) * wire_watch_places(watch->wants);
+    return from > (order_delivered(member->order) + to_come + 1) * wire_watch_places(watch->wants);
+}
+
+/* [OW14] Return the index from which a watch reads, without the offset. Position 1 stands for the
+ * beginning of any history, and another one below the offset is of another cluster. */
+static uint64_t own_index(const struct node_watch *watch, uint64_t offset)
+{
+    if (watch->from > offset) {
+        return watch->from - offset;
+    }
+    return watch->from <= wire_watch_places(watch->wants) ? watch->from : UINT64_MAX;
+}
+
+static void show_barriers(uint64_t offset, struct kv_buffer *barriers)
+{
+    if (offset == 0 || barriers->size == 0) {
+        return;
+    }
+    struct kv_buffer shown = {0};
+    struct wire_barrier barrier;
+    for (kv_slice rest = kv_buffer_slice(barriers); wire_barriers_take(&rest, &barrier);) {
+        barrier.index += barrier.index != 0 ? offset : 0;
+        wire_barriers_append(&shown, &barrier);
+    }
+    kv_buffer_close(barriers);
+    *barriers = shown;
 }
 
 /* A client from before level 9 cannot read WIRE_CHANGE_EXPIRED. Its request has no `passed`. */
-static void maybe_hide_expiry(const struct node_watch *watch, struct kv_buffer *changes)
+static void show_changes(const struct node_watch *watch, uint64_t offset, struct kv_buffer *changes)
 {
-    if (watch->passed.clock.value != UINT64_MAX || changes->size == 0) {
+    const bool hides_expiry = watch->passed.clock.value == UINT64_MAX;
+    if ((!hides_expiry && offset == 0) || changes->size == 0) {
         return;
     }
     struct kv_buffer shown = {0};
     struct wire_change change;
     for (kv_slice rest = kv_buffer_slice(changes); wire_changes_take(&rest, &change);) {
-        change.kind = change.kind == WIRE_CHANGE_EXPIRED ? WIRE_CHANGE_DELETED : change.kind;
+        if (hides_expiry && change.kind == WIRE_CHANGE_EXPIRED) {
+            change.kind = WIRE_CHANGE_DELETED;
+        }
+        change.index += offset;
         wire_changes_append(&shown, &change);
     }
     kv_buffer_close(changes);
@@ -83,14 +113,18 @@ static struct wire_watch_reply look(struct node *node, struct node_watch *watch,
         raft_leader(order_raft(member->order)).value == 0) {
         return reply; /* cut off, it does not know what it does not know */
     }
-    const bool beyond = is_beyond(member, watch);
-    if ((beyond || watch->from == 0) && !order_can_serve(member->order)) {
+    const uint64_t offset =
+        wire_founding_offset(node_epoch(node)) * wire_watch_places(watch->wants);
+    const uint64_t from = own_index(watch, offset);
+    const bool beyond = is_beyond(member, watch, from);
+    const bool may_lag = beyond && watch->from > offset;
+    if ((may_lag || watch->from == 0) && !order_can_serve(member->order)) {
         return reply; /* only a leader can tell which; and a follower's "now" may be in the past */
     }
     if (!member->application.serve_ops->changes(
             member->application.state, member->position,
             &(struct node_watching){.prefix = kv_buffer_slice(&watch->prefix),
-                                    .from = beyond ? 0 : watch->from,
+                                    .from = beyond ? 0 : from,
                                     .bytes = watch->bytes,
                                     .wants = watch->wants,
                                     .user = node_guard_restricted(node, &watch->route),
@@ -101,13 +135,14 @@ static struct wire_watch_reply look(struct node *node, struct node_watch *watch,
         return reply;
     }
     node_guard_changes(node, &watch->route, &node->serve->watches.changes);
-    maybe_hide_expiry(watch, &node->serve->watches.changes);
+    show_barriers(offset, &node->serve->watches.barriers);
+    show_changes(watch, offset, &node->serve->watches.changes);
     reply.state = found.gap || beyond                     ? WIRE_WATCH_GAP
                   : node->serve->watches.changes.size > 0 ? WIRE_WATCH_CHANGES
                                                           : WIRE_WATCH_NONE;
     *ret_more = found.more;
-    reply.first = found.first;
-    reply.next = found.next;
+    reply.first = found.first + offset;
+    reply.next = found.next + offset;
     reply.changes = kv_buffer_slice(&node->serve->watches.changes);
     reply.barriers = kv_buffer_slice(&node->serve->watches.barriers);
     return reply;

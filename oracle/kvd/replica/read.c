@@ -2,6 +2,7 @@
 /* read: reads, the pauses of snapshots, and the changes that watches ask for. */
 #include <sys/param.h>
 
+#include "multicast/wire/founding.h"
 #include "oracle/kvd/replica/application_internal.h"
 #include "oracle/kvd/replica/obstacle.h"
 #include "partition/command/bundle.h"
@@ -51,7 +52,8 @@ static void answer_position(struct application *application, const struct node_p
     const uint32_t highest_awaited = KV_GROUPS_MAX - 1 - (uint32_t)__builtin_clzll(awaited);
     const uint32_t highest_left =
         application->partition.ops == NULL ? 0 : kv_machine_left_span(&application->partition);
-    const kv_slice body = application_hinted_answer(application, WIRE_VERDICT_OK, port->position,
+    const uint64_t position = port->position + wire_founding_offset(port->epoch);
+    const kv_slice body = application_hinted_answer(application, WIRE_VERDICT_OK, position,
                                                     MAX(highest_awaited, highest_left));
     node_port_answer_read(
         port, &(struct node_read_answer){
@@ -79,7 +81,8 @@ uint64_t application_read(void *state, const struct node_port *port, uint64_t to
                                 &(struct engine_event){.kind = ENGINE_EVENT_READ,
                                                        .token = token,
                                                        .body = body,
-                                                       .position = port->position});
+                                                       .position = port->position,
+                                                       .epoch = port->epoch});
     }
     return application_work(application);
 }
