@@ -310,5 +310,6 @@ enum status store_lmdb_trim(struct store_lmdb *lmdb)
     if (code != 0) {
         return store_lmdb_status(code);
     }
-    return holes.error == EOPNOTSUPP ? STATUS_OK : file_status(holes.error);
+    return holes.error == EOPNOTSUPP || holes.error == ENOSYS ? STATUS_OK
+                                                              : file_status(holes.error);
 }

@@ -18,5 +18,5 @@ expect 0 kvctl lock job:{1..3000} --ttl 10m
 expect 0 kvctl lock job other/1 --ttl 10m
 await 30 asks_once lock job --no-wait
 await 30 asks_once lock free{1..40} job --no-wait
-await 30 asks_once delete --prefix other/ --yes
+await 30 asks_once delete --prefix other/
 done_
