@@ -204,6 +204,30 @@ static bool client_is_target_known(const struct client *client,
            (chosen || command->target.value <= client->partitions);
 }
 
+/* Return why this cluster cannot take the command, or NULL. */
+static const char *client_refusal_of(const struct client *client,
+                                     const struct client_operation *operation,
+                                     const struct wire_command *command)
+{
+    if (!client_is_target_known(client, operation, command)) {
+        return CLIENT_WHY_NO_PARTITION;
+    }
+    if (operation->sendings > 0) {
+        return NULL;
+    }
+    if (client->level.number < WIRE_LEVEL_SLOTS &&
+        wire_command_level(command) == WIRE_LEVEL_SLOTS) {
+        return CLIENT_WHY_SLOTS;
+    }
+    if (!client_limits_are_large(client->limits) && wire_command_is_large(command)) {
+        return CLIENT_WHY_LARGE;
+    }
+    if (command->ttl_ms > KV_KEY_TTL_MS_MAX && client->level.number < WIRE_LEVEL_RECORDS) {
+        return CLIENT_WHY_TTL;
+    }
+    return NULL;
+}
+
 void client_route(struct client *client, struct client_operation *operation,
                   const struct wire_command *command)
 {
@@ -217,18 +241,9 @@ void client_route(struct client *client, struct client_operation *operation,
         client_start(client, operation);
         return;
     }
-    if (!client_is_target_known(client, operation, command)) {
-        client_fail(client, operation, CLIENT_REFUSED, CLIENT_WHY_NO_PARTITION);
-        return;
-    }
-    if (!client_limits_are_large(client->limits) && wire_command_is_large(command) &&
-        operation->sendings == 0) {
-        client_fail(client, operation, CLIENT_REFUSED, CLIENT_WHY_LARGE);
-        return;
-    }
-    if (command->ttl_ms > KV_KEY_TTL_MS_MAX && client->level.number < WIRE_LEVEL_RECORDS &&
-        operation->sendings == 0) {
-        client_fail(client, operation, CLIENT_REFUSED, CLIENT_WHY_TTL);
+    const char *refusal = client_refusal_of(client, operation, command);
+    if (refusal != NULL) {
+        client_fail(client, operation, CLIENT_REFUSED, refusal);
         return;
     }
     if (operation->choice == CLIENT_TARGET_HOME) {

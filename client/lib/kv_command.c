@@ -198,13 +198,18 @@ static bool kv_is_guard(kv_step_code code)
 
 static bool kv_is_step(kv_step_code code)
 {
-    return (code >= KV_STEP_GET && code <= KV_STEP_REPLACE) || code == KV_STEP_RECORD;
+    return (code >= KV_STEP_GET && code <= KV_STEP_REPLACE) || code == KV_STEP_RECORD ||
+           code == KV_STEP_ADVANCE;
 }
 
+/* A client may not have heard the level yet. But if the steps so far need a later one, then the
+ * command is either executed with its RECORD or refused. */
 static bool kv_has_records(const kv_client *client)
 {
-    return client->sealed == NULL && client->discovery.welcomes > 0 &&
-           client_level(client->core).number >= WIRE_LEVEL_RECORDS;
+    const bool has_level =
+        client->discovery.welcomes > 0 && client_level(client->core).number >= WIRE_LEVEL_RECORDS;
+    return client->sealed == NULL &&
+           (has_level || wire_command_level(client->command) >= WIRE_LEVEL_SLOTS);
 }
 
 _Static_assert(

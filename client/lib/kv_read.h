@@ -13,8 +13,11 @@
 #include "client/lib/kv.h"
 #include "partition/command/op.h"
 
-/* The step RECORD of op.h. Below feature level 27 it is an APPEND. */
+/* The step RECORD of op.h. Below feature level 27 it is an APPEND, except after an ADVANCE. */
 #define KV_STEP_RECORD ((kv_step_code)WIRE_STEP_RECORD)
+
+/* The step ADVANCE of op.h. Below feature level 30 its TXN fails with KV_UNSUPPORTED. */
+#define KV_STEP_ADVANCE ((kv_step_code)WIRE_STEP_ADVANCE)
 
 /* kv_op has 32 bits for a ttl. The others go where no lease can be: beside this bit in the group of
  * a session without a clock. */

@@ -74,9 +74,11 @@ static kv_status write_guarded(struct request_caller *caller, const struct reque
         steps[2] = kv_step_number(KV_STEP_LAST, key->key, (int64_t)key->ttl_ms);
         op.step_count = 4;
     }
-    /* A receipt must know whether the key existed, so each case gets a branch. */
+    /* A receipt must know whether the key existed, so each case gets a branch. A put in a slot
+     * does without that, to send its value only once. */
     const kv_step exists = {.code = KV_GUARD_EXISTS, .key = key->key};
-    if (guard == NULL && caller->receipt != NULL) {
+    if (guard == NULL && caller->receipt != NULL &&
+        (caller->receipt->slot.number == 0 || key->deletes)) {
         op.guards = &exists;
         op.guard_count = 1;
         op.otherwise = steps;

@@ -6,9 +6,13 @@
  * A receipt is a JSON object. "request" is the request's hash. A claim has "until", the Unix ms
  * after which it is no longer in progress. Any other has the fields of its outcome. The transaction
  * itself records "rows" (op.h). A second write then replaces them with the whole "answer", which
- * gateways of 0.6 can read too. */
+ * gateways of 0.6 can read too.
+ *
+ * A slot's receipt begins with "once", its number in 16 hex digits, and gets no second write. */
 #include "client/request/request_receipt.h"
 
+#include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "client/format/line.h"
@@ -46,12 +50,28 @@ static bool is_final(kv_status status)
            status == KV_NOT_FOUND || status == KV_NOT_A_NUMBER || status == KV_OVERFLOW;
 }
 
+static bool has_slot(const struct request_receipt *receipt)
+{
+    return receipt->slot.number != 0;
+}
+
+static void append_front(uint64_t number, struct kv_buffer *ret)
+{
+    char text[sizeof "{'once':'0123456789abcdef'"];
+    (void)snprintf(text, sizeof text, "{\"once\":\"%016" PRIx64 "\"", number);
+    kv_buffer_append(ret, text, strlen(text));
+}
+
 /* Takes the fields. */
 static struct kv_buffer value_of(const struct request_receipt *receipt, json_t *fields)
 {
     struct kv_buffer value = {0};
     json_object_set_new(fields, "request", hex_json(receipt->request_hash, REQUEST_HASH_BYTES));
+    kv_buffer_append(&value, receipt->front.data, receipt->front.size);
     format_line_append(&value, fields);
+    if (has_slot(receipt)) {
+        value.data[receipt->front.size] = ','; /* The front has opened the object. */
+    }
     return value;
 }
 
@@ -179,18 +199,25 @@ static enum request_repeat look_up(struct request_caller *caller,
     *ret = (struct request_outcome){
         request_key_read(caller, &(struct request_key){.key = bytes_of(&receipt->key)}, &own, &row),
         .answer = NULL};
-    const enum request_repeat kind =
-        ret->status == KV_OK && own.version.size > 0
-            ? repeat(caller, receipt, kv_result_value(row, 0), &own, ret)
-            : REQUEST_FIRST;
+    const kv_bytes value = kv_result_value(row, 0);
+    const bool is_earlier =
+        kv_slice_compare(format_slice(value), kv_buffer_slice(&receipt->front)) < 0;
+    const enum request_repeat kind = ret->status == KV_OK && own.version.size > 0 && !is_earlier
+                                         ? repeat(caller, receipt, value, &own, ret)
+                                         : REQUEST_FIRST;
     kv_result_free(row);
     return kind;
 }
 
+/* In a slot, the receipt of an earlier number counts as absent. */
 static void fill_steps(const struct request_receipt *receipt, kv_step_code code,
                        const struct kv_buffer *value, kv_step ret[RECEIPT_STEPS])
 {
     ret[0] = kv_step_of(code, bytes_of(&receipt->key), bytes_of(value));
+    if (code == KV_STEP_PUT_IF_ABSENT && has_slot(receipt)) {
+        ret[0].code = KV_STEP_ADVANCE;
+        ret[0].expect = bytes_of(&receipt->front);
+    }
     ret[1] = kv_step_number(KV_STEP_LAST, bytes_of(&receipt->key), REQUEST_RECEIPT_MS);
 }
 
@@ -288,16 +315,18 @@ kv_status request_write(struct request_caller *caller, const kv_op *op,
     if (receipt == NULL) {
         return request_execute(caller, op, ret);
     }
-    KV_ASSERT(op->code == KV_OP_TXN && !receipt->written);
-    receipt->removes =
-        add_nothing(op->steps, op->step_count) && add_nothing(op->otherwise, op->otherwise_count);
+    KV_ASSERT(!receipt->written);
+    receipt->removes = op->code == KV_OP_TXN && add_nothing(op->steps, op->step_count) &&
+                       add_nothing(op->otherwise, op->otherwise_count);
     /* The other policies would bring the keys to the receipt's partition. */
-    if (op->token.clock != 0 || op->policy > KV_POLICY_EXCHANGE) {
+    if (op->code != KV_OP_TXN || op->token.clock != 0 || op->policy > KV_POLICY_EXCHANGE) {
         *ret = NULL;
         return KV_INVALID;
     }
     struct kv_buffer then = branch_value(receipt, &branches->then);
-    struct kv_buffer otherwise = branch_value(receipt, &branches->otherwise);
+    struct kv_buffer otherwise = op->otherwise_count > 0
+                                     ? branch_value(receipt, &branches->otherwise)
+                                     : (struct kv_buffer){0};
     kv_step *steps = with_receipt(receipt, op->steps, op->step_count, &then);
     kv_step *others = with_receipt(receipt, op->otherwise, op->otherwise_count, &otherwise);
     kv_step *marked = receipt->removes ? with_mark(receipt, op) : NULL;
@@ -344,7 +373,7 @@ static enum request_repeat conclude(struct request_caller *caller,
                                     const struct request_receipt *receipt,
                                     struct request_outcome *outcome)
 {
-    if (receipt->written && has_small_answer(outcome)) {
+    if (receipt->written && !has_slot(receipt) && has_small_answer(outcome)) {
         complete(caller, receipt, outcome);
     }
     if (receipt->written || !is_final(outcome->status)) {
@@ -397,6 +426,23 @@ static bool settle(struct request_caller *caller, const struct request_receipt *
            (receipt->defer != NULL && receipt->defer(receipt->defer_context, settlement));
 }
 
+/* A slot goes back to the number before, so that late copies of earlier requests stay refused.
+ * That shortens the receipt, and so a full disk takes it. */
+static bool withdraw(struct request_caller *caller, const struct request_receipt *receipt,
+                     struct request_settlement settlement)
+{
+    struct kv_buffer earlier = {0};
+    if (has_slot(receipt)) {
+        append_front(receipt->slot.number - 1, &earlier);
+        kv_buffer_append(&earlier, "}", 1);
+        settlement.outcome = bytes_of(&earlier);
+        settlement.removes = true;
+    }
+    const bool is_withdrawn = settle(caller, receipt, &settlement);
+    kv_buffer_close(&earlier);
+    return is_withdrawn;
+}
+
 /* A refusal invites a repeat, which would find the claim. */
 static void admit_claim(struct request_caller *caller, struct request_outcome *outcome)
 {
@@ -417,7 +463,7 @@ static enum request_repeat run_claimed(struct request_caller *caller,
                                     hex_json(receipt->nonce, sizeof receipt->nonce)));
     const kv_status stored = store(caller, receipt, KV_STEP_PUT_IF_ABSENT, &claim);
     enum request_repeat kind = REQUEST_FIRST;
-    if (stored == KV_OK || stored == KV_REFUSED) {
+    if (stored == KV_OK || (stored == KV_REFUSED && !has_slot(receipt))) {
         action(context, ret);
     } else {
         kind = yield(caller, receipt, stored, ret);
@@ -432,24 +478,51 @@ static enum request_repeat run_claimed(struct request_caller *caller,
         (void)settle(caller, receipt, &settlement);
         kv_buffer_close(&outcome);
     } else if ((stored == KV_OK || kv_status_in_doubt(stored)) &&
-               !settle(caller, receipt, &settlement)) {
+               !withdraw(caller, receipt, settlement)) {
         admit_claim(caller, ret);
     }
     kv_buffer_close(&claim);
     return kind;
 }
 
+/* Whether the receipt answers the request, or cannot be read. Only then is *ret replaced. */
+static bool is_decided(struct request_caller *caller, const struct request_receipt *receipt,
+                       enum request_repeat *ret_kind, struct request_outcome *ret)
+{
+    const struct request_reason reason = caller->reason;
+    struct request_outcome stored = {0};
+    *ret_kind = look_up(caller, receipt, &stored);
+    if (*ret_kind == REQUEST_FIRST && (stored.status == KV_OK || stored.status == KV_REFUSED)) {
+        caller->reason = reason;
+        return false;
+    }
+    json_decref(ret->answer);
+    *ret = stored;
+    return true;
+}
+
+/* A refusal, such as for a lock or a full disk, may hide that an earlier copy was executed. After
+ * a timeout or in overload, a read would only wait as well. */
+static bool may_hide_receipt(kv_status status)
+{
+    return !is_final(status) && !kv_status_in_doubt(status) && status != KV_UNAVAILABLE &&
+           status != KV_BUSY;
+}
+
 static enum request_repeat run(struct request_caller *caller, struct request_receipt *receipt,
                                request_action action, void *context, struct request_outcome *ret)
 {
-    const enum request_repeat kind = look_up(caller, receipt, ret);
-    if (kind != REQUEST_FIRST || (ret->status != KV_OK && ret->status != KV_REFUSED)) {
+    enum request_repeat kind;
+    if (!has_slot(receipt) && is_decided(caller, receipt, &kind, ret)) {
         return kind;
     }
-    *ret = (struct request_outcome){0};
     caller->receipt = receipt;
     action(context, ret);
     caller->receipt = NULL;
+    if (has_slot(receipt) && may_hide_receipt(ret->status) &&
+        is_decided(caller, receipt, &kind, ret)) {
+        return kind;
+    }
     if (ret->status != KV_INVALID && ret->status != KV_TOO_LARGE && ret->status != KV_REFUSED) {
         return conclude(caller, receipt, ret);
     }
@@ -468,7 +541,12 @@ enum request_repeat request_once(struct request_caller *caller, struct request_r
     kv_buffer_append(&receipt->key, receipt->user, strlen(receipt->user) + 1);
     format_encode(KVCTL_ENCODING_HEX, kv_bytes_of(receipt->key_hash, REQUEST_HASH_BYTES),
                   &receipt->key);
+    if (has_slot(receipt)) {
+        request_slot_place(receipt->slot.names, receipt->slot.key, &receipt->key);
+        append_front(receipt->slot.number, &receipt->front);
+    }
     const enum request_repeat kind = run(caller, receipt, action, context, ret);
+    kv_buffer_close(&receipt->front);
     kv_buffer_close(&receipt->key);
     return kind;
 }

@@ -5,11 +5,15 @@
  * A receipt is a reserved key that says which request has used an idempotency key, and what came
  * of it. Only one request can create it, and it is created with or before the write.
  *
+ * A slot is an idempotency key for many numbered requests, one at a time. The receipt of a higher
+ * number replaces that of a lower one in the same bucket. [R63, R64]
+ *
  * The functions block, and borrow their arguments. Threads: that of the caller. */
 #ifndef CLIENT_REQUEST_REQUEST_RECEIPT_H
 #define CLIENT_REQUEST_REQUEST_RECEIPT_H
 
 #include "client/request/request_key.h"
+#include "client/request/request_slot.h"
 
 #define REQUEST_RECEIPT_MS (INT64_C(24) * 60 * 60 * 1000)
 #define REQUEST_HASH_BYTES 16
@@ -59,9 +63,17 @@ struct request_receipt {
      * takes one. Its context is the action's. NULL: the rows do not matter. */
     json_t *(*replay)(void *context, bool held, kv_slice rows);
 
+    struct {
+        uint64_t number; /* of this request; 0: key_hash names no slot */
+        kv_slice key;    /* The receipt lies in this key's bucket. */
+        struct request_slots *names;
+    } slot;
+
     /* Private. */
     void *context;
     struct kv_buffer key;
+    struct kv_buffer
+        front;    /* A slot's receipts of this number begin so; earlier ones sort before. */
     bool written; /* by the request's own transaction */
 };
 
@@ -73,7 +85,8 @@ enum request_repeat {
 };
 
 /* A failure that may pass, such as KV_LOCKED, leaves no receipt. If the nodes refuse the user a
- * receipt, the action runs without one. */
+ * receipt, the action runs without one, except in a slot. A slot gives KV_UNSUPPORTED below
+ * feature level 30. */
 enum request_repeat request_once(struct request_caller *caller, struct request_receipt *receipt,
                                  request_action action, void *context, struct request_outcome *ret);
 
@@ -91,8 +104,8 @@ json_t *request_key_replay(void *context, bool held, kv_slice rows);
 /* How many of the last rows of request_write's result belong to the receipt. */
 uint32_t request_receipt_rows(const struct request_caller *caller);
 
-/* request_execute. Within request_once it takes a TXN, whose branch also writes the receipt. An
- * empty `otherwise` writes none. */
+/* request_execute. Within request_once the branch of a TXN also writes the receipt. An
+ * empty `otherwise` writes none. Any other operation runs after a claim. */
 kv_status request_write(struct request_caller *caller, const kv_op *op,
                         const struct request_branches *branches, kv_result **ret);
 

@@ -87,11 +87,13 @@ enum {
     /* The cluster map may place tags; a range within a tag is read from one partition; a lock holds
      * a placed key at its home too; a LOCKS may name keys. */
     WIRE_LEVEL_PLACED = 29,
+    /* The step ADVANCE, with which the receipts of a slot replace one another. */
+    WIRE_LEVEL_SLOTS = 30,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_PLACED
+#define WIRE_VERSION     WIRE_LEVEL_SLOTS
 
 /* A level, and the cluster that has it. */
 struct wire_level {

@@ -167,7 +167,9 @@ enum wire_operands {
     X(LAST, last, 10, NUMBER, ENDS, "the same, so many ms behind the timestamp of the command")    \
     X(REPLACE, replace, 11, VALUE, ENDS, "set it; it lasts as long as before")                     \
     X(RECORD, record, 13, VALUE, RECORDS,                                                          \
-      "append; as the last step, the rows of the answer are appended first")
+      "append; as the last step, the rows of the answer are appended first")                       \
+    X(ADVANCE, advance, 14, TWO_VALUES, SLOTS,                                                     \
+      "set it; EXISTS if there is a value that does not sort before the expected one")
 
 /* RECORD writes each row in hex, or "-" if it is absent, and then a comma. If that takes more bytes
  * than this, it writes none. */

@@ -11,8 +11,7 @@
  *                                 \-> take -> work -> open -> apply -> (payload ...)
  *
  * open decodes it and tells what it touches; the other slots are about the command that was opened last. A command to one
- * group is executed without votes, but for one that the machine has dispatched and that was
- * refused: it gets that NO. */
+ * group is executed without votes, but for one that the machine has dispatched and that was refused: it gets that NO. */
 #ifndef KV_ENGINE_MACHINE_H
 #define KV_ENGINE_MACHINE_H
 
@@ -148,6 +147,7 @@ enum machine_outcome {
 struct machine_moment {
     kv_timestamp cursor;
     uint64_t time_us;
+    uint64_t unix_ms;            /* of a read: this member's wall clock; 0: not known */
     kv_group_set silent;         /* for `dispatch`: a command to one of these is refused for now */
     kv_group_set failed;         /* for `dispatch`: these seem to be down [waiting.md, SK1] */
     uint64_t leadership;         /* counts the times that this member has become the leader */
@@ -242,7 +242,7 @@ struct machine_ops {
     bool (*dispatch)(void *state, const struct machine_moment *now, uint64_t after,
                      struct machine_dispatch *ret);
     /* Whether it wants to be told how time passes; if so, and `us` is not 0, a command to this group alone that says that `us` have
-     * passed, since a moment at which this member had been given what is up to `since`. NULL: it never does. */
+     * passed, since a moment at which this member had been given what is up to `since`. It may skip one. NULL: it never does. */
     bool (*tick)(void *state, uint64_t us, kv_timestamp since, struct machine_dispatch *ret);
     /* A LEVEL is delivered. May be NULL. */
     void (*raised)(void *state, uint16_t level);

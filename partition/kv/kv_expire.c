@@ -56,10 +56,10 @@ static bool is_work_left(const struct kv_expires *expires)
     return expires->all || expires->ended_count > 0 || expires->stage != KV_EXPIRES_REST;
 }
 
-bool kv_expires_wait(const struct kv_expires *expires)
+bool kv_expires_wait(const struct kv_expires *expires, uint64_t horizon_ms)
 {
     return expires->count > 0 || is_work_left(expires) || expires->next_us != UINT64_MAX ||
-           expires->next_end_ms != UINT64_MAX || expires->again_us != UINT64_MAX;
+           expires->next_end_ms < horizon_ms || expires->again_us != UINT64_MAX;
 }
 
 static uint64_t hash_of(kv_slice key)

@@ -18,6 +18,9 @@
 /* Sessions whose end is remembered: beyond it all sessions are looked through for those that are not alive. */
 #define KV_EXPIRES_ENDED_MAX 256
 
+/* [K10] TICKs begin so long before the first end. That covers the engine's longest interval. */
+#define KV_EXPIRE_LEAD_MS 2000
+
 /* Keys and sessions that one step looks at. */
 #define KV_EXPIRES_LOOKS_MAX 1024
 
@@ -80,8 +83,8 @@ void kv_expires_done(struct kv_machine *machine);
 /* The EXPIRE that is open was rejected with this hint. */
 void kv_expires_hear(struct kv_machine *machine, struct wire_place hint);
 
-/* Whether it has to be told how time passes. */
-bool kv_expires_wait(const struct kv_expires *expires);
+/* Whether it has to be told how time passes. Ends from this Unix time on do not count. */
+bool kv_expires_wait(const struct kv_expires *expires, uint64_t horizon_ms);
 
 /* The next one behind number `after`. */
 bool kv_expires_next(struct kv_machine *machine, const struct machine_moment *now, uint64_t after,

@@ -108,18 +108,13 @@ struct kv_machine {
     struct kv_arena arena;        /* values that are being put together */
     struct wire_command dispatch; /* scratch: an EXPIRE or a TICK */
     struct kv_buffer ticked;      /* the body of the last TICK */
+    uint64_t (*unix_us)(void);    /* of kv_machine_set_clock; may be NULL */
 };
 
 /* Whether every node knows the forms of WIRE_LEVEL_WIDE. */
 static inline bool kv_is_wide(const struct kv_machine *machine)
 {
     return machine->context.level >= WIRE_LEVEL_WIDE || machine->always_wide;
-}
-
-static inline struct machine_moment kv_moment_of(const struct kv_machine *machine)
-{
-    return (struct machine_moment){.cursor = machine->context.timestamp,
-                                   .time_us = machine->context.time_us};
 }
 
 /* [S8] Whether a vote on the open command may be a plain OK, which has no payload. */
@@ -269,6 +264,9 @@ bool kv_is_false_home(const struct kv_machine *machine, uint32_t i, struct wire_
 
 /* What the command that is open binds keys to, and the session's own queue if it is about one or binds to one. [K3] */
 void kv_lives_open(struct kv_machine *machine, struct machine_footprint *footprint);
+
+/* Return the times of the open command. Only a read gets the wall clock. */
+struct machine_moment kv_moment_of(const struct kv_machine *machine);
 
 /* How long a key with this bond lives at least; or WIRE_TTL_NONE, WIRE_TTL_SESSION. */
 int64_t kv_bond_left_ms(const struct kv_bond *bond, struct machine_moment moment);

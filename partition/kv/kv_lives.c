@@ -7,6 +7,8 @@
  *    behind may tell of time from before it, so that much is added. */
 #include <string.h>
 
+#include <sys/param.h>
+
 #include "partition/kv/kv_internal.h"
 
 #define SLACK_US (2 * MACHINE_TIME_COUNTED_US_MAX)
@@ -69,11 +71,21 @@ void kv_lives_open(struct kv_machine *machine, struct machine_footprint *footpri
     }
 }
 
+struct machine_moment kv_moment_of(const struct kv_machine *machine)
+{
+    const bool has_clock = machine->context.read && machine->unix_us != NULL;
+    return (struct machine_moment){.cursor = machine->context.timestamp,
+                                   .time_us = machine->context.time_us,
+                                   .unix_ms = has_clock ? machine->unix_us() / 1000 : 0};
+}
+
 int64_t kv_bond_left_ms(const struct kv_bond *bond, struct machine_moment moment)
 {
     const uint64_t now = moment.time_us + SLACK_US;
     if (bond->end_ms != 0) {
-        return (int64_t)(bond->end_ms - kv_unix_ms(moment.cursor));
+        /* [K10] An idle partition's cursor stands still. A key that is visible has time left. */
+        const uint64_t wall_ms = MIN(moment.unix_ms, bond->end_ms - 1);
+        return (int64_t)(bond->end_ms - MAX(kv_unix_ms(moment.cursor), wall_ms));
     }
     if (bond->until_us == 0) {
         return bond->session.clock.value == 0 ? WIRE_TTL_NONE : WIRE_TTL_SESSION;

@@ -285,7 +285,12 @@ static bool kv_machine_tick(void *state, uint64_t us, kv_timestamp since,
                             struct machine_dispatch *ret)
 {
     struct kv_machine *machine = state;
-    const bool wanted = kv_expires_wait(&machine->expires) || machine->calls.table.parked > 0;
+    /* [K10] A distant end needs no TICK yet, but the engine must keep asking. */
+    const uint64_t horizon_ms = us == 0 || machine->unix_us == NULL
+                                    ? UINT64_MAX
+                                    : machine->unix_us() / 1000 + KV_EXPIRE_LEAD_MS;
+    const bool wanted =
+        kv_expires_wait(&machine->expires, horizon_ms) || machine->calls.table.parked > 0;
     if (us == 0 || !wanted) {
         return wanted;
     }
@@ -298,6 +303,12 @@ static bool kv_machine_tick(void *state, uint64_t us, kv_timestamp since,
     *ret = (struct machine_dispatch){.destinations = kv_group_set_of(machine->group),
                                      .body = kv_buffer_slice(&machine->ticked)};
     return true;
+}
+
+void kv_machine_set_clock(const struct machine *machine, uint64_t (*unix_us)(void))
+{
+    struct kv_machine *kv = machine->state;
+    kv->unix_us = unix_us;
 }
 
 static void kv_machine_destroy(void *state)

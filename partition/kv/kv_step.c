@@ -157,6 +157,7 @@ static bool needs_value(const struct kv_machine *machine, const struct wire_step
         return !omits_values(machine);
     case WIRE_STEP_APPEND:
     case WIRE_STEP_RECORD:
+    case WIRE_STEP_ADVANCE:
     case WIRE_STEP_END:
     case WIRE_STEP_LAST:
     case WIRE_GUARD_LT:
@@ -211,6 +212,13 @@ void kv_step_run(struct kv_machine *machine, const struct wire_step *step, struc
     case WIRE_STEP_PUT_IF_ABSENT:
         if (before->present) {
             step_refuse(ret, WIRE_VERDICT_EXISTS, before);
+        } else {
+            step_replace(machine, ret, step->value);
+        }
+        return;
+    case WIRE_STEP_ADVANCE:
+        if (before->present && kv_slice_compare(before->value, step->expected) >= 0) {
+            ret->verdict = WIRE_VERDICT_EXISTS;
         } else {
             step_replace(machine, ret, step->value);
         }
@@ -302,6 +310,7 @@ bool kv_guard_holds(const struct kv_machine *machine, const struct wire_step *gu
     case WIRE_STEP_INCR:
     case WIRE_STEP_APPEND:
     case WIRE_STEP_RECORD:
+    case WIRE_STEP_ADVANCE:
         break;
     }
     KV_UNREACHABLE();

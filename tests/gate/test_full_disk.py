@@ -208,6 +208,8 @@ class FullDisk(FullCase):
         routes = {f"{route['method']} {route['path']}" for route in self.expect(200, "GET", "/")["routes"]}
         kvctl("mput", *(word for i in range(10) for word in (f"web{i}", i)))
         lease = self.expect(201, "POST", "/v1/leases", {"ttl": "10m"})["lease"]
+        stored = f"/v1/key?key=web6&once={'2' * 32}.1"
+        self.expect(200, "PUT", stored, 1)
         self.leave(FULL)
         for path in "/", "/v1/openapi.json", "/v1/locks", "/livez", "/readyz", "/metrics":
             routes.remove("GET " + path)
@@ -230,12 +232,17 @@ class FullDisk(FullCase):
         for method in "PUT", "DELETE":
             ask(method + " /v1/locks/{token}", 200, "/v1/locks/" + token)
             ask(method + " /v1/leases/{id}", 200, "/v1/leases/" + lease)
+        ask("GET /v1/key", 200, "/v1/key?key=web5")
+        ask("POST /v1/where", 200, None, {"key": "web5"})
+        for _ in range(2):
+            ask("DELETE /v1/key", 200, f"/v1/key?key=web5&once={'1' * 32}.1")
+        ask("PUT /v1/key", 200, stored, 1, gate=self.hasty)  # This is a repeat, and needs no space.
         once("DELETE /v1/keys", 200, "/v1/keys?prefix=web")
         for route, *request in ("PUT /v1/keys/{key}", "/v1/keys/web0", 1), ("POST /v1/txn", "/v1/txn", {"ops": [["delete", "web0"], ["put", "web1", "1"]]}):
             routes.discard(route)
             until(lambda: json.load(self.send(route.split()[0], *request, gate=self.hasty, Idempotency_Key=route).getresponse()).get("error") == "NO_SPACE")
         self.assertEqual(kvctl("scan", "--prefix=web"), "")
-        self.assertEqual(routes, {"POST /v1/call", "POST /v1/leases"}, "only routes that add data are left")
+        self.assertEqual(routes, {"POST /v1/call", "POST /v1/create", "POST /v1/move", "POST /v1/leases"}, "only routes that add data are left")
 
 
 # These free many MiB in the background, so each has a disk of its own.

@@ -108,6 +108,12 @@ static enum wire_verdict do_step(struct reference *reference, const struct wire_
         }
         write_draft(draft, step->value);
         return WIRE_VERDICT_OK;
+    case WIRE_STEP_ADVANCE:
+        if (draft->present && kv_slice_compare(draft->value, step->expected) >= 0) {
+            return WIRE_VERDICT_EXISTS;
+        }
+        write_draft(draft, step->value);
+        return WIRE_VERDICT_OK;
     case WIRE_STEP_DELETE:
         if (!draft->present) {
             return WIRE_VERDICT_NOT_FOUND;

@@ -301,8 +301,7 @@ static kv_status conclude(struct gate_caller *caller, const kv_op *op, struct ga
 }
 
 /* A read that waits for a lock or a leader would keep a reservation from other keys. So it makes
- * one when it knows the size. Without room it drops the value, waits for room, and reads again.
- * Each repetition removes its own cause, so there are at most two. */
+ * one when it knows the size. Without room it drops the value, waits for room, and reads again. */
 static kv_status execute(struct request_caller *base, const kv_op *op, kv_result **ret)
 {
     struct gate_caller *caller = (struct gate_caller *)base;
@@ -323,12 +322,10 @@ static kv_status execute(struct request_caller *base, const kv_op *op, kv_result
             return conclude(caller, op, job, ret);
         }
         gate_job_destroy(&job);
-        if (end == GATE_JOB_CROWDED) {
-            status = gate_caller_take_client(caller, /* lasts */ false);
-        } else if (!gate_share_add(&caller->share, VALUE_ROOM_BYTES)) {
+        if (!gate_share_add(&caller->share, VALUE_ROOM_BYTES)) {
             status = refuse(caller, caller->share.refusal);
         }
-        pays = pays && end != GATE_JOB_NO_ROOM;
+        pays = false;
     }
     return status;
 }

@@ -16,6 +16,13 @@
  * all, and the rest is for the pages and questions that libkv adds. */
 #define OUTSTANDING_MAX 512
 
+/* Abandoned operations stay in their clients, where no other budget counts them. */
+#define USER_CLIENTS_MAX 16
+
+#define FULL_TEXT                                                                                  \
+    "too many requests of this user wait for the cluster; not executed, try again or use another " \
+    "gateway"
+
 /* A client without work for so long goes back to its account. */
 #define IDLE_US 10000000
 
@@ -65,6 +72,7 @@ struct gate_shared {
     struct kv_buffer polled; /* of struct pollfd: `wake`, and the clients in their order */
     struct gate_share descriptors;
     uint64_t gathers_until_us, gathers_count;
+    _Atomic uint64_t full_logged_us;
 };
 
 static struct timespec time_after(uint64_t ms)
@@ -269,15 +277,9 @@ static void remove_client(struct gate_shared_client *runner)
     kv_free(runner);
 }
 
-static kv_status find_client(struct gate_shared *shared, struct gate_job *job)
+static kv_status open_client(struct gate_shared *shared, struct gate_job *job)
 {
     kv_client *client = NULL;
-    LIST_FOREACH(job->runner, &shared->clients, in_shared)
-    {
-        if (job->runner->account == job->account && job->runner->frees == job->frees) {
-            return KV_OK;
-        }
-    }
     const kv_status status = gate_account_take(job->account, &client);
     if (status == KV_OK) {
         job->runner = kv_alloc(sizeof *job->runner);
@@ -288,28 +290,64 @@ static kv_status find_client(struct gate_shared *shared, struct gate_job *job)
     return status;
 }
 
+/* KV_OK: the job's runner has taken it, or its window holds it. KV_BUSY: that client is full. */
+static kv_status offer(struct gate_job *job, uint64_t now_us)
+{
+    kv_client *client = job->runner->client;
+    if (!gate_job_enter(job, client)) {
+        STAILQ_INSERT_TAIL(&job->runner->shared->finished, job, in_list);
+        return KV_OK;
+    }
+    if (!job->frees && kv_client_outstanding(client) >= OUTSTANDING_MAX) {
+        return KV_BUSY;
+    }
+    job->runner->due = true;
+    job->runner->used_us = now_us;
+    return kv_submit_read(client, job->op, /* shared */ false, on_done, job);
+}
+
+static bool has_room_beside(struct gate_shared *shared, uint32_t full_clients)
+{
+    return full_clients == 0 ||
+           (full_clients < USER_CLIENTS_MAX &&
+            gate_share_try(&shared->descriptors, ADMISSION_DESCRIPTORS,
+                           shared->gate->client_descriptors, GATE_WORKING_PART));
+}
+
+/* The job has no runner afterwards if it needed a new client and got none. */
+static kv_status place(struct gate_shared *shared, struct gate_job *job, uint64_t now_us)
+{
+    uint32_t full_clients = 0;
+    LIST_FOREACH(job->runner, &shared->clients, in_shared)
+    {
+        if (job->runner->account != job->account || job->runner->frees != job->frees) {
+            continue;
+        }
+        const kv_status status = offer(job, now_us);
+        if (status != KV_BUSY) {
+            return status;
+        }
+        full_clients++;
+    }
+    const kv_status status =
+        job->frees || has_room_beside(shared, full_clients) ? open_client(shared, job) : KV_BUSY;
+    return status == KV_OK ? offer(job, now_us) : status;
+}
+
 static void begin(struct gate_shared *shared, struct gate_job *job, uint64_t now_us)
 {
-    kv_status status = find_client(shared, job);
-    kv_client *client = status == KV_OK ? job->runner->client : NULL;
-    if (client != NULL && !gate_job_enter(job, client)) {
-        job->state = JOB_SUBMITTED;
-        STAILQ_INSERT_TAIL(&shared->finished, job, in_list);
+    const kv_status status = place(shared, job, now_us);
+    job->state = JOB_SUBMITTED;
+    if (status == KV_OK) {
         return;
     }
-    if (client != NULL) {
-        job->runner->due = true;
-        job->runner->used_us = now_us;
-        status = job->frees || kv_client_outstanding(client) < OUTSTANDING_MAX
-                     ? kv_submit_read(client, job->op, /* shared */ false, on_done, job)
-                     : KV_BUSY;
+    job->end = GATE_JOB_ANSWERED;
+    gate_job_take(job, job->runner == NULL ? NULL : job->runner->client, status, /* result */ NULL);
+    if (status == KV_BUSY) {
+        job->failed.reason = (struct request_reason){FULL_TEXT, .is_whole = true};
+        gate_log_limit(&shared->full_logged_us, FULL_TEXT);
     }
-    job->state = JOB_SUBMITTED;
-    if (status != KV_OK) {
-        job->end = status == KV_BUSY ? GATE_JOB_CROWDED : GATE_JOB_ANSWERED;
-        gate_job_take(job, client, status, /* result */ NULL);
-        STAILQ_INSERT_TAIL(&shared->finished, job, in_list);
-    }
+    STAILQ_INSERT_TAIL(&shared->finished, job, in_list);
 }
 
 static bool has_ended(struct gate_shared_client *runner, uint64_t now_us)

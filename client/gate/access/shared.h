@@ -2,6 +2,7 @@
 /* shared: one thread runs the plain operations of many callers on one client for each user, so that
  * they share frames, a session and connections to the nodes. [gate.md, R53]
  *
+ * When that client is full, another one opens.
  * Renewals and unlocks have a second client, so they queue behind no other request of their user.
  *
  * Threads: any; a job has one owner. */
@@ -37,9 +38,8 @@ struct gate_job {
     /* When it is done. */
     enum gate_job_end {
         GATE_JOB_ANSWERED,
-        GATE_JOB_HELD,    /* not begun: await its window, and submit it again */
-        GATE_JOB_CROWDED, /* not begun: use a client of your own */
-        GATE_JOB_NO_ROOM  /* its value was dropped: reserve memory, and read again */
+        GATE_JOB_HELD,   /* not begun: await its window, and submit it again */
+        GATE_JOB_NO_ROOM /* its value was dropped: reserve memory, and read again */
     } end;
     kv_status status;
     kv_result *result;            /* the owner may take it, and set this to NULL */

@@ -206,6 +206,7 @@ struct http *http_new(struct gate *gate, int listener)
     http->listener = -1;
     http->refused_max = (int)MIN(REFUSED_MAX, files / REFUSED_FILES_PARTS);
     http->dummy = eventfd(1, EFD_CLOEXEC);
+    http->slots = request_slots_new();
     pthread_mutex_init(&http->probing, NULL);
     if (http->dummy < 0 || !gate_shared_open(gate) || (http->hub = hub_new(gate)) == NULL ||
         (http->refuser = start_daemon(http, MHD_USE_NO_LISTEN_SOCKET, refusing)) == NULL ||
@@ -236,6 +237,7 @@ void http_destroy(struct http **http)
         }
         hub_destroy(&(*http)->hub);
         gate_shared_close((*http)->gate);
+        request_slots_destroy(&(*http)->slots);
         close((*http)->dummy);
         if ((*http)->listener >= 0) {
             close((*http)->listener);

@@ -125,6 +125,7 @@ void http_send(struct http_request *request, unsigned code, struct MHD_Response 
                             request->caller.share.ticket.verdict == ADMISSION_REFUSED)) {
         http_with(response, "Connection", "close");
     }
+    http_with(response, "Kv-Gate", GATE_VERSION);
     http_with(response, "X-Content-Type-Options", "nosniff");
     http_with(response, "Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'");
     http_with(response, "Cache-Control", "no-cache");
@@ -137,7 +138,8 @@ void http_send(struct http_request *request, unsigned code, struct MHD_Response 
     }
     if (request->origin != NULL) {
         http_with(response, "Access-Control-Allow-Origin", request->origin);
-        http_with(response, "Access-Control-Expose-Headers", "ETag, Idempotent-Replayed, Kv-End");
+        http_with(response, "Access-Control-Expose-Headers",
+                  "ETag, Idempotent-Replayed, Kv-End, Kv-Gate");
         http_with(response, "Vary", "Origin");
     }
     if (response != NULL) {
@@ -201,7 +203,7 @@ void http_interrupt(struct http_request *request, unsigned code, const char *nam
     char all[INTERRUPTION_BYTES_MAX];
     format_line_append(&body, error_json("failed", name, json_string(text)));
     snprintf(all, sizeof all,
-             "HTTP/1.1 %u %s\r\nConnection: close\r\nContent-Type: "
+             "HTTP/1.1 %u %s\r\nConnection: close\r\nKv-Gate: " GATE_VERSION "\r\nContent-Type: "
              "application/json\r\nContent-Length: %zu\r\n%s%s%.300s%s\r\n%.*s",
              code, MHD_get_reason_phrase_for(code), body.size,
              code == MHD_HTTP_SERVICE_UNAVAILABLE ? "Retry-After: 1\r\n" : "",

@@ -30,6 +30,7 @@ struct http {
     atomic_int refused;      /* connections of the refuser; -1 if one ends before it is counted */
     int refused_max;
     struct hub *hub;
+    struct request_slots *slots;
     pthread_mutex_t probing; /* of what follows: the last outcome for /readyz */
     uint64_t probed_us;
     kv_status probed;
@@ -47,7 +48,7 @@ struct http_request {
     struct MHD_Connection *connection;
     const struct http_route *route;
     struct gate_caller caller;
-    struct kv_buffer key; /* of the path */
+    struct kv_buffer key; /* of the path, or the parameter "key" */
     struct kv_buffer body;
     size_t response_bytes; /* of the share: what stays when the handler has returned */
     size_t running_bytes;  /* of the share: for lines of a pipe that are not answered yet */
@@ -101,7 +102,8 @@ struct http_write {
     json_t *(*replay)(void *context, bool held, kv_slice rows); /* as in request_receipt */
 };
 
-/* Run a write's action, at most once for its Idempotency-Key. False: it has its response. */
+/* Run a write's action, at most once for its Idempotency-Key or `once`. False: it has its
+ * response. */
 bool http_once(struct http_request *request, struct http_write write, struct request_outcome *ret);
 
 /* All lines of a header as one list, without blanks at their ends, in *ret. NULL: it has none. */
@@ -196,6 +198,9 @@ void http_on_delete_range(struct http_request *request);
 void http_on_close_snapshot(struct http_request *request);
 void http_on_txn(struct http_request *request);
 void http_on_call(struct http_request *request);
+void http_on_create(struct http_request *request);
+void http_on_move(struct http_request *request);
+void http_on_where(struct http_request *request);
 void http_on_pipe(struct http_request *request);
 void http_on_lock(struct http_request *request);
 void http_on_list_locks(struct http_request *request);

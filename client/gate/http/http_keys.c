@@ -98,6 +98,7 @@ static bool is_unwanted(const struct conditions *conditions, const struct reques
 /* False: it has its response. */
 static bool read_key(struct http_request *request, struct request_key *ret)
 {
+    (void)http_parameter(request, "key", &request->key);
     *ret = (struct request_key){.key = {request->key.data, request->key.size}};
     request->caller.base.front = REQUEST_HTTP_KEY;
     if (format_is_receipt(ret->key) && gate_account_has_prefixes(request->caller.account)) {

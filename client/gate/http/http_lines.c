@@ -11,6 +11,9 @@
 /* Copies of a body in UTF-16 while it is converted. */
 #define DECODING_COPIES 2
 
+/* A larger transaction takes a client of its own, so that small requests do not queue behind it. */
+#define SHARED_BODY_BYTES_MAX ((size_t)16 * 1024)
+
 /* ---- /v1/txn and /v1/pipe ---- */
 
 /* Make the body UTF-8. False: it has its response. */
@@ -71,11 +74,12 @@ static void run(struct http_request *request, const struct kvctl_operation *oper
 {
     struct run run = {&request->caller.base, operation};
     struct request_outcome outcome = {0};
-    if (!format_txn_writes(&operation->txn)) {
+    const bool creates = strcmp(format_op_name(operation->op.code), "create") == 0;
+    const struct gate_reach keys = {.key = gate_slice(operation->op.key),
+                                    .txn = creates ? NULL : &operation->txn};
+    if (!creates && !format_txn_writes(&operation->txn)) {
         run_cb(&run, &outcome);
-    } else if (!http_once(request,
-                          (struct http_write){run_cb, &run, {.txn = &operation->txn}, replay_cb},
-                          &outcome)) {
+    } else if (!http_once(request, (struct http_write){run_cb, &run, keys, replay_cb}, &outcome)) {
         return;
     }
     http_send_answer(request, outcome.status, /* wrote */ true,
@@ -104,6 +108,13 @@ static void on_operation(struct http_request *request, const char *name, const c
 
 void http_on_txn(struct http_request *request)
 {
+    const kv_status status = request->body.size > SHARED_BODY_BYTES_MAX
+                                 ? gate_caller_take_client(&request->caller, /* lasts */ false)
+                                 : KV_OK;
+    if (status != KV_OK) {
+        http_send_failure(request, status, /* wrote */ false);
+        return;
+    }
     on_operation(request, "txn",
                  "a transaction has \"guards\", \"ops\" and \"else\", and this one has an unknown "
                  "field or another \"op\"; \"lock_token\" and \"lease\" are strings such as "
@@ -115,6 +126,27 @@ void http_on_call(struct http_request *request)
     on_operation(request, "call",
                  "a call has \"tag\", \"procedure\", \"argument\", \"keys\" and \"wait_ms\", and "
                  "this one has an unknown field or another \"op\"");
+}
+
+void http_on_create(struct http_request *request)
+{
+    on_operation(request, "create",
+                 "a create has \"key\", \"value\" and \"on\", and this one has an unknown field or "
+                 "another \"op\"");
+}
+
+void http_on_move(struct http_request *request)
+{
+    on_operation(request, "move",
+                 "a move has \"key\" or \"keys\", and \"to\", and this one has an unknown field or "
+                 "another \"op\"");
+}
+
+void http_on_where(struct http_request *request)
+{
+    on_operation(
+        request, "where",
+        "this request has an unknown field or another \"op\"; give only \"key\" or \"keys\"");
 }
 
 struct line {

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* http_once: the header Idempotency-Key [draft-ietf-httpapi-idempotency-key-header]. */
+/* http_once: the header Idempotency-Key [draft-ietf-httpapi-idempotency-key-header], and the
+ * parameter once=SLOT.N. */
 #include <sodium.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "client/gate/access/claims.h"
@@ -21,6 +23,9 @@ static enum MHD_Result hash_parameter_cb(void *state, enum MHD_ValueKind kind, c
                                          const char *value)
 {
     (void)kind;
+    if (strcmp(name, "key") == 0) { /* Both ways to name a key make the same request. */
+        return MHD_YES;
+    }
     hash_piece(state, name, strlen(name));
     hash_piece(state, value, value == NULL ? 0 : strlen(value));
     return MHD_YES;
@@ -63,6 +68,56 @@ static bool hash_key(const struct http_request *request, uint8_t ret[REQUEST_HAS
     return size > 0;
 }
 
+static bool parse_slot(const struct kv_buffer *once, struct request_receipt *ret)
+{
+    enum { SLOT_DIGITS = 2 * REQUEST_HASH_BYTES };
+    const char *text = (const char *)once->data;
+    if (once->size <= SLOT_DIGITS || text[SLOT_DIGITS] != '.' ||
+        sodium_hex2bin(ret->key_hash, REQUEST_HASH_BYTES, text, SLOT_DIGITS, NULL, NULL, NULL) !=
+            0) {
+        return false;
+    }
+    const char *digits = text + SLOT_DIGITS + 1;
+    ret->slot.number = strtoull(digits, NULL, 10);
+    return digits + strspn(digits, "0123456789") == text + once->size && ret->slot.number > 0 &&
+           ret->slot.number <= INT64_MAX;
+}
+
+/* A transaction that writes has a step in one of its branches. */
+static kv_slice first_key(struct gate_reach keys)
+{
+    if (keys.txn == NULL) {
+        return keys.key;
+    }
+    const enum kvctl_txn_part part =
+        keys.txn->counts[KVCTL_TXN_THEN] > 0 ? KVCTL_TXN_THEN : KVCTL_TXN_ELSE;
+    return gate_slice(keys.txn->steps[part][0].key);
+}
+
+/* False: it has its response. */
+static bool read_slot(struct http_request *request, struct gate_reach keys,
+                      struct request_receipt *ret)
+{
+    struct kv_buffer once = {0};
+    const bool is_valid = !http_parameter(request, "once", &once) || parse_slot(&once, ret);
+    kv_buffer_close(&once);
+    if (!is_valid) {
+        http_send_bad(request, "once must be 32 hex digits, a dot and a number from 1 to 2^63 - 1");
+    }
+    ret->slot.key = first_key(keys);
+    ret->slot.names = request->http->slots;
+    return is_valid;
+}
+
+/* The text begins like that of an older gateway, so that a client needs only one fallback. */
+static void refuse_slot(struct http_request *request, struct request_outcome *outcome)
+{
+    json_decref(outcome->answer);
+    *outcome = (struct request_outcome){0};
+    http_send_bad(request, "the parameter \"once\" requires feature level 30; not executed, "
+                           "upgrade all nodes or use an Idempotency-Key");
+}
+
 /* The receipt belongs to a name, whose rights may have changed, or which is now another user's. */
 static bool may_repeat(struct http_request *request, struct gate_reach keys,
                        struct request_outcome *outcome)
@@ -87,7 +142,11 @@ bool http_once(struct http_request *request, struct http_write write, struct req
                                       .defer_context = gate_claims_of(request->gate),
                                       .replay = write.replay};
     *ret = (struct request_outcome){0};
-    if (!hash_key(request, receipt.key_hash)) {
+    if (!read_slot(request, write.keys, &receipt)) {
+        return false;
+    }
+    const bool has_slot = receipt.slot.number != 0;
+    if (!has_slot && !hash_key(request, receipt.key_hash)) {
         write.action(write.context, ret);
         return true;
     }
@@ -100,6 +159,10 @@ bool http_once(struct http_request *request, struct http_write write, struct req
     case REQUEST_REPEATED:
         return may_repeat(request, write.keys, ret);
     case REQUEST_FIRST:
+        if (has_slot && ret->status == KV_UNSUPPORTED) {
+            refuse_slot(request, ret);
+            break;
+        }
         return true;
     case REQUEST_IN_PROGRESS:
         http_send(request, MHD_HTTP_CONFLICT,
@@ -108,8 +171,11 @@ bool http_once(struct http_request *request, struct http_write write, struct req
         break;
     case REQUEST_IS_ANOTHER:
         http_send(request, MHD_HTTP_UNPROCESSABLE_CONTENT,
-                  http_error("KEY_REUSED", "this Idempotency-Key was used for another request in "
-                                           "the last 24 hours; not executed, use a new key"));
+                  http_error("KEY_REUSED",
+                             has_slot ? "this slot was used for another request with this number "
+                                        "or a higher one; not executed, raise the number"
+                                      : "this Idempotency-Key was used for another request in "
+                                        "the last 24 hours; not executed, use a new key"));
         break;
     }
     return false;

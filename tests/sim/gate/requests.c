@@ -29,6 +29,7 @@
 static struct {
     struct os_process *process;
     struct gate gate;
+    struct request_slots *slots;
     const struct admission_ticket *tickets[TICKETS_MAX]; /* that hold or claim something */
     uint32_t ticket_count;
     bool healed;
@@ -186,17 +187,26 @@ static void pay(struct request_caller *caller)
     const struct kvctl_operation lock = {
         .op = {.code = KV_OP_LOCK, .keys = &payment.key, .count = 1, .ttl_ms = 2000}};
     struct request_outcome outcome;
+    if (number % 2 == 1) { /* These share one receipt, so a copy may come too late. */
+        receipt.key_hash[0] = 1;
+        receipt.request_hash[0] = (uint8_t)number;
+        receipt.slot.number = number;
+        receipt.slot.key = kv_slice_of_text("paid");
+        receipt.slot.names = run.slots;
+    }
     if (os_one_in(4) && request_grant(caller, &lock, /* waits */ false, &payment.token) != KV_OK) {
         return;
     }
     const enum request_repeat kind = request_once(caller, &receipt, pay_cb, &payment, &outcome);
-    if (kind == REQUEST_IS_ANOTHER) {
+    const bool may_be_late = receipt.slot.number != 0 && run.payments_sent > (number + 2) * REPEATS;
+    if (kind == REQUEST_IS_ANOTHER && !may_be_late) {
         os_fail("requests", "a repeat of %s is taken for another request", key.of);
     }
     if (kind == REQUEST_REPEATED) {
         os_count(COUNT_GATE_REPEATS);
     }
-    run.paid[number] = run.paid[number] || (kind != REQUEST_IN_PROGRESS && outcome.status == KV_OK);
+    const bool has_outcome = kind == REQUEST_FIRST || kind == REQUEST_REPEATED;
+    run.paid[number] = run.paid[number] || (has_outcome && outcome.status == KV_OK);
     json_decref(outcome.answer);
     if (payment.token.clock != 0 && request_unlock(caller, payment.token) == KV_OK) {
         request_await_release(caller, payment.token, kv_now_us() + OS_SECOND);
@@ -259,6 +269,7 @@ static int serve(void *unused)
     struct gate *gate = &run.gate;
     gate->endpoints = endpoints.of;
     gate->timeout_ms = os_spread(500, 3000);
+    run.slots = request_slots_new();
     gate_budget_open(gate);
     gate_accounts_open(gate, /* open */ true);
     const bool opened = gate_shared_open(gate);
@@ -280,6 +291,7 @@ static int serve(void *unused)
         os_fail("requests", "all requests have ended, but the budgets are still in use");
     }
     gate_budget_close(gate);
+    request_slots_destroy(&run.slots);
     return 0;
 }
 

@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* request_slot: names that put a slot's receipt into the bucket of its write. [gate.md, R63]
+ *
+ * A name ends in the least 16-bit number from 1 that makes it hash to that bucket. So a receipt is
+ * an ordinary key for nodes, clients and backups of any release. All gateways must find the same
+ * name, which makes this rule a stored format.
+ *
+ * Threads: any. */
+#ifndef CLIENT_REQUEST_REQUEST_SLOT_H
+#define CLIENT_REQUEST_REQUEST_SLOT_H
+
+#include "multicast/base/bytes.h"
+
+/* A search takes KV_BUCKETS hashes on average, so this remembers the searches of recent slots. It
+ * takes up to 2 MiB, and changes no name. */
+struct request_slots *request_slots_new(void);
+void request_slots_destroy(struct request_slots **slots);
+
+/* Append the number to *name, which names a user and a slot. `key` gives the bucket. */
+void request_slot_place(struct request_slots *slots, kv_slice key, struct kv_buffer *name);
+
+#endif
