@@ -111,10 +111,11 @@ static void count_rows(void *count, kv_status status, kv_result *result)
 }
 
 /* Count the holder and the waiters of the first key. Other clients' locks can fill a whole page of
- * the list, so the question names the key. */
+ * the list, and a question that names the key shows only the first waiters. So this one has a range,
+ * for which the common prefix of its bounds stands. */
 static uint32_t count_listed(void)
 {
-    const kv_op op = {.code = KV_OP_LOCKS, .keys = &scene.keys[FIRST], .count = 1};
+    const kv_op op = {.code = KV_OP_LOCKS, .from = scene.keys[FIRST], .to = scene.keys[FIRST]};
     uint32_t count = 0;
     if (kv_submit_read(scene.client, &op, false, count_rows, &count) == KV_OK) {
         while (kv_client_run(scene.client, -1) == 0) {
