@@ -88,6 +88,15 @@ class Outage(Web):
         self.assertEqual(self.wire("auth", "default", "any"), b"+OK")
         self.assertIn(b"redis_version", self.wire("info"))
 
+    def test_a_write_in_a_slot_needs_only_its_own_partition(self):
+        for slot, key in enumerate(self.dead[:200]):
+            self.send("POST", f"/v1/txn?once={slot:032x}.1", {"ops": [["put", key, "x" * 10000]]})
+        for slot, key in enumerate(self.three[-34:]):
+            target = f"/v1/keys/{key}?once={slot:032x}"
+            self.assertIn(self.send("PUT", target + ".2", 1).getresponse().status, (200, 201))
+            self.expect(200, "POST", f"/v1/txn?once={slot:032x}.3", {"ops": [["put", key, "x" * 10000]]})
+            self.expect(200, "DELETE", target + ".4")
+
     def test_abandoned_reads_leave_room(self):
         self.abandon(pack("get", key) for key in self.dead[:1000])
         self.assert_served()
