@@ -2,19 +2,33 @@
 
 package kv
 
-import "errors"
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+)
 
 // These are the kinds of an [Error], for errors.Is. The last five also match ErrNotExecuted.
 var (
-	ErrInDoubt     = errors.New("in doubt")     // Executed once or not at all, and may still be.
-	ErrResultsLost = errors.New("results lost") // Executed once, but the gateway has lost the results.
-	ErrGap         = errors.New("gap")          // A watch has missed changes; read the keys again.
-	ErrNotExecuted = errors.New("not executed") // The request has changed nothing, and never will.
-	ErrUnavailable = errors.New("unavailable")  // No gateway could serve the request in time.
-	ErrConflict    = errors.New("conflict")     // A condition, step or procedure failed, or a key is locked.
-	ErrLost        = errors.New("lost")         // The lock, lease, leadership or snapshot has ended.
-	ErrDenied      = errors.New("denied")       // The password is wrong, or the user lacks the right.
-	ErrInvalid     = errors.New("invalid")      // The request is malformed or too large.
+	// ErrInDoubt means that the request was executed once or not at all, and may still be.
+	ErrInDoubt = errors.New("in doubt")
+	// ErrResultsLost means that the request was executed once, but its results are lost.
+	ErrResultsLost = errors.New("results lost")
+	// ErrGap means that a watch has missed changes; read the keys again.
+	ErrGap = errors.New("gap")
+	// ErrNotExecuted means that the request has changed nothing, and never will.
+	ErrNotExecuted = errors.New("not executed")
+	// ErrUnavailable means that no gateway could serve the request in time.
+	ErrUnavailable = errors.New("unavailable")
+	// ErrConflict means that a condition, step or procedure failed, or a key is locked.
+	ErrConflict = errors.New("conflict")
+	// ErrLost means that the lock, lease, leadership or snapshot has ended.
+	ErrLost = errors.New("lost")
+	// ErrDenied means that the password is wrong, or the user lacks the right.
+	ErrDenied = errors.New("denied")
+	// ErrInvalid means that the request is malformed or too large.
+	ErrInvalid = errors.New("invalid")
 )
 
 // Error is a failed request. Code names the cause, such as LOCKED.
@@ -31,10 +45,51 @@ func (e *Error) Unwrap() error { return e.cause }
 
 // Is reports whether the error is of this kind.
 func (e *Error) Is(kind error) bool {
-	return kind == e.Kind || kind == ErrNotExecuted && e.Kind != ErrInDoubt && e.Kind != ErrResultsLost && e.Kind != ErrGap
+	return kind == e.Kind ||
+		kind == ErrNotExecuted && e.Kind != ErrInDoubt && e.Kind != ErrResultsLost &&
+			e.Kind != ErrGap
 }
 
 func hasCode(err error, code string) bool {
 	var e *Error
 	return errors.As(err, &e) && e.Kind != ErrInDoubt && e.Code == code
+}
+
+func fail(kind error, code, text string) *Error { return &Error{kind, code, text, nil} }
+
+var kinds = map[any]error{
+	401: ErrDenied, 403: ErrDenied, 404: ErrConflict, 409: ErrConflict, 410: ErrLost,
+	412: ErrConflict, 500: ErrConflict, 503: ErrUnavailable, 504: ErrInDoubt,
+	"IN_PROGRESS": ErrInDoubt, "SESSION_ENDED": ErrLost, "NO_ROUTE": ErrInvalid,
+}
+
+func errorOf(status int, body []byte) *Error {
+	var fields struct{ Error, Text, Why data }
+	kind := ErrInvalid
+	switch {
+	case status == 408 || status == 425 || status == 429: // A proxy has not forwarded the request.
+		kind = ErrUnavailable
+	case json.Unmarshal(body, &fields) == nil && fields.Error != nil && fields.Text != nil:
+		code := string(fields.Error)
+		text := strings.TrimSuffix(string(fields.Text)+": "+string(fields.Why), ": ")
+		return fail(first(kinds[code], kinds[status], kind), code, text)
+	case status >= 500: // A proxy may have forwarded the request first.
+		kind = ErrInDoubt
+	}
+	return fail(kind, fmt.Sprint("HTTP_", status), fmt.Sprintf("%.200s", body))
+}
+
+// A read that has waited for a lock is UNAVAILABLE, and only its text names the lock.
+func metLock(err error) bool {
+	return hasCode(err, "LOCKED") || strings.Contains(err.Error(), "has been locked for") ||
+		strings.Contains(err.Error(), "reserved by a waiting lock")
+}
+
+func first(errs ...error) error {
+	for _, err := range errs {
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }

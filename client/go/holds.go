@@ -5,31 +5,41 @@ package kv
 import (
 	"context"
 	"errors"
+	"fmt"
+	"strings"
 	"sync/atomic"
 	"time"
 )
 
 const (
-	// These are hundredths of the TTL, counted from the sending of the last successful renewal. The
-	// store counts from a later moment, so a holder gives up before anyone else can take its place.
+	// These are hundredths of the TTL, counted from the sending of the last successful renewal.
+	// The store counts from a later moment, so a holder gives up before another can take its place.
 	renewAfter, trustFor = 33, 90
-	renewalPatience      = 20                     // This wait at one gateway leaves time to try two more.
-	defaultTTL           = 10 * time.Second       // A TTL of zero means this.
-	electionPoll         = 250 * time.Millisecond // A candidate looks this often whether the leader has gone.
+	// This wait at one gateway leaves time to try two more.
+	renewalPatience = 20
+	// A TTL of zero means this.
+	defaultTTL = 10 * time.Second
+	// A candidate looks this often whether the leader has gone.
+	electionPoll = 250 * time.Millisecond
+	// A gateway lets one request wait so long for a lock.
+	lockWaitMax = time.Hour
 )
 
-// Hold is a lock or a lease, which renews itself until it is released. The Token of a lock is its fencing token.
+// Hold is a lock or a lease, which renews itself until it is released. The Token of a lock is
+// its fencing token.
 type Hold struct {
-	Token  string
-	client *Client
-	path   string
-	ttl    time.Duration
-	sent   atomic.Pointer[time.Time]
-	ctx    context.Context
-	end    context.CancelFunc
+	Token    string
+	client   *Client
+	path     string
+	ttl      time.Duration
+	sent     atomic.Pointer[time.Time]
+	ctx      context.Context
+	end      context.CancelFunc
+	released atomic.Bool
 }
 
-// Leadership is the lease of an election's winner. Guard holds in a transaction until it is deposed.
+// Leadership is the lease of an election's winner. Guard holds in a transaction until it is
+// deposed.
 type Leadership struct {
 	*Hold
 	Guard Step
@@ -38,7 +48,8 @@ type Leadership struct {
 // Context returns a context that is canceled when the hold is lost or released.
 func (h *Hold) Context() context.Context { return h.ctx }
 
-// Held reports whether it is certainly still held. Unlike the context, it is right at once after a pause.
+// Held reports whether it is certainly still held. Unlike the context, it is right at once
+// after a pause.
 func (h *Hold) Held() bool {
 	if h.left(trustFor) <= 0 {
 		h.end()
@@ -48,6 +59,9 @@ func (h *Hold) Held() bool {
 
 // Release ends it. If no gateway answers, its TTL ends it.
 func (h *Hold) Release() {
+	if h.Held() {
+		h.released.Store(true)
+	}
 	h.end()
 	_, _ = h.send(context.Background(), "DELETE", h.left(100))
 }
@@ -60,38 +74,67 @@ func (h *Hold) send(ctx context.Context, method string, timeout time.Duration) (
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	patience := shorter(h.client.config.AttemptTimeout, h.ttl/100*renewalPatience)
-	return h.client.send(ctx, request{method: method, path: h.path + "/" + h.Token, patience: patience, endless: true}, nil)
+	r := request{method: method, path: h.path + "/" + h.Token, lane: "upkeep"}
+	r.patience, r.timeout = patience, Forever
+	return h.client.send(ctx, r, nil)
 }
 
 func (h *Hold) renew() {
-	defer h.end()
-	for {
-		pause(h.ctx, h.left(renewAfter))
+	var cause error
+	pause(h.ctx, h.left(renewAfter))
+	for failures := 0; h.Held(); {
 		a, err := h.send(h.ctx, "PUT", h.left(trustFor))
-		if err != nil || !h.Held() {
-			return
+		cause = err
+		switch {
+		case errors.Is(err, ErrLost) || errors.Is(err, ErrDenied):
+			h.end()
+		case err != nil: // Any other error may be a proxy's.
+			pause(h.ctx, shorter(backoff(failures), h.left(trustFor)))
+			failures++
+		case h.Held():
+			h.sent.Store(&a.sent)
+			failures = 0
+			pause(h.ctx, h.left(renewAfter))
 		}
-		h.sent.Store(&a.sent)
+	}
+	if !h.released.Load() {
+		h.client.config.Logger.Printf(
+			"kv: %s/%s is lost, and so are the keys of a lease; take a new one: %v",
+			strings.TrimPrefix(h.path, "/v1/"), h.Token,
+			first(cause, errors.New("no renewal succeeded in time")))
 	}
 }
 
 // A repeat is harmless: nobody renews a grant whose answer was lost, so its TTL ends it.
-func (c *Client) grant(ctx context.Context, path string, ttl, wait time.Duration, fields map[string]any) (*Hold, error) {
+func (c *Client) grant(
+	ctx context.Context, r request, ttl time.Duration, fields object,
+) (*Hold, error) {
 	if ttl == 0 {
 		ttl = defaultTTL
 	}
 	fields["ttl_ms"] = milliseconds(ttl)
-	for began := time.Now(); ; {
+	r.method = "POST"
+	r.makeBody = func() []byte {
+		delete(fields, "wait_ms")
+		if wait := time.Until(r.waitsUntil); wait > 0 {
+			fields["wait_ms"] = milliseconds(wait)
+		}
+		return fields.text()
+	}
+	for began := (time.Time{}); ; {
 		var granted struct {
 			Lock  string `json:"lock_token"`
 			Lease string
 		}
-		a, err := c.post(ctx, request{path: path, patience: c.config.AttemptTimeout + wait}, fields, &granted)
+		a, err := c.send(ctx, r, &granted)
 		if err != nil {
 			return nil, err
+		} else if began.IsZero() {
+			began = time.Now()
 		}
-		h := &Hold{Token: granted.Lock + granted.Lease, client: c, path: path, ttl: ttl}
-		if h.sent.Store(&a.sent); h.left(renewAfter) <= 0 { // A grant that was waited for has an unknown age.
+		h := &Hold{Token: granted.Lock + granted.Lease, client: c, path: r.path, ttl: ttl}
+		h.sent.Store(&a.sent)
+		if h.left(renewAfter) <= 0 { // A grant that was waited for has an unknown age.
 			a, err = h.send(ctx, "PUT", ttl)
 		}
 		if err == nil {
@@ -99,7 +142,9 @@ func (c *Client) grant(ctx context.Context, path string, ttl, wait time.Duration
 			h.ctx, h.end = context.WithCancel(context.Background())
 			go h.renew()
 			return h, nil
-		} else if !errors.Is(err, ErrLost) && !errors.Is(err, ErrUnavailable) || c.isLate(began) {
+		}
+		ended := errors.Is(err, ErrLost) || errors.Is(err, ErrUnavailable)
+		if !ended || time.Since(began) >= c.timeout() {
 			return nil, err
 		}
 	}
@@ -121,27 +166,37 @@ func (c *Client) Lock(ctx context.Context, lock Locking) (*Hold, error) {
 	for _, key := range lock.Keys {
 		keys = append(keys, key)
 	}
-	// The wait has turns, because a paused gateway looks like a lock that stays taken.
-	for began, left := time.Now(), lock.Wait; ; {
-		turn := shorter(left, c.config.AttemptTimeout)
-		h, err := c.grant(ctx, "/v1/locks", lock.TTL, turn, map[string]any{"keys": keys, "shared": lock.Shared, "wait_ms": milliseconds(turn)})
-		if left = lock.Wait - time.Since(began); !hasCode(err, "LOCKED") || left <= 0 {
+	// The first request does not wait, so that only waiters need connections of their own.
+	r := request{path: "/v1/locks", expects: "lock_token", lane: "grant"}
+	for began := time.Now(); ; {
+		h, err := c.grant(ctx, r, lock.TTL, object{"keys": keys, "shared": lock.Shared})
+		if hasCode(err, "QUEUED") && r.cause != nil {
+			err = r.cause
+		}
+		left := lock.Wait - time.Since(began)
+		if !hasCode(err, "LOCKED") || left <= 0 {
 			return h, err
 		}
+		r.cause, r.lane = err, fmt.Sprintf("wait %q", lock.Keys)
+		r.waitsUntil = time.Now().Add(shorter(left, lockWaitMax))
 	}
 }
 
 // Lease opens a lease, to which Put and Txn can bind keys.
 func (c *Client) Lease(ctx context.Context, ttl time.Duration) (*Hold, error) {
-	return c.grant(ctx, "/v1/leases", ttl, 0, map[string]any{})
+	return c.grant(ctx, request{path: "/v1/leases", expects: "lease", lane: "grant"}, ttl, object{})
 }
 
 // Elect waits until this client leads. The key holds the name for as long as it does.
-func (c *Client) Elect(ctx context.Context, key, name string, ttl time.Duration) (*Leadership, error) {
+func (c *Client) Elect(
+	ctx context.Context, key, name string, ttl time.Duration,
+) (*Leadership, error) {
+	look := request{method: "GET", key: key, lane: "lease"}
 	for ; ; pause(ctx, electionPoll) {
-		if leader, err := c.Get(ctx, key); err != nil {
+		if leader, err := c.onKey(ctx, look, nil); err != nil {
 			return nil, err
 		} else if leader != nil {
+			look.cause = fmt.Errorf("the leader is %.100q", leader.Value)
 			continue
 		}
 		lease, err := c.Lease(ctx, ttl)
@@ -150,10 +205,11 @@ func (c *Client) Elect(ctx context.Context, key, name string, ttl time.Duration)
 		}
 		version, err := c.Put(ctx, key, []byte(name), WithLease(lease), IfAbsent())
 		if err == nil && lease.Held() {
-			return &Leadership{lease, Step{"version", key, version}}, nil
+			return &Leadership{lease, GuardVersion(key, version)}, nil
 		}
 		lease.Release() // This also undoes a write in doubt.
-		if err != nil && !errors.Is(err, ErrConflict) && !errors.Is(err, ErrLost) && !errors.Is(err, ErrInDoubt) {
+		if err != nil && !errors.Is(err, ErrConflict) && !errors.Is(err, ErrLost) &&
+			!errors.Is(err, ErrInDoubt) {
 			return nil, err
 		}
 	}

@@ -1,45 +1,29 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package kv is a client for the kv key-value store; see docs/clients/packages.md.
-// Keys are strings of any bytes. A request goes to one gateway after the other, until its outcome is known.
+// Package kv is a client for the kv key-value store; see README.md. Keys are strings of any bytes.
+// A request goes to one gateway after the other, until its outcome is known or its context ends.
 package kv
 
 import (
 	"bytes"
 	"context"
-	"crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
-	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"math"
+	"log"
+	"net"
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 )
 
-const (
-	repeatMax          = 12 * time.Hour // The gateways forget an idempotency key after 24 hours.
-	pauseMin, pauseMax = 20 * time.Millisecond, time.Second
-	idleConnectionsMax = 16
-)
-
-// A gateway refuses a larger body by closing the connection, which would leave the write in doubt.
-var bodyBytesMax = map[string]int{"PUT": 1 << 20, "POST": 16 << 20}
-
-// These failures are stored under the idempotency key, so they hold for every copy of a request.
-var storedFailures = map[string]bool{"EXISTS": true, "MISMATCH": true, "NOT_FOUND": true, "NOT_A_NUMBER": true, "OVERFLOW": true}
-
-var kinds = map[any]error{
-	401: ErrDenied, 403: ErrDenied, 404: ErrConflict, 409: ErrConflict, 410: ErrLost, 412: ErrConflict, 500: ErrConflict,
-	503: ErrUnavailable, 504: ErrInDoubt, "IN_PROGRESS": ErrInDoubt, "SESSION_ENDED": ErrLost, "NO_ROUTE": ErrInvalid,
-}
+// A request that takes this long is logged, but each cause only once in the second time.
+const warnAfter, warnEvery = 2 * time.Second, 30 * time.Second
 
 // Config describes a client. Only Gateways is required.
 type Config struct {
@@ -49,6 +33,8 @@ type Config struct {
 	Timeout        time.Duration // No repeat begins after this. Zero is no limit.
 	AttemptTimeout time.Duration // A silent gateway is left after this. Zero is 7 s.
 	OnRetry        func(error)   // This gets the error before each repeat.
+	Connections    int           // So many ordinary requests are sent at a time. Zero is 64.
+	Logger         *log.Logger   // This gets long waits and lost holds. Nil is log.Default.
 }
 
 // Client is a client of one cluster. Goroutines may share it.
@@ -56,6 +42,15 @@ type Client struct {
 	config    Config
 	transport *http.Transport
 	current   atomic.Int32
+	lanes     lanes
+	// Whether a gateway has answered, and whether the last one was of version 0.8 or later.
+	heard, named atomic.Bool
+
+	mutex        sync.Mutex           // This guards the fields below.
+	slots        []slot               // These are free.
+	refusedUntil map[string]time.Time // A parameter that was refused is not sent before this.
+	warnedAt     map[string]time.Time
+	readyAt      map[int32]time.Time
 }
 
 // New returns a client, which connects when it is first used.
@@ -63,29 +58,59 @@ func New(config Config) (*Client, error) {
 	valid := len(config.Gateways) > 0
 	for _, gateway := range config.Gateways {
 		u, err := url.Parse(gateway)
-		valid = valid && err == nil && u.Host != "" && u.User == nil && (u.Scheme == "https" || u.Scheme == "http" && config.TLS == nil)
+		valid = valid && err == nil && u.Host != "" && u.User == nil &&
+			(u.Scheme == "https" || u.Scheme == "http" && config.TLS == nil)
 	}
 	if !valid {
-		return nil, errors.New("kv: a gateway is https://HOST:PORT, or without TLS http://HOST:PORT")
+		return nil, errors.New(
+			"kv: a gateway is https://HOST:PORT, or without TLS http://HOST:PORT")
+	}
+	if config.Connections < 0 {
+		return nil, errors.New("kv: Connections must not be negative")
 	}
 	if config.AttemptTimeout == 0 {
 		config.AttemptTimeout = 7 * time.Second
 	}
-	return &Client{config: config, transport: &http.Transport{
-		TLSClientConfig: config.TLS, MaxIdleConnsPerHost: idleConnectionsMax, DisableCompression: true}}, nil
+	if config.Connections == 0 {
+		config.Connections = 64
+	}
+	if config.Logger == nil {
+		config.Logger = log.Default()
+	}
+	// A dial can outlive its request, so it needs a limit of its own.
+	dialer := &net.Dialer{Timeout: config.AttemptTimeout}
+	return &Client{
+		config: config,
+		transport: &http.Transport{
+			DialContext:         dialer.DialContext,
+			DialTLSContext:      (&tls.Dialer{NetDialer: dialer, Config: config.TLS}).DialContext,
+			MaxIdleConnsPerHost: config.Connections,
+			DisableCompression:  true,
+		},
+		refusedUntil: map[string]time.Time{},
+		warnedAt:     map[string]time.Time{},
+		readyAt:      map[int32]time.Time{},
+	}, nil
 }
 
 // Close closes the idle connections. Locks and leases must be released separately.
 func (c *Client) Close() { c.transport.CloseIdleConnections() }
 
-// A write is repeated under one idempotency key, and a call only while it was not executed.
+// A write is repeated under one receipt, and a call only while it was not executed.
 type request struct {
-	method, path        string
+	method, path, key   string
+	query, headers      params
 	body                []byte
-	headers             map[string]string // An empty value is not sent.
+	makeBody            func() []byte // This replaces the body in each attempt.
 	write, call, stream bool
-	once, endless       bool // These replace the Timeout of the client.
-	patience            time.Duration
+	takesSlot           bool
+	yieldsToLocks       bool
+	expects             string // A gateway's JSON answer has this field.
+	lane                string
+	cause               error         // This is why the caller has had to wait so far.
+	timeout, patience   time.Duration // These replace those of the client, unless they are zero.
+	quiet               time.Duration // A silence of this length is expected, and not logged.
+	waitsUntil          time.Time     // Until then, a gateway that is ready may stay silent.
 }
 
 // An answer fails its Read when the gateway stays silent for the request's patience.
@@ -94,6 +119,8 @@ type answer struct {
 	body     []byte
 	sent     time.Time // The successful attempt began then.
 	gateway  int32
+	streams  bool
+	copies   atomic.Int32 // So many connections got the request, which net/http may resend.
 	patience time.Duration
 	close    context.CancelFunc
 }
@@ -103,55 +130,56 @@ func (a *answer) Read(p []byte) (int, error) {
 	return a.Body.Read(p)
 }
 
-func (a *answer) failure() *Error {
-	var fields struct{ Error, Text, Why data }
-	if json.Unmarshal(a.body, &fields) != nil || fields.Error == nil || fields.Text == nil {
-		e := &Error{Kind: ErrInvalid, Code: fmt.Sprint("HTTP_", a.StatusCode), Text: fmt.Sprintf("%.200s", a.body)}
-		if a.StatusCode >= 500 { // A proxy may have forwarded the request first.
-			e.Kind = ErrInDoubt
-		}
-		return e
-	}
-	kind := first(kinds[string(fields.Error)], kinds[a.StatusCode], ErrInvalid)
-	return &Error{Kind: kind, Code: string(fields.Error), Text: strings.TrimSuffix(string(fields.Text)+": "+string(fields.Why), ": ")}
-}
-
-func first(errs ...error) error {
-	for _, err := range errs {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 func (c *Client) leave(gateway int32) {
 	c.current.CompareAndSwap(gateway, (gateway+1)%int32(len(c.config.Gateways)))
 }
 
-// attempt also returns how many connections got the request, because net/http may resend it.
-func (c *Client) attempt(ctx context.Context, gateway int32, r request) (*answer, int32, error) {
-	var copies atomic.Int32
-	ctx, cancel := context.WithCancel(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { copies.Add(1) }}))
-	a := &answer{sent: time.Now(), gateway: gateway, patience: r.patience, close: cancel}
-	req, err := http.NewRequestWithContext(ctx, r.method, strings.TrimSuffix(c.config.Gateways[gateway], "/")+r.path, bytes.NewReader(r.body))
-	if err == nil {
-		for name, value := range r.headers {
-			if value != "" {
-				req.Header.Set(name, value)
-			}
-		}
-		if c.config.User != "" {
-			req.SetBasicAuth(c.config.User, c.config.Password)
-		}
-		timer := time.AfterFunc(r.patience, cancel)
-		a.Response, err = c.transport.RoundTrip(req)
-		timer.Stop()
+// timeout returns the time after which no repeat begins.
+func (c *Client) timeout() time.Duration {
+	if c.config.Timeout <= 0 {
+		return Forever
 	}
-	if err == nil && r.stream && a.StatusCode == http.StatusOK {
-		return a, copies.Load(), nil
+	return c.config.Timeout
+}
+
+func (c *Client) warn(began time.Time, code, text string) {
+	c.mutex.Lock()
+	due := time.Since(began) >= warnAfter && time.Since(c.warnedAt[code]) >= warnEvery
+	if due {
+		c.warnedAt[code] = time.Now()
 	}
-	defer cancel()
+	c.mutex.Unlock()
+	if due {
+		c.config.Logger.Printf("kv: still trying: %s: %s", code, text)
+	}
+}
+
+func (c *Client) silence(a *answer) string {
+	text := "no answer from " + c.config.Gateways[a.gateway]
+	if a.copies.Load() == 0 {
+		return text + " while connecting; check the URL"
+	}
+	return text + "; a key may be locked, even by this program, " +
+		"or a partition or the gateway may be down"
+}
+
+// attempt takes a request whose path has its key and query. The answer is never nil.
+func (c *Client) attempt(ctx context.Context, gateway int32, r request) (*answer, error) {
+	a := &answer{sent: time.Now(), gateway: gateway, patience: r.patience}
+	ctx, a.close = context.WithCancel(ctx)
+	warn := func() { c.warn(a.sent, "WAITING", c.silence(a)) }
+	defer time.AfterFunc(r.quiet+warnAfter, warn).Stop()
+	err := c.roundTrip(ctx, r, a)
+	if err == nil && (a.StatusCode < 300 || a.Header.Get("Kv-Gate") != "") {
+		c.named.Store(a.Header.Get("Kv-Gate") != "")
+		c.heard.Store(true)
+	}
+	a.streams = err == nil && r.stream &&
+		strings.HasPrefix(a.Header.Get("Content-Type"), "text/event-stream")
+	if a.streams {
+		return a, nil
+	}
+	defer a.close()
 	if err == nil {
 		a.body, err = io.ReadAll(a)
 		a.Body.Close()
@@ -159,120 +187,66 @@ func (c *Client) attempt(ctx context.Context, gateway int32, r request) (*answer
 	if err != nil && ctx.Err() != nil {
 		err = errors.New("no answer in time")
 	}
-	return a, copies.Load(), err
+	return a, err
 }
 
-// send decodes the answer's JSON into result, unless that is nil.
-func (c *Client) send(ctx context.Context, r request, result any) (*answer, error) {
-	if limit := bodyBytesMax[r.method]; len(r.body) > limit {
-		return nil, &Error{Kind: ErrInvalid, Code: "TOO_LARGE", Text: fmt.Sprintf("the request exceeds %d bytes", limit)}
+func (c *Client) roundTrip(ctx context.Context, r request, a *answer) error {
+	if r.makeBody != nil {
+		r.body = r.makeBody()
 	}
-	headers := map[string]string{"Content-Type": "application/json"}
+	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { a.copies.Add(1) }}
+	address := strings.TrimSuffix(c.config.Gateways[a.gateway], "/") + r.path
+	traced := httptrace.WithClientTrace(ctx, trace)
+	req, err := http.NewRequestWithContext(traced, r.method, address, bytes.NewReader(r.body))
+	if err != nil {
+		return err
+	}
+	req.Header.Set("Content-Type", "application/json")
 	for name, value := range r.headers {
-		headers[name] = value
-	}
-	if r.write {
-		headers["Idempotency-Key"] = hex.EncodeToString(random(16))
-	}
-	if r.headers = headers; r.patience == 0 {
-		r.patience = c.config.AttemptTimeout
-	}
-	began, inDoubt, untrusted := time.Now(), false, map[int32]bool{}
-	for tries := 0; ; tries++ {
-		gateway := c.current.Load()
-		a, copies, err := c.attempt(ctx, gateway, r)
-		if err == nil && a.StatusCode < 300 && result != nil {
-			err = json.Unmarshal(a.body, result)
-		}
-		var e *Error
-		switch {
-		case err == nil && a.StatusCode < 300:
-			return a, nil
-		case err == nil:
-			if e = a.failure(); a.StatusCode == 412 || storedFailures[e.Code] || a.Header.Get("Idempotent-Replayed") != "" {
-				return nil, e
-			}
-			copies-- // The last copy has its answer.
-		case ctx.Err() != nil:
-			e = &Error{ErrUnavailable, "ABORTED", ctx.Err().Error(), ctx.Err()}
-		case errors.As(err, &x509.UnknownAuthorityError{}) || errors.As(err, &x509.HostnameError{}) || errors.As(err, &x509.CertificateInvalidError{}):
-			e, untrusted[gateway] = &Error{ErrUnavailable, "CERTIFICATE", err.Error(), err}, true
-		default:
-			e = &Error{ErrUnavailable, "NETWORK", c.config.Gateways[gateway] + ": " + err.Error(), err}
-		}
-		failed := e.Kind == ErrInDoubt || e.Kind == ErrUnavailable
-		inDoubt = inDoubt || (r.write || r.call) && (copies > 0 || e.Kind == ErrInDoubt)
-		if failed && ctx.Err() == nil {
-			c.leave(gateway)
-		}
-		if inDoubt { // A refusal of this copy says nothing about an earlier one.
-			e.Kind = ErrInDoubt
-		} else if failed {
-			e.Kind = ErrUnavailable
-		}
-		hopeless := r.once || inDoubt && r.call || len(untrusted) == len(c.config.Gateways) || e.Code == "ABORTED"
-		if !failed && !(r.write && e.Code == "LOCKED") || hopeless || !r.endless && c.isLate(began) || r.write && time.Since(began) > repeatMax {
-			return nil, e
-		}
-		if c.config.OnRetry != nil {
-			c.config.OnRetry(e)
-		}
-		pause(ctx, shorter(backoff(tries), r.patience/2))
-	}
-}
-
-func (c *Client) isLate(began time.Time) bool {
-	return c.config.Timeout > 0 && time.Since(began) >= c.config.Timeout
-}
-
-func random(size int) []byte {
-	b := make([]byte, size)
-	if _, err := rand.Read(b); err != nil {
-		panic(err)
-	}
-	return b
-}
-
-func shorter(a, b time.Duration) time.Duration {
-	if a < b {
-		return a
-	}
-	return b
-}
-
-func backoff(tries int) time.Duration {
-	longest := time.Duration(math.Min(math.Ldexp(float64(pauseMin), tries), float64(pauseMax)))
-	return longest/2 + longest/512*time.Duration(random(1)[0])
-}
-
-// pause ends early with the context, which the next request then reports.
-func pause(ctx context.Context, d time.Duration) {
-	ctx, cancel := context.WithTimeout(ctx, d)
-	defer cancel()
-	<-ctx.Done()
-}
-
-// target takes the query as names and values, and leaves out the empty ones.
-func target(path, key string, query ...string) string {
-	values := url.Values{}
-	for i := 0; i < len(query); i += 2 {
-		if query[i+1] != "" {
-			values.Set(query[i], query[i+1])
+		if value != "" {
+			req.Header.Set(name, value)
 		}
 	}
-	return strings.ReplaceAll(strings.TrimSuffix(path+url.QueryEscape(key)+"?"+values.Encode(), "?"), "+", "%20")
-}
-
-// data is a key or a value in JSON: text, or any bytes in hex. Null leaves it nil.
-type data []byte
-
-func (d *data) UnmarshalJSON(text []byte) (err error) {
-	var value struct{ Hex string }
-	if text[0] == '"' {
-		err = json.Unmarshal(text, &value.Hex)
-		*d = append(data{}, value.Hex...)
-	} else if err = json.Unmarshal(text, &value); err == nil && text[0] == '{' {
-		*d, err = hex.DecodeString(value.Hex)
+	if c.config.User != "" {
+		req.SetBasicAuth(c.config.User, c.config.Password)
 	}
+	waiting, answered := context.WithCancel(ctx)
+	defer answered()
+	defer time.AfterFunc(r.patience, func() {
+		for time.Since(r.waitsUntil) < r.patience && c.isReady(waiting, a.gateway) {
+			pause(waiting, r.patience)
+		}
+		if waiting.Err() == nil {
+			a.close()
+		}
+	}).Stop()
+	a.Response, err = c.transport.RoundTrip(req)
 	return err
+}
+
+func (c *Client) lastReady(gateway int32) time.Time {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	return c.readyAt[gateway]
+}
+
+// A paused gateway looks like a lock that stays taken, so another connection asks it.
+func (c *Client) isReady(ctx context.Context, gateway int32) bool {
+	patience := c.config.AttemptTimeout
+	exit := c.lanes.enter(ctx, fmt.Sprint("probe ", gateway), 1, time.Now().Add(patience))
+	if exit == nil {
+		return false
+	}
+	defer exit()
+	if time.Since(c.lastReady(gateway)) < patience {
+		return true
+	}
+	a, err := c.attempt(ctx, gateway, request{method: "GET", path: "/readyz", patience: patience})
+	if err != nil || a.StatusCode >= 500 {
+		return false
+	}
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	c.readyAt[gateway] = time.Now()
+	return true
 }

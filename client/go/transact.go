@@ -4,7 +4,30 @@ package kv
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"sort"
+	"strings"
+	"sync/atomic"
 	"time"
+)
+
+const (
+	// Beyond so many reads, or so many attempts whose reads were outdated, a snapshot is cheaper.
+	checkedReadsMax, outdatedMax = 64, 4
+	// A read waits so long before the gateway says whether a lock is the cause.
+	lockNotice = 250 * time.Millisecond
+	// The attempt after that brief one begins within this time, whatever the client's timeout is.
+	secondAttempt = 2 * time.Second
+	// Each page takes one of the 32 range guards of a commit, so pages are large.
+	guardedPageRows = 10000
+)
+
+var (
+	errRerun = fail(ErrLost, "SNAPSHOT_TOO_OLD",
+		"the transaction must run again; return this error")
+	errEnded = fail(ErrInvalid, "ENDED", "the transaction's function has returned")
 )
 
 // Scope limits a Transact. All fields are optional.
@@ -14,87 +37,350 @@ type Scope struct {
 	Leader *Leadership // The commit fails with ErrLost once this leader is deposed.
 }
 
-// Tx is one attempt of Transact, for one goroutine. Its reads see a snapshot and its own writes.
+type fallback int
+
+const (
+	snapshotSpare fallback = iota
+	snapshotWanted
+	snapshotDenied
+)
+
+// plan is what the attempts of one transaction share.
+type plan struct {
+	client   *Client
+	ctx      context.Context
+	scope    Scope
+	fences   []Option
+	fallback fallback
+	outdated int
+	cause    error
+}
+
+type write struct {
+	value    []byte // Nil is a deletion.
+	expire   Step
+	keepsTTL bool
+}
+
+// Tx is one attempt of Transact, for one goroutine. Its reads see one moment, and its own writes.
+// A write after the function has returned panics.
+//
+// Each read is guarded by the versions of the earlier ones. Where that does not work, the function
+// runs again on a snapshot.
 type Tx struct {
-	client           *Client
-	ctx              context.Context
-	prefix, snapshot string
-	guards           map[string]Step
-	writes           map[string][]byte // Nil is a deletion.
-	err              error             // A failed read prevents the commit, even if it is ignored.
+	*plan
+	snapshot string
+	checks   int
+	ended    atomic.Bool
+	guards   []Step
+	ranges   map[[3]string]bool // These are among the guards.
+	values   map[string][]byte
+	writes   map[string]write
+	err      error // A failed read prevents the commit, even if it is ignored.
 }
 
-// Transact runs a function on a snapshot and commits its writes, and repeats that on a conflict.
+// Transact runs a function and commits its writes, and repeats that on a conflict.
 func (c *Client) Transact(ctx context.Context, scope Scope, function func(*Tx) error) error {
-	for began, tries := time.Now(), 0; ; tries++ {
-		if done, err := c.transactOnce(ctx, scope, function); done || err != nil && !hasCode(err, "SNAPSHOT_TOO_OLD") {
-			return err
-		}
-		if scope.Leader != nil {
-			if result, err := c.Txn(ctx, Txn{Guards: []Step{scope.Leader.Guard}}); err != nil {
-				return err
-			} else if !result.Held {
-				scope.Leader.Release()
-				return &Error{Kind: ErrLost, Code: "DEPOSED", Text: "this client is no longer the leader; not executed"}
-			}
-		}
-		if c.isLate(began) {
-			return &Error{Kind: ErrConflict, Code: "CONFLICT", Text: "other clients kept changing what was read; not executed"}
-		}
-		pause(ctx, backoff(tries))
-	}
-}
-
-func (c *Client) transactOnce(ctx context.Context, scope Scope, function func(*Tx) error) (bool, error) {
-	tx := &Tx{c, ctx, scope.Prefix, "new", map[string]Step{}, map[string][]byte{}, nil}
-	defer c.closeSnapshot(ctx, &tx.snapshot)
-	err := function(tx)
-	if err = first(tx.err, err); err != nil || len(tx.writes) == 0 && scope.Leader == nil {
-		return err == nil, err
-	}
-	txn, options := Txn{}, []Option{}
-	for _, guard := range tx.guards {
-		txn.Guards = append(txn.Guards, guard)
-	}
-	for key, value := range tx.writes {
-		if value == nil {
-			txn.Then = append(txn.Then, Step{"delete", key})
-		} else {
-			txn.Then = append(txn.Then, Step{"put", key, value})
-		}
-	}
+	p := &plan{client: c, ctx: ctx, scope: scope}
 	if scope.Leader != nil {
-		txn.Guards = append(txn.Guards, scope.Leader.Guard)
+		p.fences = append(p.fences, WithLeader(scope.Leader))
 	}
 	if scope.Lock != nil {
-		options = append(options, WithLock(scope.Lock))
+		p.fences = append(p.fences, WithLock(scope.Lock))
+		p.fallback = snapshotWanted
 	}
-	result, err := c.Txn(ctx, txn, options...)
+	for began, tries := time.Now(), 0; ; {
+		hasFallback := p.fallback == snapshotSpare
+		tx := &Tx{plan: p, ranges: map[[3]string]bool{}, values: map[string][]byte{},
+			writes: map[string]write{}}
+		done, err := false, tx.run(function)
+		if err == nil {
+			done, err = tx.commit()
+		}
+		if done || err != nil && !hasCode(err, errRerun.Code) {
+			return err
+		}
+		if hasFallback && tx.err != nil { // A function that only reads never conflicts.
+			continue
+		}
+		e := fail(ErrConflict, "CONFLICT",
+			"other clients kept changing what was read; not executed")
+		if time.Since(began) >= c.timeout() {
+			return e
+		}
+		p.cause = e
+		c.warn(began, e.Code, e.Text)
+		pause(ctx, backoff(tries))
+		tries++
+	}
+}
+
+func (tx *Tx) run(function func(*Tx) error) error {
+	defer func() {
+		tx.ended.Store(true)
+		tx.client.closeSnapshot(tx.snapshot)
+	}()
+	err := function(tx)
+	return first(tx.err, err)
+}
+
+// KeepTTL covers a whole commit, so the other keys lose their TTLs by a deletion.
+func (tx *Tx) commit() (bool, error) {
+	if len(tx.writes) == 0 && tx.scope.Leader == nil {
+		return true, nil
+	}
+	txn, options, keeps := Txn{Guards: tx.guards}, tx.fences, false
+	for _, w := range tx.writes {
+		keeps = keeps || w.keepsTTL
+	}
+	for key, w := range tx.writes {
+		if w.value == nil || keeps && !w.keepsTTL {
+			txn.Then = append(txn.Then, StepDelete(key))
+		}
+		if w.value != nil {
+			txn.Then = append(txn.Then, StepPut(key, w.value))
+		}
+		if w.expire != nil {
+			txn.Then = append(txn.Then, w.expire)
+		}
+	}
+	if keeps {
+		options = append([]Option{KeepTTL()}, options...)
+	}
+	result, err := tx.client.Txn(tx.ctx, txn, options...)
 	return result.Held, err
 }
 
 // Get reads a key, and returns nil if it does not exist.
 func (tx *Tx) Get(key string) ([]byte, error) {
-	if value, written := tx.writes[key]; written || tx.err != nil {
-		return value, tx.err
+	values, err := tx.MGet([]string{key})
+	if err != nil {
+		return nil, err
 	}
-	if tx.snapshot == "new" {
-		var p page
-		if p, tx.err = tx.client.page(tx.ctx, "prefix", tx.prefix, "snapshot", "new", "limit", "1", "keys_only", "true"); tx.err != nil {
-			return nil, tx.err
-		}
-		tx.snapshot = p.Snapshot
-	}
-	var entry *Entry
-	if entry, tx.err = tx.client.Get(tx.ctx, key, Option{"snapshot", tx.snapshot}); entry == nil {
-		entry = &Entry{}
-	}
-	tx.guards[key] = Step{"version", key, entry.Version}
-	return entry.Value, tx.err
+	return values[0], nil
 }
 
-// Put writes a key at the commit.
-func (tx *Tx) Put(key string, value []byte) { tx.writes[key] = append([]byte{}, value...) }
+// MGet reads several keys with one request.
+func (tx *Tx) MGet(keys []string) ([][]byte, error) {
+	if err := tx.reading(func() error { return tx.read(keys) }); err != nil {
+		return nil, err
+	}
+	values := make([][]byte, len(keys))
+	for i, key := range keys {
+		if value := tx.values[key]; value != nil {
+			values[i] = clone(value)
+		}
+	}
+	return values, nil
+}
+
+// List reads a range within the transaction's prefix. A key that it has put has no version.
+func (tx *Tx) List(keys Range) ([]Entry, error) {
+	if keys.Prefix == "" {
+		keys.Prefix = tx.scope.Prefix
+	}
+	keys.Start, keys.End = keys.bounds()
+	var entries []Entry
+	err := tx.reading(func() (err error) {
+		entries, err = tx.scan(keys)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	for key, w := range tx.writes {
+		if w.value != nil && keys.Start <= key && (key < keys.End || keys.End == "") {
+			entry := Entry{Key: key}
+			if !keys.KeysOnly {
+				entry.Value = clone(w.value)
+			}
+			entries = append(entries, entry)
+		}
+	}
+	sort.Slice(entries, func(i, j int) bool {
+		return (entries[i].Key < entries[j].Key) != keys.Reverse
+	})
+	return entries[:shorter(len(entries), keys.limit())], nil
+}
+
+// Put writes a key at the commit, without a TTL or lease.
+func (tx *Tx) Put(key string, value []byte) { tx.write(key, write{value: clone(value)}) }
+
+// PutTTL writes a key at the commit, with this TTL.
+func (tx *Tx) PutTTL(key string, value []byte, ttl time.Duration) {
+	tx.write(key, write{value: clone(value), expire: StepExpire(key, ttl)})
+}
+
+// PutKeepTTL writes a key at the commit, and keeps its TTL or lease.
+func (tx *Tx) PutKeepTTL(key string, value []byte) {
+	earlier, written := tx.writes[key]
+	tx.write(key, write{clone(value), earlier.expire, earlier.keepsTTL || !written})
+}
 
 // Delete deletes a key at the commit.
-func (tx *Tx) Delete(key string) { tx.writes[key] = nil }
+func (tx *Tx) Delete(key string) { tx.write(key, write{}) }
+
+// clone never returns nil.
+func clone(value []byte) []byte { return append([]byte{}, value...) }
+
+func (tx *Tx) write(key string, w write) {
+	if tx.ended.Load() {
+		panic(errEnded)
+	}
+	tx.writes[key] = w
+	tx.values[key] = w.value
+}
+
+func (tx *Tx) reading(read func() error) error {
+	if tx.ended.Load() {
+		return errEnded
+	}
+	if tx.err == nil && tx.fallback == snapshotWanted && tx.snapshot == "" {
+		var p page
+		tx.err = tx.send(Range{Prefix: tx.scope.Prefix, KeysOnly: true}.pageRequest(1, "new"), &p)
+		tx.snapshot = p.Snapshot
+		if errors.Is(tx.err, ErrDenied) {
+			tx.fallback, tx.err = snapshotDenied, nil
+		}
+	}
+	if tx.err == nil {
+		tx.err = read()
+	}
+	return tx.err
+}
+
+func (tx *Tx) send(r request, result any) error {
+	r.lane, r.cause = laneOf(tx.fences), tx.cause
+	_, err := tx.client.send(tx.ctx, r, result)
+	return err
+}
+
+// wantSnapshot returns nil if there is no snapshot to fall back to.
+func (tx *Tx) wantSnapshot() error {
+	if tx.fallback != snapshotSpare {
+		return nil
+	}
+	tx.fallback = snapshotWanted
+	return errRerun
+}
+
+func (tx *Tx) requireInside(key string) error {
+	if strings.HasPrefix(key, tx.scope.Prefix) {
+		return nil
+	}
+	return fail(ErrInvalid, "INVALID", fmt.Sprintf("%q is outside the transaction's prefix", key))
+}
+
+func (tx *Tx) read(wanted []string) (err error) {
+	var keys []string
+	for _, key := range wanted {
+		if _, known := tx.values[key]; !known {
+			keys = append(keys, key)
+			err = first(err, tx.requireInside(key))
+		}
+	}
+	if err != nil || keys == nil {
+		return err
+	}
+	read := tx.check
+	if tx.snapshot != "" {
+		read = tx.readSnapshot
+	}
+	entries, err := read(keys)
+	for i, entry := range entries {
+		if entry == nil {
+			entry = &Entry{}
+		}
+		tx.guards = append(tx.guards, GuardVersion(keys[i], entry.Version))
+		tx.values[keys[i]] = entry.Value
+	}
+	return err
+}
+
+func (tx *Tx) readSnapshot(keys []string) (entries []*Entry, err error) {
+	r := request{method: "GET", query: params{"snapshot": tx.snapshot}, lane: laneOf(tx.fences)}
+	for _, r.key = range keys {
+		entry, err := tx.client.onKey(tx.ctx, r, nil)
+		if err != nil {
+			return nil, err
+		}
+		entries = append(entries, entry)
+	}
+	return entries, nil
+}
+
+// check reads at a moment at which all earlier reads still hold.
+func (tx *Tx) check(keys []string) ([]*Entry, error) {
+	tx.checks++
+	if tx.checks > checkedReadsMax && tx.fallback == snapshotSpare {
+		return nil, tx.wantSnapshot()
+	}
+	r, fields := txnRequest, Txn{Guards: tx.guards, Then: readingSteps(keys)}.fields()
+	if tx.scope.Lock != nil {
+		fields["lock_token"] = tx.scope.Lock.Token
+	}
+	if tx.fallback == snapshotSpare {
+		r.yieldsToLocks = true
+		fields["timeout_ms"] = milliseconds(lockNotice)
+	}
+	if tx.client.timeout() < secondAttempt {
+		r.timeout = secondAttempt
+	}
+	r.makeBody = func() []byte {
+		// Only the first attempt is brief, because a distant or busy cluster needs longer.
+		defer delete(fields, "timeout_ms")
+		return fields.text()
+	}
+	var answer txnAnswer
+	switch err := tx.send(r, &answer); {
+	case errors.Is(err, ErrUnavailable) && !metLock(err):
+		return nil, err
+	case err != nil:
+		return nil, first(tx.wantSnapshot(), err)
+	case answer.Held:
+		return answer.entries(), nil
+	}
+	tx.outdated++
+	if tx.outdated >= outdatedMax {
+		_ = tx.wantSnapshot()
+	}
+	return nil, errRerun
+}
+
+// scan leaves out the keys that the transaction has written.
+func (tx *Tx) scan(keys Range) (entries []Entry, err error) {
+	if err := tx.requireInside(keys.Prefix); err != nil {
+		return nil, err
+	} else if keys.Limit < 0 {
+		return nil, fail(ErrInvalid, "INVALID", "Limit must not be negative")
+	}
+	for more := keys.End == "" || keys.Start < keys.End; more && len(entries) < keys.limit(); {
+		rows := shorter(keys.limit()-len(entries), guardedPageRows) + len(tx.writes)
+		var p page
+		if err := tx.send(keys.pageRequest(rows, tx.snapshot), &p); err != nil {
+			return nil, err
+		}
+		for _, entry := range p.entries() {
+			if _, written := tx.writes[entry.Key]; !written {
+				entries = append(entries, entry)
+			}
+		}
+		low, high := keys.Start, keys.End
+		edge, _ := url.PathUnescape(p.Next)
+		more = edge != ""
+		if more && keys.Reverse {
+			low, keys.End = edge, edge
+		} else if more {
+			high, keys.Start = edge, edge
+		}
+		if covered := [3]string{low, high, p.Digest}; !tx.ranges[covered] {
+			tx.ranges[covered] = true
+			tx.guards = append(tx.guards, Step{"range", low, high, p.Digest})
+		}
+	}
+	// A single page in ascending order comes from a snapshot of its own.
+	if tx.snapshot == "" && (len(tx.guards) > 1 || len(tx.guards) == 1 && keys.Reverse) {
+		_, err = tx.check(nil)
+	}
+	return entries, err
+}

@@ -6,32 +6,68 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
-	"strconv"
+	"errors"
+	"fmt"
 	"strings"
 	"time"
 )
 
 const heartbeat = 5 * time.Second // A gateway sends something at least this often.
 
-// Change is a "put", a "deleted", or a "deleted_range" from Key to before End. An empty End is no bound.
+var errWatching = errors.New("the watch was running")
+
+// ChangeKind says what a Change has done.
+type ChangeKind string
+
+// These are the kinds of a Change.
+const (
+	ChangePut          ChangeKind = "put"
+	ChangeDeleted      ChangeKind = "deleted"
+	ChangeDeletedRange ChangeKind = "deleted_range"
+)
+
+// Change is a write. A deleted range reaches from Key to before End; an empty End is no bound.
 type Change struct {
 	Kind, Key, End string
 	Value          []byte
 	Expired        bool
+	Version        string
+	Previous       *Entry // This is nil unless the watch asks for it and the key existed.
 }
 
-// Event is a "reset", "row", "listed", "change", "progress", "silent" or "back". Its Token resumes
-// the watch after it, and is empty until a listing is complete.
+// Type returns the Kind with its type.
+func (c Change) Type() ChangeKind { return ChangeKind(c.Kind) }
+
+// EventKind says what an Event reports.
+type EventKind string
+
+// These are the kinds of an Event.
+const (
+	EventReset    EventKind = "reset"    // A listing begins, so empty your copy.
+	EventRow      EventKind = "row"      // The listing has this key.
+	EventListed   EventKind = "listed"   // The listing is complete.
+	EventChange   EventKind = "change"   // A key has changed, or a transaction was committed.
+	EventProgress EventKind = "progress" // Only the token is new.
+	EventSilent   EventKind = "silent"   // A partition has stopped answering.
+	EventBack     EventKind = "back"     // It answers again.
+)
+
+// Event is an element of a watch. Its Token resumes the watch after it, and is empty until a
+// listing is complete.
 type Event struct {
 	Kind, Token string
 	Changes     []Change
 }
+
+// Type returns the Kind with its type.
+func (e Event) Type() EventKind { return EventKind(e.Kind) }
 
 // Watching describes a watch. With Listing, a watch without a token begins with a "reset" and the
 // existing keys, and does so again after a gap. Otherwise a gap ends it with ErrGap.
 type Watching struct {
 	Prefix, After    string // After is a token.
 	Ordered, Listing bool
+	Previous         bool // This needs "kvctl watch keep-previous".
 }
 
 type message struct {
@@ -39,7 +75,12 @@ type message struct {
 	Key, Value, From, To data
 	Expired              bool
 	Changes              []message
+	Version              uint64
+	Group                uint16 `json:"version_group"`
+	Previous             *message
 }
+
+func (m message) version() string { return fmt.Sprintf("%016x%04x", m.Version, m.Group) }
 
 func (m message) event(token string) Event {
 	event := Event{Kind: m.Event, Token: token}
@@ -50,7 +91,14 @@ func (m message) event(token string) Event {
 		event.Kind = "change"
 	}
 	for _, c := range m.Changes {
-		event.Changes = append(event.Changes, Change{strings.Replace(c.Event, "row", "put", 1), string(c.Key) + string(c.From), string(c.To), c.Value, c.Expired})
+		change := Change{
+			Kind: strings.Replace(c.Event, "row", "put", 1), Key: string(c.Key) + string(c.From),
+			End: string(c.To), Value: c.Value, Expired: c.Expired, Version: m.version(),
+		}
+		if old := c.Previous; old != nil {
+			change.Previous = &Entry{Key: change.Key, Value: old.Value, Version: old.version()}
+		}
+		event.Changes = append(event.Changes, change)
 	}
 	return event
 }
@@ -58,13 +106,25 @@ func (m message) event(token string) Event {
 // Watch iterates over the changes after a token, or else from the first event on, and resumes at
 // any gateway. An error is the last element. From Go 1.23 on, the result can follow "range".
 func (c *Client) Watch(ctx context.Context, w Watching) func(yield func(Event, error) bool) {
-	path := target("/v1/watch", "", "prefix", w.Prefix, "ordered", strconv.FormatBool(w.Ordered), "list", strconv.FormatBool(w.Listing))
 	return func(yield func(Event, error) bool) {
+		r := request{method: "GET", path: "/v1/watch", stream: true, query: params{
+			"prefix": w.Prefix, "ordered": flag(w.Ordered), "list": flag(w.Listing),
+			"previous": flag(w.Previous),
+		}}
+		r.patience = c.config.AttemptTimeout + heartbeat
+		heard := time.Now()
+		hear := func(event Event, err error) bool {
+			if event.Type() != EventReset {
+				heard, r.cause = time.Now(), errWatching
+			}
+			return yield(event, err)
+		}
 		for w, tries, more := w, 0, true; more; tries++ {
-			before, headers := w.After, map[string]string{"Last-Event-ID": w.After}
-			a, err := c.send(ctx, request{method: "GET", path: path, headers: headers, stream: true, patience: c.config.AttemptTimeout + heartbeat}, nil)
+			before := w.After
+			r.headers = params{"Last-Event-ID": w.After}
+			a, err := c.send(ctx, r, nil)
 			if err == nil {
-				more, err = w.read(a, yield)
+				more, err = w.read(a, hear)
 			}
 			if err != nil {
 				yield(Event{}, err)
@@ -74,13 +134,14 @@ func (c *Client) Watch(ctx context.Context, w Watching) func(yield func(Event, e
 			}
 			if more && ctx.Err() == nil {
 				c.leave(a.gateway)
+				c.warn(heard.Add(heartbeat), "WATCH", "no event arrives; a proxy may buffer them")
 				pause(ctx, backoff(tries))
 			}
 		}
 	}
 }
 
-// read yields each event once its blank line has arrived, and reports whether the caller wants more.
+// read yields each event once its blank line has arrived, and reports whether more are wanted.
 func (w *Watching) read(a *answer, yield func(Event, error) bool) (bool, error) {
 	defer a.close()
 	defer a.Body.Close()
@@ -102,7 +163,8 @@ func (w *Watching) read(a *answer, yield func(Event, error) bool) (bool, error) 
 			w.After = ""
 			return true, nil
 		case m.Event == "gap":
-			return false, &Error{Kind: ErrGap, Code: "GAP", Text: strings.TrimSpace("changes were missed; read the keys again. " + m.Message)}
+			text := strings.TrimSpace("changes were missed; read the keys again. " + m.Message)
+			return false, fail(ErrGap, "GAP", text)
 		default:
 			w.After, more, m = id, yield(m.event(id), nil), message{}
 		}

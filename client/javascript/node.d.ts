@@ -13,8 +13,21 @@ declare module 'node:buffer' {
 declare module 'node:crypto' {
   export function randomUUID(): string;
 }
+declare module 'node:process' {
+  export function emitWarning(text: string, type: string): void;
+}
+declare module 'node:util' {
+  export const types: {
+    isAnyArrayBuffer(value: unknown): boolean;
+    isGeneratorFunction(value: unknown): boolean;
+  };
+}
 declare module 'node:timers/promises' {
-  export function setTimeout(ms: number, value?: undefined, options?: {signal?: AbortSignal}): Promise<void>;
+  export function setTimeout(
+    ms: number,
+    value?: undefined,
+    options?: { signal?: AbortSignal },
+  ): Promise<void>;
 }
 declare module 'node:http' {
   export class Agent {

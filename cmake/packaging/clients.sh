@@ -28,7 +28,7 @@ copy python python
 
 copy javascript package
 tsc --project package
-tar -czf "$out/kvclient-$version.tgz" --owner=0 --group=0 package/{package.json,LICENSE,src}
+tar -czf "$out/kvclient-$version.tgz" --owner=0 --group=0 package/{package.json,README.md,LICENSE,src}
 
 module="$(sed -n 's/^module //p' "$root/client/go/go.mod")"
 proxy="$out/go/$module/@v"

@@ -8,7 +8,7 @@ from contextlib import suppress
 
 import kvclient
 
-kv = kvclient.Client(sys.argv[1])
+kv = kvclient.Client(sys.argv[1], timeout=60)
 
 
 def place(order: str, customer: str, price: str) -> None:

@@ -11,6 +11,7 @@ import json
 import os
 import pathlib
 import queue
+import re
 import shutil
 import signal
 import subprocess
@@ -18,10 +19,11 @@ import sys
 import threading
 import urllib.parse
 
-from rig import PATIENCE_S, Gate, place
+from rig import PATIENCE_S, Gate, place, until
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 DRIVERS = ROOT / "tests/packages/drivers"
+FORWARDED = ("ETag", "Idempotent-Replayed", "Kv-End", "Kv-Gate")
 # The rig changes HOME, so the cache is looked up before that.
 CACHE = subprocess.run([ROOT / "cmake/cache-directory.sh", "go"], stdout=subprocess.PIPE, text=True).stdout.strip()
 
@@ -46,8 +48,10 @@ class Driver:
     """A method that is not defined here runs the command of that name."""
 
     def __init__(self, command, config):
-        self.process = subprocess.Popen([*command, json.dumps(config)], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
-        self.said = {kind: queue.Queue() for kind in ("result", "retry", "lost", "event")}
+        self.process = subprocess.Popen([*command, json.dumps(config)], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+        self.log = []
+        threading.Thread(target=self.read_log, daemon=True).start()
+        self.said = {kind: queue.Queue() for kind in ("result", "retry", "lost", "event", "text", "spawned")}
         threading.Thread(target=self.listen, daemon=True).start()
 
     def listen(self):
@@ -55,6 +59,21 @@ class Driver:
             fields = json.loads(line)
             kind = next(kind for kind in self.said if kind in fields)
             self.said[kind].put(fields if kind == "event" else fields[kind])
+
+    def read_log(self):
+        for line in self.process.stderr:
+            self.log.append(line)
+            sys.stderr.write(line)
+
+    def await_log(self, pattern):
+        until(lambda: re.search(pattern, "".join(self.log)))
+
+    def sockets(self):
+        links = []
+        for descriptor in pathlib.Path(f"/proc/{self.process.pid}/fd").iterdir():
+            with contextlib.suppress(FileNotFoundError):
+                links.append(os.readlink(descriptor))
+        return sum(link.startswith("socket:") for link in links)
 
     def begin(self, op, **fields):
         print(json.dumps({"op": op, **fields}), file=self.process.stdin, flush=True)
@@ -73,23 +92,33 @@ def exchange(address, method, path, body=None, headers=None):
     with contextlib.closing(http.client.HTTPConnection(*place(address), timeout=PATIENCE_S)) as connection:
         connection.request(method, path, body, headers or {"Content-Type": "application/json"})
         response = connection.getresponse()
-        return response.status, response.read(), {name: value for name, value in response.getheaders() if name in ("ETag", "Idempotent-Replayed")}
+        return response.status, response.read(), {name: value for name, value in response.getheaders() if name in FORWARDED}
 
 
-Seen = collections.namedtuple("Seen", "line headers")
+Seen = collections.namedtuple("Seen", "line headers port")
 
 
 class Relay(http.server.ThreadingHTTPServer):
-    """The script has pairs of a text and an action. The next request whose first line has the first pair's text gets that action.
+    """The script has pairs of a text and an action. The next request whose first line or body has the first pair's text gets that action.
 
     An action gets a function that forwards the request. It returns a status, a body and headers, or None to break the connection.
     """
 
+    request_queue_size = 1024
+
     def __init__(self, target):
         super().__init__(("127.0.0.1", 0), Relayed)
         self.target, self.script, self.seen = target, [], []
+        self.rewrite = lambda path: path
         self.http = f"http://127.0.0.1:{self.server_port}"
         threading.Thread(target=self.serve_forever, args=(0.01,), daemon=True).start()
+
+    def handle_error(self, *where):
+        if not isinstance(sys.exception(), ConnectionError):  # Scenarios kill clients and gateways.
+            super().handle_error(*where)
+
+    def count(self, text):
+        return sum(text in seen.line for seen in self.seen)
 
     def on(self, text, *actions):
         self.script += [(text, action) for action in actions]
@@ -102,9 +131,10 @@ class Relayed(http.server.BaseHTTPRequestHandler):
     def relay(self):
         body, relay = self.rfile.read(int(self.headers.get("Content-Length", 0))), self.server
         headers = {name: value for name, value in self.headers.items() if name != "Host"}
-        relay.seen.append(Seen(self.requestline, self.headers))
-        action = relay.script.pop(0)[1] if relay.script and relay.script[0][0] in self.requestline else lambda forward: forward()
-        answer = action(lambda: exchange(relay.target, self.command, self.path, body, headers))
+        relay.seen.append(Seen(self.requestline, self.headers, self.client_address[1]))
+        text = self.requestline + body.decode("latin-1")
+        action = relay.script.pop(0)[1] if relay.script and relay.script[0][0] in text else lambda forward: forward()
+        answer = action(lambda: exchange(relay.target, self.command, relay.rewrite(self.path), body, headers))
         self.close_connection = answer is None
         if answer:
             self.send_response(answer[0])

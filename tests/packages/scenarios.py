@@ -1,10 +1,15 @@
 """What every client package must do. A scenario gets a stage, and the tables at the end list them all."""
 import json
+import posixpath
+import re
 import subprocess
 import tempfile
+import time
+import types
+import urllib.parse
 
 from harness import kill, pause, resume
-from rig import until
+from rig import TIMED, kvctl, until
 from web import add_user
 
 # A client leaves a paused gateway after this time.
@@ -31,6 +36,10 @@ def refuse(status, code, **headers):
 
 def reply(body, status=200):
     return lambda forward: (status, body.encode(), {})
+
+
+def events(text):
+    return lambda forward: (200, text.encode(), {"Content-Type": "text/event-stream"})
 
 
 def lose_answer(forward):
@@ -75,6 +84,107 @@ def all_pages_of_a_listing_are_one_moment(stage):
     relay.on("cursor=", before(lambda: stage.txn(["put", keys[-1], "new"])))
     same([(entry["key"], entry["value"]) for entry in stage.client(relay).items(prefix=stage.prefix)], [(key, "old") for key in keys])
     same([relay.script, relay.seen[-1].line.split("/")[:3]], [[], ["DELETE ", "v1", "snapshots"]])
+
+
+def many_keys_are_read_written_and_listed(stage):
+    client, keys = stage.client(), [stage.prefix + name for name in "abcd"]
+    same([client.mput(keys=keys, value="\xff"), client.mput(keys=[], value=""), client.mget(keys=[])], [None, None, []])
+    a, b, c, d = (client.get(key=key) for key in keys)
+    same(client.mget(keys=[keys[1], keys[0] + "?", keys[0]]), [b, None, a])
+    same(client.items(prefix=stage.prefix, start=keys[1], end=keys[3]), [b, c])
+    same(client.items(prefix=stage.prefix, reverse=True, limit=3), [d, c, b])
+    same(client.items(prefix=stage.prefix, keys_only=True, limit=1), [{**a, "value": ""}])
+
+
+def a_key_is_created_and_moved_where_it_is_wanted(stage):
+    relay, key = stage.relay(), stage.prefix + "\xff"
+    client = stage.client(relay)
+    away = client.where(key=key) % 3 + 1
+    fails(client.move(key=key, partition=away), "Conflict", "NOT_FOUND")
+    relay.on("/v1/create", lose_answer)
+    relay.on("/v1/move", lose_answer)
+    same([client.create(key=key, value="\xfe", partition=away), client.where(key=key)], [None, away])
+    fails(client.create(key=key, value="", partition=away), "Conflict", "EXISTS")
+    same([client.move(key=key, partition=away % 3 + 1), client.where(key=key), client.get(key=key)["value"]], [None, away % 3 + 1, "\xfe"])
+
+
+def writes_share_a_slot_and_use_the_header_where_that_is_refused(stage):
+    relay, key = stage.relay(), stage.prefix + "key"
+    client = stage.client(relay)
+    refusal = reply(json.dumps({"error": "BAD_REQUEST", "text": 'the parameter "once" is unknown'}), 400)
+    relay.on("once=", lose_answer, refuse(403, "REFUSED"))
+    fails(client.incr(key=key, by="1"), "InDoubt")
+    same(client.incr(key=key, by="1"), "2")
+    client.put(key=key + "2", value="", lock=client.lock(keys=[key + "2"], ttl=600))
+    assert "Idempotency-Key" in relay.seen[-1].headers
+    relay.on("once=", refusal)
+    relay.on("POST", lose_answer)
+    same([client.incr(key=key, by="1"), client.incr(key=key, by="1")], ["3", "4"])
+    slots, numbers = zip(*re.findall(r"once=([0-9a-f]{32})\.(\d+)", "".join(seen.line for seen in relay.seen)))
+    same([len(set(slots)), numbers], [1, ("1", "1", "2", "3")])
+    relay.on("once=", lose_answer, refusal)
+    fails(stage.client(relay).incr(key=key, by="1"), "InDoubt", "OLD_GATEWAY")
+    same(client.get(key=key)["value"], "5")
+
+
+def a_proxy_changes_no_key_and_its_answers_are_no_success(stage):
+    def normalize(target):
+        path, mark, query = target.partition("?")
+        return urllib.parse.quote(posixpath.normpath(urllib.parse.unquote(path))) + mark + query
+
+    relay, names, key = stage.relay(), ["a//b", "a/../b", "a/./b", "a/b", "a/", "..", "b"], stage.prefix + "b"
+    relay.rewrite = normalize
+    client = stage.client(relay)
+    relay.on("PUT", reply("slow down", 429), reply("", 408))
+    for name in names:
+        client.put(key=stage.prefix + name, value=name)
+    same([client.get(key=stage.prefix + name)["value"] for name in names], names)
+    client.delete(key=stage.prefix + names.pop(0))
+    same(stage.rows(), dict(zip(names, names)))
+    for page in ("<html>", '{"status":"ok"}'):
+        relay.on("/v1/", *[reply(page)] * 7)
+        for result in (client.put(key=key, value=""), client.delete(key=key), client.incr(key=key, by="1")):
+            fails(result, "InDoubt", "NOT_A_GATEWAY")
+        for result in (client.get(key=key), client.items(prefix=key), client.lease(ttl=600)):
+            fails(result, "Unavailable", "NOT_A_GATEWAY")
+        client.watch(prefix=key)
+        same(client.next("event")["event"], "Unavailable")
+
+
+def a_wait_is_logged_and_a_deadline_keeps_its_cause(stage):
+    dead, paused, full, key = stage.gateway(), stage.gateway(), stage.relay(), stage.prefix + "key"
+    kill(dead)
+    writer = stage.client(paused)
+    writer.get(key=key)
+    pause(paused)
+    fails(writer.put(key=key, value="", timeout=1), "InDoubt", "ABORTED")
+    full.on("GET", *[refuse(503, "NO_SPACE")] * 100)
+    with_tls = [types.SimpleNamespace(http=gate.http.replace("http", "https")) for gate in (stage.gate, paused)]
+    for gate, cause in ((dead, "(?i)refused"), (full, "NO_SPACE"), (with_tls[0], "https"), (with_tls[1], "https"), (stage.gate, "locked")):
+        client = stage.client(gate)
+        lock = client.lock(keys=[key], ttl=600) if cause == "locked" else client.mget(keys=[])
+        began, sockets = time.monotonic(), client.sockets()
+        fails(client.get(key=key, timeout=4.5), "Unavailable", "ABORTED")
+        assert not TIMED or time.monotonic() - began < 6
+        assert re.search(cause, text := client.next("text")), (cause, text)
+        client.await_log(cause)
+        until(lambda: client.sockets() <= sockets + (gate is full))
+    same([client.put(key=key, value="", timeout=2)["code"], "LOCKED" in client.next("text")], ["ABORTED", True])
+    fails(client.lock(keys=[key], ttl=600, timeout=0.5), "Unavailable", "ABORTED")
+    client.release(lock=lock)
+    client = stage.client(paused, stage.gate)
+    fails(client.get(key=key + "2", timeout=0.5), "Unavailable", "ABORTED")
+    same(client.get(key=key + "2", timeout=10), None)
+
+
+def a_burst_shares_few_connections_and_slots(stage):
+    relay = stage.relay()
+    client, keys = stage.client(relay, connections=8), [f"{stage.prefix}{i}" for i in range(200)]
+    for line in ({"op": "put", "value": ""}, {"op": "get"}):
+        client.spawn(lines=[{**line, "key": key} for key in keys])
+        assert all("error" not in client.next("spawned") for _ in keys)
+    assert len({seen.port for seen in relay.seen}) <= 16
+    assert len(set(re.findall(r"once=\w+", "".join(seen.line for seen in relay.seen)))) <= 32
 
 
 def a_write_is_repeated_until_it_has_an_answer_and_takes_effect_once(stage):
@@ -141,13 +251,57 @@ def a_transaction_runs_again_after_a_conflict_and_only_then(stage):
     relay, (a, b) = stage.relay(), (stage.prefix + name for name in "ab")
     client = stage.client(relay)
     stage.txn(["put", a, "1"])
-    relay.on("/v1/keys/", refuse(410, "SNAPSHOT_TOO_OLD"))
-    relay.on("POST", before(lambda: stage.txn(["put", a, "10"])), before(lambda: stage.txn(["put", b, "20"])), lose_answer)
+    relay.on('"put"', before(lambda: stage.txn(["put", a, "10"])), before(lambda: stage.txn(["put", b, "20"])), lose_answer)
     same(client.add(keys=[a, b, b], amounts=[-10, 1, 1], prefix=stage.prefix), None)
     same([relay.script, stage.rows()], [[], {"b": "22"}])
-    relay.on("POST", lose_answer, refuse(403, "REFUSED"))
+    relay.on('"put"', lose_answer, refuse(403, "REFUSED"))
     fails(client.add(keys=[b], amounts=[1]), "InDoubt")
     same(stage.rows(), {"b": "23"})
+
+
+def gets(*keys):
+    return [{"op": "get", "key": key} for key in keys]
+
+
+def a_transaction_sees_one_moment_and_takes_a_snapshot_only_if_it_must(stage):
+    relay, (a, b) = stage.relay(), (stage.prefix + name for name in "ab")
+    client, change = stage.client(relay, timeout=0.001), before(lambda: stage.txn(["incr", a], ["incr", b]))
+
+    def read(*keys):
+        relay.seen.clear()
+        return client.script(lines=gets(*keys), prefix=stage.prefix), relay.count("snapshot=new"), relay.count("DELETE /v1/snapshots")
+
+    relay.on("POST", change, change)
+    same(read(a, b, a), (["2"] * 3, 0, 0))
+    relay.on("POST", *[change] * 8)
+    same(read(a, b), (["10"] * 2, 1, 1))
+    same(read(*(f"{a}{i}" for i in range(65))), ([None] * 65, 1, 1))
+    relay.on("snapshot=new", refuse(403, "REFUSED"))
+    same(read(*(f"{a}{i}" for i in range(65))), ([None] * 65, 1, 0))
+    client.lock(keys=[b], ttl=600)
+    same(read(a, b), (["10"] * 2, 1, 1))
+    client = stage.client(relay)
+    relay.on("/v1/keys/", refuse(410, "SNAPSHOT_TOO_OLD"))
+    same(read(b), (["10"], 2, 2))
+    same(client.script(lines=[*gets(a), {"op": "items"}], prefix=stage.prefix), ["10", [[a, "10"], [b, "10"]]])
+
+
+def a_transaction_guards_its_ranges_and_sets_or_keeps_ttls(stage):
+    relay, (a, b, c, d, e) = stage.relay(), (stage.prefix + name for name in "abcde")
+    client = stage.client(relay)
+    stage.txn(*(step for key in (a, b, c) for step in (["put", key, "old"], ["expire", key, 600])))
+    puts = [{"key": a, "keep_ttl": True}, {"key": b}, {"key": d, "ttl": 600}, {"key": d, "keep_ttl": True}]
+    writes = [*({"op": "put", "value": "new", **put} for put in puts), {"op": "delete", "key": c}]
+    reads = [{"op": "mget", "keys": [a, c]}, {"op": "items", "start": b, "end": e}, {"op": "items", "reverse": True, "limit": 2}]
+    relay.on('"put"', before(lambda: stage.txn(["put", e, "phantom"])))
+    same(client.script(lines=writes + reads, prefix=stage.prefix)[-3:], [["new", None], [[b, "new"], [d, "new"]], [[e, "phantom"], [d, "new"]]])
+    same([client.get(key=key)["expires"] for key in (a, b, d)], [True, False, True])
+    for reverse, row, unread in ((False, [a, "new"], d), (True, [e, "phantom"], b)):
+        relay.seen.clear()
+        relay.on('"put"', before(lambda: stage.txn(["put", unread, "changed"])))
+        same(client.script(lines=[{"op": "items", "prefix": stage.prefix, "limit": 1, "reverse": reverse}, writes[1]]), [[row], None])
+        same(relay.count("GET /v1/keys?"), 1)
+    fails(client.script(lines=[{"op": "items", "prefix": "other"}], prefix=stage.prefix), "Invalid")
 
 
 def a_bank_keeps_every_transfer_once_while_gateways_fail(stage):
@@ -195,6 +349,9 @@ def a_grant_that_is_lost_or_has_expired_is_asked_for_again(stage):
 
     def delay(forward):
         answer = forward()
+        if answer[0] == 409:  # The first request of a lock does not wait.
+            relay.on("POST", delay)
+            return answer
         tokens.append(json.loads(answer[1])["lock_token"])
         until(lambda: all(lock["token"] != tokens[0] for lock in stage.read("/v1/locks")))
         return answer
@@ -225,6 +382,53 @@ def a_holder_that_is_cut_off_knows_before_another_gets_the_lock(stage):
     fails(holder.put(key=key, value="late", lock=lock), "Lost")
 
 
+def waiters(stage):
+    return [lock["token"] for lock in stage.read("/v1/locks") if lock["state"] == "waits" and stage.prefix in str(lock)]
+
+
+def a_waiter_keeps_its_place_and_leaves_only_a_gateway_that_has_failed(stage):
+    relay, gate, holder, key = stage.relay(), stage.gateway(), stage.client(), stage.prefix + "key"
+    relay.target = gate.http
+    lock, waiter = holder.lock(keys=[key], ttl=600, shared=True), stage.client(relay, stage.gate, attempt_timeout=2, timeout=4)
+    waiter.begin("lock", keys=[key], ttl=TTL_S)
+    until(lambda: waiters(stage))
+    place = waiters(stage)
+    until(lambda: relay.count("/readyz") >= 3)
+    same([waiters(stage), relay.count("POST")], [place, 2])
+    pause(gate)
+    until(lambda: set(waiters(stage)) - set(place))
+    holder.release(lock=lock)
+    same(waiter.held(lock=waiter.next()), True)
+
+
+def those_who_wait_for_a_holder_never_block_it(stage):
+    client, keys = stage.client(connections=4), [f"{stage.prefix}{i}" for i in range(8)]
+    lock = client.lock(keys=keys, ttl=TTL_S)
+    client.spawn(lines=gets(keys[0]) * 20)
+    assert isinstance(client.put(key=stage.prefix + "free", value="", timeout=20), str)
+    client.spawn(lines=gets(*keys) + [{"op": "lock", "keys": keys, "ttl": 600, "shared": True}] * 20)
+    for _ in range(5):
+        client.watch(prefix=stage.prefix)
+    fails(client.lock(keys=keys, ttl=600, wait=TTL_S), "Conflict", "LOCKED")
+    assert client.sockets() <= 4 + 5 + 4, client.sockets()
+    same([client.add(keys=keys, amounts=[1] * 8, lock=lock, prefix=stage.prefix, timeout=10), client.held(lock=lock)], [None, True])
+    client.release(lock=lock)
+    assert all("error" not in client.next("spawned") for _ in range(48))
+
+
+def a_lease_outlasts_the_refusals_of_a_proxy_and_its_loss_is_logged(stage):
+    relay = stage.relay()
+    client = stage.client(relay)
+    client.release(lock=client.lease(ttl=600))
+    relay.on("PUT", reply("slow down", 429), reply("no such page", 404), reply("<html>"))
+    lease = client.lease(ttl=TTL_S)
+    until(lambda: relay.count("PUT") == 5)
+    same([client.held(lock=lease), "is lost" in "".join(client.log)], [True, False])
+    relay.on("PUT", *[refuse(503, "BUSY")] * 1000)
+    client.await_log(f"leases/{lease} is lost.*BUSY")
+    same(client.held(lock=lease), False)
+
+
 def an_election_has_one_leader_and_fences_the_deposed(stage):
     gates, key, work = [stage.gateway(), stage.gateway(), stage.gate], stage.prefix + "leader", stage.prefix + "work"
     ann, bob, eve = (stage.client(*gates, attempt_timeout=ATTEMPT_S) for _ in range(3))
@@ -238,6 +442,10 @@ def an_election_has_one_leader_and_fences_the_deposed(stage):
     resume(ann)
     same([ann.held(lock=first), ann.next("lost")], [False, first])
     fails(ann.add(keys=[work], amounts=[10], leader=first), "Lost", "DEPOSED")
+    fails(ann.txn(then=[["incr", work, 10]], leader=first), "Lost", "DEPOSED")
+    fails(ann.txn(then=[], otherwise=[["incr", work, 10]], leader=first), "Invalid")
+    same(bob.txn(guards=[["absent", work]], then=[["delete", work]], leader=second)["held"], False)
+    fails(eve.elect(key=key, value="eve", ttl=TTL_S, timeout=0.5), "Unavailable", "ABORTED")
     eve.begin("elect", key=key, value="eve", ttl=TTL_S)
     same([bob.add(keys=[work], amounts=[1], leader=second), stage.rows()], [None, {"leader": "bob", "work": "2"}])
     bob.release(lock=second)
@@ -251,9 +459,9 @@ def a_watch_resumes_after_its_last_whole_event(stage):
     row = 'data: {"event": "row", "key": "a", "value": {"hex": "ff"}}\n\n'
     changes = [{"event": "deleted", "key": "a", "expired": True}, {"event": "deleted_range", "from": "b", "to": None}]
     second = "id: t2\ndata: " + json.dumps({"event": "transaction", "changes": changes}) + "\n"
-    gap = reply('id: \ndata: {"event": "gap", "message": "too old"}\n\n')
-    relay.on("/v1/watch", reply(row), reply(row + 'id: t1\ndata: {"event": "listed"}\n\n' + second), reply(": not now\nretry: 1000\n\n"),
-             refuse(503, "BUSY"), reply(second[:30]), reply(second + "\nid: t3\n\n"), gap, reply("\n"), refuse(403, "REFUSED"), gap)
+    gap = events('id: \ndata: {"event": "gap", "message": "too old"}\n\n')
+    relay.on("/v1/watch", events(row), events(row + 'id: t1\ndata: {"event": "listed"}\n\n' + second), events(": not now\nretry: 1000\n\n"),
+             refuse(503, "BUSY"), events(second[:30]), events(second + "\nid: t3\n\n"), gap, events("\n"), refuse(403, "REFUSED"), gap)
     client = stage.client(relay)
     client.watch(prefix="", ordered=True, listing=True)
     listing = [("reset", "", []), ("row", "", [["put", "a", "\xff", "", False]])]
@@ -263,6 +471,18 @@ def a_watch_resumes_after_its_last_whole_event(stage):
     client.watch(prefix="", ordered=True, after="t9")
     same(client.next("event")["event"], "Gap")
     same([seen.headers["Last-Event-ID"] for seen in relay.seen], [None, None, "t1", "t1", "t1", "t1", "t3", None, None, "t9"])
+
+
+def a_change_has_its_version_and_the_previous_value(stage):
+    kvctl("watch", "keep-previous", stage.prefix)
+    for ordered in (False, True):
+        client, key, details = stage.client(), f"{stage.prefix}{ordered}", []
+        client.watch(prefix=key, ordered=ordered, previous=True)
+        client.next("event")
+        old, new = (client.put(key=key, value=value) for value in ('{"version":1}', "new"))
+        while len(details) < 2:
+            details += client.next("event")["details"]
+        same(details, [[old, None], [new, {"key": key, "value": '{"version":1}', "version": old, "expires": False}]])
 
 
 def follow(client, copy, stage):
@@ -330,6 +550,10 @@ def only_a_trusted_gateway_gets_the_password_and_only_the_right_one_works(stage)
     kill(gates[0])
     same(client.add(keys=[key], amounts=[1], prefix=stage.prefix), None)
     until(lambda: client.next("event")["changes"] == [["put", key, "1", "", False]])
+    same(client.add(keys=[key, key + "2"], amounts=[1, 1]), None)
+    same(client.script(lines=[*gets(key), {"op": "items", "prefix": key + "2"}]), ["2", [[key + "2", "1"]]])
+    same(client.add(keys=[key], amounts=[1], lock=client.lock(keys=[key], ttl=600)), None)
+    fails(client.add(keys=["other"], amounts=[1]), "Denied")
 
 
 QUICK = [
@@ -343,14 +567,32 @@ QUICK = [
     a_bank_keeps_every_transfer_once_while_gateways_fail,
     a_lock_fences_its_keys_and_a_lease_takes_its_keys_along,
     a_watch_resumes_after_its_last_whole_event,
+    writes_share_a_slot_and_use_the_header_where_that_is_refused,
 ]
 SLOW = [
+    many_keys_are_read_written_and_listed,
+    a_transaction_guards_its_ranges_and_sets_or_keeps_ttls,
+    a_key_is_created_and_moved_where_it_is_wanted,
+    a_proxy_changes_no_key_and_its_answers_are_no_success,
+    a_wait_is_logged_and_a_deadline_keeps_its_cause,
+    a_burst_shares_few_connections_and_slots,
+    a_transaction_sees_one_moment_and_takes_a_snapshot_only_if_it_must,
+    a_waiter_keeps_its_place_and_leaves_only_a_gateway_that_has_failed,
+    those_who_wait_for_a_holder_never_block_it,
+    a_lease_outlasts_the_refusals_of_a_proxy_and_its_loss_is_logged,
+    a_change_has_its_version_and_the_previous_value,
     a_grant_that_is_lost_or_has_expired_is_asked_for_again,
     a_holder_outlasts_its_ttl_while_gateways_fail,
     a_holder_that_is_cut_off_knows_before_another_gets_the_lock,
     an_election_has_one_leader_and_fences_the_deposed,
     a_copy_gets_each_transaction_whole_and_once_while_gateways_fail,
     a_plain_watch_lists_again_after_a_gap,
+]
+# A gateway of version 0.7 has everything that these need.
+RELEASED = [each for each in QUICK if each is not writes_share_a_slot_and_use_the_header_where_that_is_refused] + [
+    many_keys_are_read_written_and_listed,
+    a_transaction_guards_its_ranges_and_sets_or_keeps_ttls,
+    a_transaction_sees_one_moment_and_takes_a_snapshot_only_if_it_must,
 ]
 SECURE = [
     only_a_trusted_gateway_gets_the_password_and_only_the_right_one_works,

@@ -14,7 +14,7 @@ MODULE = "kv.example/kv.git/client/go"
 
 
 def example(language):
-    return (ROOT / "docs/clients/packages.md").read_text().split(f"```{language}\n")[1].split("```")[0]
+    return (ROOT / "client" / language / "README.md").read_text().split(f"```{language}\n")[1].split("```")[0]
 
 
 class Install(Case):
@@ -60,6 +60,7 @@ class Install(Case):
 
     def test_python_from_its_wheel(self):
         python = self.install_python(*self.built.glob("*.whl"))
+        self.assertEqual(subprocess.check_output([python, "-c", example("python"), self.gate.http]), b"70 30\n")
         run(python, "-m", "mypy", "--strict", shutil.copy(ROOT / "docs/examples/orders.py", self.app), cwd=self.app)
 
     def test_python_from_git(self):
@@ -70,7 +71,7 @@ class Install(Case):
         (self.app / "package.json").write_text('{"type": "module"}')
         run("npm", "install", "--offline", "--no-audit", "--no-fund", "--no-update-notifier", *self.built.glob("*.tgz"), cwd=self.app)
         self.play("node", shutil.copy(DRIVERS / "driver.mjs", self.app))
-        (self.app / "example.js").write_text(example("js"))
+        (self.app / "example.js").write_text(example("javascript"))
         self.assertEqual(subprocess.check_output(["node", self.app / "example.js", self.gate.http]), b"greeting hello\n")
         (self.app / "typed.ts").write_text("""import { Client } from 'kvclient';
             const sum: Promise<bigint> = new Client('').incr('key');

@@ -1,5 +1,7 @@
 """Each scenario holds in Python, JavaScript and Go. The three run at the same time, with keys and gateways of their own."""
 import concurrent.futures
+import os
+import unittest.mock
 
 import scenarios
 from harness import Stage, drivers_of_checkout
@@ -35,6 +37,15 @@ class Quick(Languages, table=scenarios.QUICK):
 
 class Slow(Languages, table=scenarios.SLOW):
     pass
+
+
+class Released(Languages, table=scenarios.RELEASED):
+    @classmethod
+    def setUpClass(cls):
+        if not os.path.exists(os.environ["KV_RELEASED"] + "/built"):
+            raise unittest.SkipTest("the release is not built; that needs a clone with history")
+        cls.enterClassContext(unittest.mock.patch.dict(os.environ, KV_BIN=os.environ["KV_RELEASED"] + "/bin"))
+        super().setUpClass()
 
 
 class Secure(Languages, table=scenarios.SECURE):

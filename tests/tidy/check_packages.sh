@@ -17,4 +17,10 @@ for module in client/go tests/packages/drivers; do
     gofmt -d "$module" | diff /dev/null -
     (cd "$module" && go vet .)
 done
+# A tab of Go counts as four columns.
+if expand -t4 client/go/*.go client/javascript/src/* client/python/kvclient/*.py |
+    LC_ALL=C.UTF-8 grep -E '.{101}'; then
+    echo "check_packages: these lines exceed 100 columns; format with ruff or Prettier, or wrap them"
+    exit 1
+fi
 echo "check_packages: ok"

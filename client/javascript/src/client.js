@@ -1,247 +1,400 @@
 // SPDX-License-Identifier: Apache-2.0
-// The operations of a client, and its optimistic transactions.
-import { Buffer } from 'node:buffer';
-import { Conflict, InDoubt, Lost, ResultsLost, Unavailable } from './errors.js';
+// The operations of a client.
+import { types } from 'node:util';
+import { Conflict, InDoubt, Invalid, KvError, Lost, ResultsLost, Unavailable } from './errors.js';
 import { Hold } from './holds.js';
-import { Gateways, backoff, fromJson, hasCode, hex, now, pause, target, toJson } from './http.js';
+import { Gateways } from './http.js';
+import { checked } from './options.js';
+import {
+  TXN,
+  closeSnapshot,
+  entriesOfKeys,
+  entriesOfPage,
+  readKey,
+  readPage,
+  readingSteps,
+  versionOf,
+} from './reads.js';
+import { send } from './send.js';
+import { Attempt } from './transact.js';
+import { Call, backoff, now } from './waits.js';
 import { follow } from './watch.js';
+import {
+  flag,
+  fromJson,
+  hasCode,
+  hex,
+  parse,
+  toBytes,
+  toJson,
+  toKeys,
+  unlessMissing,
+} from './wire.js';
 
-/** @typedef {import('./http.js').Data} Data */
-/** @typedef {{signal?: AbortSignal}} Abortable */
+/** @typedef {import('./wire.js').Data} Data */
+/** The `timeout` of a call replaces the client's, and also ends an attempt that is under way.
+ * @typedef {{signal?: AbortSignal, timeout?: number}} Abortable */
 /** A guard or a step, such as `['incr', 'a', 5]`.
  * @typedef {(Data | number | bigint)[]} Step */
 /** Only `get` gives `expires`, and only for a key that has one.
  * @typedef {{key: Uint8Array, value: Uint8Array, version: string, expires?: Date}} Entry */
-/** A request moves to the next gateway after a failure or `attemptTimeout`, and no repeat begins after
- * `timeout`. `onRetry` gets the error before each repeat. `tls` has options of `tls.connect`, such as `ca`.
- * @typedef {{user?: string, password?: string, tls?: object, timeout?: number, attemptTimeout?: number,
- *   onRetry?: (error: import('./errors.js').KvError) => void}} Options */
+/** The keys from `start` to before `end`.
+ * @typedef {{start?: Data, end?: Data, limit?: number, reverse?: boolean}} Range */
+/** @typedef {{ttl?: number, keepTtl?: boolean, lease?: Hold}} Lifetime */
+/** @typedef {{lock?: Hold, leader?: import('./holds.js').Leadership}} Fence */
+/** @typedef {Lifetime & {lock?: Hold, ifVersion?: string, ifAbsent?: boolean}} PutOptions */
+/** @typedef {Lifetime & Fence & {guards?: Step[], otherwise?: Step[]}} TxnOptions */
+/** A request moves to the next gateway after a failure or `attemptTimeout`, and no repeat begins
+ * after `timeout`. `onRetry` gets the error before each repeat. `tls` has options of `tls.connect`,
+ * such as `ca`. At most `connections` ordinary requests are sent at a time.
+ * @typedef {{user?: string, password?: string, tls?: object, timeout?: number,
+ *   attemptTimeout?: number, onRetry?: (error: KvError) => void, connections?: number}} Options */
 
 // A candidate looks this often whether the leader has gone.
 const ELECTION_POLL_MS = 250;
+// A gateway lets one request wait so long for a lock.
+const LOCK_WAIT_MS_MAX = 3600 * 1000;
+const DEFAULT_TTL_MS = 10000;
 
-/** @type {(answer: import('./http.js').Answer) => any} */
-const parse = (answer) => JSON.parse(String(answer.body));
-/** @type {(answer: import('./http.js').Answer) => string} */
-const versionOf = (answer) => String(answer.headers.etag).replace(/^W\/|"/g, '');
-/** @type {(version?: string, absent?: boolean) => Record<string, string>} */
-const conditions = (version, absent) => ({ ...version !== undefined && { 'If-Match': `"${version}"` }, ...absent && { 'If-None-Match': '*' } });
-/** @type {(error: unknown) => undefined} */
-const unlessMissing = (error) => {
-  if (!hasCode(error, 'NOT_FOUND')) throw error;
-  return undefined;
-};
-/** @type {(http: Gateways, query: Record<string, Data | undefined>, signal?: AbortSignal) => Promise<any>} */
-const readPage = (http, query, signal) => http.send('GET', target('/v1/keys', '', query), { signal }).then(parse);
-/** An idle snapshot closes by itself, so one attempt is enough.
- * @type {(http: Gateways, name: string, signal?: AbortSignal) => Promise<unknown>} */
-const closeSnapshot = (http, name, signal) => http.send('DELETE', target('/v1/snapshots/', name), { timeout: 0, signal }).catch(() => {});
+/** @type {(hold?: Hold) => string | undefined} */
+const tokenOf = (hold) => (hold ? hold.token : undefined);
 
-/** @param {Gateways} http @param {Data} key @param {Record<string, string | undefined>} query
- * @param {AbortSignal} [signal] @returns {Promise<Entry | undefined>} */
-async function readKey(http, key, query, signal) {
-  const answer = await http.send('GET', target('/v1/keys/', key, query), { signal }).catch(unlessMissing);
-  const end = answer && answer.headers['kv-end'];
-  return answer && { key: Buffer.from(key), value: answer.body, version: versionOf(answer), expires: end ? new Date(Number(end)) : undefined };
+/** Give the checked options of an operation, and its call.
+ * @template {Abortable} T @param {string} operation @param {T} options */
+function begin(operation, options) {
+  const taken = checked(operation, options);
+  return { ...taken, call: new Call(taken) };
+}
+
+/** Without a body, this deletes the key.
+ * @param {Gateways} http @param {Data} key @param {Uint8Array | undefined} body
+ * @param {PutOptions & {call: Call}} options */
+function write(http, key, body, { ttl, keepTtl, lease, lock, ifVersion, ifAbsent, call }) {
+  const query = {
+    keep_ttl: flag(keepTtl),
+    ttl: ttl === undefined ? ttl : `${Math.ceil(ttl)}ms`,
+    lease: tokenOf(lease),
+    lock_token: tokenOf(lock),
+  };
+  const headers = {
+    ...(ifVersion !== undefined && { 'If-Match': `"${ifVersion}"` }),
+    ...(ifAbsent && { 'If-None-Match': '*' }),
+  };
+  const request = { method: body ? 'PUT' : 'DELETE', path: '/v1/keys/', key: toBytes(key), query };
+  return send(http, { ...request, body, headers, kind: 'write', takesSlot: !lock }, call);
+}
+
+/** @param {Gateways} http @param {Step[]} steps @param {TxnOptions & {call: Call}} options
+ * @returns {Promise<{held: boolean, values: () => (Uint8Array | undefined)[]}>} */
+async function runTxn(http, steps, options) {
+  const { guards = [], otherwise = [], ttl, keepTtl, lease, lock, leader, call } = options;
+  if (leader && otherwise.length) {
+    throw new Invalid('INVALID', 'a deposed leader would run `otherwise`; use transact instead');
+  }
+  const fence = leader ? [leader.guard] : [];
+  const body = toJson({
+    guards: [...guards, ...fence],
+    ops: steps,
+    else: otherwise,
+    ttl_ms: ttl && Math.ceil(ttl),
+    keep_ttl: keepTtl || undefined,
+    lease: tokenOf(lease),
+    lock_token: tokenOf(lock),
+  });
+  const answer = await send(http, { ...TXN, body, kind: 'write', takesSlot: !lock }, call);
+  const { guards_held: held, rows } = parse(answer);
+  if (leader && !held && !(await runTxn(http, [], { guards: fence, call })).held) {
+    await leader.release();
+    throw new Lost('DEPOSED', 'this client is no longer the leader; not executed');
+  }
+  const values = () => {
+    if (!rows) {
+      throw new ResultsLost(
+        'RESULTS_LOST',
+        'executed once, but the results are lost; read the keys',
+      );
+    }
+    return rows.map((/** @type {any[]} */ [, value]) =>
+      value === null ? undefined : fromJson(value),
+    );
+  };
+  return { held, values };
 }
 
 /** A repeat is harmless: nobody renews a grant whose answer was lost, so its TTL ends it.
- * @param {Gateways} http @param {string} path @param {number} ttl @param {AbortSignal | undefined} signal
- * @param {{keys?: Data[], shared?: boolean, wait_ms?: number}} fields */
-async function grant(http, path, ttl, signal, fields = {}) {
-  const body = toJson({ ttl_ms: Math.ceil(ttl), ...fields }), end = now() + http.timeout;
-  for (;;) {
-    const answer = await http.send('POST', path, { body, patience: http.patience + (fields.wait_ms || 0), signal });
-    const { lock_token: token, lease } = parse(answer), hold = new Hold(http, path, token || lease, ttl, answer.sent);
+ * @param {Gateways} http @param {import('./http.js').Request} request @param {number} ttl
+ * @param {Call} call */
+async function grant(http, request, ttl, call) {
+  for (let end = Infinity; ;) {
+    const answer = await send(http, request, call);
+    end = Math.min(end, now() + http.timeoutOf(call));
+    const { lock_token: token, lease } = parse(answer);
+    const hold = new Hold(http, request.path, token || lease, ttl, answer.sent);
     try {
-      await hold.start(ttl, signal);
+      await hold.start(ttl, call);
       return hold;
-    } catch (error) { // The grant ended before it could be confirmed.
+    } catch (error) {
+      // The grant ended before it could be confirmed.
       if (!(error instanceof Lost || error instanceof Unavailable) || now() >= end) throw error;
     }
   }
 }
 
+/** @param {Gateways} http @param {{ttl?: number, call: Call}} options */
+function openLease(http, { ttl = DEFAULT_TTL_MS, call }) {
+  const body = toJson({ ttl_ms: Math.ceil(ttl) });
+  const request = { method: 'POST', path: '/v1/leases', body, expects: 'lease', lane: 'grant' };
+  return grant(http, request, ttl, call);
+}
+
+/** @param {Gateways} http @param {'create' | 'move' | 'where'} operation @param {object} fields
+ * @param {Abortable} options */
+async function place(http, operation, fields, options) {
+  const request = { method: 'POST', path: `/v1/${operation}`, body: toJson(fields), expects: 'op' };
+  const kind = operation === 'where' ? undefined : 'write';
+  return parse(await send(http, { ...request, kind }, begin(operation, options).call));
+}
+
 /** A client of one cluster. Any number of its operations may be in flight. */
 export class Client {
-  /** @param {string | string[]} gateways URLs, in an array or with commas. @param {Options} options */
+  /** @param {string | string[]} gateways URLs, in an array or with commas.
+   * @param {Options} options */
   constructor(gateways, options = {}) {
+    const urls = typeof gateways === 'string' ? gateways.split(',') : gateways;
     /** @private */
-    this.http = new Gateways(typeof gateways === 'string' ? gateways.split(',') : gateways, options);
+    this.http = new Gateways(urls, checked('Client', options));
   }
 
-  /** Close the connections. Watches, locks and leases must be ended separately, and keep a program alive. */
+  /** Close the connections. Watches, locks and leases keep a program alive until they are ended. */
   close() {
     for (const agent of this.http.agents) agent.destroy();
   }
 
   /** Read a key, or give undefined if it does not exist.
    * @param {Data} key @param {Abortable & {lock?: Hold, stale?: boolean}} options */
-  get(key, { lock, stale, signal } = {}) {
-    return readKey(this.http, key, { lock_token: lock && lock.token, stale: stale ? 'true' : undefined }, signal);
+  async get(key, options = {}) {
+    const { lock, stale, call } = begin('get', options);
+    const query = { lock_token: tokenOf(lock), stale: flag(stale) };
+    return readKey(this.http, toBytes(key), query, call);
+  }
+
+  /** Read several keys at one moment.
+   * @param {Iterable<Data>} keys @param {Abortable & {lock?: Hold}} options */
+  async mget(keys, options = {}) {
+    const { lock, call } = begin('mget', options);
+    const names = toKeys(keys);
+    if (!names.length) return [];
+    const body = toJson({ ops: readingSteps(names), lock_token: tokenOf(lock) });
+    return entriesOfKeys(names, parse(await send(this.http, { ...TXN, body }, call)));
   }
 
   /** Write a key, and give its version. A condition that fails throws Conflict.
-   * @param {Data} key @param {Data} value
-   * @param {Abortable & {ttl?: number, keepTtl?: boolean, lease?: Hold, lock?: Hold, ifVersion?: string, ifAbsent?: boolean}} options */
-  async put(key, value, { ttl, keepTtl, lease, lock, ifVersion, ifAbsent, signal } = {}) {
-    const path = target('/v1/keys/', key, {
-      keep_ttl: keepTtl ? 'true' : undefined,
-      ttl: ttl === undefined ? ttl : `${Math.ceil(ttl)}ms`, lease: lease && lease.token, lock_token: lock && lock.token });
-    const headers = conditions(ifVersion, ifAbsent);
-    return versionOf(await this.http.send('PUT', path, { kind: 'write', body: Buffer.from(value), headers, signal }));
+   * @param {Data} key @param {Data} value @param {Abortable & PutOptions} options */
+  async put(key, value, options = {}) {
+    return versionOf(await write(this.http, key, toBytes(value), begin('put', options)));
+  }
+
+  /** Write all keys or none.
+   * @param {Iterable<[Data, Data]> | Record<string, Data>} pairs
+   * @param {Abortable & Lifetime & Fence} options */
+  async mput(pairs, options = {}) {
+    const rows = Symbol.iterator in pairs ? pairs : Object.entries(pairs);
+    const steps = Array.from(/** @type {Iterable<Data[]>} */ (rows), (row) => [
+      'put',
+      ...toKeys(row),
+    ]);
+    if (steps.length) await runTxn(this.http, steps, begin('mput', options));
   }
 
   /** Delete a key, and give whether it existed.
    * @param {Data} key @param {Abortable & {lock?: Hold, ifVersion?: string}} options */
-  async delete(key, { lock, ifVersion, signal } = {}) {
-    const path = target('/v1/keys/', key, { lock_token: lock && lock.token });
-    return Boolean(await this.http.send('DELETE', path, { kind: 'write', headers: conditions(ifVersion), signal }).catch(unlessMissing));
+  async delete(key, options = {}) {
+    const deletion = write(this.http, key, undefined, begin('delete', options));
+    return Boolean(await deletion.catch(unlessMissing));
   }
 
   /** Add to a number, and give the exact sum. This may throw ResultsLost.
-   * @param {Data} key @param {number | bigint} by @param {Abortable} options */
-  async incr(key, by = 1, { signal } = {}) {
-    return BigInt(String((await this.txn([['incr', key, by]], { signal })).values()[0]));
+   * @param {Data} key @param {number | bigint} by @param {Abortable & Lifetime & Fence} options */
+  async incr(key, by = 1, options = {}) {
+    const { values } = await runTxn(this.http, [['incr', key, by]], begin('incr', options));
+    return BigInt(String(values()[0]));
   }
 
   /** Yield the keys with a prefix in order, all from one snapshot.
-   * @param {Data} prefix @param {Abortable & {page?: number}} options @returns {AsyncGenerator<Entry, void>} */
-  async *items(prefix = '', { page = 1000, signal } = {}) {
-    let rows = { more: true, snapshot: 'new', cursor: undefined, result: [], versions: [] };
+   * @param {Data} prefix @param {Abortable & Range & {keysOnly?: boolean, page?: number}} options
+   * @returns {AsyncGenerator<Entry, void>} */
+  async *items(prefix = '', options = {}) {
+    const { limit = Infinity, page = 1000, call, ...range } = begin('items', options);
+    const query = {
+      prefix,
+      from: range.start,
+      to: range.end,
+      reverse: flag(range.reverse),
+      keys_only: flag(range.keysOnly),
+    };
+    /** @type {{snapshot?: string, cursor?: string}} */
+    let last = {};
     try {
-      while (rows.more) {
-        rows = await readPage(this.http, { prefix, snapshot: rows.snapshot, limit: String(page), cursor: rows.cursor }, signal);
-        yield* rows.result.map((row, i) => ({ key: fromJson(row[0]), value: fromJson(row[1]), version: rows.versions[i] }));
+      for (let left = limit; left !== 0;) {
+        const next = { snapshot: 'new', ...last, limit: String(Math.min(page, left)) };
+        const rows = await readPage(this.http, { ...query, ...next }, call);
+        last = { snapshot: rows.snapshot, cursor: rows.cursor };
+        left = rows.cursor ? left - rows.result.length : 0;
+        yield* entriesOfPage(rows);
       }
     } finally {
-      if (rows.snapshot !== 'new') await closeSnapshot(this.http, rows.snapshot, signal);
+      await closeSnapshot(this.http, last.snapshot);
     }
+  }
+
+  /** Write a new key in this partition. A key that exists throws Conflict.
+   * @param {Data} key @param {Data} value @param {number} partition @param {Abortable} options */
+  async create(key, value, partition, options = {}) {
+    await place(this.http, 'create', { key, value, on: partition }, options);
+  }
+
+  /** Move a key to this partition. A missing key throws Conflict.
+   * @param {Data} key @param {number} partition @param {Abortable} options */
+  async move(key, partition, options = {}) {
+    await place(this.http, 'move', { key, to: partition }, options);
+  }
+
+  /** Give the partition that has the key, or that a put would give it.
+   * @param {Data} key @param {Abortable} options @returns {Promise<number>} */
+  async where(key, options = {}) {
+    return (await place(this.http, 'where', { key }, options)).result[0].partition;
   }
 
   /** Run the steps if all guards hold, or else `otherwise`. `values` gives the result of each step
    * that ran, and may throw ResultsLost.
-   * @param {Step[]} steps @param {Abortable & {guards?: Step[], otherwise?: Step[], ttl?: number, lease?: Hold, lock?: Hold}} options
-   * @returns {Promise<{held: boolean, values: () => (Uint8Array | undefined)[]}>} */
-  async txn(steps, { guards, otherwise, ttl, lease, lock, signal } = {}) {
-    const body = toJson({
-      guards, ops: steps, else: otherwise, ttl_ms: ttl && Math.ceil(ttl), lease: lease && lease.token, lock_token: lock && lock.token });
-    const { guards_held: held, rows } = parse(await this.http.send('POST', '/v1/txn', { kind: 'write', body, signal }));
-    const values = () => {
-      if (!rows) throw new ResultsLost('RESULTS_LOST', 'executed once, but the results are lost; read the keys');
-      return rows.map((/** @type {any[]} */ [, value]) => value === null ? undefined : fromJson(value));
-    };
-    return { held, values };
+   * @param {Step[]} steps @param {Abortable & TxnOptions} options */
+  async txn(steps, options = {}) {
+    return runTxn(this.http, steps, begin('txn', options));
   }
 
-  /** Run a function on a snapshot of `prefix` and commit its writes; repeat on a conflict.
-   * @template T @param {(tx: Transaction) => T | Promise<T>} run
-   * @param {Abortable & {prefix?: Data, lock?: Hold, leader?: import('./holds.js').Leadership}} options @returns {Promise<T>} */
-  async transact(run, { prefix = '', lock, leader, signal } = {}) {
-    const end = now() + this.http.timeout;
-    for (let tries = 0; ; tries++) {
-      /** @type {Attempt} */
-      const attempt = { guards: new Map(leader ? [['leader', leader.guard]] : []), writes: new Map(), failures: [] };
+  /** Run a function that reads within `prefix`, and commit its writes; repeat on a conflict.
+   * @template T @param {(tx: import('./transact.js').Transaction) => T | Promise<T>} run
+   * @param {Abortable & Fence & {prefix?: Data}} options @returns {Promise<T>} */
+  async transact(run, options = {}) {
+    if (types.isGeneratorFunction(run)) {
+      throw new TypeError('transact cannot run a generator; use return instead of yield');
+    }
+    const { http } = this;
+    const { prefix = '', lock, leader, call } = begin('transact', options);
+    /** @type {import('./transact.js').Plan} */
+    const plan = {
+      http,
+      call,
+      prefix: hex(prefix),
+      lockToken: tokenOf(lock),
+      snapshot: lock ? 'wanted' : 'spare',
+      outdated: 0,
+    };
+    const conflict = 'other clients kept changing what was read; not executed';
+    const began = now();
+    for (let tries = 0; ;) {
+      const attempt = new Attempt(plan);
+      const hasFallback = plan.snapshot === 'spare';
       try {
-        const value = await run(new Transaction(this.http, prefix, attempt, signal));
-        if (attempt.failures.length) throw attempt.failures[0]; // The function has caught it, but no guard covers that read.
-        const steps = [...attempt.writes].map(([key, data]) => data ? ['put', fromJson({ hex: key }), data] : ['delete', fromJson({ hex: key })]);
-        if (!(steps.length || leader) || (await this.txn(steps, { guards: [...attempt.guards.values()], lock, signal })).held) return value;
+        const value = await attempt.run(run);
+        const { steps, ...fields } = attempt.commit();
+        if (!steps.length && !leader) return value;
+        if ((await runTxn(http, steps, { ...fields, lock, leader, call })).held) return value;
       } catch (error) {
         if (!hasCode(error, 'SNAPSHOT_TOO_OLD')) throw error;
-      } finally {
-        if (attempt.snapshot) await attempt.snapshot.then((name) => closeSnapshot(this.http, name, signal), () => {});
+        if (hasFallback && attempt.failure) continue; // A function that only reads never conflicts.
       }
-      if (leader && !(await this.txn([], { guards: [leader.guard], signal })).held) {
-        await leader.release();
-        throw new Lost('DEPOSED', 'this client is no longer the leader; not executed');
-      }
-      if (now() >= end) throw new Conflict('CONFLICT', 'other clients kept changing what was read; not executed');
-      await pause(backoff(tries), signal);
+      if (now() >= began + http.timeoutOf(call)) throw new Conflict('CONFLICT', conflict);
+      call.cause = `CONFLICT: ${conflict}`;
+      http.warn(began, 'CONFLICT', conflict);
+      await call.pause(backoff(tries++));
     }
   }
 
   /** Call a procedure. A call that may have been executed is not repeated.
-   * @param {string} tag @param {string} procedure @param {Data} argument @param {Abortable & {wait?: number}} options */
-  async call(tag, procedure, argument = '', { wait = 0, signal } = {}) {
+   * @param {string} tag @param {string} procedure @param {Data} argument
+   * @param {Abortable & {wait?: number}} options */
+  async call(tag, procedure, argument = '', options = {}) {
+    const { wait = 0, call } = begin('call', options);
     const body = toJson({ tag, procedure, argument, wait_ms: Math.ceil(wait) });
-    return fromJson(parse(await this.http.send('POST', '/v1/call', { kind: 'call', body, patience: this.http.patience + wait, signal })).result || '');
+    const request = { method: 'POST', path: '/v1/call', body, expects: 'result', quiet: wait };
+    const patience = this.http.patience + wait;
+    const answer = await send(this.http, { ...request, kind: 'call', patience }, call);
+    return fromJson(parse(answer).result || '');
   }
 
   /** Lock all keys. Throw Conflict if another holder keeps one for longer than `wait`.
-   * @param {Data | Data[]} keys @param {Abortable & {ttl?: number, wait?: number, shared?: boolean}} options */
-  async lock(keys, { ttl = 10000, wait = Infinity, shared, signal } = {}) {
+   * @param {Data | Data[]} keys
+   * @param {Abortable & {ttl?: number, wait?: number, shared?: boolean}} options */
+  async lock(keys, options = {}) {
+    const { ttl = DEFAULT_TTL_MS, wait = Infinity, shared, call } = begin('lock', options);
+    const fields = { keys: Array.isArray(keys) ? keys : [keys], shared, ttl_ms: Math.ceil(ttl) };
+    const turn = () => Math.ceil(Math.max(0, (request.waitsUntil || 0) - now()));
+    /** The first request does not wait, so that only waiters need connections of their own.
+     * @type {import('./http.js').Request} */
+    const request = {
+      method: 'POST',
+      path: '/v1/locks',
+      body: () => toJson({ ...fields, wait_ms: turn() }),
+      expects: 'lock_token',
+      lane: 'grant',
+    };
     for (const end = now() + wait; ;) {
-      // The wait has turns, because a paused gateway looks like a lock that stays taken.
-      const turn = Math.ceil(Math.max(0, Math.min(end - now(), this.http.patience)));
       try {
-        return await grant(this.http, '/v1/locks', ttl, signal, { keys: Array.isArray(keys) ? keys : [keys], shared, wait_ms: turn });
+        return await grant(this.http, request, ttl, call);
       } catch (error) {
-        if (!hasCode(error, 'LOCKED') || now() >= end) throw error;
+        const waited = hasCode(error, 'QUEUED') && request.waitsUntil;
+        if (!(error instanceof KvError) || (error.code !== 'LOCKED' && !waited)) throw error;
+        if (now() >= end) throw new Conflict('LOCKED', error.text);
+        call.cause = error.message;
       }
+      request.lane = `wait ${toJson(fields.keys)}`;
+      request.waitsUntil = Math.min(end, now() + LOCK_WAIT_MS_MAX);
     }
   }
 
   /** Open a lease, to which `put` and `txn` can bind keys.
    * @param {Abortable & {ttl?: number}} options */
-  lease({ ttl = 10000, signal } = {}) {
-    return grant(this.http, '/v1/leases', ttl, signal);
+  async lease(options = {}) {
+    return openLease(this.http, begin('lease', options));
   }
 
   /** Wait until this client leads. The key holds `name` for as long as it does.
    * @param {Data} key @param {Data} name @param {Abortable & {ttl?: number}} options
    * @returns {Promise<import('./holds.js').Leadership>} */
-  async elect(key, name, { ttl, signal } = {}) {
-    for (; ; await pause(ELECTION_POLL_MS, signal)) {
-      if (await this.get(key, { signal })) continue;
-      const lease = await this.lease({ ttl, signal });
-      const outcome = await this.put(key, name, { lease, ifAbsent: true, signal }).catch((error) => error);
-      if (typeof outcome === 'string' && lease.held) return Object.assign(lease, { guard: ['version', key, outcome] });
-      await lease.release(); // This also undoes a write in doubt.
-      if (typeof outcome !== 'string' && ![Conflict, Lost, InDoubt].some((kind) => outcome instanceof kind)) throw outcome;
+  async elect(key, name, options = {}) {
+    const { ttl, call } = begin('elect', options);
+    const value = toBytes(name);
+    call.lane = 'lease';
+    for (; ; await call.pause(ELECTION_POLL_MS)) {
+      const present = await readKey(this.http, toBytes(key), {}, call);
+      if (present) {
+        call.cause = `the leader is "${present.value.subarray(0, 100)}"`;
+        continue;
+      }
+      const lease = await openLease(this.http, { ttl, call });
+      let won = false;
+      try {
+        const answer = await write(this.http, key, value, { lease, ifAbsent: true, call });
+        won = lease.held;
+        if (won) return Object.assign(lease, { guard: ['version', key, versionOf(answer)] });
+      } catch (error) {
+        if (![Conflict, Lost, InDoubt].some((kind) => error instanceof kind)) throw error;
+      } finally {
+        if (!won) await lease.release(); // This also undoes a write in doubt.
+      }
     }
   }
 
-  /** Yield the changes after the token `after`, or else from the first event on. With `listing`, a watch without a
-   * token begins with a `reset` and the existing keys, and does so again after a gap. Otherwise a gap throws Gap.
-   * @param {Data} prefix @param {Abortable & {ordered?: boolean, listing?: boolean, after?: string}} options */
-  watch(prefix = '', { ordered = false, listing = false, after = '', signal } = {}) {
-    return follow(this.http, target('/v1/watch', '', { prefix, ordered: String(ordered), list: String(listing) }), after, listing, signal);
-  }
-}
-
-/** What `transact` commits. The keys of `writes` are in hex.
- * @typedef {{guards: Map<string, Step>, writes: Map<string, Uint8Array | undefined>, failures: unknown[],
- *   snapshot?: Promise<string>}} Attempt */
-
-/** One attempt of `transact`. Its reads see a snapshot and its own writes. */
-export class Transaction {
-  /** @param {Gateways} http @param {Data} prefix @param {Attempt} attempt @param {AbortSignal} [signal] */
-  constructor(http, prefix, attempt, signal) {
-    const open = () => readPage(http, { prefix, snapshot: 'new', limit: '1', keys_only: 'true' }, signal).then((page) => page.snapshot);
-    /** @private */
-    this.state = { http, signal, ...attempt, snapshot: () => attempt.snapshot || (attempt.snapshot = open()) };
-  }
-
-  /** @param {Data} key */
-  async get(key) {
-    const { http, signal, guards, writes, failures, snapshot } = this.state;
-    if (writes.has(hex(key))) return writes.get(hex(key));
-    const entry = await snapshot().then((name) => readKey(http, key, { snapshot: name }, signal)).catch((error) => {
-      failures.push(error);
-      throw error;
-    });
-    guards.set(hex(key), ['version', Buffer.from(key), entry ? entry.version : '']);
-    return entry && entry.value;
-  }
-
-  /** @param {Data} key @param {Data} value */
-  put(key, value) {
-    this.state.writes.set(hex(key), Buffer.from(value));
-  }
-
-  /** @param {Data} key */
-  delete(key) {
-    this.state.writes.set(hex(key), undefined);
+  /** Yield the changes after the token `after`, or else from the first event on. With `listing`, a
+   * watch without a token begins with a `reset` and the existing keys, and does so again after a
+   * gap. Otherwise a gap throws Gap.
+   * @param {Data} prefix
+   * @param {Abortable & {ordered?: boolean, listing?: boolean, after?: string,
+   *   previous?: boolean}} options */
+  watch(prefix = '', options = {}) {
+    const { ordered, listing, after = '', previous, call } = begin('watch', options);
+    const query = { prefix, ordered: flag(ordered), list: flag(listing), previous: flag(previous) };
+    return follow(this.http, query, after, call);
   }
 }

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Locks, leases and leadership, which renew themselves until they are released.
-import { Lost } from './errors.js';
-import { now, pause } from './http.js';
+import { Denied, Lost } from './errors.js';
+import { send } from './send.js';
+import { Call, backoff, now, warn } from './waits.js';
 
 // These are fractions of the TTL, counted from the sending of the last successful renewal. The
 // store counts from a later moment, so a holder gives up before anyone else can take its place.
-const RENEW_AFTER = 1 / 3, TRUST_FOR = 0.9;
+const RENEW_AFTER = 1 / 3;
+const TRUST_FOR = 0.9;
 // A renewal waits for this fraction at one gateway, which leaves time to try two more.
 const PATIENCE = 1 / 5;
 
@@ -14,7 +16,8 @@ export class Hold {
   /** @param {import('./http.js').Gateways} gateways @param {string} path @param {string} token
    * @param {number} ttl @param {number} sent */
   constructor(gateways, path, token, ttl, sent) {
-    const controller = new AbortController(), patience = Math.min(gateways.patience, PATIENCE * ttl);
+    const controller = new AbortController();
+    const patience = Math.min(gateways.patience, PATIENCE * ttl);
     this.token = token;
     /** This is aborted when the hold is lost or released. */
     this.signal = controller.signal;
@@ -23,39 +26,61 @@ export class Hold {
     /** @private */
     this.left = (/** @type {number} */ fraction) => this.sent + fraction * ttl - now();
     /** @private */
+    this.cause = '';
+    /** @private */
     this.end = (/** @type {string} */ why) => controller.abort(new Lost('ENDED', why));
-    /** @private @type {(method: string, timeout: number, signal?: AbortSignal) => Promise<{sent: number}>} */
-    this.send = (method, timeout, signal) => gateways.send(method, `${path}/${token}`, { timeout, patience, signal });
+    /** @private */
+    this.lose = () => {
+      if (this.signal.aborted) return;
+      const name = `${path.replace('/v1/', '')}/${token}`;
+      const why = this.cause || 'no renewal succeeded in time';
+      warn(`${name} is lost, and so are the keys of a lease; take a new one: ${why}`);
+      this.end(why);
+    };
+    /** @private @type {(method: string, timeout: number, call: Call) => Promise<{sent: number}>} */
+    this.send = (method, timeout, call) =>
+      send(gateways, { method, path: `${path}/${token}`, timeout, patience, lane: 'upkeep' }, call);
   }
 
-  /** Whether it is certainly still held. Unlike `signal`, this is right after a blocked event loop too. */
+  /** Whether it is certainly still held. Unlike `signal`, this is right after a stall too. */
   get held() {
-    if (this.left(TRUST_FOR) <= 0) this.end('no renewal succeeded in time');
+    if (this.left(TRUST_FOR) <= 0) this.lose();
     return !this.signal.aborted;
   }
 
   /** End it. If no gateway answers, its TTL ends it. */
   async release() {
     this.end('it was released');
-    await this.send('DELETE', this.left(1)).catch(() => {});
+    await this.send('DELETE', this.left(1), new Call()).catch(() => {});
   }
 
   /** Only the client calls this.
-   * @param {number} ttl @param {AbortSignal} [signal] */
-  async start(ttl, signal) {
+   * @param {number} ttl @param {Call} call */
+  async start(ttl, call) {
     // A grant that was waited for has an unknown age.
-    if (this.left(RENEW_AFTER) <= 0) this.sent = (await this.send('PUT', ttl, signal)).sent;
-    const expire = async () => {
-      while (this.held) await pause(this.left(TRUST_FOR), this.signal);
-    };
-    const renew = async () => {
-      while (this.held) {
-        await pause(this.left(RENEW_AFTER), this.signal);
-        const { sent } = await this.send('PUT', this.left(TRUST_FOR), this.signal);
+    if (this.left(RENEW_AFTER) <= 0) this.sent = (await this.send('PUT', ttl, call)).sent;
+    this.renew();
+  }
+
+  /** @private */
+  async renew() {
+    for (let failures = 0; this.held;) {
+      const call = new Call({ timeout: this.left(TRUST_FOR), signal: this.signal });
+      call.cause = this.cause;
+      await call.pause(failures ? backoff(failures) : this.left(RENEW_AFTER));
+      if (!this.held) return;
+      try {
+        const { sent } = await this.send('PUT', Infinity, call);
         if (this.held) this.sent = sent;
+        this.cause = '';
+        failures = 0;
+      } catch (error) {
+        this.cause = String(error);
+        failures++;
+        // Any other error may be a proxy's.
+        if (error instanceof Lost || error instanceof Denied) this.lose();
       }
-    };
-    Promise.all([expire(), renew()]).catch((error) => this.end(String(error)));
+    }
   }
 }
 

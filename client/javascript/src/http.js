@@ -1,89 +1,74 @@
 // SPDX-License-Identifier: Apache-2.0
-// Sends a request to one gateway after the other, until its outcome is known.
+// The gateways of a client, its connections to them, and one attempt of a request.
 import { Buffer } from 'node:buffer';
-import { randomUUID } from 'node:crypto';
 import * as http from 'node:http';
 import * as https from 'node:https';
-import { setTimeout as sleep } from 'node:timers/promises';
-import { Conflict, Denied, InDoubt, Invalid, KvError, Lost, Unavailable } from './errors.js';
+import { InDoubt, Unavailable } from './errors.js';
+import { Call, Lanes, at, now, warn } from './waits.js';
 
-/** @typedef {string | Uint8Array} Data */
-/** @typedef {{kind?: 'write' | 'call' | 'stream', body?: Data, headers?: Record<string, string>,
- *   timeout?: number, patience?: number, signal?: AbortSignal}} Request */
-/** `sent` is the monotonic time at which the successful attempt began. Only a stream has `chunks` left.
- * @typedef {{status: number, headers: Record<string, string | undefined>, body: Uint8Array, sent: number,
- *   gateway: number, chunks: AsyncGenerator<Uint8Array>, close: () => void}} Answer */
+/** A write is repeated under one receipt, and a call only while it was not executed.
+ * @typedef {object} Request
+ * @property {string} method
+ * @property {string} path
+ * @property {Uint8Array} [key]
+ * @property {import('./wire.js').Query} [query]
+ * @property {import('./wire.js').Data | (() => string)} [body]
+ * @property {Record<string, string>} [headers]
+ * @property {'write' | 'call' | 'stream'} [kind]
+ * @property {string} [expects] A gateway's JSON answer has this field.
+ * @property {string} [lane] This replaces the lane of the call.
+ * @property {boolean} [takesSlot]
+ * @property {boolean} [yieldsToLocks]
+ * @property {number} [timeout] This and `patience` replace those of the client.
+ * @property {number} [patience]
+ * @property {number} [quiet] A silence of this length is expected, and not logged.
+ * @property {number} [waitsUntil] Until then, a gateway that is ready may stay silent. */
+/** `sent` is the monotonic time at which the attempt began. Only a stream has `chunks` left.
+ * @typedef {{status: number, headers: Record<string, string | undefined>, body: Uint8Array,
+ *   sent: number, gateway: number, streams: boolean, chunks: AsyncGenerator<Uint8Array>,
+ *   close: () => void}} Answer */
 
-// Repeats end well before the gateways forget an idempotency key, which is after 24 hours.
-const REPEAT_MS_MAX = 12 * 3600 * 1000;
-const PAUSE_MS_MIN = 20, PAUSE_MS_MAX = 1000;
-// A gateway refuses a larger body by closing the connection, which would leave the write in doubt.
-const PUT_BYTES_MAX = 2 ** 20, POST_BYTES_MAX = 16 * 2 ** 20;
-// These failures are stored under the idempotency key, so they hold for every copy of a request.
-const STORED_FAILURES = ['EXISTS', 'MISMATCH', 'NOT_FOUND', 'NOT_A_NUMBER', 'OVERFLOW'];
-/** @type {Record<string, typeof KvError>} */
-const ERRORS = {
-  401: Denied, 403: Denied, 404: Conflict, 409: Conflict, 410: Lost, 412: Conflict, 500: Conflict,
-  503: Unavailable, 504: InDoubt, IN_PROGRESS: InDoubt, SESSION_ENDED: Lost, NO_ROUTE: Invalid,
-};
-
-export const now = () => performance.now();
-/** @type {(data: Data) => string} */
-export const hex = (data) => Buffer.from(data).toString('hex');
-/** @type {(data: string | {hex: string}) => Uint8Array} */
-export const fromJson = (data) => typeof data === 'string' ? Buffer.from(data) : Buffer.from(data.hex, 'hex');
-/** @type {(error: unknown, code: string) => boolean} */
-export const hasCode = (error, code) => error instanceof KvError && !(error instanceof InDoubt) && error.code === code;
-
-/** A bigint becomes a string, which the gateway reads exactly.
- * @param {object} fields */
-export const toJson = (fields) => JSON.stringify(fields, function (name, value) {
-  if (this[name] instanceof Uint8Array) return { hex: hex(this[name]) };
-  if (typeof value === 'number' && !Number.isSafeInteger(value)) {
-    throw new Invalid('INVALID', `${value} is not an exact integer; use a bigint for large ones`);
-  }
-  return typeof value === 'bigint' ? String(value) : value;
-});
-
-/** @param {string} path @param {Data} key @param {Record<string, Data | undefined>} query */
-export function target(path, key, query = {}) {
-  const quote = (/** @type {Data} */ data) => hex(data).replace(/../g, (byte) => {
-    const character = String.fromCharCode(parseInt(byte, 16));
-    return /[\w-]/.test(character) ? character : `%${byte}`;
-  });
-  const given = Object.entries(query).flatMap(([name, value]) => value === undefined ? [] : `${name}=${quote(value)}`);
-  return path + quote(key) + (given.length ? '?' + given.join('&') : '');
-}
-
-/** @type {(tries: number, longest?: number) => number} */
-export const backoff = (tries, longest = PAUSE_MS_MAX) => Math.min(PAUSE_MS_MIN * 2 ** tries, longest) * (1 + Math.random()) / 2;
-/** An abort ends the pause, and the next request reports it.
- * @type {(ms: number, signal?: AbortSignal) => Promise<void>} */
-export const pause = (ms, signal) => sleep(Math.max(ms, 0), undefined, { signal }).catch(() => {});
-
-/** @param {Answer} answer */
-function errorOf({ status, body }) {
-  try {
-    const { error, text, why } = JSON.parse(String(body));
-    if (typeof error === 'string' && text) return new (ERRORS[error] || ERRORS[status] || Invalid)(error, why || text);
-  } catch { /* The answer is from a proxy, which may have forwarded the request first. */ }
-  return new (status >= 500 ? InDoubt : Invalid)(`HTTP_${status}`, String(body).slice(0, 200));
-}
+// A request that takes this long is logged, but each cause only once in the second time.
+const WARN_AFTER_MS = 2000;
+const WARN_EVERY_MS = 30000;
 
 export class Gateways {
   /** @param {string[]} urls @param {import('./client.js').Options} options */
-  constructor(urls, { user, password = '', tls, timeout = Infinity, attemptTimeout = 7000, onRetry = () => {} }) {
+  constructor(urls, options) {
+    const { user, password = '', tls, connections = 64 } = options;
+    const { timeout = Infinity, attemptTimeout = 7000, onRetry = () => {} } = options;
+    const schemes = tls ? /^https:$/ : /^https?:$/;
     this.urls = urls.map((url) => new URL(url));
-    if (!urls.length || this.urls.some((url) => url.username || !(tls ? /^https:$/ : /^https?:$/).test(url.protocol))) {
+    if (!urls.length || this.urls.some((url) => url.username || !schemes.test(url.protocol))) {
       throw new TypeError('a gateway is https://HOST:PORT, or without TLS http://HOST:PORT');
     }
+    if (!(connections >= 1)) throw new TypeError('connections must be at least 1');
+    const pool = { keepAlive: true, maxFreeSockets: connections, ...tls };
     /** @type {{destroy(): void}[]} */
-    this.agents = this.urls.map((url) => new (url.protocol === 'https:' ? https : http).Agent({ keepAlive: true, ...tls }));
-    this.login = user ? { Authorization: 'Basic ' + Buffer.from(`${user}:${password}`).toString('base64') } : undefined;
+    this.agents = this.urls.map(
+      (url) => new (url.protocol === 'https:' ? https : http).Agent(pool),
+    );
+    const login = 'Basic ' + Buffer.from(`${user}:${password}`).toString('base64');
+    this.headers = { 'Content-Type': 'application/json', ...(user && { Authorization: login }) };
     this.timeout = timeout;
     this.patience = attemptTimeout;
     this.onRetry = onRetry;
+    this.connections = connections;
     this.current = 0;
+    this.lanes = new Lanes();
+    /** The free slots, with their next numbers.
+     * @type {[string, number][]} */
+    this.slots = [];
+    /** A parameter that a gateway has refused is not sent before this time. */
+    this.refusedUntil = { once: 0, key: 0 };
+    /** Whether the gateway that answered last is of version 0.8 or later.
+     * @type {boolean | undefined} */
+    this.named = undefined;
+    /** @type {(Promise<boolean> | undefined)[]} */
+    this.probes = [];
+    this.readyAt = urls.map(() => -Infinity);
+    /** @type {Map<string, number>} */
+    this.quietUntil = new Map();
   }
 
   /** @param {number} gateway */
@@ -91,72 +76,125 @@ export class Gateways {
     if (this.current === gateway) this.current = (gateway + 1) % this.urls.length;
   }
 
-  /** @param {number} gateway @param {string} method @param {string} path @param {Request} request
-   * @returns {Promise<Answer | KvError>} */
-  async attempt(gateway, method, path, { kind, body, headers, patience, signal }) {
-    const sent = now(), url = this.urls[gateway], secure = url.protocol === 'https:';
-    // Node.js 18 ignores `path` beside an https URL, so the URL is given in parts.
-    const request = (secure ? https : http).request({
-      hostname: url.hostname.replace(/^\[|]$/g, ''), port: url.port,
-      method, path: url.pathname.replace(/\/$/, '') + path, headers, signal, agent: this.agents[gateway] });
-    let connected = false, silent = false;
-    /** Only the time spent waiting for the gateway counts, not that of a slow reader.
-     * @type {<T>(promise: Promise<T>) => Promise<T>} */
-    const timed = (promise) => {
-      const timer = setTimeout(() => { silent = true; request.destroy(); }, Math.min(Number(patience), 2 ** 31 - 1));
-      return promise.finally(() => clearTimeout(timer));
+  /** The deadline of a call replaces the client's limit on repeats.
+   * @param {Call} call */
+  timeoutOf(call) {
+    return call.timeout === undefined ? this.timeout : Infinity;
+  }
+
+  /** @param {number} began @param {string} code @param {string} text */
+  warn(began, code, text) {
+    if (now() < Math.max(began + WARN_AFTER_MS, this.quietUntil.get(code) || 0)) return;
+    this.quietUntil.set(code, now() + WARN_EVERY_MS);
+    warn(`still trying: ${code}: ${text}`);
+  }
+
+  /** A paused gateway looks like a lock that stays taken, so another connection asks it.
+   * @param {number} gateway @param {Request} request @returns {Promise<boolean | undefined>} */
+  async mayWait(gateway, { waitsUntil = -Infinity }) {
+    if (now() >= waitsUntil + this.patience) return false;
+    const probe = async () => {
+      const asked = this.attempt(gateway, { method: 'GET', path: '/readyz' }, new Call());
+      const ready = await asked.then(({ status }) => status < 500).catch(() => false);
+      if (ready) this.readyAt[gateway] = now();
+      this.probes[gateway] = undefined;
+      return ready;
     };
-    request.on('socket', (socket) => {
-      connected = request.reusedSocket;
-      if (!connected) socket.once(secure ? 'secureConnect' : 'connect', () => { connected = true; });
+    if (!this.probes[gateway]) this.probes[gateway] = probe();
+    return this.probes[gateway];
+  }
+
+  /** Only the time spent waiting for the gateway counts, not that of a slow reader.
+   * @template T @param {Promise<T>} promise @param {number} gateway @param {Request} request
+   * @param {Call} call @param {() => void} giveUp */
+  timed(promise, gateway, request, call, giveUp) {
+    const { patience = this.patience } = request;
+    const start = () => at(now() + patience, onSilence);
+    const onSilence = async () => {
+      const waits = await this.mayWait(gateway, request);
+      if (settled) return;
+      if (waits) cancelSilence = start();
+      else giveUp();
+    };
+    const cancelDeadline = at(call.end, giveUp);
+    let cancelSilence = start();
+    let settled = false;
+    return promise.finally(() => {
+      settled = true;
+      cancelSilence();
+      cancelDeadline();
+    });
+  }
+
+  /** The request's path has its key and query by now.
+   * @param {number} gateway @param {Request} request @param {Call} call
+   * @returns {Promise<Answer>} */
+  async attempt(gateway, request, call) {
+    const sent = now();
+    const url = this.urls[gateway];
+    const secure = url.protocol === 'https:';
+    const body = typeof request.body === 'function' ? request.body() : request.body;
+    // Node.js 18 ignores `path` beside an https URL, so the URL is given in parts.
+    const exchange = (secure ? https : http).request({
+      hostname: url.hostname.replace(/^\[|]$/g, ''),
+      port: url.port,
+      method: request.method,
+      path: url.pathname.replace(/\/$/, '') + request.path,
+      headers: { ...this.headers, ...request.headers },
+      signal: call.signal,
+      agent: this.agents[gateway],
+    });
+    let connected = false;
+    let silent = false;
+    const close = () => {
+      silent = true;
+      exchange.destroy();
+    };
+    /** @type {<T>(promise: Promise<T>) => Promise<T>} */
+    const timed = (promise) => this.timed(promise, gateway, request, call, close);
+    const cancelWarning = at(sent + (request.quiet || 0) + WARN_AFTER_MS, () =>
+      this.warn(sent, 'WAITING', silenceOf(url, connected)),
+    );
+    exchange.on('socket', (socket) => {
+      connected = exchange.reusedSocket;
+      if (!connected) socket.once(secure ? 'secureConnect' : 'connect', () => (connected = true));
     });
     try {
       /** @type {http.IncomingMessage} */
-      const response = await timed(new Promise((resolve, reject) => request.on('response', resolve).on('error', reject).end(body)));
+      const response = await timed(
+        new Promise((resolve, reject) =>
+          exchange.on('response', resolve).on('error', reject).end(body),
+        ),
+      );
       const chunks = (async function* () {
         const source = response[Symbol.asyncIterator]();
         for (let next; !(next = await timed(source.next())).done;) yield next.value;
       })();
-      const parts = [], status = response.statusCode;
-      if (kind !== 'stream' || status !== 200) for await (const chunk of chunks) parts.push(chunk);
-      return { status, headers: response.headers, body: Buffer.concat(parts), sent, gateway, chunks, close: () => request.destroy() };
+      const { statusCode: status, headers } = response;
+      const streams =
+        request.kind === 'stream' && /^text\/event-stream/.test(String(headers['content-type']));
+      if (status < 300 || headers['kv-gate']) this.named = Boolean(headers['kv-gate']);
+      const parts = [];
+      if (!streams) for await (const chunk of chunks) parts.push(chunk);
+      return { status, headers, body: Buffer.concat(parts), sent, gateway, streams, chunks, close };
     } catch (error) {
-      const code = request.socket && request.socket.authorizationError && !connected ? 'CERTIFICATE' : 'NETWORK';
-      return new (connected ? InDoubt : Unavailable)(code, `${url.host}: ${silent ? 'no answer in time' : error}`);
+      const untrusted = exchange.socket && exchange.socket.authorizationError && !connected;
+      const { code, text } = call.failure(silenceOf(url, connected)) || {
+        code: untrusted ? 'CERTIFICATE' : 'NETWORK',
+        text: `${url.origin}: ${silent ? 'no answer in time' : error}`,
+      };
+      throw new (connected ? InDoubt : Unavailable)(code, text);
+    } finally {
+      cancelWarning();
     }
   }
+}
 
-  /** Repeat a write under one idempotency key, and a call only while it was not executed.
-   * @param {string} method @param {string} path @param {Request} request */
-  async send(method, path, request) {
-    const { kind, signal, patience = this.patience, timeout = this.timeout } = request;
-    const limit = method === 'PUT' ? PUT_BYTES_MAX : POST_BYTES_MAX;
-    if (Buffer.byteLength(request.body || '') > limit) throw new Invalid('TOO_LARGE', `the request exceeds ${limit} bytes`);
-    /** @type {Record<string, string>} */
-    const headers = { 'Content-Type': 'application/json', ...this.login, ...request.headers };
-    if (kind === 'write') headers['Idempotency-Key'] = randomUUID();
-    const end = now() + Math.min(timeout, kind === 'write' ? REPEAT_MS_MAX : Infinity), untrusted = new Set();
-    const aborted = () => signal && signal.aborted && new Unavailable('ABORTED', String(signal.reason));
-    for (let tries = 0, inDoubt = false; ; tries++) {
-      const gateway = this.current, wait = backoff(tries, Math.min(PAUSE_MS_MAX, patience / 2));
-      const answer = aborted() || await this.attempt(gateway, method, path, { ...request, headers, patience });
-      if ('status' in answer && answer.status < 300) return answer;
-      let error = 'status' in answer ? errorOf(answer) : answer;
-      const stored = 'status' in answer && (answer.status === 412 || answer.headers['idempotent-replayed']);
-      if (stored || STORED_FAILURES.includes(error.code)) throw error;
-      if (error instanceof InDoubt && kind !== 'write' && kind !== 'call') error = new Unavailable(error.code, error.text);
-      inDoubt = inDoubt || error instanceof InDoubt;
-      error = aborted() || error;
-      if (error.code === 'CERTIFICATE') untrusted.add(gateway);
-      const failed = !aborted() && (error instanceof InDoubt || error instanceof Unavailable);
-      if (failed) this.leave(gateway);
-      const hopeless = (inDoubt && kind === 'call') || untrusted.size === this.urls.length;
-      if (!(failed || (kind === 'write' && error.code === 'LOCKED')) || hopeless || now() + wait >= end) {
-        // A refusal of this copy says nothing about an earlier one.
-        throw inDoubt ? new InDoubt(error.code, error.text) : error;
-      }
-      this.onRetry(error);
-      await pause(wait, signal);
-    }
-  }
+/** @param {URL} url @param {boolean} connected */
+function silenceOf(url, connected) {
+  if (!connected) return `no answer from ${url.host} while connecting; check ${url.origin}`;
+  return (
+    `no answer from ${url.host}; a key may be locked, even by this program, ` +
+    'or a partition or the gateway may be down'
+  );
 }

@@ -4,6 +4,7 @@
 export * from './client.js';
 export * from './errors.js';
 export * from './holds.js';
+export { Transaction } from './transact.js';
 
 /** @typedef {import('./watch.js').Change} Change */
 /** @typedef {import('./watch.js').WatchEvent} WatchEvent */

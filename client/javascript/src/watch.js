@@ -1,28 +1,51 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads server-sent events, and resumes after the last whole one at any gateway.
 import { Gap } from './errors.js';
-import { backoff, fromJson, pause } from './http.js';
+import { send } from './send.js';
+import { backoff, now } from './waits.js';
+import { fromJson } from './wire.js';
 
 /** A `deleted_range` reaches from `key` to before `end`; an empty `end` is no bound.
- * @typedef {{kind: 'put' | 'deleted' | 'deleted_range', key: Uint8Array, value: Uint8Array, end: Uint8Array,
- *   expired: boolean}} Change */
+ * @typedef {{kind: 'put' | 'deleted' | 'deleted_range', key: Uint8Array, value: Uint8Array,
+ *   end: Uint8Array, expired: boolean, version: string,
+ *   previous?: import('./client.js').Entry}} Change */
 /** `token` resumes the watch after this event. It is empty until a listing is complete.
- * @typedef {{kind: 'reset' | 'row' | 'listed' | 'change' | 'progress' | 'silent' | 'back', changes: Change[],
- *   token: string}} WatchEvent */
+ * @typedef {{kind: 'reset' | 'row' | 'listed' | 'change' | 'progress' | 'silent' | 'back',
+ *   changes: Change[], token: string}} WatchEvent */
 
 // A gateway sends something at least this often.
 const HEARTBEAT_MS = 5000;
 
-/** @type {(data: any) => Change} */
-const changeOf = ({ event, key, from, to, value, expired = false }) => ({
-  kind: event === 'row' ? 'put' : event, key: fromJson(key || from || ''), value: fromJson(value || ''), end: fromJson(to || ''), expired });
+/** A version can have more digits than a number keeps. Inside a string, quotes are escaped.
+ * @type {(text: string) => any} */
+const parse = (text) => JSON.parse(text.replace(/([{,]"version":)(\d+)/g, '$1"$2"'));
+
+/** @param {any} data */
+function versionOf({ version, version_group: group }) {
+  if (version === undefined) return '';
+  return BigInt(version).toString(16).padStart(16, '0') + group.toString(16).padStart(4, '0');
+}
+
+/** @type {(data: any, version: string) => Change} */
+const changeOf = ({ event, key, from, to, value, expired = false, previous }, version) => ({
+  kind: event === 'row' ? 'put' : event,
+  key: fromJson(key || from || ''),
+  value: fromJson(value || ''),
+  end: fromJson(to || ''),
+  expired,
+  version,
+  previous: previous
+    ? { key: fromJson(key), value: fromJson(previous.value), version: versionOf(previous) }
+    : undefined,
+});
 
 /** Yield the fields of each event once its blank line has arrived.
  * @param {AsyncIterable<Uint8Array>} chunks */
 async function* messages(chunks) {
   const decoder = new TextDecoder();
   /** @type {{id?: string, data?: string}} */
-  let fields = {}, rest = '';
+  let fields = {};
+  let rest = '';
   try {
     for await (const chunk of chunks) {
       const lines = decoder.decode(chunk, { stream: true }).split('\n');
@@ -36,28 +59,49 @@ async function* messages(chunks) {
         fields = {};
       }
     }
-  } catch { /* The connection broke, and the caller resumes. */ }
+  } catch {
+    /* The connection broke, and the caller resumes. */
+  }
 }
 
-/** @param {import('./http.js').Gateways} gateways @param {string} path @param {string} token
- * @param {boolean} lists @param {AbortSignal} [signal] @returns {AsyncGenerator<WatchEvent, void>} */
-export async function* follow(gateways, path, token, lists, signal) {
-  for (let tries = 0; ; await pause(backoff(tries++), signal)) {
-    const answer = await gateways.send('GET', path, {
-      kind: 'stream', patience: gateways.patience + HEARTBEAT_MS, headers: token ? { 'Last-Event-ID': token } : {}, signal });
+/** @param {import('./http.js').Gateways} gateways @param {import('./wire.js').Query} query
+ * @param {string} token @param {import('./waits.js').Call} call
+ * @returns {AsyncGenerator<WatchEvent, void>} */
+export async function* follow(gateways, query, token, call) {
+  const lists = Boolean(query.list);
+  const patience = gateways.patience + HEARTBEAT_MS;
+  let heard = now();
+  for (let tries = 0; ; await call.pause(backoff(tries++))) {
+    const headers = token ? { 'Last-Event-ID': token } : undefined;
+    const answer = await send(
+      gateways,
+      { method: 'GET', path: '/v1/watch', query, kind: 'stream', patience, headers },
+      call,
+    );
     try {
       if (lists && !token) yield { kind: 'reset', changes: [], token };
       for await (const { id = token, data = '{"event": "progress"}' } of messages(answer.chunks)) {
-        const fields = JSON.parse(data), kind = fields.event;
-        if (kind === 'gap' && !lists) throw new Gap('GAP', fields.message || 'changes were missed; read the keys again');
+        const fields = parse(data);
+        const kind = fields.event;
+        call.cause = 'the watch was running';
+        call.check();
+        heard = now();
+        if (kind === 'gap' && !lists)
+          throw new Gap('GAP', fields.message || 'changes were missed; read the keys again');
         [token, tries] = [kind === 'gap' ? '' : id, 0];
         if (kind === 'gap') break;
         const changes = ['row', 'put', 'deleted'].includes(kind) ? [fields] : fields.changes || [];
-        yield { kind: ['put', 'deleted', 'transaction'].includes(kind) ? 'change' : kind, changes: changes.map(changeOf), token };
+        yield {
+          kind: ['put', 'deleted', 'transaction'].includes(kind) ? 'change' : kind,
+          changes: changes.map((/** @type {any} */ change) => changeOf(change, versionOf(fields))),
+          token,
+        };
       }
     } finally {
       answer.close();
     }
-    if (!(signal && signal.aborted)) gateways.leave(answer.gateway);
+    call.check();
+    gateways.leave(answer.gateway);
+    gateways.warn(heard + HEARTBEAT_MS, 'WATCH', 'no event arrives; a proxy may buffer them');
   }
 }

@@ -3,12 +3,48 @@
 
 Keys and values are given as str or bytes, and returned as bytes. Durations are in seconds.
 """
-from ._client import Client, Entry, Result, Step, Transaction
-from ._errors import (Conflict, Denied, Error, Gap, InDoubt, Invalid, Lost, NotExecuted,
-                      ResultsLost, Unavailable)
-from ._holds import Leadership, Lease, Lock
-from ._watch import Change, Event
 
-__all__ = ["Change", "Client", "Conflict", "Denied", "Entry", "Error", "Event", "Gap", "InDoubt",
-           "Invalid", "Leadership", "Lease", "Lock", "Lost", "NotExecuted", "Result", "ResultsLost",
-           "Step", "Transaction", "Unavailable"]
+from ._async import AsyncClient, AsyncTransaction
+from ._client import Client, Result
+from ._errors import (
+    Conflict,
+    Denied,
+    Error,
+    Gap,
+    InDoubt,
+    Invalid,
+    Lost,
+    NotExecuted,
+    ResultsLost,
+    Unavailable,
+)
+from ._holds import Leadership, Lease, Lock
+from ._reads import Entry
+from ._transact import Transaction
+from ._watch import Change, Event
+from ._wire import Step
+
+__all__ = [
+    "AsyncClient",
+    "AsyncTransaction",
+    "Change",
+    "Client",
+    "Conflict",
+    "Denied",
+    "Entry",
+    "Error",
+    "Event",
+    "Gap",
+    "InDoubt",
+    "Invalid",
+    "Leadership",
+    "Lease",
+    "Lock",
+    "Lost",
+    "NotExecuted",
+    "Result",
+    "ResultsLost",
+    "Step",
+    "Transaction",
+    "Unavailable",
+]

@@ -1,34 +1,43 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The operations of a client, and its optimistic transactions."""
-import json
+"""The operations of a client."""
+
+import inspect
 import math
 import ssl
+import sys
+import threading
 import time
-from collections.abc import Callable, Generator, Sequence
+from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
 from contextlib import suppress
-from typing import Any, NamedTuple, Self, TypeVar
+from typing import Any, Self, TypeVar
 
-from ._errors import Conflict, Error, InDoubt, Lost, ResultsLost, Unavailable
-from ._holds import Hold, Leadership, Lease, Lock
-from ._http import Answer, Data, Gateways, from_json, pauses, target, to_bytes, to_json
-from ._watch import Event, follow
+from ._errors import Conflict, Error, InDoubt, Invalid, Lost, ResultsLost, Unavailable
+from ._holds import Hold, Leadership, Lease, Lock, lane_of, token_of
+from ._http import Gateways, Request
+from ._reads import (
+    Entry,
+    close_snapshot,
+    entries_of_keys,
+    entries_of_page,
+    read_key,
+    read_page,
+    reading_steps,
+    version_of,
+)
+from ._send import send
+from ._transact import Plan, Transaction
+from ._waits import Call, pauses
+from ._watch import Event, watch
+from ._wire import Data, Query, Step, flag, from_json, milliseconds, to_bytes, to_json, to_keys
 
-Step = Sequence[Data | int]
 T = TypeVar("T")
 H = TypeVar("H", bound=Hold)
+Pairs = Mapping[str, Data] | Mapping[bytes, Data] | Iterable[tuple[Data, Data]]
 
 # A candidate looks this often whether the leader has gone.
 ELECTION_POLL_S = 0.25
-# Closing a snapshot delays its reader at most so long.
-CLOSE_S = 1
-
-
-class Entry(NamedTuple):
-    """`expires` is a Unix time. Only `get` gives it, and only for a key that has one."""
-    key: bytes
-    value: bytes
-    version: str
-    expires: float | None = None
+# A gateway lets one request wait so long for a lock.
+LOCK_WAIT_S_MAX = 3600
 
 
 class Result:
@@ -42,12 +51,10 @@ class Result:
     def values(self) -> list[bytes | None]:
         """The result of each step of the branch that ran. This may raise ResultsLost."""
         if self._rows is None:
-            raise ResultsLost("RESULTS_LOST", "executed once, but the results are lost; read the keys")
+            raise ResultsLost(
+                "RESULTS_LOST", "executed once, but the results are lost; read the keys"
+            )
         return [None if value is None else from_json(value) for _, value in self._rows]
-
-
-def milliseconds(seconds: float | None) -> int | None:
-    return None if seconds is None else math.ceil(1000 * seconds)
 
 
 def conditions(version: str | None, absent: bool = False) -> dict[str, str]:
@@ -55,12 +62,23 @@ def conditions(version: str | None, absent: bool = False) -> dict[str, str]:
     return headers | {"If-None-Match": "*"} if absent else headers
 
 
-def version_of(answer: Answer) -> str:
-    return answer.response.getheader("ETag", "").removeprefix("W/").strip('"')
-
-
-def token_of(hold: Hold | None) -> str | None:
-    return hold.token if hold else None
+def run_function(function: Callable[[Transaction], T], tx: Transaction) -> T:
+    try:
+        value = function(tx)
+    except Exception:
+        # The function may have wrapped the error that asks for another attempt.
+        if not (tx._failure and tx._failure.code == "SNAPSHOT_TOO_OLD"):
+            raise
+    finally:
+        tx._end()
+    if tx._failure:
+        raise tx._failure
+    if inspect.iscoroutine(value):
+        value.close()
+        raise TypeError("Client.transact cannot run an async function; use AsyncClient")
+    if inspect.isasyncgen(value) or inspect.isgeneratorfunction(function):
+        raise TypeError("transact cannot run a generator; use return instead of yield")
+    return value
 
 
 class Client:
@@ -68,14 +86,26 @@ class Client:
 
     `gateways` is a list of URLs, or a string of them with commas. A request moves to the next one
     after a failure or `attempt_timeout`, and no repeat begins after `timeout`. `on_retry` gets the
-    error before each repeat.
+    error before each repeat. At most `connections` ordinary requests are sent at a time.
+
+    The `timeout` of a method replaces the client's, and also ends an attempt that is under way.
     """
 
-    def __init__(self, gateways: str | Sequence[str], *, user: str | None = None, password: str = "",
-                 tls: ssl.SSLContext | None = None, timeout: float = math.inf,
-                 attempt_timeout: float = 7, on_retry: Callable[[Error], object] | None = None) -> None:
+    def __init__(
+        self,
+        gateways: str | Sequence[str],
+        *,
+        user: str | None = None,
+        password: str = "",
+        tls: ssl.SSLContext | None = None,
+        timeout: float = math.inf,
+        attempt_timeout: float = 7,
+        on_retry: Callable[[Error], object] | None = None,
+        connections: int = 64,
+    ) -> None:
         urls = gateways.split(",") if isinstance(gateways, str) else gateways
-        self._http = Gateways(urls, user and f"{user}:{password}", tls, timeout, attempt_timeout, on_retry)
+        login = user and f"{user}:{password}"
+        self._http = Gateways(urls, login, tls, timeout, attempt_timeout, on_retry, connections)
 
     def close(self) -> None:
         """Close the idle connections. Locks and leases must be released separately."""
@@ -87,194 +117,381 @@ class Client:
     def __exit__(self, *exception: object) -> None:
         self.close()
 
-    def get(self, key: Data, *, lock: Lock | None = None, stale: bool = False) -> Entry | None:
+    def get(
+        self,
+        key: Data,
+        *,
+        lock: Lock | None = None,
+        stale: bool = False,
+        timeout: float | None = None,
+    ) -> Entry | None:
         """Read a key, or return None if it does not exist."""
-        return self._get(key, lock_token=token_of(lock), stale="true" if stale else None)
+        query = {"lock_token": token_of(lock), "stale": flag(stale)}
+        return read_key(self._http, to_bytes(key), query, Call(timeout, lane=lane_of(lock)))
 
-    def put(self, key: Data, value: Data, *, ttl: float | None = None, lease: Lease | None = None,
-            lock: Lock | None = None, if_version: str | None = None, if_absent: bool = False,
-            keep_ttl: bool = False) -> str:
+    def mget(
+        self, keys: Iterable[Data], *, lock: Lock | None = None, timeout: float | None = None
+    ) -> list[Entry | None]:
+        """Read several keys at one moment."""
+        steps = reading_steps(to_keys(keys))
+        body = to_json({"ops": steps, "lock_token": token_of(lock)})
+        request = Request("POST", "/v1/txn", body=body, expects="guards_held")
+        call = Call(timeout, lane=lane_of(lock))
+        return entries_of_keys(send(self._http, request, call).json()) if steps else []
+
+    def put(
+        self,
+        key: Data,
+        value: Data,
+        *,
+        ttl: float | None = None,
+        lease: Lease | None = None,
+        lock: Lock | None = None,
+        if_version: str | None = None,
+        if_absent: bool = False,
+        keep_ttl: bool = False,
+        timeout: float | None = None,
+    ) -> str:
         """Write a key, and return its version. A condition that fails raises Conflict."""
-        path = target("/v1/keys/", key, ttl=None if ttl is None else f"{milliseconds(ttl)}ms",
-                      lease=token_of(lease), lock_token=token_of(lock), keep_ttl="true" if keep_ttl else None)
-        answer = self._http.send("PUT", path, to_bytes(value), kind="write",
-                                 headers=conditions(if_version, if_absent))
-        return version_of(answer)
+        query = {
+            "ttl": None if ttl is None else f"{milliseconds(ttl)}ms",
+            "lease": token_of(lease),
+            "lock_token": token_of(lock),
+            "keep_ttl": flag(keep_ttl),
+        }
+        call = Call(timeout, lane=lane_of(lock, lease))
+        return self._write(key, to_bytes(value), query, conditions(if_version, if_absent), call)
 
-    def delete(self, key: Data, *, lock: Lock | None = None, if_version: str | None = None) -> bool:
+    def mput(
+        self,
+        pairs: Pairs,
+        *,
+        ttl: float | None = None,
+        keep_ttl: bool = False,
+        lease: Lease | None = None,
+        lock: Lock | None = None,
+        leader: Leadership | None = None,
+        timeout: float | None = None,
+    ) -> None:
+        """Write all keys or none."""
+        rows = pairs.items() if isinstance(pairs, Mapping) else pairs
+        steps: list[Step] = [("put", key, value) for key, value in map(to_keys, rows)]
+        if steps:
+            self.txn(
+                steps,
+                ttl=ttl,
+                keep_ttl=keep_ttl,
+                lease=lease,
+                lock=lock,
+                leader=leader,
+                timeout=timeout,
+            )
+
+    def delete(
+        self,
+        key: Data,
+        *,
+        lock: Lock | None = None,
+        if_version: str | None = None,
+        timeout: float | None = None,
+    ) -> bool:
         """Delete a key, and return whether it existed."""
+        call = Call(timeout, lane=lane_of(lock))
         try:
-            self._http.send("DELETE", target("/v1/keys/", key, lock_token=token_of(lock)),
-                            kind="write", headers=conditions(if_version))
+            self._write(key, None, {"lock_token": token_of(lock)}, conditions(if_version), call)
         except Conflict as error:
             if error.code != "NOT_FOUND":
                 raise
             return False
         return True
 
-    def incr(self, key: Data, by: int = 1) -> int:
+    def incr(self, key: Data, by: int = 1, *, timeout: float | None = None) -> int:
         """Add to a number, and return the sum. This may raise ResultsLost."""
-        return int(self.txn([("incr", key, by)]).values[0] or b"")
+        return int(self.txn([("incr", key, by)], timeout=timeout).values[0] or b"")
 
-    def items(self, prefix: Data = "", *, page: int = 1000) -> Generator[Entry, None, None]:
-        """Yield the keys with a prefix in order, all from one snapshot."""
-        rows = self._page(prefix, snapshot="new", limit=str(page))
+    def items(
+        self,
+        prefix: Data = "",
+        *,
+        start: Data = "",
+        end: Data = "",
+        limit: int | None = None,
+        reverse: bool = False,
+        keys_only: bool = False,
+        page: int = 1000,
+        timeout: float | None = None,
+    ) -> Generator[Entry, None, None]:
+        """Yield the keys with a prefix, from `start` to before `end`, all from one snapshot."""
+        query: Query = {
+            "prefix": prefix,
+            "from": start or None,
+            "to": end or None,
+            "reverse": flag(reverse),
+            "keys_only": flag(keys_only),
+        }
+        call, snapshot, cursor = Call(timeout), "", None
+        left = sys.maxsize if limit is None else limit
         try:
-            while True:
-                for (key, value), version in zip(rows["result"], rows["versions"]):
-                    yield Entry(from_json(key), from_json(value), version)
-                if not rows["more"]:
-                    return
-                rows = self._page(prefix, snapshot=rows["snapshot"], limit=str(page), cursor=rows["cursor"])
+            while left:
+                place = {"snapshot": snapshot or "new", "cursor": cursor}
+                rows = read_page(
+                    self._http, {**query, **place, "limit": str(min(page, left))}, call
+                )
+                snapshot, cursor = rows["snapshot"], rows.get("cursor")
+                left = left - len(rows["result"]) if cursor else 0
+                yield from entries_of_page(rows)
         finally:
-            self._close_snapshot(rows["snapshot"])
+            close_snapshot(self._http, snapshot)
 
-    def txn(self, then: Sequence[Step], *, guards: Sequence[Step] = (), otherwise: Sequence[Step] = (),
-            ttl: float | None = None, lease: Lease | None = None, lock: Lock | None = None) -> Result:
+    def create(
+        self, key: Data, value: Data, partition: int, *, timeout: float | None = None
+    ) -> None:
+        """Write a new key in this partition. A key that exists raises Conflict."""
+        body = to_json({"key": key, "value": value, "on": partition})
+        send(
+            self._http,
+            Request("POST", "/v1/create", body=body, kind="write", expects="op"),
+            Call(timeout),
+        )
+
+    def move(self, key: Data, partition: int, *, timeout: float | None = None) -> None:
+        """Move a key to this partition. A missing key raises Conflict."""
+        body = to_json({"key": key, "to": partition})
+        send(
+            self._http,
+            Request("POST", "/v1/move", body=body, kind="write", expects="op"),
+            Call(timeout),
+        )
+
+    def where(self, key: Data, *, timeout: float | None = None) -> int:
+        """Return the partition that has the key, or that a put would give it."""
+        request = Request("POST", "/v1/where", body=to_json({"key": key}), expects="partition")
+        return int(send(self._http, request, Call(timeout)).json()["result"][0]["partition"])
+
+    def txn(
+        self,
+        then: Sequence[Step],
+        *,
+        guards: Sequence[Step] = (),
+        otherwise: Sequence[Step] = (),
+        ttl: float | None = None,
+        keep_ttl: bool = False,
+        lease: Lease | None = None,
+        lock: Lock | None = None,
+        leader: Leadership | None = None,
+        timeout: float | None = None,
+    ) -> Result:
         """Run `then` if all guards hold, or else `otherwise`. A step is like ("incr", "a", 5)."""
-        body = to_json({"guards": guards, "ops": then, "else": otherwise, "ttl_ms": milliseconds(ttl),
-                        "lease": token_of(lease), "lock_token": token_of(lock)})
-        return Result(json.loads(self._http.send("POST", "/v1/txn", body, kind="write").body))
+        if leader and otherwise:
+            raise Invalid("INVALID", "a deposed leader would run `otherwise`; use transact instead")
+        fields = {
+            "ops": then,
+            "else": otherwise,
+            "ttl_ms": milliseconds(ttl),
+            "keep_ttl": keep_ttl or None,
+            "lease": token_of(lease),
+        }
+        return self._txn(
+            guards, fields, lock, leader, Call(timeout, lane=lane_of(lock, lease or leader))
+        )
 
-    def transact(self, function: Callable[["Transaction"], T], *, prefix: Data = "",
-                 lock: Lock | None = None, leader: Leadership | None = None) -> T:
-        """Run a function on a snapshot of `prefix` and commit its writes; repeat on a conflict."""
-        end = time.monotonic() + self._http.timeout
-        for pause in pauses():
-            tx = Transaction(self, prefix)
+    def transact(
+        self,
+        function: Callable[[Transaction], T],
+        *,
+        prefix: Data = "",
+        lock: Lock | None = None,
+        leader: Leadership | None = None,
+        timeout: float | None = None,
+    ) -> T:
+        """Run a function that reads within `prefix`, and commit it; repeat on a conflict."""
+        call, began = Call(timeout, lane=lane_of(lock, leader)), time.monotonic()
+        plan = Plan(
+            self._http, call, to_bytes(prefix), token_of(lock), "wanted" if lock else "spare"
+        )
+        conflict = Conflict("CONFLICT", "other clients kept changing what was read; not executed")
+        waits = pauses()
+        while True:
+            tx, has_fallback = Transaction(plan), plan.snapshot == "spare"
             try:
-                value = function(tx)
-                if tx._commit(lock, leader):
+                value = run_function(function, tx)
+                steps, keeps = tx._steps()
+                fields = {"ops": steps, "keep_ttl": keeps or None}
+                if not (steps or leader) or self._txn(tx._guards, fields, lock, leader, call).held:
                     return value
             except Lost as error:
                 if error.code != "SNAPSHOT_TOO_OLD":
                     raise
-            finally:
-                self._close_snapshot(tx._snapshot)
-            if leader and not self.txn([], guards=[leader.guard]).held:
-                leader.release()
-                raise Lost("DEPOSED", "this client is no longer the leader; not executed")
-            if time.monotonic() + pause >= end:
-                break
-            time.sleep(pause)
-        raise Conflict("CONFLICT", "other clients kept changing what was read; not executed")
+                if has_fallback and tx._failure:  # A function that only reads never conflicts.
+                    continue
+            pause = next(waits)
+            if time.monotonic() + pause >= began + self._http.timeout_of(call):
+                raise conflict
+            call.cause = str(conflict)
+            self._http.warn(began, conflict.code, conflict.text)
+            call.pause(pause)
 
-    def call(self, tag: str, procedure: str, argument: Data = "", *, wait: float = 0) -> bytes:
+    def call(
+        self,
+        tag: str,
+        procedure: str,
+        argument: Data = "",
+        *,
+        wait: float = 0,
+        timeout: float | None = None,
+    ) -> bytes:
         """Call a procedure. A call that may have been executed is not repeated."""
-        body = to_json({"tag": tag, "procedure": procedure, "argument": argument, "wait_ms": milliseconds(wait)})
-        answer = self._http.send("POST", "/v1/call", body, kind="call", patience=self._http.patience + wait)
-        return from_json(json.loads(answer.body)["result"] or "")
+        body = to_json(
+            {
+                "tag": tag,
+                "procedure": procedure,
+                "argument": argument,
+                "wait_ms": milliseconds(wait),
+            }
+        )
+        request = Request(
+            "POST",
+            "/v1/call",
+            body=body,
+            kind="call",
+            expects="result",
+            patience=self._http.patience + wait,
+            quiet=wait,
+        )
+        return from_json(send(self._http, request, Call(timeout)).json()["result"] or "")
 
-    def lock(self, *keys: Data, ttl: float = 10, wait: float = math.inf, shared: bool = False) -> Lock:
+    def lock(
+        self,
+        *keys: Data,
+        ttl: float = 10,
+        wait: float = math.inf,
+        shared: bool = False,
+        timeout: float | None = None,
+        stop: threading.Event | None = None,
+    ) -> Lock:
         """Lock all keys. Raise Conflict if another holder keeps one for longer than `wait`."""
-        end = time.monotonic() + wait
+        call, end = Call(timeout, stop), time.monotonic() + wait
+        fields = {"keys": keys, "shared": shared, "ttl_ms": milliseconds(ttl)}
+
+        def body() -> bytes:
+            turn = max(0, request.waits_until - time.monotonic())
+            return to_json({**fields, "wait_ms": milliseconds(turn)})
+
+        # The first request does not wait, so that only waiters need connections of their own.
+        request = Request("POST", "/v1/locks", body=body, expects="lock_token", lane="grant")
         while True:
-            # The wait has turns, because a paused gateway looks like a lock that stays taken.
-            turn = max(0, min(end - time.monotonic(), self._http.patience))
             try:
-                return self._grant(Lock, ttl, turn, keys=keys, shared=shared, wait_ms=milliseconds(turn))
-            except Conflict as error:
-                if error.code != "LOCKED" or time.monotonic() >= end:
+                return self._grant(Lock, request, ttl, call)
+            except Error as error:
+                waited = error.code == "QUEUED" and request.lane != "grant"
+                if error.code != "LOCKED" and not waited:
                     raise
+                if time.monotonic() >= end:
+                    raise Conflict("LOCKED", error.text) from None
+                call.cause = str(error)
+            request.lane = f"wait {keys}"
+            request.waits_until = min(end, time.monotonic() + LOCK_WAIT_S_MAX)
 
-    def lease(self, ttl: float = 10) -> Lease:
+    def lease(self, ttl: float = 10, *, timeout: float | None = None) -> Lease:
         """Open a lease, to which `put` and `txn` can bind keys."""
-        return self._grant(Lease, ttl)
+        return self._lease(Lease, ttl, Call(timeout))
 
-    def elect(self, key: Data, name: Data, *, ttl: float = 10) -> Leadership:
+    def elect(
+        self,
+        key: Data,
+        name: Data,
+        *,
+        ttl: float = 10,
+        timeout: float | None = None,
+        stop: threading.Event | None = None,
+    ) -> Leadership:
         """Wait until this client leads. The key holds `name` for as long as it does."""
+        call = Call(timeout, stop, "lease")
         while True:
-            if self.get(key) is None:
-                leader, won = self._grant(Leadership, ttl), False
+            if present := read_key(self._http, to_bytes(key), {}, call):
+                call.cause = f"the leader is {present.value[:100]!r}"
+            else:
+                leader, won = self._lease(Leadership, ttl, call), False
                 try:
                     with suppress(Conflict, Lost, InDoubt):  # The release undoes a write in doubt.
-                        leader.guard = ("version", key, self.put(key, name, lease=leader, if_absent=True))
+                        query, absent = {"lease": leader.token}, conditions(None, absent=True)
+                        version = self._write(key, to_bytes(name), query, absent, call)
+                        leader.guard = ("version", key, version)
                         won = leader.held
                 finally:
                     if not won:
                         leader.release()
                 if won:
                     return leader
-            time.sleep(ELECTION_POLL_S)
+            call.pause(ELECTION_POLL_S)
 
-    def watch(self, prefix: Data = "", *, ordered: bool = False, listing: bool = False,
-              after: str = "") -> Generator[Event, None, None]:
-        """Yield the changes after the token `after`, or else from the first event on.
+    def watch(
+        self,
+        prefix: Data = "",
+        *,
+        ordered: bool = False,
+        listing: bool = False,
+        after: str = "",
+        previous: bool = False,
+        timeout: float | None = None,
+        stop: threading.Event | None = None,
+    ) -> Generator[Event, None, None]:
+        """Yield the changes after the token `after`, or else from the first event on, until `stop`.
 
         With `listing`, a watch without a token begins with a `reset` and the existing keys, and
         does so again after a gap. Otherwise a gap raises Gap.
         """
-        path = target("/v1/watch", prefix=prefix, ordered=json.dumps(ordered), list=json.dumps(listing))
-        return follow(self._http, path, after, listing)
+        query: Query = {
+            "prefix": prefix,
+            "ordered": flag(ordered),
+            "list": flag(listing),
+            "previous": flag(previous),
+        }
+        return watch(self._http, query, after, timeout, stop)
 
-    def _get(self, key: Data, **query: str | None) -> Entry | None:
-        try:
-            answer = self._http.send("GET", target("/v1/keys/", key, **query))
-        except Conflict as error:
-            if error.code != "NOT_FOUND":
-                raise
-            return None
-        headers = answer.response.headers
-        return Entry(to_bytes(key), answer.body, version_of(answer),
-                     int(headers["Kv-End"]) / 1000 if "Kv-End" in headers else None)
+    def _write(
+        self, key: Data, value: bytes | None, query: Query, headers: dict[str, str], call: Call
+    ) -> str:
+        method = "DELETE" if value is None else "PUT"
+        request = Request(method, "/v1/keys/", to_bytes(key), query, value, headers, kind="write")
+        request.takes_slot = not query.get("lock_token")
+        return version_of(send(self._http, request, call))
 
-    def _page(self, prefix: Data, **query: str) -> Any:
-        return json.loads(self._http.send("GET", target("/v1/keys", prefix=prefix, **query)).body)
+    def _txn(
+        self,
+        guards: Sequence[Step],
+        fields: Mapping[str, object],
+        lock: Lock | None,
+        leader: Leadership | None,
+        call: Call,
+    ) -> Result:
+        fence = [leader.guard] if leader else []
+        body = to_json(
+            {"guards": [*(guards or ()), *fence], **fields, "lock_token": token_of(lock)}
+        )
+        request = Request(
+            "POST", "/v1/txn", body=body, kind="write", expects="guards_held", takes_slot=not lock
+        )
+        result = Result(send(self._http, request, call).json())
+        if leader and not result.held and not self._txn(fence, {}, None, None, call).held:
+            leader.release()
+            raise Lost("DEPOSED", "this client is no longer the leader; not executed")
+        return result
 
-    def _close_snapshot(self, name: str) -> None:
-        if name:
-            with suppress(Error):  # An idle snapshot closes by itself.
-                self._http.send("DELETE", target("/v1/snapshots/", name), timeout=0, patience=CLOSE_S)
+    def _lease(self, kind: type[H], ttl: float, call: Call) -> H:
+        body = to_json({"ttl_ms": milliseconds(ttl)})
+        request = Request("POST", "/v1/leases", body=body, expects="lease", lane="grant")
+        return self._grant(kind, request, ttl, call)
 
-    def _grant(self, kind: type[H], ttl: float, wait: float = 0, **fields: object) -> H:
+    def _grant(self, kind: type[H], request: Request, ttl: float, call: Call) -> H:
         """A repeat is harmless: nobody renews a grant whose answer was lost, so its TTL ends it."""
-        path, field = ("/v1/locks", "lock_token") if kind is Lock else ("/v1/leases", "lease")
-        body = to_json({"ttl_ms": milliseconds(ttl), **fields})
-        end = time.monotonic() + self._http.timeout
+        end = math.inf
         while True:
-            answer = self._http.send("POST", path, body, patience=self._http.patience + wait)
+            answer = send(self._http, request, call)
+            end = min(end, time.monotonic() + self._http.timeout_of(call))
+            token = answer.json()[request.expects]
             try:
-                return kind(self._http, path + "/", json.loads(answer.body)[field], ttl, answer.sent)
+                return kind(self._http, request.path + "/", token, ttl, answer.sent, call)
             except (Lost, Unavailable):  # The grant ended before it could be confirmed.
                 if time.monotonic() >= end:
                     raise
-
-
-class Transaction:
-    """One attempt of `transact`. Its reads see a snapshot and its own writes."""
-
-    def __init__(self, client: Client, prefix: Data) -> None:
-        self._client, self._prefix, self._snapshot = client, prefix, ""
-        self._failure: Error | None = None
-        self._guards: dict[bytes, Step] = {}
-        self._writes: dict[bytes, bytes | None] = {}
-
-    def get(self, key: Data) -> bytes | None:
-        key = to_bytes(key)
-        if key in self._writes:
-            return self._writes[key]
-        try:
-            entry = self._client._get(key, snapshot=self._open())
-        except Error as error:
-            self._failure = error
-            raise
-        self._guards[key] = ["version", key, entry.version if entry else ""]
-        return entry.value if entry else None
-
-    def put(self, key: Data, value: Data) -> None:
-        self._writes[to_bytes(key)] = to_bytes(value)
-
-    def delete(self, key: Data) -> None:
-        self._writes[to_bytes(key)] = None
-
-    def _commit(self, lock: Lock | None, leader: Leadership | None) -> bool:
-        if self._failure:  # The function has caught it, but no guard covers that read.
-            raise self._failure
-        steps: list[Step] = [["delete", k] if v is None else ["put", k, v] for k, v in self._writes.items()]
-        guards = [*self._guards.values(), *([leader.guard] if leader else [])]
-        return not (steps or leader) or self._client.txn(steps, guards=guards, lock=lock).held
-
-    def _open(self) -> str:
-        if not self._snapshot:
-            self._snapshot = self._client._page(self._prefix, snapshot="new", limit="1", keys_only="true")["snapshot"]
-        return self._snapshot

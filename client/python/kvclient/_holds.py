@@ -1,13 +1,18 @@
 # SPDX-License-Identifier: Apache-2.0
 """Locks, leases and leadership, each renewed by a thread of its own."""
+
+import asyncio
 import os
 import threading
 import time
 from contextlib import suppress
 from typing import Self
 
-from ._errors import Error
-from ._http import Data, Gateways
+from ._errors import Denied, Error, Lost
+from ._http import Gateways, Request, log
+from ._send import send
+from ._waits import TICK_S, Call, pauses
+from ._wire import Data
 
 # These are fractions of the TTL, counted from the sending of the last successful renewal. The
 # store counts from a later moment, so a holder gives up before anyone else can take its place.
@@ -17,12 +22,15 @@ PATIENCE = 1 / 5
 
 
 class Hold:
-    def __init__(self, gateways: Gateways, path: str, token: str, ttl: float, sent: float) -> None:
+    def __init__(
+        self, gateways: Gateways, path: str, token: str, ttl: float, sent: float, call: Call
+    ) -> None:
         self.token = token
         self._gateways, self._path, self._ttl, self._sent = gateways, path + token, ttl, sent
         self._ended, self._process = threading.Event(), os.getpid()
+        self._released = False
         if self._left(RENEW_AFTER) <= 0:  # A grant that was waited for has an unknown age.
-            self._sent = self._send("PUT", ttl)
+            self._sent = self._send("PUT", ttl, call)
         threading.Thread(target=self._renew, name="kvclient renewal", daemon=True).start()
 
     @property
@@ -44,9 +52,25 @@ class Hold:
     def release(self) -> None:
         """End it. If no gateway answers, its TTL ends it."""
         if self._process == os.getpid():
+            self._released = self._released or self.held
             self._ended.set()
             with suppress(Error):
-                self._send("DELETE", self._left(1))
+                self._send("DELETE", self._left(1), Call.for_cleanup())
+
+    async def await_lost(self) -> None:
+        """This is `wait_lost` for asyncio."""
+        while self.held:
+            await asyncio.sleep(min(TICK_S, self._left(TRUST_FOR)))
+
+    async def arelease(self) -> None:
+        """This is `release` for asyncio."""
+        await asyncio.shield(asyncio.to_thread(self.release))
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *exception: object) -> None:
+        await self.arelease()
 
     def __enter__(self) -> Self:
         return self
@@ -57,17 +81,29 @@ class Hold:
     def _left(self, fraction: float) -> float:
         return self._sent + fraction * self._ttl - time.monotonic()
 
-    def _send(self, method: str, timeout: float) -> float:
+    def _send(self, method: str, timeout: float, call: Call) -> float:
         patience = min(self._gateways.patience, PATIENCE * self._ttl)
-        return self._gateways.send(method, self._path, timeout=timeout, patience=patience).sent
+        request = Request(method, self._path, timeout=timeout, patience=patience, lane="upkeep")
+        return send(self._gateways, request, call).sent
 
     def _renew(self) -> None:
-        with suppress(Error):
-            while not self.wait_lost(self._left(RENEW_AFTER)):
-                sent = self._send("PUT", self._left(TRUST_FOR))
+        cause, waits = "", pauses(PATIENCE * self._ttl)
+        while not self.wait_lost(next(waits) if cause else self._left(RENEW_AFTER)):
+            try:
+                left = self._left(TRUST_FOR)
+                sent = self._send("PUT", left, Call(left))
                 if self.held:
-                    self._sent = sent
-        self._ended.set()
+                    self._sent, cause = sent, ""
+            except Error as error:
+                cause = str(error)
+                if isinstance(error, (Lost, Denied)):  # Any other error may be a proxy's.
+                    self._ended.set()
+        if not self._released:
+            log.warning(
+                "kvclient: %s is lost, and so are the keys of a lease; take a new one: %s",
+                self._path.removeprefix("/v1/"),
+                cause or "no renewal succeeded in time",
+            )
 
 
 class Lock(Hold):
@@ -80,4 +116,14 @@ class Lease(Hold):
 
 class Leadership(Lease):
     """The lease of an election's winner. `guard` holds in a transaction until it is deposed."""
+
     guard: tuple[str, Data, str]
+
+
+def token_of(hold: Hold | None) -> str | None:
+    return hold.token if hold else None
+
+
+def lane_of(lock: Hold | None, lease: Hold | None = None) -> str:
+    """A holder's requests have their own connections, because the others may wait for it."""
+    return "lock" if lock else "lease" if lease else ""

@@ -1,73 +1,58 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Sends a request to one gateway after the other, until its outcome is known."""
+"""The gateways of a client, its connections to them, and one attempt of a request."""
+
 import base64
 import json
+import logging
+import math
 import os
-import random
 import selectors
+import socket
 import ssl
+import threading
 import time
-import uuid
 from collections import defaultdict, deque
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import Future, wait
 from contextlib import suppress
+from dataclasses import dataclass, field
 from http.client import HTTPConnection, HTTPException, HTTPResponse, HTTPSConnection
-from typing import Literal, NamedTuple
-from urllib.parse import quote, urlencode, urlsplit
+from typing import Any, Literal, NamedTuple, cast
+from urllib.parse import urlsplit
 
-from ._errors import Conflict, Denied, Error, InDoubt, Invalid, Lost, Unavailable
+from ._errors import Error, InDoubt, Unavailable
+from ._waits import TICK_S, Call, Lanes, Reader
+from ._wire import Query
 
-Data = str | bytes
+log = logging.getLogger("kvclient")
 
-# Repeats end well before the gateways forget an idempotency key, which is after 24 hours.
+# Repeats end well before the gateways forget a receipt, which is after 24 hours.
 REPEAT_S_MAX = 12 * 3600
-PAUSE_S_MIN, PAUSE_S_MAX = 0.02, 1.0
-IDLE_CONNECTIONS_MAX = 16
-# A gateway refuses a larger body by closing the connection, which would leave the write in doubt.
-BODY_BYTES_MAX = {"PUT": 1 << 20, "POST": 16 << 20}
-
-# These failures are stored under the idempotency key, so they hold for every copy of a request.
-STORED_FAILURES = {"EXISTS", "MISMATCH", "NOT_FOUND", "NOT_A_NUMBER", "OVERFLOW"}
-ERRORS: dict[int | str, type[Error]] = {
-    401: Denied, 403: Denied, 404: Conflict, 409: Conflict, 410: Lost, 412: Conflict, 500: Conflict,
-    503: Unavailable, 504: InDoubt, "IN_PROGRESS": InDoubt, "SESSION_ENDED": Lost, "NO_ROUTE": Invalid}
+# A request that takes this long is logged, but each cause only once in the second time.
+WARN_AFTER_S, WARN_EVERY_S = 2, 30
+# The kernel tests an idle connection after this time, so a waiter notices one that was cut.
+KEEPALIVE_S = 15
 
 
-def to_bytes(data: Data) -> bytes:
-    try:
-        return data.encode() if isinstance(data, str) else bytes(memoryview(data))
-    except TypeError:
-        raise TypeError(f"a key or value must be str or bytes, not {type(data).__name__}") from None
+@dataclass
+class Request:
+    """A write is repeated under one receipt, and a call only while it was not executed."""
 
-
-def from_json(data: str | dict[str, str]) -> bytes:
-    return data.encode() if isinstance(data, str) else bytes.fromhex(data["hex"])
-
-
-def to_json(fields: dict[str, object]) -> bytes:
-    given = {name: value for name, value in fields.items() if value is not None}
-    return json.dumps(given, default=lambda data: {"hex": to_bytes(data).hex()}).encode()
-
-
-def target(path: str, key: Data = "", **query: Data | None) -> str:
-    given = {name: value for name, value in query.items() if value is not None}
-    return path + quote(key, safe="") + ("?" + urlencode(given, quote_via=quote) if given else "")
-
-
-def pauses(longest: float = PAUSE_S_MAX) -> Iterator[float]:
-    pause = PAUSE_S_MIN
-    while True:
-        yield random.uniform(pause / 2, pause)
-        pause = min(2 * pause, longest)
-
-
-def error_of(status: int, body: bytes) -> Error:
-    try:
-        fields = json.loads(body)
-        code, text = fields["error"], fields.get("why") or fields["text"]
-    except (ValueError, LookupError, TypeError):  # A proxy may have forwarded the request first.
-        return (InDoubt if status >= 500 else Invalid)(f"HTTP_{status}", repr(body[:200]))
-    return ERRORS.get(code, ERRORS.get(status, Invalid))(code, str(text))
+    method: str
+    path: str
+    key: bytes = b""
+    query: Query = field(default_factory=dict)
+    body: bytes | Callable[[], bytes] | None = None
+    headers: Mapping[str, str] = field(default_factory=dict)
+    kind: Literal["harmless", "write", "call", "stream"] = "harmless"
+    expects: str = ""  # A gateway's JSON answer has this field.
+    lane: str | None = None  # This replaces the lane of the call.
+    takes_slot: bool = False
+    yields_to_locks: bool = False
+    timeout: float | None = None  # This and `patience` replace those of the client.
+    patience: float | None = None
+    quiet: float = 0  # A silence of this length is expected, and not logged.
+    waits_until: float = -math.inf  # Until then, a gateway that is ready may stay silent.
 
 
 class Answer(NamedTuple):
@@ -77,111 +62,195 @@ class Answer(NamedTuple):
     sent: float  # The monotonic time at which the successful attempt began.
     gateway: int
 
+    def json(self) -> Any:
+        return json.loads(self.body)
+
+
+class Process:
+    """What a forked child must not share with its parent."""
+
+    def __init__(self) -> None:
+        self.idle: dict[int, deque[HTTPConnection]] = defaultdict(deque)
+        self.lanes = Lanes()
+        self.slots: list[tuple[str, int]] = []  # The free ones, with their next numbers.
+
 
 class Gateways:
-    def __init__(self, urls: Sequence[str], login: str | None, tls: ssl.SSLContext | None,
-                 timeout: float, patience: float, on_retry: Callable[[Error], object] | None):
+    def __init__(
+        self,
+        urls: Sequence[str],
+        login: str | None,
+        tls: ssl.SSLContext | None,
+        timeout: float,
+        patience: float,
+        on_retry: Callable[[Error], object] | None,
+        connections: int,
+    ):
         self.urls = [urlsplit(url.strip()) for url in urls]
         schemes = ("https",) if tls else ("http", "https")
-        if not urls or any(u.scheme not in schemes or not u.hostname or u.username for u in self.urls):
+        if not urls or any(
+            u.scheme not in schemes or not u.hostname or u.username for u in self.urls
+        ):
             raise ValueError("a gateway is https://HOST:PORT, or without TLS http://HOST:PORT")
-        self.tls, self.timeout, self.patience, self.on_retry = tls, timeout, min(patience, REPEAT_S_MAX), on_retry
-        self.login = {"Authorization": "Basic " + base64.b64encode(login.encode()).decode()} if login else {}
+        if connections < 1:
+            raise ValueError("connections must be at least 1")
+        self.tls, self.on_retry, self.connections = tls, on_retry, connections
+        self.timeout, self.patience = timeout, min(patience, REPEAT_S_MAX)
+        self.headers = {"Content-Type": "application/json"}
+        if login:
+            self.headers["Authorization"] = "Basic " + base64.b64encode(login.encode()).decode()
         self.current = 0
-        # The process id keeps a forked child away from its parent's connections.
-        self.idle: dict[tuple[int, int], deque[HTTPConnection]] = defaultdict(deque)
+        # A parameter that a gateway has refused is not sent before this time.
+        self.refused_until = {"once": -math.inf, "key": -math.inf}
+        # Whether the gateway that answered last is of version 0.8 or later.
+        self.named: bool | None = None
+        self.ready_at = [-math.inf] * len(urls)
+        self._warned: dict[str, float] = {}
+        self._processes = {os.getpid(): Process()}
+
+    @property
+    def process(self) -> Process:
+        own = self._processes.get(os.getpid())
+        return own or self._processes.setdefault(os.getpid(), Process())
 
     def close(self) -> None:
-        for connections in list(self.idle.values()):
-            with suppress(IndexError):
-                while True:
-                    connections.pop().close()
+        for process in list(self._processes.values()):
+            for connections in list(process.idle.values()):
+                with suppress(IndexError):
+                    while True:
+                        connections.pop().close()
 
     def leave(self, gateway: int) -> None:
         if self.current == gateway:
             self.current = (gateway + 1) % len(self.urls)
 
-    def connect(self, gateway: int, patience: float) -> HTTPConnection:
-        with suppress(IndexError):
-            while True:
-                connection = self.idle[os.getpid(), gateway].pop()
-                with selectors.DefaultSelector() as selector:
-                    selector.register(connection.sock, selectors.EVENT_READ)
-                    if not selector.select(0):  # An idle connection is readable once it is closed.
-                        connection.sock.settimeout(patience)
-                        return connection
-                connection.close()
-        url = self.urls[gateway]
-        connection = (HTTPSConnection(url.netloc, timeout=patience, context=self.tls)
-                      if url.scheme == "https" else HTTPConnection(url.netloc, timeout=patience))
-        connection.connect()
-        return connection
+    def timeout_of(self, call: Call) -> float:
+        """The deadline of a call replaces the client's limit on repeats."""
+        return self.timeout if call.timeout is None else math.inf
 
-    def attempt(self, gateway: int, method: str, path: str, body: bytes | None,
-                headers: dict[str, str], patience: float, stream: bool) -> Answer:
-        sent, url, idle = time.monotonic(), self.urls[gateway], self.idle[os.getpid(), gateway]
+    def warn(self, began: float, code: str, text: str) -> None:
+        now = time.monotonic()
+        if now >= max(began + WARN_AFTER_S, self._warned.get(code, -math.inf) + WARN_EVERY_S):
+            self._warned[code] = now
+            log.warning("kvclient: still trying: %s: %s", code, text)
+
+    def attempt(self, gateway: int, request: Request, call: Call) -> Answer:
+        """The request's path has its key and query by now."""
+        sent, url = time.monotonic(), self.urls[gateway]
+        patience = request.patience or self.patience
+        body = request.body() if callable(request.body) else request.body
+        silence = (
+            f"no answer from {url.netloc}; a key may be locked, even by this program, "
+            "or a partition or the gateway may be down"
+        )
+
+        def tick(silent: float) -> None:
+            call.check(silence)
+            if silent >= patience and not self._may_wait(gateway, request, call):
+                raise TimeoutError("no answer in time")
+            if not streams:
+                self.warn(sent + request.quiet, "WAITING", silence)
+
+        def respond(source: socket.socket, **options: Any) -> HTTPResponse:
+            return HTTPResponse(cast(socket.socket, Reader(source, call, tick)), **options)
+
+        streams = False
+        connection = self._reuse(gateway) or self._connect(gateway, patience, call)
         try:
-            connection = self.connect(gateway, patience)
-        except OSError as error:
-            untrusted = isinstance(error, ssl.SSLCertVerificationError)
-            raise Unavailable("CERTIFICATE" if untrusted else "NETWORK", f"{url.netloc}: {error}")
-        try:
-            with suppress(ConnectionError, ssl.SSLEOFError):  # A refusal may precede the body's end.
-                connection.request(method, url.path.rstrip("/") + path, body, headers)
+            setattr(connection, "response_class", respond)
+            connection.sock.settimeout(call.shorten(patience))
+            path, headers = url.path.rstrip("/") + request.path, {**self.headers, **request.headers}
+            with suppress(ConnectionError, ssl.SSLEOFError):
+                # A refusal may precede the body's end.
+                connection.request(request.method, path, body, headers)
             response = connection.getresponse()
-            if stream and response.status == 200:
-                return Answer(connection, response, b"", sent, gateway)
-            answer = Answer(connection, response, response.read(), sent, gateway)
-        except BaseException as error:  # After Ctrl-C too, because closing withdraws a lock request.
-            connection.close()
+            streams = (
+                request.kind == "stream"
+                and response.headers.get_content_type() == "text/event-stream"
+            )
+            answer = Answer(
+                connection, response, b"" if streams else response.read(), sent, gateway
+            )
+        except BaseException as error:
+            connection.close()  # After Ctrl-C too, because closing withdraws a lock request.
+            if isinstance(error, Error):
+                raise InDoubt(error.code, error.text) from None
             if isinstance(error, (OSError, HTTPException)):
                 raise InDoubt("NETWORK", f"{url.netloc}: {error!r}")
             raise
-        if connection.sock and len(idle) < IDLE_CONNECTIONS_MAX:
+        if response.status < 300 or "Kv-Gate" in response.headers:
+            self.named = "Kv-Gate" in response.headers
+        if not streams:
+            self._keep(gateway, connection)
+        return answer
+
+    def _may_wait(self, gateway: int, request: Request, call: Call) -> bool:
+        """A paused gateway looks like a lock that stays taken, so another connection asks it."""
+        if time.monotonic() >= request.waits_until + self.patience:
+            return False
+        with self.process.lanes.enter(
+            ("probe", gateway), 1, call, time.monotonic() + self.patience
+        ):
+            if time.monotonic() >= self.ready_at[gateway] + self.patience:
+                if self.attempt(gateway, Request("GET", "/readyz"), call).response.status >= 500:
+                    return False
+                self.ready_at[gateway] = time.monotonic()
+        return True
+
+    def _keep(self, gateway: int, connection: HTTPConnection) -> None:
+        idle = self.process.idle[gateway]
+        if connection.sock and len(idle) < self.connections:
             idle.append(connection)
         else:
             connection.close()
-        return answer
 
-    def send(self, method: str, path: str, body: bytes | None = None, *,
-             kind: Literal["harmless", "write", "call", "stream"] = "harmless",
-             headers: dict[str, str] | None = None, timeout: float | None = None,
-             patience: float | None = None) -> Answer:
-        """Repeat a write under one idempotency key, and a call only while it was not executed."""
-        if body and len(body) > BODY_BYTES_MAX[method]:
-            raise Invalid("TOO_LARGE", f"the request exceeds {BODY_BYTES_MAX[method]} bytes")
-        headers = {"Content-Type": "application/json", **self.login, **(headers or {})}
-        patience, timeout = patience or self.patience, self.timeout if timeout is None else timeout
-        if kind == "write":
-            headers["Idempotency-Key"], timeout = uuid.uuid4().hex, min(timeout, REPEAT_S_MAX)
-        end, in_doubt, untrusted = time.monotonic() + timeout, False, set()
-        for pause in pauses(min(PAUSE_S_MAX, patience / 2)):
-            gateway = self.current
+    def _reuse(self, gateway: int) -> HTTPConnection | None:
+        with suppress(IndexError):
+            while True:
+                connection = self.process.idle[gateway].pop()
+                with selectors.DefaultSelector() as selector:
+                    selector.register(connection.sock, selectors.EVENT_READ)
+                    if not selector.select(0):  # An idle connection is readable once it is closed.
+                        return connection
+                connection.close()
+        return None
+
+    def _connect(self, gateway: int, patience: float, call: Call) -> HTTPConnection:
+        """A thread connects, because nothing can interrupt the lookup of a name or a handshake."""
+        url, began = self.urls[gateway], time.monotonic()
+        connection = (
+            HTTPSConnection(url.netloc, timeout=call.shorten(patience), context=self.tls)
+            if url.scheme == "https"
+            else HTTPConnection(url.netloc, timeout=call.shorten(patience))
+        )
+        outcome: Future[None] = Future()
+
+        def connect() -> None:
             try:
-                answer = self.attempt(gateway, method, path, body, headers, patience, kind == "stream")
-            except Error as failure:
-                error = failure
-            else:
-                if answer.response.status < 300:
-                    return answer
-                error = error_of(answer.response.status, answer.body)
-                if (answer.response.status == 412 or error.code in STORED_FAILURES
-                        or "Idempotent-Replayed" in answer.response.headers):
-                    raise error
-            if isinstance(error, InDoubt) and kind in ("harmless", "stream"):
-                error = Unavailable(error.code, error.text)
-            in_doubt = in_doubt or isinstance(error, InDoubt)
-            if error.code == "CERTIFICATE":
-                untrusted.add(gateway)
-            if isinstance(error, (InDoubt, Unavailable)):
-                self.leave(gateway)
-            elif kind != "write" or error.code != "LOCKED":
-                break
-            hopeless = (in_doubt and kind == "call") or len(untrusted) == len(self.urls)
-            if hopeless or time.monotonic() + pause >= end:
-                break
-            if self.on_retry:
-                self.on_retry(error)
-            time.sleep(pause)
-        # A refusal of this copy says nothing about an earlier one.
-        raise InDoubt(error.code, error.text) if in_doubt else error
+                connection.connect()
+                connection.sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+                if hasattr(socket, "TCP_KEEPIDLE"):
+                    connection.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, KEEPALIVE_S)
+                outcome.set_result(None)
+            except Exception as error:
+                outcome.set_exception(error)
+
+        try:
+            threading.Thread(target=connect, name="kvclient connection", daemon=True).start()
+        except RuntimeError:  # No thread can start while the interpreter exits.
+            connect()
+        try:
+            while not wait([outcome], call.shorten(TICK_S)).done:
+                silence = f"no answer from {url.netloc} while connecting; check {url.geturl()}"
+                call.check(silence)
+                self.warn(began, "WAITING", silence)
+            outcome.result()
+        except BaseException as error:
+            outcome.add_done_callback(lambda _: connection.close())
+            if isinstance(error, OSError):
+                untrusted = isinstance(error, ssl.SSLCertVerificationError)
+                raise Unavailable(
+                    "CERTIFICATE" if untrusted else "NETWORK", f"{url.geturl()}: {error}"
+                )
+            raise
+        return connection

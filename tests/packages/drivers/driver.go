@@ -30,13 +30,24 @@ type command struct {
 	Keys                              []string
 	Amounts                           []int
 	Then, Guards, Otherwise           []kv.Step
+	Start, End                        string
+	Limit, Partition                  int
+	Reverse, Previous                 bool
+	KeysOnly                          bool `json:"keys_only"`
+	Timeout                           float64
+	Lines                             []command
 }
 
+// A step takes named types like their underlying ones.
+type (
+	namedString string
+	namedBytes  []byte
+)
+
 var (
-	ctx     = context.Background()
 	client  *kv.Client
 	output  sync.Mutex
-	holds   = map[string]*kv.Hold{}
+	holds   sync.Map
 	leaders = map[string]*kv.Leadership{}
 	names   = map[error]string{
 		kv.ErrInDoubt: "InDoubt", kv.ErrResultsLost: "ResultsLost", kv.ErrGap: "Gap", kv.ErrUnavailable: "Unavailable",
@@ -89,11 +100,17 @@ func entry(e *kv.Entry) any {
 	return object{"key": text(e.Key), "value": text(e.Value), "version": e.Version, "expires": !e.Expires.IsZero()}
 }
 
+func holdOf(token string) *kv.Hold {
+	stored, _ := holds.Load(token)
+	hold, _ := stored.(*kv.Hold)
+	return hold
+}
+
 func keep(hold *kv.Hold, err error) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	holds[hold.Token] = hold
+	holds.Store(hold.Token, hold)
 	go func() {
 		<-hold.Context().Done()
 		say(object{"lost": hold.Token})
@@ -106,10 +123,13 @@ func (c command) options() (options []kv.Option) {
 		options = append(options, kv.TTL(seconds(c.TTL)))
 	}
 	if c.Lock != "" {
-		options = append(options, kv.WithLock(holds[c.Lock]))
+		options = append(options, kv.WithLock(holdOf(c.Lock)))
 	}
 	if c.Lease != "" {
-		options = append(options, kv.WithLease(holds[c.Lease]))
+		options = append(options, kv.WithLease(holdOf(c.Lease)))
+	}
+	if c.Leader != "" {
+		options = append(options, kv.WithLeader(leaders[c.Leader]))
 	}
 	if c.IfVersion != "" {
 		options = append(options, kv.IfVersion(c.IfVersion))
@@ -129,27 +149,99 @@ func (c command) options() (options []kv.Option) {
 func steps(all []kv.Step) []kv.Step {
 	for _, step := range all {
 		for i, word := range step {
-			if word, ok := word.(string); ok {
-				step[i] = raw(word)
+			if word, ok := word.(string); ok && i < 2 {
+				step[i] = namedString(raw(word))
+			} else if ok {
+				step[i] = namedBytes(raw(word))
 			}
 		}
 	}
 	return all
 }
 
-func (c command) txn() (any, error) {
+func (c command) txn(ctx context.Context) (any, error) {
 	result, err := client.Txn(ctx, kv.Txn{Guards: steps(c.Guards), Then: steps(c.Then), Else: steps(c.Otherwise)}, c.options()...)
 	values, lost := result.Values()
 	if errors.Is(lost, kv.ErrResultsLost) {
 		return object{"held": result.Held, "values": "lost"}, err
 	}
-	texts := make([]any, len(values))
+	return object{"held": result.Held, "values": texts(values...)}, err
+}
+
+func texts(values ...[]byte) []any {
+	all := make([]any, len(values))
 	for i, value := range values {
 		if value != nil {
-			texts[i] = text(value)
+			all[i] = text(value)
 		}
 	}
-	return object{"held": result.Held, "values": texts}, err
+	return all
+}
+
+func (c command) keys() kv.Range {
+	return kv.Range{Prefix: raw(c.Prefix), Start: c.Start, End: c.End, Limit: c.Limit, Reverse: c.Reverse, KeysOnly: c.KeysOnly}
+}
+
+// The errors of reads are ignored here, because they must prevent the commit by themselves.
+func (c command) runIn(tx *kv.Tx) any {
+	switch {
+	case c.Op == "get":
+		value, _ := tx.Get(c.Key)
+		return texts(value)[0]
+	case c.Op == "mget":
+		values, _ := tx.MGet(c.Keys)
+		return texts(values...)
+	case c.Op == "items":
+		rows := []any{}
+		entries, _ := tx.List(c.keys())
+		for _, e := range entries {
+			rows = append(rows, texts([]byte(e.Key), e.Value))
+		}
+		return rows
+	case c.Op == "delete":
+		tx.Delete(c.Key)
+	case c.KeepTTL:
+		tx.PutKeepTTL(c.Key, []byte(c.Value))
+	case c.TTL != 0:
+		tx.PutTTL(c.Key, []byte(c.Value), seconds(c.TTL))
+	default:
+		tx.Put(c.Key, []byte(c.Value))
+	}
+	return nil
+}
+
+func (c command) script(ctx context.Context) (any, error) {
+	var last *kv.Tx
+	results := make([]any, len(c.Lines))
+	err := client.Transact(ctx, kv.Scope{Prefix: c.Prefix, Lock: holdOf(c.Lock)}, func(tx *kv.Tx) error {
+		last = tx
+		for i, line := range c.Lines {
+			results[i] = line.runIn(tx)
+		}
+		return nil
+	})
+	defer func() {
+		if recover() == nil {
+			panic("a put after the transaction was accepted")
+		}
+	}()
+	defer last.Put("late", nil)
+	return results, err
+}
+
+func (c command) execute() any {
+	ctx := context.Background()
+	if c.Timeout != 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, seconds(c.Timeout))
+		defer cancel()
+	}
+	result, err := c.run(ctx)
+	if err != nil {
+		say(object{"text": err.Error()})
+		return failure(err)
+	}
+	return result
 }
 
 func (c command) add(tx *kv.Tx) error {
@@ -168,18 +260,19 @@ func (c command) add(tx *kv.Tx) error {
 }
 
 func report(event kv.Event, err error) bool {
-	changes := [][]any{}
+	changes, details := [][]any{}, [][]any{}
 	for _, c := range event.Changes {
 		changes = append(changes, []any{c.Kind, text(c.Key), text(c.Value), text(c.End), c.Expired})
+		details = append(details, []any{c.Version, entry(c.Previous)})
 	}
 	if err != nil {
 		event.Kind = failure(err)["error"].(string)
 	}
-	say(object{"event": event.Kind, "token": event.Token, "changes": changes})
+	say(object{"event": event.Kind, "token": event.Token, "changes": changes, "details": details})
 	return true
 }
 
-func (c command) run() (result any, err error) {
+func (c command) run(ctx context.Context) (result any, err error) {
 	switch c.Op {
 	case "get":
 		found, err := client.Get(ctx, raw(c.Key), c.options()...)
@@ -194,15 +287,40 @@ func (c command) run() (result any, err error) {
 		return fmt.Sprint(sum), err
 	case "items":
 		entries := []any{}
-		client.Items(ctx, raw(c.Prefix))(func(e kv.Entry, failed error) bool {
+		client.List(ctx, c.keys())(func(e kv.Entry, failed error) bool {
 			entries, err = append(entries, entry(&e)), failed
 			return true
 		})
 		return entries, err
 	case "txn":
-		return c.txn()
+		return c.txn(ctx)
+	case "mget":
+		entries := []any{}
+		found, err := client.MGet(ctx, c.Keys)
+		for _, e := range found {
+			entries = append(entries, entry(e))
+		}
+		return entries, err
+	case "mput":
+		values := map[string][]byte{}
+		for _, key := range c.Keys {
+			values[key] = []byte(raw(c.Value))
+		}
+		return nil, client.MPut(ctx, values, c.options()...)
+	case "create":
+		return nil, client.Create(ctx, raw(c.Key), []byte(raw(c.Value)), c.Partition)
+	case "move":
+		return nil, client.Move(ctx, raw(c.Key), c.Partition)
+	case "where":
+		return client.Where(ctx, raw(c.Key))
+	case "script":
+		return c.script(ctx)
+	case "spawn":
+		for _, line := range c.Lines {
+			go func(line command) { say(object{"spawned": line.execute()}) }(line)
+		}
 	case "add":
-		return nil, client.Transact(ctx, kv.Scope{Prefix: c.Prefix, Lock: holds[c.Lock], Leader: leaders[c.Leader]}, c.add)
+		return nil, client.Transact(ctx, kv.Scope{Prefix: c.Prefix, Lock: holdOf(c.Lock), Leader: leaders[c.Leader]}, c.add)
 	case "call":
 		answer, err := client.Call(ctx, "{tag}", "procedure", []byte(raw(c.Value)), 0)
 		return text(answer), err
@@ -222,11 +340,11 @@ func (c command) run() (result any, err error) {
 		leaders[leader.Token] = leader
 		return keep(leader.Hold, nil)
 	case "held":
-		return holds[c.Lock].Held(), nil
+		return holdOf(c.Lock).Held(), nil
 	case "release":
-		holds[c.Lock].Release()
+		holdOf(c.Lock).Release()
 	case "watch":
-		go client.Watch(ctx, kv.Watching{Prefix: raw(c.Prefix), After: c.After, Ordered: c.Ordered, Listing: c.Listing})(report)
+		go client.Watch(ctx, kv.Watching{Prefix: raw(c.Prefix), After: c.After, Ordered: c.Ordered, Listing: c.Listing, Previous: c.Previous})(report)
 	}
 	return nil, nil
 }
@@ -235,12 +353,14 @@ func main() {
 	var given struct {
 		Gateways           []string
 		User, Password, CA string
+		Connections        int
 		Timeout            float64
 		AttemptTimeout     float64 `json:"attempt_timeout"`
 	}
 	check(json.Unmarshal([]byte(os.Args[1]), &given))
 	config := kv.Config{Gateways: given.Gateways, User: given.User, Password: given.Password, Timeout: seconds(given.Timeout),
 		AttemptTimeout: seconds(given.AttemptTimeout), OnRetry: func(err error) { say(object{"retry": failure(err)["code"]}) }}
+	config.Connections = given.Connections
 	if given.CA != "" {
 		pem, err := os.ReadFile(given.CA)
 		check(err)
@@ -253,10 +373,6 @@ func main() {
 	for input := json.NewDecoder(os.Stdin); input.More(); {
 		var c command
 		check(input.Decode(&c))
-		result, err := c.run()
-		if err != nil {
-			result = failure(err)
-		}
-		say(object{"result": result})
+		say(object{"result": c.execute()})
 	}
 }

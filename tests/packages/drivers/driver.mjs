@@ -14,7 +14,7 @@ const entry = (found) => found && { key: text(found.key), value: text(found.valu
 const config = JSON.parse(process.argv[2]);
 const client = new Client(config.gateways, {
   user: config.user, password: config.password, tls: config.ca && { ca: readFileSync(config.ca) },
-  timeout: ms(config.timeout), attemptTimeout: ms(config.attempt_timeout), onRetry: (error) => say({ retry: error.code }),
+  connections: config.connections, timeout: ms(config.timeout), attemptTimeout: ms(config.attempt_timeout), onRetry: (error) => say({ retry: error.code }),
 });
 
 function keep(hold) {
@@ -33,31 +33,49 @@ async function txn({ then, guards, otherwise }, options) {
   }
 }
 
-const add = ({ keys, amounts }, options) => client.transact(async (tx) => {
+const add = ({ keys, amounts, prefix }, options) => client.transact(async (tx) => {
+  for (const key of keys) tx.get(key); // Nobody awaits these, and they may fail.
   for (const [i, key] of keys.entries()) {
     const total = Number(await tx.get(key) || 0) + amounts[i];
     if (total) tx.put(key, String(total));
     else tx.delete(key);
   }
-}, options);
+}, { ...options, prefix });
 
 async function follow(prefix, options) {
   try {
     for await (const { kind, token, changes } of client.watch(prefix, options)) {
-      say({ event: kind, token, changes: changes.map((c) => [c.kind, text(c.key), text(c.value), text(c.end), c.expired]) });
+      const details = changes.map((c) => [c.version, entry(c.previous)]);
+      say({ event: kind, token, details, changes: changes.map((c) => [c.kind, text(c.key), text(c.value), text(c.end), c.expired]) });
     }
   } catch (error) {
     say({ event: error.name, token: '', changes: [] });
   }
 }
 
-async function items({ prefix }) {
+async function items({ prefix }, options) {
   const entries = [];
-  for await (const each of client.items(raw(prefix))) entries.push(entry(each));
+  for await (const each of client.items(raw(prefix), options)) entries.push(entry(each));
   return entries;
 }
 
+const IN_TRANSACTION = {
+  get: (tx, { key }) => tx.get(key).then(text),
+  mget: async (tx, { keys }) => (await tx.mget(keys)).map(text),
+  put: (tx, line) => tx.put(line.key, line.value, optionsOf(line)),
+  delete: (tx, { key }) => tx.delete(key),
+  items: async (tx, line) => (await tx.items(line.prefix, optionsOf(line))).map(({ key, value }) => [text(key), text(value)]),
+};
+
 const COMMANDS = {
+  // All lines begin at once, and must still act in their order.
+  script: ({ lines, prefix }, options) => client.transact((tx) => Promise.all(lines.map((c) => IN_TRANSACTION[c.op](tx, c))), { ...options, prefix }),
+  spawn: ({ lines }) => lines.forEach(async (line) => say({ spawned: await execute(line) })),
+  mget: async ({ keys }) => (await client.mget(keys)).map(entry),
+  mput: ({ keys, value }, options) => client.mput(keys.map((key) => [key, raw(value)]), options),
+  create: ({ key, value, partition }) => client.create(raw(key), raw(value), partition),
+  move: ({ key, partition }) => client.move(raw(key), partition),
+  where: ({ key }) => client.where(raw(key)),
   get: ({ key }, options) => client.get(raw(key), options).then(entry),
   put: ({ key, value }, options) => client.put(raw(key), raw(value), options),
   delete: ({ key }, options) => client.delete(raw(key), options),
@@ -74,19 +92,25 @@ const COMMANDS = {
   watch: ({ prefix }, options) => { follow(raw(prefix), options); },
 };
 
-async function main() {
-  for await (const line of createInterface({ input: process.stdin })) {
-    const c = JSON.parse(line);
-    const options = { ...c, ttl: ms(c.ttl), keepTtl: c.keep_ttl, wait: ms(c.wait), ifVersion: c.if_version, ifAbsent: c.if_absent,
-      lock: holds.get(c.lock), lease: holds.get(c.lease), leader: holds.get(c.leader) };
-    try {
-      const result = await COMMANDS[c.op](c, options);
-      say({ result: result === undefined ? null : result });
-    } catch (error) {
-      if (!(error instanceof KvError)) throw error;
-      say({ result: { error: error.name, code: error.code, not_executed: error instanceof NotExecuted } });
-    }
+function optionsOf(c) {
+  const same = ['stale', 'shared', 'ordered', 'listing', 'after', 'previous', 'start', 'end', 'limit', 'reverse'].map((name) => [name, c[name]]);
+  return { ...Object.fromEntries(same), ttl: ms(c.ttl), keepTtl: c.keep_ttl, wait: ms(c.wait), timeout: ms(c.timeout), keysOnly: c.keys_only,
+    ifVersion: c.if_version, ifAbsent: c.if_absent, lock: holds.get(c.lock), lease: holds.get(c.lease), leader: holds.get(c.leader) };
+}
+
+async function execute(command) {
+  try {
+    const result = await COMMANDS[command.op](command, optionsOf(command));
+    return result === undefined ? null : result;
+  } catch (error) {
+    if (!(error instanceof KvError)) throw error;
+    say({ text: error.text });
+    return { error: error.name, code: error.code, not_executed: error instanceof NotExecuted };
   }
+}
+
+async function main() {
+  for await (const line of createInterface({ input: process.stdin })) say({ result: await execute(JSON.parse(line)) });
 }
 
 main();

@@ -20,6 +20,7 @@ def raw(word):
 
 
 def failure(error):
+    say(text=error.text)
     return {"error": type(error).__name__, "code": error.code, "not_executed": isinstance(error, kvclient.NotExecuted)}
 
 
@@ -53,10 +54,30 @@ def add(keys, amounts, **options):
     client.transact(attempt, **options)
 
 
+def script(lines, **options):
+    def run(tx, op, **fields):
+        result = getattr(tx, op)(**fields)
+        return [[each.key, each.value] for each in result] if op == "items" else result
+    return client.transact(lambda tx: [run(tx, **line) for line in lines], **options)
+
+
+def execute(line):
+    command = {name: READERS.get(name, lambda same: same)(value) for name, value in line.items()}
+    try:
+        return COMMANDS[command.pop("op")](**command)
+    except kvclient.Error as error:
+        return failure(error)
+
+
+def spawn(lines):
+    for line in lines:
+        threading.Thread(target=lambda line=line: say(spawned=execute(line)), daemon=True).start()
+
+
 def follow(**options):
     try:
         for event in client.watch(**options):
-            say(event=event.kind, token=event.token, changes=event.changes)
+            say(event=event.kind, token=event.token, changes=event.changes, details=[[c.version, entry(c.previous)] for c in event.changes])
     except kvclient.Error as error:
         say(event=type(error).__name__, token="", changes=[])
 
@@ -66,13 +87,20 @@ COMMANDS = {
     "put": lambda **fields: client.put(**fields),
     "delete": lambda **fields: client.delete(**fields),
     "incr": lambda key, by: str(client.incr(key, int(by))),
-    "items": lambda prefix: [entry(each) for each in client.items(prefix)],
+    "items": lambda **fields: [entry(each) for each in client.items(**fields)],
+    "mget": lambda keys: [entry(each) for each in client.mget(keys)],
+    "mput": lambda keys, value, **fields: client.mput(dict.fromkeys(keys, value), **fields),
+    "create": lambda **fields: client.create(**fields),
+    "move": lambda **fields: client.move(**fields),
+    "where": lambda key: client.where(key),
+    "script": script,
+    "spawn": spawn,
     "txn": txn,
     "add": add,
     "call": lambda value: client.call("{tag}", "procedure", value),
     "lock": lambda keys, **fields: keep(client.lock(*keys, **fields)),
     "lease": lambda ttl: keep(client.lease(ttl)),
-    "elect": lambda key, value, ttl: keep(client.elect(key, value, ttl=ttl)),
+    "elect": lambda key, value, **fields: keep(client.elect(key, value, **fields)),
     "held": lambda lock: lock.held,
     "release": lambda lock: lock.release(),
     "watch": lambda **fields: threading.Thread(target=follow, kwargs=fields, daemon=True).start(),
@@ -84,8 +112,4 @@ if "ca" in config:
     config["tls"] = ssl.create_default_context(cafile=config.pop("ca"))
 client = kvclient.Client(**config, on_retry=lambda error: say(retry=error.code))
 for line in sys.stdin:
-    command = {name: READERS.get(name, lambda same: same)(value) for name, value in json.loads(line).items()}
-    try:
-        say(result=COMMANDS[command.pop("op")](**command))
-    except kvclient.Error as error:
-        say(result=failure(error))
+    say(result=execute(json.loads(line)))

@@ -1,0 +1,118 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package kv
+
+import (
+	"context"
+	"math"
+	"strconv"
+	"time"
+)
+
+const (
+	pageRows     = 1000
+	closeTimeout = time.Second // Closing a snapshot delays its reader at most so long.
+)
+
+// Range selects the keys with a prefix, from Start to before End. All fields are optional.
+type Range struct {
+	Prefix, Start, End string
+	Limit              int // Zero is no limit.
+	Reverse, KeysOnly  bool
+}
+
+// bounds returns an empty upper bound for none.
+func (r Range) bounds() (low, high string) {
+	after := []byte(r.Prefix)
+	for len(after) > 0 && after[len(after)-1] == 0xff {
+		after = after[:len(after)-1]
+	}
+	if len(after) > 0 {
+		after[len(after)-1]++
+	}
+	low, high = r.Prefix, string(after)
+	if r.Start > low {
+		low = r.Start
+	}
+	if high == "" || r.End != "" && r.End < high {
+		high = r.End
+	}
+	return low, high
+}
+
+func (r Range) limit() int {
+	if r.Limit == 0 {
+		return math.MaxInt
+	}
+	return r.Limit
+}
+
+type page struct {
+	Result                         [][]data
+	Versions                       []string
+	Snapshot, Cursor, Next, Digest string
+}
+
+func (p page) entries() []Entry {
+	entries := make([]Entry, len(p.Result))
+	for i, row := range p.Result {
+		entries[i] = Entry{Key: string(row[0]), Version: p.Versions[i]}
+		if len(row) > 1 {
+			entries[i].Value = row[1]
+		}
+	}
+	return entries
+}
+
+// pageRequest asks for so many rows. The caller may add to its query.
+func (r Range) pageRequest(rows int, snapshot string) request {
+	return request{method: "GET", path: "/v1/keys", expects: "versions", query: params{
+		"prefix": r.Prefix, "from": r.Start, "to": r.End, "limit": strconv.Itoa(rows),
+		"reverse": flag(r.Reverse), "keys_only": flag(r.KeysOnly),
+		"versions": "true", "snapshot": snapshot,
+	}}
+}
+
+// An idle snapshot closes by itself, so one attempt is enough.
+func (c *Client) closeSnapshot(name string) {
+	if name == "" || name == "new" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
+	defer cancel()
+	r := request{method: "DELETE", path: "/v1/snapshots/" + name, lane: "snapshot"}
+	r.timeout = time.Nanosecond
+	_, _ = c.send(ctx, r, nil)
+}
+
+// Items is List for all keys with a prefix.
+func (c *Client) Items(ctx context.Context, prefix string) func(yield func(Entry, error) bool) {
+	return c.List(ctx, Range{Prefix: prefix})
+}
+
+// List iterates over a range in order, all from one snapshot. An error is the last element. From
+// Go 1.23 on, the result can follow "range".
+func (c *Client) List(ctx context.Context, keys Range) func(yield func(Entry, error) bool) {
+	return func(yield func(Entry, error) bool) {
+		last := page{Snapshot: "new"}
+		defer func() { c.closeSnapshot(last.Snapshot) }()
+		for left := keys.limit(); left != 0; left -= len(last.Result) {
+			r := keys.pageRequest(shorter(left, pageRows), last.Snapshot)
+			r.query["cursor"] = last.Cursor
+			var p page
+			if _, err := c.send(ctx, r, &p); err != nil {
+				yield(Entry{}, err)
+				return
+			}
+			last = p
+			for _, entry := range p.entries() {
+				if !yield(entry, nil) {
+					return
+				}
+			}
+			if p.Cursor == "" {
+				return
+			}
+		}
+	}
+}

@@ -1,0 +1,291 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package kv
+
+import (
+	"bytes"
+	"context"
+	"crypto/x509"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+	"time"
+)
+
+const (
+	repeatMax  = 12 * time.Hour // The gateways forget a receipt after 24 hours.
+	refusedFor = time.Minute    // A parameter that a gateway has refused is then tried again.
+	sideLanes  = 4              // So many of the other lanes are as wide as the main one.
+)
+
+var (
+	// A gateway refuses a larger body by closing the connection, which leaves a write in doubt.
+	bodyBytesMax = map[string]int{"PUT": 1 << 20, "POST": 16 << 20}
+	// These failures are stored in the receipt, so they hold for every copy of a request.
+	storedFailures = map[string]bool{
+		"EXISTS": true, "MISMATCH": true, "NOT_FOUND": true, "NOT_A_NUMBER": true, "OVERFLOW": true,
+	}
+	// A proxy that normalizes paths leaves such a key alone.
+	plainKey    = regexp.MustCompile(`^[\w:-][\w:.-]*(/[\w:-][\w:.-]*)*$`)
+	gatewayETag = regexp.MustCompile(`^(W/)?"[0-9a-f]{20}\b`)
+)
+
+// A slot has one write at a time, whose receipt replaces that of the slot's earlier writes.
+type slot struct {
+	name   string
+	number uint64
+}
+
+// sending is the state of a request across its attempts.
+type sending struct {
+	request
+	client         *Client
+	began          time.Time
+	slot           slot
+	idempotencyKey string
+	gateway        int32
+	inDoubt        bool
+	unfit          map[int32]bool // No repeat at these gateways can succeed.
+}
+
+// send decodes the answer's JSON into result, unless that is nil.
+func (c *Client) send(ctx context.Context, r request, result any) (*answer, error) {
+	if limit := bodyBytesMax[r.method]; len(r.body) > limit {
+		return nil, fail(ErrInvalid, "TOO_LARGE",
+			fmt.Sprint("the request exceeds ", limit, " bytes"))
+	}
+	if r.patience == 0 {
+		r.patience = c.config.AttemptTimeout
+	}
+	if r.timeout == 0 {
+		r.timeout = c.timeout()
+	}
+	if r.write {
+		r.timeout = shorter(r.timeout, repeatMax)
+	}
+	s := &sending{request: r, client: c, began: time.Now(), gateway: -1, unfit: map[int32]bool{}}
+	defer s.freeSlot()
+	for tries := 0; ; tries++ {
+		a, e := s.attempt(ctx, result)
+		if e == nil && a.StatusCode < 300 {
+			return a, nil
+		}
+		if e == nil {
+			e = errorOf(a.StatusCode, a.body)
+			replayed := a.Header.Get("Idempotent-Replayed") != ""
+			if a.StatusCode == 412 || storedFailures[e.Code] || replayed {
+				return nil, e
+			}
+		}
+		s.doubt(e.Kind == ErrInDoubt)
+		repeats := s.movesOn(e)
+		if s.inDoubt { // A refusal of this copy says nothing about an earlier one.
+			e.Kind = ErrInDoubt
+		} else if e.Kind == ErrInDoubt {
+			e.Kind = ErrUnavailable
+		}
+		if !repeats || time.Since(s.began) >= r.timeout {
+			return nil, e
+		}
+		s.cause = e
+		c.warn(s.began, e.Code, e.Text)
+		if c.config.OnRetry != nil {
+			c.config.OnRetry(e)
+		}
+		pause(ctx, shorter(backoff(tries), r.patience/2))
+	}
+}
+
+func (s *sending) doubt(unanswered bool) {
+	s.inDoubt = s.inDoubt || unanswered && (s.write || s.call)
+}
+
+// The number rises after every outcome, also a doubtful one.
+func (s *sending) freeSlot() {
+	if s.slot.name != "" {
+		s.client.mutex.Lock()
+		defer s.client.mutex.Unlock()
+		s.client.slots = append(s.client.slots, slot{s.slot.name, s.slot.number + 1})
+	}
+}
+
+// movesOn leaves a gateway that has failed, and reports whether a repeat can help.
+func (s *sending) movesOn(e *Error) bool {
+	// Without this, short deadlines would all end at a paused gateway.
+	if errors.Is(e, context.DeadlineExceeded) {
+		s.client.leave(s.gateway)
+	}
+	if e.Code == "ABORTED" || e.Code == "QUEUED" || s.yieldsToLocks && metLock(e) {
+		return false
+	}
+	if e.Kind != ErrInDoubt && e.Kind != ErrUnavailable {
+		return s.write && e.Code == "LOCKED"
+	}
+	s.client.leave(s.gateway)
+	if e.Code == "CERTIFICATE" || e.Code == "NOT_A_GATEWAY" || e.Code == "OLD_GATEWAY" {
+		s.unfit[s.gateway] = true
+	}
+	trustedUntil := s.client.lastReady(s.gateway).Add(s.patience)
+	if !s.waitsUntil.IsZero() && trustedUntil.After(s.began) {
+		// The time in line for a lock was no failure.
+		s.began = time.Now().Add(shorter(0, time.Until(trustedUntil)))
+	}
+	return !(s.inDoubt && s.call) && len(s.unfit) < len(s.client.config.Gateways)
+}
+
+func (s *sending) aborted(ctx context.Context, waiting string) *Error {
+	if s.cause != nil {
+		waiting = s.cause.Error()
+	}
+	return &Error{ErrUnavailable, "ABORTED", ctx.Err().Error() + "; " + waiting, ctx.Err()}
+}
+
+func (s *sending) lanes() []string {
+	switch {
+	case s.stream || s.quiet > 0: // What it waits for may be a request that would queue behind it.
+		return nil
+	case s.key != "" && s.lane == "": // One locked key must not take all connections.
+		return []string{"key " + s.key, ""}
+	}
+	return []string{s.lane}
+}
+
+func (s *sending) attempt(ctx context.Context, result any) (*answer, *Error) {
+	if ctx.Err() != nil {
+		return nil, s.aborted(ctx, "nothing was sent")
+	}
+	end := s.waitsUntil
+	if end.IsZero() {
+		end = s.began.Add(s.timeout).Add(s.patience)
+	}
+	for _, name := range s.lanes() {
+		const waiting = "earlier requests of this client hold all its connections"
+		width := s.client.config.Connections
+		if name != "" {
+			width = (width + sideLanes - 1) / sideLanes
+		}
+		exit := s.client.lanes.enter(ctx, name, width, end)
+		if exit == nil && ctx.Err() != nil {
+			return nil, s.aborted(ctx, waiting)
+		} else if exit == nil {
+			return nil, fail(ErrUnavailable, "QUEUED", waiting)
+		}
+		defer exit()
+	}
+	s.gateway = s.client.current.Load()
+	// If an old gateway's refusal of a slot were lost, the write would stay in doubt.
+	if s.write && s.takesSlot && !s.client.heard.Load() {
+		greeting := request{method: "GET", path: "/livez", patience: s.patience}
+		if a, err := s.client.attempt(ctx, s.gateway, greeting); err != nil {
+			return nil, s.networkError(ctx, a, err)
+		}
+	}
+	return s.exchange(ctx, result)
+}
+
+// exchange sends an older form at once if the gateway lacks a parameter.
+func (s *sending) exchange(ctx context.Context, result any) (*answer, *Error) {
+	address := s.client.config.Gateways[s.gateway]
+	for {
+		formed := s.form()
+		a, err := s.client.attempt(ctx, s.gateway, formed)
+		s.doubt(a.copies.Load() > 1 || a.copies.Load() > 0 && err != nil)
+		if err != nil {
+			return nil, s.networkError(ctx, a, err)
+		}
+		switch lacks := s.client.noteRefusal(formed.query, a); {
+		case lacks == "once" && s.inDoubt: // A receipt of the other kind would not find it.
+			return nil, fail(ErrInDoubt, "OLD_GATEWAY",
+				"this gateway cannot look up an earlier attempt")
+		case lacks == "once":
+			s.idempotencyKey = hex.EncodeToString(random(16))
+		case lacks == "key":
+		case a.StatusCode >= 300:
+			return a, nil
+		case !s.isFromGateway(a) || result != nil && json.Unmarshal(a.body, result) != nil:
+			text := address + " answers, but not as a gateway; check the URL"
+			return nil, fail(ErrInDoubt, "NOT_A_GATEWAY", text)
+		default:
+			return a, nil
+		}
+	}
+}
+
+func (s *sending) networkError(ctx context.Context, a *answer, err error) *Error {
+	if end, limited := ctx.Deadline(); limited && !time.Now().Before(end) {
+		<-ctx.Done() // A dial can notice the deadline before the context does.
+	}
+	if ctx.Err() != nil {
+		return s.aborted(ctx, s.client.silence(a))
+	}
+	address := s.client.config.Gateways[s.gateway]
+	code := "NETWORK"
+	if errors.As(err, &x509.UnknownAuthorityError{}) || errors.As(err, &x509.HostnameError{}) ||
+		errors.As(err, &x509.CertificateInvalidError{}) {
+		code = "CERTIFICATE"
+	}
+	return &Error{ErrUnavailable, code, address + ": " + err.Error(), err}
+}
+
+// A write takes its slot only now, so that those in the queue need none.
+func (s *sending) form() request {
+	c, r := s.client, s.request
+	unsafeInPath := r.key != "" && !plainKey.MatchString(r.key)
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	if unsafeInPath && time.Now().After(c.refusedUntil["key"]) {
+		r.path, r.key, r.query = "/v1/key", "", r.query.with("key", r.key)
+	}
+	switch last := len(c.slots) - 1; {
+	case !r.write || s.slot.name != "" || s.idempotencyKey != "":
+	case !r.takesSlot || !c.named.Load() || time.Now().Before(c.refusedUntil["once"]):
+		s.idempotencyKey = hex.EncodeToString(random(16))
+	case last < 0:
+		s.slot = slot{hex.EncodeToString(random(16)), 1}
+	default:
+		s.slot, c.slots = c.slots[last], c.slots[:last]
+	}
+	if s.idempotencyKey != "" {
+		r.headers = r.headers.with("Idempotency-Key", s.idempotencyKey)
+	} else if r.write {
+		r.query = r.query.with("once", fmt.Sprint(s.slot.name, ".", s.slot.number))
+	}
+	r.path = target(r.path, r.key, r.query)
+	return r
+}
+
+// noteRefusal returns the parameter that the gateway lacks, if any.
+func (c *Client) noteRefusal(query params, a *answer) (lacks string) {
+	says := func(status int, text string) bool {
+		return a.StatusCode == status && bytes.Contains(a.body, []byte(text))
+	}
+	if query["key"] != "" && says(404, `"NO_ROUTE"`) {
+		lacks = "key"
+	} else if query["once"] != "" && says(400, `parameter \"once\"`) {
+		lacks = "once"
+	}
+	if lacks != "" {
+		c.mutex.Lock()
+		defer c.mutex.Unlock()
+		c.refusedUntil[lacks] = time.Now().Add(refusedFor)
+	}
+	return lacks
+}
+
+// Gateways before version 0.8 do not name themselves, so the form of the answer decides.
+func (r request) isFromGateway(a *answer) bool {
+	switch {
+	case r.stream:
+		return a.streams
+	case a.Header.Get("Kv-Gate") != "" || strings.HasPrefix(r.path, "/v1/snapshots/"):
+		return true
+	case r.key != "" && r.method != "DELETE":
+		return gatewayETag.MatchString(a.Header.Get("ETag"))
+	case r.expects != "":
+		return bytes.Contains(a.body, []byte(`"`+r.expects+`":`))
+	}
+	return string(a.body) == `{"status":"ok"}`+"\n"
+}

@@ -1,0 +1,181 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package kv
+
+import (
+	"context"
+	"encoding/json"
+	"time"
+)
+
+// Step is a guard or a step, such as {"incr", "a", 5}. It takes strings, bytes, integers and
+// durations. The functions Guard… and Step… make them with checked types.
+type Step []any
+
+// MarshalJSON encodes the step for the gateway, in hex where it is not text.
+func (s Step) MarshalJSON() ([]byte, error) {
+	words := make([]any, len(s))
+	for i, word := range s {
+		words[i] = encode(word)
+	}
+	return json.Marshal(words)
+}
+
+// GuardExists holds if the key exists.
+func GuardExists(key string) Step { return Step{"exists", key} }
+
+// GuardAbsent holds if the key does not exist.
+func GuardAbsent(key string) Step { return Step{"absent", key} }
+
+// GuardEqual holds if the key has this value.
+func GuardEqual(key string, value []byte) Step { return Step{"eq", key, value} }
+
+// GuardNotEqual holds if the key has another value, or none.
+func GuardNotEqual(key string, value []byte) Step { return Step{"ne", key, value} }
+
+// GuardLess holds if the key's value sorts before this one.
+func GuardLess(key string, value []byte) Step { return Step{"lt", key, value} }
+
+// GuardGreater holds if the key's value sorts after this one.
+func GuardGreater(key string, value []byte) Step { return Step{"gt", key, value} }
+
+// GuardAtLeast holds if the key is a number of at least n. A missing key counts as 0.
+func GuardAtLeast(key string, n int64) Step { return Step{"at-least", key, n} }
+
+// GuardAtMost holds if the key is a number of at most n. A missing key counts as 0.
+func GuardAtMost(key string, n int64) Step { return Step{"at-most", key, n} }
+
+// GuardVersion holds if the key has this version, which is empty for a missing key.
+func GuardVersion(key, version string) Step { return Step{"version", key, version} }
+
+// StepGet gives the value.
+func StepGet(key string) Step { return Step{"get", key} }
+
+// StepVersion gives the version.
+func StepVersion(key string) Step { return Step{"version", key} }
+
+// StepPut writes the key.
+func StepPut(key string, value []byte) Step { return Step{"put", key, value} }
+
+// StepPutIfAbsent writes the key, and fails the transaction if it exists.
+func StepPutIfAbsent(key string, value []byte) Step { return Step{"put-if-absent", key, value} }
+
+// StepCAS replaces the old value, and fails the transaction if the key has another.
+func StepCAS(key string, old, value []byte) Step { return Step{"cas", key, old, value} }
+
+// StepAppend appends to the value.
+func StepAppend(key string, value []byte) Step { return Step{"append", key, value} }
+
+// StepIncr adds to a number, and gives the sum.
+func StepIncr(key string, by int64) Step { return Step{"incr", key, by} }
+
+// StepExpire sets the TTL, and fails the transaction if the key does not exist.
+func StepExpire(key string, ttl time.Duration) Step { return Step{"expire", key, ttl} }
+
+// StepDelete deletes the key.
+func StepDelete(key string) Step { return Step{"delete", key} }
+
+// StepDeleteRange deletes from the key to before the end. An empty bound is none.
+func StepDeleteRange(key, end string) Step { return Step{"delete-range", key, end} }
+
+// Txn runs the steps of Then if all guards hold, and otherwise those of Else.
+type Txn struct{ Guards, Then, Else []Step }
+
+// Result is the outcome of a Txn. Held says whether the guards held.
+type Result struct {
+	Held bool
+	rows [][]data
+}
+
+// Values returns the result of each step that ran, nil for none. It may fail with ErrResultsLost.
+func (r Result) Values() ([][]byte, error) {
+	if r.rows == nil {
+		const text = "executed once, but the results are lost; read the keys"
+		return nil, fail(ErrResultsLost, "RESULTS_LOST", text)
+	}
+	values := make([][]byte, len(r.rows))
+	for i, row := range r.rows {
+		values[i] = row[1]
+	}
+	return values, nil
+}
+
+// Txn runs a guarded transaction.
+func (c *Client) Txn(ctx context.Context, txn Txn, options ...Option) (Result, error) {
+	r := txnRequest
+	r.write = true
+	answer, err := c.txn(ctx, r, txn, options)
+	return Result{answer.Held, answer.Rows}, err
+}
+
+var txnRequest = request{method: "POST", path: "/v1/txn", expects: "guards_held"}
+
+type txnAnswer struct {
+	Held bool `json:"guards_held"`
+	Rows [][]data
+}
+
+func readingSteps(keys []string) (steps []Step) {
+	for _, key := range keys {
+		steps = append(steps, StepGet(key), StepVersion(key))
+	}
+	return steps
+}
+
+// entries takes the answer to readingSteps.
+func (a txnAnswer) entries() []*Entry {
+	entries := make([]*Entry, len(a.Rows)/2)
+	for i := range entries {
+		if row, version := a.Rows[2*i], a.Rows[2*i+1][1]; row[1] != nil {
+			entries[i] = &Entry{Key: string(row[0]), Value: row[1], Version: string(version)}
+		}
+	}
+	return entries
+}
+
+// The gateway takes an empty list, but not the null of a nil slice.
+func (t Txn) fields() object {
+	list := func(steps []Step) []Step { return append([]Step{}, steps...) }
+	return object{"guards": list(t.Guards), "ops": list(t.Then), "else": list(t.Else)}
+}
+
+func (c *Client) txn(ctx context.Context, r request, txn Txn, options []Option) (txnAnswer, error) {
+	var answer, leads txnAnswer
+	var leader *Leadership
+	fields := txn.fields()
+	for _, option := range options {
+		switch option.name {
+		case "leader":
+			leader = option.leader
+			fields["guards"] = append([]Step{leader.Guard}, txn.Guards...)
+		case "keep_ttl":
+			fields[option.name] = true
+		default:
+			fields[option.name] = option.value
+		}
+	}
+	if leader != nil && len(txn.Else) > 0 {
+		return answer, fail(ErrInvalid, "INVALID", "a deposed leader would run Else; use Transact")
+	}
+	r.lane = laneOf(options)
+	r.takesSlot = r.lane != "lock"
+	if err := c.post(ctx, r, fields, &answer); err != nil || answer.Held || leader == nil {
+		return answer, err
+	}
+	r.write = false
+	err := c.post(ctx, r, object{"guards": []Step{leader.Guard}}, &leads)
+	if err != nil || leads.Held {
+		return answer, err
+	}
+	leader.Release()
+	return answer, fail(ErrLost, "DEPOSED", "this client is no longer the leader; not executed")
+}
+
+func (c *Client) post(ctx context.Context, r request, fields object, result any) (err error) {
+	if r.body, err = json.Marshal(fields); err != nil {
+		return &Error{ErrInvalid, "INVALID", err.Error(), err}
+	}
+	r.method = "POST"
+	_, err = c.send(ctx, r, result)
+	return err
+}

@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: Apache-2.0
+// Reads of keys and ranges, which the client and its transactions share.
+import { send } from './send.js';
+import { Call } from './waits.js';
+import { fromJson, parse, unlessMissing } from './wire.js';
+
+/** @typedef {import('./client.js').Entry} Entry */
+/** @typedef {import('./http.js').Gateways} Gateways */
+/** @typedef {import('./wire.js').Query} Query */
+
+// Closing a snapshot delays its reader at most so long.
+const CLOSE_MS = 1000;
+
+export const TXN = { method: 'POST', path: '/v1/txn', expects: 'guards_held' };
+
+/** @type {(answer: import('./http.js').Answer) => string} */
+export const versionOf = (answer) => String(answer.headers.etag).replace(/^W\/|"/g, '');
+
+/** @param {Gateways} http @param {Uint8Array} key @param {Query} query @param {Call} call
+ * @returns {Promise<Entry | undefined>} */
+export async function readKey(http, key, query, call) {
+  const request = { method: 'GET', path: '/v1/keys/', key, query };
+  const answer = await send(http, request, call).catch(unlessMissing);
+  if (!answer) return undefined;
+  const end = answer.headers['kv-end'];
+  const expires = end ? new Date(Number(end)) : undefined;
+  return { key, value: answer.body, version: versionOf(answer), expires };
+}
+
+/** @param {Uint8Array[]} keys */
+export const readingSteps = (keys) =>
+  keys.flatMap((key) => ['get', 'version'].map((word) => [word, key]));
+
+/** @type {(keys: Uint8Array[], answer: any) => (Entry | undefined)[]} */
+export const entriesOfKeys = (keys, { rows }) =>
+  keys.map((key, i) => {
+    const [[, value], [, version]] = rows.slice(2 * i, 2 * i + 2);
+    return value === null ? undefined : { key, value: fromJson(value), version };
+  });
+
+/** @type {(http: Gateways, query: Query, call: Call) => Promise<any>} */
+export const readPage = (http, query, call) =>
+  send(http, { method: 'GET', path: '/v1/keys', query, expects: 'versions' }, call).then(parse);
+
+/** @type {(page: {result: any[], versions: string[]}) => Entry[]} */
+export const entriesOfPage = ({ result, versions }) =>
+  result.map(([key, value = ''], i) => ({
+    key: fromJson(key),
+    value: fromJson(value),
+    version: versions[i],
+  }));
+
+/** An idle snapshot closes by itself, so one attempt is enough.
+ * @param {Gateways} http @param {string} [name] */
+export async function closeSnapshot(http, name) {
+  const request = { method: 'DELETE', path: `/v1/snapshots/${name}`, timeout: 0, lane: 'snapshot' };
+  if (name) await send(http, request, new Call({ timeout: CLOSE_MS })).catch(() => {});
+}

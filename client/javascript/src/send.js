@@ -1,0 +1,213 @@
+// SPDX-License-Identifier: Apache-2.0
+// Sends a request to one gateway after the other, until its outcome is known.
+import { Buffer } from 'node:buffer';
+import { randomUUID } from 'node:crypto';
+import { InDoubt, Invalid, KvError, Unavailable } from './errors.js';
+import { PAUSE_MS_MAX, backoff, now } from './waits.js';
+import { errorOf, hex, metLock, target } from './wire.js';
+
+/** @typedef {import('./http.js').Answer} Answer */
+/** @typedef {import('./http.js').Gateways} Gateways */
+/** @typedef {import('./http.js').Request} Request */
+/** @typedef {import('./waits.js').Call} Call */
+
+// Repeats end well before the gateways forget a receipt, which is after 24 hours.
+const REPEAT_MS_MAX = 12 * 3600 * 1000;
+// A gateway refuses a larger body by closing the connection, which would leave the write in doubt.
+const PUT_BYTES_MAX = 2 ** 20;
+const POST_BYTES_MAX = 16 * 2 ** 20;
+// These failures are stored in the receipt, so they hold for every copy of a request.
+const STORED_FAILURES = ['EXISTS', 'MISMATCH', 'NOT_FOUND', 'NOT_A_NUMBER', 'OVERFLOW'];
+// After these, no repeat at the same gateway can succeed.
+const UNFIT = ['CERTIFICATE', 'NOT_A_GATEWAY', 'OLD_GATEWAY'];
+// A parameter that a gateway has refused is tried again after this time.
+const REFUSED_MS = 60000;
+// A lane other than the main one has this fraction of the connections.
+const SIDE_LANE = 1 / 4;
+// A proxy that normalizes paths leaves such a key alone.
+const PLAIN_KEY = /^[\w:-][\w:.-]*(\/[\w:-][\w:.-]*)*$/;
+
+/** @param {Gateways} gateways @param {Request} request @param {Call} call */
+export async function send(gateways, request, call) {
+  const limit = request.method === 'PUT' ? PUT_BYTES_MAX : POST_BYTES_MAX;
+  if (typeof request.body !== 'function' && Buffer.byteLength(request.body || '') > limit) {
+    throw new Invalid('TOO_LARGE', `the request exceeds ${limit} bytes`);
+  }
+  const sending = new Sending(gateways, request, call);
+  try {
+    return await sending.run();
+  } finally {
+    // The number rises after every outcome, also a doubtful one.
+    if (sending.slot) gateways.slots.push([sending.slot[0], sending.slot[1] + 1]);
+  }
+}
+
+/** Gateways before version 0.8 do not name themselves, so the form of the answer decides.
+ * @param {Request} request @param {Answer} answer */
+function isFromGateway({ kind, method, path, key, expects }, { headers, body, streams }) {
+  if (kind === 'stream') return streams;
+  if (headers['kv-gate'] || path.startsWith('/v1/snapshots/')) return true;
+  if (key && method !== 'DELETE') return /^(W\/)?"[0-9a-f]{20}\b/.test(String(headers.etag));
+  const text = String(body);
+  if (expects) return text.startsWith('{') && text.includes(`"${expects}":`);
+  return text === '{"status":"ok"}\n';
+}
+
+/** The attempts of one request. */
+class Sending {
+  /** @param {Gateways} gateways @param {Request} request @param {Call} call */
+  constructor(gateways, request, call) {
+    const { patience = gateways.patience, timeout = gateways.timeoutOf(call) } = request;
+    this.gateways = gateways;
+    this.request = request;
+    this.call = call;
+    this.began = now();
+    this.patience = patience;
+    this.timeout = Math.min(timeout, request.kind === 'write' ? REPEAT_MS_MAX : Infinity);
+    /** @type {[string, number] | undefined} */
+    this.slot = undefined;
+    this.idempotencyKey = '';
+    this.gateway = gateways.current;
+    this.inDoubt = false;
+    this.unfit = new Set();
+  }
+
+  async run() {
+    const { gateways, request, call } = this;
+    for (let tries = 0; ; tries++) {
+      const answer = await this.attempt().catch((error) => {
+        if (error instanceof KvError) return error;
+        throw error;
+      });
+      if ('status' in answer && answer.status < 300) return answer;
+      let error = 'status' in answer ? errorOf(answer) : answer;
+      const stored =
+        'status' in answer && (answer.status === 412 || answer.headers['idempotent-replayed']);
+      if (stored || STORED_FAILURES.includes(error.code)) throw error;
+      if (error instanceof InDoubt && request.kind !== 'write' && request.kind !== 'call') {
+        error = new Unavailable(error.code, error.text);
+      }
+      this.inDoubt = this.inDoubt || error instanceof InDoubt;
+      const pause = backoff(tries, Math.min(PAUSE_MS_MAX, this.patience / 2));
+      if (!this.movesOn(error) || now() + pause >= this.began + this.timeout) {
+        // A refusal of this copy says nothing about an earlier one.
+        throw this.inDoubt ? new InDoubt(error.code, error.text) : error;
+      }
+      call.cause = error.message;
+      gateways.warn(this.began, error.code, error.text);
+      gateways.onRetry(error);
+      await call.pause(pause);
+    }
+  }
+
+  /** Leave a gateway that has failed, and give whether a repeat can help.
+   * @param {KvError} error */
+  movesOn(error) {
+    const { gateways, gateway, request } = this;
+    const { code } = error;
+    // Without this, short deadlines would all end at a paused gateway.
+    if (this.call.late) gateways.leave(gateway);
+    if (code === 'ABORTED' || code === 'QUEUED') return false;
+    if (request.yieldsToLocks && metLock(error)) return false;
+    if (!(error instanceof InDoubt || error instanceof Unavailable)) {
+      return request.kind === 'write' && code === 'LOCKED';
+    }
+    gateways.leave(gateway);
+    if (UNFIT.includes(code)) this.unfit.add(gateway);
+    if (request.waitsUntil) {
+      // The time in line for a lock was no failure.
+      this.began = Math.max(this.began, Math.min(now(), gateways.readyAt[gateway] + this.patience));
+    }
+    return !(this.inDoubt && request.kind === 'call') && this.unfit.size < gateways.urls.length;
+  }
+
+  async attempt() {
+    const { gateways, request, call } = this;
+    const end = request.waitsUntil || this.began + this.timeout + this.patience;
+    const exits = [];
+    try {
+      for (const [lane, width] of this.lanes()) {
+        exits.push(await gateways.lanes.enter(lane, width, call, end));
+      }
+      this.gateway = gateways.current;
+      if (request.takesSlot && gateways.named === undefined) await this.greet();
+      for (;;) {
+        call.check();
+        const formed = this.form();
+        const answer = await gateways.attempt(this.gateway, formed, call);
+        if (this.fallsBack(formed.query, answer)) continue;
+        if (answer.status >= 300 || isFromGateway(request, answer)) return answer;
+        const url = gateways.urls[this.gateway];
+        throw new InDoubt('NOT_A_GATEWAY', `${url} answers, but not as a gateway; check the URL`);
+      }
+    } finally {
+      for (const exit of exits) exit();
+    }
+  }
+
+  /** If an old gateway's refusal of a slot were lost, the write would stay in doubt. */
+  greet() {
+    const request = { method: 'GET', path: '/livez' };
+    return this.gateways.attempt(this.gateway, request, this.call).catch(({ code, text }) => {
+      throw new Unavailable(code, text);
+    });
+  }
+
+  /** @returns {[string, number][]} */
+  lanes() {
+    const { kind, quiet, key, lane = this.call.lane } = this.request;
+    const main = this.gateways.connections;
+    const side = Math.ceil(SIDE_LANE * main);
+    // What it waits for may be a request that would queue behind it.
+    if (kind === 'stream' || quiet) return [];
+    if (lane) return [[lane, side]];
+    if (!key) return [[lane, main]];
+    // One locked key must not take all connections.
+    return [
+      [`key ${hex(key)}`, side],
+      [lane, main],
+    ];
+  }
+
+  /** A write takes its slot only now, so that those in the queue need none. */
+  form() {
+    const { request } = this;
+    const { named, refusedUntil, slots } = this.gateways;
+    const { key = '' } = request;
+    const query = { ...request.query };
+    const headers = { ...request.headers };
+    if (key.length && !PLAIN_KEY.test(String(key)) && now() >= refusedUntil.key) query.key = key;
+    if (request.kind === 'write' && !this.slot && !this.idempotencyKey) {
+      if (request.takesSlot && named && now() >= refusedUntil.once) {
+        this.slot = slots.pop() || [randomUUID().replace(/-/g, ''), 1];
+      } else {
+        this.idempotencyKey = randomUUID();
+      }
+    }
+    if (this.idempotencyKey) headers['Idempotency-Key'] = this.idempotencyKey;
+    else if (this.slot) query.once = this.slot.join('.');
+    const path = query.key ? target('/v1/key', '', query) : target(request.path, key, query);
+    return { ...request, path, query, headers };
+  }
+
+  /** Note what the gateway lacks, and give whether to send an older form at once.
+   * @param {import('./wire.js').Query} query @param {Answer} answer */
+  fallsBack(query, { status, body }) {
+    const { refusedUntil } = this.gateways;
+    const until = now() + REFUSED_MS;
+    if (query.key && status === 404 && String(body).includes('"NO_ROUTE"')) {
+      refusedUntil.key = until;
+      return true;
+    }
+    if (query.once && status === 400 && String(body).includes('parameter \\"once\\"')) {
+      refusedUntil.once = until;
+      if (this.inDoubt) {
+        // A receipt of the other kind would not find the earlier attempt.
+        throw new InDoubt('OLD_GATEWAY', 'this gateway cannot look up an earlier attempt');
+      }
+      this.idempotencyKey = randomUUID();
+      return true;
+    }
+    return false;
+  }
+}

@@ -1,0 +1,292 @@
+// SPDX-License-Identifier: Apache-2.0
+// One attempt of an optimistic transaction. Each read is guarded by the versions of the earlier
+// ones, so the function never sees half of another transaction. Where that does not work, the
+// function runs again on a snapshot.
+import { Denied, Invalid, Lost, Unavailable } from './errors.js';
+import { checked } from './options.js';
+import {
+  TXN,
+  closeSnapshot,
+  entriesOfKeys,
+  entriesOfPage,
+  readKey,
+  readPage,
+  readingSteps,
+} from './reads.js';
+import { send } from './send.js';
+import { flag, fromHex, hasCode, hex, metLock, parse, toBytes, toJson, toKeys } from './wire.js';
+
+/** @typedef {import('./client.js').Data} Data */
+/** @typedef {import('./client.js').Entry} Entry */
+/** @typedef {import('./client.js').Step} Step */
+/** What the attempts of one transaction share. Keys that are strings are in hex in this file.
+ * @typedef {{http: import('./http.js').Gateways, call: import('./waits.js').Call, prefix: string,
+ *   lockToken?: string, snapshot: 'spare' | 'wanted' | 'denied', outdated: number}} Plan */
+
+// Beyond so many reads, or so many attempts whose reads were outdated, a snapshot is cheaper.
+const CHECKED_READS_MAX = 64;
+const OUTDATED_MAX = 4;
+// A read waits so long before the gateway says whether a lock is the cause.
+const LOCK_NOTICE_MS = 250;
+// The attempt after that brief one begins within this time, whatever the client's timeout is.
+const SECOND_ATTEMPT_MS = 2000;
+// Each page takes one of the 32 range guards of a commit, so pages are large.
+const PAGE_ROWS = 10000;
+
+const rerun = () =>
+  new Lost('SNAPSHOT_TOO_OLD', 'the transaction must run again; let this error pass');
+
+/** An empty upper bound is none.
+ * @param {string} prefix @param {string} start @param {string} end */
+function bounds(prefix, start, end) {
+  const stem = fromHex(prefix.replace(/(ff)+$/, ''));
+  if (stem.length) stem[stem.length - 1]++;
+  const [high = ''] = [hex(stem), end].filter(Boolean).sort();
+  return [prefix > start ? prefix : start, high];
+}
+
+/** What a function of `transact` gets. Its reads see one moment, and its own writes. */
+export class Transaction {
+  /** @param {Attempt} attempt */
+  constructor(attempt) {
+    /** @private */
+    this.attempt = attempt;
+  }
+
+  /** Read a value, or give undefined if the key does not exist.
+   * @param {Data} key */
+  get(key) {
+    return this.attempt.offer(async () => (await this.mget([key]))[0]);
+  }
+
+  /** Read several values with one request.
+   * @param {Iterable<Data>} keys */
+  mget(keys) {
+    const { attempt } = this;
+    return attempt.offer(async () => {
+      const names = toKeys(keys).map(hex);
+      const own = names.map((name) => attempt.writes.get(name));
+      await attempt.reading(() => attempt.read(names.filter((_, i) => !own[i])));
+      const values = own.map((write, i) => (write ? write.value : attempt.values.get(names[i])));
+      return values.map((value) => value && toBytes(value));
+    });
+  }
+
+  /** List a range within the transaction's prefix. A key that it has put has no version.
+   * @param {Data} prefix @param {import('./client.js').Range} options */
+  items(prefix = '', options = {}) {
+    const { attempt } = this;
+    return attempt.offer(async () => {
+      const { start = '', end = '', limit = Infinity, reverse } = checked('tx.items', options);
+      const name = hex(prefix) || attempt.plan.prefix;
+      const [low, high] = bounds(name, hex(start), hex(end));
+      const own = new Map(
+        [...attempt.writes].filter(([key]) => low <= key && (key < high || !high)),
+      );
+      const stored = await attempt.reading(() => {
+        attempt.requireInside(name);
+        return attempt.scan(low, high, limit + own.size, reverse);
+      });
+      const entries = new Map(stored.map((entry) => [hex(entry.key), entry]));
+      for (const [key, { value }] of own) {
+        if (value) entries.set(key, { key: fromHex(key), value: toBytes(value), version: '' });
+        else entries.delete(key);
+      }
+      const sorted = [...entries].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, entry]) => entry);
+      return (reverse ? sorted.reverse() : sorted).slice(0, limit);
+    });
+  }
+
+  /** Write a key at the commit. `keepTtl` keeps its TTL or lease.
+   * @param {Data} key @param {Data} value @param {{ttl?: number, keepTtl?: boolean}} options */
+  put(key, value, options = {}) {
+    const { writes } = this.attempt;
+    const { ttl, keepTtl } = checked('tx.put', options);
+    this.attempt.requireRunning();
+    if (keepTtl && ttl !== undefined) {
+      throw new Invalid('INVALID', 'a put with keepTtl cannot have a ttl');
+    }
+    const lifetime = (keepTtl && writes.get(hex(key))) || { ttl, keepTtl };
+    writes.set(hex(key), { ...lifetime, value: toBytes(value) });
+  }
+
+  /** Delete a key at the commit.
+   * @param {Data} key @param {{}} options */
+  delete(key, options = {}) {
+    checked('tx.delete', options);
+    this.attempt.requireRunning();
+    this.attempt.writes.set(hex(key), {});
+  }
+}
+
+export class Attempt {
+  /** @param {Plan} plan */
+  constructor(plan) {
+    this.plan = plan;
+    this.checks = 0;
+    this.ended = false;
+    /** @type {string | undefined} */
+    this.snapshot = undefined;
+    /** @type {unknown} */
+    this.failure = undefined;
+    /** The next read begins after this.
+     * @type {Promise<unknown>} */
+    this.turn = Promise.resolve();
+    /** @type {Map<string, Step>} */
+    this.guards = new Map();
+    /** @type {Map<string, Uint8Array | undefined>} */
+    this.values = new Map();
+    /** @type {Map<string, {value?: Uint8Array, ttl?: number, keepTtl?: boolean}>} */
+    this.writes = new Map();
+  }
+
+  /** @template T @param {(tx: Transaction) => T | Promise<T>} body */
+  async run(body) {
+    let value;
+    try {
+      value = await body(new Transaction(this));
+    } catch (error) {
+      // The function may have wrapped the error that asks for another attempt.
+      throw hasCode(this.failure, 'SNAPSHOT_TOO_OLD') ? this.failure : error;
+    } finally {
+      this.ended = true;
+      await this.turn;
+      await closeSnapshot(this.plan.http, this.snapshot);
+    }
+    if (this.failure) throw this.failure;
+    return value;
+  }
+
+  /** `keepTtl` covers a whole commit, so the other keys lose their TTLs by a deletion. */
+  commit() {
+    const keeps = [...this.writes.values()].some((write) => write.keepTtl);
+    /** @type {Step[]} */
+    const steps = [];
+    for (const [name, { value, ttl, keepTtl }] of this.writes) {
+      const key = fromHex(name);
+      if (!value || (keeps && !keepTtl)) steps.push(['delete', key]);
+      if (value) steps.push(['put', key, value]);
+      if (ttl !== undefined) steps.push(['expire', key, `${Math.ceil(ttl)}ms`]);
+    }
+    return { steps, guards: [...this.guards.values()], keepTtl: keeps };
+  }
+
+  /** A function that must run again leaves reads behind, whose failures must not end the process.
+   * @template T @param {() => Promise<T>} read */
+  offer(read) {
+    const result = read();
+    if (!this.ended) result.catch(() => {});
+    return result;
+  }
+
+  /** A late write also prevents the commit, unless that has been sent. */
+  requireRunning() {
+    if (!this.ended) return;
+    const error = new Invalid('ENDED', 'the function of transact has returned; await its work');
+    this.failure = this.failure || error;
+    throw error;
+  }
+
+  /** @param {string} key */
+  requireInside(key) {
+    if (key.startsWith(this.plan.prefix)) return;
+    throw new Invalid('INVALID', `"${fromHex(key)}" is outside the transaction's prefix`);
+  }
+
+  /** Reads check one another, so only those of a snapshot overlap. A failure is kept although the
+   * function may catch it, since no guard covers that read.
+   * @template T @param {() => Promise<T>} read */
+  reading(read) {
+    this.requireRunning();
+    const opened = this.turn.then(() => this.open());
+    const result = opened.then(read).catch((error) => {
+      this.failure = this.failure || error;
+      throw error;
+    });
+    const settled = result.catch(() => {});
+    this.turn = opened.then(() => (this.snapshot ? undefined : settled)).catch(() => settled);
+    return result;
+  }
+
+  async open() {
+    const { plan } = this;
+    if (this.failure) throw this.failure;
+    if (plan.snapshot !== 'wanted' || this.snapshot) return;
+    const query = { prefix: fromHex(plan.prefix), snapshot: 'new', limit: '1', keys_only: 'true' };
+    try {
+      this.snapshot = (await readPage(plan.http, query, plan.call)).snapshot;
+    } catch (error) {
+      if (!(error instanceof Denied)) throw error;
+      plan.snapshot = 'denied';
+    }
+  }
+
+  wantSnapshot() {
+    if (this.plan.snapshot !== 'spare') return;
+    this.plan.snapshot = 'wanted';
+    throw rerun();
+  }
+
+  /** @param {string[]} wanted */
+  async read(wanted) {
+    const { plan, snapshot } = this;
+    const names = [...new Set(wanted)].filter((name) => !this.values.has(name));
+    if (!names.length) return;
+    for (const name of names) this.requireInside(name);
+    const keys = names.map(fromHex);
+    const entries = snapshot
+      ? await Promise.all(keys.map((key) => readKey(plan.http, key, { snapshot }, plan.call)))
+      : await this.check(keys);
+    for (const [i, entry] of entries.entries()) {
+      this.guards.set(names[i], ['version', keys[i], entry ? entry.version : '']);
+      this.values.set(names[i], entry && entry.value);
+    }
+  }
+
+  /** Read at a moment at which all earlier reads still hold.
+   * @param {Uint8Array[]} keys */
+  async check(keys) {
+    const { plan } = this;
+    if (++this.checks > CHECKED_READS_MAX) this.wantSnapshot();
+    const yieldsToLocks = plan.snapshot === 'spare';
+    const guards = [...this.guards.values()];
+    const fields = { guards, ops: readingSteps(keys), lock_token: plan.lockToken };
+    // Only the first attempt is brief, because a distant or busy cluster needs longer.
+    const timeouts = yieldsToLocks ? [LOCK_NOTICE_MS] : [];
+    const body = () => toJson({ ...fields, timeout_ms: timeouts.pop() });
+    const timeout = Math.max(plan.http.timeoutOf(plan.call), SECOND_ATTEMPT_MS);
+    const request = { ...TXN, body, yieldsToLocks, timeout };
+    const answer = await send(plan.http, request, plan.call).then(parse, (error) => {
+      if (!(error instanceof Unavailable) || metLock(error)) this.wantSnapshot();
+      throw error;
+    });
+    if (answer.guards_held) return entriesOfKeys(keys, answer);
+    if (++plan.outdated >= OUTDATED_MAX) this.wantSnapshot();
+    throw rerun();
+  }
+
+  /** @param {string} low @param {string} high @param {number} limit @param {boolean} [reverse] */
+  async scan(low, high, limit, reverse) {
+    const { plan, snapshot } = this;
+    const query = { reverse: flag(reverse), versions: 'true', snapshot };
+    /** @type {Entry[]} */
+    const entries = [];
+    for (let more = !high || low < high; more && entries.length < limit;) {
+      const rows = String(Math.min(limit - entries.length, PAGE_ROWS));
+      const range = { from: fromHex(low), to: fromHex(high), limit: rows };
+      const page = await readPage(plan.http, { ...query, ...range }, plan.call);
+      entries.push(...entriesOfPage(page));
+      let covered = [low, high];
+      more = Boolean(page.next);
+      if (more) {
+        const edge = page.next.replace(/%/g, '');
+        covered = reverse ? [edge, high] : [low, edge];
+        [low, high] = reverse ? [low, edge] : [edge, high];
+      }
+      this.guards.set(`${covered} ${page.digest}`, ['range', ...covered.map(fromHex), page.digest]);
+    }
+    // A single page in ascending order comes from a snapshot of its own.
+    if (!snapshot && this.guards.size > (reverse ? 0 : 1)) await this.check([]);
+    return entries;
+  }
+}

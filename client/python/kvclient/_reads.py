@@ -1,0 +1,69 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Reads of keys and ranges, which the client and its transactions share."""
+
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Any, NamedTuple
+
+from ._errors import Conflict, Error
+from ._http import Answer, Gateways, Request
+from ._send import send
+from ._waits import Call
+from ._wire import Query, Step, from_json
+
+# Closing a snapshot delays its reader at most so long.
+CLOSE_S = 1
+
+
+class Entry(NamedTuple):
+    """`expires` is a Unix time. Only `get` gives it, and only for a key that has one."""
+
+    key: bytes
+    value: bytes
+    version: str
+    expires: float | None = None
+
+
+def version_of(answer: Answer) -> str:
+    return answer.response.getheader("ETag", "").removeprefix("W/").strip('"')
+
+
+def read_key(gateways: Gateways, key: bytes, query: Query, call: Call) -> Entry | None:
+    try:
+        answer = send(gateways, Request("GET", "/v1/keys/", key, query), call)
+    except Conflict as error:
+        if error.code != "NOT_FOUND":
+            raise
+        return None
+    end = answer.response.getheader("Kv-End")
+    return Entry(key, answer.body, version_of(answer), int(end) / 1000 if end else None)
+
+
+def reading_steps(keys: Sequence[bytes]) -> list[Step]:
+    return [(word, key) for key in keys for word in ("get", "version")]
+
+
+def entries_of_keys(answer: Any) -> list[Entry | None]:
+    rows = answer.get("rows", [])
+    return [
+        None if value is None else Entry(from_json(key), from_json(value), version)
+        for (key, value), (_, version) in zip(rows[::2], rows[1::2])
+    ]
+
+
+def read_page(gateways: Gateways, query: Query, call: Call) -> Any:
+    return send(gateways, Request("GET", "/v1/keys", query=query, expects="versions"), call).json()
+
+
+def entries_of_page(page: Any) -> list[Entry]:
+    return [
+        Entry(from_json(row[0]), from_json(row[1]) if row[1:] else b"", version)
+        for row, version in zip(page["result"], page["versions"])
+    ]
+
+
+def close_snapshot(gateways: Gateways, name: str) -> None:
+    if name:
+        with suppress(Error):  # An idle snapshot closes by itself.
+            request = Request("DELETE", "/v1/snapshots/" + name, timeout=0, lane="snapshot")
+            send(gateways, request, Call.for_cleanup(CLOSE_S))

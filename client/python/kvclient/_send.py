@@ -1,0 +1,192 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Sends a request to one gateway after the other, until its outcome is known."""
+
+import math
+import re
+import secrets
+import time
+from contextlib import ExitStack
+from dataclasses import replace
+
+from ._errors import Error, InDoubt, Invalid, Unavailable
+from ._http import REPEAT_S_MAX, Answer, Gateways, Request
+from ._waits import PAUSE_S_MAX, Call, pauses
+from ._wire import error_of, met_lock, target
+
+# A gateway refuses a larger body by closing the connection, which would leave the write in doubt.
+BODY_BYTES_MAX = {"PUT": 1 << 20, "POST": 16 << 20}
+# These failures are stored in the receipt, so they hold for every copy of a request.
+STORED_FAILURES = {"EXISTS", "MISMATCH", "NOT_FOUND", "NOT_A_NUMBER", "OVERFLOW"}
+# A parameter that a gateway has refused is tried again after this time.
+REFUSED_S = 60
+# A lane other than the main one has this fraction of the connections.
+SIDE_LANE = 1 / 4
+# A proxy that normalizes paths leaves such a key alone.
+PLAIN_KEY = re.compile(rb"[\w:-][\w:.-]*(/[\w:-][\w:.-]*)*")
+
+
+def send(gateways: Gateways, request: Request, call: Call) -> Answer:
+    if isinstance(request.body, bytes) and len(request.body) > BODY_BYTES_MAX[request.method]:
+        raise Invalid("TOO_LARGE", f"the request exceeds {BODY_BYTES_MAX[request.method]} bytes")
+    sending = Sending(gateways, request, call)
+    try:
+        return sending.run()
+    finally:
+        if sending.slot:  # The number rises after every outcome, also a doubtful one.
+            name, number = sending.slot
+            sending.process.slots.append((name, number + 1))
+
+
+def is_from_gateway(request: Request, answer: Answer) -> bool:
+    """Gateways before version 0.8 do not name themselves, so the form of the answer decides."""
+    headers = answer.response.headers
+    if request.kind == "stream":
+        return headers.get_content_type() == "text/event-stream"
+    if "Kv-Gate" in headers or request.path.startswith("/v1/snapshots/"):
+        return True
+    if request.key and request.method != "DELETE":
+        return bool(re.match(r'(W/)?"[0-9a-f]{20}\b', headers.get("ETag", "")))
+    if request.expects:
+        return answer.body.startswith(b"{") and f'"{request.expects}":'.encode() in answer.body
+    return answer.body == b'{"status":"ok"}\n'
+
+
+class Sending:
+    """The attempts of one request."""
+
+    def __init__(self, gateways: Gateways, request: Request, call: Call) -> None:
+        self.gateways, self.request, self.call = gateways, request, call
+        self.process = gateways.process
+        self.began = time.monotonic()
+        self.patience = request.patience or gateways.patience
+        self.timeout = gateways.timeout_of(call) if request.timeout is None else request.timeout
+        if request.kind == "write":
+            self.timeout = min(self.timeout, REPEAT_S_MAX)
+        self.slot: tuple[str, int] | None = None
+        self.idempotency_key = ""
+        self.gateway = gateways.current
+        self.in_doubt = False
+        self.unfit: set[int] = set()  # No repeat at these gateways can succeed.
+
+    def run(self) -> Answer:
+        gateways, request, call = self.gateways, self.request, self.call
+        for pause in pauses(min(PAUSE_S_MAX, self.patience / 2)):
+            try:
+                answer = self.attempt()
+            except Error as failure:
+                error = failure
+            else:
+                if answer.response.status < 300:
+                    return answer
+                error = error_of(answer.response.status, answer.body)
+                if (
+                    answer.response.status == 412
+                    or error.code in STORED_FAILURES
+                    or "Idempotent-Replayed" in answer.response.headers
+                ):
+                    raise error
+            if isinstance(error, InDoubt) and request.kind in ("harmless", "stream"):
+                error = Unavailable(error.code, error.text)
+            self.in_doubt = self.in_doubt or isinstance(error, InDoubt)
+            if not self.moves_on(error) or time.monotonic() + pause >= self.began + self.timeout:
+                break
+            if call.left() > 0 or not call.cause:  # Otherwise the deadline caused this error.
+                call.cause = str(error)
+            gateways.warn(self.began, error.code, error.text)
+            if gateways.on_retry:
+                gateways.on_retry(error)
+            call.pause(pause)
+        # A refusal of this copy says nothing about an earlier one.
+        raise InDoubt(error.code, error.text) if self.in_doubt else error
+
+    def moves_on(self, error: Error) -> bool:
+        """Leave a gateway that has failed, and return whether a repeat can help."""
+        request = self.request
+        if time.monotonic() >= self.call.end:  # Or short deadlines would all end at a paused one.
+            self.gateways.leave(self.gateway)
+        if error.code in ("ABORTED", "QUEUED") or (request.yields_to_locks and met_lock(error)):
+            return False
+        if not isinstance(error, (InDoubt, Unavailable)):
+            return request.kind == "write" and error.code == "LOCKED"
+        self.gateways.leave(self.gateway)
+        if error.code in ("CERTIFICATE", "NOT_A_GATEWAY", "OLD_GATEWAY"):
+            self.unfit.add(self.gateway)
+        if request.waits_until > self.began:  # The time in line for a lock was no failure.
+            trusted_until = self.gateways.ready_at[self.gateway] + self.patience
+            self.began = max(self.began, min(time.monotonic(), trusted_until))
+        if self.in_doubt and request.kind == "call":
+            return False
+        return len(self.unfit) < len(self.gateways.urls)
+
+    def attempt(self) -> Answer:
+        self.call.check()
+        with ExitStack() as places:
+            self.take_places(places)
+            self.gateway = self.gateways.current
+            self.greet()
+            while True:
+                formed = self.form()
+                answer = self.gateways.attempt(self.gateway, formed, self.call)
+                if not self.falls_back(formed, answer):
+                    break
+        if answer.response.status < 300 and not is_from_gateway(self.request, answer):
+            url = self.gateways.urls[self.gateway].geturl()
+            raise InDoubt("NOT_A_GATEWAY", f"{url} answers, but not as a gateway; check the URL")
+        return answer
+
+    def greet(self) -> None:
+        """If an old gateway's refusal of a slot were lost, the write would stay in doubt."""
+        if self.request.takes_slot and self.gateways.named is None:
+            try:
+                self.gateways.attempt(self.gateway, Request("GET", "/livez"), self.call)
+            except InDoubt as error:
+                raise Unavailable(error.code, error.text) from None
+
+    def take_places(self, places: ExitStack) -> None:
+        request, call, enter = self.request, self.call, self.process.lanes.enter
+        if request.kind == "stream" or request.quiet:
+            return  # What it waits for may be a request that would queue behind it.
+        lane = call.lane if request.lane is None else request.lane
+        main = self.gateways.connections
+        side = math.ceil(SIDE_LANE * main)
+        waits = request.waits_until > -math.inf
+        end = request.waits_until if waits else self.began + self.timeout + self.patience
+        if request.key and not lane:  # One locked key must not take all connections.
+            places.enter_context(enter(("key", request.key), side, call, end))
+        places.enter_context(enter(lane, side if lane else main, call, end))
+
+    def form(self) -> Request:
+        """A write takes its slot only now, so that those in the queue need none."""
+        request, refused_until = self.request, self.gateways.refused_until
+        path, key, query, headers = request.path, request.key, dict(request.query), request.headers
+        if key and not PLAIN_KEY.fullmatch(key) and time.monotonic() >= refused_until["key"]:
+            path, key, query["key"] = "/v1/key", b"", key
+        if request.kind == "write" and not (self.slot or self.idempotency_key):
+            has_slots = self.gateways.named and time.monotonic() >= refused_until["once"]
+            if request.takes_slot and has_slots:
+                try:
+                    self.slot = self.process.slots.pop()
+                except IndexError:
+                    self.slot = (secrets.token_hex(16), 1)
+            else:
+                self.idempotency_key = secrets.token_hex(16)
+        if self.idempotency_key:
+            headers = {**headers, "Idempotency-Key": self.idempotency_key}
+        elif self.slot:
+            query["once"] = "%s.%d" % self.slot
+        return replace(request, path=target(path, key, query), query=query, headers=headers)
+
+    def falls_back(self, formed: Request, answer: Answer) -> bool:
+        """Note what the gateway lacks, and return whether to send an older form at once."""
+        refused_until, status = self.gateways.refused_until, answer.response.status
+        until = time.monotonic() + REFUSED_S
+        if "key" in formed.query and status == 404 and b'"NO_ROUTE"' in answer.body:
+            refused_until["key"] = until
+            return True
+        if "once" in formed.query and status == 400 and rb"parameter \"once\"" in answer.body:
+            refused_until["once"] = until
+            if self.in_doubt:  # A receipt of the other kind would not find the earlier attempt.
+                raise InDoubt("OLD_GATEWAY", "this gateway cannot look up an earlier attempt")
+            self.idempotency_key = secrets.token_hex(16)
+            return True
+        return False

@@ -1,0 +1,263 @@
+# SPDX-License-Identifier: Apache-2.0
+"""One attempt of an optimistic transaction.
+
+Each read is guarded by the versions of the earlier ones, so the function never sees half of another
+transaction. Where that does not work, the function runs again on a snapshot.
+"""
+
+import sys
+import threading
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+from typing import Literal, NamedTuple
+
+from ._errors import Denied, Error, Invalid, Lost, Unavailable
+from ._http import Gateways, Request
+from ._reads import (
+    Entry,
+    close_snapshot,
+    entries_of_keys,
+    entries_of_page,
+    read_key,
+    read_page,
+    reading_steps,
+)
+from ._send import send
+from ._waits import Call
+from ._wire import Data, Step, flag, met_lock, milliseconds, to_bytes, to_json, to_keys
+
+# Beyond so many reads, or so many attempts whose reads were outdated, a snapshot is cheaper.
+CHECKED_READS_MAX, OUTDATED_MAX = 64, 4
+# A read waits so long before the gateway says whether a lock is the cause.
+LOCK_NOTICE_MS = 250
+# The attempt after that brief one begins within this time, whatever the client's timeout is.
+SECOND_ATTEMPT_S = 2
+# Each page takes one of the 32 range guards of a commit, so pages are large.
+PAGE_ROWS = 10000
+
+
+@dataclass
+class Plan:
+    """What the attempts of one transaction share."""
+
+    gateways: Gateways
+    call: Call
+    prefix: bytes
+    lock_token: str | None
+    snapshot: Literal["spare", "wanted", "denied"]
+    outdated: int = 0
+
+
+class Write(NamedTuple):
+    value: bytes | None
+    ttl: float | None = None
+    keeps_ttl: bool = False
+
+
+def rerun() -> Lost:
+    return Lost("SNAPSHOT_TOO_OLD", "the transaction must run again; let this error pass")
+
+
+def bounds(prefix: bytes, start: bytes, end: bytes) -> tuple[bytes, bytes]:
+    """An empty upper bound is none."""
+    stem = prefix.rstrip(b"\xff")
+    after = stem and stem[:-1] + bytes([stem[-1] + 1])
+    return max(prefix, start), min(after or end, end or after)
+
+
+class Transaction:
+    """One attempt of `transact`. Its reads see one moment, and its own writes."""
+
+    def __init__(self, plan: Plan) -> None:
+        self._plan, self._snapshot, self._checks, self._ended = plan, "", 0, False
+        self._mutex = threading.Lock()
+        self._failure: Error | None = None
+        self._guards: list[Step] = []
+        self._values: dict[bytes, bytes | None] = {}
+        self._writes: dict[bytes, Write] = {}
+
+    def get(self, key: Data) -> bytes | None:
+        """Read a value, or return None if the key does not exist."""
+        return self.mget([key])[0]
+
+    def mget(self, keys: Iterable[Data]) -> list[bytes | None]:
+        """Read several values with one request."""
+        names = to_keys(keys)
+        own = {key: self._writes[key].value for key in names if key in self._writes}
+        with self._reading():
+            new = [
+                key for key in dict.fromkeys(names) if key not in own and key not in self._values
+            ]
+            for key, entry in zip(new, self._read(new) if new else []):
+                self._guards.append(("version", key, entry.version if entry else ""))
+                self._values[key] = entry.value if entry else None
+        return [own[key] if key in own else self._values[key] for key in names]
+
+    def items(
+        self,
+        prefix: Data = "",
+        *,
+        start: Data = "",
+        end: Data = "",
+        limit: int | None = None,
+        reverse: bool = False,
+    ) -> list[Entry]:
+        """List a range within the transaction's prefix. A key that it has put has no version."""
+        name = to_bytes(prefix) or self._plan.prefix
+        low, high = bounds(name, to_bytes(start), to_bytes(end))
+        own = {k: w.value for k, w in self._writes.items() if low <= k and (k < high or not high)}
+        with self._reading():
+            self._require_inside(name)
+            stored = self._scan(
+                low, high, sys.maxsize if limit is None else limit + len(own), reverse
+            )
+        entries = [entry for entry in stored if entry.key not in own]
+        entries += [Entry(key, value, "") for key, value in own.items() if value is not None]
+        return sorted(entries, reverse=reverse)[:limit]
+
+    def put(
+        self, key: Data, value: Data, *, ttl: float | None = None, keep_ttl: bool = False
+    ) -> None:
+        """Write a key at the commit. `keep_ttl` keeps its TTL or lease."""
+        self._require_running()
+        if keep_ttl and ttl is not None:
+            raise Invalid("INVALID", "a put with keep_ttl cannot have a ttl")
+        key, write = to_bytes(key), Write(to_bytes(value), ttl, keep_ttl)
+        if keep_ttl and key in self._writes:
+            write = self._writes[key]._replace(value=write.value)
+        self._writes[key] = write
+
+    def delete(self, key: Data) -> None:
+        """Delete a key at the commit."""
+        self._require_running()
+        self._writes[to_bytes(key)] = Write(None)
+
+    def _end(self) -> None:
+        self._ended = True
+        with self._mutex:
+            close_snapshot(self._plan.gateways, self._snapshot)
+
+    def _steps(self) -> tuple[list[Step], bool]:
+        """`keep_ttl` covers a whole commit, so the other keys lose their TTLs by a deletion."""
+        keeps = any(write.keeps_ttl for write in self._writes.values())
+        steps: list[Step] = []
+        for key, write in self._writes.items():
+            if write.value is None or (keeps and not write.keeps_ttl):
+                steps.append(("delete", key))
+            if write.value is not None:
+                steps.append(("put", key, write.value))
+            if write.ttl is not None:
+                steps.append(("expire", key, f"{milliseconds(write.ttl)}ms"))
+        return steps, keeps
+
+    def _require_running(self) -> None:
+        if self._ended:
+            raise Invalid("ENDED", "the transaction's function has returned; use tx only inside it")
+
+    def _require_inside(self, key: bytes) -> None:
+        if not key.startswith(self._plan.prefix):
+            raise Invalid("INVALID", f"{key!r} is outside the transaction's prefix")
+
+    @contextmanager
+    def _reading(self) -> Iterator[None]:
+        """A failure is kept although the function may catch it, since no guard covers that read."""
+        with self._mutex:
+            self._require_running()
+            if self._failure:
+                raise self._failure
+            try:
+                yield
+            except Error as error:
+                self._failure = error
+                raise
+
+    def _has_snapshot(self) -> bool:
+        plan = self._plan
+        if plan.snapshot == "wanted" and not self._snapshot:
+            try:
+                page = read_page(
+                    plan.gateways,
+                    {"prefix": plan.prefix, "snapshot": "new", "limit": "1", "keys_only": "true"},
+                    plan.call,
+                )
+                self._snapshot = page["snapshot"]
+            except Denied:
+                plan.snapshot = "denied"
+        return bool(self._snapshot)
+
+    def _want_snapshot(self) -> None:
+        if self._plan.snapshot == "spare":
+            self._plan.snapshot = "wanted"
+            raise rerun()
+
+    def _read(self, keys: Sequence[bytes]) -> list[Entry | None]:
+        for key in keys:
+            self._require_inside(key)
+        if not self._has_snapshot():
+            return self._check(keys)
+        query = {"snapshot": self._snapshot}
+        return [read_key(self._plan.gateways, key, query, self._plan.call) for key in keys]
+
+    def _check(self, keys: Sequence[bytes]) -> list[Entry | None]:
+        """Read at a moment at which all earlier reads still hold."""
+        plan = self._plan
+        self._checks += 1
+        if self._checks > CHECKED_READS_MAX:
+            self._want_snapshot()
+        spare = plan.snapshot == "spare"
+        fields = {"guards": self._guards, "ops": reading_steps(keys), "lock_token": plan.lock_token}
+        # Only the first attempt is brief, because a distant or busy cluster needs longer.
+        timeouts = iter([LOCK_NOTICE_MS] if spare else [])
+        request = Request(
+            "POST",
+            "/v1/txn",
+            body=lambda: to_json({**fields, "timeout_ms": next(timeouts, None)}),
+            expects="guards_held",
+            yields_to_locks=spare,
+            timeout=max(plan.gateways.timeout_of(plan.call), SECOND_ATTEMPT_S),
+        )
+        try:
+            answer = send(plan.gateways, request, plan.call).json()
+        except Error as error:
+            if met_lock(error) or not isinstance(error, Unavailable):
+                self._want_snapshot()
+            raise
+        if not answer["guards_held"]:
+            plan.outdated += 1
+            if plan.outdated >= OUTDATED_MAX:
+                self._want_snapshot()
+            raise rerun()
+        return entries_of_keys(answer)
+
+    def _scan(self, low: bytes, high: bytes, limit: int, reverse: bool) -> list[Entry]:
+        entries: list[Entry] = []
+        snapshot = self._snapshot if self._has_snapshot() else None
+        more = not high or low < high
+        while more and len(entries) < limit:
+            rows = str(min(limit - len(entries), PAGE_ROWS))
+            page = read_page(
+                self._plan.gateways,
+                {
+                    "from": low,
+                    "to": high,
+                    "limit": rows,
+                    "reverse": flag(reverse),
+                    "versions": "true",
+                    "snapshot": snapshot,
+                },
+                self._plan.call,
+            )
+            entries += entries_of_page(page)
+            more, covered = "next" in page, (low, high)
+            if more:
+                edge = bytes.fromhex(page["next"].replace("%", ""))
+                covered = (edge, high) if reverse else (low, edge)
+                low, high = (low, edge) if reverse else (edge, high)
+            guard = ("range", *covered, page["digest"])
+            if guard not in self._guards:
+                self._guards.append(guard)
+        # A single page in ascending order comes from a snapshot of its own.
+        if not snapshot and len(self._guards) > (0 if reverse else 1):
+            self._check([])
+        return entries

@@ -1,0 +1,58 @@
+"""What the calls of each package cost the cluster, and that they involve only the partitions of their keys."""
+import json
+
+from harness import Stage, drivers_of_checkout
+from rig import Case, kvctl, ordered_commands, partition_metric, until
+
+CALLS = 100
+
+
+def settled_reads():
+    """Metrics may be a moment old. Once they have the last commit, they have its reads too."""
+    commands = ordered_commands()
+    until(lambda: partition_metric("kv_group_commands_total") >= commands)
+    return partition_metric("kv_group_reads_total")
+
+
+class Packages(Case):
+    listeners = ("http",)
+
+    def setUp(self):
+        self.clients = {language: self.enterContext(Stage(command, self.gate, "")).client() for language, command in drivers_of_checkout(self.work).items()}
+
+
+class Costs(Packages):
+    cluster = ("--nodes", 1, "--partitions", 4)
+
+    def check(self, what, counter, call, most):
+        before = counter()
+        for i in range(CALLS):
+            self.assertNotIsInstance(call(i), dict)
+        cost = (counter() - before) / CALLS
+        print(f"{what}: {cost}")
+        with self.subTest(what):
+            self.assertLessEqual(cost, most)
+
+    def test_a_write_is_one_command_and_a_transfer_four_reads(self):
+        for language, client in self.clients.items():
+            self.check(f"{language}, commands for a put", ordered_commands, lambda i: client.put(key=f"a{i}", value="10"), 1.1)
+            self.check(f"{language}, commands for an incr", ordered_commands, lambda i: client.incr(key=f"b{i}", by="1"), 1.1)
+            self.check(f"{language}, reads for a transfer", settled_reads, lambda i: client.add(keys=[f"a{i}", f"b{i}"], amounts=[-1, 1]), 4)
+
+
+class Independence(Packages):
+    cluster = ("--nodes", 3, "--partitions", 2, "--replicas", 1)
+
+    def test_no_call_waits_for_a_partition_that_it_does_not_name(self):
+        oracle, healthy, failed = (group["members"][0]["node"] for group in json.loads(kvctl("status", "-o", "json"))["groups"])
+        self.assertNotIn(failed, (oracle, healthy))
+        places = map(str.split, kvctl("where", *(f"key{i}" for i in range(CALLS))).splitlines())
+        keys = [key for key, partition in places if partition == "1"][:34]
+        self.assertEqual(len(keys), 34)
+        self.clients["python"].get(key=keys[0])  # The gateway connects while all nodes run.
+        kvctl("cluster", "kill", failed)
+        for language, client in self.clients.items():
+            with self.subTest(language):
+                for key in keys:
+                    self.assertIsInstance(client.put(key=key, value="1", timeout=20), str)
+                self.assertEqual([client.add(keys=keys[:2], amounts=[-1, 1], timeout=20), client.delete(key=keys[1], timeout=20)], [None, True])
