@@ -217,6 +217,6 @@ class Http(Case):
 
     def test_openapi_has_the_routes_and_their_parameters(self):
         described = [{"method": method.upper(), "path": path,
-                      "parameters": [each["name"] for each in map(openapi.resolved, operation.get("parameters", [])) if each["in"] == "query"]}
+                      "parameters": [each["name"] for each in operation.get("parameters", []) if each.get("in") == "query"]}
                      for path, methods in json.load(self.ask("GET", "/v1/openapi.json"))["paths"].items() for method, operation in methods.items()]
         self.assertCountEqual(described, json.load(self.ask("GET", "/"))["routes"])
