@@ -259,6 +259,10 @@ bench-overload: everything ## plot goodput against offered load, beside etcd, in
 bench-locks: everything ## waiting for locks; OTHER_KVD=FILE adds a column for another version
 	@bench/scripts/locks.sh $(BUILD)/bin 5 $(OTHER_KVD)
 
+bench-placement: everything ## create, move and locate; a placed tenant; the oracle's memory
+	@bench/scripts/placement.sh $(BUILD)/bin
+.PHONY: bench-placement
+
 bench-size: everything ## KEYS=3000000 keys, of which a tenth is cached; OTHER_KVD=FILE adds a column for an older version (root)
 	@bench/scripts/size.py $(BUILD)/bin $(or $(KEYS),3000000) $(or $(ROUNDS),3) $(OTHER_KVD) "$(abspath $(BUILD))/bin/kvd"
 

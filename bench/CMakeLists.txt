@@ -73,7 +73,7 @@ if(KV_ZOOKEEPER_LIBRARY AND KV_ZOOKEEPER_INCLUDE)
   target_link_libraries(kv_bench_drivers PUBLIC ${KV_ZOOKEEPER_LIBRARY})
 endif()
 
-kv_program(kvbench main.c apps/bank.c apps/chirper.c apps/counter.c apps/service_run.c LIBS kv_service_model kv_bank_model kv_bench_drivers kv_bench_loop kv_endpoints kv_client)
+kv_program(kvbench main.c apps/bank.c apps/chirper.c apps/counter.c apps/placement.c apps/service_run.c LIBS kv_service_model kv_bank_model kv_bench_drivers kv_bench_loop kv_endpoints kv_client)
 install(TARGETS kvbench RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
 
 kv_program(kvbare micro/bare.c)

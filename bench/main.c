@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kvbench: measures a cluster. Parses the command line, finds the cluster, runs, reports. */
+#include <errno.h>
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
@@ -7,7 +8,9 @@
 #include <unistd.h>
 
 #include "bench/apps/bank.h"
+#include "bench/apps/placement.h"
 #include "bench/load/driver.h"
+#include "bench/load/value.h"
 #include "bench/load/interrupt.h"
 #include "bench/report/page.h"
 #include "bench/report/report.h"
@@ -105,6 +108,58 @@ static void explain(const struct bench_settings *settings, const struct bench_re
     }
 }
 
+/* Whether the workload may write the key with this number. Hardly any hash is a small number. */
+static bool may_write(const struct bench_settings *settings, uint64_t number)
+{
+    const struct bench_workload *workload = settings->workload;
+
+    return workload->ordered ? number >= workload->first_record &&
+                                   (number < settings->records || workload->share[BENCH_INSERT] > 0)
+                             : number > UINT32_MAX;
+}
+
+/* The search ends at a page of kvbench's own records, because there may be very many of those. */
+static void warn_of_foreign_keys(const struct bench_settings *settings, kv_client *client)
+{
+    enum { PAGES_MAX = 100, PAGE_ROWS = 100, PAUSE_SECONDS = 5 };
+    const struct bench_naming *naming = &settings->workload->naming;
+    char from[BENCH_KEY_BYTES], to[BENCH_KEY_BYTES];
+    const kv_op scan = {KV_OP_SCAN, .limit = PAGE_ROWS,
+                        .from = {from, (size_t)snprintf(from, sizeof from, "%s0", naming->prefix)},
+                        .to = {to, (size_t)snprintf(to, sizeof to, "%s:", naming->prefix)}};
+    struct bench_values values;
+    kv_cursor *cursor = NULL;
+    const kv_result *page = NULL;
+    kv_bytes foreign = {NULL, 0};
+    bool goes_on = kv_cursor_open(client, &scan, &cursor) == KV_OK;
+
+    bench_values_init(&values, 1, BENCH_FIELD_BYTES_MIN, 1);
+    for (uint32_t i = 0; i < PAGES_MAX && goes_on && kv_cursor_next(cursor, &page); i++) {
+        for (uint32_t row = 0; row < kv_result_count(page) && foreign.size == 0; row++) {
+            const kv_bytes key = kv_result_key(page, row);
+            uint64_t number;
+
+            if (bench_key_parse(key, naming, &number) && may_write(settings, number)) {
+                goes_on = false;
+                foreign =
+                    bench_value_check(&values, kv_result_value(page, row), number) ? foreign : key;
+            }
+        }
+    }
+    if (foreign.size > 0) {
+        fprintf(stderr,
+                "kvbench: warning: this run may overwrite keys that kvbench has not written, such "
+                "as '%.*s'; to spare them, choose other names with -p keyprefix=TEXT\n",
+                (int)foreign.size, (const char *)foreign.data);
+    }
+    if (foreign.size > 0 && isatty(STDERR_FILENO) == 1) {
+        fprintf(stderr, "kvbench: it begins in %d s; Ctrl-C stops it\n", PAUSE_SECONDS);
+        sleep(PAUSE_SECONDS);
+    }
+    bench_values_close(&values);
+    kv_cursor_close(&cursor);
+}
+
 static int run(struct bench_settings *settings)
 {
     struct kv_endpoints_options options = {.list = settings->endpoints, .path = settings->cluster};
@@ -127,6 +182,15 @@ static int run(struct bench_settings *settings)
         fprintf(stderr, "kvbench: %s\n", endpoints_error.text);
         return BENCH_END_USAGE;
     }
+    if (settings->export_file[0] != '\0' && freopen(settings->export_file, "w", stdout) == NULL) {
+        fprintf(stderr, "kvbench: cannot write the exportfile %s: %s\n", settings->export_file,
+                strerror(errno));
+        kv_endpoints_close(&endpoints);
+        return BENCH_END_USAGE;
+    }
+    const double *share = settings->workload->share;
+    const bool writes = !settings->no_load || share[BENCH_READ] + share[BENCH_SCAN] < 1;
+    settings->inspect = writes ? warn_of_foreign_keys : NULL;
     settings->kvctl = find_kvctl();
     settings->directory = directory_of(settings->cluster);
     settings->progress |= isatty(STDERR_FILENO) != 0;
@@ -245,6 +309,9 @@ int main(int argc, char **argv)
 
     if (argc > 1 && strcmp(argv[1], "bank") == 0) {
         return run_bank(argc - 1, argv + 1);
+    }
+    if (argc > 1 && strcmp(argv[1], "placement") == 0) {
+        return placement_main(argc - 1, argv + 1);
     }
     if (argc > 1 && strcmp(argv[1], "report") == 0) {
         return page_main(argc - 1, argv + 1);

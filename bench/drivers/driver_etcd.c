@@ -325,6 +325,9 @@ static kv_status begin(struct etcd *etcd, const char *path, const kv_op *op, ben
 
 static kv_status submit(void *connection, const kv_op *op, bench_done done, void *context)
 {
+    if (op->code == KV_OP_DELETE) {
+        return begin(connection, "/etcdserverpb.KV/DeleteRange", op, done, context);
+    }
     if (op->code != KV_OP_PUT && op->code != KV_OP_GET && op->code != KV_OP_SCAN) {
         return KV_REFUSED;
     }

@@ -166,10 +166,11 @@ static bool append(struct connection *connection, const kv_op *op)
     const uint32_t keys = several ? op->count : 1;
     int count = 1;
 
-    if (op->code != KV_OP_GET && op->code != KV_OP_PUT && !several) {
+    if (op->code != KV_OP_GET && op->code != KV_OP_PUT && op->code != KV_OP_DELETE && !several) {
         return false;
     }
     words[0] = puts ? (several ? "MSET" : "SET") : (several ? "MGET" : "GET");
+    words[0] = op->code == KV_OP_DELETE ? "DEL" : words[0];
     sizes[0] = strlen(words[0]);
     KV_ASSERT(keys <= BENCH_KEYS_MAX);
     for (uint32_t i = 0; i < keys; i++) {
@@ -247,6 +248,9 @@ static kv_status status_of(const struct command *command, const redisReply *repl
     }
     if (puts) {
         return reply->type == REDIS_REPLY_STATUS ? KV_OK : KV_REFUSED;
+    }
+    if (reply->type == REDIS_REPLY_INTEGER) {
+        return reply->integer > 0 ? KV_OK : KV_NOT_FOUND;
     }
     if (reply->type == REDIS_REPLY_NIL) {
         return KV_NOT_FOUND;

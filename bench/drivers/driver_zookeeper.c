@@ -18,7 +18,7 @@
 
 #define SESSIONS_MAX 16
 #define ROOT         "/kvbench"
-#define PATH_BYTES   64
+#define PATH_BYTES   512
 
 struct session {
     zhandle_t *handle;

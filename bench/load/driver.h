@@ -47,7 +47,7 @@ struct bench_driver {
     /* One command that changes nothing. Blocks. */
     kv_status (*connect)(void *connection);
 
-    /* As kv_submit: after KV_OK `done` is called exactly once, from run. GET, PUT, SCAN, MGET and MPUT; KV_REFUSED for what
+    /* As kv_submit: after KV_OK `done` is called exactly once, from run. GET, PUT, DELETE, SCAN, MGET and MPUT; KV_REFUSED for what
      * the system does not have. */
     kv_status (*submit)(void *connection, const kv_op *op, bench_done done, void *context);
 

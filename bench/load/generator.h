@@ -25,6 +25,7 @@ struct bench_zipfian {
     uint64_t items;      /* at init */
     uint64_t zeta_items; /* that zeta_n stands for; grows only */
     double zeta_n;       /* sum of 1 / i^theta for i = 1 .. zeta_items */
+    double theta;
     double zeta_2;
     double alpha;
     double eta;
@@ -35,6 +36,9 @@ void bench_zipfian_init(struct bench_zipfian *zipfian, uint64_t items);
 
 /* As above with zeta(items) known beforehand; takes no time. */
 void bench_zipfian_init_known(struct bench_zipfian *zipfian, uint64_t items, double zeta_n);
+
+/* Give an initialised distribution another skew, which is at least 0. */
+void bench_zipfian_set_constant(struct bench_zipfian *zipfian, double theta);
 
 /* The rank for `uniform`, among `items`; items that are new since the last draw are added to zeta_n. */
 uint64_t bench_zipfian_at(struct bench_zipfian *zipfian, uint64_t items, double uniform);

@@ -11,17 +11,17 @@
 #define THETA BENCH_ZIPFIAN_CONSTANT
 
 /* sum + 1 / i^theta for i = from+1 .. to, added from the front as YCSB does: the order decides the last bits. */
-static double zeta(uint64_t from, uint64_t to, double sum)
+static double zeta(double theta, uint64_t from, uint64_t to, double sum)
 {
     for (uint64_t i = from; i < to; i++) {
-        sum += 1 / pow((double)(i + 1), THETA);
+        sum += 1 / pow((double)(i + 1), theta);
     }
     return sum;
 }
 
 static void set_eta(struct bench_zipfian *zipfian)
 {
-    zipfian->eta = (1 - pow(2.0 / (double)zipfian->items, 1 - THETA)) /
+    zipfian->eta = (1 - pow(2.0 / (double)zipfian->items, 1 - zipfian->theta)) /
                    (1 - zipfian->zeta_2 / zipfian->zeta_n);
 }
 
@@ -31,14 +31,34 @@ void bench_zipfian_init_known(struct bench_zipfian *zipfian, uint64_t items, dou
     zipfian->items = items;
     zipfian->zeta_items = items;
     zipfian->zeta_n = zeta_n;
-    zipfian->zeta_2 = zeta(0, 2, 0);
+    zipfian->theta = THETA;
+    zipfian->zeta_2 = zeta(THETA, 0, 2, 0);
     zipfian->alpha = 1.0 / (1.0 - THETA);
     set_eta(zipfian);
 }
 
 void bench_zipfian_init(struct bench_zipfian *zipfian, uint64_t items)
 {
-    bench_zipfian_init_known(zipfian, items, zeta(0, items, 0));
+    bench_zipfian_init_known(zipfian, items, zeta(THETA, 0, items, 0));
+}
+
+/* An integral stands for the terms beyond the first ones, because there may be 10^10. */
+void bench_zipfian_set_constant(struct bench_zipfian *zipfian, double theta)
+{
+    enum { EXACT_TERMS = 10000 };
+    const uint64_t exact = zipfian->items < EXACT_TERMS ? zipfian->items : EXACT_TERMS;
+    const double power = theta == 1 ? 1e-6 : 1 - theta; /* The method divides by this. */
+
+    if (theta == zipfian->theta) {
+        return;
+    }
+    zipfian->theta = 1 - power;
+    zipfian->zeta_n =
+        zeta(zipfian->theta, 0, exact, 0) +
+        (pow((double)zipfian->items + 0.5, power) - pow((double)exact + 0.5, power)) / power;
+    zipfian->zeta_2 = zeta(zipfian->theta, 0, 2, 0);
+    zipfian->alpha = 1 / power;
+    set_eta(zipfian);
 }
 
 uint64_t bench_zipfian_at(struct bench_zipfian *zipfian, uint64_t items, double uniform)
@@ -46,7 +66,7 @@ uint64_t bench_zipfian_at(struct bench_zipfian *zipfian, uint64_t items, double 
     double share;
 
     if (items > zipfian->zeta_items) {
-        zipfian->zeta_n = zeta(zipfian->zeta_items, items, zipfian->zeta_n);
+        zipfian->zeta_n = zeta(zipfian->theta, zipfian->zeta_items, items, zipfian->zeta_n);
         zipfian->zeta_items = items;
         /* With the items of init, not the new ones: so does YCSB. */
         set_eta(zipfian);
@@ -55,7 +75,7 @@ uint64_t bench_zipfian_at(struct bench_zipfian *zipfian, uint64_t items, double 
     if (share < 1.0) {
         return 0;
     }
-    if (share < 1.0 + pow(0.5, THETA)) {
+    if (share < 1.0 + pow(0.5, zipfian->theta)) {
         return 1;
     }
     return (uint64_t)((double)items *

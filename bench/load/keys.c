@@ -16,7 +16,7 @@ static uint32_t partition_of(const struct bench_driver *driver, const void *conn
     char name[BENCH_KEY_BYTES];
 
     return driver->partition_of(connection,
-                                kv_bytes_of(name, bench_key_name(hash, keys->digits, name)));
+                                kv_bytes_of(name, bench_key_name(hash, keys->naming, name)));
 }
 
 /* Whether the key may stand behind the first `count` ones. Of several partitions the second key decides. */
@@ -50,6 +50,7 @@ bool bench_keys_choose(struct bench_keys *keys, enum bench_spread spread, uint32
                        const struct bench_driver *driver, const void *connection)
 {
     KV_ASSERT(keys->count >= 1 && keys->count <= BENCH_KEYS_MAX);
+    keys->naming = &chooser->workload->naming;
     for (uint32_t i = 0; i < keys->count; i++) {
         uint64_t record = 0, hash = 0;
         bool found = false;
@@ -60,11 +61,11 @@ bool bench_keys_choose(struct bench_keys *keys, enum bench_spread spread, uint32
             hash = bench_workload_hash(chooser->workload, record);
             found = fits(keys, i, hash, spread, home, driver, connection);
         }
+        keys->hashes[i] = hash;
         if (!found) {
-            keys->count = i;
+            keys->count = i > 0 ? i : 1; /* A pinned partition may have none of the records. */
             return false;
         }
-        keys->hashes[i] = hash;
     }
     return true;
 }

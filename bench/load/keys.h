@@ -17,7 +17,7 @@ enum bench_spread {
 
 struct bench_keys {
     uint32_t count;
-    uint32_t digits;                 /* of their names at least */
+    const struct bench_naming *naming;
     uint64_t hashes[BENCH_KEYS_MAX]; /* all different */
 };
 

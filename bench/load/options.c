@@ -547,7 +547,8 @@ void bench_options_help(FILE *out)
 {
     fputs("usage: kvbench run [options]\n"
           "       kvbench load | run -P FILE [-p NAME=VALUE] [-threads N] [-target N] [-s]\n"
-          "       kvbench bank | counter | chirper | shops [options]    (see kvbench bank --help)\n"
+          "       kvbench bank | counter | chirper | shops | placement [options]    (see kvbench "
+          "bank --help)\n"
           "       kvbench report FILE... >PAGE.html    (of results in JSON)\n"
           "Load records into a cluster, run a workload on them, and report throughput and "
           "latency.\n\n"

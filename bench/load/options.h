@@ -5,6 +5,7 @@
 #ifndef KV_BENCH_OPTIONS_H
 #define KV_BENCH_OPTIONS_H
 
+#include <limits.h>
 #include <stdbool.h>
 #include <stdio.h>
 
@@ -119,6 +120,8 @@ const char *bench_loop_name(enum bench_loop loop);
 /* Clients of the closed loop that the maximum is looked for with, first. */
 #define BENCH_CALIBRATION_CLIENTS 64
 
+struct kv_client;
+
 struct bench_settings {
     const struct bench_workload *workload;
     struct bench_workload custom; /* what bench_options_parse points `workload` to */
@@ -153,11 +156,14 @@ struct bench_settings {
     bool load_only;
     uint64_t load_rate, load_seconds; /* limits of `kvbench load`; 0: none */
     bool json, html;                  /* neither: plain */
+    char export_file[PATH_MAX];       /* takes the report instead of stdout, unless it is empty */
     bool progress;
     bool timeline;
     const char *driver_name;
     const struct bench_driver *driver; /* what is measured; set by main */
-    const char *endpoints;             /* borrowed from argv; NULL: not given */
+    /* This is called before the first write to a cluster, unless it is NULL. */
+    void (*inspect)(const struct bench_settings *settings, struct kv_client *client);
+    const char *endpoints; /* borrowed from argv; NULL: not given */
     const char *cluster;
 };
 

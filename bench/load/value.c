@@ -129,24 +129,25 @@ bool bench_value_check(const struct bench_values *values, kv_bytes value, uint64
     return true;
 }
 
-/* The hash that a key of ours is made of. False: it is not one. */
-static bool parse_key(kv_bytes key, uint32_t digits, uint64_t *ret_hash)
+bool bench_key_parse(kv_bytes key, const struct bench_naming *naming, uint64_t *ret_hash)
 {
     const char *text = key.data;
     char again[BENCH_KEY_BYTES];
     uint64_t hash = 0;
+    const size_t front = strlen(naming->prefix);
 
-    if (key.size < 5 || key.size >= BENCH_KEY_BYTES || memcmp(text, "user", 4) != 0) {
+    if (key.size <= front || key.size >= BENCH_KEY_BYTES ||
+        memcmp(text, naming->prefix, front) != 0) {
         return false;
     }
-    for (size_t i = 4; i < key.size; i++) {
+    for (size_t i = front; i < key.size; i++) {
         if (text[i] < '0' || text[i] > '9') {
             return false;
         }
         hash = hash * 10 + (uint64_t)(text[i] - '0');
     }
     *ret_hash = hash;
-    return bench_key_name(hash, digits, again) == key.size && memcmp(again, text, key.size) == 0;
+    return bench_key_name(hash, naming, again) == key.size && memcmp(again, text, key.size) == 0;
 }
 
 static int compare(kv_bytes a, kv_bytes b)
@@ -155,10 +156,10 @@ static int compare(kv_bytes a, kv_bytes b)
 }
 
 bool bench_scan_check(const struct bench_values *values, const struct bench_rows *rows,
-                      uint64_t hash, uint32_t digits, uint32_t rows_max)
+                      uint64_t hash, const struct bench_naming *naming, uint32_t rows_max)
 {
     char from[BENCH_KEY_BYTES];
-    kv_bytes last = kv_bytes_of(from, bench_key_name(hash, digits, from));
+    kv_bytes last = kv_bytes_of(from, bench_key_name(hash, naming, from));
 
     if (rows->count > rows_max) {
         return false;
@@ -171,7 +172,8 @@ bool bench_scan_check(const struct bench_values *values, const struct bench_rows
         if (compare(key, last) < (row == 0 ? 0 : 1)) {
             return false;
         }
-        if (parse_key(key, digits, &key_hash) && !bench_value_check(values, value, key_hash)) {
+        if (bench_key_parse(key, naming, &key_hash) &&
+            !bench_value_check(values, value, key_hash)) {
             return false;
         }
         last = key;

@@ -46,9 +46,12 @@ kv_bytes bench_value_make_sized(struct bench_values *values, uint32_t slot, uint
 /* Whether a value was made for the key with this hash, with whatever fields. */
 bool bench_value_check(const struct bench_values *values, kv_bytes value, uint64_t hash);
 
+/* The hash that a key of ours is made of. False: it is not one. */
+bool bench_key_parse(kv_bytes key, const struct bench_naming *naming, uint64_t *ret_hash);
+
 /* Whether the rows of a scan are in order, not before the key with this hash, at most `rows_max`, and every row of ours has a
  * value made for its key. Other keys than ours may stand between them. */
 bool bench_scan_check(const struct bench_values *values, const struct bench_rows *rows,
-                      uint64_t hash, uint32_t digits, uint32_t rows_max);
+                      uint64_t hash, const struct bench_naming *naming, uint32_t rows_max);
 
 #endif

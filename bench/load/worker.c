@@ -152,7 +152,7 @@ static bool retries_load(struct player *player, enum bench_outcome outcome)
 /* A part has ended, with the library's answer or its refusal. True: the operation has ended, too. */
 static bool finish_part(struct player *player, enum bench_outcome outcome, uint64_t now)
 {
-    bool is_write = player->part == BENCH_UPDATE || player->part == BENCH_INSERT;
+    bool is_write = player->part != BENCH_READ && player->part != BENCH_SCAN;
 
     count(player, player->part, outcome, player->part_us, now);
     if (is_open_loop(player->worker) && outcome == BENCH_OUTCOME_OK && is_measured(player)) {
@@ -173,6 +173,11 @@ static bool finish_part(struct player *player, enum bench_outcome outcome, uint6
     return true;
 }
 
+static bool may_be_deleted(const struct player *player)
+{
+    return player->worker->settings->workload->share[BENCH_DELETE] > 0;
+}
+
 /* Whether every key has a value that was written under it. */
 static bool check_rows(const struct player *player, const struct bench_rows *rows)
 {
@@ -182,8 +187,9 @@ static bool check_rows(const struct player *player, const struct bench_rows *row
     for (uint32_t i = 0; i < rows->count; i++) {
         kv_bytes key, value;
 
-        if (!rows->get(rows->source, i, &key, &value) ||
-            !bench_value_check(&player->worker->values, value, player->keys.hashes[i])) {
+        if (rows->get(rows->source, i, &key, &value)
+                ? !bench_value_check(&player->worker->values, value, player->keys.hashes[i])
+                : !may_be_deleted(player)) {
             return false;
         }
     }
@@ -197,11 +203,14 @@ static enum bench_outcome judge(const struct player *player, kv_status status,
     enum bench_outcome outcome = bench_outcome_of(status);
     bool good = true;
 
+    if (status == KV_NOT_FOUND && may_be_deleted(player)) {
+        return BENCH_OUTCOME_OK;
+    }
     if (outcome == BENCH_OUTCOME_OK && player->part == BENCH_READ) {
         good = check_rows(player, rows);
     } else if (outcome == BENCH_OUTCOME_OK && player->part == BENCH_SCAN) {
         good = bench_scan_check(&player->worker->values, rows, player->keys.hashes[0],
-                                player->keys.digits, player->rows);
+                                player->keys.naming, player->rows);
     }
     return good ? outcome : BENCH_OUTCOME_CORRUPT;
 }
@@ -320,7 +329,7 @@ static void make_question(struct player *player, struct question *ret)
         uint64_t hash = player->keys.hashes[i];
 
         ret->keys[i] =
-            kv_bytes_of(ret->names[i], bench_key_name(hash, player->keys.digits, ret->names[i]));
+            kv_bytes_of(ret->names[i], bench_key_name(hash, player->keys.naming, ret->names[i]));
         if (writes) {
             ret->values[i] = make_value(worker, i, hash);
         }
@@ -335,6 +344,9 @@ static void make_question(struct player *player, struct question *ret)
         ret->op.code = count > 1 ? KV_OP_MPUT : KV_OP_PUT;
         ret->op.value = ret->values[0];
         ret->op.values = ret->values;
+        return;
+    case BENCH_DELETE:
+        ret->op = (kv_op){.code = KV_OP_DELETE, .key = ret->keys[0]};
         return;
     case BENCH_SCAN:
         ret->op.code = KV_OP_SCAN;
@@ -427,7 +439,8 @@ static void choose_keys(struct player *player, uint64_t last)
     struct bench_worker *worker = player->worker;
     const struct bench_settings *settings = worker->settings;
     enum bench_spread spread = BENCH_SPREAD_ANY;
-    bool one_key = player->op == BENCH_SCAN || settings->keys_per_command == 1;
+    bool one_key =
+        player->op == BENCH_SCAN || player->op == BENCH_DELETE || settings->keys_per_command == 1;
 
     player->keys.count = one_key ? 1 : settings->keys_per_command;
     if (!one_key && settings->has_multi) {
@@ -501,7 +514,7 @@ static void begin_operation(struct player *player, uint64_t due, uint64_t now)
         player->attempts = 0;
         return;
     }
-    player->keys.digits = plan->settings->workload->key_digits;
+    player->keys.naming = &plan->settings->workload->naming;
     if (plan->load ? !choose_load(player) : !choose_run(player)) {
         skip_operation(player);
         return;

@@ -89,9 +89,11 @@ void bench_chooser_init(struct bench_chooser *chooser, const struct bench_worklo
             &chooser->scrambled,
             chooser->records + 1 +
                 (uint64_t)((double)expected * workload->share[BENCH_INSERT] * 2.0));
+        bench_zipfian_set_constant(&chooser->scrambled.zipfian, workload->zipfian_constant);
         break;
     case BENCH_LATEST:
         bench_latest_init(&chooser->latest, records - 1);
+        bench_zipfian_set_constant(&chooser->latest.zipfian, workload->zipfian_constant);
         break;
     case BENCH_UNIFORM:
     case BENCH_SEQUENTIAL:
@@ -168,9 +170,10 @@ uint64_t bench_chooser_record(struct bench_chooser *chooser, uint64_t last, stru
     return last;
 }
 
-size_t bench_key_name(uint64_t hash, uint32_t digits, char ret[BENCH_KEY_BYTES])
+size_t bench_key_name(uint64_t hash, const struct bench_naming *naming, char ret[BENCH_KEY_BYTES])
 {
-    KV_ASSERT(digits <= BENCH_KEY_DIGITS_MAX);
-    return (size_t)snprintf(ret, BENCH_KEY_BYTES, "user%0*llu", (int)digits,
-                            (unsigned long long)hash);
+    const int size = snprintf(ret, BENCH_KEY_BYTES, "%s%0*llu", naming->prefix, (int)naming->digits,
+                              (unsigned long long)hash);
+    KV_ASSERT(size < BENCH_KEY_BYTES);
+    return (size_t)size;
 }

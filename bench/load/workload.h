@@ -11,6 +11,7 @@
 #include <stddef.h>
 
 #include "bench/load/generator.h"
+#include "multicast/base/limits.h"
 
 /* X(NAME, "name as YCSB prints it") In the order in which YCSB draws them. */
 #define BENCH_OP_MAP(X)                                                                            \
@@ -18,7 +19,8 @@
     X(UPDATE, "UPDATE")                                                                            \
     X(INSERT, "INSERT")                                                                            \
     X(SCAN, "SCAN")                                                                                \
-    X(READ_MODIFY_WRITE, "READ-MODIFY-WRITE")
+    X(READ_MODIFY_WRITE, "READ-MODIFY-WRITE")                                                      \
+    X(DELETE, "DELETE")
 
 enum bench_op {
 #define X(NAME, text) BENCH_##NAME,
@@ -60,6 +62,13 @@ const char *bench_distribution_name(enum bench_distribution distribution);
     X(put, 0, 1, 0, 0, 0, UNIFORM, 1, "only updates, uniform keys")                                \
     X(get, 1, 0, 0, 0, 0, UNIFORM, 1, "only reads, uniform keys")
 
+/* A key's name is the prefix, and a number that is padded with zeros to so many digits. */
+#define BENCH_PREFIX_BYTES_MAX 200
+struct bench_naming {
+    char prefix[BENCH_PREFIX_BYTES_MAX + 1];
+    uint32_t digits;
+};
+
 struct bench_workload {
     const char *name;
     double share[BENCH_OPS];
@@ -69,7 +78,9 @@ struct bench_workload {
     uint64_t first_record; /* of those that are loaded and drawn */
     uint64_t record_count; /* 0: all from first_record on */
     bool ordered;
-    uint32_t key_digits;                   /* shorter numbers are padded with zeros */
+    struct bench_naming naming;
+    uint32_t key_bytes; /* 0: as the prefix and the digits make it */
+    double zipfian_constant;
     double hot_records, hot_draws;         /* shares of BENCH_HOTSPOT */
     double recent_percent, recent_records; /* of BENCH_EXPONENTIAL */
     struct bench_lengths scan_rows;
@@ -82,7 +93,7 @@ struct bench_workload {
     .hot_records = BENCH_HOTSPOT_ITEMS, .hot_draws = BENCH_HOTSPOT_DRAWS,                          \
     .recent_percent = BENCH_EXPONENTIAL_PERCENTILE, .recent_records = BENCH_EXPONENTIAL_FRACTION,  \
     .scan_rows = {.shape = BENCH_SHAPE_UNIFORM, .min = 1, .max = (scan_rows_max)},                 \
-    .field_bytes_min = 1
+    .naming.prefix = "user", .zipfian_constant = BENCH_ZIPFIAN_CONSTANT, .field_bytes_min = 1
 
 /* How many of `records` the workload loads and draws from. */
 uint64_t bench_workload_records(const struct bench_workload *workload, uint64_t records);
@@ -124,11 +135,12 @@ enum bench_op bench_chooser_op(const struct bench_chooser *chooser, struct kv_pr
 /* A record number in 0 .. last; last >= records - 1 is the newest one that is there. */
 uint64_t bench_chooser_record(struct bench_chooser *chooser, uint64_t last, struct kv_prng *prng);
 
-/* Bytes for a key name and its final NUL: "user" and the digits, of which a hash has up to 19. */
+/* Bytes for a key name and its final NUL. A hash has up to 19 digits. */
+#define BENCH_HASH_DIGITS    19
 #define BENCH_KEY_DIGITS_MAX 59
-#define BENCH_KEY_BYTES      (sizeof "user" + BENCH_KEY_DIGITS_MAX)
+#define BENCH_KEY_BYTES      (KV_KEY_BYTES_MAX + 1)
 
-/* The name of the key with this hash (bench_workload_hash), padded to `digits`. Returns its length. */
-size_t bench_key_name(uint64_t hash, uint32_t digits, char ret[BENCH_KEY_BYTES]);
+/* The name of the key with this hash (bench_workload_hash). Returns its length. */
+size_t bench_key_name(uint64_t hash, const struct bench_naming *naming, char ret[BENCH_KEY_BYTES]);
 
 #endif

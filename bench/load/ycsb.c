@@ -36,6 +36,7 @@ enum kind {
     KIND_REAL,         /* a double in low .. high */
     KIND_DISTRIBUTION, /* enum bench_distribution */
     KIND_SHAPE,        /* enum bench_shape, from `low` on */
+    KIND_TEXT,         /* as long as its place allows */
     KIND_ORDER,        /* a bool: ordered */
     KIND_CLASS,        /* must name CoreWorkload */
     KIND_ALWAYS,       /* true whatever it says */
@@ -61,7 +62,12 @@ static const struct meaning {
     {"insertstart", KIND_NUMBER, NO_OPTION, 0, BENCH_RECORDS_MAX, PLACE(custom.first_record)},
     {"insertcount", KIND_LIMIT, NO_OPTION, 0, BENCH_RECORDS_MAX, PLACE(custom.record_count)},
     {"insertorder", KIND_ORDER, NO_OPTION, 0, 0, PLACE(custom.ordered)},
-    {"zeropadding", KIND_NUMBER, NO_OPTION, 0, BENCH_KEY_DIGITS_MAX, PLACE(custom.key_digits)},
+    {"zeropadding", KIND_NUMBER, NO_OPTION, 0, BENCH_KEY_DIGITS_MAX, PLACE(custom.naming.digits)},
+    {"keyprefix", KIND_TEXT, NO_OPTION, 0, 0, PLACE(custom.naming.prefix)},
+    {"keylength", KIND_LIMIT, NO_OPTION, 0, KV_KEY_BYTES_MAX, PLACE(custom.key_bytes)},
+    {"exportfile", KIND_TEXT, NO_OPTION, 0, 0, PLACE(export_file)},
+    {"zipfianconstant", KIND_REAL, NO_OPTION, 0, 10, PLACE(custom.zipfian_constant)},
+    {"deleteproportion", KIND_REAL, NO_OPTION, 0, WEIGHT_MAX, PLACE(custom.share[BENCH_DELETE])},
     {"readproportion", KIND_REAL, NO_OPTION, 0, WEIGHT_MAX, PLACE(custom.share[BENCH_READ])},
     {"updateproportion", KIND_REAL, NO_OPTION, 0, WEIGHT_MAX, PLACE(custom.share[BENCH_UPDATE])},
     {"insertproportion", KIND_REAL, NO_OPTION, 0, WEIGHT_MAX, PLACE(custom.share[BENCH_INSERT])},
@@ -183,6 +189,10 @@ static bool set_value(struct bench_settings *settings, const struct meaning *mea
         return set_choice(settings, meaning, text, distributions, COUNT_OF(distributions), must_be);
     case KIND_SHAPE:
         return set_choice(settings, meaning, text, shapes, COUNT_OF(shapes), must_be);
+    case KIND_TEXT:
+        snprintf(must_be, MUST_BE_BYTES, "at most %zu bytes long", meaning->bytes - 1);
+        snprintf((char *)settings + meaning->place, meaning->bytes, "%s", text);
+        return strlen(text) < meaning->bytes;
     case KIND_ORDER:
         snprintf(must_be, MUST_BE_BYTES, "hashed or ordered");
         store(settings, meaning, &ordered, sizeof ordered);
@@ -296,6 +306,23 @@ static bool normalize_shares(struct bench_workload *workload)
     return sum > 0;
 }
 
+static void pad_keys(struct bench_settings *settings)
+{
+    struct bench_workload *workload = &settings->custom;
+    const uint32_t front = (uint32_t)strlen(workload->naming.prefix);
+    const uint32_t digits = workload->ordered
+                                ? (uint32_t)snprintf(NULL, 0, "%llu", settings->records - 1ULL)
+                                : BENCH_HASH_DIGITS;
+
+    if (workload->key_bytes >= front + digits) {
+        workload->naming.digits = workload->key_bytes - front;
+    } else if (workload->key_bytes > 0) {
+        note_ignored(settings, "keylength",
+                     "the prefix and the number are longer; a number has 19 digits unless "
+                     "insertorder=ordered");
+    }
+}
+
 /* NULL, or which properties do not fit together. */
 static const char *complete(struct bench_settings *settings)
 {
@@ -360,6 +387,11 @@ bool bench_ycsb_apply(const struct bench_properties *properties, bool given[BENC
     if (counts_by_inserts(properties) && !given[BENCH_OPTION_RECORDS] && end > settings->records &&
         end <= BENCH_RECORDS_MAX) {
         settings->records = end;
+    }
+    pad_keys(settings);
+    if (settings->custom.naming.prefix[0] == '{' &&
+        (settings->pinned || settings->multi_percent > 0)) {
+        return "--pinned and --multi need keys in all partitions; choose a keyprefix without a tag";
     }
     const char *wrong = complete(settings);
     if (wrong != NULL) {

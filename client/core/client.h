@@ -235,6 +235,10 @@ struct wire_level client_level(const struct client *client);
 uint32_t client_partitions(const struct client *client);
 kv_group_id client_partition_of(const struct client *client, kv_slice key);
 
+/* Return the key's home, and the partitions that are not retired. Both need the map. */
+kv_group_id client_known_home(const struct client *client, kv_slice key);
+kv_group_set client_serving(const struct client *client);
+
 /* [tags.md, TG3] Return the partition that is believed to have the whole range, or 0. */
 kv_group_id client_partition_of_range(const struct client *client, struct wire_range range);
 

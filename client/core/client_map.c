@@ -542,6 +542,17 @@ kv_group_id client_partition_of(const struct client *client, kv_slice key)
                                                             : client_home_of(client, key);
 }
 
+kv_group_id client_known_home(const struct client *client, kv_slice key)
+{
+    return client->map_known ? client_home_of(client, key) : KV_GROUP_ORACLE;
+}
+
+kv_group_set client_serving(const struct client *client)
+{
+    const kv_group_set live = {kv_group_set_up_to(client->partitions).bits & ~client->retired.bits};
+    return kv_group_set_without(live, KV_GROUP_ORACLE);
+}
+
 kv_group_id client_partition_of_range(const struct client *client, struct wire_range range)
 {
     const kv_slice tag = wire_tag_of_range(&client->homes, range);

@@ -325,7 +325,8 @@ static const char *client_why_unsupported(struct client *client,
         return CLIENT_WHY_MOVED;
     }
     return wire_op_has(operation->op, WIRE_TRAIT_TARGET)
-               ? "a key with a hash tag cannot leave its tag's partition"
+               ? "a key with a hash tag cannot leave its tag's partition; 'kvctl move --tag' moves "
+                 "the whole tag"
                : "the cluster does not support the operation; upgrade its nodes";
 }
 

@@ -26,7 +26,7 @@ static const struct kvctl_command commands[] = {
      "  kvctl trace mput a 1 b 2\n"
      "  kvctl trace txn - <transfer\n"},
     {"version", "", 0, 0, KVCTL_SET(0), 0, kvctl_run_version, "print the version", ""},
-    {"help", "[COMMAND]", 0, 2, KVCTL_SET(0), 0, kvctl_run_help,
+    {"help", "[COMMAND]", 0, 2, KVCTL_SET(KVCTL_WITH(ALL)), 0, kvctl_run_help,
      "list the commands, or describe one", ""},
     {"completion", "bash|zsh|fish", 1, 1, KVCTL_SET(0), 0, kvctl_run_completion,
      "print a completion script",
@@ -142,7 +142,7 @@ static enum kvctl_exit run(const struct kvctl_options *options, const char *erro
         return kvctl_prompt(options);
     }
     if (options->argument_count == 0) {
-        kvctl_help_all(help ? stdout : stderr);
+        kvctl_help_all(options, help ? stdout : stderr);
         return help ? kvctl_flush(options, KVCTL_EXIT_OK) : KVCTL_EXIT_USAGE;
     }
     if (command == NULL) {

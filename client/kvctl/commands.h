@@ -27,7 +27,7 @@ enum kvctl_exit kvctl_prompt(const struct kvctl_options *options);
 enum kvctl_exit kvctl_main(int argc, char *const *argv);
 
 /* help.c */
-void kvctl_help_all(FILE *file);
+void kvctl_help_all(const struct kvctl_options *options, FILE *file);
 void kvctl_help_command(const struct kvctl_command *command, FILE *file);
 /* Words that name no command: list what may follow them (on stdout if help was asked for),
  * or say what may have been meant. */

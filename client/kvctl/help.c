@@ -14,7 +14,9 @@
 #define KVCTL_VERSION "0"
 #endif
 
-#define LINE_WIDTH 96
+#define LINE_WIDTH        96
+#define SYNOPSIS_WIDTH    27
+#define TASK_COMMANDS_MAX 5
 
 /* Paragraphs are broken at LINE_WIDTH; lines that begin with a space are examples and stay. */
 static void print_text(const char *text, FILE *file)
@@ -85,11 +87,66 @@ static void print_commands(FILE *file)
     }
 }
 
-void kvctl_help_all(FILE *file)
+/* The short help describes the commands that are used most, and only names the others. */
+static const struct task {
+    const char *heading;
+    const char *described[TASK_COMMANDS_MAX];
+    const char *named;
+} tasks[] = {
+    {"Read and write keys",
+     {"get", "put", "delete", "scan", "watch"},
+     "put-if-absent, cas, incr, append, ttl, ls, du, pipe, import, export"},
+    {"Use several keys at one moment",
+     {"mget", "mput", "txn"},
+     "begin, snapshot, call, procedures"},
+    {"Lock keys, and hold leases", {"lock", "locks", "session open"}, "unlock, session"},
+    {"Choose where keys live", {"create", "move", "where"}, "rebalance, leader"},
+    {"Try a cluster on this machine",
+     {"demo", "cluster start", "cluster kill", "cluster destroy"},
+     "cluster"},
+    {"Watch a cluster", {"status", "top", "doctor"}, "slow, trace, log, ready, audit"},
+    {"Change and protect a cluster",
+     {"node add", "partition add", "user add", "backup", "restore"},
+     "node, partition, user, keygen, upgrade, salvage, compact, checkpoint, workers, service"},
+};
+
+static void print_summary(const char *name, FILE *file)
+{
+    const struct kvctl_command *command;
+    for (uint32_t i = 0; (command = kvctl_command_at(i)) != NULL; i++) {
+        if (strcmp(command->name, name) == 0) {
+            fprintf(file, "  %s %-*s  %s\n", name, SYNOPSIS_WIDTH - (int)strlen(name),
+                    command->arguments, command->summary);
+        }
+    }
+}
+
+static void print_tasks(FILE *file)
+{
+    for (const struct task *task = tasks; task < tasks + sizeof tasks / sizeof *tasks; task++) {
+        fprintf(file, "\n%s:\n", task->heading);
+        for (size_t i = 0; i < TASK_COMMANDS_MAX && task->described[i] != NULL; i++) {
+            print_summary(task->described[i], file);
+        }
+        fprintf(file, "  See also: %s\n", task->named);
+    }
+    fputs("\n'kvctl help COMMAND' gives a command's options and examples, or its subcommands.\n"
+          "'kvctl help --all' lists all commands, options and exit codes. See also: version, "
+          "completion\n"
+          "The cluster is that of --endpoints, --cluster, $KV_ENDPOINTS, $KV_CLUSTER or "
+          "./kv-cluster.\n",
+          file);
+}
+
+void kvctl_help_all(const struct kvctl_options *options, FILE *file)
 {
     fprintf(file, "kvctl - command-line client for the key-value store\n"
                   "\n"
                   "usage: kvctl COMMAND [ARGUMENT...] [OPTION...]\n");
+    if (!kvctl_given(options, KVCTL_OPTION_ALL)) {
+        print_tasks(file);
+        return;
+    }
     print_commands(file);
     fprintf(file, "\n"
                   "Options ('kvctl help COMMAND' lists those that a command accepts):\n");
@@ -204,7 +261,7 @@ enum kvctl_exit kvctl_run_help(const struct kvctl_command *command,
 {
     const struct kvctl_arguments arguments = kvctl_arguments_of(command, options);
     if (arguments.count == 0) {
-        kvctl_help_all(stdout);
+        kvctl_help_all(options, stdout);
         return kvctl_flush(options, KVCTL_EXIT_OK);
     }
     const struct kvctl_command *found = kvctl_command_find(arguments.words, arguments.count);

@@ -325,9 +325,8 @@ kv_status kv_txn(kv_client *client, const kv_step *guards, uint32_t guard_count,
                  const kv_step *steps, uint32_t step_count, const kv_step *otherwise,
                  uint32_t otherwise_count, kv_result **ret);
 
-/* partition 0: the key's home. */
+/* Partition 0 creates a key at its home. Each key moves on its own; of one that failed *ret says why. */
 kv_status kv_create(kv_client *client, kv_bytes key, kv_bytes value, uint32_t partition);
-/* Each key on its own; of one that failed *ret says why. */
 kv_status kv_move(kv_client *client, const kv_bytes *keys, uint32_t count, uint32_t partition,
                   kv_result **ret);
 kv_status kv_where(kv_client *client, kv_bytes key, uint32_t *ret_partition);
@@ -696,5 +695,6 @@ int64_t kv_client_key_ends(const kv_client *client);
 }
 #endif
 
+#include "kv_placement.h"
 #include "kv_watches.h"
 #endif

@@ -18,6 +18,13 @@ kv_status kv_directory_set(kv_client *client, const struct wire_directory *next)
 /* Partitions that have been added since the store began, of so many. */
 uint32_t kv_directory_added(const kv_client *client, uint32_t partitions);
 
+/* Note the choice of kv_move_tag in `wanted`, with that function's failures, but send nothing. */
+kv_status kv_directory_place(kv_client *client, struct wire_wanted *wanted, kv_slice tag,
+                             uint32_t partition);
+
+/* Set the error that a partition does not exist, with the numbers of those that do. */
+void kv_directory_blame_partition(kv_client *client);
+
 /* Have tags count. KV_EXISTS: a key is not at the home of its tag. KV_LOCKED: one is locked, or was
  * in use. */
 kv_status kv_directory_tags(kv_client *client);

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <stdlib.h>
 
+#include "client/lib/kv_directory.h"
 #include "client/lib/kv_internal.h"
 
 static kv_status kv_status_of_verdict(enum wire_verdict verdict)
@@ -230,8 +231,9 @@ void kv_complete(kv_client *client, const struct client_completion *completion)
             kv_explain_silence(client);
         }
         kv_maybe_blame_level(client, call, completion);
-        if (call->had_map && strcmp(completion->why, CLIENT_WHY_NO_PARTITION) == 0) {
-            status = KV_INVALID; /* as it is at once if the map is fresh */
+        if (strcmp(completion->why, CLIENT_WHY_NO_PARTITION) == 0) {
+            kv_directory_blame_partition(client);
+            status = call->had_map ? KV_INVALID : status; /* as it is at once if the map is fresh */
         }
     }
     if (client->sealed != NULL) {

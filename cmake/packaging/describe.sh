@@ -16,10 +16,12 @@ verbatim() {
 # page PROGRAM SUMMARY
 page() {
     printf '.TH %s 1 "" "kv" "kv manual"\n.SH NAME\n%s \\- %s\n.SH DESCRIPTION\n' "${1^^}" "$1" "$2"
-    { "$bin/$1" --help || true; } 2>&1 | verbatim
+    local help=(--help)
+    [ "$1" != kvctl ] || help+=(--all)
+    { "$bin/$1" "${help[@]}" || true; } 2>&1 | verbatim
     if [ "$1" = kvctl ]; then
         echo .SH COMMANDS
-        "$bin/kvctl" help | sed -nE '/^usage:/,/^Options/s/^  ([a-z-]+( [a-z][a-z-]*)?) .*/\1/p' | while read -ra words; do
+        "$bin/kvctl" help --all | sed -nE '/^usage:/,/^Options/s/^  ([a-z-]+( [a-z][a-z-]*)?) .*/\1/p' | while read -ra words; do
             echo ".SS ${words[*]}"
             "$bin/kvctl" help "${words[@]}" | sed '1,2d; /^Options:/,$d' | verbatim
         done

@@ -52,6 +52,9 @@ run kvctl txn "$work/transfer"
 run kvctl mget account:1 account:2 greeting visits
 run kvctl scan "" "" --limit 10
 
+step "A lock: its holder may write the key, and all others wait"
+run kvctl lock account:2 --strict -- sh -c 'kvctl locks && kvctl incr account:2 5'
+
 step "The leader of the partition that holds 'greeting' is killed with kill -9"
 partition="$(kvctl where -q greeting)"
 leader="$(kvctl status -o json | jq -r --argjson g "$partition" \

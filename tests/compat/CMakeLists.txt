@@ -20,7 +20,7 @@ kv_compat(0.3 data_0.3 rolling_0.3 vetoes_0.3 waiting_0.3 splits_0.3)
 kv_compat(0.4 backups_0.4 data_0.4 rolling_0.4 vetoes_0.4 waiting_0.4 splits_0.4)
 kv_compat(0.5 backups_0.5 data_0.5 rolling_0.5 quarantine_0.5 set_aside_0.5 waiting_0.5 splits_0.5)
 kv_compat(0.6 backups_0.6 data_0.6 rolling_0.6 waiting_0.6 splits_0.6)
-kv_compat(0.7 backups_0.7 data_0.7 rolling_0.7 waiting_0.7 splits_0.7)
+kv_compat(0.7 backups_0.7 data_0.7 rolling_0.7 waiting_0.7 splits_0.7 tenants_0.7)
 
 # The released packages run their own scenarios against today's gateways.
 set(old_tests ${PROJECT_BINARY_DIR}/released-0.7/released/tests)

@@ -69,6 +69,7 @@ kv_script(system missing_hints missing_hints.sh)
 kv_script(system bundles bundles.sh)
 kv_script(system refusal_cost refusal_cost.sh)
 kv_script(system placed placed.sh)
+kv_script(system tenants tenants.sh)
 kv_label(direct system.bundles system.missing_hints)
 
 # Some of the above once more: with libzmq in every process, and with mutual TLS.

@@ -52,6 +52,23 @@ same "another process loads the rest" 200 "$(jq .load.operations <<<"$out")"
 expect 0 kvbench run "${file[@]}" -target 3000 -o json
 same "the mix is run" "600 INSERT,READ,SCAN,UPDATE" "$(jq -r '.run | "\(.operations) \(.by_operation | keys | join(","))"' <<<"$out")"
 
+say "names of keys, deletes, skew and a file for the report"
+own=(-p keyprefix=own: -p keylength=10 -p insertorder=ordered -p recordcount=100 -threads 8 --timeout 30s)
+expect 0 kvctl put own:000007 precious
+expect 0 kvbench load "${own[@]}" -p exportfile="$work/report"
+has "a foreign key is named" "'own:000007'" "$err"
+has "the report" "[OVERALL]" "$(cat "$work/report")"
+expect 0 kvbench run "${own[@]}" -p operationcount=200 -p deleteproportion=1 -p updateproportion=0 \
+    -p requestdistribution=zipfian -p zipfianconstant=4
+same "its own keys get no warning" 0 "$(grep -c overwrite <<<"$err")"
+same "a few hot keys are deleted" 1 "$(kvctl scan --prefix own: -o json | jq '.result | length' | grep -c '^9.$')"
+
+say "placed keys"
+expect 2 kvbench run -p 'keyprefix={q}' --pinned
+expect 0 kvbench placement -n 100
+has "the moves" "[MOVE], Throughput" "$out"
+same "none is left" "" "$(kvctl where --prefix '' --placed)"
+
 say "one thread serves many connections"
 for loop in "--clients 40" "--rate 2000"; do
     # shellcheck disable=SC2086

@@ -15,8 +15,10 @@ asks_once() {
 
 start --nodes 1
 expect 0 kvctl lock job:{1..3000} --ttl 10m
+expect 0 kvctl put other/1 value
 expect 0 kvctl lock job other/1 --ttl 10m
 await 30 asks_once lock job --no-wait
 await 30 asks_once lock free{1..40} job --no-wait
-await 30 asks_once delete --prefix other/
+printf 'then\ndelete-range other/ other0\n' >"$work/range"
+await 30 asks_once txn "$work/range" --no-wait
 done_

@@ -52,7 +52,7 @@ def kvctl(*words):
 
 def commands_with_a_cluster():
     """Yields the name and the arguments of each command in the table that has --endpoints."""
-    table = kvctl("--help").partition("\nOptions")[0]
+    table = kvctl("help", "--all").partition("\nOptions")[0]
     for name, synopsis in re.findall(r"^  ([a-z-]+(?: [a-z][a-z-]*(?= ))?) ?(.*?)  ", table, re.M):
         if "--endpoints" in kvctl("help", *name.split()) and name not in WITHOUT_CLUSTER:
             required = synopsis.partition("[")[0].split()

@@ -15,25 +15,38 @@ static const struct kvctl_command commands[] = {
      "  kvctl status\n"
      "  kvctl status -w --interval 500ms\n"
      "  kvctl status -o json\n"},
-    {"where", "KEY...", 1, KVCTL_ARGUMENTS_MAX, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING)),
+    {"where", "KEY...", 0, KVCTL_ARGUMENTS_MAX,
+     KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(PREFIX), KVCTL_WITH(PLACED),
+               KVCTL_WITH(AFTER), KVCTL_WITH(LIMIT), KVCTL_WITH(TAGS)),
      KV_OP_WHERE, kvctl_run_where, "show which partition stores each key",
      "Prints one line per key: key, tab, partition. With -q and one key, prints only the "
      "partition. -o table also shows whether a key is at home (in the partition that its hash "
      "selects) or was placed elsewhere. A placed key exists. 'at home' only says where the key "
      "is or would be created, because the oracle does not track such keys.\n"
+     "With --prefix, lists the keys that exist, page by page as 'kvctl scan' does. --placed leaves "
+     "out those at home. The keys of a placed tag count as at home; --tags lists those tags.\n"
      "\n"
      "  kvctl where user:1\n"
-     "  kvctl where -o table user:1 user:2\n"},
-    {"move", "KEY... --to PARTITION", 1, KVCTL_ARGUMENTS_MAX,
-     KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(TO), KVCTL_WITH(DRY_RUN)),
-     KV_OP_MOVE, kvctl_run_move, "move keys to a partition",
+     "  kvctl where -o table user:1 user:2\n"
+     "  kvctl where --prefix shop/ --placed\n"
+     "  kvctl where --tags\n"},
+    {"move", "KEY... --to PARTITION", 0, KVCTL_ARGUMENTS_MAX,
+     KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(TO), KVCTL_WITH(DRY_RUN),
+               KVCTL_WITH(HOME), KVCTL_WITH(PREFIX), KVCTL_WITH(TAG), KVCTL_WITH(YES)),
+     KV_OP_MOVE, kvctl_run_move, "move keys, a prefix or a tag to a partition",
      "Each key moves separately and stays usable during the move. Prints one tab-separated "
      "line per key: key, result (moved, already there, no such key), source partition and "
-     "target partition. Exit code 3 if a key does not exist. --dry-run shows what would move, "
-     "without checking whether keys at home exist.\n"
+     "target partition. Exit code 3 if a key does not exist. --dry-run shows what would move.\n"
+     "--prefix moves the keys that exist now, page by page, and counts them. Later keys do not "
+     "follow. --home sends keys back to the partitions that their hashes select.\n"
+     "--tag is for admins. It places all present and future keys that begin with the tag, and "
+     "waits until they have arrived. The first use enables hash tags for good, and asks before. "
+     "With --home the tag stays where it is, until the buckets are spread again.\n"
      "\n"
      "  kvctl move user:1 user:2 --to 3\n"
-     "  kvctl move user:1 --to 3 --dry-run\n"},
+     "  kvctl move --tag '{acme}' --to 3\n"
+     "  kvctl move --prefix shop/ --to 2 --dry-run\n"
+     "  kvctl move --prefix shop/ --home\n"},
     {"partition list", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT), KV_OP_PARTITIONS,
      kvctl_run_partition_list, "list the partitions with their key counts and leaders",
      "KEYS is reported by the leader, or by the most up-to-date replica. PLACED is the "

@@ -28,6 +28,8 @@
     X(PARTITION_ADD, partition_add)                                                                \
     X(PARTITION_RETIRE, partition_retire)                                                          \
     X(PARTITION_SPLIT, partition_split)                                                            \
+    X(MOVE_TAG, move_tag)                                                                          \
+    X(WHERE_TAGS, where_tags)                                                                      \
     X(PROCEDURES_TAGS, procedures_tags)                                                            \
     X(PROCEDURES_USE, procedures_use)                                                              \
     X(PROCEDURES_DROP, procedures_drop)                                                            \
@@ -100,6 +102,12 @@ enum kvctl_exit kvctl_size_groups(const struct kvctl_elastic *elastic, struct wi
 
 /* Wait until a node is out; without one, until all groups have their members. */
 enum kvctl_exit kvctl_watch_members(struct kvctl_elastic *elastic, kv_node_id leaving);
+
+/* Wait until a bucket has arrived in the partition in which it is wanted now. */
+enum kvctl_exit kvctl_watch_bucket(struct kvctl_elastic *elastic, uint32_t bucket);
+
+/* Ask a person at a terminal whether to go on, unless --yes was given. */
+enum kvctl_exit kvctl_elastic_confirm(const struct kvctl_elastic *elastic);
 
 /* Set elastic->endpoint to an address at which no other kvd runs. */
 enum kvctl_exit kvctl_read_endpoint(struct kvctl_elastic *elastic, const char *word);

@@ -90,12 +90,11 @@ static bool is_moving(const struct wire_directory *directory, const struct kvctl
 }
 
 static uint32_t buckets_to_move(const struct wire_directory *directory,
-                                const struct kvctl_whereabouts *where, kv_group_set from)
+                                const struct kvctl_whereabouts *where)
 {
     uint32_t count = 0;
     for (uint32_t b = 0; b < KV_BUCKETS; b++) {
-        count += is_moving(directory, where, b) &&
-                 kv_group_set_has(from, (kv_group_id){directory->homes.of[b]});
+        count += is_moving(directory, where, b);
     }
     return count;
 }
@@ -243,7 +242,6 @@ static bool fills_retired(const struct wire_directory *directory,
 static enum kvctl_exit watch_buckets(struct kvctl_elastic *elastic, struct kvctl_whereabouts *where)
 {
     const struct wire_directory *directory = &elastic->directory;
-    const kv_group_set all = {UINT64_MAX};
     enum kvctl_exit code = KVCTL_EXIT_OK;
     uint64_t before = 0;
     uint64_t moved_us = kv_now_us();
@@ -257,7 +255,7 @@ static enum kvctl_exit watch_buckets(struct kvctl_elastic *elastic, struct kvctl
     }
     while (code == KVCTL_EXIT_OK) {
         ask_for_splits(elastic, where);
-        const uint32_t buckets = buckets_to_move(directory, where, all);
+        const uint32_t buckets = buckets_to_move(directory, where);
         const uint64_t keys = directory->wanted.retired.bits == 0 ? 0 : strays(elastic, where);
         const bool may_end = !where->is_unsure && !fills_retired(directory, where);
         moved_us = buckets + keys != before ? kv_now_us() : moved_us;
@@ -290,6 +288,30 @@ static enum kvctl_exit watch_buckets(struct kvctl_elastic *elastic, struct kvctl
     return code;
 }
 
+enum kvctl_exit kvctl_watch_bucket(struct kvctl_elastic *elastic, uint32_t bucket)
+{
+    const struct wire_directory *directory = &elastic->directory;
+    const uint8_t partition = directory->wanted.homes.of[bucket];
+    const uint64_t began_us = kv_now_us();
+    struct told told = {.texts = json_object(), .asked_us = began_us};
+    struct kvctl_whereabouts where;
+    enum kvctl_exit code = KVCTL_EXIT_OK;
+    ask_for_splits(elastic, &where);
+    while (code == KVCTL_EXIT_OK && (where.is_unsure || is_moving(directory, &where, bucket))) {
+        tell_obstacles(elastic, &told, began_us);
+        code =
+            kvctl_elastic_wait(elastic, "bucket %u is moving to partition %u", bucket, partition);
+        ask_for_splits(elastic, &where);
+    }
+    json_decref(told.texts);
+    if (code == KVCTL_EXIT_OK && directory->homes.of[bucket] != partition) {
+        return kvctl_fail(elastic->options, KVCTL_EXIT_CONDITION,
+                          "%s: another command has meanwhile chosen partition %u for these keys",
+                          elastic->command->name, directory->homes.of[bucket]);
+    }
+    return code;
+}
+
 static enum kvctl_exit change_and_watch(struct kvctl_elastic *elastic, kvctl_edit edit)
 {
     const struct wire_directory *directory = &elastic->directory;
@@ -319,9 +341,9 @@ static enum kvctl_exit change_and_watch(struct kvctl_elastic *elastic, kvctl_edi
 
 /* ---- partition add ---- */
 
-/* A person is asked; a script has been told. */
-static enum kvctl_exit confirm(const struct kvctl_options *options)
+enum kvctl_exit kvctl_elastic_confirm(const struct kvctl_elastic *elastic)
 {
+    const struct kvctl_options *options = elastic->options;
     char answer[16] = "";
     if (isatty(STDIN_FILENO) != 1 || kvctl_given(options, KVCTL_OPTION_YES)) {
         return KVCTL_EXIT_OK;
@@ -329,7 +351,8 @@ static enum kvctl_exit confirm(const struct kvctl_options *options)
     (void)fputs("Continue? [y/N] ", stderr);
     return fgets(answer, sizeof answer, stdin) != NULL && (answer[0] == 'y' || answer[0] == 'Y')
                ? KVCTL_EXIT_OK
-               : kvctl_fail(options, KVCTL_EXIT_INTERRUPTED, "partition add: nothing was changed");
+               : kvctl_fail(options, KVCTL_EXIT_INTERRUPTED, "%s: nothing was changed",
+                            elastic->command->name);
 }
 
 static enum kvctl_exit found_group(const struct kvctl_elastic *elastic, struct wire_wanted *wanted)
@@ -363,15 +386,30 @@ static enum kvctl_exit add_one(const struct kvctl_elastic *elastic, struct wire_
     return KVCTL_EXIT_OK;
 }
 
+/* A tag that is on its way to its partition is no growth. */
+static uint32_t buckets_of_growth(const struct wire_directory *directory)
+{
+    const struct wire_wanted *wanted = &directory->wanted;
+    struct wire_homes homes = directory->homes;
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < wanted->placed.count; i++) {
+        homes.of[wanted->placed.of[i].bucket] = wanted->placed.of[i].partition;
+    }
+    for (uint32_t b = 0; b < KV_BUCKETS; b++) {
+        count += homes.of[b] != wanted->homes.of[b] &&
+                 !kv_group_set_has(wanted->retired, (kv_group_id){homes.of[b]});
+    }
+    return count;
+}
+
 /* Whether this command resumes the watching of an earlier one. That has ended when only locks held
  * buckets back; so few are left then, and those whose locks have just gone follow in a moment. */
 static bool is_growing(struct kvctl_elastic *elastic)
 {
     const struct wire_directory *directory = &elastic->directory;
-    const kv_group_set serving = {~directory->wanted.retired.bits};
     const uint64_t end_us = kv_now_us() + UINT64_C(2) * STILL_US;
     const struct kvctl_whereabouts whole = {0}; /* a split alone is no growth */
-    for (uint32_t left; (left = buckets_to_move(directory, &whole, serving)) > 0;) {
+    for (uint32_t left; (left = buckets_of_growth(directory)) > 0;) {
         if (left <= held_by_locks(elastic, &whole)) {
             break;
         }
@@ -401,7 +439,7 @@ static enum kvctl_exit edit_add(struct kvctl_elastic *elastic, struct wire_wante
         kvctl_note(elastic->options,
                    "note: programs that use libkv 0.1 will be refused once the first new "
                    "partition exists");
-        code = confirm(elastic->options);
+        code = kvctl_elastic_confirm(elastic);
     }
     wire_wanted_even(wanted);
     return code;
@@ -418,6 +456,21 @@ enum kvctl_exit kvctl_partition_add(struct kvctl_elastic *elastic)
 
 /* ---- partition retire, even ---- */
 
+static void warn_of_displaced_tags(const struct kvctl_elastic *elastic,
+                                   const struct wire_wanted *wanted)
+{
+    for (uint32_t i = 0; i < wanted->placed.count; i++) {
+        const struct wire_placed_tag *tag = &wanted->placed.of[i];
+        if (kv_group_set_has(wanted->retired, (kv_group_id){tag->partition})) {
+            kvctl_warn(elastic->options,
+                       "%s: the tag %.*s loses its place in partition %u; choose another with "
+                       "'kvctl move --tag'",
+                       elastic->command->name, (int)tag->size, (const char *)tag->bytes,
+                       tag->partition);
+        }
+    }
+}
+
 static enum kvctl_exit edit_retire(struct kvctl_elastic *elastic, struct wire_wanted *wanted)
 {
     for (uint32_t i = 0; i < elastic->arguments.count; i++) {
@@ -432,6 +485,7 @@ static enum kvctl_exit edit_retire(struct kvctl_elastic *elastic, struct wire_wa
         return kvctl_fail(elastic->options, KVCTL_EXIT_CONDITION,
                           "partition retire: at least one partition must remain");
     }
+    warn_of_displaced_tags(elastic, wanted);
     wire_wanted_even(wanted);
     return KVCTL_EXIT_OK;
 }
@@ -528,6 +582,7 @@ static enum kvctl_exit edit_resize(struct kvctl_elastic *elastic, struct wire_wa
     for (uint32_t group = wanted->group_count - 1; serving(wanted) > elastic->subject; group--) {
         wanted->retired.bits |= UINT64_C(1) << group;
     }
+    warn_of_displaced_tags(elastic, wanted);
     wire_wanted_even(wanted);
     return code;
 }

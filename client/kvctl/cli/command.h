@@ -24,7 +24,7 @@ struct kvctl_command {
     const char *text;    /* paragraphs and examples */
 };
 
-/* The commands of one folder, under one heading of `kvctl --help`. */
+/* The commands of one folder, under one heading of `kvctl help --all`. */
 struct kvctl_command_group {
     const char *heading;
     const struct kvctl_command *commands;

@@ -153,6 +153,7 @@ static const struct option abbreviations[] = {
     {"kee", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_KEEP},
     {"pr", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_PREFIX},
     {"pre", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_PREFIX},
+    {"h", no_argument, NULL, OPTION_BASE + KVCTL_OPTION_HELP},
     {"sh", no_argument, NULL, OPTION_BASE + KVCTL_OPTION_SHARED},
     {NULL, 0, NULL, 0},
 };
@@ -255,7 +256,7 @@ static void parse(struct kvctl_options *options, int argc, char *const *argv, ch
             REPORT("unknown option '%s'; did you mean --%s?", last, guess_option(last));
         } else if (code == '?') {
             REPORT("unknown option '%s'; see 'kvctl help', and put -- before a key or value that "
-                   "begins with '-'",
+                   "begins with '-', or before a command to run",
                    last);
         } else if (code == ':') {
             REPORT("option '%s' needs an argument", last);

@@ -56,7 +56,7 @@
     X(KEYS_ONLY, "keys-only", 0, NULL, SWITCH, "leave out the values")                             \
     X(SEPARATORS, "separators", 0, "CHARACTERS", TEXT(separators),                                 \
       "each of these ends a level of names; default: ':/'")                                        \
-    X(ALL, "all", 0, NULL, SWITCH, "also show the keys that the gateway has reserved")             \
+    X(ALL, "all", 0, NULL, SWITCH, "also show the gateway's reserved keys; help: list everything") \
     X(LIST, "list", 0, NULL, SWITCH, "print the existing keys first, then every later change")     \
     X(ORDERED, "ordered", 0, NULL, SWITCH, "print whole transactions, in a serial order")          \
     X(PREVIOUS, "previous", 0, NULL, SWITCH, "also print what each key was before its change")     \
@@ -113,6 +113,10 @@
       "create in the partition with the fewest placed keys")                                       \
     X(TO, "to", 0, "PARTITION|NODE", NUMBER(to, KV_NODES_MAX),                                     \
       "the partition to move to, or the node to make leader")                                      \
+    X(HOME, "home", 0, NULL, SWITCH, "move keys back to their homes, or forget a tag's partition") \
+    X(TAG, "tag", 0, "TAG", TEXT(tag), "all present and future keys of a tag, such as '{acme}'")   \
+    X(TAGS, "tags", 0, NULL, SWITCH, "list the placed tags")                                       \
+    X(PLACED, "placed", 0, NULL, SWITCH, "only keys that are not at their homes")                  \
     X(TTL, "ttl", 0, "TIME", PARSED(format_ttl_parse, ttl_ms, TIME_FORM "49 days"),                \
       "time to live of a key (default: unlimited), or of a lock or lease that is not renewed "     \
       "(default: 10s); such as 500ms, 10s, 5m, 12h or 7d")                                         \
@@ -214,7 +218,7 @@ struct kvctl_options {
     const char *endpoints, *cluster, *prefix, *from, *directory, *name, *kvd; /* NULL: not given */
     uint32_t limit, count, on, to, nodes, partitions, replicas;               /* 0: not given */
     const char *after;                                                        /* NULL: not given */
-    const char *keys, *looks, *separators;
+    const char *keys, *looks, *separators, *tag;
     const char *at, *format, *key_column, *value_column, *gateway;
     const char *charset, *source_password_file, *gateway_password_file;
     const char *backup_key, *fill_from;

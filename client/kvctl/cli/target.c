@@ -82,13 +82,14 @@ enum kvctl_exit kvctl_check_output(const struct kvctl_options *options, const ch
                                                .path = options->cluster};
     struct kv_endpoints found = {0};
     struct kv_endpoints_error error;
-    struct file_path directory, admin = {""};
+    struct file_path directory, admin = {""}, authority = {""};
     if (strcmp(path, "-") == 0) {
         return KVCTL_EXIT_OK;
     }
     if (kv_endpoints_find(&given, &found, &error) == STATUS_OK && found.file != NULL &&
         file_path_parent(&directory, found.file, NULL) == STATUS_OK) {
         (void)file_path_join(&admin, directory.text, KEYS_ADMIN_FILE, NULL);
+        (void)file_path_join(&authority, directory.text, KEYS_DIRECTORY "/authority.pem", NULL);
     }
     const struct {
         const char *path, *name;
@@ -96,6 +97,7 @@ enum kvctl_exit kvctl_check_output(const struct kvctl_options *options, const ch
         {options->backup_key, "the backup key"},
         {getenv("KV_IDENTITY"), "the identity file"},
         {admin.text, "the admin's identity file"},
+        {authority.text, "the cluster's certificate authority"},
         {getenv("KV_CLIENT_KEY"), "the client's key"},
         {found.file, "the cluster file"},
         {found.list != NULL && service_is_card(found.list) ? found.list : NULL,

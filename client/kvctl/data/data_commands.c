@@ -141,7 +141,7 @@ static const struct kvctl_command commands[] = {
                KVCTL_WITH(PREFIX), KVCTL_WITH(AFTER), KVCTL_WITH(SNAPSHOT), KVCTL_WITH(AT),
                KVCTL_WITH(REVERSE), KVCTL_WITH(COUNT_ONLY), KVCTL_WITH(KEYS_ONLY), KVCTL_WITH(ALL)),
      KV_OP_SCAN, kvctl_run_scan, "list keys and values in key order",
-     "Scans all partitions from FROM (inclusive) to TO (exclusive). Each partition's part of a "
+     "Scans the keys from FROM (inclusive) to TO (exclusive). Each partition's part of a "
      "page (up to 1000 rows) is linearizable, but the scan as a whole is not a snapshot. "
      "Prints one line per key: key, tab, value; with --keys-only, just the key. If there are "
      "more rows than --limit, stderr shows how to continue.\n"

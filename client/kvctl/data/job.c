@@ -149,9 +149,12 @@ static _Noreturn void guard(struct kvctl_job *job, pid_t parent)
         (void)sigtimedwait(&wake, NULL, &(struct timespec){.tv_sec = 1});
     }
     job->adopts = false;
-    job->command = 0;
-    while (terminate(job, is_told ? command : 0)) {
-        (void)poll(NULL, 0, KVCTL_JOB_LOOK_MS);
+    for (bool remains = true; remains; (void)poll(NULL, 0, KVCTL_JOB_LOOK_MS)) {
+        /* The command may have cleared its environment. Once it has ended, its id may be reused. */
+        if (parent_of(command) == 0 || getsid(command) != getsid(0)) {
+            job->command = 0;
+        }
+        remains = terminate(job, is_told ? command : 0);
     }
     _exit(EXIT_SUCCESS);
 }

@@ -83,11 +83,12 @@ static enum kvctl_exit hold(const struct kvctl_options *options, kv_client **cli
 static void maybe_warn_of_command(const struct kvctl_options *options,
                                   struct kvctl_arguments arguments)
 {
-    char path[PATH_MAX];
+    char path[PATH_MAX], first[PATH_MAX];
     for (uint32_t i = 1; i < arguments.count; i++) {
         const char *word = arguments.words[i];
+        snprintf(first, sizeof first, "%.*s", (int)strcspn(word, " "), word);
         if (strncmp(word, "./", strlen("./")) == 0 || kvctl_is_program(word) ||
-            (i == 1 && kvctl_find_in_path(word, path, sizeof path))) {
+            (i == 1 && (kvctl_is_program(first) || kvctl_find_in_path(first, path, sizeof path)))) {
             kvctl_warn(options,
                        "lock: '%s' is locked as a key, and nothing is run; to run it, put -- "
                        "before it",

@@ -165,25 +165,26 @@ static bool can_be_typed(kv_bytes bytes)
     return same;
 }
 
-/* The same command, for what is behind the last row. */
-static void advise(const struct range *range)
+void kvctl_advise_next_page(const struct kvctl_request *request, kv_bytes last,
+                            const kv_snapshot *snapshot)
 {
-    const struct kvctl_options *options = range->request->options;
-    const kv_bytes last = kv_bytes_of(range->last.data, range->last.size);
-    const kv_bytes bound = options->prefix != NULL                      ? range->request->prefix
-                           : kvctl_given(options, KVCTL_OPTION_REVERSE) ? range->request->op.from
-                                                                        : range->request->op.to;
+    const struct kvctl_options *options = request->options;
+    const kv_bytes bound = options->prefix != NULL                      ? request->prefix
+                           : kvctl_given(options, KVCTL_OPTION_REVERSE) ? request->op.from
+                                                                        : request->op.to;
     const bool keeps =
         options->encoding != KVCTL_ENCODING_UTF8 || (can_be_typed(last) && can_be_typed(bound));
     const enum kvctl_encoding encoding = keeps ? options->encoding : KVCTL_ENCODING_ESCAPE;
     fflush(stdout);
-    fprintf(stderr, "kvctl: scan: there are more rows; go on with: kvctl scan%s%s",
+    fprintf(stderr, "kvctl: %s: there are more rows; go on with: kvctl %s%s%s",
+            request->command->name, request->command->name,
             options->output == KVCTL_OUTPUT_TABLE ? " -o table" : "",
-            range->request->op.stale_ok ? " --stale" : "");
+            request->op.stale_ok ? " --stale" : "");
     fputs(kvctl_given(options, KVCTL_OPTION_REVERSE) ? " --reverse" : "", stderr);
     fputs(kvctl_given(options, KVCTL_OPTION_KEYS_ONLY) ? " --keys-only" : "", stderr);
     fputs(kvctl_given(options, KVCTL_OPTION_ALL) ? " --all" : "", stderr);
-    advise_text("--at", range->snapshot == NULL ? NULL : kv_snapshot_name(range->snapshot));
+    fputs(kvctl_given(options, KVCTL_OPTION_PLACED) ? " --placed" : "", stderr);
+    advise_text("--at", snapshot == NULL ? NULL : kv_snapshot_name(snapshot));
     advise_text("--cluster", options->cluster);
     advise_text("--endpoints", options->endpoints);
     if (options->timeout_ms != 0) {
@@ -222,7 +223,8 @@ static enum kvctl_exit list(struct range *range)
         print_json(range, range->json);
     } else if (range->more && range->last.size > 0 && !kvctl_given(options, KVCTL_OPTION_QUIET) &&
                (code == KVCTL_EXIT_OK || range->snapshot == NULL)) {
-        advise(range);
+        kvctl_advise_next_page(range->request, kv_bytes_of(range->last.data, range->last.size),
+                               range->snapshot);
     }
     return code;
 }

@@ -282,7 +282,7 @@ static enum kvctl_exit build_place(struct kvctl_request *request)
     op->policy = options->policy;
     op->least_loaded = kvctl_given(options, KVCTL_OPTION_LEAST_LOADED);
     op->partition = op->code == KV_OP_MOVE ? options->to : options->on;
-    if (op->code == KV_OP_MOVE && (op->partition == 0 || op->partition >= KV_GROUPS_MAX)) {
+    if (op->code == KV_OP_MOVE && op->partition >= KV_GROUPS_MAX) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
                           "move: --to must be a partition number from 1 to %d", KV_GROUPS_MAX - 1);
     }
@@ -329,10 +329,12 @@ enum kvctl_exit kvctl_request_build(struct kvctl_request *request)
         return code;
     }
     switch (op->code) {
-    case KV_OP_MGET:
-    case KV_OP_MPUT:
     case KV_OP_MOVE:
     case KV_OP_WHERE:
+        return arguments.count == 0 ? build_scan(request, arguments)
+                                    : build_many(request, arguments);
+    case KV_OP_MGET:
+    case KV_OP_MPUT:
     case KV_OP_LOCK:
         return build_many(request, arguments);
     case KV_OP_DELETE:

@@ -66,6 +66,10 @@ void kvctl_table_add_rows(struct kvctl_table *table, const struct kvctl_request 
                           const kv_result *result);
 void kvctl_print_pairs(const struct kvctl_request *request, const kv_result *result);
 
+/* range.c: print the same command for the keys after `last` on stderr. `snapshot` may be NULL. */
+void kvctl_advise_next_page(const struct kvctl_request *request, kv_bytes last,
+                            const kv_snapshot *snapshot);
+
 /* With -v: tell where and when it was executed. result may be NULL. */
 void kvctl_request_tell(const struct kvctl_request *request, const kv_result *result,
                         uint64_t start_us);

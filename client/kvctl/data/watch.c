@@ -108,6 +108,12 @@ static void print_change(const struct kvctl_options *options, const struct reque
                                                           listing, options->encoding, change));
         return;
     }
+    if (change->kind == KV_CHANGE_GAP && change->first < change->index) {
+        fprintf(stderr,
+                "kvctl: watch: gap: group %u: the position is not of this cluster's history\n",
+                change->group);
+        return;
+    }
     if (change->kind == KV_CHANGE_GAP) { /* also with -q: it is what a watcher must know */
         fprintf(stderr,
                 "kvctl: watch: gap: group %u: changes from %llu to before %llu are no longer "

@@ -20,6 +20,7 @@
 
 #define ERROR_BYTES           512
 
+#define HTTPS                 "https://"
 #define USER                  "gate"
 #define PASSWORD_RANDOM_BYTES 16
 
@@ -98,8 +99,11 @@ static enum start start_at(struct kvctl_local *local, struct file_path *program,
 {
     struct file_path file;
     off_t log = 0;
+    /* Without options the gateway has no TLS, so it must not take over an https address. */
+    const bool keeps_tls = options->size > 0 && strncmp(at->http, HTTPS, strlen(HTTPS)) == 0;
+    char *const http = at->http + (keeps_tls ? strlen(HTTPS) : 0);
     /* The last of two options counts, so the user's choose the ports but not the cluster. */
-    char *const first[] = {program->text, "--redis", at->redis, "--http", at->http};
+    char *const first[] = {program->text, "--redis", at->redis, "--http", http};
     char *const last[] = {"--cluster", local->directory, "--addresses", file.text, NULL};
     struct kv_buffer words = {0};
     kv_buffer_append(&words, (const void *)first, sizeof first);

@@ -287,7 +287,7 @@ bool kv_bundles_take(kv_client *client, const struct client_event *event)
     const uint64_t hash = kind == KV_BUNDLE_PUTS ? kv_order_hash(key) : 0;
     if (kind == KV_BUNDLE_PUTS && !kv_order_is_free(client->bundles.order, key, hash, group)) {
         const enum status status = kv_order_submit(client, event);
-        KV_ASSERT(status == STATUS_OK); /* it is small, and there is room */
+        KV_ASSERT(status == STATUS_OK); /* The put is small, and there is room */
         return true;
     }
     struct kv_bundle *bundle = client->bundles.lines[kind].open[group.value];

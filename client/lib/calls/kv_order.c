@@ -21,7 +21,7 @@ struct kv_kept {
     kv_group_set groups; /* that it writes to */
     /* A wide command does not name its keys. It may write any that `range` has in `groups`. */
     bool is_wide;
-    struct wire_range range; /* its bytes follow the claims */
+    struct wire_range range; /* The range's bytes follow the claims. */
     uint32_t count;
     struct kv_key_claim claims[];
 };

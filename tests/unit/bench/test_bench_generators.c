@@ -40,10 +40,13 @@ static void hashes_and_key_names_are_those_of_ycsb(void **state)
     for (size_t i = 0; i < COUNT_OF(vectors); i++) {
         assert_int_equal(bench_hash(vectors[i].number), vectors[i].hash);
     }
-    assert_int_equal(bench_key_name(bench_hash(0), 0, name), strlen("user6284781860667377211"));
+    assert_int_equal(bench_key_name(bench_hash(0), &bench_workloads->naming, name),
+                     strlen("user6284781860667377211"));
     assert_string_equal(name, "user6284781860667377211");
-    assert_int_equal(bench_key_name(UINT64_C(1) << 63, 0, name), strlen("user") + 19);
-    assert_int_equal(bench_key_name(7, BENCH_KEY_DIGITS_MAX, name), BENCH_KEY_BYTES - 1);
+    assert_int_equal(bench_key_name(UINT64_C(1) << 63, &bench_workloads->naming, name),
+                     strlen("user") + 19);
+    assert_int_equal(bench_key_name(7, &(struct bench_naming){"k", KV_KEY_BYTES_MAX - 1}, name),
+                     BENCH_KEY_BYTES - 1);
 }
 
 static void zipfian_ranks_are_those_of_ycsb(void **state)

@@ -120,7 +120,7 @@ static void a_load_inserts_every_record_once(void **state)
         char key[BENCH_KEY_BYTES];
         size_t size;
 
-        bench_key_name(bench_hash(record), 0, key);
+        bench_key_name(bench_hash(record), &bench_workloads->naming, key);
         assert_true(script_has(key, &size));
         assert_int_equal(size, 20);
     }

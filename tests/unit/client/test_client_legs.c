@@ -263,6 +263,24 @@ static void a_silent_leg_is_resent_to_the_next_member_until_there_is_an_answer(v
     bench_assert_completed(bench, 1, CLIENT_ANSWERED);
 }
 
+static void a_leader_that_only_lets_a_command_wait_keeps_getting_the_others(void **state)
+{
+    struct bench *bench = *state;
+    (void)bench_begin_session(bench, 1);
+    assert_int_equal(bench_submit(bench, 1, WIRE_OP_PUT, "locked", 20 * SECOND), STATUS_OK);
+    const struct bench_send first = bench_next_request(bench, SECOND);
+    const struct bench_send again = bench_next_request(bench, SECOND);
+    const struct bench_send hello = bench_expect_send(bench);
+    assert_int_equal(hello.kind, WIRE_MESSAGE_HELLO);
+    assert_int_equal(hello.to.value, first.to.value);
+
+    bench_welcome_from(bench, first.to.value);
+    bench_refuse(bench, &again, WIRE_OUTCOME_NOT_LEADER, first.to.value);
+    bench_skip(bench);
+    assert_int_equal(bench_submit(bench, 2, WIRE_OP_PUT, "other", 20 * SECOND), STATUS_OK);
+    assert_int_equal(bench_next_request(bench, SECOND).to.value, first.to.value);
+}
+
 /* The group that answers has dropped the session, and with it the answer; the others do not tell. */
 static void a_session_that_one_group_has_forgotten_ends_in_doubt_and_not_never(void **state)
 {
@@ -584,6 +602,7 @@ int main(void)
         TEST(a_busy_group_pauses_its_leg_alone),
         TEST(a_shared_write_ends_at_a_stuck_key_only_when_nothing_is_in_doubt),
         TEST(a_silent_leg_is_resent_to_the_next_member_until_there_is_an_answer),
+        TEST(a_leader_that_only_lets_a_command_wait_keeps_getting_the_others),
         TEST(a_session_that_one_group_has_forgotten_ends_in_doubt_and_not_never),
         TEST(silence_about_a_message_to_several_groups_blames_no_node),
         TEST(refusals_are_matched_to_their_leg_by_group),

@@ -539,3 +539,16 @@ bool kv_is_overload(kv_status status, const char *error)
     (void)status, (void)error;
     return false;
 }
+
+kv_status kv_directory_place(kv_client *client, struct wire_wanted *wanted, kv_slice tag,
+                             uint32_t partition)
+{
+    (void)wanted, (void)tag, (void)partition;
+    return kv_directory_set(client, NULL);
+}
+
+uint32_t kv_client_home_of(const kv_client *client, kv_bytes key)
+{
+    (void)client, (void)key;
+    return 1;
+}

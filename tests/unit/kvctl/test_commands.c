@@ -233,7 +233,7 @@ static void help_lists_each_command_under_the_heading_of_its_group(void **state)
 {
     (void)state;
     const struct kvctl_command_group *group;
-    const struct captured got = run("--help");
+    const struct captured got = run("--help", "--all");
     const char *at = got.out;
     for (uint32_t i = 0; (group = kvctl_command_group_at(i)) != NULL; i++) {
         char line[128];
@@ -255,6 +255,13 @@ static void help_tells_every_command_option_and_exit_code(void **state)
     (void)state;
     const struct kvctl_command *command;
     struct captured got = run("help");
+    assert_null(strstr(got.out, "Options"));
+    for (uint32_t i = 0; (command = kvctl_command_at(i)) != NULL; i++) {
+        char family[64];
+        snprintf(family, sizeof family, " %.*s", (int)strcspn(command->name, " "), command->name);
+        assert_non_null(strstr(got.out, family));
+    }
+    got = run("help", "--all");
     assert_int_equal(got.code, 0);
     for (uint32_t i = 0; (command = kvctl_command_at(i)) != NULL; i++) {
         assert_non_null(strstr(got.out, command->name));

@@ -57,7 +57,7 @@ static void wrong_options_of_placement_do_nothing_and_end_with_2(void **state)
     assert_run(run("create", "a", "--on", "64"), 2, "", "from 1 to 63");
     assert_run(run("create", "a", "--on", "x"), 2, "", "'x'");
     assert_run(run("create", "a", "--to", "2"), 2, "", "create has no option --to");
-    assert_run(run("move", "a"), 2, "", "--to must be");
+    assert_run(run("move", "a"), 2, "", "either --to PARTITION or --home");
     assert_run(run("move", "a", "--to", "64"), 2, "", "from 1 to 63");
     assert_run(run("move", "--to", "2"), 2, "", "usage: kvctl move KEY...");
     assert_run(run("put", "a", "1", "--on", "2"), 2, "", "put has no option --on");
@@ -135,8 +135,8 @@ static void a_dry_run_changes_nothing(void **state)
     run("move", "a", "--to", "2");
     const uint32_t before = fake.submissions;
     assert_run(run("move", "a", "b", "no", "--to", "2", "--dry-run"), 0,
-               "a\talready there\t2\t2\nb\twould move\t1\t2\nno\twould move\t1\t2\n", "");
-    assert_int_equal(fake.submissions, before + 1);
+               "a\talready there\t2\t2\nb\twould move\t1\t2\nno\tno such key\t-\t2\n", "");
+    assert_int_equal(fake.submissions, before + 3); /* It looks for the two at home. */
     assert_run(run("where", "a", "b"), 0, "a\t2\nb\t1\n", "");
     struct captured got = run("move", "b", "--to", "2", "--dry-run", "-o", "json");
     json_t *json = json_line(got.out, 0);
