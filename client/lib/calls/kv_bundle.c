@@ -22,7 +22,8 @@
 #define GATHER_US 1000
 
 /* [BU5] */
-#define REST_US 1000000
+#define REST_US      1000000
+#define REFUSALS_MAX 16
 
 struct member {
     struct kv_call *call;
@@ -332,11 +333,19 @@ void kv_bundle_complete(kv_client *client, const struct client_completion *compl
 {
     struct kv_bundle *bundle = completion->context;
     KV_ASSERT(bundle->call.is_bundle && bundle->count > 1);
-    client->bundles.lines[bundle->kind].flying[bundle->group.value]--;
+    struct kv_bundle_line *line = &client->bundles.lines[bundle->kind];
+    line->flying[bundle->group.value]--;
     if (completion->result == CLIENT_STUCK) { /* [BU5] */
-        client->bundles.lines[bundle->kind].rests_until = kv_instant_add(kv_now(), REST_US);
+        if (line->refusals == REFUSALS_MAX) {
+            line->rests_until = kv_instant_add(kv_now(), REST_US);
+        } else {
+            line->refusals++;
+        }
         submit_singly(client, bundle);
         return;
+    }
+    if (line->refusals > 0) {
+        line->refusals--;
     }
     let_followers_go(client, bundle);
     if (completion->result == CLIENT_ANSWERED) {

@@ -22,6 +22,7 @@ struct kv_bundles {
         kv_group_set overflowed; /* whose last bundle has left because it had no more room */
         struct kv_bundle *open[KV_GROUPS_MAX];
         uint16_t flying[KV_GROUPS_MAX];
+        uint32_t refusals; /* Each bundle that is not refused takes one away. */
         kv_instant rests_until;
     } lines[KV_BUNDLE_KINDS];
     uint32_t open_count;

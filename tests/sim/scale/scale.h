@@ -17,7 +17,7 @@
     X(sets, 1, 1, 18, "unless apart: sets of three nodes, which share the groups evenly")          \
     X(clients, 64, 1, 100000, "commands in flight, in all")                                        \
     X(connections, 1, 1, 256, "connections that they share")                                       \
-    X(keys, 1, 1, SCALE_KEYS_MAX, "keys of a command")                                             \
+    X(keys, 1, 1, SCALE_KEYS_MAX, "keys of a command; one that spans has at least two")            \
     X(span, -1, -1, 100, "percent on two partitions, the rest on the client's own; -1: any keys")  \
     X(split, 0, 0, 1, "1: send one command to each partition, which is not atomic")                \
     X(locks, 0, 0, 1, "1: lock the keys, and unlock them, instead of writing them")                \

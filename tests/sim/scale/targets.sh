@@ -28,6 +28,9 @@ for target in 1:0.82 10:0.68; do
     expect "share of linear on four partitions, ${target%:*} % spanning" "$four / 4 / $one" ">= ${target#*:}"
 done
 
+mixed="$(measure rate partitions=2 clients=256 span=1)"
+expect "puts a second, 1 % of them spanning" "$mixed" ">= 110000"
+
 fast="$(measure rate partitions=4 keys=2 get=1 writers=3 span=100)"
 slow="$(measure rate partitions=4 keys=2 get=1 writers=3 span=100 sync=2000)"
 expect "readers beside spanning writers, fast disk to slow disk" "$fast / $slow" ">= 0.72"
