@@ -78,7 +78,7 @@ struct redis_collection *redis_collection_copy(struct redis_collection *from, kv
  * not 0, and used for one commit. */
 kv_slice redis_collection_seal(struct redis_collection *collection, uint64_t nonce);
 
-/* Return whether it cannot have pages, and a few more small items may exceed the size of a value. */
+/* Return whether it cannot have pages, and a few more small items may exceed a value's size. */
 bool redis_collection_is_nearly_full(const struct redis_collection *collection);
 
 /* After sealing: the commit will not delete the dropped pages. */

@@ -76,7 +76,7 @@ static inline bool kv_is_plain_read(const kv_op *op)
  * The number of a TXN that a step has failed is that of WIRE_TXN_NAMES_STEP, from feature level 27.
  * From level 28, a TXN may instead be given the `number` WIRE_TXN_GUARDS_NAMES.
  *
- * KV_OP_LOCKS skips `number` rows; KV_UNSUPPORTED below feature level 21. It may leave out the locks
+ * KV_OP_LOCKS skips `number` rows; KV_UNSUPPORTED below feature level 21. It may omit the locks
  * other than `token`. If it has `keys`, a range or steps, it may show only one holder and the first
  * waiters of each of their keys.
  *

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* placed: the client of placed.sh. Usage: placed ENDPOINTS home|placed
  *
- * It runs every operation, step and guard on a key, beside every kind of lock, and prints the answers
- * and the changes that a watch shows. The two forms must print the same. */
+ * It runs every operation, step and guard on a key, beside every kind of lock, and prints the
+ * answers and the changes that a watch shows. The two forms must print the same. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -25,7 +25,7 @@ struct movement {
 struct job {
     struct kvctl_request *request;
     kv_client *client;
-    kv_result *places; /* where those keys are */
+    kv_result *places; /* the oracle's answer for those keys */
     kv_result *moved;  /* the last answer to a move */
     struct kvctl_table table;
     json_t *json;

@@ -2,7 +2,7 @@
 /* kv_order: see the header.
  *
  * 1. A write that is kept back claims its own keys, with all that it waits for. So a later write of
- *    one of them waits at least as long, and the newest claim of a key speaks for all of its claims.
+ *    one of them waits at least as long, and the newest claim of a key speaks for all its claims.
  * 2. Writes are let go in the order of their submission, and join no bundle then. So none waits for
  *    a bundle that was begun after it. */
 #include "client/lib/calls/kv_order.h"

@@ -111,8 +111,8 @@ static void count_rows(void *count, kv_status status, kv_result *result)
 }
 
 /* Count the holder and the waiters of the first key. Other clients' locks can fill a whole page of
- * the list, and a question that names the key shows only the first waiters. So this one has a range,
- * for which the common prefix of its bounds stands. */
+ * the list, and a question that names the key shows only the first waiters. So this one has a
+ * range, for which the common prefix of its bounds stands. */
 static uint32_t count_listed(void)
 {
     const kv_op op = {.code = KV_OP_LOCKS, .from = scene.keys[FIRST], .to = scene.keys[FIRST]};

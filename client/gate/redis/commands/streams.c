@@ -134,7 +134,7 @@ void stream_reply_entry(struct redis_reply *reply, struct redis_collection *stre
 bool stream_entry_fits(const struct redis_reply *reply, struct redis_collection *stream, size_t at,
                        size_t more)
 {
-    /* An empty string grows most, from 2 bytes to 6. The frame has the key, the ID and the heads. */
+    /* An empty string grows most, from 2 bytes to 6. The frame has the key, ID and heads. */
     enum { GROWTH_MAX = 3, FRAME_BYTES = 1024 };
     return reply->bytes.size + GROWTH_MAX * redis_item_at(stream, at).value.size + FRAME_BYTES +
                more <=

@@ -74,7 +74,7 @@ static void reply_full_group(struct redis_reply *reply, const struct group *grou
     }
 }
 
-/* Seven fields. Clients require those on Redis' radix tree, so they get an estimate of the pages. */
+/* Seven fields. Clients require those on Redis' radix tree, which estimate the pages here. */
 static void reply_counters(struct redis_reply *reply, struct redis_collection *stream)
 {
     const int64_t pages = (int64_t)howmany(redis_weight(stream), REDIS_PAGE_BYTES);
