@@ -211,7 +211,7 @@ class FullDisk(FullCase):
         stored = f"/v1/key?key=web6&once={'2' * 32}.1"
         self.expect(200, "PUT", stored, 1)
         self.leave(FULL)
-        for path in "/", "/v1/openapi.json", "/v1/locks", "/livez", "/readyz", "/metrics":
+        for path in "/", "/v1/openapi.json", "/v1/locks", "/v1/tags", "/livez", "/readyz", "/metrics":
             routes.remove("GET " + path)
             until(lambda: self.send("GET", path).getresponse().status == 200)
         ask("GET /v1/keys/{key}", 200, "/v1/keys/web0")
@@ -242,7 +242,8 @@ class FullDisk(FullCase):
             routes.discard(route)
             until(lambda: json.load(self.send(route.split()[0], *request, gate=self.hasty, Idempotency_Key=route).getresponse()).get("error") == "NO_SPACE")
         self.assertEqual(kvctl("scan", "--prefix=web"), "")
-        self.assertEqual(routes, {"POST /v1/call", "POST /v1/create", "POST /v1/move", "POST /v1/leases"}, "only routes that add data are left")
+        placing = {"POST /v1/create", "POST /v1/move", "PUT /v1/tags/{tag}", "DELETE /v1/tags/{tag}"}
+        self.assertEqual(routes - placing, {"POST /v1/call", "POST /v1/leases"}, "only routes that add or place data are left")
 
 
 # These free many MiB in the background, so each has a disk of its own.

@@ -193,3 +193,25 @@ class Users(SlotCase):
             self.expect(writes, "POST", "/v1/move", {"key": key, "to": 2}, user=user)
             self.expect(reads, "POST", "/v1/where", {"key": key}, user=user)
         self.expect(403, "GET", "/v1/key?key=%00kvgate%00Iann%00x", user="ann")
+
+    def test_only_an_admin_places_a_tag_and_its_receipts_follow(self) -> None:
+        def placed(user: str) -> Any:
+            return self.expect(200, "GET", "/v1/tags", user=user)["result"]
+
+        add_user("boss", "admin")
+        add_user("acme", "writer", "--prefix", "{acme}")
+        add_user("rival", "writer", "--prefix", "{rival}")
+        path = "/v1/tags/" + quote("{acme}")
+        self.assertIn("not enabled", self.expect(403, "PUT", path + "?to=1", user="boss")["text"])
+        kvctl("procedures", "tags")
+        for wrong in path, path + "?to=0", path + "?to=9", "/v1/tags/acme?to=1":
+            self.expect(400, "PUT", wrong, user="boss")
+        for partition in 1, 2:
+            self.expect(403, "PUT", f"{path}?to={partition}", user="acme")
+            self.expect(200, "PUT", f"{path}?to={partition}", user="boss")
+            until(lambda to=partition: placed("acme") == [{"tag": "{acme}", "partition": to, "moving": False}])
+            self.assertEqual(self.incr(1, "{acme}n", user="acme"), (200, partition == 2, [["{acme}n", "1"]]))
+        self.assertEqual(placed("rival"), [])
+        self.expect(403, "DELETE", path, user="acme")
+        self.expect(200, "DELETE", path, user="boss")
+        until(lambda: placed("boss") == [])
