@@ -367,6 +367,10 @@ static const char *complete(struct parsing *parsing)
     if (settings->multi_percent > 0 && settings->keys_per_command < 2) {
         return "--multi needs --keys-per-command of two or more";
     }
+    if (settings->workload->naming.prefix[0] == '{' &&
+        (settings->pinned || settings->multi_percent > 0)) {
+        return "--pinned and --multi need keys in all partitions; choose a keyprefix without a tag";
+    }
     if (strcmp(settings->driver_name, "kv") != 0) {
         wrong = complete_foreign(settings);
         if (wrong != NULL) {

@@ -389,10 +389,6 @@ bool bench_ycsb_apply(const struct bench_properties *properties, bool given[BENC
         settings->records = end;
     }
     pad_keys(settings);
-    if (settings->custom.naming.prefix[0] == '{' &&
-        (settings->pinned || settings->multi_percent > 0)) {
-        return "--pinned and --multi need keys in all partitions; choose a keyprefix without a tag";
-    }
     const char *wrong = complete(settings);
     if (wrong != NULL) {
         snprintf(error, BENCH_ERROR_BYTES, "%s", wrong);
