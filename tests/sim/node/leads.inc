@@ -12,6 +12,7 @@
 {"bft_prune_ahead", 7}, /* 4 of 4 */
 {"bft_request_not_repeated", 4}, /* 4 of 4 */
 {"bootstrap_again", 14}, /* 4 of 4 */
+{"bundle_overtaken", 2}, /* 4 of 4 */
 {"bundle_split_in_doubt", 1}, /* 4 of 4 */
 {"checkpoint_ahead", 1}, /* 3 of 4 */
 {"checkpoint_directory_sync", 3}, /* 3 of 4 */
@@ -23,6 +24,7 @@
 {"client_stays", 94}, /* 4 of 4 */
 {"compaction_swap_sync", 3}, /* 4 of 4 */
 {"cut_awaits_no_done", 19}, /* 3 of 4 */
+{"divided_tag_read_alone", 1}, /* 4 of 4 */
 {"expired_is_begun", 7}, /* 4 of 4 */
 {"failed_sync_releases", 71}, /* 3 of 4 */
 {"feed_without_exceptions", 1}, /* 4 of 4 */
@@ -32,6 +34,7 @@
 {"fence_misses_new_partition", 32}, /* 0 of 4 */
 {"fence_passes_front", 2}, /* 3 of 4 */
 {"fences_ignore_fences", 2}, /* 3 of 4 */
+{"former_home_read_alone", 1}, /* 4 of 4 */
 {"ga3_exemption_forgotten", 1}, /* 4 of 4 */
 {"ga5_line_not_served", 1}, /* 4 of 4 */
 {"get_asks_owner_only", 1}, /* 2 of 4 */
