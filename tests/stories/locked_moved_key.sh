@@ -17,6 +17,9 @@ delete_under_lock() {
     KV_LOCK_TOKEN="$token" expect 0 kvctl cas "$1" value other
     expect 0 kvctl unlock "$token"
     KV_LOCK_TOKEN="$token" expect 4 kvctl delete "$1"
+    # A client that has taken the lock knows where the key is, so it fails as it submits.
+    expect 0 story_placed_delete "$(status_of '.nodes[0].endpoint')" "$1"
+    same "the status in libkv" REFUSED "$out"
     expect 0 kvctl delete "$1"
 }
 
