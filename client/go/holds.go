@@ -170,6 +170,11 @@ func (c *Client) Lock(ctx context.Context, lock Locking) (*Hold, error) {
 	r := request{path: "/v1/locks", expects: "lock_token", lane: "grant"}
 	for began := time.Now(); ; {
 		h, err := c.grant(ctx, r, lock.TTL, object{"keys": keys, "shared": lock.Shared})
+		if hasCode(err, "QUEUED") && !r.waitsUntil.IsZero() {
+			// Its lock may be free, and those who have the connections may wait for it.
+			r.lane, r.waitsUntil = "poll", time.Time{}
+			continue
+		}
 		if hasCode(err, "QUEUED") && r.cause != nil {
 			err = r.cause
 		}

@@ -25,6 +25,10 @@ import (
 // A request that takes this long is logged, but each cause only once in the second time.
 const warnAfter, warnEvery = 2 * time.Second, 30 * time.Second
 
+// An attempt that takes this long probably waits for a lock or a failed partition. It then looks
+// at each tick whether others need its connection.
+const stall, tick = time.Second, 100 * time.Millisecond
+
 // Config describes a client. Only Gateways is required.
 type Config struct {
 	Gateways       []string // URLs
@@ -111,6 +115,8 @@ type request struct {
 	timeout, patience   time.Duration // These replace those of the client, unless they are zero.
 	quiet               time.Duration // A silence of this length is expected, and not logged.
 	waitsUntil          time.Time     // Until then, a gateway that is ready may stay silent.
+	givesWayUntil       time.Time     // Until then, a stalled attempt ends if others are queued.
+	firstKey            string        // A transaction queues with the other requests for this key.
 }
 
 // An answer fails its Read when the gateway stays silent for the request's patience.
@@ -120,6 +126,7 @@ type answer struct {
 	sent     time.Time // The successful attempt began then.
 	gateway  int32
 	streams  bool
+	gaveWay  atomic.Bool
 	copies   atomic.Int32 // So many connections got the request, which net/http may resend.
 	patience time.Duration
 	close    context.CancelFunc
@@ -218,6 +225,14 @@ func (c *Client) roundTrip(ctx context.Context, r request, a *answer) error {
 		}
 		if waiting.Err() == nil {
 			a.close()
+		}
+	}).Stop()
+	defer time.AfterFunc(stall, func() {
+		for ; waiting.Err() == nil && time.Now().Before(r.givesWayUntil); pause(waiting, tick) {
+			if a.copies.Load() > 0 && c.lanes.hasQueue("") {
+				a.gaveWay.Store(true)
+				a.close()
+			}
 		}
 	}).Stop()
 	a.Response, err = c.transport.RoundTrip(req)

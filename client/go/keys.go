@@ -73,7 +73,7 @@ func (c *Client) onKey(ctx context.Context, r request, options []Option) (*Entry
 	if r.lane == "" {
 		r.lane = laneOf(options)
 	}
-	r.path, r.write, r.takesSlot = "/v1/keys/", r.method != "GET", r.lane != "lock"
+	r.path, r.write, r.takesSlot = "/v1/keys/", r.method != "GET", true
 	a, err := c.send(ctx, r, nil)
 	if r.method != "PUT" && hasCode(err, "NOT_FOUND") {
 		return nil, nil

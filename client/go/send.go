@@ -19,6 +19,10 @@ const (
 	repeatMax  = 12 * time.Hour // The gateways forget a receipt after 24 hours.
 	refusedFor = time.Minute    // A parameter that a gateway has refused is then tried again.
 	sideLanes  = 4              // So many of the other lanes are as wide as the main one.
+	// A larger request may be slow for its size alone, so it never gives way to others.
+	smallBytes = 16 << 10
+	// A waiter that gets no connection asks this often whether its lock is free.
+	lockPoll = 2 * time.Second
 )
 
 var (
@@ -121,6 +125,9 @@ func (s *sending) movesOn(e *Error) bool {
 	if e.Code == "ABORTED" || e.Code == "QUEUED" || s.yieldsToLocks && metLock(e) {
 		return false
 	}
+	if e.Code == "STALLED" {
+		return true
+	}
 	if e.Kind != ErrInDoubt && e.Kind != ErrUnavailable {
 		return s.write && e.Code == "LOCKED"
 	}
@@ -144,11 +151,16 @@ func (s *sending) aborted(ctx context.Context, waiting string) *Error {
 }
 
 func (s *sending) lanes() []string {
+	key := s.key + s.firstKey // A request has at most one of them.
 	switch {
 	case s.stream || s.quiet > 0: // What it waits for may be a request that would queue behind it.
 		return nil
-	case s.key != "" && s.lane == "": // One locked key must not take all connections.
-		return []string{"key " + s.key, ""}
+	case !s.waitsUntil.IsZero():
+		return []string{s.lane, "waiters"}
+	case key == "" || s.query["snapshot"] != "" || s.query["stale"] != "":
+	case s.lane == "" || s.lane == "stalled":
+		// One locked key must not take all connections, nor delay the reads that ignore its lock.
+		return []string{s.lane + " key " + key, s.lane}
 	}
 	return []string{s.lane}
 }
@@ -164,7 +176,9 @@ func (s *sending) attempt(ctx context.Context, result any) (*answer, *Error) {
 	for _, name := range s.lanes() {
 		const waiting = "earlier requests of this client hold all its connections"
 		width := s.client.config.Connections
-		if name != "" {
+		if name == "waiters" {
+			end = time.Now().Add(shorter(time.Until(end), lockPoll))
+		} else if name != "" {
 			width = (width + sideLanes - 1) / sideLanes
 		}
 		exit := s.client.lanes.enter(ctx, name, width, end)
@@ -175,6 +189,7 @@ func (s *sending) attempt(ctx context.Context, result any) (*answer, *Error) {
 		}
 		defer exit()
 	}
+	defer s.noteStall(time.Now())
 	s.gateway = s.client.current.Load()
 	// If an old gateway's refusal of a slot were lost, the write would stay in doubt.
 	if s.write && s.takesSlot && !s.client.heard.Load() {
@@ -186,11 +201,26 @@ func (s *sending) attempt(ctx context.Context, result any) (*answer, *Error) {
 	return s.exchange(ctx, result)
 }
 
+func (s *sending) noteStall(sent time.Time) {
+	if s.lane == "" && time.Since(sent) >= stall {
+		s.lane = "stalled"
+	}
+}
+
+// Only these requests are safe and cheap to repeat.
+func (s *sending) givesWay() bool {
+	onKeys := s.path == "/v1/keys/" || s.path == "/v1/txn"
+	return onKeys && s.lane == "" && len(s.body) <= smallBytes
+}
+
 // exchange sends an older form at once if the gateway lacks a parameter.
 func (s *sending) exchange(ctx context.Context, result any) (*answer, *Error) {
 	address := s.client.config.Gateways[s.gateway]
 	for {
 		formed := s.form()
+		if s.givesWay() { // There must be time left for the repeat.
+			formed.givesWayUntil = s.began.Add(s.timeout - pauseMax)
+		}
 		a, err := s.client.attempt(ctx, s.gateway, formed)
 		s.doubt(a.copies.Load() > 1 || a.copies.Load() > 0 && err != nil)
 		if err != nil {
@@ -220,6 +250,9 @@ func (s *sending) networkError(ctx context.Context, a *answer, err error) *Error
 	}
 	if ctx.Err() != nil {
 		return s.aborted(ctx, s.client.silence(a))
+	}
+	if a.gaveWay.Load() {
+		return fail(ErrUnavailable, "STALLED", s.client.silence(a))
 	}
 	address := s.client.config.Gateways[s.gateway]
 	code := "NETWORK"

@@ -20,6 +20,9 @@ const (
 	lockNotice = 250 * time.Millisecond
 	// The attempt after that brief one begins within this time, whatever the client's timeout is.
 	secondAttempt = 2 * time.Second
+	// A snapshot needs every partition, so it gets one short attempt, and a full one after each
+	// pause.
+	snapshotAttempt, snapshotPause = 2 * time.Second, 5 * time.Second
 	// Each page takes one of the 32 range guards of a commit, so pages are large.
 	guardedPageRows = 10000
 )
@@ -37,23 +40,17 @@ type Scope struct {
 	Leader *Leadership // The commit fails with ErrLost once this leader is deposed.
 }
 
-type fallback int
-
-const (
-	snapshotSpare fallback = iota
-	snapshotWanted
-	snapshotDenied
-)
-
 // plan is what the attempts of one transaction share.
 type plan struct {
 	client   *Client
 	ctx      context.Context
 	scope    Scope
 	fences   []Option
-	fallback fallback
 	outdated int
 	cause    error
+
+	wantsSnapshot, snapshotDenied bool
+	snapshotAfter                 time.Time // None is tried before this.
 }
 
 type write struct {
@@ -66,7 +63,7 @@ type write struct {
 // A write after the function has returned panics.
 //
 // Each read is guarded by the versions of the earlier ones. Where that does not work, the function
-// runs again on a snapshot.
+// goes on in a snapshot that agrees with those reads.
 type Tx struct {
 	*plan
 	snapshot string
@@ -87,10 +84,9 @@ func (c *Client) Transact(ctx context.Context, scope Scope, function func(*Tx) e
 	}
 	if scope.Lock != nil {
 		p.fences = append(p.fences, WithLock(scope.Lock))
-		p.fallback = snapshotWanted
 	}
 	for began, tries := time.Now(), 0; ; {
-		hasFallback := p.fallback == snapshotSpare
+		hasFallback := !p.wantsSnapshot
 		tx := &Tx{plan: p, ranges: map[[3]string]bool{}, values: map[string][]byte{},
 			writes: map[string]write{}}
 		done, err := false, tx.run(function)
@@ -235,13 +231,8 @@ func (tx *Tx) reading(read func() error) error {
 	if tx.ended.Load() {
 		return errEnded
 	}
-	if tx.err == nil && tx.fallback == snapshotWanted && tx.snapshot == "" {
-		var p page
-		tx.err = tx.send(Range{Prefix: tx.scope.Prefix, KeysOnly: true}.pageRequest(1, "new"), &p)
-		tx.snapshot = p.Snapshot
-		if errors.Is(tx.err, ErrDenied) {
-			tx.fallback, tx.err = snapshotDenied, nil
-		}
+	if tx.err == nil && tx.snapshot == "" && (tx.wantsSnapshot || tx.checks >= checkedReadsMax) {
+		tx.err = tx.open(false)
 	}
 	if tx.err == nil {
 		tx.err = read()
@@ -255,13 +246,53 @@ func (tx *Tx) send(r request, result any) error {
 	return err
 }
 
-// wantSnapshot returns nil if there is no snapshot to fall back to.
-func (tx *Tx) wantSnapshot() error {
-	if tx.fallback != snapshotSpare {
-		return nil
+func (tx *Tx) mayOpen() bool { return !tx.snapshotDenied && time.Now().After(tx.snapshotAfter) }
+
+// open leaves tx.snapshot empty if the attempt must go on without one.
+func (tx *Tx) open(insists bool) error {
+	r := Range{Prefix: tx.scope.Prefix, KeysOnly: true}.pageRequest(1, "new")
+	if !insists {
+		if !tx.mayOpen() {
+			return nil
+		}
+		r.timeout = time.Nanosecond
+		if tx.snapshotAfter.IsZero() {
+			r.patience = snapshotAttempt
+		}
 	}
-	tx.fallback = snapshotWanted
-	return errRerun
+	var p page
+	switch err := tx.send(r, &p); {
+	case errors.Is(err, ErrDenied):
+		tx.snapshotDenied = true
+		return nil
+	case errors.Is(err, ErrUnavailable) && !insists:
+		tx.snapshotAfter = time.Now().Add(snapshotPause)
+		return nil
+	case err != nil:
+		return err
+	}
+	tx.snapshot, tx.wantsSnapshot = p.Snapshot, true
+	// A check of the present would miss a key that exists only in the snapshot.
+	for _, guard := range tx.guards {
+		if holds, err := tx.holdsInSnapshot(guard); err != nil || !holds {
+			return first(err, errRerun)
+		}
+	}
+	return nil
+}
+
+func (tx *Tx) holdsInSnapshot(guard Step) (bool, error) {
+	if guard[0] == "version" {
+		entries, err := tx.readSnapshot([]string{guard[1].(string)})
+		if err != nil || entries[0] == nil {
+			return guard[2] == "", err
+		}
+		return guard[2] == entries[0].Version, nil
+	}
+	var p page
+	keys := Range{Start: guard[1].(string), End: guard[2].(string), KeysOnly: true}
+	err := tx.send(keys.pageRequest(guardedPageRows+len(tx.writes)+1, tx.snapshot), &p)
+	return p.Next == "" && p.Digest == guard[3], err
 }
 
 func (tx *Tx) requireInside(key string) error {
@@ -309,18 +340,45 @@ func (tx *Tx) readSnapshot(keys []string) (entries []*Entry, err error) {
 	return entries, nil
 }
 
-// check reads at a moment at which all earlier reads still hold.
+func lockHasEnded(e *Error) bool {
+	return e.Code == "LOCK_LOST" && !strings.Contains(e.Text, "is still held")
+}
+
+// check reads at a moment at which all earlier reads hold, which may be that of a new snapshot.
 func (tx *Tx) check(keys []string) ([]*Entry, error) {
 	tx.checks++
-	if tx.checks > checkedReadsMax && tx.fallback == snapshotSpare {
-		return nil, tx.wantSnapshot()
+	for began := time.Now(); ; pause(tx.ctx, lockNotice) {
+		brief := tx.mayOpen()
+		entries, err := tx.ask(keys, brief)
+		var e *Error
+		if !errors.As(err, &e) || e == errRerun || tx.snapshotDenied {
+			return entries, err
+		}
+		locked := metLock(e) && e.Code != "ABORTED"
+		if e.Kind == ErrUnavailable && !locked {
+			return nil, e
+		}
+		// Only a snapshot can serve a read beyond the limits of a command or of the lock.
+		if err := tx.open(!locked && !lockHasEnded(e)); err != nil {
+			return nil, err
+		} else if tx.snapshot != "" {
+			return tx.readSnapshot(keys)
+		}
+		if !locked || !brief && time.Since(began) >= tx.client.timeout() {
+			return nil, e
+		}
+		tx.cause = e
+		tx.client.warn(began, e.Code, e.Text)
 	}
+}
+
+func (tx *Tx) ask(keys []string, brief bool) ([]*Entry, error) {
 	r, fields := txnRequest, Txn{Guards: tx.guards, Then: readingSteps(keys)}.fields()
 	if tx.scope.Lock != nil {
 		fields["lock_token"] = tx.scope.Lock.Token
 	}
-	if tx.fallback == snapshotSpare {
-		r.yieldsToLocks = true
+	r.yieldsToLocks = !tx.snapshotDenied
+	if brief {
 		fields["timeout_ms"] = milliseconds(lockNotice)
 	}
 	if tx.client.timeout() < secondAttempt {
@@ -333,16 +391,14 @@ func (tx *Tx) check(keys []string) ([]*Entry, error) {
 	}
 	var answer txnAnswer
 	switch err := tx.send(r, &answer); {
-	case errors.Is(err, ErrUnavailable) && !metLock(err):
-		return nil, err
 	case err != nil:
-		return nil, first(tx.wantSnapshot(), err)
+		return nil, err
 	case answer.Held:
 		return answer.entries(), nil
 	}
 	tx.outdated++
 	if tx.outdated >= outdatedMax {
-		_ = tx.wantSnapshot()
+		tx.wantsSnapshot = true
 	}
 	return nil, errRerun
 }
@@ -353,6 +409,10 @@ func (tx *Tx) scan(keys Range) (entries []Entry, err error) {
 		return nil, err
 	} else if keys.Limit < 0 {
 		return nil, fail(ErrInvalid, "INVALID", "Limit must not be negative")
+	} else if tx.scope.Lock != nil {
+		return nil, fail(ErrInvalid, "INVALID",
+			"tx.List cannot run under a lock, which covers no range; list the keys "+
+				"beforehand and read them with tx.MGet, or leave out the lock")
 	}
 	for more := keys.End == "" || keys.Start < keys.End; more && len(entries) < keys.limit(); {
 		rows := shorter(keys.limit()-len(entries), guardedPageRows) + len(tx.writes)

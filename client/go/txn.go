@@ -5,6 +5,7 @@ package kv
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"time"
 )
 
@@ -158,7 +159,10 @@ func (c *Client) txn(ctx context.Context, r request, txn Txn, options []Option) 
 		return answer, fail(ErrInvalid, "INVALID", "a deposed leader would run Else; use Transact")
 	}
 	r.lane = laneOf(options)
-	r.takesSlot = r.lane != "lock"
+	r.takesSlot = true
+	if len(txn.Then) > 0 && len(txn.Then[0]) > 1 {
+		r.firstKey = fmt.Sprintf("%s", txn.Then[0][1])
+	}
 	if err := c.post(ctx, r, fields, &answer); err != nil || answer.Held || leader == nil {
 		return answer, err
 	}

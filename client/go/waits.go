@@ -42,6 +42,13 @@ func (l *lanes) use(name string, width, change int) chan struct{} {
 	return used.running
 }
 
+func (l *lanes) hasQueue(name string) bool {
+	l.mutex.Lock()
+	defer l.mutex.Unlock()
+	used := l.byName[name]
+	return used != nil && used.users > cap(used.running)
+}
+
 // enter returns the function that leaves the lane, or nil if the wait has ended first.
 func (l *lanes) enter(ctx context.Context, name string, width int, end time.Time) func() {
 	if ctx.Err() != nil {

@@ -19,7 +19,7 @@ declare module 'node:process' {
 declare module 'node:util' {
   export const types: {
     isAnyArrayBuffer(value: unknown): boolean;
-    isGeneratorFunction(value: unknown): boolean;
+    isGeneratorObject(value: unknown): boolean;
   };
 }
 declare module 'node:timers/promises' {

@@ -51,7 +51,7 @@ class Driver:
         self.process = subprocess.Popen([*command, json.dumps(config)], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
         self.log = []
         threading.Thread(target=self.read_log, daemon=True).start()
-        self.said = {kind: queue.Queue() for kind in ("result", "retry", "lost", "event", "text", "spawned")}
+        self.said = {kind: queue.Queue() for kind in ("result", "retry", "lost", "event", "text", "spawned", "runs")}
         threading.Thread(target=self.listen, daemon=True).start()
 
     def listen(self):

@@ -116,12 +116,11 @@ def writes_share_a_slot_and_use_the_header_where_that_is_refused(stage):
     fails(client.incr(key=key, by="1"), "InDoubt")
     same(client.incr(key=key, by="1"), "2")
     client.put(key=key + "2", value="", lock=client.lock(keys=[key + "2"], ttl=600))
-    assert "Idempotency-Key" in relay.seen[-1].headers
     relay.on("once=", refusal)
     relay.on("POST", lose_answer)
     same([client.incr(key=key, by="1"), client.incr(key=key, by="1")], ["3", "4"])
     slots, numbers = zip(*re.findall(r"once=([0-9a-f]{32})\.(\d+)", "".join(seen.line for seen in relay.seen)))
-    same([len(set(slots)), numbers], [1, ("1", "1", "2", "3")])
+    same([len(set(slots)), numbers], [1, ("1", "1", "2", "3", "4")])
     relay.on("once=", lose_answer, refusal)
     fails(stage.client(relay).incr(key=key, by="1"), "InDoubt", "OLD_GATEWAY")
     same(client.get(key=key)["value"], "5")
@@ -286,6 +285,37 @@ def a_transaction_sees_one_moment_and_takes_a_snapshot_only_if_it_must(stage):
     same(client.script(lines=[*gets(a), {"op": "items"}], prefix=stage.prefix), ["10", [[a, "10"], [b, "10"]]])
 
 
+def a_transaction_goes_on_in_a_snapshot_only_if_that_agrees_with_its_reads(stage):
+    relay, (a, b, locked) = stage.relay(), (stage.prefix + name for name in "abc")
+    client, listing = stage.client(relay), {"op": "items", "end": b}
+
+    def run(*lines):
+        """Also return the number of the function's runs."""
+        return client.script(lines=lines, prefix=stage.prefix), client.next("runs")
+
+    def only_in_snapshot(forward):
+        stage.txn(["put", a, "brief"], ["put", b, "brief"])
+        answer = forward()
+        stage.txn(["delete", a], ["delete", b])
+        return answer
+
+    same(run(*gets(*(f"{a}{i}" for i in range(66)))), ([None] * 66, 1))
+    lock = client.lock(keys=[locked], ttl=600)
+    for line, nothing in ((*gets(a), None), (listing, [])):
+        relay.on("snapshot=new", only_in_snapshot)
+        same(run(line, *gets(locked, b)), ([nothing, None, None], 2))
+    stage.txn(["put", a, "1"], ["put", a + "2", "2"])
+    same(run(*gets(a), {**listing, "limit": 1}, {**listing, "limit": 1, "reverse": True}, *gets(locked)), (["1", [[a, "1"]], [[a + "2", "2"]], None], 1))
+    relay.on("snapshot=new", before(lambda: stage.txn(["put", a, "3"])))
+    same(run(*gets(a, locked)), (["3", None], 2))
+    relay.on("snapshot=new", refuse(503, "BUSY"))
+    same(run(*gets(a, locked)), (["3", None], 1))
+    relay.on("snapshot=new", refuse(503, "BUSY"))
+    same(client.script(lines=gets(locked, a), lock=lock), [None, "3"])
+    fails(client.script(lines=[listing], lock=lock), "Invalid")
+    assert re.search("tx.(items|List) cannot run under a lock", client.next("text"))
+
+
 def a_transaction_guards_its_ranges_and_sets_or_keeps_ttls(stage):
     relay, (a, b, c, d, e) = stage.relay(), (stage.prefix + name for name in "abcde")
     client = stage.client(relay)
@@ -391,9 +421,9 @@ def a_waiter_keeps_its_place_and_leaves_only_a_gateway_that_has_failed(stage):
     relay.target = gate.http
     lock, waiter = holder.lock(keys=[key], ttl=600, shared=True), stage.client(relay, stage.gate, attempt_timeout=2, timeout=4)
     waiter.begin("lock", keys=[key], ttl=TTL_S)
-    until(lambda: waiters(stage))
+    until(lambda: relay.count("/readyz") and waiters(stage))  # The first request, which does not wait, may be listed for a moment too.
     place = waiters(stage)
-    until(lambda: relay.count("/readyz") >= 3)
+    until(lambda: relay.count("/readyz") >= 4)
     same([waiters(stage), relay.count("POST")], [place, 2])
     pause(gate)
     until(lambda: set(waiters(stage)) - set(place))
@@ -414,6 +444,37 @@ def those_who_wait_for_a_holder_never_block_it(stage):
     same([client.add(keys=keys, amounts=[1] * 8, lock=lock, prefix=stage.prefix, timeout=10), client.held(lock=lock)], [None, True])
     client.release(lock=lock)
     assert all("error" not in client.next("spawned") for _ in range(48))
+
+
+def waiters_for_many_locks_share_few_connections_and_each_gets_its_lock(stage):
+    holder, client, keys = stage.client(), stage.client(connections=2), [f"{stage.prefix}{i}" for i in range(12)]
+    first, others = holder.lock(keys=keys[:2], ttl=600), holder.lock(keys=keys[2:], ttl=600)
+    lines = [{"op": "lock", "keys": [key], "ttl": 600} for key in keys]
+    client.spawn(lines=lines[:2])
+    until(lambda: len(waiters(stage)) == 2)
+    client.spawn(lines=lines[2:])
+    fails(client.lock(keys=keys, ttl=600, wait=3), "Conflict", "LOCKED")
+    assert client.sockets() <= 2 + 3, client.sockets()
+    for lock, count in ((others, 10), (first, 2)):
+        holder.release(lock=lock)
+        assert all(isinstance(client.next("spawned"), str) for _ in range(count))
+
+
+def writes_that_wait_let_others_pass_and_take_effect_once(stage):
+    relay, keys = stage.relay(), [f"{stage.prefix}{i}" for i in range(12)]
+    client = stage.client(relay, connections=4)
+    lock = client.lock(keys=keys, ttl=600)
+    relay.on("POST", lose_answer)
+    same(client.txn(then=[["incr", keys[0], 1]], lock=lock)["values"], ["1"])
+    for waiting in ([keys[0]] * 60, keys):
+        sent = relay.count("POST")
+        client.spawn(lines=[{"op": "incr", "key": key, "by": "1"} for key in waiting])
+        until(lambda: relay.count("POST") > sent)
+        assert isinstance(client.put(key=stage.prefix + "free", value="1", timeout=9), str)
+    same(client.script(lines=gets(keys[0]), prefix=stage.prefix, timeout=20), ["1"])
+    client.release(lock=lock)
+    assert all(isinstance(client.next("spawned"), str) for _ in range(72))
+    same(list(stage.rows().values()), ["62"] + ["1"] * 12)
 
 
 def a_lease_outlasts_the_refusals_of_a_proxy_and_its_loss_is_logged(stage):
@@ -587,6 +648,9 @@ SLOW = [
     an_election_has_one_leader_and_fences_the_deposed,
     a_copy_gets_each_transaction_whole_and_once_while_gateways_fail,
     a_plain_watch_lists_again_after_a_gap,
+    a_transaction_goes_on_in_a_snapshot_only_if_that_agrees_with_its_reads,
+    waiters_for_many_locks_share_few_connections_and_each_gets_its_lock,
+    writes_that_wait_let_others_pass_and_take_effect_once,
 ]
 # A gateway of version 0.7 has everything that these need.
 RELEASED = [each for each in QUICK if each is not writes_share_a_slot_and_use_the_header_where_that_is_refused] + [

@@ -56,3 +56,11 @@ class Independence(Packages):
                 for key in keys:
                     self.assertIsInstance(client.put(key=key, value="1", timeout=20), str)
                 self.assertEqual([client.add(keys=keys[:2], amounts=[-1, 1], timeout=20), client.delete(key=keys[1], timeout=20)], [None, True])
+                lock = client.lock(keys=keys[:1], ttl=600)
+                for _ in range(8):
+                    self.assertIsNone(client.add(keys=keys[:1], amounts=[1], lock=lock, timeout=20))
+                client.spawn(lines=[{"op": "add", "keys": keys[:1], "amounts": [1], "timeout": 30}])
+                client.await_log("has been locked for")
+                client.release(lock=lock)
+                self.assertEqual([client.next("spawned"), client.get(key=keys[0])["value"]], [None, "9"])
+                self.assertEqual(client.add(keys=keys[:1], amounts=[1], lock=lock, timeout=20)["code"], "LOCK_LOST")

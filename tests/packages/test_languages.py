@@ -63,6 +63,18 @@ class Languages(Case):
         os.wait()
         self.assertEqual(self.kv.incr("forks"), 3)
 
+    def test_a_forked_child_has_threads_of_its_own_for_asyncio(self):
+        kv = kvclient.AsyncClient(self.started["http"], connections=1)
+        asyncio.run(kv.incr("async forks"))
+        if os.fork() == 0:
+            try:
+                asyncio.run(kv.incr("async forks", timeout=PATIENCE_S))
+            finally:
+                os._exit(0)
+        os.wait()
+        self.assertEqual(asyncio.run(kv.incr("async forks")), 3)
+        asyncio.run(kv.close())
+
     def test_python_refuses_what_would_have_no_effect(self):
         async def coroutine(tx):
             tx.put("never", "")
@@ -70,7 +82,7 @@ class Languages(Case):
         def generator(tx):
             yield tx.put("never", "")
 
-        for function in (coroutine, lambda tx: coroutine(tx), generator):
+        for function in (coroutine, lambda tx: coroutine(tx), generator, lambda tx: generator(tx)):
             self.assertRaises(TypeError, self.kv.transact, function)
         self.assertRaises(kvclient.Invalid, self.kv.transact(lambda tx: tx).put, "never", "")
         self.assertRaises(TypeError, self.kv.mget, "never")
@@ -86,9 +98,11 @@ class Languages(Case):
                 () => kv.get(['users', 'bob']), () => kv.put('js', ['a']), () => kv.put('js', new Uint16Array([256])), () => kv.put('js', '', 60),
                 () => kv.put('js', '', { leader: {} }), () => kv.incr('js', 1, { ifVersion: version }), () => kv.delete('js', { lock: '1.1' }),
                 () => kv.transact(function* (tx) { yield tx.delete('js'); }),
+                () => kv.transact((tx) => (function* () { yield tx.delete('js'); })()),
+                () => kv.mput(Promise.resolve({ js: '' })), () => kv.mput(kv.items('js')),
             ]) await slip().catch((error) => console.log(error.name));"""
         done = subprocess.run(["node", "--input-type=module", "-e", script], text=True, capture_output=True, timeout=PATIENCE_S)
-        self.assertEqual((done.stdout.split(), self.kv.get("js").value), (["Conflict", "Invalid"] + ["TypeError"] * 8, b"2"), done.stderr)
+        self.assertEqual((done.stdout.split(), self.kv.get("js").value), (["Conflict", "Invalid"] + ["TypeError"] * 11, b"2"), done.stderr)
         self.assertIn('put has no option "colour"', done.stderr)
 
     def test_another_thread_stops_a_watch_and_an_election(self):

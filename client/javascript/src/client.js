@@ -59,6 +59,13 @@ const DEFAULT_TTL_MS = 10000;
 /** @type {(hold?: Hold) => string | undefined} */
 const tokenOf = (hold) => (hold ? hold.token : undefined);
 
+/** The gateway says what is wrong with a malformed step.
+ * @param {Step[]} steps */
+function firstKeyOf(steps) {
+  const key = steps && steps[0] && steps[0][1];
+  return typeof key === 'string' || key instanceof Uint8Array ? key : undefined;
+}
+
 /** Give the checked options of an operation, and its call.
  * @template {Abortable} T @param {string} operation @param {T} options */
 function begin(operation, options) {
@@ -81,7 +88,7 @@ function write(http, key, body, { ttl, keepTtl, lease, lock, ifVersion, ifAbsent
     ...(ifAbsent && { 'If-None-Match': '*' }),
   };
   const request = { method: body ? 'PUT' : 'DELETE', path: '/v1/keys/', key: toBytes(key), query };
-  return send(http, { ...request, body, headers, kind: 'write', takesSlot: !lock }, call);
+  return send(http, { ...request, body, headers, kind: 'write', takesSlot: true }, call);
 }
 
 /** @param {Gateways} http @param {Step[]} steps @param {TxnOptions & {call: Call}} options
@@ -101,7 +108,8 @@ async function runTxn(http, steps, options) {
     lease: tokenOf(lease),
     lock_token: tokenOf(lock),
   });
-  const answer = await send(http, { ...TXN, body, kind: 'write', takesSlot: !lock }, call);
+  const request = { ...TXN, body, firstKey: firstKeyOf(steps), takesSlot: true };
+  const answer = await send(http, { ...request, kind: 'write' }, call);
   const { guards_held: held, rows } = parse(answer);
   if (leader && !held && !(await runTxn(http, [], { guards: fence, call })).held) {
     await leader.release();
@@ -185,7 +193,8 @@ export class Client {
     const names = toKeys(keys);
     if (!names.length) return [];
     const body = toJson({ ops: readingSteps(names), lock_token: tokenOf(lock) });
-    return entriesOfKeys(names, parse(await send(this.http, { ...TXN, body }, call)));
+    const request = { ...TXN, body, firstKey: names[0] };
+    return entriesOfKeys(names, parse(await send(this.http, request, call)));
   }
 
   /** Write a key, and give its version. A condition that fails throws Conflict.
@@ -198,6 +207,10 @@ export class Client {
    * @param {Iterable<[Data, Data]> | Record<string, Data>} pairs
    * @param {Abortable & Lifetime & Fence} options */
   async mput(pairs, options = {}) {
+    const pending = typeof Reflect.get(pairs, 'then') === 'function';
+    if (pending || typeof pairs === 'function' || Reflect.has(pairs, Symbol.asyncIterator)) {
+      throw new TypeError('mput takes an object or an iterable of pairs; await or collect them');
+    }
     const rows = Symbol.iterator in pairs ? pairs : Object.entries(pairs);
     const steps = Array.from(/** @type {Iterable<Data[]>} */ (rows), (row) => [
       'put',
@@ -276,9 +289,6 @@ export class Client {
    * @template T @param {(tx: import('./transact.js').Transaction) => T | Promise<T>} run
    * @param {Abortable & Fence & {prefix?: Data}} options @returns {Promise<T>} */
   async transact(run, options = {}) {
-    if (types.isGeneratorFunction(run)) {
-      throw new TypeError('transact cannot run a generator; use return instead of yield');
-    }
     const { http } = this;
     const { prefix = '', lock, leader, call } = begin('transact', options);
     /** @type {import('./transact.js').Plan} */
@@ -287,16 +297,20 @@ export class Client {
       call,
       prefix: hex(prefix),
       lockToken: tokenOf(lock),
-      snapshot: lock ? 'wanted' : 'spare',
+      wantsSnapshot: false,
+      snapshotAfter: 0,
       outdated: 0,
     };
     const conflict = 'other clients kept changing what was read; not executed';
     const began = now();
     for (let tries = 0; ;) {
       const attempt = new Attempt(plan);
-      const hasFallback = plan.snapshot === 'spare';
+      const hasFallback = !plan.wantsSnapshot;
       try {
         const value = await attempt.run(run);
+        if (types.isGeneratorObject(value)) {
+          throw new TypeError('transact cannot run a generator; return an array instead');
+        }
         const { steps, ...fields } = attempt.commit();
         if (!steps.length && !leader) return value;
         if ((await runTxn(http, steps, { ...fields, lock, leader, call })).held) return value;
@@ -343,7 +357,13 @@ export class Client {
       try {
         return await grant(this.http, request, ttl, call);
       } catch (error) {
-        const waited = hasCode(error, 'QUEUED') && request.waitsUntil;
+        if (hasCode(error, 'QUEUED') && request.waitsUntil) {
+          // Its lock may be free, and those who have the connections may wait for it.
+          request.lane = 'poll';
+          request.waitsUntil = undefined;
+          continue;
+        }
+        const waited = hasCode(error, 'QUEUED') && request.lane !== 'grant';
         if (!(error instanceof KvError) || (error.code !== 'LOCKED' && !waited)) throw error;
         if (now() >= end) throw new Conflict('LOCKED', error.text);
         call.cause = error.message;

@@ -17,6 +17,8 @@ import { Call, Lanes, at, now, warn } from './waits.js';
  * @property {'write' | 'call' | 'stream'} [kind]
  * @property {string} [expects] A gateway's JSON answer has this field.
  * @property {string} [lane] This replaces the lane of the call.
+ * @property {import('./wire.js').Data} [firstKey] A transaction queues with this key's requests.
+ * @property {number} [givesWayUntil] Until then, a stalled attempt ends if others are queued.
  * @property {boolean} [takesSlot]
  * @property {boolean} [yieldsToLocks]
  * @property {number} [timeout] This and `patience` replace those of the client.
@@ -31,6 +33,10 @@ import { Call, Lanes, at, now, warn } from './waits.js';
 // A request that takes this long is logged, but each cause only once in the second time.
 const WARN_AFTER_MS = 2000;
 const WARN_EVERY_MS = 30000;
+// An attempt that takes this long probably waits for a lock or a failed partition.
+export const STALL_MS = 1000;
+// It then looks this often whether others need its connection.
+const TICK_MS = 100;
 
 export class Gateways {
   /** @param {string[]} urls @param {import('./client.js').Options} options */
@@ -126,6 +132,18 @@ export class Gateways {
     });
   }
 
+  /** The result cancels the wait for a stall.
+   * @param {Request} request @param {() => void} giveWay */
+  onStall({ givesWayUntil = 0 }, giveWay) {
+    const look = () => {
+      if (now() >= givesWayUntil) return;
+      if (this.lanes.hasQueue('')) giveWay();
+      else cancel = at(now() + TICK_MS, look);
+    };
+    let cancel = at(now() + STALL_MS, look);
+    return () => cancel();
+  }
+
   /** The request's path has its key and query by now.
    * @param {number} gateway @param {Request} request @param {Call} call
    * @returns {Promise<Answer>} */
@@ -155,6 +173,9 @@ export class Gateways {
     const cancelWarning = at(sent + (request.quiet || 0) + WARN_AFTER_MS, () =>
       this.warn(sent, 'WAITING', silenceOf(url, connected)),
     );
+    const cancelStall = this.onStall(request, () => {
+      if (connected) exchange.destroy(new InDoubt('STALLED', silenceOf(url, connected)));
+    });
     exchange.on('socket', (socket) => {
       connected = exchange.reusedSocket;
       if (!connected) socket.once(secure ? 'secureConnect' : 'connect', () => (connected = true));
@@ -165,7 +186,7 @@ export class Gateways {
         new Promise((resolve, reject) =>
           exchange.on('response', resolve).on('error', reject).end(body),
         ),
-      );
+      ).finally(cancelStall);
       const chunks = (async function* () {
         const source = response[Symbol.asyncIterator]();
         for (let next; !(next = await timed(source.next())).done;) yield next.value;
@@ -178,6 +199,7 @@ export class Gateways {
       if (!streams) for await (const chunk of chunks) parts.push(chunk);
       return { status, headers, body: Buffer.concat(parts), sent, gateway, streams, chunks, close };
     } catch (error) {
+      if (error instanceof InDoubt) throw error;
       const untrusted = exchange.socket && exchange.socket.authorizationError && !connected;
       const { code, text } = call.failure(silenceOf(url, connected)) || {
         code: untrusted ? 'CERTIFICATE' : 'NETWORK',

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // One attempt of an optimistic transaction. Each read is guarded by the versions of the earlier
 // ones, so the function never sees half of another transaction. Where that does not work, the
-// function runs again on a snapshot.
-import { Denied, Invalid, Lost, Unavailable } from './errors.js';
+// function goes on in a snapshot that agrees with those reads.
+import { Denied, Invalid, KvError, Lost, Unavailable } from './errors.js';
 import { checked } from './options.js';
 import {
   TXN,
@@ -14,14 +14,16 @@ import {
   readingSteps,
 } from './reads.js';
 import { send } from './send.js';
+import { now } from './waits.js';
 import { flag, fromHex, hasCode, hex, metLock, parse, toBytes, toJson, toKeys } from './wire.js';
 
 /** @typedef {import('./client.js').Data} Data */
 /** @typedef {import('./client.js').Entry} Entry */
 /** @typedef {import('./client.js').Step} Step */
 /** What the attempts of one transaction share. Keys that are strings are in hex in this file.
+ * No snapshot is tried before the time `snapshotAfter`, which is infinite after a denial.
  * @typedef {{http: import('./http.js').Gateways, call: import('./waits.js').Call, prefix: string,
- *   lockToken?: string, snapshot: 'spare' | 'wanted' | 'denied', outdated: number}} Plan */
+ *   lockToken?: string, wantsSnapshot: boolean, snapshotAfter: number, outdated: number}} Plan */
 
 // Beyond so many reads, or so many attempts whose reads were outdated, a snapshot is cheaper.
 const CHECKED_READS_MAX = 64;
@@ -30,11 +32,17 @@ const OUTDATED_MAX = 4;
 const LOCK_NOTICE_MS = 250;
 // The attempt after that brief one begins within this time, whatever the client's timeout is.
 const SECOND_ATTEMPT_MS = 2000;
+// A snapshot needs every partition, so it gets one short attempt, and a full one after each pause.
+const SNAPSHOT_ATTEMPT_MS = 2000;
+const SNAPSHOT_PAUSE_MS = 5000;
 // Each page takes one of the 32 range guards of a commit, so pages are large.
 const PAGE_ROWS = 10000;
 
 const rerun = () =>
   new Lost('SNAPSHOT_TOO_OLD', 'the transaction must run again; let this error pass');
+
+/** @type {(error: KvError) => boolean} */
+const lockHasEnded = ({ code, text }) => code === 'LOCK_LOST' && !text.includes('is still held');
 
 /** An empty upper bound is none.
  * @param {string} prefix @param {string} start @param {string} end */
@@ -85,6 +93,13 @@ export class Transaction {
       );
       const stored = await attempt.reading(() => {
         attempt.requireInside(name);
+        if (attempt.plan.lockToken) {
+          throw new Invalid(
+            'INVALID',
+            'tx.items cannot run under a lock, which covers no range; list the keys ' +
+              'beforehand and read them with tx.mget, or leave out the lock',
+          );
+        }
         return attempt.scan(low, high, limit + own.size, reverse);
       });
       const entries = new Map(stored.map((entry) => [hex(entry.key), entry]));
@@ -198,7 +213,7 @@ export class Attempt {
    * @template T @param {() => Promise<T>} read */
   reading(read) {
     this.requireRunning();
-    const opened = this.turn.then(() => this.open());
+    const opened = this.turn.then(() => this.prepare());
     const result = opened.then(read).catch((error) => {
       this.failure = this.failure || error;
       throw error;
@@ -208,61 +223,102 @@ export class Attempt {
     return result;
   }
 
-  async open() {
-    const { plan } = this;
+  async prepare() {
     if (this.failure) throw this.failure;
-    if (plan.snapshot !== 'wanted' || this.snapshot) return;
-    const query = { prefix: fromHex(plan.prefix), snapshot: 'new', limit: '1', keys_only: 'true' };
-    try {
-      this.snapshot = (await readPage(plan.http, query, plan.call)).snapshot;
-    } catch (error) {
-      if (!(error instanceof Denied)) throw error;
-      plan.snapshot = 'denied';
-    }
+    const wanted = this.plan.wantsSnapshot || this.checks >= CHECKED_READS_MAX;
+    if (wanted && !this.snapshot) await this.open();
   }
 
-  wantSnapshot() {
-    if (this.plan.snapshot !== 'spare') return;
-    this.plan.snapshot = 'wanted';
-    throw rerun();
+  /** Give whether the attempt goes on in a snapshot. */
+  async open(insists = false) {
+    const { plan } = this;
+    if (!insists && now() < plan.snapshotAfter) return false;
+    const query = { prefix: fromHex(plan.prefix), snapshot: 'new', limit: '1', keys_only: 'true' };
+    const patience = plan.snapshotAfter ? undefined : SNAPSHOT_ATTEMPT_MS;
+    const limits = insists ? {} : { timeout: 0, patience };
+    const request = { method: 'GET', path: '/v1/keys', query, expects: 'versions', ...limits };
+    try {
+      this.snapshot = parse(await send(plan.http, request, plan.call)).snapshot;
+    } catch (error) {
+      if (!(error instanceof Denied || (error instanceof Unavailable && !insists))) throw error;
+      plan.snapshotAfter = error instanceof Denied ? Infinity : now() + SNAPSHOT_PAUSE_MS;
+      return false;
+    }
+    plan.wantsSnapshot = true;
+    // A check of the present would miss a key that exists only in the snapshot.
+    for (const guard of this.guards.values()) {
+      if (!(await this.holdsInSnapshot(guard))) throw rerun();
+    }
+    return true;
+  }
+
+  /** @param {any[]} guard */
+  async holdsInSnapshot(guard) {
+    const { plan, snapshot } = this;
+    if (guard[0] === 'version') {
+      const entry = await readKey(plan.http, guard[1], { snapshot }, plan.call);
+      return guard[2] === (entry ? entry.version : '');
+    }
+    const [, from, to, digest] = guard;
+    const query = { snapshot, from, to, limit: String(PAGE_ROWS + 1), keys_only: 'true' };
+    const page = await readPage(plan.http, query, plan.call);
+    return !page.next && page.digest === digest;
   }
 
   /** @param {string[]} wanted */
   async read(wanted) {
-    const { plan, snapshot } = this;
+    const { plan } = this;
     const names = [...new Set(wanted)].filter((name) => !this.values.has(name));
     if (!names.length) return;
     for (const name of names) this.requireInside(name);
     const keys = names.map(fromHex);
-    const entries = snapshot
-      ? await Promise.all(keys.map((key) => readKey(plan.http, key, { snapshot }, plan.call)))
-      : await this.check(keys);
+    const present = this.snapshot ? undefined : await this.check(keys);
+    const query = { snapshot: this.snapshot };
+    const entries =
+      present || (await Promise.all(keys.map((key) => readKey(plan.http, key, query, plan.call))));
     for (const [i, entry] of entries.entries()) {
       this.guards.set(names[i], ['version', keys[i], entry ? entry.version : '']);
       this.values.set(names[i], entry && entry.value);
     }
   }
 
-  /** Read at a moment at which all earlier reads still hold.
+  /** Read at a moment at which all earlier reads hold, or open a snapshot and give undefined.
    * @param {Uint8Array[]} keys */
   async check(keys) {
     const { plan } = this;
-    if (++this.checks > CHECKED_READS_MAX) this.wantSnapshot();
-    const yieldsToLocks = plan.snapshot === 'spare';
+    this.checks++;
+    for (const began = now(); ; await plan.call.pause(LOCK_NOTICE_MS)) {
+      const brief = now() >= plan.snapshotAfter;
+      try {
+        const answer = parse(await this.ask(keys, brief));
+        if (answer.guards_held) return entriesOfKeys(keys, answer);
+        break;
+      } catch (error) {
+        if (!(error instanceof KvError) || plan.snapshotAfter === Infinity) throw error;
+        const locked = metLock(error) && error.code !== 'ABORTED';
+        if (error instanceof Unavailable && !locked) throw error;
+        // Only a snapshot can serve a read beyond the limits of a command or of the lock.
+        if (await this.open(!locked && !lockHasEnded(error))) return undefined;
+        if (!locked || (!brief && now() >= began + plan.http.timeoutOf(plan.call))) throw error;
+        plan.call.cause = error.message;
+        plan.http.warn(began, error.code, error.text);
+      }
+    }
+    if (++plan.outdated >= OUTDATED_MAX) plan.wantsSnapshot = true;
+    throw rerun();
+  }
+
+  /** @param {Uint8Array[]} keys @param {boolean} brief */
+  ask(keys, brief) {
+    const { plan } = this;
+    const yieldsToLocks = plan.snapshotAfter < Infinity;
     const guards = [...this.guards.values()];
     const fields = { guards, ops: readingSteps(keys), lock_token: plan.lockToken };
     // Only the first attempt is brief, because a distant or busy cluster needs longer.
-    const timeouts = yieldsToLocks ? [LOCK_NOTICE_MS] : [];
+    const timeouts = brief ? [LOCK_NOTICE_MS] : [];
     const body = () => toJson({ ...fields, timeout_ms: timeouts.pop() });
     const timeout = Math.max(plan.http.timeoutOf(plan.call), SECOND_ATTEMPT_MS);
-    const request = { ...TXN, body, yieldsToLocks, timeout };
-    const answer = await send(plan.http, request, plan.call).then(parse, (error) => {
-      if (!(error instanceof Unavailable) || metLock(error)) this.wantSnapshot();
-      throw error;
-    });
-    if (answer.guards_held) return entriesOfKeys(keys, answer);
-    if (++plan.outdated >= OUTDATED_MAX) this.wantSnapshot();
-    throw rerun();
+    return send(plan.http, { ...TXN, body, yieldsToLocks, timeout }, plan.call);
   }
 
   /** @param {string} low @param {string} high @param {number} limit @param {boolean} [reverse] */

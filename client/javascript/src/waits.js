@@ -76,6 +76,12 @@ export class Lanes {
     this.lanes = new Map();
   }
 
+  /** @param {string} name */
+  hasQueue(name) {
+    const lane = this.lanes.get(name);
+    return Boolean(lane && lane.queue.size);
+  }
+
   /** Give the function that leaves the lane.
    * @param {string} name @param {number} width @param {Call} call @param {number} end */
   async enter(name, width, call, end) {

@@ -5,6 +5,7 @@ import asyncio
 import contextvars
 import functools
 import itertools
+import os
 import sys
 import threading
 from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Generator, Sequence
@@ -30,7 +31,12 @@ class Threads:
 
     def __init__(self, size: int) -> None:
         self._size = size
-        self._pools: dict[str, ThreadPoolExecutor] = {}
+        self._processes: dict[int, dict[str, ThreadPoolExecutor]] = {}
+
+    @property
+    def _pools(self) -> dict[str, ThreadPoolExecutor]:
+        """A forked child has none of its parent's threads."""
+        return self._processes.setdefault(os.getpid(), {})
 
     def pool(self, name: str) -> ThreadPoolExecutor:
         """The pool without a name is for long waits, and has a thread for each."""

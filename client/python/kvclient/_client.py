@@ -62,6 +62,14 @@ def conditions(version: str | None, absent: bool = False) -> dict[str, str]:
     return headers | {"If-None-Match": "*"} if absent else headers
 
 
+def first_key(steps: Sequence[Step]) -> bytes:
+    """The gateway says what is wrong with a malformed step."""
+    match steps:
+        case [[_, str() | bytes() as key, *_], *_]:
+            return to_bytes(key)
+    return b""
+
+
 def run_function(function: Callable[[Transaction], T], tx: Transaction) -> T:
     try:
         value = function(tx)
@@ -76,8 +84,9 @@ def run_function(function: Callable[[Transaction], T], tx: Transaction) -> T:
     if inspect.iscoroutine(value):
         value.close()
         raise TypeError("Client.transact cannot run an async function; use AsyncClient")
-    if inspect.isasyncgen(value) or inspect.isgeneratorfunction(function):
-        raise TypeError("transact cannot run a generator; use return instead of yield")
+    unstarted = inspect.isgenerator(value) and inspect.getgeneratorstate(value) == "GEN_CREATED"
+    if unstarted or inspect.isasyncgen(value):
+        raise TypeError("transact cannot run a generator; return a list instead")
     return value
 
 
@@ -136,6 +145,7 @@ class Client:
         steps = reading_steps(to_keys(keys))
         body = to_json({"ops": steps, "lock_token": token_of(lock)})
         request = Request("POST", "/v1/txn", body=body, expects="guards_held")
+        request.first_key = first_key(steps)
         call = Call(timeout, lane=lane_of(lock))
         return entries_of_keys(send(self._http, request, call).json()) if steps else []
 
@@ -306,13 +316,11 @@ class Client:
     ) -> T:
         """Run a function that reads within `prefix`, and commit it; repeat on a conflict."""
         call, began = Call(timeout, lane=lane_of(lock, leader)), time.monotonic()
-        plan = Plan(
-            self._http, call, to_bytes(prefix), token_of(lock), "wanted" if lock else "spare"
-        )
+        plan = Plan(self._http, call, to_bytes(prefix), token_of(lock))
         conflict = Conflict("CONFLICT", "other clients kept changing what was read; not executed")
         waits = pauses()
         while True:
-            tx, has_fallback = Transaction(plan), plan.snapshot == "spare"
+            tx, has_fallback = Transaction(plan), not plan.wants_snapshot
             try:
                 value = run_function(function, tx)
                 steps, keeps = tx._steps()
@@ -383,6 +391,10 @@ class Client:
             try:
                 return self._grant(Lock, request, ttl, call)
             except Error as error:
+                if error.code == "QUEUED" and request.waits_until > -math.inf:
+                    # Its lock may be free, and those who have the connections may wait for it.
+                    request.lane, request.waits_until = "poll", -math.inf
+                    continue
                 waited = error.code == "QUEUED" and request.lane != "grant"
                 if error.code != "LOCKED" and not waited:
                     raise
@@ -454,13 +466,13 @@ class Client:
     ) -> str:
         method = "DELETE" if value is None else "PUT"
         request = Request(method, "/v1/keys/", to_bytes(key), query, value, headers, kind="write")
-        request.takes_slot = not query.get("lock_token")
+        request.takes_slot = True
         return version_of(send(self._http, request, call))
 
     def _txn(
         self,
         guards: Sequence[Step],
-        fields: Mapping[str, object],
+        fields: Mapping[str, Any],
         lock: Lock | None,
         leader: Leadership | None,
         call: Call,
@@ -470,8 +482,9 @@ class Client:
             {"guards": [*(guards or ()), *fence], **fields, "lock_token": token_of(lock)}
         )
         request = Request(
-            "POST", "/v1/txn", body=body, kind="write", expects="guards_held", takes_slot=not lock
+            "POST", "/v1/txn", body=body, kind="write", expects="guards_held", takes_slot=True
         )
+        request.first_key = first_key(fields.get("ops", ()))
         result = Result(send(self._http, request, call).json())
         if leader and not result.held and not self._txn(fence, {}, None, None, call).held:
             leader.release()

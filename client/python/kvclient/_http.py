@@ -32,6 +32,8 @@ REPEAT_S_MAX = 12 * 3600
 WARN_AFTER_S, WARN_EVERY_S = 2, 30
 # The kernel tests an idle connection after this time, so a waiter notices one that was cut.
 KEEPALIVE_S = 15
+# An attempt that takes this long probably waits for a lock or a failed partition.
+STALL_S = 1
 
 
 @dataclass
@@ -47,6 +49,8 @@ class Request:
     kind: Literal["harmless", "write", "call", "stream"] = "harmless"
     expects: str = ""  # A gateway's JSON answer has this field.
     lane: str | None = None  # This replaces the lane of the call.
+    first_key: bytes = b""  # A transaction queues with the other requests for this key.
+    gives_way_until: float = -math.inf  # Until then, a stalled attempt ends if others are queued.
     takes_slot: bool = False
     yields_to_locks: bool = False
     timeout: float | None = None  # This and `patience` replace those of the client.
@@ -148,6 +152,9 @@ class Gateways:
             call.check(silence)
             if silent >= patience and not self._may_wait(gateway, request, call):
                 raise TimeoutError("no answer in time")
+            if silent >= STALL_S and time.monotonic() < request.gives_way_until:
+                if self.process.lanes.length("") > self.connections:
+                    raise InDoubt("STALLED", silence)
             if not streams:
                 self.warn(sent + request.quiet, "WAITING", silence)
 

@@ -9,7 +9,7 @@ from contextlib import ExitStack
 from dataclasses import replace
 
 from ._errors import Error, InDoubt, Invalid, Unavailable
-from ._http import REPEAT_S_MAX, Answer, Gateways, Request
+from ._http import REPEAT_S_MAX, STALL_S, Answer, Gateways, Request
 from ._waits import PAUSE_S_MAX, Call, pauses
 from ._wire import error_of, met_lock, target
 
@@ -21,6 +21,10 @@ STORED_FAILURES = {"EXISTS", "MISMATCH", "NOT_FOUND", "NOT_A_NUMBER", "OVERFLOW"
 REFUSED_S = 60
 # A lane other than the main one has this fraction of the connections.
 SIDE_LANE = 1 / 4
+# A larger request may be slow for its size alone, so it never gives way to others.
+SMALL_BYTES = 16 << 10
+# A waiter that gets no connection asks this often whether its lock is free.
+LOCK_POLL_S = 2
 # A proxy that normalizes paths leaves such a key alone.
 PLAIN_KEY = re.compile(rb"[\w:-][\w:.-]*(/[\w:-][\w:.-]*)*")
 
@@ -66,6 +70,7 @@ class Sending:
         self.idempotency_key = ""
         self.gateway = gateways.current
         self.in_doubt = False
+        self.lane = call.lane if request.lane is None else request.lane
         self.unfit: set[int] = set()  # No repeat at these gateways can succeed.
 
     def run(self) -> Answer:
@@ -106,6 +111,8 @@ class Sending:
             self.gateways.leave(self.gateway)
         if error.code in ("ABORTED", "QUEUED") or (request.yields_to_locks and met_lock(error)):
             return False
+        if error.code == "STALLED":
+            return True
         if not isinstance(error, (InDoubt, Unavailable)):
             return request.kind == "write" and error.code == "LOCKED"
         self.gateways.leave(self.gateway)
@@ -122,10 +129,13 @@ class Sending:
         self.call.check()
         with ExitStack() as places:
             self.take_places(places)
+            places.callback(self.note_stall, time.monotonic())
             self.gateway = self.gateways.current
             self.greet()
             while True:
                 formed = self.form()
+                if self.gives_way():  # There must be time left for the repeat.
+                    formed.gives_way_until = self.began + self.timeout - PAUSE_S_MAX
                 answer = self.gateways.attempt(self.gateway, formed, self.call)
                 if not self.falls_back(formed, answer):
                     break
@@ -133,6 +143,16 @@ class Sending:
             url = self.gateways.urls[self.gateway].geturl()
             raise InDoubt("NOT_A_GATEWAY", f"{url} answers, but not as a gateway; check the URL")
         return answer
+
+    def note_stall(self, sent: float) -> None:
+        if not self.lane and time.monotonic() >= sent + STALL_S:
+            self.lane = "stalled"
+
+    def gives_way(self) -> bool:
+        """Only these requests are safe and cheap to repeat."""
+        request = self.request
+        large = isinstance(request.body, bytes) and len(request.body) > SMALL_BYTES
+        return not self.lane and not large and request.path in ("/v1/keys/", "/v1/txn")
 
     def greet(self) -> None:
         """If an old gateway's refusal of a slot were lost, the write would stay in doubt."""
@@ -146,14 +166,19 @@ class Sending:
         request, call, enter = self.request, self.call, self.process.lanes.enter
         if request.kind == "stream" or request.quiet:
             return  # What it waits for may be a request that would queue behind it.
-        lane = call.lane if request.lane is None else request.lane
+        lane, key = self.lane, request.key or request.first_key
         main = self.gateways.connections
         side = math.ceil(SIDE_LANE * main)
         waits = request.waits_until > -math.inf
         end = request.waits_until if waits else self.began + self.timeout + self.patience
-        if request.key and not lane:  # One locked key must not take all connections.
-            places.enter_context(enter(("key", request.key), side, call, end))
+        # One locked key must not take all connections, nor delay the reads that ignore its lock.
+        ignores_locks = request.query.get("snapshot") or request.query.get("stale")
+        if key and lane in ("", "stalled") and not ignores_locks:
+            places.enter_context(enter((lane, key), side, call, end))
         places.enter_context(enter(lane, side if lane else main, call, end))
+        if waits:
+            end = min(end, time.monotonic() + LOCK_POLL_S)
+            places.enter_context(enter("waiters", main, call, end))
 
     def form(self) -> Request:
         """A write takes its slot only now, so that those in the queue need none."""

@@ -2,15 +2,17 @@
 """One attempt of an optimistic transaction.
 
 Each read is guarded by the versions of the earlier ones, so the function never sees half of another
-transaction. Where that does not work, the function runs again on a snapshot.
+transaction. Where that does not work, it goes on in a snapshot that agrees with those reads.
 """
 
+import math
 import sys
 import threading
+import time
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
-from typing import Literal, NamedTuple
+from typing import Any, NamedTuple
 
 from ._errors import Denied, Error, Invalid, Lost, Unavailable
 from ._http import Gateways, Request
@@ -25,7 +27,7 @@ from ._reads import (
 )
 from ._send import send
 from ._waits import Call
-from ._wire import Data, Step, flag, met_lock, milliseconds, to_bytes, to_json, to_keys
+from ._wire import Data, Query, Step, flag, met_lock, milliseconds, to_bytes, to_json, to_keys
 
 # Beyond so many reads, or so many attempts whose reads were outdated, a snapshot is cheaper.
 CHECKED_READS_MAX, OUTDATED_MAX = 64, 4
@@ -33,6 +35,8 @@ CHECKED_READS_MAX, OUTDATED_MAX = 64, 4
 LOCK_NOTICE_MS = 250
 # The attempt after that brief one begins within this time, whatever the client's timeout is.
 SECOND_ATTEMPT_S = 2
+# A snapshot needs every partition, so it gets one short attempt, and a full one after each pause.
+SNAPSHOT_ATTEMPT_S, SNAPSHOT_PAUSE_S = 2, 5
 # Each page takes one of the 32 range guards of a commit, so pages are large.
 PAGE_ROWS = 10000
 
@@ -45,7 +49,8 @@ class Plan:
     call: Call
     prefix: bytes
     lock_token: str | None
-    snapshot: Literal["spare", "wanted", "denied"]
+    wants_snapshot: bool = False
+    snapshot_after: float = 0  # None is tried before this time, which is infinite after a denial.
     outdated: int = 0
 
 
@@ -57,6 +62,10 @@ class Write(NamedTuple):
 
 def rerun() -> Lost:
     return Lost("SNAPSHOT_TOO_OLD", "the transaction must run again; let this error pass")
+
+
+def lock_has_ended(error: Error) -> bool:
+    return error.code == "LOCK_LOST" and "is still held" not in error.text
 
 
 def bounds(prefix: bytes, start: bytes, end: bytes) -> tuple[bytes, bytes]:
@@ -109,6 +118,12 @@ class Transaction:
         own = {k: w.value for k, w in self._writes.items() if low <= k and (k < high or not high)}
         with self._reading():
             self._require_inside(name)
+            if self._plan.lock_token:
+                raise Invalid(
+                    "INVALID",
+                    "tx.items cannot run under a lock, which covers no range; list the keys "
+                    "beforehand and read them with tx.mget, or leave out the lock",
+                )
             stored = self._scan(
                 low, high, sys.maxsize if limit is None else limit + len(own), reverse
             )
@@ -173,62 +188,94 @@ class Transaction:
                 raise
 
     def _has_snapshot(self) -> bool:
-        plan = self._plan
-        if plan.snapshot == "wanted" and not self._snapshot:
-            try:
-                page = read_page(
-                    plan.gateways,
-                    {"prefix": plan.prefix, "snapshot": "new", "limit": "1", "keys_only": "true"},
-                    plan.call,
-                )
-                self._snapshot = page["snapshot"]
-            except Denied:
-                plan.snapshot = "denied"
-        return bool(self._snapshot)
+        wanted = self._plan.wants_snapshot or self._checks >= CHECKED_READS_MAX
+        return bool(self._snapshot) or (wanted and self._open())
 
-    def _want_snapshot(self) -> None:
-        if self._plan.snapshot == "spare":
-            self._plan.snapshot = "wanted"
+    def _open(self, insists: bool = False) -> bool:
+        """Return whether the attempt goes on in a snapshot."""
+        plan = self._plan
+        query: Query = {"prefix": plan.prefix, "snapshot": "new", "limit": "1", "keys_only": "true"}
+        request = Request("GET", "/v1/keys", query=query, expects="versions")
+        if not insists:
+            if time.monotonic() < plan.snapshot_after:
+                return False
+            request.timeout = 0
+            request.patience = None if plan.snapshot_after else SNAPSHOT_ATTEMPT_S
+        try:
+            self._snapshot = send(plan.gateways, request, plan.call).json()["snapshot"]
+        except Denied:
+            plan.snapshot_after = math.inf
+            return False
+        except Unavailable:
+            if insists:
+                raise
+            plan.snapshot_after = time.monotonic() + SNAPSHOT_PAUSE_S
+            return False
+        plan.wants_snapshot = True
+        # A check of the present would miss a key that exists only in the snapshot.
+        if not all(map(self._holds_in_snapshot, self._guards)):
             raise rerun()
+        return True
+
+    def _holds_in_snapshot(self, guard: Sequence[Any]) -> bool:
+        plan, query = self._plan, {"snapshot": self._snapshot}
+        if guard[0] == "version":
+            entry = read_key(plan.gateways, guard[1], query, plan.call)
+            return bool(guard[2] == (entry.version if entry else ""))
+        rows = {"from": guard[1], "to": guard[2], "limit": str(PAGE_ROWS + 1), "keys_only": "true"}
+        page = read_page(plan.gateways, query | rows, plan.call)
+        return "next" not in page and page["digest"] == guard[3]
 
     def _read(self, keys: Sequence[bytes]) -> list[Entry | None]:
         for key in keys:
             self._require_inside(key)
-        if not self._has_snapshot():
-            return self._check(keys)
+        if not self._has_snapshot() and (entries := self._check(keys)):
+            return entries
         query = {"snapshot": self._snapshot}
         return [read_key(self._plan.gateways, key, query, self._plan.call) for key in keys]
 
-    def _check(self, keys: Sequence[bytes]) -> list[Entry | None]:
-        """Read at a moment at which all earlier reads still hold."""
-        plan = self._plan
+    def _check(self, keys: Sequence[bytes]) -> list[Entry | None] | None:
+        """Read at a moment at which all earlier reads hold, or open a snapshot and return None."""
+        plan, began = self._plan, time.monotonic()
         self._checks += 1
-        if self._checks > CHECKED_READS_MAX:
-            self._want_snapshot()
-        spare = plan.snapshot == "spare"
+        while True:
+            brief = time.monotonic() >= plan.snapshot_after
+            try:
+                answer = self._ask(keys, brief)
+                break
+            except Error as error:
+                locked = met_lock(error) and error.code != "ABORTED"
+                if plan.snapshot_after == math.inf or isinstance(error, Unavailable) and not locked:
+                    raise
+                # Only a snapshot can serve a read beyond the limits of a command or of the lock.
+                if self._open(insists=not locked and not lock_has_ended(error)):
+                    return None
+                late = time.monotonic() >= began + plan.gateways.timeout_of(plan.call)
+                if not locked or (late and not brief):
+                    raise
+                plan.call.cause = str(error)
+                plan.gateways.warn(began, error.code, error.text)
+                plan.call.pause(LOCK_NOTICE_MS / 1000)
+        if not answer["guards_held"]:
+            plan.outdated += 1
+            plan.wants_snapshot |= plan.outdated >= OUTDATED_MAX
+            raise rerun()
+        return entries_of_keys(answer)
+
+    def _ask(self, keys: Sequence[bytes], brief: bool) -> Any:
+        plan = self._plan
         fields = {"guards": self._guards, "ops": reading_steps(keys), "lock_token": plan.lock_token}
         # Only the first attempt is brief, because a distant or busy cluster needs longer.
-        timeouts = iter([LOCK_NOTICE_MS] if spare else [])
+        timeouts = iter([LOCK_NOTICE_MS] if brief else [])
         request = Request(
             "POST",
             "/v1/txn",
             body=lambda: to_json({**fields, "timeout_ms": next(timeouts, None)}),
             expects="guards_held",
-            yields_to_locks=spare,
+            yields_to_locks=plan.snapshot_after < math.inf,
             timeout=max(plan.gateways.timeout_of(plan.call), SECOND_ATTEMPT_S),
         )
-        try:
-            answer = send(plan.gateways, request, plan.call).json()
-        except Error as error:
-            if met_lock(error) or not isinstance(error, Unavailable):
-                self._want_snapshot()
-            raise
-        if not answer["guards_held"]:
-            plan.outdated += 1
-            if plan.outdated >= OUTDATED_MAX:
-                self._want_snapshot()
-            raise rerun()
-        return entries_of_keys(answer)
+        return send(plan.gateways, request, plan.call).json()
 
     def _scan(self, low: bytes, high: bytes, limit: int, reverse: bool) -> list[Entry]:
         entries: list[Entry] = []

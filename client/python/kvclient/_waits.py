@@ -74,6 +74,9 @@ class Lanes:
         self._mutex = threading.RLock()
         self._queues: dict[Hashable, deque[threading.Event]] = {}
 
+    def length(self, lane: Hashable) -> int:
+        return len(self._queues.get(lane, ()))
+
     @contextmanager
     def enter(self, lane: Hashable, width: int, call: Call, end: float) -> Iterator[None]:
         turn = threading.Event()

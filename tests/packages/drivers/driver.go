@@ -212,14 +212,19 @@ func (c command) runIn(tx *kv.Tx) any {
 
 func (c command) script(ctx context.Context) (any, error) {
 	var last *kv.Tx
+	runs := 0
 	results := make([]any, len(c.Lines))
 	err := client.Transact(ctx, kv.Scope{Prefix: c.Prefix, Lock: holdOf(c.Lock)}, func(tx *kv.Tx) error {
 		last = tx
+		runs++
 		for i, line := range c.Lines {
 			results[i] = line.runIn(tx)
 		}
 		return nil
 	})
+	if err == nil {
+		say(object{"runs": runs})
+	}
 	defer func() {
 		if recover() == nil {
 			panic("a put after the transaction was accepted")

@@ -67,9 +67,19 @@ const IN_TRANSACTION = {
   items: async (tx, line) => (await tx.items(line.prefix, optionsOf(line))).map(({ key, value }) => [text(key), text(value)]),
 };
 
+// All lines begin at once, and must still act in their order.
+async function script({ lines, prefix }, options) {
+  let runs = 0;
+  const results = await client.transact((tx) => {
+    runs++;
+    return Promise.all(lines.map((c) => IN_TRANSACTION[c.op](tx, c)));
+  }, { ...options, prefix });
+  say({ runs });
+  return results;
+}
+
 const COMMANDS = {
-  // All lines begin at once, and must still act in their order.
-  script: ({ lines, prefix }, options) => client.transact((tx) => Promise.all(lines.map((c) => IN_TRANSACTION[c.op](tx, c))), { ...options, prefix }),
+  script,
   spawn: ({ lines }) => lines.forEach(async (line) => say({ spawned: await execute(line) })),
   mget: async ({ keys }) => (await client.mget(keys)).map(entry),
   mput: ({ keys, value }, options) => client.mput(keys.map((key) => [key, raw(value)]), options),

@@ -58,7 +58,10 @@ def script(lines, **options):
     def run(tx, op, **fields):
         result = getattr(tx, op)(**fields)
         return [[each.key, each.value] for each in result] if op == "items" else result
-    return client.transact(lambda tx: [run(tx, **line) for line in lines], **options)
+    runs = []
+    results = client.transact(lambda tx: runs.append(tx) or [run(tx, **line) for line in lines], **options)
+    say(runs=len(runs))
+    return results
 
 
 def execute(line):
