@@ -308,10 +308,10 @@ export class Client {
       const hasFallback = !plan.wantsSnapshot;
       try {
         const value = await attempt.run(run);
-        if (types.isGeneratorObject(value)) {
+        const { steps, ...fields } = attempt.commit();
+        if (types.isGeneratorObject(value) && !steps.length && !fields.guards.length) {
           throw new TypeError('transact cannot run a generator; return an array instead');
         }
-        const { steps, ...fields } = attempt.commit();
         if (!steps.length && !leader) return value;
         if ((await runTxn(http, steps, { ...fields, lock, leader, call })).held) return value;
       } catch (error) {

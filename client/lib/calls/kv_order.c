@@ -246,6 +246,7 @@ enum status kv_order_submit(kv_client *client, const struct client_event *event)
 void kv_order_forget(struct kv_order *order, struct kv_call *call)
 {
     struct kv_kept *kept = call->kept;
+    KV_ASSERT(kept != NULL);
     call->kept = NULL;
     remove_claims(kept->claims, kept->count);
     TAILQ_REMOVE(&order->kept, kept, link);

@@ -84,8 +84,8 @@ def run_function(function: Callable[[Transaction], T], tx: Transaction) -> T:
     if inspect.iscoroutine(value):
         value.close()
         raise TypeError("Client.transact cannot run an async function; use AsyncClient")
-    unstarted = inspect.isgenerator(value) and inspect.getgeneratorstate(value) == "GEN_CREATED"
-    if unstarted or inspect.isasyncgen(value):
+    has_run = tx._values or tx._writes or tx._guards
+    if (inspect.isgenerator(value) and not has_run) or inspect.isasyncgen(value):
         raise TypeError("transact cannot run a generator; return a list instead")
     return value
 

@@ -44,7 +44,7 @@ budget "two keys on two partitions" "$two" 155.1
 ten="$(measure user partitions=4 keys=10 ms=500)"
 budget "ten keys on four partitions" "$ten" 477.0
 call="$(measure user calls=1 clients=1 records=100 ms=3000)"
-budget "a procedure call" "$call" 588.5
+budget "a procedure call" "$call" 140.9
 
 again="$(measure user partitions=4 keys=10 ms=500)"
 expect "difference between two runs" "$ten - $again" "== 0"

@@ -270,7 +270,8 @@ static void a_leader_that_only_lets_a_command_wait_keeps_getting_the_others(void
     assert_int_equal(bench_submit(bench, 1, WIRE_OP_PUT, "locked", 20 * SECOND), STATUS_OK);
     const struct bench_send first = bench_next_request(bench, SECOND);
     const struct bench_send again = bench_next_request(bench, SECOND);
-    const struct bench_send hello = bench_expect_send(bench);
+    assert_true(bench->send_next >= 2);
+    const struct bench_send hello = bench->sends[bench->send_next - 2];
     assert_int_equal(hello.kind, WIRE_MESSAGE_HELLO);
     assert_int_equal(hello.to.value, first.to.value);
 
