@@ -199,10 +199,11 @@ kv_status kv_tags_enable(kv_client *client)
 kv_status kv_move_tag(kv_client *client, kv_bytes tag, uint32_t partition)
 {
     KV_CLAIM(claim, client);
-    if (!claim.is_held || client->in_callback || !kv_fits_key(tag)) {
+    if (!claim.is_held || client->in_callback) {
         return KV_INVALID;
     }
-    return change(client, &(kv_slice){tag.data, tag.size}, partition);
+    const kv_slice name = {tag.data, kv_fits_key(tag) ? tag.size : 0};
+    return change(client, &name, partition);
 }
 
 kv_status kv_placed_tags(kv_client *client, kv_result **ret)

@@ -23,7 +23,7 @@ await 30 waits_in 0 1
 seq 100 | jq -c '{op: "incr", key: "a"}, {op: "mput", pairs: [["b", "1"], ["a", "0"]]}' >"$work/lines"
 grep incr "$work/lines" | "$old" pipe --timeout 60s >"$work/single" &
 single=$!
-await 30 waits_in 1 1
+await 30 waits_in 2 1 # A new client asks the home of a, which the lock holds too [L13].
 expect 0 kvctl unlock "$token"
 expect 0 wait "$locker"
 expect 0 wait "$single"

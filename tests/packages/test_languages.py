@@ -84,6 +84,7 @@ class Languages(Case):
 
         for function in (coroutine, lambda tx: coroutine(tx), generator, lambda tx: generator(tx)):
             self.assertRaises(TypeError, self.kv.transact, function)
+        self.assertRaises(TypeError, self.kv.transact, lambda tx: (tx.delete("never") for _ in tx.mget(["never"])))
         self.assertEqual(list(self.kv.transact(lambda tx: (row for row in tx.mget(["never"])))), [None])
         self.assertRaises(kvclient.Invalid, self.kv.transact(lambda tx: tx).put, "never", "")
         self.assertRaises(TypeError, self.kv.mget, "never")

@@ -99,8 +99,9 @@ static enum start start_at(struct kvctl_local *local, struct file_path *program,
 {
     struct file_path file;
     off_t log = 0;
-    /* Without options the gateway has no TLS, so it must not take over an https address. */
-    const bool keeps_tls = options->size > 0 && strncmp(at->http, HTTPS, strlen(HTTPS)) == 0;
+    /* A gateway without TLS must not take over an https address. */
+    const bool keeps_tls =
+        kvctl_gate_has_option(options, "--tls-c") && strncmp(at->http, HTTPS, strlen(HTTPS)) == 0;
     char *const http = at->http + (keeps_tls ? strlen(HTTPS) : 0);
     /* The last of two options counts, so the user's choose the ports but not the cluster. */
     char *const first[] = {program->text, "--redis", at->redis, "--http", http};

@@ -84,8 +84,9 @@ def run_function(function: Callable[[Transaction], T], tx: Transaction) -> T:
     if inspect.iscoroutine(value):
         value.close()
         raise TypeError("Client.transact cannot run an async function; use AsyncClient")
-    has_run = tx._values or tx._writes or tx._guards
-    if (inspect.isgenerator(value) and not has_run) or inspect.isasyncgen(value):
+    # A generator that still refers to tx has put off some of the transaction's work.
+    deferred = inspect.getgeneratorlocals(value).values() if inspect.isgenerator(value) else ()
+    if any(variable is tx for variable in deferred) or inspect.isasyncgen(value):
         raise TypeError("transact cannot run a generator; return a list instead")
     return value
 
