@@ -157,12 +157,15 @@ bool node_admission_awaits_partner(const struct node_member *member,
 bool node_admission_holds_write(const struct node *node, const struct node_member *member,
                                 const struct net_route *route, const struct wire_request *request)
 {
-    const bool waits = node->serve->admission.counts->waiting[member->group.value] > 0 ||
-                       !node_admission_has_room(node, member) ||
-                       node_fetch_is_cold(&member->application, request->body) ||
-                       net_server_is_backed_up(node->net, route) ||
-                       needs_of(node, member, request) > UINT64_C(1000) * request->budget_ms ||
-                       node_admission_awaits_partner(member, request, node->now);
+    const struct node_backlog *admission = &node->serve->admission;
+    const bool waits =
+        admission->counts->waiting[member->group.value] > 0 ||
+        (admission->disk_pages > 0 && admission->counts->aside[member->group.value] > 0) ||
+        !node_admission_has_room(node, member) ||
+        node_fetch_is_cold(&member->application, request->body) ||
+        net_server_is_backed_up(node->net, route) ||
+        needs_of(node, member, request) > UINT64_C(1000) * request->budget_ms ||
+        node_admission_awaits_partner(member, request, node->now);
     return waits && node_admission_may_hold(node, member, request);
 }
 

@@ -137,6 +137,11 @@ static bool maybe_await_disk(struct node *node, const struct node_member *member
         return false;
     }
     admission->read_work += NODE_READ_WORK + body.size;
+    if (!has_room && queued->was_aside && queued->arrival.request.mode == WIRE_REQUEST_ORDERED) {
+        /* Later writes look for this one there. */
+        node_queue_step_aside(admission->queue, queued, CAUSE_DISK);
+        return true;
+    }
     if (!has_room) {
         rest(admission, queued);
         return true;
@@ -301,12 +306,36 @@ static void follow_commits(const struct node *node, struct node_member *member)
     }
 }
 
+/* [A25] An earlier write of the same client may have the same key, whose page has just arrived. */
+static bool maybe_follow_cold_write(struct node_queue *queue, struct node_queued *queued)
+{
+    const kv_message_id id = queued->arrival.request.id;
+    const struct node_queued *first =
+        node_queue_first_aside(queue, queued->arrival.group.value, CAUSE_DISK);
+    if (first == NULL || kv_session_is_none(id.session)) {
+        return false;
+    }
+    const struct node_queued *other = first;
+    do {
+        other = node_queue_previous(other);
+        const kv_message_id earlier = other->arrival.request.id;
+        if (kv_timestamp_compare(earlier.session.registered, id.session.registered) == 0 &&
+            earlier.sequence < id.sequence) {
+            node_queue_charge(queued, NODE_REQUEST_WORK + queued->arrival.request.body.size);
+            node_queue_step_aside(queue, queued, CAUSE_DISK);
+            return true;
+        }
+    } while (other != first);
+    return false;
+}
+
 /* [A25] A write whose pages are missing would hold up its group once it was ordered. */
 static void offer_next(struct node *node, const struct node_member *member,
                        struct node_queued *queued)
 {
     if (member == NULL || !node_admission_may_hold(node, member, &queued->arrival.request) ||
-        !maybe_postpone(node, member, queued)) {
+        !(maybe_postpone(node, member, queued) ||
+          maybe_follow_cold_write(node->serve->admission.queue, queued))) {
         begin_write(node, queued);
     }
 }

@@ -19,6 +19,7 @@ static struct node_rig rig;
 static enum wire_request_mode mode;
 static bool is_backed_up; /* the connection of client 1 */
 static uint32_t budget_ms;
+static bool has_sessions;
 
 static void ignore(const char *line, void *context)
 {
@@ -106,6 +107,7 @@ static int setup(void **state)
     mode = *(const enum wire_request_mode *)*state;
     is_backed_up = false;
     budget_ms = 0;
+    has_sessions = false;
     memset(reads, 0, sizeof reads);
     served = 0;
     node_rig_open(&rig, 1,
@@ -132,6 +134,7 @@ static void ask(uint8_t client, uint32_t number)
         .group = {1},
         .as.request = {.mode = mode,
                        .budget_ms = budget_ms,
+                       .id.session.registered.clock.value = has_sessions ? client : 0,
                        .id.sequence = 1 + number,
                        .body = kv_slice_of(&number, sizeof number)}};
     node_on_client(rig.node,
@@ -173,6 +176,24 @@ static void a_cached_request_passes_those_that_wait_for_the_disk(void **state)
     assert_int_equal(complete(), COLD); /* all at once */
     turn();
     assert_int_equal(served, COLD + 1);
+}
+
+static void a_write_waits_for_the_cold_writes_of_its_own_client_only(void **state)
+{
+    (void)state;
+    has_sessions = true;
+    reads[1] = reads[3] = CACHED;
+    ask(1, 0);
+    turn();
+    ask(1, 1);
+    ask(1, 2);
+    ask(2, 3);
+    turn();
+    assert_int_equal(reads[1], CACHED);
+    assert_int_equal(reads[3], SERVED);
+    assert_int_equal(complete(), 2);
+    turn();
+    assert_int_equal(served, 4);
 }
 
 static void clients_take_turns_at_a_busy_disk(void **state)
@@ -254,6 +275,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(a_cached_request_passes_those_that_wait_for_the_disk, &reading),
         TEST(a_cached_request_passes_those_that_wait_for_the_disk, &writing),
+        TEST(a_write_waits_for_the_cold_writes_of_its_own_client_only, &writing),
         TEST(clients_take_turns_at_a_busy_disk, &reading),
         TEST(clients_take_turns_at_a_busy_disk, &writing),
         TEST(a_request_waits_while_its_client_takes_no_answers, &reading),
