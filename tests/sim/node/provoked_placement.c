@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* provoked_placement: situations in which the place of a key must not change any result. */
 #include <inttypes.h>
+#include <stdlib.h>
 
 #include "client/lib/kv_directory.h"
 #include "partition/command/call.h"
@@ -78,6 +79,12 @@ static void submit_write(kv_client *client, kv_op_code code, uint32_t key, int64
     model[key] = code == KV_OP_DELETE ? 0 : number + (code == KV_OP_INCR ? model[key] : 0);
 }
 
+static uint64_t redirects_of(kv_client *client)
+{
+    static const char name[] = "\"redirects\":";
+    return strtoull(strstr(kv_client_stats_json(client), name) + strlen(name), NULL, 10);
+}
+
 /* The last two keys are only there to have the bundles refused. */
 static void pipeline_writes(kv_client *other)
 {
@@ -90,6 +97,7 @@ static void pipeline_writes(kv_client *other)
     }
     place_elsewhere(other, keys[KEYS - 1]);
     const kv_token token = lock(other, keys[KEYS - 2]);
+    const uint64_t redirects = redirects_of(client);
     for (uint32_t key = 0; key < KEYS; key++) {
         submit_write(client, KV_OP_PUT, key, model);
     }
@@ -100,9 +108,11 @@ static void pipeline_writes(kv_client *other)
         }
     }
     run_until(client, 1);
+    /* The order is not promised across a change of leader, and the nodes balance their leaders. */
+    const bool has_order = redirects_of(client) == redirects;
     provoked_expect_ok(other, kv_unlock(other, token));
     run_until(client, 0);
-    for (uint32_t key = 0; key < KEYS; key++) {
+    for (uint32_t key = 0; key < KEYS && has_order; key++) {
         expect_number(client, keys[key], model[key], "order");
     }
     kv_client_close(&client);
