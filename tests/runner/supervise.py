@@ -21,6 +21,7 @@ from pathlib import Path
 
 PR_SET_PDEATHSIG, PR_SET_CHILD_SUBREAPER = 1, 36
 CLEANUP_S = 20
+RUNNER = os.getpid()  # The supervisors and busy loops are forked from this process.
 NOBODY = 65534
 CRASHES = ("SIGABRT", "SIGBUS", "SIGFPE", "SIGILL", "SIGSEGV")
 DAEMONS = ("kvd", "kvgate", "kvcounter")
@@ -37,6 +38,8 @@ class Result:
 
 def end_with_parent(how):
     ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, int(how), 0, 0, 0)
+    if os.getppid() != RUNNER:  # The runner has died already, so the kernel sends nothing.
+        os.kill(os.getpid(), how)
 
 
 def children():
