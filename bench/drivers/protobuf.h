@@ -10,8 +10,8 @@ void bench_protobuf_number(struct kv_buffer *message, uint32_t field, uint64_t n
 void bench_protobuf_bytes(struct kv_buffer *message, uint32_t field, kv_slice bytes);
 
 struct bench_protobuf_field {
-    uint64_t number; /* of a varint */
-    kv_slice bytes;  /* of a string or a message; borrowed */
+    uint64_t number; /* the value of a varint */
+    kv_slice bytes;  /* the contents of a string or a message; borrowed */
 };
 
 /* Take fields off the front up to the next one of this number. False, and *ret is zero as a field

@@ -151,7 +151,7 @@ static kv_slice take_line(kv_slice *text)
     return line;
 }
 
-/* Whether a line ends in a backslash that is not itself escaped. */
+/* Return true if a line ends in a backslash that is not itself escaped. */
 static bool is_continued(kv_slice line)
 {
     size_t backslashes = 0;

@@ -20,8 +20,8 @@ struct bench_property {
     char *name;
     char *value;
     const char *source;     /* a file, or NULL for the command line */
-    uint32_t line;          /* where it begins in the file */
-    uint32_t replaced_line; /* of the same file, which gave another value; 0: none */
+    uint32_t line;          /* the line of the file on which the property begins */
+    uint32_t replaced_line; /* an earlier line of the file with another value; 0: none */
 };
 
 /* Zero-initialise. Each name occurs once. The command line overrides every file; otherwise the

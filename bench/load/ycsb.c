@@ -32,7 +32,7 @@ const struct bench_workload bench_ycsb_core = {
 
 enum kind {
     KIND_NUMBER,       /* a whole number in low .. high */
-    KIND_LIMIT,        /* the same, but 0 is as if the property were absent */
+    KIND_LIMIT,        /* like KIND_NUMBER, but 0 counts as an absent property */
     KIND_REAL,         /* a double in low .. high */
     KIND_DISTRIBUTION, /* enum bench_distribution */
     KIND_SHAPE,        /* enum bench_shape, from `low` on */
@@ -49,9 +49,9 @@ enum kind {
 static const struct meaning {
     const char *name;
     enum kind kind;
-    enum bench_option option; /* that sets the same, or NO_OPTION */
+    enum bench_option option; /* the equivalent option, or NO_OPTION */
     uint64_t low, high;
-    size_t place, bytes; /* of the setting */
+    size_t place, bytes; /* the setting's offset and size */
 } meanings[] = {
     {"workload", KIND_CLASS, NO_OPTION, 0, 0, 0, 0},
     {"recordcount", KIND_NUMBER, BENCH_OPTION_RECORDS, 2, BENCH_RECORDS_MAX, PLACE(records)},

@@ -23,7 +23,7 @@
 static const struct operation {
     const char *name;
     kv_op_code one, several;
-    bool in_order; /* else its keys are drawn */
+    bool in_order; /* false: the keys are chosen at random */
 } operations[] = {
     {"fill", KV_OP_PUT, KV_OP_MPUT, true},     {"put", KV_OP_PUT, KV_OP_MPUT, false},
     {"get", KV_OP_GET, KV_OP_MGET, false},     {"delete", KV_OP_DELETE, KV_OP_DELETE, true},
@@ -35,7 +35,7 @@ static struct {
     uint64_t first, keys, batch, clients, commands;
     struct kv_prng prng;
     uint64_t sent, done, longest_us;
-    uint64_t began_us[CLIENTS_MAX]; /* of each client's command; 0: it has none */
+    uint64_t began_us[CLIENTS_MAX]; /* when each client's command began; 0: it is idle */
     kv_client *client;
 } load;
 

@@ -10,7 +10,7 @@
 
 struct redis_cache;
 
-/* What one user of a cache holds on to. Zero is nothing. */
+/* The cache entries that one user has pinned. A zeroed struct holds none. */
 struct redis_pins {
     struct kv_buffer held;
     size_t bytes;

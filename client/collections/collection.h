@@ -46,8 +46,8 @@ struct redis_collection {
     enum redis_kind kind;
     struct redis_home home;
     struct redis_tree trees[REDIS_TREES];
-    bool paged;                /* it is stored as a head */
-    bool born;                 /* its generation has no head in the store yet */
+    bool paged;                /* the key stores a head that refers to pages */
+    bool born;                 /* this generation has no head in the store yet */
     bool drained[REDIS_TREES]; /* the body has lost items at this end */
     uint64_t garbage_epoch;
     uint8_t *head; /* once it is sealed, if it is paged */
@@ -56,7 +56,7 @@ struct redis_collection {
     uint64_t added;
 };
 
-/* What stored bytes hold. */
+/* Return the Redis type of a stored value. */
 enum redis_kind redis_kind_of(kv_slice bytes);
 const char *redis_kind_name(enum redis_kind kind);
 bool redis_is_head(kv_slice bytes);
@@ -64,7 +64,7 @@ bool redis_is_head(kv_slice bytes);
 /* Make the bytes of a head refer to the pages of another generation. */
 void redis_head_set_generation(uint8_t *head, uint64_t generation);
 
-/* Whether bytes begin as no string may. */
+/* Return true if the bytes have a prefix that no string may have. */
 bool redis_is_reserved(kv_slice bytes);
 
 /* `key` is the stored key. Opening returns NULL if the bytes are corrupt. */
@@ -94,7 +94,7 @@ void redis_items_remove(struct redis_collection *collection, size_t at, size_t c
 /* Insert an item into a list, or at the end of a stream. */
 void redis_item_insert(struct redis_collection *collection, size_t at, struct redis_item item);
 
-/* How many of a stream's IDs are below this one. */
+/* Count the stream's IDs that are below `id`. */
 size_t redis_stream_rank(struct redis_collection *stream, kv_slice id);
 
 /* These three are for hashes, sets and sorted sets. `ret` may be NULL. Removing returns whether the
@@ -110,7 +110,7 @@ static inline bool redis_is_sequence(const struct redis_collection *collection)
     return collection->kind == REDIS_LIST || collection->kind == REDIS_STREAM;
 }
 
-/* Whether its key leaves room for the names of pages. */
+/* Return true if the collection's key is short enough to fit into the names of pages. */
 bool redis_collection_can_page(const struct redis_collection *collection);
 
 /* Make a collection paged; move items between the body and the ends, so that these are small

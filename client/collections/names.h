@@ -17,7 +17,7 @@
 #define REDIS_OWN_PREFIX    "\0kvgate\0"
 #define REDIS_OWN_KEY(name) kv_slice_of(REDIS_OWN_PREFIX name, sizeof(REDIS_OWN_PREFIX name) - 1)
 
-/* It exists if paging is on in the cluster. [gate.md, R42] */
+/* This key exists if paging is on in the cluster. [gate.md, R42] */
 #define REDIS_PAGING_KEY REDIS_OWN_KEY("paging")
 
 /* The lowest key above those that begin with the prefix. */

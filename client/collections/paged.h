@@ -9,10 +9,10 @@
 #include "client/collections/names.h"
 
 enum redis_row_kind {
-    REDIS_ROW_PLAIN,    /* it stands for itself */
-    REDIS_ROW_HEAD,     /* of a paged collection, in any database */
-    REDIS_ROW_RECORD,   /* its name has at least REDIS_RECORD_FRONT bytes */
-    REDIS_ROW_PAGE,     /* its name has at least REDIS_PAGE_FRONT bytes */
+    REDIS_ROW_PLAIN,    /* a row that depends on no other */
+    REDIS_ROW_HEAD,     /* the head of a paged collection, in any database */
+    REDIS_ROW_RECORD,   /* a record, whose name has at least REDIS_RECORD_FRONT bytes */
+    REDIS_ROW_PAGE,     /* a page, whose name has at least REDIS_PAGE_FRONT bytes */
     REDIS_ROW_TRANSIENT /* published messages, subscriptions or a SCAN cursor */
 };
 
@@ -23,7 +23,7 @@ typedef bool (*redis_page_source)(void *context, kv_slice name, kv_slice *ret);
 
 struct redis_paged {
     uint64_t generation, epoch;
-    struct kv_buffer ids; /* of its pages, ascending, REDIS_PAGE_ID_BYTES each */
+    struct kv_buffer ids; /* the page ids, ascending, REDIS_PAGE_ID_BYTES each */
 };
 
 /* List the pages of a REDIS_ROW_HEAD. Only inner pages are read, so the caller must check that the
@@ -37,7 +37,7 @@ static inline size_t redis_paged_count(const struct redis_paged *paged)
     return paged->ids.size / REDIS_PAGE_ID_BYTES;
 }
 
-/* Whether the list has the page with this id of REDIS_PAGE_ID_BYTES. */
+/* Return true if the list has the page with this id of REDIS_PAGE_ID_BYTES. */
 bool redis_paged_has(const struct redis_paged *paged, const uint8_t *id);
 
 #endif

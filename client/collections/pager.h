@@ -38,11 +38,11 @@ struct redis_pager {
     struct redis_cache *cache;
     struct redis_placement placement;
     bool converts;    /* a flat collection that grows may become a paged one */
-    uint32_t fetches; /* so far; the more, the further it reads ahead */
+    uint32_t fetches; /* the fetches so far; read-ahead grows with their number */
 
     /* These last until the pager is cleared. */
-    struct kv_buffer wanted; /* of struct redis_wanted */
-    const char *error;       /* why the computation is of no use, unless pages are wanted */
+    struct kv_buffer wanted; /* an array of struct redis_wanted */
+    const char *error;       /* the reason why the computation failed, unless pages are wanted */
     size_t bytes;
     LIST_HEAD(, redis_block) blocks;
 

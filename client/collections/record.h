@@ -8,9 +8,11 @@
 #include "client/lib/kv.h"
 
 enum gate_record_state {
-    GATE_RECORD_STAGING = 'S', /* its first head may yet come; the Unix ms at which that began */
-    GATE_RECORD_LIVE = 'L', /* it has had a head; the epoch up to which it has no garbage, or 0 */
-    GATE_RECORD_DEAD = 'D'  /* it will never have a head again */
+    /* The first head may still be written. The number is the Unix time in ms when staging began. */
+    GATE_RECORD_STAGING = 'S',
+    /* The generation has had a head. The number is the last epoch without garbage, or 0. */
+    GATE_RECORD_LIVE = 'L',
+    GATE_RECORD_DEAD = 'D' /* The generation will never have a head again. */
 };
 
 struct gate_record {

@@ -40,7 +40,7 @@ enum { LEAF_SLOT_BYTES = 4, SCORE_BYTES = 10, INNER_SLOT_BYTES = 44 };
 
 struct slot {
     struct redis_item item;
-    size_t count, weight; /* of the items at or under it */
+    size_t count, weight; /* totals of the items at or under this slot */
     struct redis_node *child;
 };
 
@@ -51,7 +51,7 @@ struct redis_node {
     uint32_t height; /* 0: a leaf */
 };
 
-/* Its address is the child of a slot whose page is wanted. */
+/* A slot's child points to this sentinel while its page still has to be fetched. */
 static struct redis_node absent;
 
 static bool is_loaded(const struct slot *slot)
@@ -340,7 +340,7 @@ uint64_t redis_draw_generation(struct redis_placement placement, kv_slice key, u
     struct redis_name room;
     for (int i = 0;
          i < DRAWS_MAX && !is_beside(placement, key, redis_record_name(key, random, &room)); i++) {
-        random += 2; /* it stays odd, and so is never 0 */
+        random += 2; /* An odd number stays odd, so it never becomes 0. */
     }
     return random;
 }
@@ -430,7 +430,7 @@ double redis_tree_hash(kv_slice name)
     return (double)((XXH3_64bits(name.data, name.size) >> (64 - HASH_BITS)) + 1);
 }
 
-/* What an item is ordered by. */
+/* Return the item's sort key in this tree. */
 static struct redis_item key_of(const struct redis_tree *tree, struct redis_item item)
 {
     if (tree->order == REDIS_BY_HASH) {

@@ -25,8 +25,8 @@
 
 struct redis_item {
     kv_slice name;  /* field, member, element or stream ID */
-    kv_slice value; /* of a hash or a stream */
-    double score;   /* of a sorted set */
+    kv_slice value; /* used by hashes and streams */
+    double score;   /* used by sorted sets */
 };
 
 /* A key of the store that a commit writes or deletes. */
@@ -40,7 +40,7 @@ struct redis_rows {
     size_t count, bytes;
 };
 
-/* What the trees of one collection share. */
+/* The trees of one collection share this state. */
 struct redis_home {
     struct redis_pager *pager;
     kv_slice key; /* as stored */
@@ -69,7 +69,7 @@ size_t redis_tree_count(const struct redis_tree *tree);
 size_t redis_tree_weight(const struct redis_tree *tree);
 size_t redis_tree_weigh(const struct redis_tree *tree, struct redis_item item);
 
-/* Whether the root is its only node. */
+/* Return true if the root is the tree's only node. */
 bool redis_tree_is_leaf(const struct redis_tree *tree);
 
 struct redis_item redis_tree_at(struct redis_tree *tree, size_t at);
@@ -77,8 +77,8 @@ struct redis_item redis_tree_at(struct redis_tree *tree, size_t at);
 /* The hash by which REDIS_BY_HASH orders a name: a positive integer that JavaScript can hold. */
 double redis_tree_hash(kv_slice name);
 
-/* How many items come before this score and name. The score is a hash in REDIS_BY_HASH, and 0 in
- * REDIS_BY_NAME. */
+/* Count the items that come before this score and name. The score is a hash in REDIS_BY_HASH, and 0
+ * in REDIS_BY_NAME. */
 size_t redis_tree_rank(struct redis_tree *tree, double score, kv_slice name);
 
 /* The item that has the place of *item in the order. False: there is none. */

@@ -6,8 +6,8 @@
 
 #include "client/core/client.h"
 
-/* Whether operations go on whose callers have gone. After that event, these are only the ends of
- * locks. [locks.md, T10] */
+/* Return true if operations are still running whose callers have gone. After the closing event,
+ * these only release locks. [locks.md, T10] */
 bool client_has_abandoned(const struct client *client);
 
 /* Every operation that has a caller reaches its deadline with the next TIME event. An UNLOCK

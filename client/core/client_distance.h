@@ -16,10 +16,10 @@ struct client_group;
 struct client_leg;
 struct client_operation;
 
-/* Of one node. */
+/* The measured round trips to one node. */
 struct client_distance {
-    kv_instant greeted_at; /* of the oldest HELLO without an answer; 0: there is none */
-    kv_instant asked_at;   /* of the last HELLO that a stale read has caused */
+    kv_instant greeted_at; /* when the oldest unanswered HELLO was sent; 0: there is none */
+    kv_instant asked_at;   /* when a stale read last caused a HELLO */
     uint32_t sample_count;
     uint64_t samples_us[CLIENT_DISTANCE_SAMPLES]; /* from HELLO to WELCOME */
     uint64_t nearest_us;                          /* the shortest of them */
@@ -36,7 +36,7 @@ uint64_t client_round_trip_us(const struct client *client);
 /* A group has answered an attempt that does not wait by design. */
 void client_distance_on_answer(struct client_group *group, uint64_t took_us);
 
-/* How long a leg that is sent now waits for its answer. */
+/* Return the timeout for a leg that is sent now. */
 uint64_t client_distance_patience_us(const struct client *client, const struct client_leg *leg);
 
 /* The place in the group of a replica for a stale read: any of the nearest ones. Replicas whose

@@ -16,7 +16,7 @@ struct client_response;
 bool client_gather_start(struct client *client, struct client_operation *operation,
                          const struct wire_command *command);
 
-/* What the present round asks of a group; borrows from the operation. */
+/* Return the current round's request to a group. It borrows from the operation. */
 kv_slice client_gather_body(const struct client_operation *operation, kv_group_id group);
 
 /* An answer, which is in client->answer. `leg` may be NULL. */

@@ -16,7 +16,8 @@ struct client_endpoint {
 
 struct client_node {
     bool known;
-    enum wire_refusal_reason foreign; /* its last word was such a refusal; 0: it was none */
+    /* The reason if the node's last reply refused this client; otherwise 0. */
+    enum wire_refusal_reason foreign;
     bool connected;
     bool holds;          /* client_links.c: requests may be held for it */
     uint32_t link_bytes; /* that have been sent since its link last had room */
@@ -33,7 +34,7 @@ struct client_group {
     uint32_t rotation;
     kv_node_id named; /* the leader that a replica has named last, even if it is silent */
     kv_instant named_at;
-    uint64_t answers_us[2]; /* how long its last two answers took */
+    uint64_t answers_us[2]; /* the latencies of the group's last two answers */
     kv_timestamp finished;  /* [placement.md, R10] the highest that a replica has reported */
     kv_instant overloaded_until, probe_at; /* client_overload.c */
     uint32_t credit;

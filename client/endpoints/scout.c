@@ -14,10 +14,10 @@
 struct kv_scout {
     const char *endpoints;
     kv_client_options options;
-    kv_client *client; /* of the thread */
+    kv_client *client; /* belongs to the thread */
     pthread_t thread;
     atomic_bool stopping;
-    pthread_mutex_t mutex; /* of `addresses` */
+    pthread_mutex_t mutex; /* protects `addresses` */
     struct kv_addresses addresses;
 };
 

@@ -10,7 +10,7 @@
 /* "1:10,2:20" as up to KV_GROUPS_MAX positions. False: it has another form. */
 bool format_positions_parse(const char *text, kv_watch_position *ret, uint32_t *ret_count);
 
-/* Where a watch goes on, as such a string. */
+/* Format the positions at which a watch resumes as a JSON string such as "1:10,2:20". */
 json_t *format_position_list_json(const kv_watch_position *positions, uint32_t count);
 
 json_t *format_event_json(const char *event);

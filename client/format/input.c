@@ -8,7 +8,7 @@
 /* The first character has at most so many bytes in any of the encodings. */
 #define FIRST_BYTES 4
 
-/* What one character of any encoding becomes in UTF-8, with its combining marks. */
+/* One character of any encoding, with its combining marks, takes at most this much in UTF-8. */
 #define CHARACTER_BYTES_MAX 16
 
 /* The first character is the mark, or ASCII. */

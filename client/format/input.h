@@ -11,7 +11,7 @@
 
 #include "multicast/base/bytes.h"
 
-/* What to say of a text that breaks off, with the name of its encoding. */
+/* The error for invalid text. Its argument is the name of the encoding. */
 #define KVCTL_INPUT_BROKEN "starts as %s, but is not valid in that encoding; save it as UTF-8"
 
 /* Zero-initialised is an input at its beginning. */

@@ -22,7 +22,7 @@ json_t *format_text_json(const char *format, ...) __attribute__((format(printf, 
  * validate the text. Zero-initialise it. */
 struct format_json_scan {
     enum { FORMAT_JSON_OUTSIDE, FORMAT_JSON_STRING, FORMAT_JSON_ESCAPE } place;
-    size_t depth, depth_max; /* of open brackets */
+    size_t depth, depth_max; /* the current and the deepest nesting of brackets */
     size_t values;           /* within brackets; an empty array or object counts as holding one */
 };
 
@@ -33,7 +33,7 @@ struct format_json_scan format_json_scan_all(kv_slice text);
  * `values_max` values. */
 void format_json_prune(kv_slice object, size_t values_max, struct kv_buffer *ret);
 
-/* Whether a parsed field is that placeholder. `field` may be NULL. */
+/* Return true if format_json_prune has replaced this field. `field` may be NULL. */
 bool format_json_is_pruned(const json_t *field);
 
 #endif

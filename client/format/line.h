@@ -5,10 +5,10 @@
 
 #include "client/format/json.h"
 
-/* A line without byte order mark and CR; empty if it is blank. */
+/* Strip the byte order mark and CR. A blank line becomes empty. */
 kv_slice format_line_trim(kv_slice line);
 
-/* The same for one of many lines: a JSON array with one request on each is as good as the lines. */
+/* Trim one line of a pipe, which may also be a JSON array with one request on each line. */
 kv_slice format_line_of_pipe(kv_slice line);
 
 /* Append JSON and a line end; frees it. */

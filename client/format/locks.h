@@ -17,7 +17,7 @@ void format_token_text(kv_token token, char text[KVCTL_TOKEN_BYTES_MAX]);
 bool format_lock_fields(kv_bytes value, char text[KVCTL_LOCK_TEXT_BYTES],
                         char *fields[KVCTL_LOCK_FIELDS]);
 
-/* Of a result of KV_OP_LOCKS, which may be NULL. */
+/* Both functions read a result of KV_OP_LOCKS, which may be NULL. */
 bool format_locks_have(const kv_result *locks, kv_token token);
 json_t *format_locks_json(const kv_result *locks, enum kvctl_encoding encoding);
 

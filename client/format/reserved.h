@@ -25,15 +25,15 @@ static inline kv_bytes format_bytes(kv_slice slice)
 /* The range of the reserved keys. Its bounds are static. */
 struct wire_range format_reserved_range(void);
 
-/* What a reader leaves out: the reserved keys, or if it asks for `all`, only the receipts of
- * requests among them (request_receipt.h). Its bounds are static. */
+/* Return the range that a reader leaves out: the reserved keys, or if it asks for `all`, only the
+ * receipts of requests among them (request_receipt.h). Its bounds are static. */
 struct wire_range format_hidden_range(bool all);
 
-/* Whether a key is a receipt's, and whether an operation names such a key. */
+/* Test whether a key belongs to a receipt, or whether an operation names such a key. */
 bool format_is_receipt(kv_bytes key);
 bool format_names_receipt(const kv_op *op);
 
-/* Whether a watch leaves this change out. A gap has no key. */
+/* Return true if a watch omits this change. A gap has no key. */
 bool format_hides_change(const kv_change *change, bool all);
 bool format_hides_commit_change(const kv_commit_change *change, bool all);
 
@@ -41,9 +41,9 @@ bool format_hides_commit_change(const kv_commit_change *change, bool all);
 struct wire_range format_below(struct wire_range hidden, struct wire_range range);
 struct wire_range format_above(struct wire_range hidden, struct wire_range range);
 
-/* Whether a range with this lower bound leaves the reserved keys out. It does if it has none. It
- * also does if it begins at a binary key below them, as the later pages of such a range may. A
- * bound that is a beginning of the reserved prefix asks for those keys. */
+/* Return true if a range with this lower bound omits the reserved keys. That is so without a bound,
+ * and if the range begins at a binary key below them, as its later pages may. A bound that is a
+ * beginning of the reserved prefix asks for those keys. */
 bool format_skips_reserved(kv_bytes from);
 
 /* Split a KV_STEP_DELETE_RANGE into steps that spare the reserved keys, and return their number.

@@ -31,7 +31,7 @@ static size_t staying(enum kvctl_shown how, const char *at, size_t left, size_t 
 
 size_t format_show(enum kvctl_shown how, kv_bytes bytes, struct kv_buffer *text)
 {
-    static locale_t utf8; /* where there is none, all but ASCII is escaped */
+    static locale_t utf8; /* Without this locale, everything but ASCII is escaped. */
     if (utf8 == NULL) {
         utf8 = newlocale(LC_CTYPE_MASK, "C.UTF-8", NULL);
     }

@@ -101,10 +101,10 @@ struct program {
     bool exposed; /* a listener is beyond loopback */
     int listeners[LISTENERS];
     struct kv_buffer addresses;                      /* a line for each listener */
-    char listed[LISTENERS * 2 * GATE_ADDRESS_BYTES]; /* the same on one line */
-    struct kv_buffer hosts;                          /* of all --allow-host */
+    char listed[LISTENERS * 2 * GATE_ADDRESS_BYTES]; /* the addresses on one line */
+    struct kv_buffer hosts;                          /* the values of all --allow-host */
     struct kv_buffer origins;                        /* pointers to all --allow-origin */
-    uint64_t drain_end_us;                           /* of kv_now_us */
+    uint64_t drain_end_us;                           /* a time from kv_now_us */
     struct server *redis;
     struct http *http;
     struct zeromq_server *zeromq;
@@ -201,7 +201,7 @@ static void read_options(struct program *program, int argc, char **argv)
     }
 }
 
-/* Whether an option with two values has the one that is not its default. */
+/* Return true if a two-valued option is set to `other`. Exit if it has an invalid value. */
 static bool is_chosen(const struct program *program, enum option_name option, const char *usual,
                       const char *other)
 {
@@ -373,7 +373,7 @@ static void expiry_cb(struct ev_loop *loop, ev_timer *daily, int events)
     kv_client *client = NULL;
     warn_of_expiry("--tls-cert", program->tls.ends_s);
     if (gate_account_take(program->gate.own, &client) == KV_OK) {
-        (void)kv_client_run(client, 0); /* it reads a renewed file */
+        (void)kv_client_run(client, 0); /* This reloads a renewed identity file. */
         warn_of_expiry("its identity file", kv_client_key_ends(client));
         gate_account_give(program->gate.own, &client);
     }

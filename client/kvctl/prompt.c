@@ -29,9 +29,9 @@
 
 struct prompt {
     Tokenizer *tokenizer;
-    const char **words; /* of the line */
+    const char **words; /* the words of the current line */
     int count, at;      /* the cursor is in word `at`, which may be a new one */
-    const char *typed;  /* of that word */
+    const char *typed;  /* the part of that word typed so far */
     char offers[OFFERS_MAX][OFFER_BYTES_MAX];
     int offer_count;
     bool offers_cut;        /* there are more */

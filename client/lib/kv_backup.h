@@ -10,7 +10,7 @@
  * no leader has answered in time. */
 kv_status kv_backup_prepare_group(kv_client *client, uint32_t group, uint64_t timeout_ms);
 
-/* Whether the cluster's feature level allows `seed` and `skipped` below. */
+/* Return true if the cluster's feature level allows `seed` and `skipped` below. */
 bool kv_backup_has_blocks(const kv_client *client);
 
 /* One pass over a snapshot (multicast/wire/message_backup.h). */

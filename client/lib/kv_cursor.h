@@ -11,7 +11,7 @@
 /* Executes a read, with the results of kv_execute. */
 typedef kv_status kv_reader(void *source, const kv_op *op, kv_result **ret);
 
-/* Their sources are a kv_client, a kv_snapshot and a kv_tx. */
+/* These readers take a kv_client, a kv_snapshot and a kv_tx as their source. */
 kv_reader kv_read_client, kv_read_snapshot, kv_read_tx;
 
 /* Zero-initialised, it has no pages. */

@@ -20,10 +20,10 @@
 /* Longest wait for a fresh map when an older one is at hand: time for one search. */
 #define MAP_REFRESH_US (MAP_SEARCH_US + MAP_AGE_US)
 
-/* How long the other nodes have to better a blank map, if they are near. */
+/* After a blank map, other nodes have this long to send a better one, if they are near. */
 #define BLANK_WAIT_US ((uint64_t)200 * 1000)
 
-/* Of a line of the cluster file that is read in one piece: all nodes may stand in one. */
+/* A line of the cluster file is read in one piece up to this size. One line may list all nodes. */
 #define LINE_BYTES_MAX 8192
 
 /* True: one of them was new to the client. */
@@ -156,7 +156,7 @@ void kv_discovery_on_welcome(kv_client *client)
 void kv_discovery_on_due(kv_client *client)
 {
     if (client->sealed != NULL) {
-        client->discovery.due = KV_INSTANT_NEVER; /* it follows its members by itself */
+        client->discovery.due = KV_INSTANT_NEVER; /* A BFT client tracks the replicas by itself. */
         client->discovery.old_at = KV_INSTANT_NEVER;
         return;
     }

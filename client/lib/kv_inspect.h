@@ -19,15 +19,16 @@ kv_status kv_inspect(kv_client *client, const kv_cluster_status *status, uint32_
  * have nodes before version 0.7. */
 void kv_inspect_tell(kv_client *client, const char *question);
 
-/* How long to wait for answers that nearby nodes would give within near_us. It costs a system call
- * for each connection. */
+/* Return the time to wait for answers that nearby nodes would give within near_us. It costs a
+ * system call for each connection. */
 uint64_t kv_patience_us(const kv_client *client, uint64_t near_us);
 
 /* kv_cluster_status_of_node, with near_ms for nearby nodes and more for distant ones. */
 kv_status kv_cluster_status_patiently(kv_client *client, uint32_t node, uint64_t near_ms,
                                       kv_cluster_status **ret);
 
-/* Whether the level of a status is that of the cluster: a node knows its id, or a leader. */
+/* Return true if the status has the cluster's real level, because a node knows the cluster's id or
+ * a leader. */
 static inline bool kv_cluster_status_knows_level(const kv_cluster_status *status)
 {
     bool knows = kv_cluster_status_id(status) != 0;
@@ -43,13 +44,13 @@ uint32_t kv_client_level(const kv_client *client);
 /* Return the cluster's id, or 0 if this client has not heard of one. */
 uint64_t kv_client_cluster_id(const kv_client *client);
 
-/* Whether kv_client_run still has to finish or withdraw an operation that ended in doubt. */
+/* Return true if kv_client_run still has to finish or withdraw an operation that ended in doubt. */
 bool kv_has_abandoned(const kv_client *client);
 
-/* Whether a node has ever answered this client, and none refuses its user now. */
+/* Return true if a node has ever answered this client, and none refuses its user now. */
 bool kv_is_welcome(const kv_client *client);
 
-/* Whether an operation was refused for load, given its status and its kv_client_error. */
+/* Tell from an operation's status and kv_client_error whether it was refused for load. */
 bool kv_is_overload(kv_status status, const char *error);
 
 #endif

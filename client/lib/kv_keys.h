@@ -21,16 +21,16 @@
 struct kv_keys {
     bool keyless;
     char cluster_path[PATH_MAX];
-    char path[PATH_MAX]; /* of the key; "": none is needed so far */
+    char path[PATH_MAX]; /* the identity file; "": none is needed so far */
     uint64_t stamp;
     kv_instant look_at;
-    kv_instant retry_at; /* of a file that was not taken; zero: there is none */
+    kv_instant retry_at; /* when to retry a rejected file; zero: there is none */
     struct keys *loaded; /* NULL with a path: nothing is sent, and `error` says why */
     struct keys *tried;  /* here, so that it is freed if memory runs out meanwhile */
     struct keys_error error;
     bool turned_away;
     char login[WIRE_USER_NAME_BYTES_MAX + 1]; /* "": none */
-    uint64_t generation;                      /* of that user */
+    uint64_t generation;                      /* the generation of that user */
 };
 
 /* `endpoint`: one of the caller's, as tcp://HOST:PORT. False: the client is spent. */

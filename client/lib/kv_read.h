@@ -47,8 +47,8 @@ static inline bool kv_steps_only_read(const kv_step *steps, uint32_t count)
     return reads;
 }
 
-/* Whether an operation is a TXN of GET and STAT steps, with no range guard and no option that needs
- * the log. */
+/* Return true if an operation is a TXN of GET and STAT steps, with no range guard and no option
+ * that needs the log. */
 static inline bool kv_is_plain_read(const kv_op *op)
 {
     bool reads =

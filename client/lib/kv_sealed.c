@@ -13,8 +13,8 @@
 #define SLOTS_MAX (2 * SERVICE_ADDRESSES_MAX)
 #define NO_SLOT   SLOTS_MAX
 
-/* How long a replica that left a packet unanswered is avoided. A Byzantine one costs one timeout in
- * each such period. */
+/* A replica that left a packet unanswered is avoided for this long. A Byzantine one costs one
+ * timeout in each such period. */
 #define SHUN_US 3000000
 
 /* A packet is sent once it has this many bytes, so it always has room for the largest command. */
@@ -38,7 +38,7 @@
 /* Precedes each packet that is kept for that. */
 struct kept {
     uint64_t due_us;
-    kv_message_id id; /* of its first request */
+    kv_message_id id; /* the id of the packet's first request */
     size_t size;
 };
 
@@ -51,19 +51,19 @@ struct flight {
 struct kv_sealed {
     struct bft_belief belief;
     bft_secret secret;
-    const char *unfit; /* what is wrong with the file of the secret */
+    const char *unfit; /* the error in the secret key's file */
     struct bft_packet packet;
     bft_digest self;
     bool greets;  /* the core waits for a WELCOME */
     bool refuses; /* the core is being told that an operation is unsupported */
     uint32_t call_count;
     struct kv_buffer calls, bytes, frame;
-    kv_message_id first; /* of the packet that is being gathered */
+    kv_message_id first; /* the first request of the packet that is being gathered */
     struct kv_buffer kept;
-    size_t kept_at;   /* of the oldest one */
+    size_t kept_at;   /* the offset of the oldest kept packet */
     uint64_t copy_us; /* no copy before then */
     uint32_t next_slot, target;
-    uint64_t timeouts; /* of the core, at the last packet */
+    uint64_t timeouts; /* the core's count of timeouts when the last packet was sent */
     uint64_t shunned_until_us[SLOTS_MAX];
     struct flight flights[2][CLIENT_OUTSTANDING_MAX];
     uint64_t answer_us; /* rises at once, and falls slowly */

@@ -17,7 +17,7 @@
 /* Rounds after which keys that keep expiring no longer keep a snapshot from opening (SN6). */
 #define ROUNDS_STRICT 4
 
-/* How long to wait for an answer that the snapshot can do without, if its node is near. */
+/* The snapshot waits this long for an optional answer, if the node is near. */
 #define BRIEF_US 100000
 
 /* A pause may last this many round trips, or this long (kv_pause.h). */
@@ -28,7 +28,7 @@
  * a view for a minute and five seconds. */
 #define TOUCH_US 3000000
 
-/* How long a read waits for a view that it asks only for that purpose. */
+/* A read waits this long for a view that it asks only to keep it alive. */
 #define TOUCH_WAIT_US 1000000
 
 /* A name is "s" and, in base64url: u8 flags, each bound with its u16 size, and for each view u16
@@ -77,7 +77,7 @@ static void on_reply(void *context, kv_status status, kv_result *result)
 static void forget_replies(kv_snapshot *snapshot)
 {
     for (uint32_t g = 0; g < KV_GROUPS_MAX; g++) {
-        KV_ASSERT(!snapshot->replies[g].pending); /* its callback would outlive the call */
+        KV_ASSERT(!snapshot->replies[g].pending); /* A pending callback would outlive the call. */
         kv_result_free(snapshot->replies[g].result);
         snapshot->replies[g] = (struct reply){.status = KV_OK};
     }
@@ -216,8 +216,8 @@ static uint64_t extended_us(const kv_client *client, uint64_t until_us)
     return client->timeout_is_default ? until_us + WIRE_VIEW_PAUSE_COST * pause_us : until_us;
 }
 
-/* [SN8] How long to wait after a round. Leaders that have paused in vain need their rest too, or
- * they and the others would refuse in turns for ever. */
+/* [SN8] Return the time to wait after a round. Leaders that have paused in vain need their rest
+ * too, or they and the others would refuse in turns for ever. */
 static uint64_t gap_after(const kv_snapshot *snapshot, uint32_t number, struct round round,
                           uint64_t began_us)
 {
@@ -234,7 +234,7 @@ static kv_status find_quiet_moment(kv_snapshot *snapshot, uint64_t deadline_us)
 {
     const bool may_pause = (snapshot->flags & KV_SNAPSHOT_NO_PAUSE) == 0;
     const int64_t bits = (snapshot->flags & KV_SNAPSHOT_FOR_WATCH) != 0 ? WIRE_VIEW_FOR_WATCH : 0;
-    bool asks_oracle = true; /* it only holds back moves, and may be down */
+    bool asks_oracle = true; /* The oracle only holds back moves, and may be down. */
     for (uint32_t number = 1;; number++) {
         const bool pauses = may_pause && number > ROUNDS_UNPAUSED;
         const uint64_t began_us = kv_now_us();

@@ -190,7 +190,7 @@ static kv_status add_range(kv_tx *tx, struct wire_range range, bool deletes,
     return KV_OK;
 }
 
-/* Whether the transaction's own writes decide the key; then *ret is its row. */
+/* Return true if the transaction's own writes decide the key; then *ret is its row. */
 static bool is_overlaid(const kv_tx *tx, kv_slice key, struct wire_row *ret)
 {
     const struct tx_key *own = find(tx, key);
@@ -473,7 +473,7 @@ struct page {
     struct wire_range rest; /* still to be read */
     uint8_t bound[KV_KEY_BYTES_MAX];
     bool more;
-    uint32_t count; /* of tx->rows */
+    uint32_t count; /* the number of rows in tx->rows */
 };
 
 /* The part of the rest up to and including this key. */
@@ -569,7 +569,7 @@ static kv_status read_page(kv_tx *tx, struct page *page)
     struct wire_digest digest = {0};
     uint8_t room[KV_KEY_BYTES_MAX];
     forget_fetched(tx);
-    (void)kv_read_op(tx->client, &op); /* its bounds have been checked */
+    (void)kv_read_op(tx->client, &op); /* The bounds have been checked. */
     tx->client->command->number |= WIRE_SCAN_VERSIONS;
     kv_status status = fetch_command(tx, KV_POLICY_DEFAULT, &stored);
     if (status != KV_OK) {
@@ -781,7 +781,7 @@ kv_status kv_transact(kv_client *client, kv_status (*body)(kv_tx *tx, void *cont
         }
         status = body(tx, context);
         if (tx->failure != KV_OK || (status == KV_OK && !tx->ended)) {
-            status = kv_tx_commit(tx); /* its failure overrides the status of the body */
+            status = kv_tx_commit(tx); /* A failed commit overrides the status of the body. */
         }
         const bool again = is_transient(tx->failure);
         kv_tx_free(&tx);

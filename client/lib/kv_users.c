@@ -13,12 +13,12 @@
 #include "client/lib/kv_internal.h"
 #include "multicast/base/clock.h"
 
-/* How often, and how long each time, the nodes are asked whether they obey a change: a second in
+/* The nodes are asked this many times, for this long each, whether they obey a change: a second in
  * all. */
 #define OBEY_LOOKS   20
 #define OBEY_LOOK_MS 50
 
-/* Of the digest in a hash that libsodium makes. */
+/* The size of the digest in a hash that libsodium makes. */
 #define HASH_BYTES 32
 
 _Static_assert(crypto_pwhash_STRBYTES == WIRE_USER_HASH_BYTES_MAX + 1, "a hash fits");

@@ -5,7 +5,7 @@
 
 #include "client/lib/kv.h"
 
-/* What a command has beside its kv_op. */
+/* The options of a command that its kv_op does not carry. */
 struct kv_variant {
     bool shared;
     bool apart, checks_ends, skips_count; /* as in client_submit */

@@ -6,8 +6,8 @@
 #include "client/lib/kv.h"
 #include "multicast/wire/message_watch.h"
 
-/* Whether every partition has accepted its position, which might have been another cluster's, and
- * no gap is outstanding. Another watch may then take over from its positions. */
+/* Return true if every partition has accepted its position, which might have been another
+ * cluster's, and no gap is outstanding. Another watch may then take over from its positions. */
 bool kv_watch_is_confirmed(const kv_watch *watch);
 
 /* Asks the partitions that have not, for an answer at once. That also brings the positions up to

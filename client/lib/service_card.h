@@ -15,14 +15,14 @@
 
 struct service_card {
     char name[BFT_NAME_BYTES];
-    bool sealed; /* it has a key; else it is a cluster like any other */
+    bool sealed; /* the service is BFT and has a key; otherwise it is an ordinary cluster */
     bft_public_key key;
     char identity
         [PATH_MAX]; /* with `security: keys`, the key file to take unless one is named; else "" */
     char endpoints[SERVICE_ADDRESSES_MAX * BFT_ADDRESS_BYTES]; /* HOST:PORT,... */
 };
 
-/* Whether a text that stands for endpoints names such a file. */
+/* Return true if a text given as endpoints names a .kvs file. */
 static inline bool service_is_card(const char *text)
 {
     const char *ending = strrchr(text, '.');

@@ -17,7 +17,7 @@ struct request {
     request_done done;
     void *context;
     struct kvctl_operation operation;
-    struct request_range *range; /* of a scan */
+    struct request_range *range; /* used only by scans */
     struct failure {
         kv_status status;
         json_t *json;
@@ -222,7 +222,8 @@ static void on_page(void *context, kv_status status, kv_result *page)
         if (status == KV_OK) {
             return;
         }
-        status = range->count > 0 ? KV_OK : status; /* its "more" says that rows are left */
+        /* The answer's "more" says that rows are left. */
+        status = range->count > 0 ? KV_OK : status;
     }
     if (status == KV_OK) {
         conclude(request, status, range->json);

@@ -17,7 +17,7 @@ typedef void (*request_done)(void *context, kv_status status, bool in_doubt, jso
 bool request_submit(kv_client *client, enum request_front front, struct kvctl_operation *operation,
                     request_done done, void *context);
 
-/* The same for a caller, who waits; not for a scan. The operation is borrowed. */
+/* Run an operation other than a scan, and wait for its outcome. The operation is borrowed. */
 void request_run(struct request_caller *caller, const struct kvctl_operation *operation,
                  struct request_outcome *ret);
 
@@ -26,7 +26,7 @@ json_t *request_outcome_json(const struct kvctl_operation *operation,
                              const struct request_outcome *outcome,
                              const struct request_reason *reason);
 
-/* The same for a transaction, with the rows that its receipt has recorded. */
+/* Build a transaction's answer from the rows that its receipt has recorded. */
 json_t *request_replay_json(const struct kvctl_operation *operation, bool held, kv_slice rows);
 
 /* The answer to an operation that has failed with this status. */

@@ -121,7 +121,7 @@ static kv_step version_guard(const struct request_key *key, const struct request
     return kv_step_of(KV_GUARD_VERSION, key->key, kv_bytes_of(version->bytes, version->size));
 }
 
-/* Its read is part of a write, and so does not wait for a lock either. */
+/* The read here is part of a write, and so does not wait for a lock either. */
 static kv_status write_by_version(struct request_caller *caller, const struct request_key *key,
                                   struct request_key_state *ret)
 {

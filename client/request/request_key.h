@@ -32,11 +32,11 @@ struct request_key {
     kv_bytes key;
     kv_token token;
 
-    /* Of a read. A snapshot needs a client of the caller's own. */
+    /* These fields apply to reads. A snapshot needs a client of the caller's own. */
     bool stale;
     const char *snapshot;
 
-    /* Of a write. */
+    /* These fields apply to writes. */
     bool deletes;
     kv_bytes value;
     uint64_t ttl_ms;
@@ -46,7 +46,7 @@ struct request_key {
 };
 
 struct request_key_state {
-    bool met, existed; /* of a write: its condition held; the key was there before */
+    bool met, existed; /* a write's condition held; the key was there before */
     struct request_version version;
     int64_t end_ms; /* Unix time; 0: none */
 };

@@ -12,7 +12,7 @@
 #include "client/lib/kv_read.h"
 #include "client/lib/kv_simple.h"
 
-/* How long all pages of an answer about locks are waited for. */
+/* All pages of an answer about locks must arrive within this time. */
 #define QUESTION_US 1000000
 
 /* Between two looks whether a released lock has gone. Nodes below feature level 21 cannot tell
@@ -267,7 +267,7 @@ void request_search_submit(struct request_search *search, kv_client *client)
     }
 }
 
-/* The same for a caller. Returns the holder, or none. */
+/* Search like request_search_submit, but wait for the result. Return the holder, or none. */
 static kv_token find_holder(struct request_caller *caller, const kv_op *op)
 {
     struct request_reason reason = caller->reason; /* a failed question must not replace it */
@@ -285,7 +285,7 @@ static kv_token find_holder(struct request_caller *caller, const kv_op *op)
 
 /* ---- Keys outside a lock ---- */
 
-/* Whether the lock is held for this key, or without one for any. */
+/* Return true if the lock is held for this key, or for any key if `key` is NULL. */
 static bool covers(const kv_result *locks, kv_token token, const kv_bytes *key)
 {
     struct obstacle held;

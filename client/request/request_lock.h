@@ -16,7 +16,7 @@ kv_status request_execute(struct request_caller *caller, const kv_op *op, kv_res
 
 /* ---- The same question, for those that do not block ---- */
 
-/* Whether a lock could be why an operation has ended with this status and error. */
+/* Return true if a lock could explain this status and error of the operation. */
 bool request_may_be_locked(const kv_op *op, kv_status status, const char *error);
 
 /* Set the first four. It borrows them, and must stay in place until `done` is called. */
@@ -41,7 +41,7 @@ void request_search_submit(struct request_search *search, kv_client *client);
 kv_status request_grant(struct request_caller *caller, const struct kvctl_operation *operation,
                         bool waits, kv_token *ret);
 
-/* Of a lock or a lease. KV_LOCK_LOST: it has ended already. */
+/* Renew or release a lock or a lease. KV_LOCK_LOST: it has ended already. */
 kv_status request_renew(struct request_caller *caller, kv_token token);
 kv_status request_unlock(struct request_caller *caller, kv_token token);
 

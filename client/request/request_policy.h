@@ -13,14 +13,14 @@ enum request_front {
     REQUEST_KVCTL_PIPE,
     REQUEST_HTTP_KEY,  /* /v1/keys/KEY */
     REQUEST_GATE_JSON, /* the other HTTP routes, and ZeroMQ */
-    REQUEST_REDIS      /* Its batches retry by themselves [gate.md, R19]. */
+    REQUEST_REDIS      /* Redis batches retry by themselves [gate.md, R19]. */
 };
 
-/* What a write does about a locked key. A read always waits for it. */
+/* A write treats a locked key in one of these ways. A read always waits for it. */
 enum request_wait {
     REQUEST_REFUSES, /* KV_LOCKED at once */
-    REQUEST_RETRIES, /* it is sent again when the lock has gone; KV_LOCKED at its deadline */
-    REQUEST_QUEUES   /* it waits in the cluster, and is in doubt at its deadline */
+    REQUEST_RETRIES, /* the write is resent after the unlock; KV_LOCKED at its deadline */
+    REQUEST_QUEUES   /* the write waits in the cluster, and is in doubt at its deadline */
 };
 
 struct request_policy {
@@ -33,15 +33,15 @@ struct request_policy request_policy_of(enum request_front front);
 #define REQUEST_ERROR_BYTES 512
 #define REQUEST_LOCK_BYTES  256
 
-/* Why an operation has failed. Its texts are empty if nothing is known. */
+/* The explanation of a failed operation. Its texts are empty if nothing is known. */
 struct request_reason {
-    char error[REQUEST_ERROR_BYTES];   /* of kv_client_error */
-    bool is_whole;                     /* that is the front end's own, and says everything */
+    char error[REQUEST_ERROR_BYTES]; /* the text of kv_client_error */
+    bool is_whole; /* `error` comes from the front end, and is the complete message */
     char held[REQUEST_LOCK_BYTES];     /* "'k' has been locked for 1.2 s (by 1732700000000.1)" */
     char reserved[REQUEST_LOCK_BYTES]; /* a clause to append, about a lock that still waits */
 };
 
-/* What follows the text of a held lock. */
+/* Return the text that follows the description of a held lock. */
 const char *request_outcome_text(bool in_doubt);
 
 /* The text of a failure as a JSON string, the same for every front end. */
@@ -55,8 +55,8 @@ struct request_caller {
      * calls request_caller_note. */
     kv_status (*execute)(struct request_caller *caller, const kv_op *op, kv_result **ret);
     bool (*pause)(struct request_caller *caller, uint64_t ms); /* false: the caller has gone */
-    kv_client *client;               /* its own, which snapshots need; else NULL */
-    struct request_receipt *receipt; /* of request_once; else NULL */
+    kv_client *client;               /* the caller's own client, which snapshots need, or NULL */
+    struct request_receipt *receipt; /* set within request_once; otherwise NULL */
 
     /* As of the last failure. */
     struct request_reason reason;

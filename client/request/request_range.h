@@ -13,10 +13,10 @@
 #include "client/lib/kv_cursor.h"
 #include "client/request/request_policy.h"
 
-/* How many keys so many steps have deleted, from this row on. */
+/* Return the number of keys that `count` steps have deleted, starting at this result row. */
 int64_t request_deleted_count(const kv_result *result, uint32_t row, uint32_t count);
 
-/* The same for the next rows that a receipt has recorded, which it takes. */
+/* Consume the next `count` rows of a receipt, and return the number of keys that they deleted. */
 int64_t request_replay_count(kv_slice *rows, uint32_t count);
 
 /* The number of keys that the two halves of a split step have deleted, as the text of a row.
@@ -30,9 +30,9 @@ kv_bytes kvctl_deleted_text(const kv_result *result, uint32_t row,
 void kvctl_txn_join_rows(const struct kvctl_txn *txn, const kv_result *result,
                          enum kvctl_encoding encoding, json_t *answer);
 
-/* Whether a reader leaves the reserved keys out; none gets the receipts. An interactive
- * transaction must not even read them, because it conflicts with every change to what it has
- * read. */
+/* A reader treats the reserved keys in one of these ways, and never gets the receipts. An
+ * interactive transaction must not even read reserved keys, because it conflicts with every change
+ * to what it has read. */
 enum request_reserved { REQUEST_RESERVED_SHOWN, REQUEST_RESERVED_SKIPPED, REQUEST_RESERVED_UNREAD };
 
 /* For an answer that is held whole: the size of its rows beyond which it takes no further page. */
@@ -51,7 +51,7 @@ struct request_range {
 
     /* The answer so far. */
     kv_status status;
-    uint64_t count; /* of rows, or of the keys that were counted */
+    uint64_t count; /* the number of rows, or of the keys that were counted */
     size_t bytes;
     bool more;    /* a scan may have further rows */
     json_t *json; /* as of format_answer_json; the caller frees it */
@@ -64,7 +64,7 @@ struct request_range {
         REQUEST_RANGE_DONE
     } phase;
     kv_op asked;
-    json_t *first_digest; /* of the first side of a divided one; else NULL */
+    json_t *first_digest; /* the digest of a divided range's first side, or NULL */
     kv_cursor cursor;     /* unless it is done, its `op` is the next read */
 };
 
@@ -109,7 +109,7 @@ kv_status request_range_list(struct request_caller *caller, const struct request
 kv_status request_range_delete(struct request_caller *caller,
                                const struct request_range_query *query, json_t **ret);
 
-/* Its answer, from the rows that its receipt has recorded. */
+/* Rebuild the answer of request_range_delete from the rows that its receipt has recorded. */
 json_t *request_range_replay_json(const struct request_range_query *query, kv_slice rows);
 
 /* The caller needs a client of its own. */

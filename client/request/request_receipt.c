@@ -75,8 +75,8 @@ static struct kv_buffer value_of(const struct request_receipt *receipt, json_t *
     return value;
 }
 
-/* It gets its version and its time from the receipt's own. RECORD supplies the end of one that is
- * to have rows. */
+/* The stored outcome takes its version and time from the receipt's own. If it is to have rows,
+ * RECORD supplies its end. */
 static struct kv_buffer branch_value(const struct request_receipt *receipt,
                                      const struct request_key_state *state)
 {
@@ -485,7 +485,7 @@ static enum request_repeat run_claimed(struct request_caller *caller,
     return kind;
 }
 
-/* Whether the receipt answers the request, or cannot be read. Only then is *ret replaced. */
+/* Return true if the receipt answers the request, or cannot be read. Only then is *ret replaced. */
 static bool is_decided(struct request_caller *caller, const struct request_receipt *receipt,
                        enum request_repeat *ret_kind, struct request_outcome *ret)
 {

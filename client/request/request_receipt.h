@@ -23,11 +23,11 @@
 
 struct request_outcome {
     kv_status status;
-    struct request_key_state state; /* of a transaction only `met`: its guards held */
+    struct request_key_state state; /* a transaction sets only `met`: its guards held */
     json_t *answer;                 /* may be NULL; whoever gets the outcome frees it */
 };
 
-/* What ends a claim: its outcome, or without one its withdrawal. */
+/* A settlement ends a claim by storing its outcome or, if there is none, by withdrawing it. */
 struct request_settlement {
     kv_bytes key, claim, outcome;
     bool removes;
@@ -39,7 +39,8 @@ enum { REQUEST_SETTLEMENT_STEPS = 4 };
 kv_op request_settlement_op(const struct request_settlement *settlement,
                             kv_step room[REQUEST_SETTLEMENT_STEPS]);
 
-/* Whether this answer to that TXN, which was sent at this Unix time, makes another one needless. */
+/* Return true if this answer to the settlement's TXN, sent at Unix time `sent_ms`, makes a retry
+ * unnecessary. */
 bool request_is_settled(const struct request_settlement *settlement, kv_status status,
                         const kv_result *result, int64_t sent_ms);
 
@@ -64,7 +65,7 @@ struct request_receipt {
     json_t *(*replay)(void *context, bool held, kv_slice rows);
 
     struct {
-        uint64_t number; /* of this request; 0: key_hash names no slot */
+        uint64_t number; /* the request's number; 0: key_hash names no slot */
         kv_slice key;    /* The receipt lies in this key's bucket. */
         struct request_slots *names;
     } slot;
@@ -79,7 +80,7 @@ struct request_receipt {
 
 enum request_repeat {
     REQUEST_FIRST,       /* the outcome is that of this request */
-    REQUEST_REPEATED,    /* it is that of an earlier one; without its answer if that is not known */
+    REQUEST_REPEATED,    /* the outcome is an earlier request's; its answer may be unknown */
     REQUEST_IN_PROGRESS, /* this and the next have no outcome, and nothing was executed */
     REQUEST_IS_ANOTHER   /* the key was used for another request */
 };
@@ -90,7 +91,7 @@ enum request_repeat {
 enum request_repeat request_once(struct request_caller *caller, struct request_receipt *receipt,
                                  request_action action, void *context, struct request_outcome *ret);
 
-/* What a repeat learns if a branch has run. */
+/* The state that a repeated request reports, for each branch that may have run. */
 struct request_branches {
     struct request_key_state then, otherwise; /* `met`, `existed`; `end_ms` counts from now */
 };
@@ -101,7 +102,7 @@ bool request_row(kv_slice *rows, struct kv_buffer *ret);
 /* A replay for request_key_write of a value without a ttl: {"end": the key's}. */
 json_t *request_key_replay(void *context, bool held, kv_slice rows);
 
-/* How many of the last rows of request_write's result belong to the receipt. */
+/* Return the number of rows at the end of request_write's result that belong to the receipt. */
 uint32_t request_receipt_rows(const struct request_caller *caller);
 
 /* request_execute. Within request_once the branch of a TXN also writes the receipt. An

@@ -21,14 +21,14 @@ enum request_watched {
     REQUEST_WATCHED_COMMIT, /* An ordered watch has a transaction in `commit`, or its final gap. */
     REQUEST_WATCHED_HIDDEN, /* a row or change of a reserved key was left out */
     REQUEST_WATCHED_NONE,   /* nothing has changed in the time */
-    REQUEST_WATCHED_FAILED  /* it cannot go on; `status` says why */
+    REQUEST_WATCHED_FAILED  /* the watch cannot go on; `status` says why */
 };
 
 struct request_watch_query {
     kv_bytes prefix;
     bool all; /* without a prefix, also show the gateway's reserved keys */
     bool ordered, previous;
-    const char *token; /* of an ordered watch; NULL: none. Its positions are those of commands. */
+    const char *token; /* an ordered watch's token, whose positions count commands; or NULL */
     uint64_t timeout_ms;
     size_t buffer_bytes; /* not 0: list the rows first, and collect so many changes meanwhile */
     uint32_t position_count;
@@ -43,7 +43,7 @@ struct request_watch {
     kv_watch *watch;
     kv_ordered *ordered; /* If it is not NULL, it owns `watch`. */
     kv_commit commit;
-    kv_change_details details; /* of the last REQUEST_WATCHED_CHANGE */
+    kv_change_details details; /* describes the last REQUEST_WATCHED_CHANGE */
     bool skips_reserved, previous;
     uint64_t silent; /* A bit is set for each partition that has been reported as silent. */
     kv_snapshot *snapshot;
@@ -64,7 +64,8 @@ kv_status request_watch_open(struct request_watch *listing, kv_client *client,
 enum request_watched request_watch_next(struct request_watch *listing, int timeout_ms,
                                         kv_change *ret);
 
-/* Where a watcher resumes, as a JSON string; NULL while rows are still to come. */
+/* Return the positions at which a watcher resumes as a JSON string, or NULL while rows are still to
+ * come. */
 json_t *request_watch_positions(const struct request_watch *listing);
 
 /* These describe the last REQUEST_WATCHED_CHANGE and REQUEST_WATCHED_COMMIT. */

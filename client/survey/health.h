@@ -17,16 +17,16 @@
 
 struct health_group {
     uint32_t leader;    /* node, 0: none */
-    uint32_t members;   /* in the group */
-    uint32_t reachable; /* of them */
-    uint32_t learners;  /* of those: they do not vote */
-    uint32_t behind;    /* of those that vote: they cannot take part in a commit yet */
+    uint32_t members;   /* replicas in the group */
+    uint32_t reachable; /* replicas that have answered */
+    uint32_t learners;  /* reachable replicas that do not vote */
+    uint32_t behind;    /* reachable voters that cannot take part in a commit yet */
     uint32_t hidden;    /* if no majority is reachable: at least so many more run, by their peers */
     uint64_t term;
 };
 
 struct health {
-    bool healthy; /* it serves, and nothing is wrong with its data */
+    bool healthy; /* the cluster serves, and nothing is wrong with its data */
     bool degraded, recovering;
     /* Array of {"kind", "severity", "text"}, with "node" if a node has reported it. */
     json_t *findings;
@@ -47,8 +47,8 @@ struct health_text {
     char text[512];
 };
 
-/* Whether one of these groups has too few voters to survive the loss of any one node; then *ret
- * names them, and says what to do in a cluster of so many nodes. */
+/* Return true if one of these groups has too few voters to survive the loss of a node. Then *ret
+ * names those groups, and says what to do in a cluster of this size. */
 bool health_few_replicas(const uint32_t *voters, uint32_t group_count, uint32_t nodes,
                          struct health_text *ret);
 
@@ -62,7 +62,7 @@ json_t *health_backup_json(const kv_cluster_status *status);
 #define HEALTH_BACKUP_ADVICE                                                                       \
     "if backups are scheduled, they have failed or stopped, so read that job's log"
 
-/* Of a time that is not 0, by this machine's clock. */
+/* Both functions compare a backup's time, which must not be 0, with this machine's clock. */
 bool health_backup_is_old(uint64_t backup_us);
 struct health_text health_backup_text(uint64_t backup_us);
 
@@ -80,7 +80,7 @@ enum problem health_kind(const json_t *finding);
 json_t *health_texts(const struct health *health, enum problem_severity worst,
                      enum problem_severity mildest, bool hide_keys);
 
-/* Whether a majority of the group is left when `lost` more replicas are lost. */
+/* Return true if a majority of the group is left when `lost` more replicas are lost. */
 bool health_has_quorum(const struct health_group *group, uint32_t lost);
 
 /* Voters of a group in a cluster that has changed, by the newest cluster map; 0: it has not. */

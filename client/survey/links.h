@@ -12,13 +12,14 @@
 struct survey_link {
     uint64_t round_trip_us; /* 0: not known */
     uint64_t retransmissions;
-    const char *state; /* of node_mesh.h; borrowed from the status; "": nothing was reported */
+    /* A state from node_mesh.h; borrowed from the status; "": nothing was reported. */
+    const char *state;
 };
 
 /* The link from the node at this place in the status to another node. */
 struct survey_link survey_link_of(const kv_cluster_status *status, uint32_t place, uint32_t to);
 
-/* Whether some node that has answered is connected to this one. */
+/* Return true if some node that has answered is connected to this one. */
 bool survey_is_reached_by_peers(const kv_cluster_status *status, uint32_t node);
 
 /* Rows {from, to, state, round_trip_ms, retransmissions}: at most `most`, of which bad and long

@@ -15,7 +15,8 @@ struct recovery {
     uint64_t done_bytes, left_bytes, bytes_per_second;
 };
 
-/* Of the node at this place in the status; zero if it has not answered. */
+/* Return the recovery state of the node at this index in the status; zero if it has not
+ * answered. */
 struct recovery recovery_of(const kv_cluster_status *status, uint32_t place);
 
 #endif

@@ -15,15 +15,16 @@
 #include "client/lib/kv.h"
 #include "multicast/base/limits.h"
 
-/* What nearby nodes get for an answer by default; one that is down takes all of it. */
+/* Nearby nodes have this long to answer by default. A node that is down uses all of it. */
 #define SURVEY_TIMEOUT_MS 1000
 
 /* All zero: none. */
 struct survey {
     kv_cluster_status *status;
-    uint64_t timeout_ms; /* of each question */
+    uint64_t timeout_ms; /* the timeout of each question */
     uint64_t asked_us;   /* Unix time of the last one */
-    /* To it, by node: objects, with the Unix time of their arrival as "heard_us"; NULL: none. */
+    /* The answers to the last question, by node: objects, with the Unix time of their arrival as
+     * "heard_us"; NULL: none. */
     json_t *answers[KV_NODES_MAX + 1];
 };
 

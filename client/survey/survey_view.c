@@ -15,7 +15,7 @@
 #define LINK_ROWS_MAX  20
 #define HEAVY_ROWS_MAX 5
 
-/* What the oracle says of a lock: "held write TOKEN CLIENT AGE LEFT". */
+/* The oracle describes a lock as "held write TOKEN CLIENT AGE LEFT". */
 #define LOCK_TEXT_BYTES 160
 enum { LOCK_STATE, LOCK_MODE, LOCK_TOKEN, LOCK_CLIENT, LOCK_AGE_MS, LOCK_WORDS };
 
@@ -23,7 +23,7 @@ struct view {
     const struct survey *now, *before;
     json_t *problems;
     struct latency all; /* commands in between */
-    double rate;        /* of them, per second */
+    double rate;        /* commands per second */
     uint64_t lag;
     uint32_t nodes_down;
     bool open, oracle_serves, lacks_majority;

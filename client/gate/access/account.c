@@ -32,7 +32,8 @@
 #define IDLE_US_MAX       10000000
 #define IDLE_FILES_PARTS  16
 
-/* Of the old ones, for each account in one review: closing waits for the cluster. */
+/* One review closes at most this many idle clients per account, because closing waits for the
+ * cluster. */
 #define CLOSED_CLIENTS_MAX 8
 
 /* A client has a connection to each node, one that greets, and a descriptor to wait for them. */
@@ -60,10 +61,10 @@ struct gate_account {
     uint64_t generation;
     uint64_t rights; /* a hash of role and prefixes, as last reviewed */
     atomic_bool admin, reader, has_prefixes, reads_messages, ended;
-    _Atomic uint64_t reviewed_us; /* of kv_now_us */
+    _Atomic uint64_t reviewed_us; /* a time from kv_now_us */
     struct admission_user holdings;
     struct gate_windows windows;
-    pthread_mutex_t mutex;     /* of what follows */
+    pthread_mutex_t mutex;     /* protects the fields below */
     kv_client *model;          /* the one that has logged in */
     struct kv_buffer prefixes; /* Each is its size and its bytes. */
     struct idle_client {
@@ -84,7 +85,7 @@ struct gate_accounts {
     _Atomic uint64_t changes;
     atomic_uint idle_count;
     _Atomic uint64_t opened;
-    _Atomic uint64_t highest_clock; /* [watches.md, OW7] of all clients that are lent */
+    _Atomic uint64_t highest_clock; /* [watches.md, OW7] the maximum over all lent clients */
 };
 
 static kv_client_options options_of(const struct gate_account *account)

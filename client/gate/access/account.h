@@ -19,8 +19,8 @@
 #include "client/gate/admission/admission.h"
 #include "partition/command/range.h"
 
-/* What is under way for a revoked user has this long to get the nodes' refusal, which says that it
- * was not executed. After that it is abandoned. */
+/* A revoked user's pending request has this long to get the nodes' refusal, which says that it was
+ * not executed. After that it is abandoned. */
 #define GATE_REVOKED_GRACE_US 300000
 
 /* Set gate->accounts and gate->own. Also set gate->anonymous, if `open` and the gateway has no
@@ -52,15 +52,15 @@ uint64_t gate_accounts_changes(const struct gate *gate);
 /* In a cluster without TLS everybody is an admin. */
 bool gate_account_is_admin(const struct gate_account *account);
 
-/* Whether its role allows no writes. */
+/* Return true if the account's role allows no writes. */
 bool gate_account_is_reader(const struct gate_account *account);
 
 bool gate_account_has_prefixes(const struct gate_account *account);
 
-/* Whether it may write every key, and so change what all users share. */
+/* Return true if the account may write every key, and so change what all users share. */
 bool gate_account_writes_all(const struct gate_account *account);
 
-/* Whether its prefixes, if any, let it read the key through which PUBLISH travels. */
+/* Return true if the account may read the key through which PUBLISH travels. */
 bool gate_account_reads_messages(const struct gate_account *account);
 
 /* Return whether its prefixes, if any, cover this channel; or some channel that begins so. */
@@ -74,7 +74,7 @@ struct gate_reach {
     struct wire_range range;
 };
 
-/* Whether its prefixes, if any, let it read all of that. */
+/* Return true if the account's prefixes, if any, cover all of `reach`. */
 bool gate_account_reads(struct gate_account *account, struct gate_reach reach);
 
 /* The thread that compares the accounts also settles these, with the gateway's own identity. */
@@ -83,7 +83,8 @@ struct gate_claims *gate_claims_of(const struct gate *gate);
 /* False: the cluster has not answered lately, so the rights may have changed unnoticed. */
 bool gate_account_is_fresh(const struct gate_account *account);
 
-/* What its requests hold of the gateway's budgets; for budget.c. NULL for NULL. */
+/* Return the part of the gateway's budgets that the account's requests hold, or NULL for a NULL
+ * account. This is for budget.c. */
 struct admission_user *gate_account_holdings(struct gate_account *account);
 
 /* The windows of its HTTP requests; for shared.c. */
@@ -96,13 +97,13 @@ const char *gate_account_name(const struct gate_account *account);
  * waits. KV_REFUSED: the account is not valid. Statuses of kv_client_open. */
 kv_status gate_account_take(struct gate_account *account, kv_client **ret);
 
-/* How many clients have been opened for that. */
+/* Return the number of clients that have been opened for lending. */
 uint64_t gate_accounts_opened(const struct gate *gate);
 
 /* Give a client back. *client may be NULL, and is set to NULL. */
 void gate_account_give(struct gate_account *account, kv_client **client);
 
-/* Whether the cluster answers the gateway in this time: KV_OK, or why not. */
+/* Return KV_OK if the cluster answers within the timeout, and otherwise the failure. */
 kv_status gate_probe(const struct gate *gate, uint64_t timeout_us);
 
 #endif

@@ -14,7 +14,7 @@ int gate_listen(const char *address, bool anywhere, const char **ret_error);
 /* The address of a socket, or of its other end, in numbers; "?" if it has none. */
 void gate_address_of(int socket, bool peer, char ret[GATE_ADDRESS_BYTES]);
 
-/* Whether "HOST" or "HOST:PORT" is loopback whatever a name server says. */
+/* Return true if "HOST" or "HOST:PORT" is loopback whatever a name server says. */
 bool gate_is_loopback(const char *address);
 
 #endif

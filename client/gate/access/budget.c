@@ -20,7 +20,7 @@
 #define FIXED_BYTES (64 * GATE_MIB)
 #define SCALE_MAX   16
 
-/* How much of the memory a reservation may fill, by its size. */
+/* A reservation's size determines the part of the memory that it may fill. */
 #define TINY_BYTES   ((size_t)64 * 1024)
 #define MEDIUM_BYTES (5 * GATE_MIB)
 #define MEDIUM_PART  304
@@ -112,7 +112,7 @@ static const struct {
 
 struct gate_budget {
     _Atomic uint64_t used[ADMISSION_POOLS], logged_us[ADMISSION_POOLS], files;
-    pthread_mutex_t mutex; /* of the core, and of all users and waiting tickets */
+    pthread_mutex_t mutex; /* protects the core, all users and the waiting tickets */
     struct admission core;
 };
 

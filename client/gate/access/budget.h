@@ -31,25 +31,26 @@ void gate_budget_close(struct gate *gate);
 /* Read the limit on open files again, which may be changed from outside. Returns it. */
 uint64_t gate_budget_follow_files(const struct gate *gate);
 
-/* What all shares hold of a pool, and the limit from which claims wait. */
+/* Return the amount of a pool that all shares hold, and the limit at which claims wait. */
 uint64_t gate_budget_used(const struct gate *gate, enum admission_pool pool);
 uint64_t gate_budget_limit(const struct gate *gate, enum admission_pool pool);
 
 /* Log that a limit has been met, unless *logged_us says that this was done within a minute. */
 void gate_log_limit(_Atomic uint64_t *logged_us, const char *text);
 
-/* The size of a cache, or of a budget at which work waits; `full` without a memory limit. */
+/* Scale a cache, or a budget at which work waits, to the memory limit. Return `full` if there is no
+ * limit. */
 size_t gate_scaled(const struct gate *gate, size_t full);
 
-/* The same for a budget beyond which callers are dropped. It is lowered only as far as the process
- * would otherwise be killed. */
+/* Scale a budget beyond which callers are dropped. It is lowered only as far as the process would
+ * otherwise be killed. */
 size_t gate_capped(const struct gate *gate, size_t full);
 
 /* [R58] Fit the kernel's buffers of a client's connection to the memory limit. *present begins as
  * 0. Buffers grow only while they are used, so it is enough to call this before each use. */
 void gate_fit_socket(const struct gate *gate, int socket, uint32_t *present);
 
-/* What one request holds. */
+/* The resources that one request holds. */
 struct gate_share {
     struct admission_ticket ticket; /* first: the driver finds the share by it */
     struct gate *gate;
@@ -91,8 +92,8 @@ void gate_share_close(struct gate_share *share);
 bool gate_share_add(struct gate_share *share, size_t bytes);
 bool gate_share_try_add(struct gate_share *share, size_t bytes);
 
-/* The same for the event of a watch. One change reaches all watches at once, so they leave as much
- * to others as a large reservation does. */
+/* Reserve memory for the event of a watch. One change reaches all watches at once, so they leave as
+ * much to others as a large reservation does. */
 bool gate_share_add_event(struct gate_share *share, size_t bytes);
 
 /* gate_share_hold of memory; and the same after it has been freed, which returns much of it to the
@@ -110,7 +111,7 @@ size_t gate_json_bytes(const json_t *json);
 enum gate_line {
     GATE_LINE_READY,
     GATE_LINE_INVALID,   /* see request_refusal_json */
-    GATE_LINE_TOO_LARGE, /* the same */
+    GATE_LINE_TOO_LARGE, /* see request_refusal_json */
     GATE_LINE_BUSY       /* see gate_busy_json */
 };
 
@@ -120,7 +121,7 @@ enum gate_line {
 
 struct gate_line_options {
     bool hides_receipts;
-    const char *op;      /* of a request without one; may be NULL */
+    const char *op;      /* the default operation; may be NULL */
     uint64_t arrived_us; /* from when its "timeout_ms" counts */
     bool waits;          /* for room; otherwise it leaves more of it to others */
     bool sends_at_once;  /* answers are not held, so only a scan's pages need room */

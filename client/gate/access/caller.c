@@ -78,7 +78,8 @@ kv_status gate_caller_take_client(struct gate_caller *caller, bool lasts)
     return gate_account_take(caller->account, &caller->base.client);
 }
 
-/* It leaves the clients that others wait for, because it may keep its own for an hour. */
+/* A waiting caller stops counting against the pool of clients, because it may keep its client for
+ * an hour. */
 kv_status gate_caller_begin_wait(struct gate_caller *caller, bool for_lock)
 {
     struct gate_share *share = &caller->share;
@@ -93,7 +94,7 @@ kv_status gate_caller_begin_wait(struct gate_caller *caller, bool for_lock)
 
 void gate_caller_close_client(struct gate_caller *caller)
 {
-    kv_client *client = caller->base.client; /* its last callbacks still look at it */
+    kv_client *client = caller->base.client; /* The last callbacks still read this field. */
     (void)gate_account_check(caller->account, client);
     kv_client_close(&client);
     caller->base.client = NULL;

@@ -20,11 +20,11 @@ struct gate_caller {
     struct gate_share share;
     bool (*has_gone)(void *context);
     void *context;
-    bool frees;              /* it renews or ends a lock or lease */
-    bool withdraws;          /* it is abandoned as soon as its caller has gone */
-    bool pays_for_results;   /* each read reserves memory when its result is back */
-    bool has_written;        /* it may have, so it must not be refused for load any more */
-    bool abandoned;          /* every further operation is KV_CLOSED */
+    bool frees;            /* the request renews or ends a lock or lease */
+    bool withdraws;        /* the request is abandoned as soon as its caller has gone */
+    bool pays_for_results; /* each read reserves memory when its result is back */
+    bool has_written; /* the request may have written, so it must no longer be refused for load */
+    bool abandoned;   /* every further operation is KV_CLOSED */
     uint64_t revoked_us;     /* when its account was first seen to be invalid; 0: it is valid */
     uint64_t waits_since_us; /* when it first waited for the store; 0: it has not */
 };

@@ -21,7 +21,7 @@ struct gate_counters {
     _Atomic int64_t identity_ends_s;    /* Unix time; 0: the gateway has no certificate */
 };
 
-/* Whether large collections become pages: as the cluster's setting says, or as --paging does. */
+/* Either the cluster's setting or --paging decides whether large collections are paged. */
 enum gate_paging { GATE_PAGING_OF_CLUSTER, GATE_PAGING_OFF, GATE_PAGING_ON };
 
 /* The size of notify-keyspace-events: Redis has 15 letters. */
@@ -30,14 +30,15 @@ enum gate_paging { GATE_PAGING_OF_CLUSTER, GATE_PAGING_OFF, GATE_PAGING_ON };
 /* Set before the first listener opens; any thread reads it. */
 struct gate {
     const char *endpoints;
-    const char *cluster;                 /* its name; NULL: any */
-    const char *cluster_path, *identity; /* where its key is found, as in kv_client_options */
-    const struct gate_tls *tls; /* of the Redis and HTTP listeners; NULL: they speak plainly */
-    uint64_t timeout_ms;        /* of an operation */
-    const char *const *origins; /* whose pages may use the HTTP listener */
+    const char *cluster; /* the cluster's name; NULL: any */
+    /* These locate the certificate, as in kv_client_options. */
+    const char *cluster_path, *identity;
+    const struct gate_tls *tls; /* TLS for the Redis and HTTP listeners; NULL: plain text */
+    uint64_t timeout_ms;        /* the timeout of one operation */
+    const char *const *origins; /* the origins whose pages may use the HTTP listener */
     size_t origin_count;
     const char *hosts;     /* names for Host beside loopback, with commas; NULL: none */
-    const char *listeners; /* their addresses, for the status page; NULL: it is not listed there */
+    const char *listeners; /* the addresses for the status page; NULL: the gateway is not listed */
     kv_slice messages_key; /* through which PUBLISH travels */
     char events[GATE_EVENTS_BYTES]; /* the main thread's alone: CONFIG SET changes it */
     enum gate_paging paging;
@@ -55,11 +56,11 @@ struct gate {
     atomic_uint client_sockets;     /* connections of the Redis and HTTP listeners */
     atomic_uint client_descriptors; /* that a client of the store takes, at most */
     _Atomic uint64_t given_up_us;   /* when an HTTP caller last left a window's line; 0: never */
-    _Atomic uint64_t backlog_logged_us; /* of gate_log_limit */
+    _Atomic uint64_t backlog_logged_us; /* state for gate_log_limit */
     struct gate_counters counters;
 };
 
-/* How often a thread that waits looks at `stopping`. */
+/* A waiting thread checks `stopping` at this interval. */
 #define GATE_LOOK_MS 100
 
 static inline kv_bytes gate_bytes(kv_slice slice)

@@ -36,7 +36,7 @@
 #define RESULT_COPIES    3
 #define UNPAID_BYTES_MAX ((size_t)4096)
 
-/* What a request costs the links beside its keys and values, as at the nodes' admission. */
+/* A request costs the links this much besides its keys and values, as at the nodes' admission. */
 #define REQUEST_BYTES 256
 
 enum job_state { JOB_QUEUED, JOB_SUBMITTED, JOB_ABANDONED, JOB_DONE };
@@ -48,7 +48,7 @@ struct gate_shared_client {
     struct gate_shared *shared;
     struct gate_account *account;
     bool frees;
-    bool due; /* it must be run */
+    bool due; /* the client needs to be run */
     kv_client *client;
     uint64_t used_us, revoked_us;
 };
@@ -58,18 +58,18 @@ struct gate_shared {
     pthread_t thread;
     int wake;
 
-    pthread_mutex_t mutex; /* of these four */
+    pthread_mutex_t mutex; /* protects the next four fields */
     struct jobs queued;
     uint64_t queued_count;
     uint64_t wakes_at; /* the count at which the thread must be woken; 0: it is awake */
     bool stopping;
 
-    pthread_mutex_t windows_mutex; /* of all accounts' windows, and the jobs' tickets */
+    pthread_mutex_t windows_mutex; /* protects all accounts' windows and the jobs' tickets */
 
-    /* The thread's own. */
+    /* Only the thread uses these fields. */
     LIST_HEAD(, gate_shared_client) clients;
     struct jobs finished;
-    struct kv_buffer polled; /* of struct pollfd: `wake`, and the clients in their order */
+    struct kv_buffer polled; /* a struct pollfd for `wake`, then one for each client in order */
     struct gate_share descriptors;
     uint64_t gathers_until_us, gathers_count;
     _Atomic uint64_t full_logged_us;
@@ -268,7 +268,7 @@ static void on_done(void *context, kv_status status, kv_result *result)
 
 static void remove_client(struct gate_shared_client *runner)
 {
-    kv_client *client = runner->client; /* its last callbacks still look at it */
+    kv_client *client = runner->client; /* The last callbacks still read this field. */
     if (kv_client_outstanding(client) > 0) {
         kv_client_close(&client);
     }

@@ -31,7 +31,7 @@ struct gate_job {
     /* The owner sets these. The operation is borrowed until the job is done or abandoned. */
     struct gate_account *account;
     const kv_op *op;
-    bool frees;  /* it renews or ends a lock or lease */
+    bool frees;  /* the operation renews or ends a lock or lease */
     bool pays;   /* a large value needs a reservation before it is copied */
     bool yields; /* in overload it waits for its window [gate.md, R56] */
 
@@ -39,12 +39,12 @@ struct gate_job {
     enum gate_job_end {
         GATE_JOB_ANSWERED,
         GATE_JOB_HELD,   /* not begun: await its window, and submit it again */
-        GATE_JOB_NO_ROOM /* its value was dropped: reserve memory, and read again */
+        GATE_JOB_NO_ROOM /* the value was dropped: reserve memory, and read again */
     } end;
     kv_status status;
     kv_result *result;            /* the owner may take it, and set this to NULL */
     struct request_caller failed; /* has the reason, unless the status is KV_OK */
-    struct gate_share share;      /* what it has paid */
+    struct gate_share share;      /* the resources reserved for the job */
 
     /* Private. */
     struct gate_shared_client *runner;
@@ -61,13 +61,13 @@ void gate_job_destroy(struct gate_job **job);
 /* Give the job to the shared client. */
 void gate_job_submit(struct gate_job *job);
 
-/* Whether it has become done within this time. */
+/* Wait up to `ms` for the job, and return true if it is done. */
 bool gate_job_await(struct gate_job *job, uint64_t ms);
 
 /* True: *job is NULL, and its operation runs on until its deadline. False: await it once more. */
 bool gate_job_abandon(struct gate_job **job);
 
-/* Whether a job that was held may begin within this time. */
+/* Wait up to `ms`, and return true if a held job may begin. */
 bool gate_job_await_window(struct gate_job *job, uint64_t ms);
 
 /* The job's caller has given up. */

@@ -12,7 +12,8 @@
 #include "client/lib/kv_watch.h"
 #include "multicast/base/assert.h"
 
-/* What one turn takes from a feed. Many watchers get several events in each send. */
+/* These limit the bytes that one turn takes from a feed. Many watchers get several events in each
+ * send. */
 #define TURN_BYTES_MAX     ((size_t)256 * 1024)
 #define TURN_WATCHER_BYTES ((size_t)512)
 

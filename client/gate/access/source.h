@@ -17,8 +17,8 @@ struct gate_source {
     kv_client *client;
     struct request_watch listing;
     struct kv_buffer prefix;
-    bool due;        /* it may have a change */
-    uint64_t due_us; /* or will then, even if nothing arrives */
+    bool due;        /* a change may be ready */
+    uint64_t due_us; /* when a change may be ready even if nothing arrives */
 };
 
 struct feeds_positions gate_positions_of(const struct request_watch_query *query);

@@ -48,7 +48,7 @@ void gate_stream_close(struct gate_stream *stream);
 ssize_t gate_stream_receive(struct gate_stream *stream, void *bytes, size_t room);
 ssize_t gate_stream_send(struct gate_stream *stream, const uint8_t *bytes, size_t size);
 
-/* Whether the handshake waits for room to write. */
+/* Return true if the handshake waits for room to write. */
 bool gate_stream_wants_room(const struct gate_stream *stream);
 
 #endif

@@ -24,13 +24,13 @@
 #include <sys/queue.h>
 
 enum admission_pool {
-    ADMISSION_DESCRIPTORS,  /* of connections and clients */
+    ADMISSION_DESCRIPTORS,  /* file descriptors of connections and clients */
     ADMISSION_CONNECTIONS,  /* HTTP connections of known users, without watches */
     ADMISSION_BODIES,       /* bytes of HTTP bodies */
     ADMISSION_REQUESTS,     /* HTTP requests in progress, without the stalled ones */
     ADMISSION_STALLED,      /* those that have waited long for the store */
     ADMISSION_WAITERS,      /* those that have asked to wait, for a lock or in a call */
-    ADMISSION_LOCK_WAITERS, /* of those, the ones for a lock */
+    ADMISSION_LOCK_WAITERS, /* the waiters that wait for a lock */
     ADMISSION_UNOPENED,     /* watches that wait for a place among the openings */
     ADMISSION_OPENINGS,     /* watches that list rows or catch up */
     ADMISSION_CLIENTS,      /* libkv clients that requests have for themselves */
@@ -50,7 +50,7 @@ struct admission_claim {
     enum admission_pool pool;
     uint64_t amount;   /* beside what the ticket holds; at least 1 */
     uint32_t part;     /* 1 to ADMISSION_WHOLE */
-    uint64_t until_us; /* it may wait until then; 0: not at all */
+    uint64_t until_us; /* the deadline for waiting; 0: the claim never waits */
 };
 
 enum admission_verdict { ADMISSION_GRANTED, ADMISSION_WAITS, ADMISSION_REFUSED };
@@ -60,7 +60,7 @@ struct admission_ticket {
     struct admission_user *user; /* NULL: not known, and never light */
     uint64_t held[ADMISSION_POOLS];
     bool exempt[ADMISSION_POOLS];   /* GA3 */
-    enum admission_verdict verdict; /* of its last claim */
+    enum admission_verdict verdict; /* the decision on the ticket's last claim */
     struct admission_claim claim;
     TAILQ_ENTRY(admission_ticket) in_list; /* the pool's line, or the effects */
 };

@@ -42,7 +42,7 @@ struct feeds_change {
     uint64_t after; /* a watcher at this position of the group has had it */
     bool reserved;  /* the key is one of the gateway's */
     kv_slice key;   /* empty: it concerns all watchers, as a gap does */
-    kv_slice data;  /* what a watcher is sent */
+    kv_slice data;  /* the bytes sent to a watcher */
     bool is_range;  /* Only a part can be the deletion of the keys from `key` to before `data`. */
     bool ends;      /* The watcher cannot resume after it. */
 };
@@ -52,14 +52,14 @@ struct feeds_item {
     struct feeds_change change;
     const struct feeds_change *parts; /* HW6 */
     uint32_t part_count;
-    kv_slice exceptions; /* They follow the positions in the id of an ordered watch. */
+    kv_slice exceptions; /* These follow the positions in the id of an ordered watch. */
 
     /* Private. */
     STAILQ_ENTRY(feeds_item) in_feed;
     uint32_t references, position_count;
     size_t bytes;
     uint64_t made_us;
-    uint64_t positions[]; /* of its feed, just after it */
+    uint64_t positions[]; /* the feed's positions just after this item */
 };
 
 struct feeds_watcher {
@@ -68,7 +68,7 @@ struct feeds_watcher {
     bool skips_reserved;
 
     /* Read-only. */
-    size_t lag_bytes;    /* of the items in its queue */
+    size_t lag_bytes;    /* the size of the queued items */
     uint64_t blocked_us; /* since when its connection has taken nothing; 0: it is not blocked */
 
     /* Private. */
@@ -78,8 +78,8 @@ struct feeds_watcher {
     bool due, in_order;
     uint64_t told_us;
     uint64_t offered;             /* feeds.changes when it last got one */
-    struct feeds_positions start; /* it has had everything before */
-    struct kv_buffer queue;       /* of pointers to items */
+    struct feeds_positions start; /* the watcher has received all earlier changes */
+    struct kv_buffer queue;       /* an array of pointers to items */
     size_t taken;                 /* bytes of the queue that are done */
 };
 
@@ -99,7 +99,7 @@ struct feeds_feed {
     /* Private. */
     STAILQ_HEAD(, feeds_item) recent;
     struct kv_buffer exceptions;
-    bool is_stalled; /* Its watchers have heard that a partition is silent. */
+    bool is_stalled; /* The watchers have heard that a partition is silent. */
     size_t held_bytes;
     struct feeds_positions floor, positions;      /* `recent` has all changes between these */
     uint32_t by_size[KV_KEY_BYTES_MAX + 1];       /* watchers, by the size of their prefix */
@@ -115,7 +115,7 @@ struct feeds {
     /* Read-only. */
     LIST_HEAD(, feeds_feed) open; /* the newest first */
     uint32_t count;
-    size_t bytes; /* of items, and of references to them */
+    size_t bytes; /* the memory of the items and of references to them */
 
     /* Private. */
     struct feeds_limits limits;
@@ -127,20 +127,20 @@ struct feeds {
 
 enum feeds_event_kind {
     FEEDS_OPEN,     /* the feed begins at `positions`, as feeds_choose has said */
-    FEEDS_CHANGE,   /* it has given `change`, and is now at `positions` */
-    FEEDS_MOVED,    /* it is now at `positions` */
-    FEEDS_END,      /* it cannot go on; its watchers are closed, perhaps `in_order` */
+    FEEDS_CHANGE,   /* the feed has given `change`, and is now at `positions` */
+    FEEDS_MOVED,    /* the feed is now at `positions` */
+    FEEDS_END,      /* the feed cannot go on; its watchers are closed, perhaps `in_order` */
     FEEDS_JOIN,     /* the watcher is at `positions`, at which feeds_can_join the feed */
-    FEEDS_WRITABLE, /* its connection has room */
-    FEEDS_PROBE,    /* it is to be sent something, to learn whether it is still there */
+    FEEDS_WRITABLE, /* the watcher's connection has room */
+    FEEDS_PROBE,    /* the watcher must be sent something, to test its connection */
     FEEDS_TAKEN,    /* the first item of its queue has been copied */
     FEEDS_SENT,     /* ends its FEEDS_SEND; `blocked`: something is left; `moved`: something went */
-    FEEDS_LEAVE,    /* its connection has failed */
+    FEEDS_LEAVE,    /* the watcher's connection has failed */
     FEEDS_LOOK,     /* several times a second: merges feeds, and tells quiet watchers their place */
     FEEDS_TRIM      /* when watchers have had their chance to take what has changed; HW4 */
 };
 
-/* It borrows what it points to. */
+/* An event borrows everything that it points to. */
 struct feeds_event {
     enum feeds_event_kind kind;
     uint64_t now_us;

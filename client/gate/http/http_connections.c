@@ -111,7 +111,8 @@ static struct http_connection *connection_new(struct http *http, int socket)
     }
     if (crowded || !gate_share_insist(&descriptor, ADMISSION_DESCRIPTORS, 1, ADMISSION_WHOLE)) {
         hand_to_refuser(http, socket);
-        (void)dup3(http->dummy, socket, O_CLOEXEC); /* its thread finds no socket, and ends */
+        /* The connection's thread then finds no socket, and exits. */
+        (void)dup3(http->dummy, socket, O_CLOEXEC);
         return NULL;
     }
     struct http_connection *own = kv_alloc(sizeof *own);

@@ -20,18 +20,18 @@ struct http {
     struct gate *gate;
     struct MHD_Daemon *daemon;
     struct MHD_Daemon *refuser; /* gets the connections that can have no thread */
-    _Atomic uint64_t logged_us, threads_logged_us, watches_logged_us; /* of gate_log_limit */
+    _Atomic uint64_t logged_us, threads_logged_us, watches_logged_us; /* state for gate_log_limit */
     int dummy;                            /* always readable, and no socket */
     const struct http_connection *newest; /* only compared */
     int listener;            /* once http_drain has taken it back from the daemon; else -1 */
     atomic_uint requests;    /* from their head to the end of their response */
-    atomic_uint connections; /* that have a thread */
-    atomic_uint watching;    /* of those, the ones that serve a watch */
+    atomic_uint connections; /* connections that have a thread */
+    atomic_uint watching;    /* threaded connections that serve a watch */
     atomic_int refused;      /* connections of the refuser; -1 if one ends before it is counted */
     int refused_max;
     struct hub *hub;
     struct request_slots *slots;
-    pthread_mutex_t probing; /* of what follows: the last outcome for /readyz */
+    pthread_mutex_t probing; /* protects the last outcome for /readyz, below */
     uint64_t probed_us;
     kv_status probed;
 };
@@ -39,7 +39,7 @@ struct http {
 struct http_connection {
     struct gate_share descriptor;
     struct gate_share place; /* among the connections of its last request's user */
-    uint32_t buffer_bytes;   /* of gate_fit_socket */
+    uint32_t buffer_bytes;   /* state for gate_fit_socket */
 };
 
 struct http_request {
@@ -48,27 +48,27 @@ struct http_request {
     struct MHD_Connection *connection;
     const struct http_route *route;
     struct gate_caller caller;
-    struct kv_buffer key; /* of the path, or the parameter "key" */
+    struct kv_buffer key; /* taken from the path or from the parameter "key" */
     struct kv_buffer body;
-    size_t response_bytes; /* of the share: what stays when the handler has returned */
-    size_t running_bytes;  /* of the share: for lines of a pipe that are not answered yet */
-    uint64_t restarted_us; /* of http_restart_silence */
+    size_t response_bytes; /* the part of the share that is kept after the handler returns */
+    size_t running_bytes;  /* the part of the share for a pipe's unanswered lines */
+    uint64_t restarted_us; /* state for http_restart_silence */
     uint64_t arrived_us;   /* when its body was complete */
     bool head;             /* the method is HEAD */
-    bool chunked;          /* its version of HTTP sends a stream in chunks */
+    bool chunked;          /* the request's HTTP version streams in chunks */
     bool answered;
-    bool is_repeat;     /* its outcome is that of an earlier request with its Idempotency-Key */
+    bool is_repeat;     /* the outcome comes from an earlier request with this Idempotency-Key */
     bool closes;        /* the connection is closed after the response */
-    bool wants_events;  /* it is a watch of a client that gives up at any status but 200 */
+    bool wants_events;  /* the request is a watch whose client gives up at any status but 200 */
     const char *origin; /* for Access-Control-Allow-Origin; NULL: none */
 
     /* The state of a response that is made while it is sent. */
     bool (*more)(struct http_request *request); /* false: there is no more; may be NULL */
     struct kv_buffer output; /* `more` adds to these two; this one is sent first */
     struct http_writer writer;
-    bool broken; /* it ends before it is complete, and the reader must notice */
+    bool broken; /* the response is cut short, and the reader must notice */
     size_t output_sent, body_taken;
-    struct http_watch *watch; /* NULL: it is none */
+    struct http_watch *watch; /* NULL: the request is not a watch */
 };
 
 /* ---- http.c: libmicrohttpd's callbacks for a request. ---- */
@@ -143,7 +143,8 @@ struct MHD_Response *http_with(struct MHD_Response *response, const char *header
 void http_send(struct http_request *request, unsigned code, struct MHD_Response *response);
 void http_send_bad(struct http_request *request, const char *text);
 void http_send_busy(struct http_request *request, const char *text);
-void http_send_refusal(struct http_request *request); /* of its share's last claim */
+/* Reports why the share's last claim failed. */
+void http_send_refusal(struct http_request *request);
 void http_send_unmet(struct http_request *request);
 
 /* Refuse a request while its body is arriving. The caller then has libmicrohttpd close the

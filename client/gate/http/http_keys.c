@@ -36,8 +36,8 @@ static void send_described(struct http_request *request, unsigned code,
     http_send(request, code, http_with(response, "ETag", text));
 }
 
-/* Whether a list of entity tags has this one. A weak tag counts only in a weak comparison. A tag
- * may lack its quotes, which a shell takes away. */
+/* Return true if a list of entity tags contains `etag`. A weak tag counts only in a weak
+ * comparison. A tag may lack its quotes, which a shell takes away. */
 static bool names_etag(const char *list, const char *etag, bool weakly)
 {
     const size_t digits = strlen(etag) - strlen("\"\"");

@@ -151,7 +151,7 @@ void http_on_where(struct http_request *request)
 
 struct line {
     struct http_request *request;
-    size_t bytes; /* of its share */
+    size_t bytes; /* the line's part of the request's share */
 };
 
 /* From now on the line needs only what its answer takes. */

@@ -41,7 +41,7 @@ static void send_grant(struct http_request *request, const char *field,
                                   (int)operation->op.ttl_ms)));
 }
 
-/* It asks without waiting first: that tells a locked key from a cluster that does not answer. */
+/* The first attempt does not wait, which tells a locked key from a cluster that does not answer. */
 static void lock(struct http_request *request, const struct kvctl_operation *operation)
 {
     struct gate_caller *caller = &request->caller;

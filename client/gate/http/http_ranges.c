@@ -35,7 +35,7 @@ static kv_bytes bytes_of(const struct http_request *request, const char *name,
     return kv_bytes_of(ret->data, ret->size);
 }
 
-/* It borrows from the texts. */
+/* The query borrows from the texts. */
 static struct request_range_query query_of(const struct http_request *request,
                                            struct kv_buffer texts[TEXTS])
 {

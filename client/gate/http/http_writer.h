@@ -12,9 +12,9 @@
 /* An id nests as deep as a request; answers add a few levels of their own. */
 #define HTTP_WRITER_DEPTH_MAX (KVCTL_NESTING_MAX + 8)
 
-/* Zero is an empty one. */
+/* A zeroed writer is empty. */
 struct http_writer {
-    json_t *queue; /* of what is to be written; the first may be in progress */
+    json_t *queue; /* the values to write; the first may be in progress */
     uint32_t depth;
     struct http_writer_frame {
         json_t *json;

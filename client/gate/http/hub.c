@@ -23,7 +23,7 @@
 
 #define EVENTS_BYTES_MAX ((size_t)64 * 1024 * 1024)
 
-/* What one turn takes from epoll. */
+/* One turn takes at most this many events from epoll. */
 #define TURN_SOCKETS_MAX 256
 
 /* After so many feeds have ended, the memory of their clients goes back to the system. */
@@ -37,10 +37,10 @@ struct hub {
     pthread_t thread;
     int epoll, wake;
     atomic_bool stopping;
-    pthread_mutex_t mutex; /* of what follows */
+    pthread_mutex_t mutex; /* protects the fields below */
     struct feeds feeds;
     struct gate_share descriptors;
-    uint32_t own_sockets; /* of watchers without TLS */
+    uint32_t own_sockets; /* the sockets of watchers without TLS */
     uint32_t untrimmed_feeds;
     uint64_t look_us; /* when all feeds are next looked at */
 };

@@ -34,8 +34,8 @@
 /* The requests, or a watch's changes, that one iteration takes. */
 #define TURN_MAX 512
 
-/* What libzmq holds for one peer, in messages: room for a DEALER that sends some thousands before
- * it reads. */
+/* For each peer libzmq holds this many messages, which leaves room for a DEALER that sends some
+ * thousands before it reads. */
 #define REQUESTS_MAX 64
 #define ANSWERS_MAX  10000
 
@@ -89,8 +89,8 @@ struct parked {
 #define LINGER_MS 500
 
 struct lane {
-    uint32_t count; /* in flight */
-    size_t bytes;   /* of their shares */
+    uint32_t count; /* requests in flight */
+    size_t bytes;   /* the total of those requests' shares */
     STAILQ_HEAD(, parked) parked;
 };
 
@@ -105,7 +105,7 @@ struct zeromq_server {
     struct lane lanes[GATE_LANES];
     struct gate_share parked;
     bool opens_slowly;          /* the last watch was not opened at once */
-    _Atomic uint64_t logged_us; /* of gate_log_limit */
+    _Atomic uint64_t logged_us; /* state for gate_log_limit */
     uint32_t watcher_count;
     struct watcher *watchers[WATCHES_MAX];
 };

@@ -12,8 +12,8 @@ struct zeromq_server;
  * client, could not be started. */
 struct zeromq_server *zeromq_server_new(struct gate *gate, int listener);
 
-/* Whether gate->draining is set, and every request that was taken has been answered. Any thread;
- * true for NULL. */
+/* Return true if gate->draining is set, and every request that was taken has been answered. Any
+ * thread; true for NULL. */
 bool zeromq_server_is_drained(const struct zeromq_server *server);
 
 /* When gate->stopping is set. NULL inside is fine. */

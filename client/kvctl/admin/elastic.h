@@ -52,12 +52,12 @@ struct kvctl_elastic {
     struct kvctl_arguments arguments;
     kv_client *client;
     struct wire_directory directory; /* the newest of each part that any node has told */
-    kv_cluster_status *status;       /* of the last kvctl_elastic_ask; may be NULL */
+    kv_cluster_status *status;       /* the result of the last kvctl_elastic_ask; may be NULL */
     uint32_t subject;                /* the node, partition or setting that the command names */
     kv_node_id added;
-    bool resumes;                           /* the watching of an earlier `partition add` */
-    kv_node_id stays;                       /* whose replacement is cancelled */
-    char endpoint[WIRE_ENDPOINT_BYTES_MAX]; /* of a node to add */
+    bool resumes;     /* the command resumes watching an earlier `partition add` */
+    kv_node_id stays; /* the node whose replacement is cancelled */
+    char endpoint[WIRE_ENDPOINT_BYTES_MAX]; /* the address of a node to add */
     uint64_t began_us, told_us;
 };
 

@@ -11,8 +11,8 @@
 #include "multicast/net/net.h"
 #include "multicast/wire/codec.h"
 
-/* How long whoever is at the address of a new node has to show that it is taken; and a local node,
- * to start. */
+/* A process at a new node's address has PROBE_MS to show that the address is taken. A local node
+ * has START_MS to start. */
 #define PROBE_MS 300
 #define START_MS 15000
 
@@ -168,8 +168,9 @@ static kv_node_id node_at(const struct wire_wanted *wanted, const char *endpoint
     return KV_NODE_NONE;
 }
 
-/* Whether a kvd answers there. Its frame says which, even if it refuses a client without a key.
- * *ret is that node if it is one of this cluster, else none. */
+/* Return true if a kvd answers at the new node's address. Its frame identifies it, even if it
+ * refuses a client without a certificate. *ret is that node if it is one of this cluster, else
+ * none. */
 static bool is_taken(const struct kvctl_elastic *elastic, kv_node_id *ret)
 {
     const struct wire_wanted *wanted = &elastic->directory.wanted;
@@ -405,7 +406,7 @@ static enum kvctl_exit edit_remove(struct kvctl_elastic *elastic, struct wire_wa
             wire_config_remove(&others, leaving);
             if (wire_wanted_crowding(wanted, &others, elastic->added) == 0) {
                 swap_voter(&wanted->voters[g], leaving, elastic->added);
-            } /* else kvctl_size_groups() finds the best node */
+            } /* Otherwise kvctl_size_groups() finds the best node. */
         }
     } else {
         elastic->stays = KV_NODE_NONE;

@@ -15,7 +15,7 @@
  * the buckets that stay. */
 #define STILL_US 2000000
 
-/* How often the nodes are asked what holds a move back. */
+/* The nodes are asked at this interval what holds a move back. */
 #define ASK_WHY_US 1000000
 
 /* A growth with no more buckets to go is as good as done. */
@@ -103,7 +103,7 @@ static uint32_t buckets_to_move(const struct wire_directory *directory,
 static kv_result *ask(struct kvctl_elastic *elastic, const kv_op *op)
 {
     kv_result *result = NULL;
-    if (elastic->client != NULL) { /* else it was interrupted */
+    if (elastic->client != NULL) { /* An interrupt closes the client. */
         (void)kvctl_execute(&elastic->client, op, &result);
     }
     return result;
@@ -183,7 +183,7 @@ static void tell_pauses(struct kvctl_elastic *elastic)
                (double)worst[0] / 1000, (double)worst[1] / 1000);
 }
 
-/* What one run of a command has said about obstacles. */
+/* The obstacles that this run of the command has already reported. */
 struct told {
     json_t *texts; /* an object, used as a set */
     uint64_t asked_us;
@@ -402,8 +402,9 @@ static uint32_t buckets_of_growth(const struct wire_directory *directory)
     return count;
 }
 
-/* Whether this command resumes the watching of an earlier one. That has ended when only locks held
- * buckets back; so few are left then, and those whose locks have just gone follow in a moment. */
+/* Return true if this command resumes watching an earlier one. That one has ended if only locks
+ * held buckets back. Few buckets are left then, and those whose locks have just gone follow in a
+ * moment. */
 static bool is_growing(struct kvctl_elastic *elastic)
 {
     const struct wire_directory *directory = &elastic->directory;

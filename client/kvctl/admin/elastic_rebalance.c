@@ -55,7 +55,7 @@ static enum kvctl_exit edit_setting(struct kvctl_elastic *elastic, struct wire_w
     return KVCTL_EXIT_OK;
 }
 
-/* The same, but a planner that is on stays so. */
+/* Change the setting, unless the planner is already on. */
 static enum kvctl_exit edit_dry(struct kvctl_elastic *elastic, struct wire_wanted *wanted)
 {
     return wanted->rebalance == WIRE_REBALANCE_ON ? KVCTL_EXIT_OK : edit_setting(elastic, wanted);

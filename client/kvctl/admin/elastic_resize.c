@@ -4,7 +4,7 @@
 
 #include "client/kvctl/admin/elastic.h"
 
-/* How long running nodes get to report their labels, in a cluster that has some. */
+/* In a cluster with labels, running nodes get this long to report theirs. */
 #define LABELS_US 3000000
 
 static enum kvctl_exit edit_park(struct kvctl_elastic *elastic, struct wire_wanted *wanted)

@@ -16,10 +16,10 @@
  * there before this command. */
 #define LOOKS_AWAITED 2
 
-/* What a node has under a name. */
+/* One node's version of a named file of procedures. */
 struct file {
-    uint64_t hash;    /* 0: nothing that it can use */
-    const char *text; /* its procedures; or why not */
+    uint64_t hash;    /* 0: the node has no usable file */
+    const char *text; /* the file's procedures, or the error */
 };
 
 static uint32_t node_count(const struct kvctl_elastic *elastic)

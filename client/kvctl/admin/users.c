@@ -11,7 +11,7 @@
 #include "client/kvctl/cli/target.h"
 #include "client/survey/survey.h"
 
-/* Of what stdin has for a password: more is a wrong file. */
+/* Longer input on stdin is taken for a wrong file, not for a password. */
 #define PASSWORD_BYTES_MAX 1024
 
 /* Never from the command line, which all can see. *ret borrows from *text. */

@@ -50,7 +50,7 @@ struct kvctl_backup_input {
     const char *command;
     const struct backup_key *key;
     struct file_path path;
-    const char *pipe; /* what to call it; NULL: `path` is no copy */
+    const char *pipe; /* the pipe's name in messages; NULL: `path` is not a copy */
     uint64_t bytes;   /* once it is checked */
 };
 

@@ -25,9 +25,10 @@
 
 struct backup_entry {
     char name[NAME_MAX + 1];
-    bool in_series;     /* by its name */
-    bool has_suffix;    /* .kvb or .backup */
-    enum status status; /* of backup_file_peek; unless OK, `error` is set instead of the next two */
+    bool in_series;  /* by its name */
+    bool has_suffix; /* .kvb or .backup */
+    /* The result of backup_file_peek; unless OK, `error` is set instead of the next two. */
+    enum status status;
     struct backup_head head;
     kv_epoch id;
     struct backup_error error;

@@ -63,7 +63,7 @@ static enum kvctl_exit run_backup(const struct kvctl_command *command,
     return code;
 }
 
-/* Of a BFT service, as far as the head of an ordinary backup can describe it. */
+/* Check a BFT service's backup, and describe it as far as the head of an ordinary backup can. */
 static enum kvctl_exit check_signed(const struct kvctl_backup_input *input, struct backup_head *ret)
 {
     struct service_backup backup;

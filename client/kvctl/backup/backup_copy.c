@@ -16,9 +16,9 @@
 struct copy {
     struct backup *backup;
     struct kv_backup_pass pass;
-    uint64_t bytes;    /* of the snapshot */
-    uint64_t *offsets; /* of each whole block in the parent; NULL: all are transferred */
-    uint64_t *skipped; /* of the pass */
+    uint64_t bytes;    /* the snapshot's size */
+    uint64_t *offsets; /* the offset of each whole block in the parent; NULL: all are transferred */
+    uint64_t *skipped; /* the array behind pass.skipped */
     char name[sizeof "group 4294967295 of 4294967295"];
 };
 

@@ -11,7 +11,7 @@
 #include "client/lib/kv_inspect.h"
 #include "multicast/base/clock.h"
 
-/* How long a group may be without a leader; and all groups may take to order the marker. */
+/* A group may lack a leader for LEADERLESS_MS. All groups must order the marker within MARK_MS. */
 #define LEADERLESS_MS 20000
 #define MARK_MS       UINT64_C(30000)
 
@@ -28,7 +28,7 @@
 #define PAUSE_MS_MIN 20
 #define PAUSE_MS_MAX 250
 
-/* Of a key in a message. */
+/* A message shows at most this much of a key. */
 #define KEY_SHOWN_BYTES 100
 
 kv_status backup_explain(struct backup *backup, kv_status status, const char *what)
@@ -144,7 +144,7 @@ static void maybe_blame_lock(struct backup *backup, uint32_t group)
 
 /* ---- The marker ---- */
 
-/* It reads as little as it can: no block of the first piece, and later only at the end. */
+/* The request reads as little as it can: no block of the first piece, and later only at the end. */
 static kv_status ask_for_snapshot(struct backup *backup, uint32_t group)
 {
     const struct kv_backup_pass pass = {.cut = backup->head.cut.clock.value,

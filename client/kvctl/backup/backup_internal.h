@@ -14,10 +14,10 @@
 #include "client/lib/kv_backup.h"
 #include "partition/backup/backup_chain.h"
 
-/* How long a group may be silent about its snapshot, unless --timeout says otherwise. */
+/* A group may be silent about its snapshot for this long, unless --timeout says otherwise. */
 #define BACKUP_SILENCE_MS 30000
 
-/* How long one question may take before kvctl looks whether it was interrupted. */
+/* kvctl checks for an interrupt after a request has taken this long. */
 #define BACKUP_SLICE_MS 2000
 
 struct backup {
@@ -29,11 +29,11 @@ struct backup {
     kv_client *client;
     struct backup_head head;
     struct backup_writer *writer; /* NULL: not begun */
-    struct file_error error;      /* why a step has failed */
+    struct file_error error;      /* the error of the step that failed */
     bool has_streamed;            /* to a pipe or device, where it cannot begin again */
-    FILE *summary;                /* where it says what was written */
+    FILE *summary;                /* receives the report of what was written */
     struct kvctl_progress progress;
-    uint64_t received_bytes; /* of snapshots and hashes, in all attempts */
+    uint64_t received_bytes; /* counts snapshots and hashes, over all attempts */
 
     /* Constant while the lease is held, as is `head`. */
     kv_backup_piece snapshots[KV_GROUPS_MAX]; /* without their bytes */

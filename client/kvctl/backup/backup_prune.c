@@ -79,7 +79,8 @@ static unsigned long keep_newest(struct pruning *pruning, uint32_t keep)
 static void keep_other_ids(struct pruning *pruning)
 {
     const struct backup_catalog *catalog = &pruning->catalog;
-    const struct backup_entry *intact = &catalog->entries[0]; /* its cluster has a new backup */
+    /* This entry's cluster has a new backup. */
+    const struct backup_entry *intact = &catalog->entries[0];
     for (uint32_t i = 0; i < catalog->count; i++) {
         const struct backup_entry *entry = &catalog->entries[i];
         struct backup_error error;

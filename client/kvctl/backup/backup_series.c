@@ -29,7 +29,7 @@ struct series {
     const struct kvctl_options *options;
     const struct backup_key *key;
     const char *directory;
-    int handle; /* of it, locked */
+    int handle; /* the directory's descriptor, which holds its lock */
 };
 
 static enum kvctl_exit fail_call(const struct series *series, const char *name)
@@ -126,7 +126,7 @@ static enum kvctl_exit add_to(const struct series *series, const struct backup_c
     *ret = access(full.text, F_OK) == 0 ? full : incremental;
     if (code == KVCTL_EXIT_OK &&
         backup_file_check(ret->text, series->key, NULL, &parent.head, parts, &error) != STATUS_OK) {
-        (void)unlink(ret->text); /* it must not count as one that is kept */
+        (void)unlink(ret->text); /* A damaged backup must not count among those that are kept. */
         return kvctl_fail(series->options, KVCTL_EXIT_FAILURE, "backup: verification failed: %s",
                           error.text);
     }

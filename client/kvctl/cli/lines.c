@@ -16,7 +16,8 @@
 /* So many blanks in a row either separate words or make a value too large: more change nothing. */
 #define BLANKS_MAX ((size_t)KV_VALUE_BYTES_MAX + 1)
 
-/* Of blank lines and comments that are searched for another command; a pipe may never end. */
+/* The search for another command skips at most this many bytes of blank lines and comments, because
+ * a pipe may never end. */
 #define LOOK_AHEAD_BYTES_MAX ((size_t)1024 * 1024)
 
 bool kvctl_line_read(size_t bytes_max, struct kv_buffer *ret)

@@ -12,8 +12,8 @@
  * ended. */
 bool kvctl_line_read(size_t bytes_max, struct kv_buffer *ret);
 
-/* Whether stdin already has more than blank lines and comments. It never waits. A file keeps its
- * position, but bytes of a pipe are consumed. */
+/* Return true if stdin already has more than blank lines and comments. It never waits. A file keeps
+ * its position, but bytes of a pipe are consumed. */
 bool kvctl_lines_remain(void);
 
 /* NULL, or a warning that splitting this line as a shell does may change what was meant. */

@@ -273,7 +273,8 @@ static enum kvctl_exit scan(struct range *range)
                                      ? kvctl_request_fail(request, range->client, status, NULL)
                                  : counts ? count_keys(range)
                                           : list(range);
-    if (at == NULL && (!range->more || code != KVCTL_EXIT_OK)) { /* else the scan can go on in it */
+    if (at == NULL && (!range->more || code != KVCTL_EXIT_OK)) {
+        /* An unfinished scan keeps its snapshot, so that it can be continued. */
         kv_snapshot_close(&range->snapshot);
     }
     kv_snapshot_detach(&range->snapshot);

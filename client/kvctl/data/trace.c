@@ -15,7 +15,7 @@
 struct tracing {
     const struct kvctl_options *options;
     struct survey survey;
-    json_t *events; /* of all nodes, by time */
+    json_t *events; /* all nodes' events, sorted by time */
 };
 
 static uint32_t take_events(struct tracing *trace)
@@ -148,7 +148,7 @@ static enum kvctl_exit await_command(struct tracing *trace, kv_client *client)
         print_way(trace, command);
         return code;
     }
-    if (json_array_size(trace->events) > 0) { /* how far it has come is what one wants to know */
+    if (json_array_size(trace->events) > 0) { /* Show how far the command has come. */
         print_way(trace, json_array_get(trace->events, 0));
     }
     return code != KVCTL_EXIT_OK

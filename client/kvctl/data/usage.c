@@ -24,7 +24,7 @@ struct sum {
 
 struct name {
     struct sum sum;
-    uint32_t database; /* of Redis */
+    uint32_t database; /* the Redis database */
     uint32_t size;
     uint8_t text[KV_KEY_BYTES_MAX];
 };

@@ -97,7 +97,8 @@ static void check_sync(struct doctor *doctor, const struct patient *patient)
     }
 }
 
-/* It was read between question and answer, so a slow network is never taken for a wrong clock. */
+/* The node read its clock between question and answer, so a slow network is never taken for a wrong
+ * clock. */
 static void check_clock(struct doctor *doctor, const struct patient *patient)
 {
     const double ahead_us =

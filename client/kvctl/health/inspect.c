@@ -30,7 +30,7 @@ enum kvctl_exit kvctl_inspect_ask(struct kvctl_inspect *inspect, uint32_t node, 
     return judge(inspect, survey_ask(&inspect->survey, inspect->client, node, question));
 }
 
-/* Of all nodes, or of one. */
+/* Check that node `only` has answered, or every node if `only` is 0. */
 static enum kvctl_exit check_answered(const struct kvctl_inspect *inspect, uint32_t only)
 {
     const kv_cluster_status *status = inspect->survey.status;

@@ -35,13 +35,13 @@ enum kvctl_exit kvctl_compact(struct kvctl_inspect *inspect);
 /* Find the nodes anew, and ask them as survey_ask does. */
 enum kvctl_exit kvctl_inspect_ask(struct kvctl_inspect *inspect, uint32_t node, json_t *question);
 
-/* An array of objects as a table, with the units that the names of their fields end in. */
+/* Print an array of objects as a table, with the units that the names of their fields end in. */
 void kvctl_print_records(json_t *rows);
 
-/* The same, or with -o json as {"result": rows}. Frees them. */
+/* Print the rows as a table, or with -o json as {"result": rows}, and free them. */
 void kvctl_print_records_result(const struct kvctl_options *options, json_t *rows);
 
-/* Where each node has its status page. */
+/* Print the address of each node's status page. */
 void kvctl_print_monitors(const kv_cluster_status *status);
 
 #endif

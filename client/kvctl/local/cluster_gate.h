@@ -39,8 +39,8 @@ enum kvctl_exit kvctl_gate_secure(struct kvctl_cluster *cluster, const char *cho
 /* kill, pause, resume or restart it, as the command says. A failure has been reported. */
 enum kvctl_exit kvctl_gate_act(struct kvctl_cluster *cluster);
 
-/* Its state, process and addresses; as an object with pid, state, log, redis, http and
- * password_file. */
+/* Describe the gateway's state, process and addresses. The JSON object has pid, state, log, redis,
+ * http and password_file. */
 void kvctl_gate_print(const struct kvctl_local *local);
 json_t *kvctl_gate_json(const struct kvctl_local *local);
 

@@ -26,7 +26,7 @@
 #define NODE       1
 #define FIRST_LINE "# Written by kvctl cluster run at each start.\n"
 
-/* Of the cluster file and the password file, as they are written here. */
+/* The cluster file and the password file that are written here fit into this size. */
 #define TEXT_BYTES_MAX 1024
 
 /* Replaying the longest log takes less. */
@@ -310,7 +310,7 @@ static enum kvctl_exit fail_for_child(const struct run *run, const char *what, i
     return fail(run, what, why);
 }
 
-/* It waits for any child, because process 1 inherits orphans. */
+/* Wait for any child, because process 1 inherits orphans. */
 static enum kvctl_exit supervise(struct run *run)
 {
     enum kvctl_exit code = KVCTL_EXIT_OK;

@@ -23,7 +23,7 @@
 #define ANSWER_MS 500
 #define PAUSE_MS  20
 
-/* What keygen writes. */
+/* This pattern matches the files that keygen writes. */
 #define KEY_FILES "@(authority|node-*|user-*).pem"
 
 /* As node_config reads. */
@@ -96,7 +96,8 @@ static void link_key(const struct kvctl_cluster *cluster, uint64_t id)
     }
 }
 
-/* Whether all nodes are at least so far; *why is about one that is not. */
+/* Return true if all nodes have reached this stage of security. Otherwise *why describes one that
+ * has not. */
 static bool have_all(const kv_cluster_status *status, enum node_security security,
                      struct file_error *why)
 {

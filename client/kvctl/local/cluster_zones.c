@@ -12,7 +12,7 @@
 #include "client/kvctl/local/cluster.h"
 #include "multicast/file/file.h"
 
-/* Of --delay, and of one of its items: two zones and a time. */
+/* These limit the text of --delay, and each of its items: two zones and a time. */
 #define DELAYS_BYTES_MAX 4096
 #define ITEM_BYTES       (2 * (WIRE_MACHINE_BYTES_MAX + 1) + 32)
 

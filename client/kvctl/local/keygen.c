@@ -11,13 +11,13 @@
 #include "multicast/net/keys.h"
 #include "multicast/wire/users.h"
 
-/* Of a certificate, unless --days says otherwise. */
+/* A certificate is valid for this long, unless --days says otherwise. */
 #define DAYS_DEFAULT 730
 
 /* With --cluster-name, unless --nodes says otherwise. */
 #define NODES_DEFAULT 3
 
-/* Of an identity file: keys_load reads no more. */
+/* keys_load reads at most this much of an identity file. */
 #define IDENTITY_BYTES_MAX ((size_t)64 * 1024)
 
 struct maker {
@@ -26,7 +26,7 @@ struct maker {
     json_t *made;
 };
 
-/* Of nobody: the authority's. */
+/* Return the path of an identity file. KEYS_NOBODY selects the authority's. */
 static struct file_path path_of(const struct maker *maker, enum keys_kind kind, const char *name)
 {
     static const char *const kinds[] = {
@@ -77,8 +77,9 @@ static enum kvctl_exit make_node(const struct maker *maker, uint16_t node, bool 
     return make(maker, KEYS_NODE, name, replace);
 }
 
-/* Whether a new authority may go into this directory. Beside other keys a missing one is kept
- * elsewhere, and a new one would fit none of them. An interrupted keygen leaves no key. */
+/* Return true if a new authority may go into this directory. If it holds other keys, their
+ * authority is kept elsewhere, and a new one would fit none of them. An interrupted keygen leaves
+ * no key. */
 static bool make_room(const char *keys)
 {
     struct file_path partial;
@@ -178,7 +179,8 @@ static enum kvctl_exit add_identity(const struct maker *maker, const char *path,
     return code;
 }
 
-/* It has every node that has a file, so that a forgotten --nodes takes no node's identity away. */
+/* The secret includes every node that has a file, so that a forgotten --nodes takes no node's
+ * identity away. */
 static enum kvctl_exit print_secret(const struct maker *maker)
 {
     json_t *data = json_object();

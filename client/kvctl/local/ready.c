@@ -11,7 +11,7 @@
 #include "client/kvctl/local/cluster_gate.h"
 #include "client/kvctl/local/local_commands.h"
 
-/* Of an address, and of an answer: its head and one line. */
+/* These buffer sizes hold an address, and an answer's head with one line. */
 #define ADDRESS_BYTES 256
 #define ANSWER_BYTES  2048
 

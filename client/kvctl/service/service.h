@@ -21,11 +21,11 @@
 
 #define SERVICE_PLACES_MAX (SERVICE_ADDRESSES_MAX / 2)
 
-/* Of a command line or a path in the file, with the final NUL. */
+/* The maximum size of a command line or a path in the file, with the final NUL. */
 #define SERVICE_TEXT_BYTES 1024
 
-/* How long a new replica has to catch up, unless --timeout says otherwise; and the error after
- * that. */
+/* A new replica has this long to catch up, unless --timeout says otherwise. After that, the error
+ * below is reported. */
 #define SERVICE_LEARN_MS 3600000
 #define SERVICE_NOT_LEARNT                                                                         \
     "has not caught up; check that both of its ports are reachable from here and from the "        \
@@ -39,7 +39,7 @@
 /* [D6] Node ids are never reused, so scheduled renewals leave a third of them for failures. */
 #define SERVICE_RENEWED_ID_MAX (KV_NODES_MAX * 2 / 3)
 
-/* How long replicas have to come up, unless --timeout says otherwise. */
+/* Replicas have this long to start, unless --timeout says otherwise. */
 #define SERVICE_START_MS 60000
 
 /* The operator's own client file in NAME.service, which exists before the public one. */
@@ -63,8 +63,8 @@ struct service_seat {
     uint32_t id; /* names its directory; a later replica has a higher one */
     uint64_t born_s, term, lag;
     bool answers, serves, lies;
-    bool recovers;                /* it answers, and will serve when it has caught up */
-    struct bft_standing standing; /* as it has signed it; of version 0: it has not */
+    bool recovers;                /* the replica answers, and will serve when it has caught up */
+    struct bft_standing standing; /* the replica's signed statement; version 0: there is none */
 };
 
 struct service_view {
@@ -72,12 +72,13 @@ struct service_view {
     uint32_t epoch; /* the highest id that has been a member */
     uint32_t count;
     struct service_seat seats[BFT_REPLICAS_MAX];
-    /* Of the Byzantine kinds: the entry that was confirmed; and what f+1 replicas state as of
-     * then. */
+    /* For the Byzantine kinds, these give the confirmed entry and what f+1 replicas state as of
+     * that entry. */
     uint64_t index;
     bool agreed, suspended;
     struct bft_policy policy;
-    /* Of kind crash: a node is still handing over; all nodes that are not out. */
+    /* For kind crash, these tell whether a node is still handing over, and list all nodes that are
+     * not out. */
     bool changing;
     uint32_t kept_count;
     uint16_t kept[KV_NODES_MAX];
@@ -105,13 +106,13 @@ struct service {
 
     bft_secret secret;
     int lock;
-    struct seal_text programs; /* their digest, set by service_install */
-    struct bft_list list;      /* of the view, for the Byzantine kinds */
+    struct seal_text programs; /* the programs' digest, set by service_install */
+    struct bft_list list;      /* the view's list of replicas, for the Byzantine kinds */
     uint64_t list_ends_s;      /* the earliest expiry that a replica has */
     struct service_view view;
 };
 
-/* What differs between the kinds. */
+/* Each kind of service implements these operations. */
 struct service_way {
     /* Make and start the first replicas; their places have the programs. */
     bool (*found)(struct service *service);
@@ -123,7 +124,7 @@ struct service_way {
     /* Do the upkeep that is not a change of replicas. The view is confirmed, but not all replicas
      * need serve. */
     bool (*keep)(struct service *service);
-    /* Whether any replica answers; quick if none does. */
+    /* Return true if any replica answers. The call is quick if none does. */
     bool (*runs)(struct service *service);
 };
 extern const struct service_way service_crash_way, service_bft_way;
@@ -158,7 +159,7 @@ kv_slice service_promise(const struct service *service, char ret[SERVICE_TEXT_BY
 uint64_t service_deadline(const struct service *service, uint64_t otherwise_ms);
 bool service_wait(struct service *service, uint64_t until_us, const char *name, const char *what);
 struct service_seat service_seat_at(const struct service_place *place, uint32_t port, uint32_t id);
-/* How many replicas serve and are not known to be Byzantine. */
+/* Count the replicas that serve and are not known to be Byzantine. */
 uint32_t service_serving(const struct service *service);
 bool service_connect(struct service *service, kv_client **ret);
 
@@ -205,7 +206,7 @@ bool service_equip(struct service *service);
 /* Add the first two of those to the script that starts a replica. */
 bool service_stock(struct service *service, struct kv_buffer *script,
                    const struct service_seat *seat);
-/* Whether the file's clients are in force. */
+/* Return true if the clients that the service file lists are in force. */
 bool service_has_clients(const struct service *service);
 
 /* service_threshold.c: add replica i's share to a script; write NAME.pem. */

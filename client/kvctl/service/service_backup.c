@@ -17,12 +17,12 @@
 
 #define MAGIC "KVSBKUP1"
 
-/* How long a replica at first has for a piece (1 MiB at 2 Mbit/s); and between two questions for
- * the first one, which it has to write before. */
+/* A replica initially has PIECE_US for a piece (1 MiB at 2 Mbit/s). The first piece is requested
+ * every ASK_US, because the replica has to write it first. */
 #define PIECE_US 5000000
 #define ASK_US   50000
 
-/* How long a backup may wait for its first pieces, unless --timeout says otherwise. */
+/* A backup waits this long for its first pieces, unless --timeout says otherwise. */
 #define BACKUP_MS 600000
 
 /* ---- Reading ---- */
@@ -95,11 +95,11 @@ const char *service_backup_open(const char *path, struct service_backup *ret)
 struct fetch {
     struct service_probe probe;
     uint64_t after;    /* an index that was confirmed when the backup began */
-    uint64_t piece_us; /* how long a replica has for a piece; it grows with each round */
+    uint64_t piece_us; /* the timeout for a piece, which grows with each round */
     int fd;
     struct bft_certificate certificate;
     uint64_t total;
-    enum status status; /* of the temporary file */
+    enum status status; /* the status of the temporary file */
     struct file_error error;
 };
 
@@ -188,7 +188,7 @@ static bool fetch_any(struct service *service, struct fetch *fetch, struct servi
                                 fetch->error.text);
         }
     } while (service_wait(service, until_us, service->name, "has given no verified snapshot") &&
-             service->way->look(service)); /* its replicas may have changed */
+             service->way->look(service)); /* The replicas may have changed. */
     return false;
 }
 
@@ -236,7 +236,7 @@ static bool write_signed(struct service *service, struct service_backup *backup,
     return true;
 }
 
-/* [rule 23] The same settings once more make the replicas certify a checkpoint. */
+/* [rule 23] Ordering the current settings again makes the replicas certify a checkpoint. */
 static bool order_checkpoint(struct service *service, uint64_t *ret_after)
 {
     const struct service_view *view = &service->view;

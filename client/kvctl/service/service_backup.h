@@ -19,7 +19,7 @@ struct service_backup {
     struct bft_image image;
 };
 
-/* Whether a file begins like such a backup. */
+/* Return true if the file begins like a BFT service's backup. */
 bool service_is_backup(const char *path);
 
 /* Verify it against the key that it names, which the caller compares with one that it trusts. NULL,
@@ -30,7 +30,8 @@ void service_backup_close(struct service_backup *backup);
 /* Write one, of a service that is open and locked. The lock is released on the way. */
 bool service_backup_write(struct service *service, const char *path);
 
-/* Whether the options name the client file of a BFT service; and `kvctl backup` for such a one. */
+/* Test whether the options name the client file of a BFT service; run `kvctl backup` for such a
+ * service. */
 bool service_is_named(const struct kvctl_options *options);
 enum kvctl_exit service_backup_by_card(const struct kvctl_options *options, const char *path);
 

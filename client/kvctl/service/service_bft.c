@@ -7,8 +7,8 @@
 
 #include "client/kvctl/service/service_probe.h"
 
-/* How long an answer may take, including a change of leader; how long reports may take; and the
- * first pause before asking again. */
+/* These are the timeout for an answer, including a change of leader; the timeout for reports; and
+ * the first pause before asking again. */
 #define ANSWER_US  5000000
 #define REPORTS_US 2000000
 #define GLANCE_US  20000

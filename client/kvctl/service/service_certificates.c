@@ -11,7 +11,8 @@
 
 #define DAY_S 86400
 
-/* How long a certificate lasts; and with how many days left it is reissued, or `status` warns. */
+/* A certificate lasts CERTIFICATE_DAYS. It is reissued with REISSUE_DAYS left, and `status` warns
+ * with WARN_DAYS left. */
 #define CERTIFICATE_DAYS 730
 #define REISSUE_DAYS     180
 #define WARN_DAYS        60
@@ -86,7 +87,7 @@ bool service_certify(struct service *service, struct kv_buffer *script, uint32_t
     return !service->secure || service_put_file(service, script, "data/key.pem", path.text);
 }
 
-/* Of a file that is missing, damaged or expired, everything is zero. */
+/* The result is all zeros if the file is missing, damaged or expired. */
 static struct keys_who read_who(const char *path)
 {
     struct keys *keys = NULL;

@@ -295,7 +295,7 @@ static bool resume(struct service *service)
     }
     if (service->secure) {
         (void)service->way->look(service);
-        (void)service_refresh_replicas(service); /* what has failed is tried again below */
+        (void)service_refresh_replicas(service); /* Failures are retried below. */
     }
     if (!service_await(service, 0, service_deadline(service, SERVICE_START_MS))) {
         const enum kvctl_exit code = service->code;
@@ -394,8 +394,8 @@ bool service_deploy(struct service *service)
     return good;
 }
 
-/* [D2] Whether the place's zone has room for the replica, or is the zone that the replica is in
- * now. */
+/* [D2] Return true if the place's zone has room for the replica, or is the zone that the replica is
+ * in now. */
 static bool fits_zone(const struct service *service, const struct service_seat *seat,
                       const struct service_place *place)
 {

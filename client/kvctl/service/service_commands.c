@@ -8,8 +8,8 @@
 #include "client/kvctl/service/service_backup.h"
 #include "multicast/file/file_facts.h"
 
-/* How often the service is polled until all replicas serve. One may lag briefly after the last
- * change, or be choosing a leader. */
+/* The service is polled up to this many times until all replicas serve. One may lag briefly after
+ * the last change, or be choosing a leader. */
 #define LOOKS_MAX     10
 #define LOOK_PAUSE_MS 200
 

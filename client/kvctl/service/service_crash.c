@@ -208,7 +208,7 @@ static bool found(struct service *service)
     return good;
 }
 
-/* Whether an interrupted change has added this node, and no group wants it. */
+/* Return true if an interrupted change has added this node, and no group wants it. */
 static bool is_idle(const struct service *service, const struct cluster *cluster, uint16_t id)
 {
     const struct wire_wanted *wanted = &cluster->directory.wanted;

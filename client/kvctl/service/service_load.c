@@ -46,14 +46,14 @@ static const char *write_all(struct bft_image image, kv_client **client, uint64_
             (void)kv_client_run(*client, RUN_MS);
         }
         if (kvctl_interrupted()) {
-            kv_client_close(client); /* its callbacks need `status` */
+            kv_client_close(client); /* The callbacks must run while `status` exists. */
             return "interrupted";
         }
     }
     return status == KV_OK ? NULL : text_of(*client, status);
 }
 
-/* Whether the snapshot's next key is this one, or, with an empty key, whether none is left. Keys
+/* Return true if the snapshot's next key is this one or, for an empty key, if none is left. Keys
  * with a TTL may have expired by now. */
 static bool is_next(struct bft_image *image, kv_bytes key, kv_bytes value)
 {

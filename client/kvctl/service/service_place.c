@@ -20,7 +20,7 @@
 #define SCRIPT_US_PER_BYTE 8
 #define LOOK_MS            2
 
-/* Of a program, with sanitizers and symbols. */
+/* This limit leaves room for a program with sanitizers and symbols. */
 #define PROGRAM_BYTES_MAX ((size_t)256 * 1024 * 1024)
 
 static const uint8_t functions[] = {

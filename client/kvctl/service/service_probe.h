@@ -12,13 +12,13 @@
 
 struct service_probe {
     struct net_client *net;
-    uint32_t count; /* of slots */
+    uint32_t count; /* the number of slots */
     struct bft_belief belief;
     uint64_t now_s;    /* at which lists must not have ended; 0: they may have */
-    const char *doubt; /* of the last answer that was not believed, or NULL */
+    const char *doubt; /* the reason why the last rejected answer was not trusted, or NULL */
     struct bft_message heard;
-    kv_slice frame; /* of `heard` */
-    uint32_t slot;  /* from which `heard` came */
+    kv_slice frame; /* the encoded form of `heard` */
+    uint32_t slot;  /* the slot from which `heard` came */
 };
 
 /* `identity`: a key file, or NULL. Close the probe even after a failure. */
@@ -29,8 +29,8 @@ void service_probe_close(struct service_probe *probe);
 /* Also connect to these addresses: HOST:PORT,... */
 void service_probe_add(struct service_probe *probe, const char *addresses);
 
-/* Whether connecting to an address has failed. A handshake that is still going on has not: that of
- * a distant replica ends long after the near ones have answered. */
+/* Return true if connecting to an address has failed. A handshake that is still going on has not:
+ * that of a distant replica ends long after the near ones have answered. */
 bool service_probe_misses(const struct service_probe *probe, const char *address);
 
 /* Send to all addresses. */

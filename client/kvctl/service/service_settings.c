@@ -11,10 +11,10 @@
 #include "client/kvctl/service/service_probe.h"
 #include "multicast/base/clock.h"
 
-/* What a replica loads at most. */
+/* A replica loads no larger module. */
 #define MODULE_BYTES_MAX ((size_t)64 * 1024 * 1024)
 
-/* How long a replica has to notice a file that it was given. */
+/* A replica has this long to notice a file that it was given. */
 #define NOTICE_MS 10000
 
 /* The settings that the file asks for. */
@@ -156,7 +156,7 @@ static const struct service_seat *find_outdated(const struct service_view *view)
     return NULL;
 }
 
-/* Whether some replica states settings that the operator has signed. */
+/* Return true if some replica states settings that the operator has signed. */
 static bool may_have_settings(const struct service *service)
 {
     const struct bft_trust trust = {bft_sodium(), service->secret.key};
@@ -182,7 +182,7 @@ bool service_await_policy(struct service *service)
     return true;
 }
 
-/* Whether a replica has reported, and has not stated a version that understands settings. */
+/* Return true if a replica has reported without stating a version that understands settings. */
 static bool has_old_replica(const struct service_view *view)
 {
     for (uint32_t i = 0; i < view->count; i++) {
@@ -308,7 +308,7 @@ static bool lacks_share(const struct service *service, const struct service_seat
     return service->view.policy.serial > 0 && !seat->standing.dealt;
 }
 
-/* What a replica has yet to do, or NULL. A Byzantine one is given nothing. */
+/* Describe what a replica has yet to do, or return NULL. A Byzantine one is given nothing. */
 static const char *lack_of(const struct service *service, const struct service_seat *seat)
 {
     if (seat->place == NULL || seat->lies || !seat->answers) {

@@ -6,7 +6,7 @@
 #include "client/kvctl/service/service_probe.h"
 #include "partition/bft/bft_fact.h"
 
-/* How long the replicas have for one round, at first. */
+/* The replicas initially have this long for one round. */
 #define ROUND_US 500000
 
 /* ---- The operator ---- */

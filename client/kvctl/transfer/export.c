@@ -76,8 +76,8 @@ static void add_json_row(struct kv_buffer *text, kv_bytes key, kv_bytes value,
 
 enum escape { ESCAPE_NONE, ESCAPE_APOSTROPHE, ESCAPE_BACKSLASH };
 
-/* Whether a spreadsheet could take a cell that begins here for a formula. Some trim spaces and
- * quotes, and some take the full-width signs. */
+/* Return true if a spreadsheet could take a cell that begins here for a formula. Some trim spaces
+ * and quotes, and some take the full-width signs. */
 static bool begins_formula(const uint8_t *text, size_t size)
 {
     static const char *const signs[] = {"=", "+", "-", "@", "\uff1d", "\uff0b", "\uff0d", "\uff20"};

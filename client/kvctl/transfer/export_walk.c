@@ -217,7 +217,8 @@ static void emit_prefix(struct walk *walk, kv_slice prefix)
 
 /* ---- The snapshot ---- */
 
-/* Whether the prefix is looked up in databases 1 to 15. One that meets the reserved keys is not. */
+/* Return true if the prefix is looked up in databases 1 to 15. One that meets the reserved keys is
+ * not. */
 static bool names_user_keys(kv_slice prefix)
 {
     return !has_prefix(REDIS_OWN_KEY(""), prefix) && !redis_is_own_key(prefix) &&
@@ -242,7 +243,7 @@ static uint32_t find_database(struct walk *walk)
     return 0;
 }
 
-/* Whether a paged collection has the prefix. A user with prefixes sees no record. */
+/* Return true if a paged collection has the prefix. A user with prefixes sees no record. */
 static bool finds_record(struct walk *walk)
 {
     kv_cursor cursor;

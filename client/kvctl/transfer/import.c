@@ -37,8 +37,8 @@ struct entry {
     uint32_t partition;
     uint32_t ttl_ms;
     int64_t expires_at_ms;
-    bool spares_value; /* it is stored only if the key is absent or empty */
-    size_t at;         /* of its key and value in the window's bytes */
+    bool spares_value; /* the row is stored only if the key is absent or empty */
+    size_t at;         /* the offset of the key and value in the window's bytes */
     kv_bytes key, value;
     kv_status status;
     struct import *import;      /* set in the first entry of a command */

@@ -22,7 +22,7 @@
 #include "client/collections/paged.h"
 #include "client/kvctl/transfer/key_text.h"
 
-/* Of the pages of one TXN. One more page and the head must still fit into a command. */
+/* These limit the pages of one TXN. One more page and the head must still fit into a command. */
 #define TXN_PAGES_MAX 256
 #define TXN_BYTES_MAX ((size_t)1024 * 1024)
 
@@ -179,7 +179,7 @@ struct collection {
     const struct paged_head *head;
     kv_slice key;
     struct kv_buffer head_bytes;
-    struct kv_buffer page_bytes; /* of the last inner page, or of the pages of a TXN */
+    struct kv_buffer page_bytes; /* holds the last inner page, or the pages of a TXN */
     struct redis_paged paged;    /* as the file has it */
 };
 
@@ -199,7 +199,7 @@ static int compare_pages(const void *left, const void *right)
     return order != 0 ? order : (a->owner > b->owner) - (a->owner < b->owner);
 }
 
-/* Whether the sorted pages of other keys have the same generation and id. */
+/* Return true if another key has a page with the same generation and id. `pages` is sorted. */
 static bool is_ambiguous(const struct page *pages, size_t count, const struct page *page)
 {
     const struct page *first = page, *last = page;
@@ -494,7 +494,7 @@ static kv_status write_collection(struct collection *collection)
     return status;
 }
 
-/* Whether the cluster has this very head, as when a file goes back to where it came from. */
+/* Return true if the cluster has this very head, as when a file goes back to where it came from. */
 static bool is_stored(const struct collection *collection)
 {
     const kv_op get = {.code = KV_OP_GET, .key = format_bytes(collection->key)};

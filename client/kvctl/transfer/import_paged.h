@@ -27,7 +27,7 @@ struct paged_import {
     FILE *spool;
     uint64_t spool_bytes;
     int error;              /* the errno of the temporary file, or 0 */
-    struct kv_buffer pages; /* where each page and record is */
+    struct kv_buffer pages; /* the location of each page and record */
     bool sorted;
     struct paged_head *heads; /* a hash table by key, in the order of the file */
 };
@@ -36,7 +36,7 @@ struct paged_import {
 bool paged_import_take(struct paged_import *import, const struct rows_row *row);
 
 struct paged_outcome {
-    uint64_t line, item; /* of the head */
+    uint64_t line, item; /* the head's position in the file */
     uint64_t rows;       /* the head, and the record and the pages that it has used */
     /* KV_OK, KV_EXISTS with if_absent, or the cluster's failure. KV_INVALID: see `why`. */
     kv_status status;

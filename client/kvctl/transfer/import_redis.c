@@ -19,12 +19,12 @@
 /* After an interrupt, a server that is silent for this long is not waited for. */
 #define INTERRUPTED_TIMEOUT_S 1
 
-/* Of one read at the source. */
+/* These limit one read from the source. */
 #define PAGE_KEYS  500
 #define PART_ITEMS 1000
 
-/* Of one command at the gateway, and of the commands without a reply. Large commands rewrite each
- * page of a collection less often. */
+/* These limit one command to the gateway, and the number of unanswered commands. Large commands
+ * rewrite each page of a collection less often. */
 #define COMMAND_WORDS_MAX 120000
 #define COMMAND_BYTES_MAX (2 * 1024 * 1024)
 #define PENDING_MAX       1000
@@ -42,7 +42,7 @@ struct key {
     char type[16];
     int64_t ttl_ms;
     uint64_t read_us;    /* when ttl_ms was read; the clocks of the two ends may differ */
-    bool staged;         /* it is built under another name */
+    bool staged;         /* the value is built under another name */
     bool begun;          /* that name, or else the key, has been deleted at the gateway */
     bool absent, failed; /* absent: it has expired or was deleted meanwhile */
 };
@@ -54,7 +54,7 @@ struct copy {
     long database;
     uint64_t copied, failed;
     struct kvctl_transfer progress;
-    struct kv_buffer words; /* of the next command, as RESP */
+    struct kv_buffer words; /* the next command's words, as RESP */
     size_t word_count;
     struct kv_buffer target;
     bool ignores_field_expiry; /* the source does not know HPTTL, or refuses it */
@@ -69,7 +69,7 @@ static kv_slice slice_of(const redisReply *reply)
     return kv_slice_of(reply->str, reply->str == NULL ? 0 : reply->len);
 }
 
-/* Whether the reply, which may be NULL, is an error that begins with this text. */
+/* Return true if the reply, which may be NULL, is an error that begins with this text. */
 static bool is_error(const redisReply *reply, const char *front)
 {
     return reply != NULL && reply->type == REDIS_REPLY_ERROR &&
@@ -320,7 +320,7 @@ static void write_part(struct copy *copy, struct key *key, const char *name)
 
 /* ---- Reading ---- */
 
-/* Whether the reply is an array. Otherwise the key has failed, or the import has stopped. */
+/* Return true if the reply is an array. Otherwise the key has failed, or the import has stopped. */
 static bool is_array(struct copy *copy, struct key *key, const redisReply *reply, size_t least)
 {
     if (reply != NULL && (reply->type != REDIS_REPLY_ARRAY || reply->elements < least)) {
@@ -643,7 +643,7 @@ static void rename_staged(struct copy *copy, struct key *keys, size_t count)
     drain(copy);
 }
 
-/* What was built of a failed collection is deleted, because a part would pass for the whole. */
+/* A partly copied collection is deleted after a failure, because it would pass for the whole. */
 static void copy_page(struct copy *copy, const redisReply *names)
 {
     struct key *keys = kv_alloc_zero(names->elements + 1, sizeof *keys);

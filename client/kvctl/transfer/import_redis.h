@@ -5,7 +5,7 @@
 
 #include "client/kvctl/cli/options.h"
 
-/* Whether the argument of 'kvctl import' names a Redis server, and not a file. */
+/* Return true if the argument of 'kvctl import' names a Redis server, and not a file. */
 bool kvctl_is_redis_url(const char *source);
 
 /* A failure has been reported. */

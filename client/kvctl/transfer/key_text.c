@@ -8,7 +8,7 @@
 #include "client/collections/names.h"
 #include "client/format/shown.h"
 
-/* Of a key in a message, once it is escaped. */
+/* A message shows at most this much of an escaped key. */
 #define SHOWN_BYTES_MAX 160
 
 struct kvctl_key_text kvctl_key_text_of(kv_slice stored)

@@ -132,7 +132,8 @@ enum kvctl_exit redis_link_find_source(const struct kvctl_options *options, cons
     return choose_password(options, options->source_password_file, "KV_SOURCE_PASSWORD", ret);
 }
 
-/* Of a file of the local cluster's gateway: the line after `front`. Empty: there is none. */
+/* Read the rest of the line after `front` from a file of the local cluster's gateway. The result is
+ * empty if there is no such line. */
 static void read_gate_file(const struct kvctl_options *options, const char *name, const char *front,
                            char ret[REDIS_URL_BYTES_MAX / 4])
 {

@@ -14,7 +14,7 @@
 /* Redis has 16 unless it is configured otherwise. */
 #define REDIS_SOURCE_DATABASES_MAX 1024
 
-/* It must not be moved, because its texts point into itself. */
+/* This struct must not be moved, because its texts point into itself. */
 struct redis_end {
     const char *role; /* for messages */
     char url[REDIS_URL_BYTES_MAX];

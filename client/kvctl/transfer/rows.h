@@ -19,7 +19,7 @@
 /* The format and the header must show within so many bytes. */
 #define ROWS_HEAD_BYTES ((size_t)256 * 1024)
 
-/* Of one read from the file. */
+/* The file is read in pieces of this size. */
 #define ROWS_READ_BYTES ((size_t)64 * 1024)
 
 /* Fields and columns that 'kvctl export' writes beside key and value. */
@@ -32,18 +32,18 @@ enum rows_found {
     ROWS_ROW,
     ROWS_BAD_ROW, /* `why` says what is wrong with it */
     ROWS_END,
-    ROWS_BAD_FILE, /* the same; call no more */
+    ROWS_BAD_FILE, /* `why` says what is wrong with the file; stop reading */
     ROWS_SKIPPED,  /* these two stay among the files of this reader */
     ROWS_INCOMPLETE
 };
 
 struct rows_row {
-    uint64_t line; /* on which it begins, from 1 */
-    uint64_t item; /* its number in a JSON array, from 1; else 0 */
+    uint64_t line; /* the line on which the row begins, from 1 */
+    uint64_t item; /* the row's number in a JSON array, from 1; else 0 */
     struct kv_buffer key, value;
     uint32_t ttl_ms;       /* 0: none */
     int64_t expires_at_ms; /* Unix time; 0: none */
-    bool value_in_doubt;   /* it is empty, but the source may only have left it out */
+    bool value_in_doubt;   /* the value is empty, but the source may only have left it out */
 };
 
 enum rows_column {
@@ -64,13 +64,13 @@ struct rows_source {
     bool lacks_backslash;    /* the character set has a currency sign in its place */
     bool between_members;    /* the gzip data may end here */
     bool holds_output;       /* zlib may give more bytes without further input */
-    bool file_ended, ended;  /* of `packed`, and of `bytes` */
+    bool file_ended, ended;  /* no more data will come into `packed`, and into `bytes` */
 };
 
 enum rows_quotes {
     ROWS_QUOTES_GROUP,   /* as in RFC 4180 */
-    ROWS_QUOTES_DOUBTED, /* the same, but a cell that seems to hold rows is refused */
-    ROWS_QUOTES_TEXT     /* they are characters like any other */
+    ROWS_QUOTES_DOUBTED, /* as in RFC 4180, but a cell that seems to hold rows is refused */
+    ROWS_QUOTES_TEXT     /* quotes are ordinary characters */
 };
 
 enum rows_shape {
@@ -80,13 +80,15 @@ enum rows_shape {
     ROWS_SHAPE_OBJECT  /* each field of one object is a row */
 };
 
-/* Who has written the rows. etcd encodes keys and values in base64, and Consul only values. */
+/* The program that wrote the rows. etcd encodes keys and values in base64, and Consul only
+ * values. */
 enum rows_writer { ROWS_WRITER_ANY, ROWS_WRITER_ETCD, ROWS_WRITER_CONSUL };
 
 /* Files of NAME=VALUE lines. */
 enum rows_settings { ROWS_SETTINGS_NONE, ROWS_SETTINGS_ENV, ROWS_SETTINGS_PROPERTIES };
 
-/* Of fields that the import ignores although they may change a row's meaning (rows_ignored.c). */
+/* The import ignores this many kinds of fields although they may change a row's meaning
+ * (rows_ignored.c). */
 #define ROWS_IGNORED_KINDS 9
 
 /* Ways in which a file may not be read as it was meant. Each gets one warning. */
@@ -123,8 +125,8 @@ struct rows_skip {
 /* Zero-initialise, and set the fields up to `context`. The texts are borrowed. */
 struct rows {
     int descriptor;
-    const char *path;                      /* its name may show the format; NULL: it has none */
-    const char *format;                    /* NULL: detect it */
+    const char *path;   /* the file's name, which may show the format; NULL: it has none */
+    const char *format; /* NULL: detect it */
     const char *key_column, *value_column; /* NULL: "key" and "value" */
     const char *charset;                   /* NULL: UTF-8, or what a byte order mark says */
     uint32_t lease_ttl_ms;                 /* for keys that had a lease; 0: they are refused */
@@ -139,8 +141,8 @@ struct rows {
     struct rows_source source;
     struct kvctl_input input;
     struct kv_buffer text; /* UTF-8 */
-    size_t at;             /* in it */
-    uint64_t line;         /* of that place; 0: it has not begun */
+    size_t at;             /* the read position in `text` */
+    uint64_t line;         /* the line at that position; 0: reading has not begun */
     bool ended, broken;
     enum rows_found (*next)(struct rows *rows);
     /* Take the next byte of a row that is skipped. False: the row has ended before it. */
@@ -156,11 +158,11 @@ struct rows {
         bool skips_spaces;            /* after a separator, because the header has them */
         bool spaces_vary;             /* some separator so far had no space after it */
         bool has_title;               /* above the first header */
-        uint64_t names_hash;          /* of the header's names, in any order and case */
+        uint64_t names_hash;          /* a hash of the header's names that ignores order and case */
         uint32_t width;               /* cells of the header, or of the shortest row */
         uint32_t place[ROWS_COLUMNS]; /* from 1; 0: there is no such column */
-        struct kv_buffer header;      /* its text */
-        struct kv_buffer bytes, ends; /* of the last record's cells; ends are size_t */
+        struct kv_buffer header;      /* the header's text */
+        struct kv_buffer bytes, ends; /* the last record's cells, and their ends as size_t */
         struct kv_buffer ignored;     /* struct csv_ignored, of the header's columns */
     } csv;
     struct {
@@ -192,7 +194,7 @@ void rows_warn(struct rows *rows, const char *format, ...) __attribute__((format
 void rows_warn_once(struct rows *rows, enum rows_doubt doubt, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
-/* Whether the key and the value of the present row are both usual names of columns. */
+/* Return true if the current row's key and value are both common column names. */
 bool rows_resembles_header(const struct rows *rows);
 
 /* Warn that the present row is taken as data, although it may be a header. */
@@ -229,7 +231,7 @@ static inline bool rows_has_byte(kv_slice text, char byte)
 /* Move on by so many bytes, and count their lines. */
 void rows_pass(struct rows *rows, size_t size);
 
-/* Whether a name is this text, in any case. */
+/* Compare a name with a text, ignoring case. */
 bool rows_is_named(kv_slice name, const char *text);
 
 /* The column that this name stands for, in any case; ROWS_COLUMNS: none. */
@@ -239,7 +241,8 @@ enum rows_column rows_column_of(const struct rows *rows, kv_slice name);
  * each other kind of meaning that its values may have. */
 uint32_t rows_check_ignored(struct rows *rows, kv_slice name);
 
-/* The same, and warn once for each kind if this value of the present row has such a meaning. */
+/* Do the check of rows_check_ignored, and warn once for each kind if this value of the present row
+ * has such a meaning. */
 void rows_check_ignored_value(struct rows *rows, kv_slice name, kv_slice value);
 
 /* Warn once if this field of the file's one JSON object seems to wrap the data. */
@@ -248,7 +251,7 @@ void rows_check_wrapper(struct rows *rows, kv_slice name, kv_slice value);
 /* Take the text of ttl, expiry date or lease into the row. Returns ROWS_ROW or ROWS_BAD_ROW. */
 enum rows_found rows_take_life(struct rows *rows, enum rows_column column, kv_slice text);
 
-/* Whether --format has this name. */
+/* Return true if --format was given as `name`. */
 bool rows_has_format(const struct rows *rows, const char *name);
 
 bool rows_is_ascii(kv_slice text);
@@ -266,7 +269,7 @@ enum rows_settings rows_settings_of_text(kv_slice text);
 /* NULL, or what to say of a known kind of configuration file that the import does not read. */
 const char *rows_foreign_settings(kv_slice text);
 
-/* Whether the start of the text looks like JSON. */
+/* Return true if the start of the text looks like JSON. */
 bool rows_is_json(kv_slice text);
 
 #endif

@@ -211,9 +211,9 @@ static kv_slice plain_key_of(const struct rows *rows, kv_slice text)
     return cells >= rows->csv.place[ROWS_COLUMN_VALUE] ? key : kv_slice_of("", 0);
 }
 
-/* Whether a stray quote has joined several rows of TSV into this record. That is so if most of its
- * lines are rows by themselves, and nothing shows that the file's writer uses quoting. A line is
- * taken for prose if its key has a space, unless the first line's key has one too. */
+/* Return true if a stray quote has joined several rows of TSV into this record. That is so if most
+ * of its lines are rows by themselves, and nothing shows that the file's writer uses quoting. A
+ * line is taken for prose if its key has a space, unless the first line's key has one too. */
 static bool holds_rows(const struct rows *rows, const struct csv_record *record, kv_slice text)
 {
     if (!record->may_hold_rows || record->escapes_quotes ||
@@ -271,8 +271,8 @@ static bool is_digits(kv_slice text)
     return text.size > 0;
 }
 
-/* Whether a separator has cut the value of a row without a header in two. A space shows that in
- * "b,hello, world". In a row that is longer than others, so do "b,1,000" and "b,[1,2]". */
+/* Return true if a separator has cut the value of a row without a header in two. A space shows that
+ * in "b,hello, world". In a row that is longer than others, so do "b,1,000" and "b,[1,2]". */
 static bool is_value_split(const struct rows *rows, const struct csv_record *record)
 {
     const uint32_t *place = rows->csv.place;

@@ -9,14 +9,14 @@
 
 #define CSV_PLAIN_TSV_ADVICE "if the file's quotes are ordinary text, give --format plain-tsv"
 
-/* Of the first line, in a message. */
+/* A message shows at most this much of the first line. */
 #define CSV_SHOWN_BYTES_MAX 60
 
 /* A record that has been split into rows->csv. */
 struct csv_record {
     size_t size;          /* with its line end */
-    size_t text_size;     /* without */
-    uint32_t count;       /* of cells, up to the last one that is not empty */
+    size_t text_size;     /* without the line end */
+    uint32_t count;       /* the number of cells, up to the last one that is not empty */
     uint32_t cells;       /* with the empty ones at its end */
     bool unclosed, stray; /* a quote; text after a closing quote */
     bool may_hold_rows;   /* a quoted cell of TSV has both a line break and a tab */
@@ -57,13 +57,13 @@ bool csv_split(struct rows *rows, kv_slice text, struct csv_record *ret);
 /* Set the separator and the meaning of quotes. Only TSV comes both with and without quoting. */
 void csv_use_separator(struct rows *rows, char separator);
 
-/* Whether the record that was just split has a key, and a cell for the value. */
+/* Return true if the record that was just split has a key, and a cell for the value. */
 bool csv_has_both_cells(const struct rows *rows, const struct csv_record *record);
 
 /* Make rows->row of the record that was just split and passed. Returns ROWS_ROW or ROWS_BAD_ROW. */
 enum rows_found csv_take_record(struct rows *rows, const struct csv_record *record, kv_slice text);
 
-/* Whether the record has the form of a plain row of 'kvctl export', and so is no header. */
+/* Return true if the record has the form of a plain row of 'kvctl export', and so is no header. */
 bool csv_is_exported(const struct rows *rows, const struct csv_record *record);
 
 /* The `skips` of struct rows. */

@@ -12,10 +12,10 @@
 #include <inttypes.h>
 #include <string.h>
 
-/* Of the name of a field, in a message. */
+/* A message shows at most this much of a field's name. */
 #define NAME_SHOWN_BYTES_MAX 40
 
-/* Of a name with escapes that is compared: 256 characters as \uNNNN. */
+/* A name with escapes is compared up to this size: 256 characters as \uNNNN. */
 #define NAME_BYTES_MAX 1536
 
 #define NOT_JSON       "it is not valid JSON"
@@ -146,7 +146,8 @@ static bool take_bytes(kv_slice value, struct kv_buffer *ret)
         kv_buffer_append(ret, value.data + 1, value.size - 2);
         return rows_is_utf8(value);
     }
-    /* Its size will get the row refused, and its tree could fill the memory. */
+    /* An oversized value is not parsed: the row will be refused, and its tree could fill the
+     * memory. */
     if (value.size > KV_VALUE_BYTES_MAX && format_json_scan_all(value).values > 1) {
         kv_buffer_append(ret, value.data, value.size);
         return true;
@@ -537,7 +538,7 @@ bool rows_is_json(kv_slice text)
            (starts(text, "[") && starts(second, "{[]\""));
 }
 
-/* Whether the object has "kvs", or the header of an answer without any. */
+/* Return true if the object has "kvs", or the header of an answer without any. */
 static bool is_etcd_answer(kv_slice text)
 {
     kv_slice name = {0};
@@ -553,7 +554,7 @@ static bool is_etcd_answer(kv_slice text)
     return false;
 }
 
-/* What the rows in the head of the file have in common. */
+/* These counts show what the first rows of the file have in common. */
 struct survey {
     uint64_t rows;
     uint64_t of_etcd, of_consul; /* rows with their fields, and with base64 where they write it */
@@ -666,7 +667,8 @@ static void choose_writer(struct rows *rows, kv_slice text)
     }
 }
 
-/* Whether the object at the start of the text, as far as it is there, has the fields of no row. */
+/* Return true if the object at the start of the text, which may be incomplete, lacks the fields of
+ * a row. */
 static bool lacks_row_fields(kv_slice object)
 {
     kv_slice name, value;

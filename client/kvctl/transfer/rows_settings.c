@@ -55,7 +55,7 @@ static kv_slice text_from(kv_slice text, const uint8_t *place)
     return rows_after(text, (size_t)(place - text.data));
 }
 
-/* Whether the end of the first line has been read. A last CR may be half of one. */
+/* Return true if the first line's end has been read. A final CR may be half of a CR LF. */
 static bool has_whole_line(const struct rows *rows, kv_slice text)
 {
     const size_t size = csv_line_text_size(text);
@@ -489,7 +489,7 @@ enum rows_settings rows_settings_of_text(kv_slice text)
     return exports || names_are_variables ? ROWS_SETTINGS_ENV : ROWS_SETTINGS_PROPERTIES;
 }
 
-/* Whether the line is "name: value" or "name:". */
+/* Return true if the line is "name: value" or "name:". */
 static bool is_yaml_field(kv_slice line)
 {
     const uint8_t *colon = memchr(line.data, ':', line.size);

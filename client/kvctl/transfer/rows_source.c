@@ -132,7 +132,8 @@ static bool contains(kv_slice text, const char *part)
     return text.size > 0 && memmem(text.data, text.size, part, strlen(part)) != NULL;
 }
 
-/* Whether a piece has characters outside ASCII, and is valid UTF-8 up to the last ASCII byte. */
+/* Return true if a piece has characters outside ASCII, and is valid UTF-8 up to the last ASCII
+ * byte. */
 static bool looks_like_utf8(kv_slice piece, bool is_last)
 {
     while (!is_last && piece.size > 0 && piece.data[piece.size - 1] >= 0x80) {

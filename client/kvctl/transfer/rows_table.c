@@ -20,7 +20,7 @@
 /* Lines of a title that have a key's cell and a value's cell. More of them are taken for rows. */
 #define TITLE_ROWS_MAX 5
 
-/* The same, if an empty line sets the title apart from the header. */
+/* A title may have this many such lines if an empty line separates it from the header. */
 #define DETACHED_TITLE_ROWS_MAX 20
 
 /* So many rows below the header show whether the file is sorted. */
@@ -28,7 +28,7 @@
 
 /* ---- The header ---- */
 
-/* Of key or value: the number that was given for it, or 0. */
+/* Return the column number that was given for the key or the value, or 0. */
 static uint32_t given_number(const struct rows *rows, enum rows_column column)
 {
     uint64_t number = 0;
@@ -63,7 +63,7 @@ static struct header read_header(const struct rows *rows, const struct csv_recor
     return header;
 }
 
-/* Of the record that was just split. The order and case of its names do not count. */
+/* Hash the names in the record that was just split, ignoring their order and case. */
 static uint64_t hash_names(const struct rows *rows, const struct csv_record *record)
 {
     uint64_t sum = 0;
@@ -127,8 +127,8 @@ static bool has_default_names(const struct rows *rows, const struct csv_record *
     return has_key && has_value;
 }
 
-/* Whether the record that was just split is certainly a header: it repeats the last one's text, or
- * all of its three or more names. One that may be data gets a warning, and stays a row. */
+/* Return true if the record that was just split is certainly a header: it repeats the last one's
+ * text, or all of its three or more names. One that may be data gets a warning, and stays a row. */
 static bool take_later_header(struct rows *rows, struct csv_record *record, kv_slice written)
 {
     if (kv_slice_equal(written, kv_buffer_slice(&rows->csv.header))) {
@@ -257,10 +257,10 @@ static struct csv_record split_line(struct rows *rows, kv_slice text)
     return record;
 }
 
-/* What the keys of a table have in common, and the first words of a title do not. */
+/* The keys of a table share a style, which tells them from the first words of a title. */
 enum key_style {
-    KEY_NUMBERED, /* it has a digit and no space, as "user:7" does */
-    KEY_LABEL,    /* it has a space or begins with a capital or '#', as "Author" does */
+    KEY_NUMBERED, /* the key has a digit and no space, as "user:7" does */
+    KEY_LABEL,    /* the key has a space or begins with a capital or '#', as "Author" does */
     KEY_WORD
 };
 
@@ -284,7 +284,7 @@ static int compare_folded(kv_slice a, kv_slice b)
     return order != 0 ? order : (a.size > b.size) - (a.size < b.size);
 }
 
-/* Whether a column ascends or descends over these lines, with or without regard to case. */
+/* Return true if a column ascends or descends over these lines, with or without regard to case. */
 static bool is_sorted_by(struct rows *rows, kv_slice text, enum rows_column column)
 {
     struct kv_buffer previous = {0};
@@ -332,7 +332,8 @@ static struct sample take_sample(struct rows *rows, size_t header_end)
     return sample;
 }
 
-/* Whether the line that was just split, which has a key and a value, belongs to the table. */
+/* Return true if the line that was just split, which has a key and a value, belongs to the
+ * table. */
 static bool resembles_rows(const struct rows *rows, struct sample sample)
 {
     const enum key_style style = style_of(csv_cell_of(rows, rows->csv.place[ROWS_COLUMN_KEY]));
@@ -392,7 +393,7 @@ static enum rows_found next_above_header(struct rows *rows)
 {
     const kv_slice text = rows_rest(rows);
     if (rows->line >= rows->csv.header_line) {
-        rows->next = next_record; /* It skips the header. */
+        rows->next = next_record; /* next_record skips the header. */
         return ROWS_SKIPPED;
     }
     const struct csv_record record = split_line(rows, text);
@@ -443,7 +444,7 @@ static bool find_header(struct rows *rows, const char *separators, kv_slice *ret
     return false;
 }
 
-/* Whether JSON begins on one of the first lines, as it does below a comment. */
+/* Return true if JSON begins on one of the first lines, as it does below a comment. */
 static bool has_json_below(kv_slice text)
 {
     for (uint32_t line = 0; line < DETACHED_TITLE_ROWS_MAX && !rows_is_json(text); line++) {

@@ -18,7 +18,7 @@ void kvctl_transfer_begin(struct kvctl_transfer *transfer, const struct kvctl_op
                           const char *what, uint64_t total_bytes);
 void kvctl_transfer_tell(struct kvctl_transfer *transfer, uint64_t rows, uint64_t bytes);
 
-/* The same with a bar, if the number of rows is known instead; total_rows 0: it is not. */
+/* Report progress with a bar that is based on rows instead of bytes. total_rows is 0 if unknown. */
 void kvctl_transfer_tell_of(struct kvctl_transfer *transfer, uint64_t rows, uint64_t total_rows,
                             uint64_t bytes);
 

@@ -4,11 +4,11 @@
 
 #include "multicast/base/assert.h"
 
-/* Where a stream stands with respect to its next barrier. */
+/* A stream's position relative to its next barrier. */
 enum stage {
-    STAGE_FREE,   /* there is none, or a change before it */
+    STAGE_FREE,   /* there is no barrier, or a change precedes it */
     STAGE_WITHIN, /* the changes of its command are next */
-    STAGE_AFTER,  /* they have been given */
+    STAGE_AFTER,  /* the command's changes have been delivered */
 };
 
 static enum stage stage_of(const struct kv_stream *stream, struct wire_barrier *ret)
@@ -116,7 +116,8 @@ void kv_streams_skip(struct kv_stream *streams, uint32_t count, uint32_t i, uint
     stream->position = first;
 }
 
-/* [W4] Whether a partner has given a gap that hides this barrier, and a change has followed. */
+/* [W4] Return true if another group has given a gap that hides this barrier, and a change has
+ * followed. */
 static bool is_late_at(const struct kv_stream *streams, uint32_t count,
                        const struct wire_barrier *barrier)
 {

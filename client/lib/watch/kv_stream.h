@@ -36,29 +36,29 @@ struct kv_gap {
 /* Zero-initialise. Stream i of an array is that of partition i + 1. */
 struct kv_stream {
     uint64_t position;   /* index of the first change that has not been given; 0: not known yet */
-    kv_timestamp passed; /* of the last barrier that it has gone beyond */
+    kv_timestamp passed; /* the timestamp of the last barrier that the stream has passed */
     /* Set by the caller: its partition has long been silent. Then barriers from before another
      * stream's position, which the watcher has probably passed already, do not wait for it. */
     bool silent;
     struct kv_buffer answer;
-    kv_slice changes, barriers; /* what is left of the answer */
+    kv_slice changes, barriers; /* the unread parts of the answer */
     uint64_t next;              /* the position after it */
 
     enum kv_gap_state gap_state;
-    struct kv_gap gap;   /* it comes before all changes of the answer */
-    kv_timestamp hidden; /* its gaps hide barriers up to this timestamp */
+    struct kv_gap gap;   /* the gap precedes all changes of the answer */
+    kv_timestamp hidden; /* the stream's gaps hide barriers up to this timestamp */
     bool overdue;        /* set by the caller: its gap has waited long enough */
     bool quiet;          /* since the last gap began, it has had an answer with nothing new */
     bool has_given;      /* a change, since the last gap of any stream was given */
 };
 
-/* Where a new watch would go on without missing a change or a gap. */
+/* Return the position at which a new watch would resume without missing a change or a gap. */
 static inline uint64_t kv_stream_resume_at(const struct kv_stream *stream)
 {
     return stream->gap_state == KV_GAP_NONE ? stream->position : stream->gap.from;
 }
 
-/* Whether the last answer is used up, so that the next one is to be asked for. */
+/* Return true if the last answer is used up, so that the next one must be requested. */
 static inline bool kv_stream_is_empty(const struct kv_stream *stream)
 {
     return stream->changes.size == 0 && stream->barriers.size == 0;
@@ -81,10 +81,11 @@ bool kv_streams_take(struct kv_stream *streams, uint32_t count, uint32_t i,
 /* The gap of streams[i]. False: it has none, or that waits. Advance the streams first. */
 bool kv_streams_take_gap(struct kv_stream *streams, uint32_t count, uint32_t i, struct kv_gap *ret);
 
-/* Whether a gap waits for the next answer to streams[i]. */
+/* Return true if a gap waits for the next answer to streams[i]. */
 bool kv_streams_await(const struct kv_stream *streams, uint32_t count, uint32_t i);
 
-/* Whether no gap waits, and none is expected by W4. Only then do the positions tell everything. */
+/* Return true if no gap waits, and none is expected by W4. Only then do the positions tell
+ * everything. */
 bool kv_streams_are_settled(const struct kv_stream *streams, uint32_t count);
 
 void kv_stream_close(struct kv_stream *stream);

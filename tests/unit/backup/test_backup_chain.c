@@ -119,7 +119,7 @@ static void any_damage_and_any_other_parent_are_noticed(void **state)
     assert_int_equal(write_backup("parent", NULL), STATUS_OK);
     assert_false(is_sound("child"));
     assert_int_equal(rename("child", "parent"), 0);
-    assert_false(is_sound("parent")); /* its own */
+    assert_false(is_sound("parent")); /* The backup is now its own parent. */
 }
 
 static void all_unchanged_blocks_are_found_at_any_shift(void **state)

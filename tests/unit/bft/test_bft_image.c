@@ -28,7 +28,7 @@ static struct pair {
     char directory[32];
     bool wants, may_adopt, may_copy, arrives;
     struct bft_message request, answer;  /* the last ones */
-    struct kv_buffer certificate, bytes; /* of the answer */
+    struct kv_buffer certificate, bytes; /* storage for the answer's fields */
     uint32_t sent;
 } * pair;
 

@@ -89,7 +89,8 @@ static void stale_reads_go_to_the_nearest_replicas_and_are_spread_over_those(voi
     bench_advance(bench, distances_us[1]);
     bench_skip(bench);
     bench_welcome(bench, 1, KV_SESSION_OUTSTANDING_MAX);
-    assert_int_equal(read_stale(bench, 100, distances_us), 1); /* it knows no other yet */
+    /* The client knows no other node yet. */
+    assert_int_equal(read_stale(bench, 100, distances_us), 1);
     for (uintptr_t tag = 1; tag <= 40; tag++) {
         asked[read_stale(bench, tag, distances_us)]++;
     }

@@ -22,7 +22,7 @@ struct partition {
     struct kv_changes changes;
     struct kv_barriers barriers;
     struct kv_barriers_place now;
-    uint64_t executed;  /* what a watcher may see: a command may hold back the stream */
+    uint64_t executed; /* the limit of what a watcher may see: a command may hold back the stream */
     uint64_t forgotten; /* positions whose changes it no longer has */
 };
 
@@ -152,7 +152,7 @@ static bool ask(struct world *world, uint32_t p, size_t bytes_max)
     return !found.gap;
 }
 
-/* Whether the stream gives a change, which must be the next one of its key. */
+/* Take a change if the stream has one, and check that it is the next one of its key. */
 static bool take(struct world *world, uint32_t p)
 {
     struct wire_change taken;
@@ -313,7 +313,8 @@ static void many_barriers_take_several_answers_and_too_many_are_a_gap(void **sta
 
 /* ---- Gaps ---- */
 
-/* Its ring overflows, or it restarts from a checkpoint and so forgets its barriers too. */
+/* The partition's ring overflows, or it restarts from a checkpoint and so forgets its barriers
+ * too. */
 static void forget(struct world *world, uint32_t p, bool restarts)
 {
     struct partition *partition = &world->partitions[p];

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What waits while partition 2 is down (waiting.md), and lease sessions that end meanwhile (K9). */
+/* Tests of the commands that wait while partition 2 is down (waiting.md), and of lease sessions
+ * that end meanwhile (K9). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -34,7 +35,7 @@ static int teardown(void **state)
 
 enum access { READ, WRITE, WRITE_NO_WAIT };
 
-/* Whether the leader of that partition would refuse it. */
+/* Return true if the leader of partition `at` would refuse this access to the key. */
 static bool is_stuck(struct together *together, kv_slice key, unsigned at, enum access access)
 {
     struct engine *engine = together_leader(together, at)->engine;

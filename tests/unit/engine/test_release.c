@@ -88,7 +88,7 @@ static void a_closed_client_leaves_no_values_and_its_messages_never_run_again(vo
     assert_true(saved_bytes(together) > 2 * MIB);
     const uint32_t entries = together->logs[1].count;
     close_client(together, 1);
-    assert_int_equal(together->logs[1].count, entries); /* it has only written */
+    assert_int_equal(together->logs[1].count, entries); /* Client 1 has only written. */
     close_client(together, 2);
     assert_true(saved_bytes(together) < 2 * MIB);
     assert_int_equal(admission_of(together, id_of(2, 1)), ENGINE_SESSION_UNKNOWN);
@@ -121,7 +121,7 @@ static void nothing_is_released_below_level_9(void **state)
     }
     close_client(together, 2);
     assert_int_equal(admission_of(together, id_of(2, 1)), ENGINE_RECORDED);
-    order_level(together, WIRE_LEVEL_TRUST); /* what an older version has left is trimmed */
+    order_level(together, WIRE_LEVEL_TRUST); /* This trims what an older version has left. */
     run_for(together, SHORT_US);
     assert_int_equal(admission_of(together, id_of(2, 1)), ENGINE_REFUSED);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the engines of a cluster do with vetoed and passed messages. [isolation.md, I8 to I11,
+/* Tests of how a cluster's engines handle vetoed and passed messages. [isolation.md, I8 to I11,
  * I16] */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -109,7 +109,7 @@ static void order_withdrawal(struct together *together, kv_message_id id, uint64
     (void)together_order(together, id, kv_group_set_of(KV_GROUP_ORACLE));
 }
 
-/* What a LOCK on A and B has got, soon after its withdrawal. A is locked. */
+/* Withdraw a LOCK on A and B while A is locked, and return its verdict shortly afterwards. */
 static enum wire_verdict withdraw_lock(struct together *together, uint16_t level)
 {
     order_level(together, level);
@@ -295,7 +295,7 @@ static void replicas_agree_whenever_votes_arrive_and_wherever_they_restart(void 
     assert_true(deferred[false] > RUNS && deferred[true] > RUNS);
 }
 
-/* Whether the oracle takes the key of a shared LOCK with this attempt exclusively. */
+/* Return true if the oracle takes the key of a shared LOCK with this attempt exclusively. */
 static bool shared_lock_writes(struct together *together, uint32_t attempt)
 {
     static struct machine_footprint footprint;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What makes commands on several partitions cheap changes none of their results.
- * [placement.md, S7, S8, R6] */
+/* The optimisations for commands on several partitions change none of their results. [placement.md,
+ * S7, S8, R6] */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -291,9 +291,9 @@ static void any_commands_that_change_a_key_change_its_stamp(void **state)
 {
     struct together *together = *state;
     const kv_slice key = together_key(1, 0);
-    static int64_t stamps[WALK_COMMANDS]; /* of partition 1 */
+    static int64_t stamps[WALK_COMMANDS]; /* partition 1's stamps */
     uint32_t count = 0;
-    uint32_t outdated = 0; /* so many of them were taken before the last change */
+    uint32_t outdated = 0; /* the number of stamps taken before the last change */
     char before[NUMBER_BYTES] = "";
     struct kv_prng prng;
     kv_prng_init(&prng, 1);

@@ -41,7 +41,7 @@ static int teardown(void **state)
     return munmap(map, 3 * BLOCK);
 }
 
-/* What `run` returns, or KILLED_BY. */
+/* Call `run` in a child process, and return its result or KILLED_BY. */
 static int outcome_of(enum status (*run)(void))
 {
     int ended = 0;

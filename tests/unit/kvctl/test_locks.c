@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What kvctl does about locks: those of others in the way of a command, and its own while a command
- * runs. */
+/* Tests of how kvctl handles locks: those of others in the way of a command, and its own while a
+ * command runs. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdint.h>
@@ -43,7 +43,7 @@ static void a_locked_key_is_called_that_and_nothing_was_executed(void **state)
     assert_run(run("get", "k"), 4, "", "LOCKED: 'k' has been locked for 12.3 s (by 1000.2)");
     assert_run(run("create", "k", "--timeout", "100ms"), 4, "", "not executed; 'kvctl locks'");
     assert_run(run("put", "k", "1", "--no-wait"), 4, "", "'k' has been locked for 12.3 s");
-    assert_int_equal(fake.stood_in_line, 0); /* where it could not be called back */
+    assert_int_equal(fake.stood_in_line, 0); /* A queued command could not be withdrawn. */
     assert_run(run("put", "other", "1"), 0, "OK\n", "");
     fake.locked_shared = true;
     assert_run(run("get", "k"), 3, "", "NOT_FOUND");

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What kvctl says of the progress of a migration, and of the time that is left. */
+/* Tests of how kvctl reports a migration's progress and remaining time. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a node refuses before it orders or serves a command, because it could not encode or keep it
- * later. A refusal at that point changes nothing that replicas must agree on. */
+/* A node refuses a command before it orders or serves it, if it could not encode or keep it later.
+ * A refusal at that point changes nothing that replicas must agree on. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

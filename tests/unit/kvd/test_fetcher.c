@@ -19,7 +19,7 @@
 #include "tests/support/lmdb_fixture.h"
 #include "tests/unit/kv/script.h"
 
-#define KEYS      30000 /* of even numbers, so that the odd ones are absent */
+#define KEYS      30000 /* The keys have even numbers, so that the odd ones are absent. */
 #define PAGES_MAX 65536
 #define KEY_BYTES 64
 

@@ -62,7 +62,7 @@ struct replica {
     struct engine *engine;
     struct state *state;
     struct store *rows;
-    struct store *model; /* what it must have; in memory only */
+    struct store *model; /* the expected rows, kept in memory only */
     uint64_t clock;
     uint32_t copies; /* checkpoints that have replaced the file */
 };
@@ -196,11 +196,11 @@ static void remove_near(struct replica *replica, uint64_t number)
 
 /* ---- Random rows ---- */
 
-#define HALF 0x8000 /* of the numbers: large entries are in one half, and small ones in the other */
+#define HALF 0x8000 /* Large entries use one half of the numbers, and small ones the other. */
 
 /* Entries of a page, with 10 bytes of LMDB's own in each, and 18 of a record's in a leaf. */
 struct shape {
-    bool inner; /* it aims at an inner page, with about one leaf for each row; else at a leaf */
+    bool inner; /* the target is an inner page, with about one leaf per row; false: a leaf */
     size_t page, largest; /* LMDB splits by size for an entry that is larger */
     uint64_t large_at, small_at;
     uint64_t large_count, small_count;
@@ -538,7 +538,8 @@ static void a_damaged_value_is_met_only_by_whoever_reads_it(void **state)
     begin_with_both_records(&replica);
     damage_record(&replica, LARGE_BYTES / 2);
     assert_true(is_unread(&replica, 2));
-    assert_false(store_stat(replica.rows, kv_slice_of("\0\2x", 3), &row)); /* its neighbour */
+    /* This key is next to the damaged record. */
+    assert_false(store_stat(replica.rows, kv_slice_of("\0\2x", 3), &row));
     assert_int_equal(store_status(replica.rows), STATUS_OK);
     assert_int_equal(state_scrub(replica.state, 1 << 20), STATUS_CORRUPT);
     assert_false(store_get(replica.rows, key_of(2), &row));

@@ -21,7 +21,7 @@ uint64_t now_us(void)
 
 enum net_transport first_transport, other_transport;
 
-/* What is open. */
+/* The servers and the client that the current test has open. */
 static struct net_server *open_servers[3];
 static struct net_client *open_client;
 

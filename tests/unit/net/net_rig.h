@@ -10,7 +10,7 @@
 #define PATIENCE_US (20 * 1000 * 1000)
 #define STEP_US     500
 
-/* Of the first server of a test, and of all else that it opens. */
+/* A test's first server uses first_transport, and everything else uses other_transport. */
 extern enum net_transport first_transport, other_transport;
 
 uint64_t now_us(void);

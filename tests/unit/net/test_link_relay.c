@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a relay refuses, and what it holds. Node 1 relays to node 2; clients are bare sockets. */
+/* Tests of what a relay refuses, and what it holds. Node 1 relays to node 2; clients are bare
+ * sockets. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

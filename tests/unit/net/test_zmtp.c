@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What bytes of ZMTP mean, in pieces of every size. That libzmq agrees is in test_net.c. */
+/* Tests of parsing ZMTP in pieces of every size. test_net.c checks that libzmq agrees. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -11,7 +11,7 @@
 
 #define BYTES(text) kv_slice_of(text, sizeof(text) - 1)
 
-/* Where the parts of a DEALER's hello end. */
+/* The parts of a DEALER's hello end at these offsets. */
 enum { NOTHING = 0, SIGNATURE = 10, VERSION = 12, GREETING = 64, READY = 94 };
 
 static void assert_story(size_t behind, kv_slice rest, const char *expected)

@@ -13,13 +13,13 @@ extern struct fake_raft {
     struct node *node;
     struct node_member *member;
     char directory[32];
-    /* What Raft says. */
+    /* The fake Raft reports these values. */
     kv_index base, commit, last;
     kv_term term;
     struct wire_config config;
     enum raft_role role;
     struct raft_follower follower;
-    /* What the node tells Raft, and sends. */
+    /* These callbacks observe the node's events for Raft, and the messages that it sends. */
     void (*on_step)(const struct raft_event *event);
     void (*on_send)(const struct wire_message *message);
 } fake;

@@ -16,7 +16,7 @@ static void each_window_is_judged_by_itself(void **state)
         bool busy, reading;
     } windows[] = {
         {1000, 10, 500, 100, 0, true, false},   /* pipelined writes */
-        {1000, 10, 500, 10, 0, false, false},   /* of which few span */
+        {1000, 10, 500, 10, 0, false, false},   /* pipelined writes, few across partitions */
         {1000, 30, 30, 6, 0, false, false},     /* a lone writer */
         {9000, 1, 500, 100, 0, false, false},   /* one burst */
         {1000, 20, 50, 10, 950, false, true},   /* YCSB B */

@@ -17,7 +17,8 @@ static void ignore(const char *line, void *context)
     (void)line, (void)context;
 }
 
-/* It never learns a level, like an oracle whose checkpoint is older than the last LEVEL. */
+/* This application never learns a level, like an oracle whose checkpoint is older than the last
+ * LEVEL. */
 static struct node_application application_new(kv_group_id group, void *context)
 {
     static struct node_application_ops ops;
@@ -62,8 +63,8 @@ static void an_oracle_orders_no_level_before_it_has_replayed_its_log(void **stat
     assert_int_equal(node->membership->level.wanted.number, WIRE_VERSION);
 }
 
-/* Whether a node that has joined with an empty disk prepares to exit, if its only peer has been
- * restored and does not know the cluster id yet. */
+/* Return true if a node that has joined with an empty disk prepares to exit, if its only peer has
+ * been restored and does not know the cluster id yet. */
 static bool leaves_beside(struct node *node, uint64_t layout)
 {
     static struct node_config config;

@@ -101,7 +101,7 @@ static struct node_application application_new(kv_group_id group, void *context)
 /* Each kind of writer has its own connection. */
 enum writer { HEAVY, LIGHT };
 
-/* Whether a new request gets into the log. */
+/* Submit a new request, and return true if it gets into the log. */
 static bool takes_write_of(struct node *node, const struct node_member *member, enum writer writer)
 {
     static const uint8_t body[MEMORY_BYTES / 256];
@@ -235,12 +235,13 @@ static void a_long_checkpoint_releases_the_buffer_gradually(void **state)
     while (node->serve->admission.counts->waiting[member->group.value] > 0) {
         (void)node_turn(node);
     }
-    assert_int_equal(raft_last(order_raft(member->order)).value, last + 1); /* it was not refused */
+    /* The request was not refused. */
+    assert_int_equal(raft_last(order_raft(member->order)).value, last + 1);
     assert_int_equal(sem_post(&may_finish), 0);
     node_rig_close(&rig);
 }
 
-/* Whether the node would log an entry from the leader of this group. */
+/* Return true if the node would log an entry from the leader of this group. */
 static bool takes_entry(struct node *node, kv_group_id group)
 {
     struct wire_entry *entry = wire_entry_new(WIRE_ENTRY_CMD, kv_slice_of_text("write"));

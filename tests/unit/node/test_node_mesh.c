@@ -109,7 +109,7 @@ static void round_trips_are_measured_without_common_clocks(void **state)
     assert_int_equal(node_mesh_round_trip_us(&net.of[1], (kv_node_id){2}), 30000);
     assert_int_equal(node_mesh_round_trip_us(&net.of[3], (kv_node_id){2}), 70000);
     assert_int_equal(net.of[1].own.longest_us, 30000);
-    assert_int_equal(net.of[1].longest_us, 70000); /* it has heard that from the others */
+    assert_int_equal(net.of[1].longest_us, 70000); /* Node 1 has heard this from the others. */
 }
 
 static void a_link_that_fails_in_one_direction_is_bypassed_in_both(void **state)

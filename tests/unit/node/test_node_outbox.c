@@ -60,7 +60,7 @@ static void assert_sent(const char *expected)
     memset(lanes, 0, sizeof lanes);
 }
 
-/* Of no bytes: a bare heartbeat. */
+/* Queue an APPEND, which is a bare heartbeat if `bytes` is 0. */
 static void append(uint16_t group, size_t bytes)
 {
     struct wire_entry *entry = wire_entry_new(WIRE_ENTRY_CMD, kv_slice_of(body, bytes));

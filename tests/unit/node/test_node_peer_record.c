@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a peer has seen of a node tells an older copy of its directory from the right one. */
+/* A peer's record of a node tells an older copy of the node's directory from the current one. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -91,7 +91,8 @@ static void a_forgotten_start_of_a_faster_clock_does_not_accuse_the_next_one(voi
     node_peer_record_save(&record, &saved);
     node_peer_record_init(&record, TAG, 30, kv_buffer_slice(&saved));
     assert_int_equal(node_peer_record_judge(&record, peer.peers[self.value]), NODE_COPY_CURRENT);
-    assert_int_equal(judge(&record, 50, 22), NODE_COPY_CURRENT); /* who knew only the first name */
+    /* This peer knew only the first name. */
+    assert_int_equal(judge(&record, 50, 22), NODE_COPY_CURRENT);
     kv_buffer_close(&saved);
 }
 

@@ -102,7 +102,7 @@ static void an_answer_after_a_vote_needs_a_second_confirmation(void **state)
     node_rig_close(&rig);
 }
 
-/* Whether a client that waits for a write gets its answer. */
+/* Return true if a client that waits for a write gets its answer. */
 static bool tells(struct node *node, struct node_member *member)
 {
     static uint8_t client;
@@ -115,7 +115,8 @@ static bool tells(struct node *node, struct node_member *member)
     return node->outbox.route_count > before;
 }
 
-/* Its successor may be holding the write back for a scan. [docs/internals/protocol/mesh.md, M7] */
+/* The leader's successor may be holding the write back for a scan.
+ * [docs/internals/protocol/mesh.md, M7] */
 static void a_former_leader_tells_of_no_write_while_another_may_lead(void **state)
 {
     struct node_rig rig;

@@ -33,7 +33,7 @@ static void on_send(const struct wire_message *message)
     answer = chunk->bytes.size;
 }
 
-/* It gives no mark, so a node that adopts a snapshot has to stop. */
+/* This callback gives no mark, so a node that adopts a snapshot has to stop. */
 static enum status adopt(struct state *application, struct kv_buffer *ret_mark)
 {
     (void)application;

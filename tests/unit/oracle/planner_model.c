@@ -22,7 +22,7 @@ struct name {
     uint32_t user;
 };
 
-/* What a period has added up under one placement. */
+/* The totals of one period under one placement. */
 struct tally {
     uint64_t post_visits;
     double accesses[KV_GROUPS_MAX];

@@ -13,10 +13,10 @@ struct model_settings {
     uint64_t seed;
 };
 
-/* What happened in a period. */
+/* The measurements of one period. */
 struct model_figures {
-    double per_post;       /* partitions */
-    double ideal_per_post; /* the same with the placement of chirper_graph_place */
+    double per_post;       /* partitions per post */
+    double ideal_per_post; /* per_post under the placement of chirper_graph_place */
     double load; /* key accesses of the busiest partition, at the end, relative to the mean */
     double ideal_load;
     uint32_t moves;

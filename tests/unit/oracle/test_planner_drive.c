@@ -20,7 +20,7 @@ struct leader {
     struct kv_prng prng;
     kv_instant now;
     uint32_t moves;       /* MOVEs that were sent */
-    kv_group_set targets; /* of them */
+    kv_group_set targets; /* the destinations of those MOVEs */
     uint64_t stall_us;    /* the most CPU time that one call took */
 };
 
@@ -106,7 +106,8 @@ static int teardown(void **state)
     return 0;
 }
 
-/* It prints the longest stall, but asserts only what does not depend on the machine's speed. */
+/* This test prints the longest stall, but asserts only what does not depend on the machine's
+ * speed. */
 static void full_tables_are_planned_in_many_slices(void **state)
 {
     struct leader *leader = *state;

@@ -140,7 +140,7 @@ static void kept_entries_are_sent_instead_of_a_snapshot(void **state)
     assert_int_equal(effects.send_count, 1);
     assert_ptr_equal(effects.sends[0].message.as.append.entries[0], entry);
     step((struct raft_event){.kind = RAFT_EVENT_REPLAY, .replay = &replay});
-    assert_int_equal(effects.send_count, 0); /* it has been sent */
+    assert_int_equal(effects.send_count, 0); /* The entry has already been sent. */
     wire_entry_drop(&entry);
 
     stock.kept = BASE - 3; /* entry 3, the next one, is given up */
@@ -231,7 +231,7 @@ static void a_follower_recovers_until_it_reaches_a_commit_index_in_time(void **s
     cluster.now.us += CLUSTER_ELECTION_US;
     tell_commit(10, 1, 100);
     assert_true(raft_is_recovering(follower));
-    tell_commit(11, 1, 100); /* it has reached 12, but late */
+    tell_commit(11, 1, 100); /* The follower has reached 12, but late. */
     assert_true(raft_is_recovering(follower));
 }
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a command on d partitions costs a healthy cluster of three nodes, counted in the simulator:
- * clients' requests, messages apart from Raft's, and log entries summed over all replicas. */
+/* These tests count what a command on d partitions costs a healthy simulated cluster of three
+ * nodes: clients' requests, messages apart from Raft's, and log entries summed over all
+ * replicas. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -16,7 +17,7 @@
 
 struct cost {
     double requests, exchanges, entries;
-    double body_bytes; /* of the entries */
+    double body_bytes; /* the size of the entries' bodies */
     uint64_t hollow;
 };
 

@@ -44,7 +44,7 @@ static void a_stale_read_is_found_after_many_writes_in_doubt(void **state)
     assert_int_equal(serial_search(history, DOUBTS + 3).verdict, SEARCH_FOUND);
 }
 
-/* They put and delete all sets of keys, so no two are alike. */
+/* The writes put and delete all sets of keys, so no two are alike. */
 static void writes_in_doubt_that_nobody_observes_cost_nothing(void **state)
 {
     (void)state;

@@ -81,7 +81,7 @@ static void a_row_that_the_file_has_lost_is_damage(void **state)
     uint64_t generation = 0;
     bool read_again = false;
     assert_int_equal(store_lmdb_write_new(fixture->lmdb, &write), STATUS_OK);
-    write->head.sums[1].digest++; /* of a row that is not there */
+    write->head.sums[1].digest++; /* The digest now covers a row that does not exist. */
     assert_int_equal(store_lmdb_write_commit(&write, &generation), STATUS_OK);
     assert_int_equal(finish(fixture, &read_again), STATUS_CORRUPT);
 }

@@ -83,7 +83,7 @@ static struct turns_event go_on(struct program *program, bool done)
     return program->last;
 }
 
-/* Of a batch that is given up nothing counts. */
+/* The calls of an abandoned batch do not count in the result. */
 static struct programs_result result_of(const struct world *world, const struct turns *turns)
 {
     struct programs_result result = {.given_up = turns->given_up};
@@ -103,7 +103,8 @@ static void schedule(struct world *world, struct turns *turns, uint32_t count, s
     const uint64_t slow = kv_prng_next(prng);
     for (bool any = true; any;) {
         any = false;
-        while (turns_take_resumed(turns) != NULL) { /* their states say it, too */
+        while (turns_take_resumed(turns) != NULL) {
+            /* The calls' states also show that they have resumed. */
         }
         for (uint32_t i = 0; i < count; i++) {
             struct program *program = &world->programs[i];

@@ -7,7 +7,7 @@
 #include "multicast/turns/turns.h"
 
 struct programs {
-    uint64_t seed;        /* of what the calls do */
+    uint64_t seed;        /* determines what the calls do */
     enum turns_mode mode; /* other than TURNS: they name all their locks */
     uint32_t width;       /* 0: drawn */
     bool service;         /* several batches, with conditions */

@@ -21,8 +21,8 @@ static bool is_shared_read(const struct gate_batch *batch)
     return !batch->writes && batch->task_count > 1;
 }
 
-/* Whether the bundle's tasks could run in another way. A task that was split off alone cannot, if
- * it has too many keys for a round. */
+/* Return true if the bundle's tasks could run in another way. A task that was split off alone
+ * cannot, if it has too many keys for a round. */
 static bool has_other_way(const struct gate_batch *batch)
 {
     const struct gate_task *task = TAILQ_FIRST(&batch->tasks);

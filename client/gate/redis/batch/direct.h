@@ -7,8 +7,8 @@
 #include "client/gate/access/gate.h"
 #include "client/gate/redis/commands/call.h"
 
-/* How many steps a call is; 0: it has no keys, or no direct way. They borrow from it. ret NULL:
- * only count. */
+/* Translate a call into steps, which borrow from it, and return their number. Return 0 if it has no
+ * keys or cannot run directly. If `ret` is NULL, only count. */
 uint32_t gate_direct_steps(const struct redis_call *call, kv_step *ret);
 
 /* Reply from the rows of its steps, which begin at `row`. The view is scratch.

@@ -2,7 +2,7 @@
 /* fetch: see the header. */
 #include "client/gate/redis/batch/fetch.h"
 
-/* Of one answer, by estimates: well below what partitions may send each other. */
+/* This limit on an answer's estimated size is well below what partitions may send each other. */
 #define FETCH_BYTES_MAX (2 * 1024 * 1024)
 
 /* Page i from the end. */

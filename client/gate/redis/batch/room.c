@@ -71,7 +71,7 @@ static void resize(struct gate_room *room, struct gate_seat *seat, size_t bytes)
     }
 }
 
-/* Whether the connections can take the largest reply without one of them being closed. */
+/* Return true if the connections can take the largest reply without one of them being closed. */
 static bool takes_any_reply(const struct gate_room *room)
 {
     return room->connection_bytes + room->reply_bytes + REDIS_REPLY_BYTES_MAX <=
@@ -109,7 +109,7 @@ bool gate_room_take(struct gate_room *room, struct gate_seat *seat, size_t bytes
         resize(room, seat, bytes);
         return true;
     }
-    if (is_large(seat)) { /* it has had its turn before all those in line */
+    if (is_large(seat)) { /* A large reservation was admitted before all those in line. */
         seat->turn = room->turn;
         TAILQ_INSERT_HEAD(&room->line, seat, in_line);
     } else {

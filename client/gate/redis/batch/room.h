@@ -26,13 +26,13 @@
 #define GATE_ROOM_SMALL_WORK_BYTES ((size_t)256 * 1024)
 #define GATE_ROOM_TINY_WORK_BYTES  ((size_t)12 * 1024)
 
-/* What one user has. Zero is nothing. */
+/* One user's use of the room. Zero-initialise it. */
 struct gate_room_user {
     size_t work_bytes;
-    uint64_t last_turn; /* of its seats in line */
+    uint64_t last_turn; /* the latest turn given to the user's reservations */
 };
 
-/* What one round has. Set the user, and zero the rest. */
+/* The memory that one round holds or waits for. Set the user, and zero the rest. */
 struct gate_seat {
     struct gate_room_user *user;
     uint64_t turn;     /* the line is in this order */
@@ -46,13 +46,13 @@ struct gate_room {
     size_t bytes_max;            /* beyond it work waits */
     size_t connection_bytes_max; /* beyond it a connection is closed; at least bytes_max */
     size_t connection_bytes;     /* requests and unsent replies; the owner keeps it current */
-    size_t reply_bytes; /* of finished work, until the owner has counted them and resets this */
+    size_t reply_bytes; /* finished replies, until the owner has counted them and resets this */
 
-    size_t work_bytes; /* of the tasks in the queues, also if their connections have closed */
+    size_t work_bytes; /* the memory of queued tasks, even if their connections have closed */
     size_t round_bytes;
-    uint32_t large_count; /* of the seats */
+    uint32_t large_count; /* the number of large reservations */
     uint64_t patience_us;
-    uint64_t turn; /* of the seat that was admitted last */
+    uint64_t turn; /* the turn of the reservation that was admitted last */
     TAILQ_HEAD(, gate_seat) line;
 };
 
@@ -65,7 +65,8 @@ static inline size_t gate_room_used(const struct gate_room *room)
     return room->connection_bytes + room->reply_bytes + room->work_bytes + room->round_bytes;
 }
 
-/* Whether so many more bytes are within bytes_max; and within connection_bytes_max. */
+/* Return true if `bytes` more stay within bytes_max. gate_room_bears checks against
+ * connection_bytes_max. */
 static inline bool gate_room_fits(const struct gate_room *room, size_t bytes)
 {
     return gate_room_used(room) + bytes <= room->bytes_max;
@@ -80,7 +81,7 @@ size_t gate_room_work_bytes(size_t request_bytes, size_t key_count);
 void gate_room_begin_work(struct gate_room *room, struct gate_room_user *user, size_t bytes);
 void gate_room_end_work(struct gate_room *room, struct gate_room_user *user, size_t bytes);
 
-/* Whether the user's large requests have to wait until some tasks have ended. */
+/* Return true if the user's large requests have to wait until some tasks have ended. */
 bool gate_room_is_busy(const struct gate_room *room, const struct gate_room_user *user);
 
 /* The seat needs `bytes` in all. False, only with `may_wait`: it has nothing now, and is in

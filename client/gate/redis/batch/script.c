@@ -130,7 +130,7 @@ static bool lists_keys(const struct redis_call *call)
     return redis_word_is(call, 0, "keys") || redis_word_is(call, 0, "scan");
 }
 
-/* Whether a script's call has to run on the view. Otherwise it has its reply. */
+/* Return true if a script's call has to run on the view. Otherwise it has its reply. */
 static bool admit(struct gate_batch *batch, struct redis_call *call, uint16_t flags)
 {
     const struct gate_queue_options *options = &batch->queue->options;
@@ -247,7 +247,7 @@ static void on_failure(struct script_run *run, const char *error)
         return;
     }
     if (gate_round_has_guesses(batch)) {
-        batch->misses = GATE_MISSES_MAX; /* its last try must not depend on a guess */
+        batch->misses = GATE_MISSES_MAX; /* The last try must not depend on a guess. */
     }
     const bool gets_another_try = batch->scattered && !batch->task->has_failed;
     batch->task->failure = gets_another_try ? NULL : error;

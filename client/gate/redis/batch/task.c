@@ -88,7 +88,8 @@ void gate_reply_failure(struct redis_reply *reply, kv_status status, const kv_cl
     const char *why = client == NULL ? kv_status_text(status) : kv_client_error(client);
     if (wrote && kv_status_in_doubt(status)) {
         redis_error(reply, "INDOUBT may have been executed, or may still be: %s", why);
-    } else if (kv_status_in_doubt(status)) { /* of a read, or of a write that no client can see */
+    } else if (kv_status_in_doubt(status)) {
+        /* The operation was a read, or a write that no client can see. */
         redis_error(reply, "TRYAGAIN not executed: %s",
                     status == KV_IN_DOUBT ? "no answer before the deadline"
                                           : "the cluster's answer was not valid");

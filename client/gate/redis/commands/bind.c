@@ -167,7 +167,7 @@ static bool read_destination(struct redis_call *call, uint32_t *ret)
     return true;
 }
 
-/* Why a word is not a valid key, or NULL if it is. */
+/* Return the error for an invalid key, or NULL for a valid one. */
 static const char *key_error(kv_slice key, uint32_t database)
 {
     _Static_assert(KV_KEY_BYTES_MAX == 480 && REDIS_DATABASE_FRONT == 10, "as the texts say");
@@ -180,7 +180,7 @@ static const char *key_error(kv_slice key, uint32_t database)
     return redis_is_own_key(key) ? "ERR keys that begin with \\x00kvgate\\x00 are reserved" : NULL;
 }
 
-/* What a script declares is only a hint, so a word that is no key is skipped. */
+/* A script's declared keys are only hints, so invalid ones are skipped. */
 static bool store_keys(struct redis_call *call, struct places places, uint32_t destination)
 {
     const bool hints = call->command->way == REDIS_WAY_SCRIPT;
@@ -241,7 +241,7 @@ bool redis_call_bind(struct redis_call *call, uint32_t database)
         const bool needs_keys =
             command->keys != REDIS_KEYS_NONE && command->way != REDIS_WAY_SCRIPT;
         if (needs_keys) {
-            command->run(call); /* it says what is wrong */
+            command->run(call); /* The command itself reports the error. */
         }
         return !needs_keys;
     }

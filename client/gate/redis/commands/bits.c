@@ -207,7 +207,7 @@ static uint8_t combine(enum logic logic, uint8_t left, uint8_t right)
     case OR:
         return left | right;
     case XOR:
-    case NOT: /* its left side is all ones */
+    case NOT: /* The left operand is all ones. */
     case LOGICS:
         break;
     }

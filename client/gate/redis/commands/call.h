@@ -14,7 +14,7 @@
 #define REDIS_WRONG_TYPE  "WRONGTYPE Operation against a key holding the wrong kind of value"
 #define REDIS_NO_DATABASE "ERR DB index is out of range"
 
-/* What a command needs. */
+/* Commands are classified by what they need to run. */
 enum redis_way {
     REDIS_WAY_READ,    /* the values of its keys */
     REDIS_WAY_BROWSE,  /* the items of collections, which may need pages */
@@ -27,7 +27,7 @@ enum redis_way {
     REDIS_WAY_DELETE,
     REDIS_WAY_ADD,
     REDIS_WAY_SESSION, /* the connection, and no keys */
-    REDIS_WAY_CONTROL, /* the same, and is never queued by MULTI */
+    REDIS_WAY_CONTROL, /* like REDIS_WAY_SESSION, but never queued by MULTI */
     REDIS_WAY_JOB      /* a client of its own, on which it blocks */
 };
 
@@ -50,7 +50,7 @@ enum redis_keys {
     REDIS_KEYS_MESSAGES   /* none; it has the key through which messages are published */
 };
 
-/* How a time is given: bits. */
+/* These flags describe the form of a time argument. */
 enum { REDIS_SECONDS = 1, REDIS_MILLISECONDS = 2, REDIS_UNIX = 4 };
 
 struct redis_call;
@@ -77,9 +77,9 @@ struct redis_call {
     struct redis_call *next;             /* in a transaction */
     const struct redis_command *command; /* NULL: it has its reply already */
     struct redis_view *view;             /* while it runs */
-    void *context;                       /* of ways without a view */
+    void *context;                       /* used by commands that run without a view */
     struct redis_reply reply;
-    size_t bytes; /* of memory, without the reply */
+    size_t bytes; /* the call's memory, without the reply */
 
     /* Set by redis_call_bind, which also replaces the words that are keys, except those of a
      * script. */
@@ -89,7 +89,7 @@ struct redis_call {
 
     /* For a command that may block. It never does so itself: it replies with null, and whoever runs
      * it may run it again. [gate.md, R28] */
-    bool unserved;         /* it found nothing, and would like to wait */
+    bool unserved;         /* the call found nothing, and wants to wait */
     int64_t wait_ms;       /* 0: for ever */
     bool waited;           /* set by the caller: it has been unserved before */
     struct kv_buffer ends; /* XREAD: what $ meant at first, for each key */
@@ -139,7 +139,7 @@ static inline const char *redis_word(const struct redis_call *call, uint32_t i)
     return (const char *)call->words[i].data;
 }
 
-/* Whether there is a word i, and it is this one in any case. */
+/* Return true if word i exists and equals `word`, ignoring case. */
 bool redis_word_is(const struct redis_call *call, uint32_t i, const char *word);
 
 /* The entry of the key in word i. */
@@ -172,7 +172,7 @@ bool redis_timeout_at(struct redis_call *call, uint32_t i);
 bool redis_integer_at(struct redis_call *call, uint32_t i, int64_t *ret);
 bool redis_float_at(struct redis_call *call, uint32_t i, long double *ret);
 
-/* How many to pop: word 2, or 1. */
+/* Parse the number of items to pop from word 2. The default is 1. */
 bool redis_pop_count(struct redis_call *call, size_t *ret);
 
 /* Word i as Unix time in ms; `form`: how it is given. */

@@ -5,7 +5,8 @@
 
 #include <string.h>
 
-/* Whether a class has this byte. *at is just after its '[', and moves to just after its ']'. */
+/* Return true if a character class contains the byte. *at is just after its '[', and moves to just
+ * after its ']'. */
 static bool class_has(kv_slice pattern, size_t *at, uint8_t byte)
 {
     const bool negated = *at < pattern.size && pattern.data[*at] == '^';

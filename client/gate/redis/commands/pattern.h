@@ -6,13 +6,13 @@
 
 #include "multicast/base/bytes.h"
 
-/* Of a pattern that is matched in the thread that serves all: the time is the product of both sizes
- * at worst. */
+/* Patterns that are matched in the shared thread are limited, because matching may take time
+ * proportional to the product of both sizes. */
 #define REDIS_PATTERN_BYTES_MAX 1024
 
 bool redis_pattern_matches(kv_slice pattern, kv_slice text);
 
-/* What all that match begin with; a part of the pattern. */
+/* Return the pattern's literal prefix, which every match begins with. The result is borrowed. */
 kv_slice redis_pattern_prefix(kv_slice pattern);
 
 #endif

@@ -116,7 +116,7 @@ static bool end_at(struct redis_call *call, uint32_t i, bool *ret_last)
     return true;
 }
 
-/* What may follow the end in LMPOP, from word i on. */
+/* Parse the optional COUNT clause of LMPOP, which starts at word i. */
 static bool count_at(struct redis_call *call, uint32_t i, int64_t *ret)
 {
     const bool counts = redis_word_is(call, i, "count") && i + 1 < call->count;

@@ -10,7 +10,7 @@ enum {
     BY_NAME = 2,
     REVERSED = 4,
     WITH_SCORES = 8,
-    GENERAL = 16, /* it takes REV, BYSCORE and BYLEX */
+    GENERAL = 16, /* the command takes REV, BYSCORE and BYLEX */
     STORES = 32   /* word 1 is the destination */
 };
 

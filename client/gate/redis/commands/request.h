@@ -12,25 +12,25 @@
 /* The size of an inline request, and of the line with a count, as in Redis. */
 #define REDIS_LINE_BYTES_MAX (64 * 1024)
 
-/* What is kept of one request: as much as a command of the store holds, in as many words as a value
- * has room for members. */
+/* The reader keeps at most this much of one request: as much as a command of the store holds, in as
+ * many words as a value has room for members. */
 #define REDIS_REQUEST_BYTES_MAX KV_BODY_BYTES_MAX
 #define REDIS_REQUEST_WORDS_MAX (128 * 1024)
 
 enum redis_read {
     REDIS_READ_MORE,      /* all input is taken */
-    REDIS_READ_REQUEST,   /* of one word at least */
+    REDIS_READ_REQUEST,   /* a request of at least one word is complete */
     REDIS_READ_TOO_LARGE, /* a request was passed over; the next one may follow */
     REDIS_READ_BROKEN     /* `error` has Redis' text; nothing can follow */
 };
 
 /* Zero is a reader that has read nothing. */
 struct redis_reader {
-    struct kv_buffer line;  /* so far */
-    struct kv_buffer bytes; /* of the words, concatenated */
+    struct kv_buffer line;  /* the line read so far */
+    struct kv_buffer bytes; /* the words, concatenated */
     struct kv_buffer sizes; /* a uint32_t for each word */
     uint32_t words_left;    /* words that have not begun */
-    uint32_t bytes_left;    /* of the current word, with its CR LF */
+    uint32_t bytes_left;    /* the rest of the current word, with its CR LF */
     bool too_large;
     char error[40];
 };
@@ -40,7 +40,7 @@ struct redis_reader {
 enum redis_read redis_read(struct redis_reader *reader, kv_slice *input);
 void redis_reader_clear(struct redis_reader *reader);
 
-/* Whether the reader is between two requests. */
+/* Return true if the reader is between two requests. */
 bool redis_reader_is_idle(const struct redis_reader *reader);
 size_t redis_reader_memory(const struct redis_reader *reader);
 

@@ -48,7 +48,7 @@ static void run_mget(struct redis_call *call)
 struct options {
     bool if_absent, if_present, gets;
     bool untimed; /* KEEPTTL of SET, PERSIST of GETEX */
-    int form;     /* of the time; 0: none */
+    int form;     /* the flags of the time argument; 0: none */
     uint32_t time_at;
     uint32_t expected_at; /* the word that IFEQ compares with; 0: none */
     int64_t end_ms;

@@ -10,7 +10,7 @@
 #include "client/collections/collection.h"
 #include "multicast/base/prng.h"
 
-/* What a round does to a key's expiry. */
+/* A round changes a key's expiry in one of these ways. */
 enum redis_life {
     REDIS_LIFE_KEPT, /* even a native TTL or lease */
     REDIS_LIFE_ENDS, /* at end_ms; 0: never */
@@ -23,7 +23,7 @@ enum redis_life {
 struct redis_value {
     enum redis_kind kind;
     kv_slice bytes;                 /* as stored; out of date while there are `items` */
-    struct kv_buffer own;           /* where they are, if they were made here */
+    struct kv_buffer own;           /* holds `bytes` if they were made here */
     struct redis_collection *items; /* NULL: it is not opened. An absent key may have empty ones */
 };
 
@@ -47,7 +47,7 @@ struct redis_view {
     uint32_t slot_count, indexed; /* the table has the first `indexed` entries */
     int64_t now_ms;               /* Unix time */
     bool has_groups;              /* the cluster's feature level allows new consumer groups */
-    bool is_blind;   /* its keys could not be read, and only seem absent [gate.md, R28] */
+    bool is_blind;   /* the keys could not be read, and only seem absent [gate.md, R28] */
     bool lacks_ttls; /* a command has needed an unknown TTL, so the replies do not count */
     struct kv_prng chance;
     uint64_t nonce;             /* for sealing: see redis_collection_seal */

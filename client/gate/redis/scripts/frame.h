@@ -37,7 +37,7 @@ enum {
 };
 
 struct script_frame {
-    uint32_t size; /* of the payload */
+    uint32_t size; /* the payload's size in bytes */
     uint16_t kind, flags;
 };
 

@@ -25,7 +25,7 @@ void script_pop_reply(lua_State *lua, bool resp3, struct redis_reply *reply);
 int script_open_cmsgpack(lua_State *lua);
 int script_open_struct(lua_State *lua);
 
-/* Of the string or number at an index; valid while it is on the stack. */
+/* Return the string or number at a stack index. The slice is valid while it is on the stack. */
 static inline kv_slice script_slice(lua_State *lua, int index)
 {
     size_t size = 0;

@@ -20,7 +20,7 @@
 /* Larger buffers are freed between scripts. */
 #define KEPT_BYTES_MAX (256 * 1024)
 
-/* How often waiting runs are checked for their deadline. */
+/* The deadlines of waiting runs are checked at this interval. */
 #define LOOK_S  0.1
 
 #define NOTHING "; nothing was changed"
@@ -29,10 +29,10 @@ struct script_process {
     struct script_pool *pool;
     pid_t pid;              /* 0: there is none */
     bool busy;              /* until DONE, also for a run that was stopped */
-    bool asks;              /* its CALL has no answer yet */
+    bool asks;              /* the process awaits the answer to a CALL */
     struct script_run *run; /* NULL: none, or it was stopped */
     ev_io io;
-    ev_timer limit; /* of the script, or of being idle */
+    ev_timer limit; /* limits the script's run time, or the idle time */
     struct kv_buffer input, output;
     size_t sent;
 };

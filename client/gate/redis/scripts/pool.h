@@ -15,15 +15,15 @@
 struct ev_loop;
 struct script_pool;
 
-/* Its owner sets the callbacks, which borrow their arguments. After DONE or a failure it is not
- * active, and may be started again. */
+/* The owner sets the callbacks, which borrow their arguments. After DONE or a failure the run is
+ * not active, and may be started again. */
 struct script_run {
     void (*on_frame)(struct script_run *run, struct script_frame frame, kv_slice payload);
     void (*on_failure)(struct script_run *run, const char *error);
 
     /* Private to the pool. */
     bool cut_short;           /* for on_failure: the limit of script_run_hurry has ended it */
-    double seconds;           /* its time limit */
+    double seconds;           /* the run's time limit */
     struct script_pool *pool; /* NULL: it is not active */
     struct script_process *process;
     TAILQ_ENTRY(script_run) in_waiting;

@@ -26,7 +26,7 @@
 /* Beyond what the process has at its start: Lua's heap, frames, and the buffers of cjson. */
 #define DATA_BYTES_MAX (6 * (size_t)SCRIPT_BYTES_MAX)
 
-/* Of Lua's heap with its garbage, which one call of a library function can pile up. */
+/* This limit on Lua's heap includes garbage, which one call of a library function can pile up. */
 #define HEAP_BYTES_MAX (4 * (size_t)SCRIPT_BYTES_MAX)
 
 /* Between two forced collections, so that a script near its limit does not only collect. */
@@ -37,7 +37,7 @@
 
 #define READ_BYTES     (64 * 1024)
 
-/* Where the prelude's functions stay on the stack. */
+/* The prelude's functions stay at these stack indexes. */
 enum { FIND = 1, RUN };
 
 static struct {
@@ -159,7 +159,7 @@ static int raise_error(lua_State *lua, const char *text)
     return lua_error(lua);
 }
 
-/* It fails every instruction, so no pcall keeps the script alive. */
+/* After an abort this hook fails every instruction, so no pcall keeps the script alive. */
 static void abort_hook(lua_State *lua, lua_Debug *where)
 {
     (void)where;
@@ -318,7 +318,7 @@ static bool run_script(lua_State *lua, uint16_t flags, kv_slice payload)
     lua_pushvalue(lua, SHA);
     push_words(lua, &reader, wire_read_uint(&reader, UINT32_MAX));
     push_words(lua, &reader, UINT32_MAX);
-    (void)lua_pcall(lua, 4, 1, 0); /* it fails only if it was aborted */
+    (void)lua_pcall(lua, 4, 1, 0); /* This fails only if the script was aborted. */
     return true;
 }
 

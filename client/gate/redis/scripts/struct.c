@@ -103,7 +103,7 @@ static uint64_t bits_of(char type, double real)
     return real < 0x1p64 ? (uint64_t)real : 0;
 }
 
-/* How far a byte of the field is from the number's lowest bit. */
+/* Return the bit position that a byte of the field has in the number. */
 static size_t shift_of(const struct layout *layout, size_t byte)
 {
     return CHAR_BIT * (layout->big_endian ? layout->size - 1 - byte : byte);

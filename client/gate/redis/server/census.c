@@ -14,9 +14,9 @@
 struct counting {
     struct census *census;
     kv_status status;
-    int64_t total; /* of the store; a user with prefixes is not told */
+    int64_t total; /* the number of keys in the store; a user with prefixes is not told */
     kv_cursor cursors[CENSUS_PARTS];
-    bool large[CENSUS_PARTS]; /* it has not been counted to its end */
+    bool large[CENSUS_PARTS]; /* the part has not been counted to its end */
     int64_t rest;             /* the keys of the large parts */
 };
 

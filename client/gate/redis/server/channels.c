@@ -25,7 +25,7 @@
 /* Changes that are taken from one watch in one iteration of the loop. */
 #define CHANGES_MAX 256
 
-/* How long PUBLISH waits for a subscription that began meanwhile, whose watch may start after the
+/* PUBLISH waits this long for a subscription that began meanwhile, whose watch may start after the
  * message. For older ones it waits as long as for any operation. */
 #define NEWCOMER_WAIT_US 100000
 
@@ -40,13 +40,13 @@ struct server_subscription {
     /* The tenant's watches may lag behind the moment of subscribing. For each of them and each
      * partition: the index of the first change that is news, as uint64_t. */
     struct kv_buffer since[SERVER_FEEDS];
-    uint64_t begun_us;    /* of kv_now_us */
+    uint64_t begun_us;    /* a time from kv_now_us */
     uint64_t first, last; /* timestamps of the messages that it got; 0: none */
     size_t size;
     uint8_t name[];
 };
 
-/* Where a message comes from. */
+/* The feed and the change that carried a message. */
 struct origin {
     enum server_feed_kind feed;
     const kv_change *change;
@@ -93,7 +93,7 @@ static bool is_for_notifications(kv_slice name)
            memcmp(name.data, NOTIFICATIONS, strlen(NOTIFICATIONS)) == 0;
 }
 
-/* Whether notifications are on does not count: they may be turned on later. */
+/* This ignores whether notifications are on, because they may be turned on later. */
 static bool may_be_notified(enum server_by by, kv_slice name)
 {
     const kv_slice fixed = redis_pattern_prefix(name);
@@ -125,7 +125,7 @@ static bool receives(const struct server_tenant *tenant, struct redis_message me
            gate_account_has_channel(tenant->account, message.channel);
 }
 
-/* Whether a subscriber is yet to get this message of the task. */
+/* Return true if a subscriber has yet to receive this message of the task. */
 static bool is_awaited(const struct server *server, const struct gate_task *task,
                        struct redis_message message)
 {

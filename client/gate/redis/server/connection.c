@@ -108,7 +108,7 @@ static bool is_full(const struct server_connection *connection)
     return !gate_room_fits(&connection->server->room, 0);
 }
 
-/* [R49] Whether the connection may hold only tiny requests. */
+/* [R49] Return true if the connection may hold only tiny requests. */
 static bool is_confined(const struct server_connection *connection)
 {
     return connection->resumed_in == NULL && is_full(connection);
@@ -257,7 +257,8 @@ static bool is_busy(const struct server_connection *connection)
     return gate_room_is_busy(&connection->server->room, &connection->tenant->room);
 }
 
-/* [R49] Whether the connection's requests, with the one that is being read, must wait for room. */
+/* [R49] Return true if the connection's requests, with the one that is being read, must wait for
+ * room. */
 static bool lacks_room(const struct server_connection *connection)
 {
     const struct redis_reader *reader = &connection->reader;

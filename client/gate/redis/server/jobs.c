@@ -4,7 +4,8 @@
 #include "client/gate/redis/server/server_internal.h"
 #include "multicast/base/assert.h"
 
-/* Of each pool. They mostly wait. There are enough that a few long KEYS do not block others. */
+/* Each pool has this many threads, which mostly wait. There are enough that a few long KEYS do not
+ * block others. */
 #define THREADS 8
 
 /* The default of 8 MiB would count against a limit on address space. */
@@ -23,7 +24,7 @@ struct pool {
 struct server_jobs {
     struct server *server;
     ev_async returned;
-    pthread_mutex_t mutex; /* of what follows */
+    pthread_mutex_t mutex; /* protects the fields below */
     struct pool pools[SERVER_POOLS];
     struct line done;
     bool closing;

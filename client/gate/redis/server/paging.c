@@ -12,8 +12,8 @@
 #include "multicast/file/file.h"
 #include "multicast/wire/founding.h"
 
-/* Of one operation. The first one delays the start of a gateway whose cluster is down by this
- * much. */
+/* Each operation has this timeout. The first one delays the start of a gateway whose cluster is
+ * down by this much. */
 #define TRY_US  2000000
 #define PAUSE_S 0.1
 

@@ -270,10 +270,11 @@ static void turn_cb(struct ev_loop *loop, ev_prepare *turn, int events)
     (void)events;
     struct server *server = turn->data;
     struct server_tenant *tenant;
-    server_waiters_turn(server->waiters); /* first, so that no later command overtakes them */
+    /* Waiters run first, so that no later command overtakes them. */
+    server_waiters_turn(server->waiters);
     LIST_FOREACH(tenant, &server->tenants, in_server)
     {
-        server_procedures_turn(tenant); /* likewise */
+        server_procedures_turn(tenant); /* Held calls also run before later commands. */
     }
     server->room.reply_bytes = 0; /* the connections count them now */
     turn_connections(server);

@@ -44,7 +44,7 @@ struct server_link {
 
 enum server_feed_kind { SERVER_FEED_MESSAGES, SERVER_FEED_KEYS, SERVER_FEEDS };
 
-/* What the connections of one account share. */
+/* The connections of one account share this state. */
 struct server_tenant {
     LIST_ENTRY(server_tenant) in_server;
     struct server *server;
@@ -56,11 +56,11 @@ struct server_tenant {
     const struct window *limiting; /* the last one that was seen to limit; may be NULL */
     uint64_t given_up_us;          /* when a client last left a task behind; 0: never */
     TAILQ_HEAD(server_paused, server_connection) paused;
-    uint32_t resumed_count;              /* of its connections */
+    uint32_t resumed_count;              /* the number of resumed connections */
     uint32_t resumed_round;              /* only those of this round count */
-    uint64_t resumed_us;                 /* when the last one was */
+    uint64_t resumed_us;                 /* when the last connection was resumed */
     uint32_t waiting_calls;              /* procedures.c */
-    uint32_t call_counts[KV_GROUPS_MAX]; /* its other calls in flight, by partition */
+    uint32_t call_counts[KV_GROUPS_MAX]; /* the non-waiting calls in flight, by partition */
     struct gate_tasks held_calls;
 
     /* For INFO's Keyspace section: the keys that its user sees in each database. [gate.md, R43] */
@@ -68,7 +68,7 @@ struct server_tenant {
     uint64_t recount_us; /* until then a plain INFO reuses them */
 
     uint64_t revoked_us; /* when the account was first seen to be invalid; 0: it is valid */
-    bool has_ended;      /* its connections have been told of that */
+    bool has_ended;      /* the connections have been told of the revocation */
 
     LIST_HEAD(, server_connection) subscribers;
     uint64_t changes; /* gate_accounts_changes, when their channels were last checked */
@@ -84,13 +84,13 @@ struct server_tenant {
 struct server_job {
     const struct gate *gate;
     enum server_pool pool;
-    uint64_t arrived_us; /* of kv_now_us */
+    uint64_t arrived_us; /* a time from kv_now_us */
     struct gate_account *account;
-    kv_client *client;                      /* of the account, if it takes one; it is given back */
-    struct gate_account *login;             /* that AUTH has found */
+    kv_client *client;                      /* borrowed from the account if the job needs one */
+    struct gate_account *login;             /* the account that AUTH has found */
     struct server_feed feeds[SERVER_FEEDS]; /* opened for the tenant */
-    uint64_t deadline_us;                   /* of its walks over keys; 0: each page has --timeout */
-    struct kv_buffer found;                 /* for `finish` */
+    uint64_t deadline_us;   /* the deadline for walks over keys; 0: each page has --timeout */
+    struct kv_buffer found; /* for `finish` */
     void *context;
     void (*work)(struct server_job *job);   /* NULL: the command of the task */
     void (*finish)(struct server_job *job); /* then on the loop's thread; may be NULL */
@@ -108,13 +108,15 @@ struct server_connection {
     ev_io io;
     ev_timer stalled, nameless;
     bool touched;
-    struct server_tenant *paused_in;  /* its next request waits for room there; NULL: it does not */
-    uint64_t paused_us;               /* when that request began to wait; 0: it has not */
-    struct server_tenant *resumed_in; /* that lets it finish a request in a full room; or NULL */
-    uint32_t resumed_round;           /* of that tenant, at the time */
-    uint32_t buffer_bytes;            /* of gate_fit_socket */
-    bool ending;                      /* nothing more is read; it closes when all is answered */
-    bool deaf; /* its client has gone: its writes still run, and replies are discarded */
+    /* The tenant in which the next request waits for room, or NULL. */
+    struct server_tenant *paused_in;
+    uint64_t paused_us; /* when that request began to wait; 0: it has not */
+    /* The tenant that lets a request finish in a full room, or NULL. */
+    struct server_tenant *resumed_in;
+    uint32_t resumed_round; /* that tenant's round when the connection was resumed */
+    uint32_t buffer_bytes;  /* state for gate_fit_socket */
+    bool ending;            /* nothing more is read; it closes when all is answered */
+    bool deaf; /* the client has gone: its writes still run, and replies are discarded */
     struct kv_buffer input, output;
     size_t input_taken, output_sent;
     size_t memory; /* as the server has counted it */
@@ -135,8 +137,8 @@ struct server_connection {
     uint32_t watched_count;
     bool watch_failed;
     uint32_t database, queued_database; /* queued: after the SELECTs since MULTI */
-    bool lacks_database;                /* its last SELECT was refused */
-    struct server_waiter *waiter;       /* of its last task */
+    bool lacks_database;                /* the last SELECT was refused */
+    struct server_waiter *waiter;       /* the last task's waiter */
 
     int64_t id;
     ev_tstamp opened_at, asked_at;
@@ -176,7 +178,7 @@ struct server {
     uint32_t command_count, connection_count, connections_max, blocked_count;
     struct gate_room room;
     struct gate_share share;                    /* the descriptors of its connections */
-    _Atomic uint64_t logged_us, lost_logged_us; /* of gate_log_limit */
+    _Atomic uint64_t logged_us, lost_logged_us; /* state for gate_log_limit */
     int64_t accepted, processed;
     ev_tstamp opened_at;
     int64_t maxmemory; /* CONFIG SET */
@@ -234,7 +236,7 @@ void server_connection_send(struct server_connection *connection, const struct r
 
 /* ---- session.c ---- */
 
-/* Whether the connection takes another request; take what the reader has just finished. */
+/* Test whether the connection takes another request; handle the one that has just been read. */
 bool server_session_has_room(const struct server_connection *connection);
 void server_session_on_request(struct server_connection *connection, enum redis_read read);
 
@@ -256,7 +258,7 @@ void server_session_discard(struct server_connection *connection);
 
 /* ---- greeting.c ---- */
 
-/* Whether a call is AUTH or HELLO. Let a HELLO without AUTH run on the loop's thread. */
+/* Test for AUTH or HELLO. Let a HELLO without AUTH run on the loop's thread. */
 bool server_is_login(const struct redis_call *call);
 void server_maybe_greet_at_once(struct redis_call *call);
 
@@ -265,13 +267,14 @@ void server_maybe_greet_at_once(struct redis_call *call);
 /* On a job's thread, as its user. False: the call has its error. */
 bool server_delete_own_keys(struct redis_call *call, kv_slice prefix);
 
-/* Whether the task is an INFO that needs new counts of keys; count them, and finish the task. */
+/* Test whether the task is an INFO that needs new counts of keys; count them, and finish the
+ * task. */
 bool server_keyspace_is_due(const struct gate_task *task);
 void server_keyspace_count(struct gate_task *task);
 
 /* ---- info.c ---- */
 
-/* Whether the call is an INFO that prints this section. */
+/* Return true if the call is an INFO that prints this section. */
 bool server_info_has_section(const struct redis_call *call, const char *name);
 
 /* ---- procedures.c: start the held calls that have room or are late. ---- */
