@@ -157,19 +157,20 @@ bool service_wait(struct service *service, uint64_t until_us, const char *name, 
     return true;
 }
 
-struct service_seat service_seat_at(const struct service_place *place, uint32_t port, uint32_t id)
+struct service_replica service_replica_at(const struct service_place *place, uint32_t port,
+                                          uint32_t id)
 {
-    struct service_seat seat = {.place = place, .id = id, .born_s = (uint64_t)time(NULL)};
-    memcpy(seat.name, place->name, sizeof seat.name);
-    memcpy(seat.address, place->addresses[port], sizeof seat.address);
-    return seat;
+    struct service_replica replica = {.place = place, .id = id, .born_s = (uint64_t)time(NULL)};
+    memcpy(replica.name, place->name, sizeof replica.name);
+    memcpy(replica.address, place->addresses[port], sizeof replica.address);
+    return replica;
 }
 
 uint32_t service_serving(const struct service *service)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < service->view.count; i++) {
-        if (service->view.seats[i].serves && !service->view.seats[i].lies) {
+        if (service->view.replicas[i].serves && !service->view.replicas[i].lies) {
             count++;
         }
     }

@@ -57,7 +57,7 @@ struct service_place {
 };
 
 /* A replica, as it was last observed. */
-struct service_seat {
+struct service_replica {
     const struct service_place *place; /* NULL: no longer in the file */
     char name[BFT_NAME_BYTES], address[BFT_ADDRESS_BYTES];
     uint32_t id; /* names its directory; a later replica has a higher one */
@@ -68,10 +68,10 @@ struct service_seat {
 };
 
 struct service_view {
-    bool confirmed; /* the service has answered; else the seats are what was known before */
+    bool confirmed; /* the service has answered; else the replicas are what was known before */
     uint32_t epoch; /* the highest id that has been a member */
     uint32_t count;
-    struct service_seat seats[BFT_REPLICAS_MAX];
+    struct service_replica replicas[BFT_REPLICAS_MAX];
     /* For the Byzantine kinds, these give the confirmed entry and what f+1 replicas state as of
      * that entry. */
     uint64_t index;
@@ -118,9 +118,9 @@ struct service_way {
     bool (*found)(struct service *service);
     /* Fill the view; false: it is not confirmed. */
     bool (*look)(struct service *service);
-    /* Let a new replica catch up, and have it take a seat. Safe to repeat after any
+    /* Let a new replica catch up, and have it take a slot. Safe to repeat after any
      * interruption. */
-    bool (*change)(struct service *service, uint32_t seat, struct service_seat *next);
+    bool (*change)(struct service *service, uint32_t slot, struct service_replica *next);
     /* Do the upkeep that is not a change of replicas. The view is confirmed, but not all replicas
      * need serve. */
     bool (*keep)(struct service *service);
@@ -158,7 +158,8 @@ kv_slice service_promise(const struct service *service, char ret[SERVICE_TEXT_BY
  * "`name` `what`" after that deadline. */
 uint64_t service_deadline(const struct service *service, uint64_t otherwise_ms);
 bool service_wait(struct service *service, uint64_t until_us, const char *name, const char *what);
-struct service_seat service_seat_at(const struct service_place *place, uint32_t port, uint32_t id);
+struct service_replica service_replica_at(const struct service_place *place, uint32_t port,
+                                          uint32_t id);
 /* Count the replicas that serve and are not known to be Byzantine. */
 uint32_t service_serving(const struct service *service);
 bool service_connect(struct service *service, kv_client **ret);
@@ -205,7 +206,7 @@ bool service_order_policy(struct service *service, struct bft_policy policy);
 bool service_equip(struct service *service);
 /* Add the first two of those to the script that starts a replica. */
 bool service_stock(struct service *service, struct kv_buffer *script,
-                   const struct service_seat *seat);
+                   const struct service_replica *replica);
 /* Return true if the clients that the service file lists are in force. */
 bool service_has_clients(const struct service *service);
 
@@ -221,9 +222,9 @@ bool service_await(struct service *service, uint32_t id, uint64_t until_us);
 void service_tidy(struct service *service);
 /* The first spare place that is suitable and reachable. NULL is a failure. */
 const struct service_place *service_find_spare(struct service *service,
-                                               const struct service_seat *seat);
-/* [D3] A new replica at this place takes a seat of the view, which is confirmed. */
-bool service_change(struct service *service, uint32_t seat, const struct service_place *place);
+                                               const struct service_replica *replica);
+/* [D3] A new replica at this place takes a slot of the view, which is confirmed. */
+bool service_change(struct service *service, uint32_t slot, const struct service_place *place);
 
 /* Commands. */
 bool service_skip(struct service *service);

@@ -146,12 +146,12 @@ static bool hear_piece(const struct service *service, struct fetch *fetch, const
 
 /* True: ret->mapped is a snapshot with the certified state. */
 static bool fetch_from(struct service *service, struct fetch *fetch,
-                       const struct service_seat *seat, struct service_backup *ret)
+                       const struct service_replica *replica, struct service_backup *ret)
 {
     const kv_slice *bytes = &fetch->probe.heard.piece.bytes;
     fetch->total = 1;
     for (uint64_t offset = 0; offset < fetch->total; offset += bytes->size) {
-        if (fetch->status != STATUS_OK || !hear_piece(service, fetch, seat->address, offset)) {
+        if (fetch->status != STATUS_OK || !hear_piece(service, fetch, replica->address, offset)) {
             return false;
         }
         fetch->status = file_write_all(NULL, fetch->fd, service->home.text, bytes->data,
@@ -167,7 +167,7 @@ static bool fetch_from(struct service *service, struct fetch *fetch,
     }
     kvctl_warn(service->options,
                "the snapshot from %s differs from the certified state; asking another replica",
-               seat->name);
+               replica->name);
     service_backup_close(ret);
     return false;
 }
@@ -178,8 +178,8 @@ static bool fetch_any(struct service *service, struct fetch *fetch, struct servi
     do {
         fetch->piece_us += PIECE_US;
         for (uint32_t i = 0; i < service->view.count; i++) {
-            const struct service_seat *seat = &service->view.seats[i];
-            if (seat->serves && fetch_from(service, fetch, seat, ret)) {
+            const struct service_replica *replica = &service->view.replicas[i];
+            if (replica->serves && fetch_from(service, fetch, replica, ret)) {
                 return true;
             }
         }

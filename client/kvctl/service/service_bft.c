@@ -86,14 +86,14 @@ static void take_report(struct service *service, const struct bft_report *report
     if (i == BFT_NOBODY) {
         return;
     }
-    struct service_seat *seat = &service->view.seats[i];
-    seat->answers = true;
+    struct service_replica *replica = &service->view.replicas[i];
+    replica->answers = true;
     if (report->attestation.replica == i && BFT_SAME(mark, report->attestation.mark) &&
         bft_is_attested(&trust, &service->list, &report->attestation, ATTESTATION_REPORT)) {
-        seat->term = (uint32_t)report->term;
-        seat->lag = index > report->executed ? index - report->executed : 0;
-        seat->serves = service->view.confirmed && seat->lag <= LAG_MAX &&
-                       seat->standing.hold <= BFT_HOLD_RUNNING;
+        replica->term = (uint32_t)report->term;
+        replica->lag = index > report->executed ? index - report->executed : 0;
+        replica->serves = service->view.confirmed && replica->lag <= LAG_MAX &&
+                          replica->standing.hold <= BFT_HOLD_RUNNING;
         accused[i] = report->accused;
         if (report->list.ends_s < service->list_ends_s) {
             service->list_ends_s = report->list.ends_s;
@@ -108,23 +108,24 @@ static void take_standing(struct service *service, const struct bft_standing *st
     const uint32_t i = bft_list_find(&service->list, &standing->key);
     if (standing->attestation.replica == i && BFT_SAME(mark, standing->attestation.mark) &&
         bft_is_attested(&trust, &service->list, &standing->attestation, ATTESTATION_REPORT)) {
-        service->view.seats[i].standing = *standing;
+        service->view.replicas[i].standing = *standing;
     }
 }
 
 static bool is_fresh(const struct service_view *view, uint32_t i)
 {
-    return view->seats[i].standing.version > 0 && view->seats[i].standing.executed >= view->index;
+    return view->replicas[i].standing.version > 0 &&
+           view->replicas[i].standing.executed >= view->index;
 }
 
 /* [rule 22] One of f+1 replicas that state the same settings is correct. */
 static void find_policy(struct service_view *view, uint32_t faults)
 {
     for (uint32_t i = 0; view->confirmed && i < view->count; i++) {
-        const struct bft_standing *own = &view->seats[i].standing;
+        const struct bft_standing *own = &view->replicas[i].standing;
         uint32_t alike = 0;
         for (uint32_t k = 0; k < view->count; k++) {
-            const struct bft_standing *other = &view->seats[k].standing;
+            const struct bft_standing *other = &view->replicas[k].standing;
             if (is_fresh(view, k) && BFT_SAME(own->policy, other->policy) &&
                 own->suspended == other->suspended) {
                 alike++;
@@ -143,10 +144,11 @@ static bool all_have_reported(const struct service *service, const struct servic
 {
     bool all = true;
     for (uint32_t i = 0; i < service->view.count; i++) {
-        const struct service_seat *seat = &service->view.seats[i];
-        all = all &&
-              ((seat->serves && (seat->standing.version == 0 || is_fresh(&service->view, i))) ||
-               service_probe_misses(probe, seat->address));
+        const struct service_replica *replica = &service->view.replicas[i];
+        all =
+            all &&
+            ((replica->serves && (replica->standing.version == 0 || is_fresh(&service->view, i))) ||
+             service_probe_misses(probe, replica->address));
     }
     return all;
 }
@@ -176,7 +178,7 @@ static void ask_replicas(struct service *service, struct service_probe *probe, u
         for (uint32_t k = 0; k < service->view.count; k++) {
             accusers += accused[k] >> i & 1;
         }
-        service->view.seats[i].lies = accusers > service->list.faults;
+        service->view.replicas[i].lies = accusers > service->list.faults;
     }
     find_policy(&service->view, service->list.faults);
 }
@@ -197,12 +199,12 @@ static bool look(struct service *service)
     view->count = service->list.count;
     for (uint32_t i = 0; i < view->count; i++) {
         const struct bft_replica *replica = &service->list.replicas[i];
-        view->seats[i] =
-            (struct service_seat){.place = service_place_named(service, replica->place),
-                                  .id = replica->epoch,
-                                  .born_s = replica->born_s};
-        memcpy(view->seats[i].name, replica->place, sizeof replica->place);
-        memcpy(view->seats[i].address, replica->address, sizeof replica->address);
+        view->replicas[i] =
+            (struct service_replica){.place = service_place_named(service, replica->place),
+                                     .id = replica->epoch,
+                                     .born_s = replica->born_s};
+        memcpy(view->replicas[i].name, replica->place, sizeof replica->place);
+        memcpy(view->replicas[i].address, replica->address, sizeof replica->address);
     }
     meet_replicas(&probe);
     view->index = view->confirmed ? probe.heard.reply.attestations.attestations[0].mark.index : 0;
@@ -220,45 +222,45 @@ static bool look(struct service *service)
     return true;
 }
 
-static bool make_counter(struct service *service, const struct service_seat *seat,
+static bool make_counter(struct service *service, const struct service_replica *replica,
                          struct bft_replica *ret)
 {
     struct kv_buffer script = {0};
     char key[SERVICE_TEXT_BYTES];
-    *ret = (struct bft_replica){.epoch = seat->id, .born_s = seat->born_s};
-    memcpy(ret->place, seat->name, sizeof ret->place);
-    memcpy(ret->address, seat->address, sizeof ret->address);
-    service_say(&script, "member %u\nmake_counter %s", seat->id, service->programs.text);
-    if (!service_run(service, seat->place, &script, key)) {
+    *ret = (struct bft_replica){.epoch = replica->id, .born_s = replica->born_s};
+    memcpy(ret->place, replica->name, sizeof ret->place);
+    memcpy(ret->address, replica->address, sizeof ret->address);
+    service_say(&script, "member %u\nmake_counter %s", replica->id, service->programs.text);
+    if (!service_run(service, replica->place, &script, key)) {
         return false;
     }
     if (!bft_public_key_parse(kv_slice_of_text(key), &ret->key)) {
         return service_fail(service, KVCTL_EXIT_FAILURE,
                             "%s: its 'run' command must pass stdin to 'sh -s' and return the "
                             "output, but it printed '%s'",
-                            seat->name, key);
+                            replica->name, key);
     }
     return true;
 }
 
-static bool start(struct service *service, const struct service_seat *seat, uint32_t number,
-                  const struct bft_replica *replica)
+static bool start(struct service *service, const struct service_replica *replica, uint32_t number,
+                  const struct bft_replica *listed)
 {
     const char *programs = service->programs.text;
     struct kv_buffer script = {0};
-    service_say(&script, "member %u\nstop", seat->id);
+    service_say(&script, "member %u\nstop", replica->id);
     if (!service_put_file(service, &script, "data/list", service_path(service, "list").text) ||
-        !service_certify(service, &script, number + 1, replica)) {
+        !service_certify(service, &script, number + 1, listed)) {
         return false;
     }
     service_say(&script, "command_of %s kvcounter run counter/state counter/socket", programs);
     service_say(&script, "command_of %s kvd member data '%s' counter/socket %s", programs,
-                seat->address, service->secure ? "data/key.pem" : "");
-    if (!service_stock(service, &script, seat)) {
+                replica->address, service->secure ? "data/key.pem" : "");
+    if (!service_stock(service, &script, replica)) {
         return false;
     }
     service_say(&script, "start");
-    return service_run(service, seat->place, &script, NULL);
+    return service_run(service, replica->place, &script, NULL);
 }
 
 /* With the same replicas, and the clients of the file. */
@@ -278,16 +280,16 @@ static bool found(struct service *service)
     service->list = (struct bft_list){.faults = service->faults, .count = service->count};
     service->list = next_list(service);
     for (uint32_t i = 0; good && i < service->count; i++) {
-        const struct service_seat seat = service_seat_at(&service->places[i], 0, 1);
-        good = make_counter(service, &seat, &service->list.replicas[i]);
+        const struct service_replica replica = service_replica_at(&service->places[i], 0, 1);
+        good = make_counter(service, &replica, &service->list.replicas[i]);
     }
     if (good) {
         sign(service, &service->list);
     }
     good = good && save_list(service);
     for (uint32_t i = 0; good && i < service->count; i++) {
-        const struct service_seat seat = service_seat_at(&service->places[i], 0, 1);
-        good = start(service, &seat, i, &service->list.replicas[i]);
+        const struct service_replica replica = service_replica_at(&service->places[i], 0, 1);
+        good = start(service, &replica, i, &service->list.replicas[i]);
     }
     return good;
 }
@@ -358,20 +360,20 @@ static bool check_version(struct service *service, uint32_t version)
     return true;
 }
 
-static bool change(struct service *service, uint32_t seat, struct service_seat *next)
+static bool change(struct service *service, uint32_t slot, struct service_replica *next)
 {
     const uint64_t until_us = service_deadline(service, SERVICE_LEARN_MS);
     struct bft_list list = next_list(service);
     struct service_probe probe;
-    list.replicas[list.count] = list.replicas[seat];
-    if (!service_await_policy(service) || !make_counter(service, next, &list.replicas[seat]) ||
-        !start(service, next, seat, &list.replicas[seat]) ||
+    list.replicas[list.count] = list.replicas[slot];
+    if (!service_await_policy(service) || !make_counter(service, next, &list.replicas[slot]) ||
+        !start(service, next, slot, &list.replicas[slot]) ||
         !service_probe_as_operator(service, &probe)) {
         return false;
     }
     bool good = true;
     uint32_t version = BFT_VERSION;
-    while (good && !has_learnt(service, &probe, list.replicas[seat].key, &version)) {
+    while (good && !has_learnt(service, &probe, list.replicas[slot].key, &version)) {
         good = (!service_probe_misses(&probe, next->address) ||
                 service_do(service, next->place, "check %u", next->id)) &&
                service_wait(service, until_us, next->name, SERVICE_NOT_LEARNT) &&
@@ -394,11 +396,11 @@ static bool is_list_young(const struct service *service)
 }
 
 /* [rule 21] The first replica that is neither in the current epoch nor known to be Byzantine. */
-static const struct service_seat *find_absent(const struct service *service)
+static const struct service_replica *find_absent(const struct service *service)
 {
     for (uint32_t i = 0; i < service->view.count; i++) {
-        if (!service->view.seats[i].serves && !service->view.seats[i].lies) {
-            return &service->view.seats[i];
+        if (!service->view.replicas[i].serves && !service->view.replicas[i].lies) {
+            return &service->view.replicas[i];
         }
     }
     return NULL;
@@ -419,7 +421,7 @@ static bool keep_list(struct service *service)
             return false;
         }
     }
-    const struct service_seat *absent = find_absent(service);
+    const struct service_replica *absent = find_absent(service);
     if (!service_has_clients(service)) {
         return service_fail(
             service, KVCTL_EXIT_CONDITION,

@@ -146,34 +146,34 @@ static bool reissue(struct service *service, const struct service_place *place, 
 
 static uint32_t node_of(const struct service *service, uint32_t i)
 {
-    return service->kind == SERVICE_CRASH ? service->view.seats[i].id : i + 1;
+    return service->kind == SERVICE_CRASH ? service->view.replicas[i].id : i + 1;
 }
 
-static bool refresh_seat(struct service *service, uint32_t i)
+static bool refresh_replica(struct service *service, uint32_t i)
 {
-    const struct service_seat seat = service->view.seats[i];
+    const struct service_replica replica = service->view.replicas[i];
     const bool is_bft = service->kind != SERVICE_CRASH;
     const struct keys_who who =
         who_of(node_of(service, i), is_bft ? &service->list.replicas[i] : NULL);
     /* BFT replicas of release 0.2 read their certificate only at startup. */
-    const bool restarts = is_bft && seat.standing.version == 0;
+    const bool restarts = is_bft && replica.standing.version == 0;
     char enter[sizeof "running_member 4294967295"];
-    if (seat.place == NULL || !is_due(copy_of(service, node_of(service, i)).text, who.uri)) {
+    if (replica.place == NULL || !is_due(copy_of(service, node_of(service, i)).text, who.uri)) {
         return true;
     }
-    if (restarts && seat.serves && service_serving(service) < service->view.count) {
+    if (restarts && replica.serves && service_serving(service) < service->view.count) {
         return service_fail(service, KVCTL_EXIT_CONDITION,
                             "%s needs a restart for its new certificate, which has to wait until "
                             "all replicas serve",
-                            seat.name);
+                            replica.name);
     }
-    snprintf(enter, sizeof enter, "running_member %u", seat.id);
-    if (!reissue(service, seat.place, node_of(service, i), &who, enter,
+    snprintf(enter, sizeof enter, "running_member %u", replica.id);
+    if (!reissue(service, replica.place, node_of(service, i), &who, enter,
                  restarts ? "stop\nstart" : "start")) {
         return false;
     }
-    if (restarts && seat.serves) {
-        return service_await(service, seat.id, service_deadline(service, SERVICE_START_MS));
+    if (restarts && replica.serves) {
+        return service_await(service, replica.id, service_deadline(service, SERVICE_START_MS));
     }
     return true;
 }
@@ -199,7 +199,7 @@ bool service_refresh_replicas(struct service *service)
     const bool blind = service->kind == SERVICE_CRASH && !service->view.confirmed;
     bool good = true;
     for (uint32_t i = 0; service->secure && i < (blind ? KV_NODES_MAX : service->view.count); i++) {
-        const bool refreshed = blind ? refresh_node(service, i + 1) : refresh_seat(service, i);
+        const bool refreshed = blind ? refresh_node(service, i + 1) : refresh_replica(service, i);
         good = good && refreshed;
     }
     return good;
@@ -234,7 +234,7 @@ bool service_check_certificates(struct service *service)
                 check(service, service_path(service, KEYS_ADMIN_FILE).text, "the admin");
     for (uint32_t i = 0; service->secure && i < service->view.count; i++) {
         if (!check(service, copy_of(service, node_of(service, i)).text,
-                   service->view.seats[i].name)) {
+                   service->view.replicas[i].name)) {
             good = false;
         }
     }

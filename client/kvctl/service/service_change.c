@@ -17,21 +17,21 @@ bool service_await(struct service *service, uint32_t id, uint64_t until_us)
 {
     for (;;) {
         const bool confirmed = service->way->look(service);
-        const struct service_seat *late = NULL;
+        const struct service_replica *late = NULL;
         for (uint32_t i = 0; i < service->view.count; i++) {
-            const struct service_seat *seat = &service->view.seats[i];
-            if (seat->serves || (id != 0 && id != seat->id)) {
+            const struct service_replica *replica = &service->view.replicas[i];
+            if (replica->serves || (id != 0 && id != replica->id)) {
                 continue;
             }
-            if (late == NULL || !seat->answers) {
-                late = seat;
+            if (late == NULL || !replica->answers) {
+                late = replica;
             }
-            if (seat->standing.hold == BFT_HOLD_CRASHED) {
-                return service_fail(service, KVCTL_EXIT_UNAVAILABLE, "%s %s", seat->name,
+            if (replica->standing.hold == BFT_HOLD_CRASHED) {
+                return service_fail(service, KVCTL_EXIT_UNAVAILABLE, "%s %s", replica->name,
                                     SERVICE_STALLED);
             }
-            if (seat->place != NULL && !seat->answers &&
-                !service_do(service, seat->place, "check %u", seat->id)) {
+            if (replica->place != NULL && !replica->answers &&
+                !service_do(service, replica->place, "check %u", replica->id)) {
                 return false;
             }
         }
@@ -52,12 +52,12 @@ bool service_await(struct service *service, uint32_t id, uint64_t until_us)
     }
 }
 
-static const struct service_seat *seat_at(const struct service *service,
-                                          const struct service_place *place)
+static const struct service_replica *replica_at(const struct service *service,
+                                                const struct service_place *place)
 {
     for (uint32_t i = 0; i < service->view.count; i++) {
-        if (service->view.seats[i].place == place) {
-            return &service->view.seats[i];
+        if (service->view.replicas[i].place == place) {
+            return &service->view.replicas[i];
         }
     }
     return NULL;
@@ -65,13 +65,13 @@ static const struct service_seat *seat_at(const struct service *service,
 
 static bool tidy_place(struct service *service, const struct service_place *place)
 {
-    const struct service_seat *seat = seat_at(service, place);
+    const struct service_replica *replica = replica_at(service, place);
     struct kv_buffer script = {0};
     service_say(&script, "tidy %u \\", service->view.epoch);
     for (uint32_t i = 0; i < service->view.kept_count; i++) {
         service_say(&script, "%u \\", service->view.kept[i]);
     }
-    service_say(&script, "%u", seat != NULL ? seat->id : 0);
+    service_say(&script, "%u", replica != NULL ? replica->id : 0);
     return service_run(service, place, &script, NULL);
 }
 
@@ -259,20 +259,20 @@ static bool found(struct service *service, const struct service_backup *backup)
 static bool check_places(struct service *service)
 {
     for (uint32_t i = 0; i < service->view.count; i++) {
-        const struct service_seat *seat = &service->view.seats[i];
-        if (seat->place == NULL) {
+        const struct service_replica *replica = &service->view.replicas[i];
+        if (replica->place == NULL) {
             return service_fail(
                 service, KVCTL_EXIT_CONDITION,
                 "%s hosts a replica but is not in the file; put it back until 'kvctl "
                 "service replace' has moved the replica",
-                seat->name);
+                replica->name);
         }
-        if (strcmp(seat->address, seat->place->addresses[0]) != 0 &&
-            strcmp(seat->address, seat->place->addresses[1]) != 0) {
+        if (strcmp(replica->address, replica->place->addresses[0]) != 0 &&
+            strcmp(replica->address, replica->place->addresses[1]) != 0) {
             return service_fail(
                 service, KVCTL_EXIT_CONDITION,
                 "%s still serves at %s; 'kvctl service renew' moves it to the address in the file",
-                seat->name, seat->address);
+                replica->name, replica->address);
         }
     }
     return true;
@@ -396,31 +396,32 @@ bool service_deploy(struct service *service)
 
 /* [D2] Return true if the place's zone has room for the replica, or is the zone that the replica is
  * in now. */
-static bool fits_zone(const struct service *service, const struct service_seat *seat,
+static bool fits_zone(const struct service *service, const struct service_replica *replica,
                       const struct service_place *place)
 {
     uint32_t others = 0;
     for (uint32_t i = 0; i < service->view.count; i++) {
-        const struct service_seat *other = &service->view.seats[i];
-        if (other != seat && other->place != NULL && strcmp(other->place->zone, place->zone) == 0) {
+        const struct service_replica *other = &service->view.replicas[i];
+        if (other != replica && other->place != NULL &&
+            strcmp(other->place->zone, place->zone) == 0) {
             others++;
         }
     }
     return others == 0 || others < service->faults ||
-           (seat->place != NULL && strcmp(seat->place->zone, place->zone) == 0) ||
+           (replica->place != NULL && strcmp(replica->place->zone, place->zone) == 0) ||
            kvctl_given(service->options, KVCTL_OPTION_ANYWAY);
 }
 
 /* [D3] A place whose replica was Byzantine is used again only when the operator says so. */
 const struct service_place *service_find_spare(struct service *service,
-                                               const struct service_seat *seat)
+                                               const struct service_replica *replica)
 {
     (void)service_fail(service, KVCTL_EXIT_CONDITION,
-                       "there is no spare for %s; add a place to the file", seat->name);
+                       "there is no spare for %s; add a place to the file", replica->name);
     for (const struct service_place *place = service->places;
          place < service->places + service->place_count; place++) {
         const struct file_path mark = service_path(service, "lied-%s", place->name);
-        if (seat_at(service, place) != NULL) {
+        if (replica_at(service, place) != NULL) {
             continue;
         }
         if (access(mark.text, F_OK) == 0) {
@@ -429,7 +430,7 @@ const struct service_place *service_find_spare(struct service *service,
                 "the spare %s has shown Byzantine behaviour; reinstall that machine, "
                 "then remove %s",
                 place->name, mark.text);
-        } else if (!fits_zone(service, seat, place)) {
+        } else if (!fits_zone(service, replica, place)) {
             (void)service_fail(
                 service, KVCTL_EXIT_CONDITION,
                 "with the spare %s, the loss of one zone (%s) would stop the service; "
@@ -443,29 +444,29 @@ const struct service_place *service_find_spare(struct service *service,
 }
 
 /* [D3, rule 21] */
-static bool may_change(struct service *service, const struct service_seat *seat)
+static bool may_change(struct service *service, const struct service_replica *replica)
 {
-    const bool failed = !seat->serves || seat->lies;
+    const bool failed = !replica->serves || replica->lies;
     for (uint32_t i = 0; i < service->view.count; i++) {
-        const struct service_seat *other = &service->view.seats[i];
-        if (other != seat && (!other->serves || other->lies) &&
+        const struct service_replica *other = &service->view.replicas[i];
+        if (other != replica && (!other->serves || other->lies) &&
             !(failed && service_serving(service) >= service->count - service->faults)) {
             return service_fail(
                 service, KVCTL_EXIT_CONDITION,
                 "%s is not serving; %s will not be changed until it is, or has been replaced",
-                other->name, seat->name);
+                other->name, replica->name);
         }
     }
     return true;
 }
 
 /* A replica that is catching up will serve soon, which is no reason to refuse a change. */
-static bool await_others(struct service *service, uint32_t seat)
+static bool await_others(struct service *service, uint32_t slot)
 {
     const uint64_t until_us = service_deadline(service, SERVICE_START_MS);
     for (uint32_t i = 0; i < service->view.count; i++) {
-        const struct service_seat *other = &service->view.seats[i];
-        while (i != seat && other->recovers) {
+        const struct service_replica *other = &service->view.replicas[i];
+        while (i != slot && other->recovers) {
             if (!service_wait(service, until_us, other->name, "is still catching up")) {
                 return false;
             }
@@ -475,10 +476,10 @@ static bool await_others(struct service *service, uint32_t seat)
     return true;
 }
 
-bool service_change(struct service *service, uint32_t seat, const struct service_place *place)
+bool service_change(struct service *service, uint32_t slot, const struct service_place *place)
 {
-    const struct service_seat *old = &service->view.seats[seat];
-    if (!await_others(service, seat) || !may_change(service, old)) {
+    const struct service_replica *old = &service->view.replicas[slot];
+    if (!await_others(service, slot) || !may_change(service, old)) {
         return false;
     }
     if (old->lies && place != old->place) {
@@ -488,11 +489,11 @@ bool service_change(struct service *service, uint32_t seat, const struct service
         }
     }
     const uint32_t free_port = strcmp(old->address, place->addresses[0]) == 0 ? 1 : 0;
-    struct service_seat next = service_seat_at(place, free_port, service->view.epoch + 1);
+    struct service_replica next = service_replica_at(place, free_port, service->view.epoch + 1);
     service_tidy(service);
     if (!service_install(service, place) ||
         !write_card(service, service_path(service, SERVICE_OWN_CARD).text) ||
-        !write_card(service, service->card.text) || !service->way->change(service, seat, &next) ||
+        !write_card(service, service->card.text) || !service->way->change(service, slot, &next) ||
         !service_await(service, next.id, service_deadline(service, SERVICE_START_MS))) {
         return false;
     }

@@ -29,7 +29,8 @@ static bool look_settled(struct service *service)
         const bool confirmed = service->way->look(service);
         bool waits = service->view.changing;
         for (uint32_t i = 0; i < service->view.count; i++) {
-            waits = waits || (service->view.seats[i].answers && !service->view.seats[i].serves);
+            waits =
+                waits || (service->view.replicas[i].answers && !service->view.replicas[i].serves);
         }
         if (!waits || looks == LOOKS_MAX) {
             return confirmed;
@@ -44,17 +45,18 @@ static bool change(struct service *service, const char *name, bool moves)
     if (!look_settled(service)) {
         return false;
     }
-    while (i < service->view.count && strcmp(service->view.seats[i].name, name) != 0) {
+    while (i < service->view.count && strcmp(service->view.replicas[i].name, name) != 0) {
         i++;
     }
-    if (i == service->view.count || (!moves && service->view.seats[i].place == NULL)) {
+    if (i == service->view.count || (!moves && service->view.replicas[i].place == NULL)) {
         return service_fail(
             service, KVCTL_EXIT_CONDITION,
             "'%s' is not a place in the file that hosts a replica; see 'kvctl service status'",
             name);
     }
     const struct service_place *place =
-        moves ? service_find_spare(service, &service->view.seats[i]) : service->view.seats[i].place;
+        moves ? service_find_spare(service, &service->view.replicas[i])
+              : service->view.replicas[i].place;
     return place != NULL && service_change(service, i, place);
 }
 
@@ -63,7 +65,7 @@ static bool renew_all(struct service *service)
     bool good = look_settled(service);
     const struct service_view before = service->view;
     for (uint32_t i = 0; good && i < before.count; i++) {
-        good = change(service, before.seats[i].name, /* moves */ false);
+        good = change(service, before.replicas[i].name, /* moves */ false);
     }
     return good;
 }

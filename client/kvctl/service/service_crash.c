@@ -67,36 +67,37 @@ static bool want(struct service *service, struct cluster *cluster)
     return true;
 }
 
-static struct service_seat seat_of(const struct service *service, const char *address, uint32_t id)
+static struct service_replica replica_of(const struct service *service, const char *address,
+                                         uint32_t id)
 {
-    struct service_seat seat = {.id = id};
-    snprintf(seat.name, sizeof seat.name, "node-%u", id);
-    snprintf(seat.address, sizeof seat.address, "%.*s", BFT_ADDRESS_BYTES - 1, address);
-    const uint64_t born_s = service_written_s(service, seat.name);
+    struct service_replica replica = {.id = id};
+    snprintf(replica.name, sizeof replica.name, "node-%u", id);
+    snprintf(replica.address, sizeof replica.address, "%.*s", BFT_ADDRESS_BYTES - 1, address);
+    const uint64_t born_s = service_written_s(service, replica.name);
     for (uint32_t i = 0; i < 2 * service->place_count; i++) {
         if (strcmp(service->places[i / 2].addresses[i % 2], address) == 0) {
-            seat = service_seat_at(&service->places[i / 2], i % 2, id);
+            replica = service_replica_at(&service->places[i / 2], i % 2, id);
         }
     }
-    seat.born_s = born_s != 0 ? born_s : service_written_s(service, "promise");
-    return seat;
+    replica.born_s = born_s != 0 ? born_s : service_written_s(service, "promise");
+    return replica;
 }
 
-static void judge(struct service_seat *seat, const kv_cluster_status *status,
+static void judge(struct service_replica *replica, const kv_cluster_status *status,
                   const uint64_t *commits)
 {
     uint32_t voting = 0;
     for (uint32_t i = 0; i < kv_cluster_status_members(status); i++) {
         const kv_member_status member = kv_cluster_status_member(status, i);
-        if (member.node == seat->id) {
+        if (member.node == replica->id) {
             const uint64_t lag =
                 commits[member.group] > member.applied ? commits[member.group] - member.applied : 0;
-            seat->answers = true;
+            replica->answers = true;
             if (member.group == 0) {
-                seat->term = member.term;
+                replica->term = member.term;
             }
-            if (lag > seat->lag) {
-                seat->lag = lag;
+            if (lag > replica->lag) {
+                replica->lag = lag;
             }
             const bool votes =
                 strcmp(member.role, "leader") == 0 || strcmp(member.role, "follower") == 0;
@@ -106,12 +107,12 @@ static void judge(struct service_seat *seat, const kv_cluster_status *status,
         }
     }
     for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
-        if (kv_cluster_status_node(status, i).node == seat->id) {
-            seat->recovers = recovery_of(status, i).groups.bits != 0;
+        if (kv_cluster_status_node(status, i).node == replica->id) {
+            replica->recovers = recovery_of(status, i).groups.bits != 0;
         }
     }
-    seat->serves =
-        voting > kv_cluster_status_partitions(status) && seat->lag <= LAG_MAX && !seat->recovers;
+    replica->serves = voting > kv_cluster_status_partitions(status) && replica->lag <= LAG_MAX &&
+                      !replica->recovers;
 }
 
 static void fill_view(struct service *service, const struct cluster *cluster,
@@ -138,8 +139,8 @@ static void fill_view(struct service *service, const struct cluster *cluster,
         }
         if (wire_config_find(&wanted->voters[0], (kv_node_id){id}) != NULL &&
             view->count < BFT_REPLICAS_MAX) {
-            view->seats[view->count] = seat_of(service, address_of(cluster, id), id);
-            judge(&view->seats[view->count++], status, commits);
+            view->replicas[view->count] = replica_of(service, address_of(cluster, id), id);
+            judge(&view->replicas[view->count++], status, commits);
         }
     }
     view->confirmed = 2 * service_serving(service) > view->count;
@@ -151,7 +152,7 @@ static bool look(struct service *service)
     kv_cluster_status *status = NULL;
     service->view.confirmed = false;
     for (uint32_t i = 0; i < service->view.count; i++) {
-        service->view.seats[i].answers = service->view.seats[i].serves = false;
+        service->view.replicas[i].answers = service->view.replicas[i].serves = false;
     }
     if (cluster == NULL) {
         return false;
@@ -171,30 +172,30 @@ static bool look(struct service *service)
 }
 
 /* Start a node. Without `joins` it bootstraps the cluster. */
-static bool start(struct service *service, const struct service_seat *seat, const char *joins)
+static bool start(struct service *service, const struct service_replica *replica, const char *joins)
 {
     const char *programs = service->programs.text;
     struct kv_buffer script = {0};
     char name[BFT_NAME_BYTES];
-    snprintf(name, sizeof name, "node-%u", seat->id);
-    if (!service_write(service, name, kv_slice_of_text(seat->name))) {
+    snprintf(name, sizeof name, "node-%u", replica->id);
+    if (!service_write(service, name, kv_slice_of_text(replica->name))) {
         return false;
     }
-    service_say(&script, "member %u\nstop", seat->id);
+    service_say(&script, "member %u\nstop", replica->id);
     if (!service_put_file(service, &script, "data/" KVCTL_FILE_NAME,
                           service_path(service, KVCTL_FILE_NAME).text) ||
-        !service_certify(service, &script, seat->id, NULL)) {
+        !service_certify(service, &script, replica->id, NULL)) {
         return false;
     }
     service_say(&script, "command_of %s kvd --node %u --dir data/store --%s '%s' --security %s \\",
-                programs, seat->id, joins != NULL ? "join" : "config",
+                programs, replica->id, joins != NULL ? "join" : "config",
                 joins != NULL ? joins : "data/" KVCTL_FILE_NAME,
                 service->secure ? "keys --identity data/key.pem" : "none");
     service_say(&script,
                 service->procedures.text[0] != '\0' ? "--procedures ../bin/%s/procedures\nstart"
                                                     : "\nstart",
                 programs);
-    return service_run(service, seat->place, &script, NULL);
+    return service_run(service, replica->place, &script, NULL);
 }
 
 static bool found(struct service *service)
@@ -202,8 +203,8 @@ static bool found(struct service *service)
     bool good = true;
     service->view.count = service->count;
     for (uint32_t i = 0; good && i < service->count; i++) {
-        service->view.seats[i] = service_seat_at(&service->places[i], 0, i + 1);
-        good = start(service, &service->view.seats[i], NULL);
+        service->view.replicas[i] = service_replica_at(&service->places[i], 0, i + 1);
+        good = start(service, &service->view.replicas[i], NULL);
     }
     return good;
 }
@@ -213,14 +214,14 @@ static bool is_idle(const struct service *service, const struct cluster *cluster
 {
     const struct wire_wanted *wanted = &cluster->directory.wanted;
     bool idle = wanted->nodes[id].state == WIRE_NODE_IN &&
-                seat_of(service, address_of(cluster, id), id).place != NULL;
+                replica_of(service, address_of(cluster, id), id).place != NULL;
     for (uint32_t g = 0; idle && g < wanted->group_count; g++) {
         idle = wire_config_find(&wanted->voters[g], (kv_node_id){id}) == NULL;
     }
     return idle;
 }
 
-static bool add_node(struct service *service, struct cluster *cluster, struct service_seat *next)
+static bool add_node(struct service *service, struct cluster *cluster, struct service_replica *next)
 {
     for (uint16_t id = 1; id <= KV_NODES_MAX; id++) {
         if (is_idle(service, cluster, id) && strcmp(address_of(cluster, id), next->address) == 0) {
@@ -251,10 +252,10 @@ static bool is_up(struct cluster *cluster, uint32_t id)
     return up;
 }
 
-static bool change(struct service *service, uint32_t seat, struct service_seat *next)
+static bool change(struct service *service, uint32_t slot, struct service_replica *next)
 {
     const uint64_t until_us = service_deadline(service, SERVICE_LEARN_MS);
-    const kv_node_id old = {(uint16_t)service->view.seats[seat].id};
+    const kv_node_id old = {(uint16_t)service->view.replicas[slot].id};
     const char *joins = service->endpoints;
     struct cluster *cluster = open_cluster(service);
     if (cluster == NULL) {
@@ -262,7 +263,7 @@ static bool change(struct service *service, uint32_t seat, struct service_seat *
     }
     struct wire_wanted *wanted = &cluster->directory.wanted;
     for (uint32_t i = 0; i < service->view.count; i++) {
-        const struct service_seat *other = &service->view.seats[i];
+        const struct service_replica *other = &service->view.replicas[i];
         if (other->serves && other->place != NULL) {
             joins = other->address;
         }

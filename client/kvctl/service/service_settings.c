@@ -101,14 +101,14 @@ static bool send_modules(struct service *service, const struct wanted *wanted)
 {
     for (uint32_t k = 0; k < wanted->policy.module_count; k++) {
         for (uint32_t i = 0; i < service->view.count; i++) {
-            const struct service_seat *seat = &service->view.seats[i];
+            const struct service_replica *replica = &service->view.replicas[i];
             struct kv_buffer script = {0};
-            if (seat->place == NULL || !seat->serves || seat->lies) {
+            if (replica->place == NULL || !replica->serves || replica->lies) {
                 continue;
             }
-            service_say(&script, "running_member %u", seat->id);
+            service_say(&script, "running_member %u", replica->id);
             if (!put_module(service, &script, wanted->policy.modules[k]) ||
-                !service_run(service, seat->place, &script, NULL)) {
+                !service_run(service, replica->place, &script, NULL)) {
                 return service_fail(service, service->code, "%s: %s; the settings were not changed",
                                     wanted->names[k], service->error);
             }
@@ -146,11 +146,11 @@ bool service_order_policy(struct service *service, struct bft_policy policy)
 }
 
 /* The first replica that may not understand settings, or NULL. */
-static const struct service_seat *find_outdated(const struct service_view *view)
+static const struct service_replica *find_outdated(const struct service_view *view)
 {
     for (uint32_t i = 0; i < view->count; i++) {
-        if (view->seats[i].standing.version < BFT_VERSION) {
-            return &view->seats[i];
+        if (view->replicas[i].standing.version < BFT_VERSION) {
+            return &view->replicas[i];
         }
     }
     return NULL;
@@ -162,7 +162,7 @@ static bool may_have_settings(const struct service *service)
     const struct bft_trust trust = {bft_sodium(), service->secret.key};
     bool may = false;
     for (uint32_t i = 0; i < service->view.count; i++) {
-        may = may || bft_policy_is_signed(&trust, &service->view.seats[i].standing.policy);
+        may = may || bft_policy_is_signed(&trust, &service->view.replicas[i].standing.policy);
     }
     return may;
 }
@@ -186,7 +186,7 @@ bool service_await_policy(struct service *service)
 static bool has_old_replica(const struct service_view *view)
 {
     for (uint32_t i = 0; i < view->count; i++) {
-        if (view->seats[i].answers && view->seats[i].standing.version < BFT_VERSION) {
+        if (view->replicas[i].answers && view->replicas[i].standing.version < BFT_VERSION) {
             return true;
         }
     }
@@ -202,7 +202,7 @@ static bool await_versions(struct service *service)
     const struct service_view *view = &service->view;
     bool was_old = false;
     while (service_await_policy(service)) {
-        const struct service_seat *unknown = find_outdated(view);
+        const struct service_replica *unknown = find_outdated(view);
         const bool is_old = has_old_replica(view);
         if (view->policy.serial > 0 || unknown == NULL || (is_old && was_old)) {
             return true;
@@ -219,11 +219,11 @@ static bool await_versions(struct service *service)
 }
 
 /* The first replica that is neither known to be Byzantine nor has answered, or NULL. */
-static const struct service_seat *find_silent(const struct service_view *view)
+static const struct service_replica *find_silent(const struct service_view *view)
 {
     for (uint32_t i = 0; i < view->count; i++) {
-        if (!view->seats[i].answers && !view->seats[i].lies) {
-            return &view->seats[i];
+        if (!view->replicas[i].answers && !view->replicas[i].lies) {
+            return &view->replicas[i];
         }
     }
     return NULL;
@@ -235,7 +235,7 @@ static bool await_answers(struct service *service)
 {
     const uint64_t until_us = service_deadline(service, NOTICE_MS);
     const struct service_view *view = &service->view;
-    for (const struct service_seat *silent; (silent = find_silent(view)) != NULL;) {
+    for (const struct service_replica *silent; (silent = find_silent(view)) != NULL;) {
         if (!service_wait(service, until_us, silent->name, "does not answer")) {
             kvctl_warn(service->options, "a share of the receipt key was not dealt, because %s",
                        service->error);
@@ -258,7 +258,7 @@ bool service_configure(struct service *service)
     if (!read_wanted(service, &wanted) || !await_versions(service)) {
         return false;
     }
-    const struct service_seat *outdated = find_outdated(view);
+    const struct service_replica *outdated = find_outdated(view);
     if (view->policy.serial == 0 && outdated != NULL) {
         if (!bft_policy_is_like(&wanted.policy, &plain)) {
             return service_fail(
@@ -280,71 +280,71 @@ bool service_configure(struct service *service)
     return !is_first || await_answers(service);
 }
 
-static const char *monitor_of(const struct service_seat *seat)
+static const char *monitor_of(const struct service_replica *replica)
 {
-    return seat->place->monitors[strcmp(seat->address, seat->place->addresses[1]) == 0];
+    return replica->place->monitors[strcmp(replica->address, replica->place->addresses[1]) == 0];
 }
 
-static void put_monitor(struct kv_buffer *script, const struct service_seat *seat)
+static void put_monitor(struct kv_buffer *script, const struct service_replica *replica)
 {
-    service_put(script, "given", kv_slice_of_text(monitor_of(seat)));
+    service_put(script, "given", kv_slice_of_text(monitor_of(replica)));
     service_say(script, "hand data/monitor");
 }
 
 bool service_stock(struct service *service, struct kv_buffer *script,
-                   const struct service_seat *seat)
+                   const struct service_replica *replica)
 {
     const struct bft_policy *policy = &service->view.policy;
     bool good = true;
-    put_monitor(script, seat);
+    put_monitor(script, replica);
     for (uint32_t i = 0; good && i < policy->module_count; i++) {
         good = put_module(service, script, policy->modules[i]);
     }
     return good;
 }
 
-static bool lacks_share(const struct service *service, const struct service_seat *seat)
+static bool lacks_share(const struct service *service, const struct service_replica *replica)
 {
-    return service->view.policy.serial > 0 && !seat->standing.dealt;
+    return service->view.policy.serial > 0 && !replica->standing.dealt;
 }
 
 /* Describe what a replica has yet to do, or return NULL. A Byzantine one is given nothing. */
-static const char *lack_of(const struct service *service, const struct service_seat *seat)
+static const char *lack_of(const struct service *service, const struct service_replica *replica)
 {
-    if (seat->place == NULL || seat->lies || !seat->answers) {
+    if (replica->place == NULL || replica->lies || !replica->answers) {
         return NULL;
     }
-    if (strcmp(seat->standing.monitor, monitor_of(seat)) != 0) {
+    if (strcmp(replica->standing.monitor, monitor_of(replica)) != 0) {
         return "does not serve HTTP as 'monitor' says; see its kvd.log, or renew it if it is of "
                "version 0.2";
     }
-    if (seat->standing.hold == BFT_HOLD_LACKING) {
+    if (replica->standing.hold == BFT_HOLD_LACKING) {
         return "cannot load a procedure file; see its kvd.log";
     }
-    return lacks_share(service, seat) ? "has not taken its share of the receipt key" : NULL;
+    return lacks_share(service, replica) ? "has not taken its share of the receipt key" : NULL;
 }
 
 static bool equip(struct service *service, uint32_t i)
 {
-    const struct service_seat *seat = &service->view.seats[i];
-    const struct bft_policy *policy = &seat->standing.policy;
+    const struct service_replica *replica = &service->view.replicas[i];
+    const struct bft_policy *policy = &replica->standing.policy;
     const struct bft_trust trust = {bft_sodium(), service->secret.key};
     struct kv_buffer script = {0};
-    service_say(&script, "running_member %u", seat->id);
-    put_monitor(&script, seat);
+    service_say(&script, "running_member %u", replica->id);
+    put_monitor(&script, replica);
     /* Send the files that the replica's own settings name, because it may lag, or the whole service
      * may have stopped. */
     const bool lacks =
-        seat->standing.hold == BFT_HOLD_LACKING && bft_policy_is_signed(&trust, policy);
+        replica->standing.hold == BFT_HOLD_LACKING && bft_policy_is_signed(&trust, policy);
     for (uint32_t k = 0; lacks && k < policy->module_count; k++) {
         if (!put_module(service, &script, policy->modules[k])) {
             return false;
         }
     }
-    if (lacks_share(service, seat)) {
+    if (lacks_share(service, replica)) {
         service_deal(service, &script, i);
     }
-    return service_run(service, seat->place, &script, NULL);
+    return service_run(service, replica->place, &script, NULL);
 }
 
 bool service_equip(struct service *service)
@@ -353,7 +353,7 @@ bool service_equip(struct service *service)
     bool good = view->policy.serial == 0 || service_publish_receipt_key(service);
     uint32_t given = 0;
     for (uint32_t i = 0; i < view->count; i++) {
-        if (lack_of(service, &view->seats[i]) != NULL) {
+        if (lack_of(service, &view->replicas[i]) != NULL) {
             if (equip(service, i)) {
                 given |= 1U << i;
             } else {
@@ -362,11 +362,11 @@ bool service_equip(struct service *service)
         }
     }
     for (const uint64_t until_us = service_deadline(service, NOTICE_MS); given != 0;) {
-        const struct service_seat *seat = &view->seats[__builtin_ctz(given)];
-        const char *lack = lack_of(service, seat);
+        const struct service_replica *replica = &view->replicas[__builtin_ctz(given)];
+        const char *lack = lack_of(service, replica);
         if (lack == NULL) {
             given &= given - 1;
-        } else if (service_wait(service, until_us, seat->name, lack)) {
+        } else if (service_wait(service, until_us, replica->name, lack)) {
             (void)service->way->look(service);
         } else {
             return false;
@@ -382,14 +382,14 @@ static uint32_t find_stalled(const struct service_view *view, uint64_t *ret_inde
     for (uint32_t i = 0; i < view->count; i++) {
         uint32_t alike = 0;
         for (uint32_t k = 0; k < view->count; k++) {
-            const struct bft_standing *other = &view->seats[k].standing;
+            const struct bft_standing *other = &view->replicas[k].standing;
             if (other->hold == BFT_HOLD_CRASHED &&
-                other->executed == view->seats[i].standing.executed) {
+                other->executed == view->replicas[i].standing.executed) {
                 alike++;
             }
         }
         if (alike > most) {
-            *ret_index = view->seats[i].standing.executed + 1;
+            *ret_index = view->replicas[i].standing.executed + 1;
             most = alike;
         }
     }
@@ -435,10 +435,10 @@ bool service_skip(struct service *service)
         return false;
     }
     for (uint32_t i = 0; i < service->view.count; i++) {
-        const struct service_seat *seat = &service->view.seats[i];
-        if (seat->place != NULL &&
-            !service_do(service, seat->place, "running_member %u\n: >given\nhand data/%s\nstart",
-                        seat->id, name)) {
+        const struct service_replica *replica = &service->view.replicas[i];
+        if (replica->place != NULL &&
+            !service_do(service, replica->place, "running_member %u\n: >given\nhand data/%s\nstart",
+                        replica->id, name)) {
             kvctl_note(service->options,
                        "warning: %s; run the command again when it is back, or renew it",
                        service->error);

@@ -114,27 +114,27 @@ bool service_plan(struct service *service)
     return true;
 }
 
-static const char *state_of(const struct service_seat *seat)
+static const char *state_of(const struct service_replica *replica)
 {
-    if (seat->lies) {
+    if (replica->lies) {
         return "lies";
     }
-    if (seat->serves) {
+    if (replica->serves) {
         return "serves";
     }
-    return seat->answers ? "waits" : "away";
+    return replica->answers ? "waits" : "away";
 }
 
 static void print_json(const struct service *service, uint64_t tended_s)
 {
     json_t *replicas = json_array();
     for (uint32_t i = 0; i < service->view.count; i++) {
-        const struct service_seat *seat = &service->view.seats[i];
-        json_array_append_new(replicas, json_pack("{ss ss ss si sI sI sI}", "place", seat->name,
-                                                  "address", seat->address, "state", state_of(seat),
-                                                  "id", seat->id, "term", (json_int_t)seat->term,
-                                                  "lag", (json_int_t)seat->lag, "age_s",
-                                                  (json_int_t)since(seat->born_s)));
+        const struct service_replica *replica = &service->view.replicas[i];
+        json_array_append_new(
+            replicas, json_pack("{ss ss ss si sI sI sI}", "place", replica->name, "address",
+                                replica->address, "state", state_of(replica), "id", replica->id,
+                                "term", (json_int_t)replica->term, "lag", (json_int_t)replica->lag,
+                                "age_s", (json_int_t)since(replica->born_s)));
     }
     const uint64_t backup_us = service_backup_us(service);
     kvctl_print_json(
@@ -158,14 +158,14 @@ static void print_table(const struct service *service, uint64_t tended_s)
         kvctl_table_add(&table, "%s", heads[i]);
     }
     for (uint32_t i = 0; i < service->view.count; i++) {
-        const struct service_seat *seat = &service->view.seats[i];
-        kvctl_table_add(&table, "%s", seat->name);
-        kvctl_table_add(&table, "%s", seat->address);
-        kvctl_table_add(&table, "%s", state_of(seat));
-        kvctl_table_add(&table, "%u", seat->id);
-        kvctl_table_add(&table, seat->answers ? "%" PRIu64 : "-", seat->term);
-        kvctl_table_add(&table, seat->answers ? "%" PRIu64 : "-", seat->lag);
-        kvctl_table_add(&table, "%s", span_of(since(seat->born_s)).text);
+        const struct service_replica *replica = &service->view.replicas[i];
+        kvctl_table_add(&table, "%s", replica->name);
+        kvctl_table_add(&table, "%s", replica->address);
+        kvctl_table_add(&table, "%s", state_of(replica));
+        kvctl_table_add(&table, "%u", replica->id);
+        kvctl_table_add(&table, replica->answers ? "%" PRIu64 : "-", replica->term);
+        kvctl_table_add(&table, replica->answers ? "%" PRIu64 : "-", replica->lag);
+        kvctl_table_add(&table, "%s", span_of(since(replica->born_s)).text);
     }
     kvctl_table_print(&table, stdout);
     if (service_backup_us(service) != 0) {
@@ -199,24 +199,25 @@ bool service_status(struct service *service)
                    "'clients:' in the file is not in force; run 'kvctl service deploy'");
     }
     for (uint32_t i = 0; i < service->view.count; i++) {
-        const struct service_seat *seat = &service->view.seats[i];
-        if (seat->standing.hold > BFT_HOLD_RUNNING) {
-            return service_fail(service, KVCTL_EXIT_UNHEALTHY, "%s %s", seat->name,
-                                seat->standing.hold == BFT_HOLD_CRASHED
+        const struct service_replica *replica = &service->view.replicas[i];
+        if (replica->standing.hold > BFT_HOLD_RUNNING) {
+            return service_fail(service, KVCTL_EXIT_UNHEALTHY, "%s %s", replica->name,
+                                replica->standing.hold == BFT_HOLD_CRASHED
                                     ? SERVICE_STALLED
                                     : "lacks a procedure file; 'kvctl service deploy' copies it");
         }
     }
     for (uint32_t i = 0; confirmed && i < service->view.count; i++) {
-        const struct service_seat *seat = &service->view.seats[i];
-        if (seat->lies || !seat->serves) {
+        const struct service_replica *replica = &service->view.replicas[i];
+        if (replica->lies || !replica->serves) {
             return service_fail(
                 service, KVCTL_EXIT_UNHEALTHY,
                 "%s answers, but tolerates fewer faults than configured: %s %s", service->name,
-                seat->name,
-                seat->lies ? "is Byzantine; replace or renew it"
-                           : "is not serving; 'kvctl service deploy' starts it or reports why it "
-                             "cannot, and 'replace' moves it");
+                replica->name,
+                replica->lies
+                    ? "is Byzantine; replace or renew it"
+                    : "is not serving; 'kvctl service deploy' starts it or reports why it "
+                      "cannot, and 'replace' moves it");
         }
     }
     if (confirmed && service->list.ends_s != 0 && since(service->list.ends_s) > 0) {

@@ -21,7 +21,7 @@ struct memory {
         uint32_t id;
         uint64_t served_us;
         uint32_t tries; /* to replace it */
-    } seats[BFT_REPLICAS_MAX];
+    } replicas[BFT_REPLICAS_MAX];
     uint64_t backup_us; /* that the replicas of `backup_epoch` have been given */
     uint32_t backup_epoch;
     uint32_t tidied; /* in this epoch */
@@ -37,8 +37,8 @@ static void start_missing(struct service *service, bool rotates)
          place < service->places + service->place_count; place++) {
         bool missing = !service->view.confirmed;
         for (uint32_t i = 0; i < service->view.count; i++) {
-            missing = missing ||
-                      (service->view.seats[i].place == place && !service->view.seats[i].answers);
+            missing = missing || (service->view.replicas[i].place == place &&
+                                  !service->view.replicas[i].answers);
         }
         if (missing || rotates) {
             (void)service_do(service, place, missing ? "each rotate; each start" : "each rotate");
@@ -50,12 +50,12 @@ static void start_missing(struct service *service, bool rotates)
  * compromised program. */
 static bool replace(struct service *service, uint32_t i, const char *why)
 {
-    const struct service_seat *seat = &service->view.seats[i];
-    const struct service_place *spare = service_find_spare(service, seat);
-    kvctl_note(service->options, "%s %s: %s it", seat->name, why,
+    const struct service_replica *replica = &service->view.replicas[i];
+    const struct service_place *spare = service_find_spare(service, replica);
+    kvctl_note(service->options, "%s %s: %s it", replica->name, why,
                spare != NULL ? "replacing" : "there is no spare; renewing");
-    return (spare != NULL || seat->place != NULL) &&
-           service_change(service, i, spare != NULL ? spare : seat->place);
+    return (spare != NULL || replica->place != NULL) &&
+           service_change(service, i, spare != NULL ? spare : replica->place);
 }
 
 /* [D3] Byzantine replicas come first, then those that are down, then the oldest. After a failed
@@ -65,27 +65,28 @@ static bool mend(struct service *service, struct memory *memory)
     const struct service_view *view = &service->view;
     uint32_t oldest = 0, failed = BFT_NOBODY, least = UINT32_MAX;
     for (uint32_t i = 0; i < view->count; i++) {
-        const bool lies = view->seats[i].lies;
-        const bool away = !view->seats[i].serves && service->away_ms > 0 &&
-                          kv_now_us() - memory->seats[i].served_us >= service->away_ms * 1000;
-        const uint32_t rank = 2 * memory->seats[i].tries + !lies;
+        const bool lies = view->replicas[i].lies;
+        const bool away = !view->replicas[i].serves && service->away_ms > 0 &&
+                          kv_now_us() - memory->replicas[i].served_us >= service->away_ms * 1000;
+        const uint32_t rank = 2 * memory->replicas[i].tries + !lies;
         if ((lies || away) && rank < least) {
             failed = i;
             least = rank;
         }
-        if (view->seats[i].id < view->seats[oldest].id) {
+        if (view->replicas[i].id < view->replicas[oldest].id) {
             oldest = i;
         }
     }
     if (failed != BFT_NOBODY) {
-        memory->seats[failed].tries++;
+        memory->replicas[failed].tries++;
         return replace(service, failed,
-                       view->seats[failed].lies ? "has signed a false statement"
-                                                : "has been down for too long");
+                       view->replicas[failed].lies ? "has signed a false statement"
+                                                   : "has been down for too long");
     }
-    const struct service_seat *seat = &view->seats[oldest];
-    if (service->renew_ms == 0 || seat->born_s + service->renew_ms / 1000 > (uint64_t)time(NULL) ||
-        service_serving(service) < view->count || view->changing || seat->place == NULL) {
+    const struct service_replica *replica = &view->replicas[oldest];
+    if (service->renew_ms == 0 ||
+        replica->born_s + service->renew_ms / 1000 > (uint64_t)time(NULL) ||
+        service_serving(service) < view->count || view->changing || replica->place == NULL) {
         return true;
     }
     if (service->kind == SERVICE_CRASH && view->epoch >= SERVICE_RENEWED_ID_MAX) {
@@ -93,7 +94,7 @@ static bool mend(struct service *service, struct memory *memory)
                             "scheduled renewals have stopped: the remaining node ids are kept for "
                             "failures");
     }
-    return service_change(service, oldest, seat->place);
+    return service_change(service, oldest, replica->place);
 }
 
 /* The replicas serve the time of the last backup as a metric. The alert takes the latest of them,
@@ -106,11 +107,11 @@ static void hand_backup_time(struct service *service, struct memory *memory)
         return;
     }
     for (uint32_t i = 0; i < service->view.count; i++) {
-        const struct service_seat *seat = &service->view.seats[i];
-        if (seat->place != NULL && seat->serves && !seat->lies &&
-            service_do(service, seat->place,
-                       "running_member %u\necho %" PRIu64 " >given\nhand data/backed-up", seat->id,
-                       backup_us)) {
+        const struct service_replica *replica = &service->view.replicas[i];
+        if (replica->place != NULL && replica->serves && !replica->lies &&
+            service_do(service, replica->place,
+                       "running_member %u\necho %" PRIu64 " >given\nhand data/backed-up",
+                       replica->id, backup_us)) {
             memory->backup_us = backup_us;
             memory->backup_epoch = service->view.epoch;
         }
@@ -121,19 +122,19 @@ static bool tend_once(struct service *service, struct memory *memory)
 {
     const struct service_view *view = &service->view;
     if (service_written_s(service, "stopped") != 0) {
-        memset(memory->seats, 0, sizeof memory->seats);
+        memset(memory->replicas, 0, sizeof memory->replicas);
         return service_fail(service, KVCTL_EXIT_CONDITION,
                             "%s was stopped; 'kvctl service deploy' starts it", service->name);
     }
     const bool admitted = service_refresh_admin(service);
     const bool confirmed = admitted && service->way->look(service);
     for (uint32_t i = 0; i < view->count; i++) {
-        const bool same = view->seats[i].id == memory->seats[i].id;
-        if (!confirmed || view->seats[i].serves || !same) {
-            memory->seats[i].id = view->seats[i].id;
-            memory->seats[i].served_us = kv_now_us();
-            if (!view->seats[i].lies || !same) {
-                memory->seats[i].tries = 0;
+        const bool same = view->replicas[i].id == memory->replicas[i].id;
+        if (!confirmed || view->replicas[i].serves || !same) {
+            memory->replicas[i].id = view->replicas[i].id;
+            memory->replicas[i].served_us = kv_now_us();
+            if (!view->replicas[i].lies || !same) {
+                memory->replicas[i].tries = 0;
             }
         }
     }

@@ -27,20 +27,20 @@ static void users_take_turns_in_the_line_of_large_rounds(void **state)
     (void)state;
     struct gate_room room;
     struct gate_room_user heavy = {0}, light = {0};
-    struct gate_seat seats[BACKLOG], late = {.user = &light};
+    struct gate_reservation reservations[BACKLOG], late = {.user = &light};
     gate_room_init(&room, GATE_ROOM_BYTES, GATE_ROOM_BYTES, /* patience_us */ 1);
     for (uint32_t i = 0; i < BACKLOG; i++) {
-        seats[i] = (struct gate_seat){.user = &heavy};
-        assert_int_equal(gate_room_take(&room, &seats[i], GATE_ROOM_BYTES, true, 0), i == 0);
+        reservations[i] = (struct gate_reservation){.user = &heavy};
+        assert_int_equal(gate_room_take(&room, &reservations[i], GATE_ROOM_BYTES, true, 0), i == 0);
     }
     for (uint32_t i = 1; i < BACKLOG; i++) {
-        gate_room_leave(&room, &seats[i - 1]);
+        gate_room_leave(&room, &reservations[i - 1]);
         if (i == BACKLOG / 2) {
             assert_false(gate_room_take(&room, &late, GATE_ROOM_BYTES, true, 0));
             assert_ptr_equal(gate_room_admit(&room, 0), &late);
             gate_room_leave(&room, &late);
         }
-        assert_ptr_equal(gate_room_admit(&room, 0), &seats[i]);
+        assert_ptr_equal(gate_room_admit(&room, 0), &reservations[i]);
     }
 }
 

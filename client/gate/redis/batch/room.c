@@ -53,20 +53,20 @@ bool gate_room_is_busy(const struct gate_room *room, const struct gate_room_user
            (room->work_bytes > room->bytes_max / WORK_PARTS_MAX || !gate_room_fits(room, 0));
 }
 
-static bool is_large(const struct gate_seat *seat)
+static bool is_large(const struct gate_reservation *reservation)
 {
-    return seat->bytes > GATE_ROOM_SMALL_BYTES;
+    return reservation->bytes > GATE_ROOM_SMALL_BYTES;
 }
 
-static void resize(struct gate_room *room, struct gate_seat *seat, size_t bytes)
+static void resize(struct gate_room *room, struct gate_reservation *reservation, size_t bytes)
 {
-    KV_ASSERT(room->round_bytes >= seat->bytes);
-    if (is_large(seat)) {
+    KV_ASSERT(room->round_bytes >= reservation->bytes);
+    if (is_large(reservation)) {
         room->large_count--;
     }
-    room->round_bytes = room->round_bytes - seat->bytes + bytes;
-    seat->bytes = bytes;
-    if (is_large(seat)) {
+    room->round_bytes = room->round_bytes - reservation->bytes + bytes;
+    reservation->bytes = bytes;
+    if (is_large(reservation)) {
         room->large_count++;
     }
 }
@@ -78,73 +78,75 @@ static bool takes_any_reply(const struct gate_room *room)
            room->connection_bytes_max;
 }
 
-/* Each user has one seat in each turn. A user without any joins the turn that is under way. */
-static void join_line(struct gate_room *room, struct gate_seat *seat)
+/* Each user has one reservation in each turn. A user without any joins the current turn. */
+static void join_line(struct gate_room *room, struct gate_reservation *reservation)
 {
-    struct gate_seat *next = TAILQ_FIRST(&room->line);
-    seat->turn = room->turn > seat->user->last_turn ? room->turn : seat->user->last_turn + 1;
-    seat->user->last_turn = seat->turn;
-    while (next != NULL && next->turn <= seat->turn) {
+    struct gate_reservation *next = TAILQ_FIRST(&room->line);
+    reservation->turn =
+        room->turn > reservation->user->last_turn ? room->turn : reservation->user->last_turn + 1;
+    reservation->user->last_turn = reservation->turn;
+    while (next != NULL && next->turn <= reservation->turn) {
         next = TAILQ_NEXT(next, in_line);
     }
     if (next == NULL) {
-        TAILQ_INSERT_TAIL(&room->line, seat, in_line);
+        TAILQ_INSERT_TAIL(&room->line, reservation, in_line);
     } else {
-        TAILQ_INSERT_BEFORE(next, seat, in_line);
+        TAILQ_INSERT_BEFORE(next, reservation, in_line);
     }
 }
 
-bool gate_room_take(struct gate_room *room, struct gate_seat *seat, size_t bytes, bool may_wait,
-                    uint64_t now_us)
+bool gate_room_take(struct gate_room *room, struct gate_reservation *reservation, size_t bytes,
+                    bool may_wait, uint64_t now_us)
 {
-    KV_ASSERT(seat->wanted == 0);
-    if (bytes <= seat->bytes) {
+    KV_ASSERT(reservation->wanted == 0);
+    if (bytes <= reservation->bytes) {
         return true;
     }
-    const bool overtakes = !is_large(seat) && !TAILQ_EMPTY(&room->line);
-    const bool alone =
-        is_large(seat) ? room->large_count == 1 : room->large_count == 0 && takes_any_reply(room);
+    const bool overtakes = !is_large(reservation) && !TAILQ_EMPTY(&room->line);
+    const bool alone = is_large(reservation) ? room->large_count == 1
+                                             : room->large_count == 0 && takes_any_reply(room);
     if (bytes <= GATE_ROOM_SMALL_BYTES || !may_wait ||
-        (!overtakes && (alone || gate_room_fits(room, bytes - seat->bytes)))) {
-        resize(room, seat, bytes);
+        (!overtakes && (alone || gate_room_fits(room, bytes - reservation->bytes)))) {
+        resize(room, reservation, bytes);
         return true;
     }
-    if (is_large(seat)) { /* A large reservation was admitted before all those in line. */
-        seat->turn = room->turn;
-        TAILQ_INSERT_HEAD(&room->line, seat, in_line);
+    if (is_large(reservation)) { /* A large reservation was admitted before all those in line. */
+        reservation->turn = room->turn;
+        TAILQ_INSERT_HEAD(&room->line, reservation, in_line);
     } else {
-        join_line(room, seat);
+        join_line(room, reservation);
     }
-    resize(room, seat, 0);
-    seat->wanted = bytes;
-    seat->since_us = now_us;
+    resize(room, reservation, 0);
+    reservation->wanted = bytes;
+    reservation->since_us = now_us;
     return false;
 }
 
 /* Twice the need must fit: a round that has to stop again repeats its work. */
-struct gate_seat *gate_room_admit(struct gate_room *room, uint64_t now_us)
+struct gate_reservation *gate_room_admit(struct gate_room *room, uint64_t now_us)
 {
-    struct gate_seat *seat = TAILQ_FIRST(&room->line);
-    if (seat == NULL) {
+    struct gate_reservation *reservation = TAILQ_FIRST(&room->line);
+    if (reservation == NULL) {
         return NULL;
     }
-    const bool alone = room->large_count == 0 &&
-                       (takes_any_reply(room) || now_us - seat->since_us >= room->patience_us);
-    if (!alone && !gate_room_fits(room, 2 * seat->wanted)) {
+    const bool alone =
+        room->large_count == 0 &&
+        (takes_any_reply(room) || now_us - reservation->since_us >= room->patience_us);
+    if (!alone && !gate_room_fits(room, 2 * reservation->wanted)) {
         return NULL;
     }
-    TAILQ_REMOVE(&room->line, seat, in_line);
-    room->turn = seat->turn;
-    resize(room, seat, 2 * seat->wanted);
-    seat->wanted = 0;
-    return seat;
+    TAILQ_REMOVE(&room->line, reservation, in_line);
+    room->turn = reservation->turn;
+    resize(room, reservation, 2 * reservation->wanted);
+    reservation->wanted = 0;
+    return reservation;
 }
 
-void gate_room_leave(struct gate_room *room, struct gate_seat *seat)
+void gate_room_leave(struct gate_room *room, struct gate_reservation *reservation)
 {
-    if (seat->wanted > 0) {
-        TAILQ_REMOVE(&room->line, seat, in_line);
-        seat->wanted = 0;
+    if (reservation->wanted > 0) {
+        TAILQ_REMOVE(&room->line, reservation, in_line);
+        reservation->wanted = 0;
     }
-    resize(room, seat, 0);
+    resize(room, reservation, 0);
 }

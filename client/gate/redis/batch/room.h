@@ -33,13 +33,13 @@ struct gate_room_user {
 };
 
 /* The memory that one round holds or waits for. Set the user, and zero the rest. */
-struct gate_seat {
+struct gate_reservation {
     struct gate_room_user *user;
     uint64_t turn;     /* the line is in this order */
     size_t bytes;      /* the most that it has needed */
     size_t wanted;     /* not 0: it waits for so much */
     uint64_t since_us; /* when it began to wait */
-    TAILQ_ENTRY(gate_seat) in_line;
+    TAILQ_ENTRY(gate_reservation) in_line;
 };
 
 struct gate_room {
@@ -53,7 +53,7 @@ struct gate_room {
     uint32_t large_count; /* the number of large reservations */
     uint64_t patience_us;
     uint64_t turn; /* the turn of the reservation that was admitted last */
-    TAILQ_HEAD(, gate_seat) line;
+    TAILQ_HEAD(, gate_reservation) line;
 };
 
 /* A round waits for `patience_us` at most for clients to read their replies. */
@@ -84,15 +84,15 @@ void gate_room_end_work(struct gate_room *room, struct gate_room_user *user, siz
 /* Return true if the user's large requests have to wait until some tasks have ended. */
 bool gate_room_is_busy(const struct gate_room *room, const struct gate_room_user *user);
 
-/* The seat needs `bytes` in all. False, only with `may_wait`: it has nothing now, and is in
+/* The reservation needs `bytes` in all. False, only with `may_wait`: it has nothing now, and is in
  * line. */
-bool gate_room_take(struct gate_room *room, struct gate_seat *seat, size_t bytes, bool may_wait,
-                    uint64_t now_us);
+bool gate_room_take(struct gate_room *room, struct gate_reservation *reservation, size_t bytes,
+                    bool may_wait, uint64_t now_us);
 
-/* Give the first seat in line what it wants. NULL: there is none, or no room yet. */
-struct gate_seat *gate_room_admit(struct gate_room *room, uint64_t now_us);
+/* Give the first reservation in line what it wants. NULL: there is none, or no room yet. */
+struct gate_reservation *gate_room_admit(struct gate_room *room, uint64_t now_us);
 
 /* Give back its memory, or its place in line. */
-void gate_room_leave(struct gate_room *room, struct gate_seat *seat);
+void gate_room_leave(struct gate_room *room, struct gate_reservation *reservation);
 
 #endif

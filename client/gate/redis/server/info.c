@@ -107,8 +107,8 @@ static void add_keyspace(const struct redis_call *call, struct kv_buffer *text)
     for (int i = 0; i < REDIS_DATABASES && server_info_has_section(call, "Keyspace"); i++) {
         char line[SECTION_BYTES_MAX];
         snprintf(line, sizeof line, "db%d:keys=%" PRId64 ",expires=0,avg_ttl=0\r\n", i,
-                 tenant->census.counts[i]);
-        if (tenant->census.counts[i] > 0) {
+                 tenant->key_counts.counts[i]);
+        if (tenant->key_counts.counts[i] > 0) {
             kv_buffer_append(text, line, strlen(line));
         }
     }

@@ -100,7 +100,7 @@ static bool next_page(struct walk *walk)
     }
     (void)kv_cursor_next(&walk->cursor, &walk->page);
     if (!walk->of_own && walk->database == 0) {
-        census_skip_own_keys(&walk->cursor);
+        key_counts_skip_own_keys(&walk->cursor);
     }
     return succeeds(walk, walk->cursor.status);
 }
@@ -336,7 +336,7 @@ static void run_dbsize(struct redis_call *call)
 struct tally {
     uint64_t began_us;
     bool complete;
-    struct census census;
+    struct key_counts key_counts;
 };
 
 static kv_status execute_briefly(void *context, const kv_op *op, kv_result **ret)
@@ -352,7 +352,7 @@ static kv_status execute_briefly(void *context, const kv_op *op, kv_result **ret
 static void count_databases(struct server_job *job)
 {
     struct tally *tally = job->context;
-    tally->complete = census_take(&tally->census, execute_briefly, job) == KV_OK;
+    tally->complete = key_counts_update(&tally->key_counts, execute_briefly, job) == KV_OK;
     gate_account_give(job->account, &job->client);
 }
 
@@ -363,7 +363,7 @@ static void on_counted(struct server_job *job)
     struct tally *tally = job->context;
     const uint64_t now_us = kv_now_us();
     if (tally->complete) {
-        tenant->census = tally->census;
+        tenant->key_counts = tally->key_counts;
     }
     tenant->recount_us = now_us + MAX(RECOUNT_US_MIN, RECOUNT_FACTOR * (now_us - tally->began_us));
     kv_free(tally);
@@ -386,7 +386,7 @@ void server_keyspace_count(struct gate_task *task)
     const uint64_t wait_us =
         plain ? PLAIN_INFO_WAIT_US : 1000 * connection->server->gate->timeout_ms;
     struct tally *tally = kv_alloc(sizeof *tally);
-    *tally = (struct tally){.began_us = kv_now_us(), .census = connection->tenant->census};
+    *tally = (struct tally){.began_us = kv_now_us(), .key_counts = connection->tenant->key_counts};
     connection->tenant->recount_us = UINT64_MAX; /* no plain INFO counts meanwhile */
     server_jobs_start(connection->server->jobs,
                       (struct server_job){.pool = plain ? SERVER_POOL_BRIEF : SERVER_POOL_WIDE,

@@ -30,7 +30,7 @@
 #include "client/gate/redis/server/sweeper.h"
 #include "client/gate/redis/server/waiters.h"
 #include "client/gate/access/tls.h"
-#include "client/gate/redis/server/census.h"
+#include "client/gate/redis/server/key_counts.h"
 
 /* The version of Redis whose commands these are; clients choose theirs by it. */
 #define SERVER_REDIS_VERSION "7.0.15"
@@ -64,7 +64,7 @@ struct server_tenant {
     struct gate_tasks held_calls;
 
     /* For INFO's Keyspace section: the keys that its user sees in each database. [gate.md, R43] */
-    struct census census;
+    struct key_counts key_counts;
     uint64_t recount_us; /* until then a plain INFO reuses them */
 
     uint64_t revoked_us; /* when the account was first seen to be invalid; 0: it is valid */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* census: see the header. */
-#include "client/gate/redis/server/census.h"
+/* key_counts: see the header. */
+#include "client/gate/redis/server/key_counts.h"
 
 #include <string.h>
 #include <sys/param.h>
@@ -12,15 +12,15 @@
 #define EXACT_KEYS_MAX INT64_C(10000)
 
 struct counting {
-    struct census *census;
+    struct key_counts *key_counts;
     kv_status status;
     int64_t total; /* the number of keys in the store; a user with prefixes is not told */
-    kv_cursor cursors[CENSUS_PARTS];
-    bool large[CENSUS_PARTS]; /* the part has not been counted to its end */
-    int64_t rest;             /* the keys of the large parts */
+    kv_cursor cursors[KEY_COUNTS_PARTS];
+    bool large[KEY_COUNTS_PARTS]; /* the part has not been counted to its end */
+    int64_t rest;                 /* the keys of the large parts */
 };
 
-void census_skip_own_keys(kv_cursor *cursor)
+void key_counts_skip_own_keys(kv_cursor *cursor)
 {
     uint8_t room[KV_KEY_BYTES_MAX];
     if (redis_is_own_key(gate_slice(cursor->op.from))) {
@@ -42,7 +42,7 @@ static void count_on(struct counting *counting, uint32_t part, int64_t limit, in
         }
         if (part == 0) {
             counting->total = kv_result_number(page);
-            census_skip_own_keys(cursor);
+            key_counts_skip_own_keys(cursor);
         }
     }
     counting->status = kv_cursor_finish(cursor);
@@ -54,14 +54,14 @@ static bool count_all(struct counting *counting, int64_t limit)
 {
     int64_t small_keys = 0;
     uint32_t large_parts = 0;
-    for (uint32_t part = 0; part < CENSUS_PARTS; part++) {
-        count_on(counting, part, limit, &counting->census->counts[part]);
+    for (uint32_t part = 0; part < KEY_COUNTS_PARTS; part++) {
+        count_on(counting, part, limit, &counting->key_counts->counts[part]);
         counting->large[part] = counting->cursors[part].more;
         if (counting->large[part]) {
             large_parts++;
         } else {
-            small_keys += counting->census->counts[part];
-            counting->census->walks[part] = (struct census_walk){0};
+            small_keys += counting->key_counts->counts[part];
+            counting->key_counts->walks[part] = (struct key_counts_walk){0};
         }
     }
     counting->rest = counting->total - small_keys;
@@ -71,14 +71,14 @@ static bool count_all(struct counting *counting, int64_t limit)
 /* Takes the walk of a large part a step further, and makes its count a weight. */
 static void weigh(struct counting *counting, uint32_t part)
 {
-    struct census_walk *walk = &counting->census->walks[part];
+    struct key_counts_walk *walk = &counting->key_counts->walks[part];
     kv_cursor *cursor = &counting->cursors[part];
-    int64_t *count = &counting->census->counts[part];
+    int64_t *count = &counting->key_counts->counts[part];
     walk->passed = MAX(walk->passed, *count);
     kv_cursor_skip_to(cursor, kv_bytes_of(walk->next, walk->next_size));
     count_on(counting, part, walk->passed + EXACT_KEYS_MAX, &walk->passed);
     if (!cursor->more) {
-        *walk = (struct census_walk){.whole = walk->passed};
+        *walk = (struct key_counts_walk){.whole = walk->passed};
     } else if (counting->status == KV_OK) {
         walk->next_size = cursor->op.from.size;
         memcpy(walk->next, cursor->op.from.data, walk->next_size);
@@ -90,41 +90,42 @@ static void weigh(struct counting *counting, uint32_t part)
  * ones. */
 static void divide_rest(struct counting *counting)
 {
-    struct census *census = counting->census;
+    struct key_counts *key_counts = counting->key_counts;
     int64_t known = 0, open = 0;
-    bool is_open[CENSUS_PARTS] = {0};
-    for (uint32_t part = 0; part < CENSUS_PARTS; part++) {
+    bool is_open[KEY_COUNTS_PARTS] = {0};
+    for (uint32_t part = 0; part < KEY_COUNTS_PARTS; part++) {
         if (counting->large[part]) {
-            is_open[part] = census->counts[part] > census->walks[part].whole;
-            *(is_open[part] ? &open : &known) += census->counts[part];
+            is_open[part] = key_counts->counts[part] > key_counts->walks[part].whole;
+            *(is_open[part] ? &open : &known) += key_counts->counts[part];
         }
     }
     const bool *takes = open > 0 ? is_open : counting->large;
     const int64_t keys = open > 0 ? counting->rest - known : counting->rest;
     const double weights = (double)(open > 0 ? open : known);
-    for (uint32_t part = 0; part < CENSUS_PARTS; part++) {
+    for (uint32_t part = 0; part < KEY_COUNTS_PARTS; part++) {
         if (takes[part] && keys > EXACT_KEYS_MAX) {
-            census->counts[part] = (int64_t)((double)census->counts[part] * (double)keys / weights);
+            key_counts->counts[part] =
+                (int64_t)((double)key_counts->counts[part] * (double)keys / weights);
         }
     }
 }
 
-kv_status census_take(struct census *census, kv_reader *read, void *source)
+kv_status key_counts_update(struct key_counts *key_counts, kv_reader *read, void *source)
 {
-    struct counting counting = {.census = census};
-    for (uint32_t part = 0; part < CENSUS_PARTS; part++) {
+    struct counting counting = {.key_counts = key_counts};
+    for (uint32_t part = 0; part < KEY_COUNTS_PARTS; part++) {
         struct redis_name room;
         const kv_slice prefix = part < REDIS_DATABASES
                                     ? redis_stored_key(part, (kv_slice){0}, &room)
                                     : REDIS_OWN_KEY("");
         kv_cursor_init_prefix(&counting.cursors[part], read, source, KV_OP_KEYS,
                               gate_bytes(prefix));
-        census->counts[part] = 0;
+        key_counts->counts[part] = 0;
     }
     /* The databases, under "D", are the first of the gateway's keys. */
     kv_cursor_skip_to(&counting.cursors[REDIS_DATABASES], gate_bytes(REDIS_OWN_KEY("E")));
     const bool settled = count_all(&counting, 0) || count_all(&counting, EXACT_KEYS_MAX);
-    for (uint32_t part = 0; part < CENSUS_PARTS && !settled; part++) {
+    for (uint32_t part = 0; part < KEY_COUNTS_PARTS && !settled; part++) {
         if (counting.large[part]) {
             weigh(&counting, part);
         }
