@@ -38,7 +38,7 @@ struct multicast_call {
     struct kv_prng prng;
     struct turns_row row;
     struct kv_buffer answer;
-    uint32_t width, count; /* of the first call of a batch */
+    uint32_t width, count; /* the batch's size; set only in its first call */
     UT_hash_handle hh;
 };
 

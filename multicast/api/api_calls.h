@@ -14,7 +14,7 @@
 
 struct api_calls;
 
-/* How its member hears of things; both are called while the state rests. */
+/* These callbacks notify the replica. Both are called while no batch uses the state. */
 struct api_calls_owner {
     void *member;
     void (*answer)(void *member, const struct node_port *port, const struct wire_entry *entry,
@@ -27,7 +27,8 @@ struct api_calls *api_calls_new(kv_group_id group, multicast_service service, mu
 /* Waits for the batch that runs, and refuses what calls still wait for. */
 void api_calls_destroy(struct api_calls **calls);
 
-/* Of a message without an answer: ADMIT, and a CLOSE follows it in this turn; RUNNING; BUSY. */
+/* Decide on a message that has no answer yet. Returns RUNNING, BUSY, or ADMIT, in which case a
+ * CLOSE follows the message in this turn. */
 enum node_admission api_calls_admit(struct api_calls *calls, kv_message_id id);
 /* A client's message is delivered; a CLOSE is. */
 void api_calls_open(struct api_calls *calls, struct wire_entry *entry,

@@ -10,7 +10,7 @@
 
 #define KV_ADDRESS_SCHEME "tcp://"
 
-/* How the port is written. */
+/* The form of an address's port. */
 enum kv_port_form {
     KV_PORT_MISSING, /* there is no colon */
     KV_PORT_INVALID, /* empty, not a number, or above 65535 */

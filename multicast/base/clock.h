@@ -20,7 +20,7 @@ static inline uint64_t kv_time_ns(clockid_t id)
     return (uint64_t)now.tv_sec * KV_US_PER_S * KV_NS_PER_US + (uint64_t)now.tv_nsec;
 }
 
-/* The same in microseconds, rounded down. */
+/* Return the clock's time in microseconds, rounded down. */
 static inline uint64_t kv_time_us(clockid_t id)
 {
     struct timespec now;

@@ -36,10 +36,10 @@ static inline bool kv_fetch_is_full(const struct kv_fetch *fetch)
     return fetch->missing > 0 && fetch->missing >= fetch->pages_max;
 }
 
-/* How far the rounds for one command have come. Zero-initialise. */
+/* The progress of the fetch rounds for one command. Zero-initialise. */
 struct kv_fetch_progress {
     uint32_t done;   /* keys and ranges that were found in memory, or KV_FETCH_DONE */
-    uint32_t rounds; /* since that last grew */
+    uint32_t rounds; /* rounds since `done` last grew */
 };
 
 #define KV_FETCH_DONE UINT32_MAX

@@ -21,7 +21,7 @@ enum problem_flag {
     PROBLEM_ALARM = 1,   /* sets the metric kv_alarm */
     PROBLEM_UNREADY = 2, /* the node cannot serve: /readyz fails */
     PROBLEM_NOTE = 8,    /* `doctor` prints it as a note, which does not change its exit code */
-    PROBLEM_PRIVATE = 4 /* its text may name keys; without the right to all, one gets the summary */
+    PROBLEM_PRIVATE = 4  /* the text may name keys, so users with prefixes get only the summary */
 };
 
 /* X(NAME, "name", severity, source, flag, "summary"). Name and severity identify a row. */

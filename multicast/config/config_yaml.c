@@ -45,7 +45,7 @@ static struct suspects find_suspects(kv_slice text)
 {
     struct suspects found = {.last_line = 1};
     uint32_t before = 0;
-    uint32_t until = 0; /* what ends the quote or comment that we are in */
+    uint32_t until = 0; /* the character that ends the current quote or comment */
     bool indent = true;
     for (size_t at = 0; at < text.size;) {
         const uint32_t c = take_character(text, &at);

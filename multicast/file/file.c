@@ -353,7 +353,7 @@ enum status file_replace(struct file_io *io, const char *path, kv_slice bytes,
         status = file_rename(io, made.text, path, error);
     }
     if (status != STATUS_OK) {
-        (void)io_of(io)->unlink(io, made.text); /* what is told is why it is not whole */
+        (void)io_of(io)->unlink(io, made.text); /* the earlier error is the one to report */
         return status;
     }
     return file_sync_name(io, path, error);

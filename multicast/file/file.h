@@ -29,7 +29,7 @@
 /* Bytes of a path, with its final NUL. */
 #define FILE_PATH_BYTES 4096
 
-/* Why something failed, for a person: file, what was tried, what to do. */
+/* An error message for a person: the file, what was tried, and what to do. */
 struct file_error {
     char text[FILE_ERROR_BYTES];
 };
@@ -38,8 +38,8 @@ struct file_path {
     char text[FILE_PATH_BYTES];
 };
 
-/* What an errno of a call on a file means: NO_SPACE when somebody can make room (the disk, a quota
- * or a limit of the process is full), IO for all others: a failed disk, one that was made
+/* Map the errno of a file operation to a status: NO_SPACE when somebody can make room (the disk, a
+ * quota or a limit of the process is full), IO for all others: a failed disk, one that was made
  * read-only, missing rights. 0: OK. */
 enum status file_status(int code);
 
@@ -51,7 +51,7 @@ enum status file_fail(struct file_error *error, enum status status, const char *
  * on to say what to do. */
 struct file_error file_explain(const char *path, int code);
 
-/* The same as file_fail for a call that returned -errno: "PATH: what: file_explain". */
+/* Call file_fail for a call that returned -errno: "PATH: what: file_explain". */
 enum status file_fail_call(struct file_error *error, int64_t result, const char *path,
                            const char *what);
 
@@ -81,7 +81,7 @@ enum status file_read(struct file_io *io, int handle, const char *path, void *da
 enum status file_write(struct file_io *io, int handle, const char *path, const void *data,
                        size_t size, uint64_t offset, struct file_error *error);
 
-/* The same in as many calls as it takes: the one behind a short write tells why it was short. */
+/* Write all bytes, in as many calls as it takes. The call after a short write reveals its cause. */
 enum status file_write_all(struct file_io *io, int handle, const char *path, const void *data,
                            size_t size, uint64_t offset, struct file_error *error);
 
@@ -111,11 +111,11 @@ enum status file_make_directory(struct file_io *io, const char *path, struct fil
  * system, and not durably. */
 void file_remove_tree(const char *path);
 
-/* Whether a directory has no entry but lost+found, as a new file system: 1, 0, or -errno. */
+/* Return 1 if a directory has no entry except lost+found, 0 if it has, or -errno. */
 int file_is_empty(const char *directory);
 
-/* What this process can still write below a directory, quotas of btrfs included: 0, or -errno.
- * Takes some microseconds; with such quotas up to some milliseconds. */
+/* Find the bytes that this process can still write below a directory, within btrfs quotas. Returns
+ * 0 or -errno. Takes microseconds, or up to some milliseconds with such quotas. */
 int file_free_bytes(const char *path, uint64_t *ret);
 
 /* Files that are made in this directory from now on are written over in place, also by a file
@@ -146,7 +146,7 @@ enum status file_create_directory(const char *path, unsigned mode, struct file_e
 enum status file_replace(struct file_io *io, const char *path, kv_slice bytes,
                          struct file_error *error);
 
-/* The same for a file without secrets: whoever may list its directory may read it. */
+/* Replace a file that holds no secrets. Anyone who may list its directory may read it. */
 enum status file_publish(const char *path, kv_slice bytes, struct file_error *error);
 
 /* Append what a file of up to `most` bytes has to *ret. NOT_FOUND: there is none; TOO_LARGE. */

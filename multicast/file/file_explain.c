@@ -10,7 +10,8 @@
 
 #include "multicast/file/file.h"
 
-/* Of the obstacle's path in the text, which must leave room for the failure itself. */
+/* A message shows at most this much of the obstacle's path, to leave room for the failure
+ * itself. */
 #define SHOWN_BYTES_MAX 160
 
 /* The path itself if it cannot be used, and else the nearest directory above it that exists. */

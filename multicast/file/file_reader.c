@@ -14,7 +14,7 @@ struct file_reader {
     uint64_t offset; /* behind the buffer */
     uint64_t left;   /* bytes that may be read behind the buffer */
     uint8_t *buffer;
-    size_t at, size; /* of the buffer */
+    size_t at, size; /* the read position in the buffer, and the bytes in it */
     enum status status;
     struct file_error error;
 };

@@ -19,7 +19,7 @@ KV_MUST_CHECK enum status file_reader_new(const char *path, uint64_t offset, uin
 /* The next bytes, all of them. False: there was a failure, before or now; ret has zeros. */
 bool file_reader_get(struct file_reader *reader, void *ret, size_t size);
 
-/* Whether everything has been read. */
+/* Return whether everything has been read. */
 bool file_reader_is_at_end(struct file_reader *reader);
 
 /* OK; CORRUPT: it ended too early; IO: it cannot be read, and the text of that is in *error. */

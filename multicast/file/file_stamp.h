@@ -8,8 +8,8 @@
 #include <stdint.h>
 #include <sys/stat.h>
 
-/* Whether the file is another one than *stamp says, which then says so. 0 stands for no file, as a
- * NULL path does. */
+/* Return whether the file differs from *stamp, and update *stamp. A stamp of 0 and a NULL path both
+ * mean no file. */
 static inline bool file_has_changed(const char *path, uint64_t *stamp)
 {
     struct stat file;

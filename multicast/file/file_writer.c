@@ -17,17 +17,17 @@
 _Static_assert(FILE_PATH_BYTES >= PATH_MAX, "realpath writes that much");
 
 struct file_writer {
-    struct file_path path;   /* what it will be called */
-    struct file_path making; /* what it is called while it is written */
-    bool streams; /* into something that is no file: nothing is synced, renamed or removed */
+    struct file_path path;   /* the file's final name */
+    struct file_path making; /* the file's name while it is written */
+    bool streams; /* the target is no regular file: nothing is synced, renamed or removed */
     int handle;
-    uint64_t offset; /* of the buffer */
+    uint64_t offset; /* file offset of the buffer */
     struct kv_buffer buffer;
     enum status status;
     struct file_error error;
 };
 
-/* Where the bytes go: a link stays, and what it leads to is meant. */
+/* Find the file to write. A symbolic link is followed, and stays in place. */
 static enum status find_target(struct file_writer *writer, const char *path)
 {
     struct stat found;

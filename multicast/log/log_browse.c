@@ -7,10 +7,10 @@
 
 struct log_browser {
     struct log *log;
-    struct log_segment segment; /* its handle is -1 until the first read */
-    uint64_t first_sequence;    /* of that segment */
-    struct kv_buffer bytes;     /* of the last batch, from its header on */
-    struct log_place place;     /* of that batch; segment 0: there is none */
+    struct log_segment segment; /* the handle is -1 until the first read */
+    uint64_t first_sequence;    /* that segment's first sequence number */
+    struct kv_buffer bytes;     /* the last batch, including its header */
+    struct log_place place;     /* that batch's position; segment 0: none */
     struct log_batch batch;
 };
 

@@ -13,9 +13,9 @@ _Static_assert(KV_NODES_MAX < NET_CLIENT_SLOTS_MAX, "the id of a peer is a slot"
 struct direct {
     struct link_set *set;
     struct link *made[NET_CLIENT_SLOTS_MAX];
-    uint64_t
-        admitted[NET_CLIENT_SLOTS_MAX]; /* of a server: the link by which a peer's frames come */
-    uint64_t last;                      /* and that of the last frame */
+    /* In a server, the link on which each peer's frames arrive. */
+    uint64_t admitted[NET_CLIENT_SLOTS_MAX];
+    uint64_t last; /* the link of the last frame */
 };
 
 static void *direct_open(const struct link_settings *settings)
@@ -186,7 +186,7 @@ static bool server_receive(void *self, struct net_route *ret_route, kv_slice *re
     if (link == NULL) {
         return false;
     }
-    if (link_is_made(link, &slot)) { /* where we send, a peer answers nothing else */
+    if (link_is_made(link, &slot)) { /* a peer sends only refusals on a link that we made */
         link_distrust(link, "rejects this node; see its log");
         return false;
     }

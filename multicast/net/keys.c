@@ -183,7 +183,7 @@ static enum status read_directory(const char *path, gnutls_datum_t *text, struct
                              "%s lacks %s; an identity directory needs tls.key, tls.crt and ca.crt",
                              path, parts[i]);
         }
-        if (text->size < FILE_BYTES_MAX) { /* its last line may lack a line end */
+        if (text->size < FILE_BYTES_MAX) { /* the part's last line may lack a line end */
             text->data[text->size++] = '\n';
             text->data[text->size] = 0;
         }

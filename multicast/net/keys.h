@@ -15,25 +15,26 @@
 #include "multicast/base/ids.h"
 #include "multicast/base/status.h"
 
-/* Of a cluster or a user, with the final NUL: what X.509 allows for O and CN. */
+/* The size of a cluster or user name, with the final NUL. X.509 allows this much for O and CN. */
 #define KEYS_NAME_BYTES 65
 
-/* Of a URI in a certificate, with the final NUL: enough for a 32-byte key in hex and a prefix. */
+/* The size of a URI in a certificate, with the final NUL: enough for a 32-byte key in hex and a
+ * prefix. */
 #define KEYS_URI_BYTES 96
 
-/* Where key files lie, beside a cluster file, and the one that programs take there. */
+/* The directory of identity files beside a cluster file, and the file that programs use there. */
 #define KEYS_DIRECTORY  "keys"
 #define KEYS_ADMIN_FILE KEYS_DIRECTORY "/user-admin.pem"
 
 enum keys_kind { KEYS_NOBODY, KEYS_NODE, KEYS_USER };
 
-/* What a certificate says. Times are since 1970. */
+/* The identity in a certificate. Times are since 1970. */
 struct keys_who {
     enum keys_kind kind;
     kv_node_id node; /* NODE */
     char cluster[KEYS_NAME_BYTES];
     char name[KEYS_NAME_BYTES];
-    char uri[KEYS_URI_BYTES]; /* its first subjectAltName, if that is a URI; else "" */
+    char uri[KEYS_URI_BYTES]; /* the first subjectAltName if it is a URI, or "" */
     uint64_t made_us;
     int64_t begins_s, ends_s; /* between them its whole chain is valid */
     bool ends_with_authority; /* so a new certificate of the same authority lasts no longer */
@@ -62,14 +63,14 @@ void keys_drop(struct keys **keys);
 
 const struct keys_who *keys_who(const struct keys *keys);
 
-/* Whether both believe the same authorities. */
+/* Return whether both trust the same authorities. */
 bool keys_believe_alike(const struct keys *a, const struct keys *b);
 
-/* Whether `next` can talk to those who accept `old`, as far as the two files tell: they share an
- * authority, as in a renewal and in each step of a change of authority. */
+/* Return whether `next` can talk to those who accept `old`, as far as the two files tell: they
+ * share an authority, as in a renewal and in each step of a change of authority. */
 bool keys_may_replace(const struct keys *old, const struct keys *next);
 
-/* Whether the file has the CA that issued its own certificate. */
+/* Return whether the file has the CA that issued its own certificate. */
 bool keys_has_issuer(const struct keys *keys);
 
 /* For a server whose certificates and key are two PEM texts, without NULs: rewrite the first as the
@@ -80,8 +81,8 @@ int64_t keys_order_pem(struct kv_buffer *certificates, kv_slice key);
 /* Warnings begin so long before a certificate expires. */
 #define KEYS_WARN_DAYS 30
 
-/* Where this person keeps the key to the cluster with this id, in ~/.config/kv; false: there is no
- * home. */
+/* Find the path of this user's identity file for a cluster id, in ~/.config/kv. Returns false if
+ * there is no home directory. */
 bool keys_path_of_id(uint64_t id, char *ret, size_t size);
 
 /* keys_make.c: write a key file with mode 0600, whole or not at all; its key is new. An authority

@@ -21,7 +21,7 @@ static bool has_signed(gnutls_x509_crt_t issuer, gnutls_x509_crt_t certificate)
            faults == 0;
 }
 
-/* Of two certificates for one key, the one that is valid already and lasts longer is better. */
+/* Rank certificates for the same key: the best is already valid and expires last. */
 static time_t rank_of(gnutls_x509_crt_t certificate)
 {
     return gnutls_x509_crt_get_activation_time(certificate) > time(NULL)

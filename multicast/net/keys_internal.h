@@ -32,7 +32,7 @@ struct keys {
 /* Key and certificates of a file, whoever they name. Statuses of keys_load. */
 enum status keys_read(const char *path, struct keys **ret, struct keys_error *error);
 
-/* The same of a text, into zeroed keys; `path` is for *error. */
+/* Like keys_read, but parse a text into zeroed keys. `path` is used only in *error. */
 enum status keys_parse(const char *path, const gnutls_datum_t *text, struct keys *keys,
                        struct keys_error *error);
 
@@ -43,10 +43,10 @@ unsigned keys_chain_order(gnutls_x509_crt_t *at, unsigned count, struct keys_who
 /* Put the certificate of the private key first, and set `chain` and `who`. False: there is none. */
 bool keys_order(struct keys *keys);
 
-/* How many certificates are shown to others: the chain without its root. */
+/* Count the certificates that are presented to peers: the chain without its root. */
 unsigned keys_shown(const struct keys *keys);
 
-/* Whether an authority of loaded keys has signed this chain, whatever the time. */
+/* Return whether an authority of loaded keys has signed this chain, whatever the time. */
 bool keys_trust(const struct keys *keys, const gnutls_x509_crt_t *chain, unsigned count);
 
 /* KEYS_NOBODY: its subject has another form. Texts are fit to be shown. */
@@ -56,7 +56,8 @@ struct keys_who keys_who_of(gnutls_x509_crt_t certificate);
 enum status keys_fail(struct keys_error *error, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
-/* Whether it is not valid at this machine's time; *ret then ends a sentence on a certificate. */
+/* Return whether a certificate is invalid at this machine's time. *ret then completes a sentence
+ * about it. */
 #define KEYS_UNTIMELY_BYTES 160
 bool keys_is_untimely(const struct keys_who *who, char ret[KEYS_UNTIMELY_BYTES]);
 

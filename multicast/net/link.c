@@ -135,8 +135,7 @@ static void set_options(int fd, int keepalive_s, int silence_ms)
         {IPPROTO_TCP, TCP_KEEPINTVL, keepalive_s},
         {IPPROTO_TCP, TCP_USER_TIMEOUT, silence_ms},
         {SOL_SOCKET, SO_KEEPALIVE, 1},
-        {SOL_SOCKET, SO_REUSEADDR,
-         1}, /* its port may be the one that a stopped node comes back to */
+        {SOL_SOCKET, SO_REUSEADDR, 1}, /* a restarting node may need this socket's port */
     };
     for (size_t i = 0; i < sizeof options / sizeof options[0]; i++) {
         (void)setsockopt(fd, options[i][0], options[i][1], &options[i][2], sizeof(int));
@@ -317,7 +316,7 @@ void link_allow_relay(struct link *link, kv_node_id node)
     const bool is_new = link->target->node.value == 0;
     link->target->node = node;
     if (is_new && link->state == LINK_PAUSE) {
-        link->target->pause_us = 0; /* its first round goes on */
+        link->target->pause_us = 0; /* the link's first round continues */
         (void)try_relay(link);
     } else if (is_new && link->state <= LINK_CONNECT) {
         leave_time_for_relay(link);
@@ -531,7 +530,7 @@ void link_on_time(struct link *link)
     } else if (link->state == LINK_NAME) {
         link_fail(link, looking_up);
     } else if (link->input == LINK_INPUT_READY) {
-        /* It is we who are late: its hello may be there. */
+        /* This process is the late one: the peer's hello may already have arrived. */
         link_set_wake_at(set, set->now_us + NET_RECONNECT_MS * NET_US_PER_MS);
     } else {
         if (link->state != LINK_DISMISSED) {

@@ -18,16 +18,16 @@ struct link;
 struct link_set;
 
 struct link_settings {
-    size_t made_bytes_max;       /* that wait on a link that we made; more frames are dropped */
-    size_t accepted_bytes_max;   /* the same on an accepted one */
+    size_t made_bytes_max;       /* limit on a made link's queue; further frames are dropped */
+    size_t accepted_bytes_max;   /* limit on an accepted link's queue */
     size_t answer_bytes_max;     /* an accepted link on which more wait is not read */
     size_t waiting_bytes_max;    /* on all links; beyond it the one with the most is cut */
-    size_t unfinished_bytes_max; /* of frames that clients have begun; further ones wait */
-    uint32_t handshakes_max;     /* of accepted links; beyond it the oldest is closed */
+    size_t unfinished_bytes_max; /* limit on clients' partial frames; further ones wait */
+    uint32_t handshakes_max;     /* limit for accepted links; beyond it the oldest is closed */
     uint64_t patience_us;        /* with a handshake, and with a stalled frame while others wait */
     bool keeps_frames;           /* for a link that is not connected, instead of dropping them */
     uint64_t *dropped_in;        /* counts messages that are no frames; may be NULL */
-    void (*report)(const char *line, void *context); /* of strangers; may be NULL */
+    void (*report)(const char *line, void *context); /* logs unknown peers; may be NULL */
     void *report_context;
     bool slots_are_nodes; /* a link that we make has to show the certificate of that one */
     kv_slice (*refusal)(const char *why, void *context); /* as in net_settings */
@@ -70,13 +70,13 @@ void link_close(struct link *link);
 uint64_t link_id(const struct link *link);
 struct link *link_find(const struct link_set *set, uint64_t id);
 
-/* Whether we made the link, and then as which slot. */
+/* Return whether we made the link, and if so, set its slot. */
 bool link_is_made(const struct link *link, uint32_t *ret_slot);
 
-/* Its socket; -1: it has none at this time. */
+/* Return the link's socket, or -1 if it has none now. */
 int link_socket(const struct link *link);
 
-/* Whether an accepted link is a node's, which is read however many frames clients have begun. */
+/* Mark an accepted link as a node's. Such a link is read however many frames clients have begun. */
 void link_trust(struct link *link, bool trusted);
 
 struct net_quality link_quality(const struct link *link);

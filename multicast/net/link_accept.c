@@ -19,7 +19,7 @@
 /* Descriptors that no client gets: the node must still open its files and reach its peers. */
 #define DESCRIPTORS_SPARE 64
 
-/* How long accepting pauses when there are none left; connections wait in the backlog. */
+/* Accepting pauses this long when descriptors run out. Connections wait in the backlog. */
 #define ACCEPT_PAUSE_US 100000
 
 /* Links expire together, at most this often: that bounds the rate at which they come back. */

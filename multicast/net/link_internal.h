@@ -51,13 +51,13 @@ enum link_state {
     LINK_DISMISSED
 };
 
-/* Whether a link has something to read, and what keeps it from that. */
+/* The state of a link's input, including what keeps it from being read. */
 enum link_input {
     LINK_INPUT_NONE,
     LINK_INPUT_READY,  /* in the set's `ready` */
     LINK_INPUT_PARKED, /* in the set's `parked`: there is no memory for its frame */
     LINK_INPUT_QUEUED, /* in the set's `queued`: handshakes take turns */
-    LINK_INPUT_HELD    /* it has to take its answers first */
+    LINK_INPUT_HELD    /* the peer must read its answers first */
 };
 
 /* Bytes that the kernel has not taken yet: a frame with its head, or a command. */
@@ -76,7 +76,7 @@ struct link_queue {
 
 struct link_output {
     struct link_queue lanes[LINK_LANES];
-    size_t bytes; /* of memory in the lanes */
+    size_t bytes; /* memory used by the lanes */
     uint32_t frames;
     /* Bytes of this connection: given to the link, to the kernel, and confirmed by the other host
      * as far as we have asked. */
@@ -87,23 +87,23 @@ struct link_output {
     struct net_pace pace;
 };
 
-/* What only a link has that we make. */
+/* The state that only outgoing links have. */
 struct link_target {
     uint32_t slot;
     struct names_endpoint endpoint;
     struct names_lookup *lookup;
     struct names_addresses addresses;
-    uint32_t tried;    /* of them, in this round */
+    uint32_t tried;    /* addresses tried in this round */
     uint64_t pause_us; /* behind the last round; 0: none has failed since the link was open */
     const char *why;
     bool plain;                /* the next connection does without TLS */
     union names_address guess; /* the last one of link_guess */
-    bool guess_waits;          /* it has not been tried since */
+    bool guess_waits;          /* `guess` has not been tried yet */
     bool guessing;             /* this round tries it instead of the name */
     kv_node_id node;           /* to ask a relay for; none: it uses no relay */
     bool relaying;             /* this round has gone on to a relay */
     bool answered;             /* in this round, an address has accepted a connection */
-    uint64_t probe_for;        /* of a probe: the id of the relayed link; else 0 */
+    uint64_t probe_for;        /* in a probe, the id of the relayed link; otherwise 0 */
     char distrust[TLS_WHY_BYTES];
 };
 
@@ -120,9 +120,9 @@ struct link {
     bool hung_up; /* so a short read does not mean that nothing more is to be learnt */
     bool trusted;
     bool expires;
-    bool screened;          /* its first bytes have been checked for a preface */
-    uint32_t buffer_bytes;  /* of socket_buffer_fit */
-    uint32_t reserved;      /* of the set's unfinished_bytes */
+    bool screened;          /* the first bytes have been checked for a preface */
+    uint32_t buffer_bytes;  /* the state of socket_buffer_fit */
+    uint32_t reserved;      /* this link's share of the set's unfinished_bytes */
     uint64_t due_us;        /* when its state has lasted too long */
     uint64_t read_us;       /* when bytes came last */
     uint64_t unfinished_us; /* since when no read has ended with a frame; 0: the last one did */
@@ -141,8 +141,8 @@ struct link_set {
     bool coarse;       /* there is no epoll_pwait2 */
     bool looked;       /* at the epoll, since a receive has found nothing */
     bool relieved;     /* a link has stopped being full */
-    uint32_t reads;    /* since the last look */
-    uint64_t now_us;   /* of the last look */
+    uint32_t reads;    /* reads since the last poll */
+    uint64_t now_us;   /* time of the last poll */
     uint64_t timer_us; /* when the timer goes off; UINT64_MAX: never */
 
     struct link **links; /* by place */
@@ -154,12 +154,12 @@ struct link_set {
 
     struct link *reading; /* whose bytes `input` has; NULL: all are used */
     kv_slice input;
-    uint8_t *buffer; /* of LINK_READ_BYTES */
+    uint8_t *buffer; /* holds LINK_READ_BYTES */
     void *handed;    /* memory of the last frame, if it was not in the buffer */
 
     struct keys *keys; /* NULL: all links are plain */
     bool closed;       /* none is */
-    uint8_t *opened;   /* what `buffer` is decrypted into */
+    uint8_t *opened;   /* the decrypted contents of `buffer` */
     uint64_t shake_us; /* no step of a handshake before */
     uint64_t refused;
 
@@ -172,13 +172,13 @@ struct link_set {
     uint64_t fit_us;    /* when the clients' buffers are fitted to the memory limit; 0: never */
     uint64_t expire_us; /* when the links that expire are closed; 0: there are none */
     struct link_stranger {
-        uint64_t digest; /* of the line */
+        uint64_t digest; /* hash of the logged line */
         uint64_t quiet_until_us;
     } strangers[LINK_STRANGERS_MAX];
 };
 
-/* What an event of the epoll names, if not a link: ids of links have a generation above these.
- * The listeners come before them, and the other tunnels after. */
+/* The ids of epoll events other than links, whose ids are higher because they hold a generation.
+ * The listeners' ids come before these, and those of further tunnels after. */
 enum { LINK_ID_TIMER = NAMES_ADDRESSES_MAX, LINK_ID_WAKE, LINK_ID_TUNNEL };
 
 /* link.c: the life of a link. `why` is a fixed text. */

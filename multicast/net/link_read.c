@@ -17,7 +17,7 @@
  * runs dry keeps neither other links nor the caller from their turn. */
 #define READS_MAX 64
 
-/* How often stalled frames are looked for while others wait for memory. */
+/* The interval between checks for stalled frames while others wait for memory. */
 #define STALL_LOOK_US 100000
 
 static struct link_list *list_of(const struct link *link)

@@ -155,7 +155,7 @@ static bool copy(struct link_set *set, uint32_t place, enum side from)
            watch(set, place, from);
 }
 
-/* It asks the sockets, since the event may be one of an earlier tunnel in this place. */
+/* Check the sockets themselves, since the event may belong to an earlier tunnel in this place. */
 void link_relay_on_event(struct link_set *set, uint32_t place)
 {
     struct link_tunnel *tunnel = &set->relay->tunnels[place];

@@ -87,7 +87,7 @@ static void on_proven(struct link *link)
     if (!wanted) {
         link_distrust(link, "presented another node's certificate");
     } else if (link_say_hello(link)) {
-        link_note_input(link, LINK_INPUT_READY); /* its hello may have come along */
+        link_note_input(link, LINK_INPUT_READY); /* the peer's hello may have arrived too */
         if (link->output.frames > 0) {
             link_write_on(link); /* libzmq has no TLS, so frames need not wait a round trip */
         }
@@ -207,7 +207,7 @@ void link_set_secure(struct link_set *set, struct keys *keys, bool closed)
         } else if (link->target != NULL) {
             renew(link);
         } else if (sealed || link->trusted) {
-            link_close(link); /* it comes back at once */
+            link_close(link); /* the peer reconnects at once */
         } else if (link->state == LINK_OPEN) {
             link_turn_away(link, NULL);
         }

@@ -42,13 +42,14 @@ struct names_addresses {
 bool names_parse(const char *text, struct names_endpoint *ret);
 void names_format(const struct names_endpoint *endpoint, char ret[NAMES_ENDPOINT_BYTES]);
 
-/* Whether the host stands for every address of a machine, so that others cannot connect to it. */
+/* Return whether the host stands for every address of a machine, so that others cannot connect to
+ * it. */
 bool names_is_wildcard(const struct names_endpoint *endpoint);
 
-/* Whether only this machine can reach it. */
+/* Return whether only this machine can reach the address. */
 bool names_is_loopback(const union names_address *address);
 
-/* The same for the text of an endpoint. The only name that counts is localhost. Never blocks. */
+/* Return whether an endpoint is a loopback address or the name localhost. Never blocks. */
 bool names_is_loopback_endpoint(const char *text);
 
 /* The address of a host that is given in numbers; false: it is a name. Never blocks. */

@@ -24,7 +24,7 @@ struct net_server {
     struct net_counters counters;
     struct net_faults *faults; /* by node id, 0 for clients; NULL until the first one is set */
     char endpoint[NAMES_ENDPOINT_BYTES];
-    bool exposed; /* it listens on more than the loopback */
+    bool exposed; /* the server listens on more than the loopback */
 };
 
 struct net_client {
@@ -121,7 +121,7 @@ static uint64_t release_held(struct net_server *server, uint32_t peer, uint64_t 
     return faults->first == NULL ? UINT64_MAX : faults->first->due_us;
 }
 
-/* The same for all peers, now; returns how long nothing more is due. */
+/* Send the delayed frames that are due, for all peers. Returns the time until the next is due. */
 static uint64_t release_due(struct net_server *server)
 {
     uint64_t rest_us = WAIT_US_MAX;

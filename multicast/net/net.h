@@ -27,11 +27,11 @@
 /* A peer for which more bytes wait is full: enough to keep a fast link busy for a turn. */
 #define NET_FULL_BYTES ((size_t)1024 * 1024)
 
-/* Who gathers messages ends a frame at this size: nothing overtakes one that has begun to leave. */
+/* Senders fill a frame only to this size, since nothing overtakes one that has begun to leave. */
 #define NET_FRAME_BYTES_WANTED ((size_t)256 * 1024)
 
 enum net_transport {
-    NET_TRANSPORT_DEFAULT, /* what $KV_TRANSPORT names, else the next one */
+    NET_TRANSPORT_DEFAULT, /* the one that $KV_TRANSPORT names, or DIRECT */
     NET_TRANSPORT_DIRECT,  /* sockets of our own, in the caller's thread */
     NET_TRANSPORT_ZEROMQ /* libzmq and its threads; it has one lane, and tells no flow or reason */
 };
@@ -42,8 +42,8 @@ bool net_transport_named(const char *name, enum net_transport *ret);
 /* Prompt frames overtake bulk frames that have not begun to leave. Order holds within a lane. */
 enum net_lane { NET_PROMPT, NET_BULK };
 
-/* Where a frame came from, to answer it. The transport chooses it, not the sender. An empty
- * one leads nowhere. */
+/* A route leads back to a frame's sender. The transport chooses it, not the sender. An empty route
+ * leads nowhere. */
 #define NET_ROUTE_BYTES_MAX 32
 struct net_route {
     uint8_t size;
@@ -51,21 +51,21 @@ struct net_route {
     /* The caller's notes, which the transport ignores: */
     bool has_epoch;   /* the frame named a cluster id */
     uint16_t version; /* in which it is to be answered */
-    uint16_t user;    /* who has asked */
+    uint16_t user;    /* the user who sent the request */
 };
 
-/* What tells a slow link from a dead one: both are false once no byte has moved for a second. */
+/* These flags tell a slow link from a dead one: both are false after a second without traffic. */
 struct net_flow {
-    bool behind;   /* what was sent 200 ms ago is still leaving */
+    bool behind;   /* data sent 200 ms ago is still leaving */
     bool arriving; /* frames from there take their time to come */
 };
 
-/* What the kernel knows of a connection; zero if there is none, or under libzmq. The counts begin
- * again with each connection. */
+/* The kernel's statistics for a connection; zero if there is none, or under libzmq. The counts
+ * begin again with each connection. */
 struct net_quality {
     uint64_t round_trip_us;   /* the shortest of the last minutes */
-    uint64_t packets;         /* that were sent with data */
-    uint64_t retransmissions; /* of them, without those that the other side says it had already */
+    uint64_t packets;         /* packets sent with data */
+    uint64_t retransmissions; /* resent packets, except those that the peer already had */
 };
 
 struct net_counters {
@@ -127,13 +127,13 @@ void net_server_send_route(struct net_server *server, const struct net_route *ro
 /* Bytes that wait in a peer's lanes; costs next to nothing. */
 size_t net_server_waiting(const struct net_server *server, kv_node_id peer);
 
-/* The same without what an injected delay holds back, which stands for bytes that have left. */
+/* Like net_server_waiting, but bytes that an injected delay holds back count as sent. */
 size_t net_server_backlog(const struct net_server *server, kv_node_id peer);
 
-/* How bytes move to and from a peer; may cost a system call. */
+/* Report how bytes move to and from a peer; may cost a system call. */
 struct net_flow net_server_flow(struct net_server *server, kv_node_id peer);
 
-/* Of the connection to a peer, or of the one by which a frame has come. Each is a system call. */
+/* Measure the connection to a peer, or that of a route. Each costs a system call. */
 struct net_quality net_server_quality(const struct net_server *server, kv_node_id peer);
 uint64_t net_server_round_trip_us(const struct net_server *server, const struct net_route *route);
 
@@ -142,7 +142,7 @@ uint64_t net_server_round_trip_us(const struct net_server *server, const struct 
 bool net_server_has_lost(const struct net_server *server, const struct net_route *route);
 bool net_server_is_backed_up(const struct net_server *server, const struct net_route *route);
 
-/* Why a peer is not connected; "" if it is, or if that is not known. */
+/* Return why a peer is not connected; "" if it is, or if that is not known. */
 const char *net_server_why(const struct net_server *server, kv_node_id peer);
 
 /* The next frame that has arrived. STATUS_END: none at this time. */
@@ -163,7 +163,7 @@ bool net_server_wait(struct net_server *server, uint64_t timeout_us);
 
 struct net_counters net_server_counters(const struct net_server *server);
 
-/* Whether only this machine can reach it. */
+/* Return whether only this machine can reach the server. */
 bool net_server_is_local(const struct net_server *server);
 
 /* Speak TLS with these keys from now on, which are kept; NULL: with nobody. `closed`: and nothing else. Links that do not fit that are
@@ -173,7 +173,7 @@ bool net_server_secure(struct net_server *server, struct keys *keys, bool closed
 /* A connected peer that would refuse these keys, or that they would refuse; else KV_NODE_NONE. */
 kv_node_id net_server_would_lose(const struct net_server *server, const struct keys *keys);
 
-/* Who has proven to be at the end of a route; nobody if it is plain, or gone. Valid until the next call. */
+/* Return a route's authenticated peer, valid until the next call; nobody if it is plain or gone. */
 const struct keys_who *net_server_who(const struct net_server *server,
                                       const struct net_route *route);
 
@@ -190,8 +190,8 @@ void net_server_expire(struct net_server *server, const struct net_route *route,
 /* The routes of all connections, one by one from *place = 0; false: no more. */
 bool net_server_next_route(const struct net_server *server, uint32_t *place, struct net_route *ret);
 
-/* What a test does to the frames between this server and a peer, under every transport. All but
- * cut_in concern those that leave. Zero is no fault. KV_NODE_NONE stands for all clients. */
+/* A fault that a test injects between this server and a peer, under any transport. Only cut_in
+ * affects incoming frames. Zero is no fault. KV_NODE_NONE stands for all clients. */
 struct net_fault {
     bool cut_in, cut_out;
     uint32_t delay_us;
@@ -233,7 +233,7 @@ bool net_client_move(struct net_client *client, uint32_t from, uint32_t to, cons
  * reached. Does nothing for a free slot, for KV_NODE_NONE, or under libzmq. */
 void net_client_allow_relay(struct net_client *client, uint32_t slot, kv_node_id node);
 
-/* What a slot was connected to; NULL: it is free. Valid until that changes. */
+/* Return a slot's endpoint, or NULL if the slot is free. The text is valid until that changes. */
 const char *net_client_endpoint(const struct net_client *client, uint32_t slot);
 
 /* Send one frame; all stay in order. Unlike a server, a client keeps frames for a node that is not
@@ -252,10 +252,10 @@ void net_client_wait(struct net_client *client, uint64_t timeout_us);
 /* Speak only TLS from now on, and only to nodes of the keys' cluster. False: the transport cannot. */
 bool net_client_secure(struct net_client *client, struct keys *keys);
 
-/* Whether a slot is not connected because of a failure, and not merely still connecting. */
+/* Return whether a slot is not connected because of a failure, and not merely still connecting. */
 bool net_client_has_failed(const struct net_client *client, uint32_t slot);
 
-/* Whether what net_client_why tells is that the other side has not proven to be such a node. */
+/* Return whether the failure in net_client_why is that the peer did not prove to be such a node. */
 bool net_client_distrusts(const struct net_client *client, uint32_t slot);
 
 /* A descriptor that becomes readable when net_client_receive has something to do. Receive until

@@ -48,7 +48,7 @@ struct net_held *net_faults_take(struct net_faults *faults, uint64_t now_us)
     return held;
 }
 
-/* Whether the word is this name and a number up to `max`. */
+/* Parse a word that consists of this name and a number up to `max`. */
 static bool read_number(kv_slice word, const char *name, uint32_t max, uint32_t *ret)
 {
     const char *text = (const char *)word.data;

@@ -13,7 +13,7 @@ struct net_held {
     struct net_held *next;
     uint64_t sent_us, due_us;
     enum net_lane lane;
-    struct net_route route; /* of an answer to a client */
+    struct net_route route; /* set for an answer to a client */
     size_t size;
     uint8_t bytes[];
 };

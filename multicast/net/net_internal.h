@@ -31,7 +31,7 @@
 /* Bytes that wait for one peer: a few of the largest frames on top of a full link. */
 #define NET_PEER_BYTES_MAX ((size_t)32 * 1024 * 1024)
 
-/* What waits longer is behind: no client resends sooner. */
+/* Data that waits longer than this counts as late. No client resends sooner. */
 #define NET_BEHIND_US 200000
 
 #define NET_US_PER_MS UINT64_C(1000)
@@ -62,7 +62,7 @@ static inline bool net_pace_is_exceeded(const struct net_pace *pace, uint64_t gi
     return waiting > NET_CONGESTED_BYTES && waiting > pace->left - pace->left_before[1];
 }
 
-/* What a transport can tell of the link in a slot, or to a peer, if it sees its connections. */
+/* Queries about the link in a slot or to a peer, for transports that can see their connections. */
 struct net_insight {
     size_t (*waiting)(const void *self, uint32_t slot);
     struct net_flow (*flow)(void *self, uint32_t slot);
@@ -74,13 +74,14 @@ struct net_insight {
 struct net_server_transport {
     void *(*open)(const struct net_settings *settings, uint64_t *dropped_in); /* NULL: errno */
     void (*close)(void *self);
-    int (*bind)(void *self, const union names_address *address); /* its port, or -1 and errno */
+    /* Returns the port, or -1 and errno. */
+    int (*bind)(void *self, const union names_address *address);
     enum status (*connect)(void *self, uint32_t slot, const char *endpoint);
     void (*disconnect)(void *self, uint32_t slot);
     bool (*send)(void *self, uint32_t slot, enum net_lane lane, kv_slice frame);
     bool (*answer)(void *self, const struct net_route *route, enum net_lane lane, kv_slice frame);
     bool (*receive)(void *self, struct net_route *ret_route, kv_slice *ret_frame);
-    int (*last_socket)(void *self); /* of the last received frame; -1: not known */
+    int (*last_socket)(void *self); /* the last received frame's socket; -1: unknown */
     void (*watch)(void *self, int wake_fd);
     bool (*wait)(void *self, uint64_t timeout_us);
     const struct net_insight *insight; /* may be NULL */

@@ -25,10 +25,10 @@ struct tls {
     /* Not in the first step of who connects: the link looks at the first byte of the answer. */
     bool listens;
     bool shaken;
-    size_t allowance; /* of the handshake */
+    size_t allowance; /* bytes that the handshake may still read */
     kv_slice input;
     struct kv_buffer output;
-    size_t sent; /* of it */
+    size_t sent; /* bytes of `output` that were sent */
     struct keys_who who;
     struct kv_buffer asked; /* a server's request for our certificate: it names its authorities */
 };
@@ -135,8 +135,8 @@ static void drop_shown(gnutls_x509_crt_t *shown, unsigned count)
     }
 }
 
-/* Its times are those of its chain up to our authorities, so a connection expires with any of
- * it. */
+/* Return the identity that the peer claims. Its validity is that of the whole chain up to our
+ * authorities, so a connection expires with any certificate in it. */
 static struct keys_who claimed(const struct tls *tls)
 {
     gnutls_x509_crt_t shown[KEYS_CERTIFICATES_MAX];
@@ -201,7 +201,7 @@ enum tls_step tls_shake(struct tls *tls, char why[TLS_WHY_BYTES])
 {
     size_t before;
     int result;
-    do { /* it also says "again" behind a record that it passes over */
+    do { /* GnuTLS also says "again" after a record that it skips */
         before = tls->allowance;
         result = gnutls_handshake(tls->session);
     } while (result == GNUTLS_E_AGAIN && tls->allowance < before);
@@ -228,7 +228,7 @@ const struct keys_who *tls_who(const struct tls *tls)
     return &tls->who;
 }
 
-/* How many different keys of authorities in the file have this name. */
+/* Count the distinct keys of the file's authorities that have this name. */
 static unsigned count_namesakes(const struct keys *keys, gnutls_datum_t name)
 {
     uint8_t ids[KEYS_CERTIFICATES_MAX][KEY_ID_BYTES] = {{0}};

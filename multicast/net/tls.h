@@ -29,16 +29,16 @@ void tls_destroy(struct tls **tls);
 
 enum tls_step {
     TLS_WAITING, /* for the socket */
-    TLS_GONE,    /* it has hung up */
+    TLS_GONE,    /* the peer has hung up */
     TLS_PROVEN,
-    TLS_UNPROVEN, /* its certificate is not good; it can be told so */
+    TLS_UNPROVEN, /* the peer's certificate is invalid; the peer can be told so */
     TLS_BROKEN
 };
 
 /* Go on with the handshake. `why` is written with the last two, to follow "the other side". */
 enum tls_step tls_shake(struct tls *tls, char why[TLS_WHY_BYTES]);
 
-/* Who the other side has proven to be; nobody until then. */
+/* Return the peer's authenticated identity, which is nobody until the handshake succeeds. */
 const struct keys_who *tls_who(const struct tls *tls);
 
 /* If this side changed to `keys`: whether the other side, a server, has named one of their

@@ -31,14 +31,14 @@ struct zmtp_reader {
     enum zmtp_role role; /* ours */
     enum zmtp_stage stage;
     bool ready;     /* the other side's READY is there */
-    bool delimited; /* it is a REQ socket: an empty part stands before each frame, both ways */
+    bool delimited; /* the peer is a REQ socket: an empty part precedes each frame, both ways */
     bool inside;    /* a part of the present message has come */
     bool passing;   /* the present message is no frame: its bytes are not kept */
-    uint8_t flags;  /* of the present part */
-    uint32_t size;  /* of its body */
+    uint8_t flags;  /* the current part's flags */
+    uint32_t size;  /* the size of that part's body */
     uint32_t at;    /* bytes that have come of the greeting, the head or the body */
     uint32_t capacity;
-    uint8_t *body; /* of an unfinished part */
+    uint8_t *body; /* the bytes of an unfinished part */
 };
 
 enum zmtp_kind {
@@ -64,8 +64,8 @@ struct zmtp_event zmtp_read(struct zmtp_reader *reader, kv_slice *input);
 /* Bytes that an unfinished part still lacks; 0: none is being kept. */
 size_t zmtp_missing(const struct zmtp_reader *reader);
 
-/* Where those bytes belong, so that they need no copy: put some there, say how many, and read on.
- * Until it is called, a reader holds no more memory than bytes have come. */
+/* Return the buffer for the missing bytes, to avoid a copy: fill some, call zmtp_filled, and read
+ * on. Until this is called, a reader allocates only for bytes that have arrived. */
 uint8_t *zmtp_room(struct zmtp_reader *reader);
 void zmtp_filled(struct zmtp_reader *reader, size_t size);
 
@@ -76,7 +76,8 @@ void zmtp_reader_close(struct zmtp_reader *reader);
 kv_slice zmtp_hello(enum zmtp_role role);
 kv_slice zmtp_refusal(void);
 
-/* What stands before a frame of `size` bytes, and the answer to a PING; both borrow from `room`. */
+/* Encode the header of a frame of `size` bytes, or the answer to a PING. Both borrow from
+ * `room`. */
 kv_slice zmtp_head(size_t size, bool delimited, uint8_t room[ZMTP_HEAD_BYTES_MAX]);
 kv_slice zmtp_pong(kv_slice context, uint8_t room[ZMTP_PONG_BYTES_MAX]);
 

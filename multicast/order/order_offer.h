@@ -19,10 +19,10 @@ struct order_offers {
     kv_group_set silent;    /* groups that have sent no fact since they caused a veto */
     struct order_pace {
         kv_instant heard_at; /* when the group's last fact on an offer came */
-        uint64_t last_us;    /* how long that offer had waited, unless it met an outage */
+        uint64_t last_us;    /* that offer's wait, unless it met an outage */
         uint64_t peak_us;    /* the longest recent wait, as of `peak_at` */
         kv_instant peak_at;
-        bool lags; /* its last fact came long after this group's own commit */
+        bool lags; /* the last fact came long after this group's own commit */
     } paces[KV_GROUPS_MAX];
 };
 

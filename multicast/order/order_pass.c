@@ -28,9 +28,9 @@ struct order_claims {
     struct order_message *message;
     enum order_passing passing;
     uint32_t blocked; /* lines in which it is not first */
-    bool is_free;     /* it is in the tree */
+    bool is_free;     /* the message is in the tree */
     RB_ENTRY(order_claims) link;
-    struct order_claim blocker; /* its place among the blockers, if it is one */
+    struct order_claim blocker; /* the message's place among the blockers, if it is one */
     uint32_t count;
     struct order_claim of[];
 };

@@ -33,8 +33,8 @@ void order_pass_close(struct order_pass *pass);
 /* Deliver every candidate that may pass. The log position must be settled, and rule 24 applied. */
 void order_pass(struct order *order);
 
-/* Whether a CMD that has just been committed, and is no candidate yet, would pass all candidates at
- * once. Most do, and then need no lines. */
+/* Return whether a CMD that has just been committed, and is no candidate yet, would pass all
+ * candidates at once. Most do, and then need no lines. */
 bool order_passes_all(struct order *order, const struct order_message *command);
 
 /* Leaves the hashes of the message's keys in `keys`. The application must classify. */

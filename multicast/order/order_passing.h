@@ -7,9 +7,9 @@
 #include "multicast/wire/entry.h"
 
 enum order_passing {
-    ORDER_PASSES, /* it passes earlier messages with which it shares no key */
-    ORDER_STAYS,  /* it passes none, but may be passed */
-    ORDER_BLOCKS  /* it passes none, and none passes it */
+    ORDER_PASSES, /* the message passes earlier messages with which it shares no key */
+    ORDER_STAYS,  /* the message passes none, but may be passed */
+    ORDER_BLOCKS  /* the message passes none, and none passes it */
 };
 
 /* Classifies a message and appends the uint64_t hashes of its keys to *ret_keys; a hash may repeat.

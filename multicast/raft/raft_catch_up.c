@@ -176,7 +176,7 @@ static void raft_choose_snapshot(struct raft *raft)
     }
 }
 
-/* Where the chunks in flight end. */
+/* Return the offset after the last chunk in flight. */
 static uint64_t raft_next_offset(const struct raft_peer *peer)
 {
     const uint32_t newest = peer->inflight_first + peer->inflight_count - 1;

@@ -14,7 +14,7 @@ struct raft;
 struct raft_replay_wanted {
     kv_node_id node;
     kv_index previous;
-    bool with_entries; /* else it is a heartbeat */
+    bool with_entries; /* false for a heartbeat */
 };
 
 /* Bytes of one APPEND to a replica that catches up: other messages wait for at most one of them. */
@@ -23,11 +23,11 @@ struct raft_replay_wanted {
 /* Bytes of an entry in an APPEND beside its body; an upper estimate, for such limits. */
 #define RAFT_ENTRY_OVERHEAD_BYTES 128
 
-/* What the driver has on disk for replicas that are behind. Zero: nothing. */
+/* The data that the driver has on disk for replicas that are behind. Zero: nothing. */
 struct raft_stock {
     uint64_t kept;        /* entries up to the snapshot index that it can replay */
     kv_index image;       /* the snapshot that it has ready to send, which may be an older one */
-    uint64_t image_bytes; /* of that */
+    uint64_t image_bytes; /* the size of that snapshot */
 };
 
 /* The answer to a raft_replay_wanted: the same `node` and `previous`, and the entries after it. */
@@ -39,17 +39,16 @@ struct raft_replay {
     struct wire_entry *const *entries;
 };
 
-/* Whether this replica, by its own judgement, could not take part in a commit soon: it has no
- * leader, or has lacked for an election timeout what its leader has committed. A replica starts
- * so. */
+/* Return whether this replica judges that it could not take part in a commit soon: it has no
+ * leader, or has lacked committed entries for an election timeout. This is true at startup. */
 bool raft_is_recovering(const struct raft *raft);
 
 /* Another replica, as its leader sees it. */
 struct raft_follower {
-    bool answers;   /* within the last election timeout */
-    bool behind;    /* it lacks what was committed an election timeout ago, or needs a snapshot */
-    bool stalled;   /* it has taken nothing for RAFT_STALL_TIMEOUTS election timeouts */
-    kv_index match; /* 0: not known */
+    bool answers;      /* within the last election timeout */
+    bool behind;       /* lacks entries committed an election timeout ago, or needs a snapshot */
+    bool stalled;      /* has accepted nothing for RAFT_STALL_TIMEOUTS election timeouts */
+    kv_index match;    /* 0: not known */
     kv_index snapshot; /* that it is being sent, or is still catching up from; 0: none */
     bool receives_snapshot;
     uint64_t snapshot_offset; /* bytes of it that have arrived */

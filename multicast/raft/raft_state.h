@@ -6,7 +6,7 @@
 #include "multicast/raft/raft.h"
 #include "multicast/raft/raft_log.h"
 
-/* How a leader feeds one member.
+/* The states of a leader's replication to one member.
  *
  *   PROBE -> PIPELINE -> PROBE,  PROBE <-> SNAPSHOT
  *
@@ -33,7 +33,7 @@ struct raft_peer {
     bool vote_granted; /* in the running election or pre-election */
     /* Leader. */
     enum raft_progress progress;
-    bool full, crowded; /* its link: raft_link */
+    bool full, crowded; /* the link's state, from raft_link */
     bool probing;   /* PROBE: one append is under way, wait for its answer or the next heartbeat */
     kv_index next;  /* the first entry to send; match < next */
     kv_index match; /* durable there and equal to ours up to here; never decreases in a term */
@@ -44,21 +44,21 @@ struct raft_peer {
     kv_instant heard_at; /* last answer in this term, or when we began to lead or to know it */
     /* Readmission of a member whose disk was emptied (raft_readmit.c). */
     struct raft_used_disks used;
-    wire_tag tag;              /* of the life that was readmitted in this term; 0: none was */
-    kv_index admit_index;      /* of the configuration that makes it a learner, once committed */
+    wire_tag tag;              /* identifies the life readmitted in this term; 0: none was */
+    kv_index admit_index;      /* the configuration that makes it a learner, once committed */
     uint64_t round_first;      /* answers of earlier rounds may be of a former life (R13) */
     kv_index catch_up;         /* learner: it is promoted when it has this index */
     kv_instant catch_up_until; /* a later index then replaces that */
-    bool returns;              /* it was a voter when it was readmitted */
+    bool returns;              /* the member was a voter when it was readmitted */
     kv_index resume;           /* paced: its next APPEND leaves when the log has reached this, */
     kv_instant resume_at;      /* or at this time */
     /* Ring: the messages that have no answer yet. */
     uint32_t inflight_first, inflight_count;
     struct raft_inflight {
-        uint64_t end; /* its last index; SNAPSHOT: the offset after its last byte */
+        uint64_t end; /* the last index; SNAPSHOT: the offset after its last byte */
         kv_instant sent_at;
     } inflight[KV_APPEND_INFLIGHT_MAX];
-    uint32_t window;        /* how many of them while it catches up (raft_catch_up.c) */
+    uint32_t window;        /* messages allowed in flight during catch-up (raft_catch_up.c) */
     kv_instant advanced_at; /* when it last took something, or had to wait for its link */
     kv_index snapshot;      /* that it is being sent, or is still catching up from; 0: none */
     /* SNAPSHOT. */
@@ -89,14 +89,14 @@ struct raft_incoming {
     struct raft_snapshot_point point;
     uint64_t total;
     uint64_t received; /* contiguous bytes stored */
-    uint64_t round;    /* of the last piece that came */
+    uint64_t round;    /* the round of the last received piece */
 };
 
 /* A blank member: what it has been told (raft_roll_call.c). */
 struct raft_caller {
     struct wire_roll heard; /* other members that were blank in this life of ours */
     uint32_t confirmed;     /* a bit for each place in `heard` that has answered the second round */
-    kv_node_id leader;      /* of `term`, as far as we were told */
+    kv_node_id leader;      /* the leader of `term`, as far as we were told */
     kv_term term;           /* the highest that was named */
     kv_instant call_at;
     uint64_t pause_us;
@@ -119,8 +119,8 @@ struct raft {
     /* Durability. */
     uint64_t sequence;          /* last persist sequence given out */
     uint64_t durable_sequence;  /* last one reported as synced */
-    uint64_t hard_sequence;     /* of the last HARD_STATE */
-    uint64_t snapshot_sequence; /* of the last installed SNAPSHOT: answers build on it and wait */
+    uint64_t hard_sequence;     /* sequence of the last HARD_STATE */
+    uint64_t snapshot_sequence; /* sequence of the last installed SNAPSHOT; answers wait for it */
 
     bool blank;
     struct raft_caller caller; /* while blank */
@@ -132,7 +132,7 @@ struct raft {
     kv_node_id leader;       /* believed */
     kv_node_id term_leader;  /* whoever led or leads this term, once known; never another one */
     kv_index commit;
-    kv_index commit_before;     /* of an earlier life; only what a leader tells is delivered */
+    kv_index commit_before;     /* commit before a restart; only a leader's commit is delivered */
     uint64_t uncommitted_bytes; /* bodies of the entries above commit */
     kv_instant heard_at;        /* follower: last message from the leader */
     kv_instant election_at;     /* follower, candidate: when patience ends */
@@ -155,11 +155,11 @@ struct raft {
     kv_instant due_at; /* when it was told */
 
     /* Leader. */
-    kv_index term_start; /* its NOOP; nothing is served before it is committed */
+    kv_index term_start; /* the term's NOOP; nothing is served before it is committed */
     uint64_t round;
     kv_index announced;                 /* up to here the commit index does not wait for entries */
     bool paces;                         /* as the last FLUSH said */
-    struct raft_stock stock;            /* the same */
+    struct raft_stock stock;            /* also from the last FLUSH */
     struct raft_snapshot_point offered; /* the snapshot that is being sent */
     kv_index commit_old;                /* the commit index of one to two election timeouts ago */
     kv_index commit_recent;             /* takes its place at commit_aged_at */

@@ -77,7 +77,7 @@ void raft_maybe_walk(struct raft *raft)
         }
         wire_config_remove(&config, going->node);
     }
-    (void)raft_on_change(raft, &config); /* else with the next heartbeat */
+    (void)raft_on_change(raft, &config); /* the next heartbeat retries after a failure */
 }
 
 uint64_t raft_silence_us(const struct raft *raft, kv_node_id node)

@@ -118,7 +118,7 @@ static bool has_room(const struct turns *turns)
     return turns->ring_count < turns->width && !TAILQ_EMPTY(&turns->outside);
 }
 
-/* Who takes its place has the turn at once: else he would wait for all others to end. */
+/* The call that replaces this one gets the turn at once, or it would wait for all others to end. */
 static void leave_ring(struct turns *turns, struct turns_call *call)
 {
     struct turns_call *behind = TAILQ_NEXT(call, link);
@@ -359,7 +359,7 @@ static void go_on(struct turns *turns)
     }
 }
 
-/* Whether it has a lock already is the call's own business. */
+/* Unlocking, or taking a lock that the call already holds, needs no turn. */
 static bool needs_turn(const struct turns *turns, const struct turns_call *call)
 {
     const struct turns_event *asked = &call->asked;

@@ -52,7 +52,7 @@ enum turns_event_kind {
     TURNS_WAIT,   /* for `condition`, without `lock` meanwhile */
     TURNS_SIGNAL, /* `count` of those who wait for `condition` */
     TURNS_STAMP,  /* give the call the next number */
-    TURNS_END,    /* it lets go of all that it has */
+    TURNS_END,    /* the call releases all that it holds */
     TURNS_GIVE_UP /* the batch: everything is refused from now on */
 };
 
@@ -66,7 +66,7 @@ struct turns_event {
 
 enum turns_state {
     TURNS_RUNNING, /* or about to begin */
-    TURNS_ASKING,  /* it waits for the turn, or to come in */
+    TURNS_ASKING,  /* the call waits for its turn, or for admission */
     TURNS_QUEUED,  /* for a lock */
     TURNS_WAITING, /* for a signal, outside of the ring */
     TURNS_ENDED
@@ -74,20 +74,20 @@ enum turns_state {
 
 /* Zero-initialise, and set the first three. */
 struct turns_call {
-    uint32_t steps; /* of each of its turns, from 1 [U2] */
+    uint32_t steps; /* steps in each of the call's turns, at least 1 [U2] */
     uint32_t name_count;
     const struct turns_name *names; /* none twice */
 
     enum turns_state state;
-    bool refused; /* what it asked for last */
+    bool refused; /* the call's last request was refused */
     uint64_t stamp;
 
     uint64_t age;
     bool in_ring;
     struct turns_event asked;
-    uint32_t depth; /* of the lock that it waits without */
+    uint32_t depth; /* nesting depth of the lock that the call released to wait */
     uint64_t look;  /* the last search that came by */
-    bool on_path;   /* of that search */
+    bool on_path;   /* the call is on that search's path */
     LIST_HEAD(, turns_place) places;
     TAILQ_ENTRY(turns_call) link;
     struct turns_call *next_waiting, *next_resumed;
@@ -115,7 +115,8 @@ void turns_init(struct turns *turns, bool refuses);
 void turns_add(struct turns *turns, struct turns_call *call);
 void turns_begin(struct turns *turns, enum turns_mode mode, uint32_t width);
 
-/* What a RUNNING call asks for; it may go on when it is RUNNING again. GIVE_UP needs no call. */
+/* Handle a RUNNING call's request. It may continue once it is RUNNING again. GIVE_UP needs no
+ * call. */
 void turns_step(struct turns *turns, struct turns_call *call, const struct turns_event *event);
 /* Behind each step: the calls that have become RUNNING, until NULL. */
 struct turns_call *turns_take_resumed(struct turns *turns);

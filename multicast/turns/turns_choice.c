@@ -87,7 +87,7 @@ struct turns_setting turns_choose(struct turns_choice *choice, unsigned modes, u
     const uint32_t picked = pick(choice, modes, cores);
     struct turns_trial *trial = &choice->trials[picked];
     if (choice->batches - trial->batch >= REST_BATCHES && trial->count > 2) {
-        /* What is old counts as two batches: the load may be another one by now. */
+        /* Old samples count as only two batches, because the load may have changed. */
         trial->call_ns[0] = trial->call_ns[1] = cost_of(trial);
         trial->count = 2;
     }

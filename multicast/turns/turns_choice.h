@@ -7,7 +7,7 @@
 
 #include "multicast/turns/turns.h"
 
-/* How long a batch is to take: others wait for it. */
+/* A batch should take about this long, because other commands wait for it. */
 #define TURNS_BATCH_NS 5000000
 /* `order`, and each other mode at the widths 2, 4 and 8. */
 #define TURNS_SETTINGS 10
@@ -20,15 +20,15 @@
 struct turns_setting {
     enum turns_mode mode;
     uint32_t width;
-    uint32_t count; /* of calls, at most */
+    uint32_t count; /* the maximum number of calls */
 };
 
 /* Zero-initialise. */
 struct turns_choice {
     uint64_t batches; /* that it has learnt from */
     struct turns_trial {
-        uint64_t call_ns[TURNS_SAMPLES]; /* of the last batches, the latest first */
-        uint32_t count;                  /* of these */
+        uint64_t call_ns[TURNS_SAMPLES]; /* time per call in recent batches, latest first */
+        uint32_t count;                  /* samples in `call_ns` */
         uint64_t batch;                  /* when it was chosen last */
     } trials[TURNS_SETTINGS];
 };

@@ -13,9 +13,9 @@
 
 #include "multicast/base/bytes.h"
 
-/* A thread ends when it has been idle for so long: a burst does not keep its stacks. */
+/* A thread exits after this long without work, so that a burst's stacks are freed. */
 #define IDLE_SECONDS 10
-/* The same on every machine, whatever its limits: what overflows at one member does so at all. */
+/* The stack size ignores the machine's limits, so that a call overflows at all replicas or none. */
 #define STACK_BYTES    ((size_t)8 * 1024 * 1024)
 #define EXIT_NO_MEMORY 12
 /* For signal handlers, so that they also run after a stack overflow; well above MINSIGSTKSZ. */

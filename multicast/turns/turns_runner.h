@@ -14,7 +14,7 @@
 struct turns_task {
     struct turns_call call; /* first */
     struct turns_runner *runner;
-    pthread_cond_t *bell; /* of its thread */
+    pthread_cond_t *bell; /* wakes the task's thread */
 };
 
 struct turns_runner {
@@ -22,7 +22,7 @@ struct turns_runner {
     pthread_mutex_t mutex;
     pthread_cond_t rests; /* the batch is over, or the last thread has left */
     struct turns turns;
-    struct turns_task *const *tasks; /* of the batch */
+    struct turns_task *const *tasks; /* the current batch */
     uint32_t count, begun;
     uint32_t threads;
 };

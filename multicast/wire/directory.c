@@ -119,7 +119,7 @@ bool wire_directory_is_away(const struct wire_directory *directory, kv_node_id n
     return empty || state == WIRE_NODE_OUT;
 }
 
-/* What a cluster file says gives way to anything that the oracle has said. */
+/* Facts from the oracle override those from a cluster file. */
 static bool merge_facts(struct wire_directory *directory, const struct wire_directory *other)
 {
     const bool guessed = directory->moves == 0 && directory->wanted.version == 0;
@@ -135,7 +135,8 @@ static bool merge_facts(struct wire_directory *directory, const struct wire_dire
     if (directory->wanted.version == 0) {
         directory->wanted.placed = other->wanted.placed;
         want_what_is(directory);
-        directory->wanted.procedures = other->wanted.procedures; /* of a backup */
+        /* A backup carries these settings. */
+        directory->wanted.procedures = other->wanted.procedures;
         directory->wanted.rebalance = other->wanted.rebalance;
         directory->wanted.splits = other->wanted.splits;
         directory->wanted.kept = other->wanted.kept;

@@ -26,8 +26,8 @@ enum wire_node_state {
 
 enum wire_rebalance { WIRE_REBALANCE_OFF, WIRE_REBALANCE_DRY, WIRE_REBALANCE_ON };
 
-/* Whether a bucket that is too large may migrate in parts [splits.md, SP6]. A map in which it is
- * unset leaves the oracle's setting as it is. */
+/* This setting says whether a bucket that is too large may migrate in parts [splits.md, SP6]. A map
+ * in which it is unset leaves the oracle's setting as it is. */
 enum wire_splits { WIRE_SPLITS_UNSET, WIRE_SPLITS_OFF, WIRE_SPLITS_ON };
 
 /* A partition for each bucket. */
@@ -41,11 +41,11 @@ struct wire_homes {
  * which go to every client. */
 #define WIRE_MODULES_MAX 16
 #define WIRE_MODES_MAX   32
-/* Of the name of a file, a procedure or a signal; of a tag, with its braces. */
+/* The longest name of a file, procedure or signal, and the longest tag, including its braces. */
 #define WIRE_NAME_BYTES_MAX 64
 #define WIRE_TAG_BYTES_MAX  128
 
-/* What leaders put into their CLOSEs [calls.md, Q7, A3]. */
+/* The settings that leaders put into their CLOSEs [calls.md, Q7, A3]. */
 struct wire_procedures {
     uint32_t module_count, mode_count;
     struct wire_module {
@@ -58,13 +58,13 @@ struct wire_procedures {
     } modes[WIRE_MODES_MAX];
 };
 
-/* What a machine's name may consist of, in words. */
+/* The form of a machine's name, for error messages. */
 #define WIRE_MACHINE_FORM "1 to 63 lower-case letters, digits, '.', '-' or '_'"
 
-/* Of one leader preference (zones.h). */
+/* The maximum length of one leader preference (zones.h). */
 #define WIRE_PREFERENCE_BYTES_MAX 127
 
-/* Where the operator wants the leaders: for each group, and last for all groups. "": anywhere. */
+/* The operator's leader preferences: one for each group, then one for all. "" means anywhere. */
 #define WIRE_PREFERENCE_OF_ALL KV_GROUPS_MAX
 struct wire_preferences {
     bool present; /* any has ever been set; a map without them leaves the oracle's as they are */
@@ -116,7 +116,7 @@ struct wire_wanted {
         enum wire_node_state state;
         char endpoint[WIRE_ENDPOINT_BYTES_MAX];
         char machine[WIRE_MACHINE_BYTES_MAX + 1]; /* [N9] "": it shares none */
-        char zone[WIRE_MACHINE_BYTES_MAX + 1];    /* the same */
+        char zone[WIRE_MACHINE_BYTES_MAX + 1];    /* "": the node shares no zone */
     } nodes[KV_NODES_MAX + 1];
     uint32_t group_count; /* those that are not born yet, too */
     struct wire_config founders[KV_GROUPS_MAX];
@@ -147,21 +147,21 @@ struct wire_directory {
 void wire_homes_found(struct wire_homes *homes, uint32_t founded);
 uint32_t wire_homes_count(const struct wire_homes *homes, kv_group_id group);
 
-/* Of a store that has never changed, without nodes. */
+/* Initialise the cluster map of a new store, without nodes. */
 void wire_directory_found(struct wire_directory *directory, uint32_t founded);
 
 /* Forget nodes and members, and want what is so, with the same settings: what a backup keeps
  * [N2]. */
 void wire_directory_renew(struct wire_directory *directory);
 
-/* Whether a node is out, or is parked and has no replica left. */
+/* Return whether a node is out, or is parked and has no replica left. */
 bool wire_directory_is_away(const struct wire_directory *directory, kv_node_id node);
 
 /* Take the parts of `other` that are newer. Returns whether there were any. */
 bool wire_directory_merge(struct wire_directory *directory, const struct wire_directory *other);
 
-/* Whether `next` may take the place of `wanted`: ids and groups stay what they are, and members are
- * nodes. */
+/* Return whether `next` may take the place of `wanted`: ids and groups stay what they are, and
+ * members are nodes. */
 bool wire_wanted_may_follow(const struct wire_wanted *wanted, const struct wire_wanted *next);
 
 /* [TG1] Forget the placed tags whose partition does not serve, and want the bucket of each other

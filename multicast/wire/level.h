@@ -10,7 +10,7 @@
 #include "multicast/base/bytes.h"
 #include "multicast/base/ids.h"
 
-/* What each level brings. */
+/* The feature levels, and what each adds. */
 enum {
     /* Version 0.1. */
     WIRE_LEVEL_FIRST = 2,
@@ -28,7 +28,7 @@ enum {
     WIRE_LEVEL_ELASTIC = 7,
     /* Tags, calls and their batches; procedures in the directory. */
     WIRE_LEVEL_CALLS = 8,
-    /* What version 0.3 adds: docs/reference/compatibility.md lists it. */
+    /* The features of version 0.3, which docs/reference/compatibility.md lists. */
     WIRE_LEVEL_TRUST = 9,
     /* Cheaper commands on several partitions: VOTES entries, SOFTs without a body, votes without a
      * payload, and stamps for MGET. */
@@ -116,7 +116,7 @@ void wire_level_encode(struct wire_level level, struct kv_buffer *ret);
 /* False: it is none. Levels above those of this program are read, too. */
 bool wire_level_decode(kv_slice body, struct wire_level *ret);
 
-/* What is in force behind `wanted`: the number never falls, and the first epoch stays. */
+/* Return the level in force after `wanted`. The number never falls, and the first epoch stays. */
 struct wire_level wire_level_raised(struct wire_level level, struct wire_level wanted);
 
 static inline bool wire_level_equal(struct wire_level a, struct wire_level b)

@@ -5,12 +5,11 @@
 
 #include "multicast/base/bytes.h"
 
-/* What a certificate has room for. */
+/* A certificate has room for a name of this length. */
 #define WIRE_USER_NAME_BYTES_MAX 64
 
-/* How the text of a REFUSAL to somebody without a key begins; the cluster's id and a digest of its
- * authority follow, in hexadecimal. Its reason is MALFORMED, which programs of every version can
- * show. */
+/* A REFUSAL to a client without a certificate begins with this text. The cluster's id and a digest
+ * of its authority follow in hexadecimal. The reason is MALFORMED, which every version can show. */
 #define WIRE_CLOSED_TEXT "the cluster is closed to those without a key; id "
 
 enum wire_access {
@@ -19,7 +18,7 @@ enum wire_access {
     /* Between nodes: the table of users. The oracle's leader tells its version unasked, without
      * bytes. */
     WIRE_ACCESS_TABLE = 2,
-    WIRE_ACCESS_AUDIT = 3, /* what admins have asked of this node: lines "MICROSECONDS USER WHAT" */
+    WIRE_ACCESS_AUDIT = 3, /* admins' requests to this node: lines "MICROSECONDS USER WHAT" */
     /* Between nodes, from feature level 9 on: whose is the lease with the token in `number`? The
      * reply has that in `version`, and the user's number as u32, or no bytes: there is no such
      * lease. */

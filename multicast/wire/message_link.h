@@ -25,10 +25,10 @@ static inline void wire_node_set_add(struct wire_node_set *set, kv_node_id node)
     set->words[(node.value - 1) / 64] |= UINT64_C(1) << (node.value - 1) % 64;
 }
 
-/* Of the name of a machine or a zone. */
+/* The maximum length of a machine or zone name. */
 #define WIRE_MACHINE_BYTES_MAX 63
 
-/* How far a node's stop has come (node_stop.h). */
+/* The phase of a node's shutdown (node_stop.h). */
 enum wire_stop { WIRE_STOP_NONE, WIRE_STOP_WAITS, WIRE_STOP_GOES };
 
 /* A PING is not answered. The addressee's next PING echoes it. */
@@ -37,7 +37,7 @@ struct wire_ping {
     uint64_t sent_us;             /* by the same clock */
     uint64_t echo_us;             /* sent_us of the addressee's last PING; 0: none has arrived */
     uint64_t held_us;             /* since that one arrived */
-    uint32_t longest_us;          /* of the sender's round trips to its peers */
+    uint32_t longest_us;          /* the sender's longest round trip to a peer */
     struct wire_node_set reached; /* peers that echo the sender's PINGs */
     struct wire_node_set bad;     /* peers whose link has lately failed or lost packets */
 

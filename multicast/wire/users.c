@@ -12,7 +12,7 @@
 
 #define USER_FIELDS 6
 
-/* What numbers can grow by in a full table: removing and rotating always have room. */
+/* A full table may still grow by this much, so that removing and rotating always have room. */
 #define GROWTH_BYTES_MAX (WIRE_USERS_MAX * (32 + WIRE_USER_HASH_BYTES_MAX))
 
 static const struct wire_user first_admin = {.name = {(const uint8_t *)"admin", sizeof "admin" - 1},

@@ -24,7 +24,7 @@
 /* Every key of every command is compared with each of them. */
 #define WIRE_USER_PREFIXES_MAX 16
 
-/* Of libsodium's strings. */
+/* The maximum length of libsodium's password hashes. */
 #define WIRE_USER_HASH_BYTES_MAX 127
 
 /* Each may do all that those before it may. NONE: removed. NODE is never in a table: a node's
@@ -42,7 +42,7 @@ struct wire_user {
     enum wire_user_role role;
     uint64_t since_us;     /* certificates that were made before have ended */
     uint64_t generation;   /* rises when logins end */
-    kv_slice hash;         /* of its password; empty: it has none */
+    kv_slice hash;         /* the password's hash; empty: no password */
     uint32_t prefix_count; /* 0: it reaches all keys */
     kv_slice prefixes[WIRE_USER_PREFIXES_MAX];
 };
@@ -86,7 +86,7 @@ bool wire_user_is_name(kv_slice name);
 
 const char *wire_user_role_name(enum wire_user_role role); /* "reader" */
 
-/* Whether a key begins with one of the prefixes, or there are none. */
+/* Return whether a key begins with one of the prefixes, or there are none. */
 bool wire_prefixes_reach(const kv_slice *prefixes, uint32_t count, kv_slice key);
 
 static inline uint32_t wire_user_of_session(kv_session_id session)

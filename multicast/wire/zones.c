@@ -274,7 +274,7 @@ void wire_preference_limit(const struct wire_wanted *wanted, const char *prefere
         if (size > 0) {
             ret[size++] = same_rank ? ',' : ' ';
         }
-        KV_ASSERT(size + cursor.name.size <= WIRE_PREFERENCE_BYTES_MAX); /* it only shrinks */
+        KV_ASSERT(size + cursor.name.size <= WIRE_PREFERENCE_BYTES_MAX); /* the text only shrinks */
         memcpy(ret + size, cursor.name.data, cursor.name.size);
         size += cursor.name.size;
         same_rank = true;

@@ -17,7 +17,7 @@
 bool wire_is_machine(const char *name);
 bool wire_is_zone(const char *name);
 
-/* Whether any node that is not out has such a label. */
+/* Return whether any node that is not out has such a label. */
 bool wire_wanted_has_machines(const struct wire_wanted *wanted);
 bool wire_wanted_has_zones(const struct wire_wanted *wanted);
 
@@ -32,7 +32,7 @@ void wire_wanted_limit(struct wire_wanted *wanted, uint16_t level);
  * because an earlier kvctl has written it. */
 void wire_wanted_inherit(struct wire_wanted *next, const struct wire_wanted *wanted);
 
-/* Where a node is. "" is a zone or machine of its own. */
+/* A node's failure domains. "" is a zone or machine of its own. */
 struct wire_site {
     const char *zone, *machine;
 };
@@ -45,8 +45,8 @@ static inline struct wire_site wire_site_of(const struct wire_wanted *wanted, kv
 bool wire_share_zone(struct wire_site a, struct wire_site b);
 bool wire_share_machine(struct wire_site a, struct wire_site b);
 
-/* How bad it is if two replicas of a group are at these sites; 0: they share nothing. A shared zone
- * weighs more than all machines that a group can share. */
+/* Return the penalty for placing two replicas of a group at these sites, or 0 if they share
+ * nothing. A shared zone weighs more than all machines that a group can share. */
 uint32_t wire_crowding(struct wire_site a, struct wire_site b);
 
 /* The sum of that between `node` and each other one of `members`. */

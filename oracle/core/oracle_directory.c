@@ -54,7 +54,7 @@ enum wire_verdict oracle_passage_decide(void *state, struct kv_buffer *ret)
         return decide_ranges(machine);
     }
     if (machine->command.op == WIRE_OP_TAGS) {
-        return WIRE_VERDICT_OK; /* its vote says the rest */
+        return WIRE_VERDICT_OK; /* oracle_tags_vote checks the rest */
     }
     for (const struct oracle_pinned *pinned = machine->pins.by_key; pinned != NULL;
          pinned = pinned->hh.next) {
@@ -120,7 +120,7 @@ enum wire_verdict oracle_passage_execute(struct oracle_machine *machine,
     while (wire_reader_rest(&reader) > 0) {
         const kv_slice key = wire_read_bytes(&reader, KV_KEY_BYTES_MAX);
         if (key.size > 0 && store_remove(machine->places.placed, key)) {
-            machine->places.counts[passage.to.value]--; /* its home has come to it */
+            machine->places.counts[passage.to.value]--; /* the key is at its home now */
         }
     }
     return WIRE_VERDICT_OK;

@@ -17,16 +17,16 @@ struct oracle_machine;
 /* The planner's cycle. It begins with the trial of an empty plan, which is due at once. */
 enum oracle_drive_phase {
     ORACLE_DRIVE_TRYING,   /* a plan is compared with new samples, until `trial_until` */
-    ORACLE_DRIVE_MOVING,   /* it is carried out */
+    ORACLE_DRIVE_MOVING,   /* the plan is carried out */
     ORACLE_DRIVE_PLANNING, /* the next one is made, a slice at a time */
 };
 
-/* What a member does as a leader. No part of the state. */
+/* The leader's background work, which is not replicated. */
 struct oracle_drive {
     kv_instant now;
     struct placement_pace pace;
     struct kv_buffer body;
-    uint32_t halvings;     /* of the size of a MOVE, for the locks that were met */
+    uint32_t halvings;     /* times that a MOVE's size was halved after meeting locks */
     struct kv_buffer next; /* key at which the search for those of retired partitions goes on */
     struct oracle_planner planner;
     kv_instant trial_until;
@@ -57,11 +57,11 @@ void oracle_drive_moved(struct oracle_machine *machine, const struct wire_answer
 /* oracle_tags.c: the vote on TAGS; and tags count from now on. */
 enum wire_verdict oracle_tags_vote(const struct oracle_machine *machine);
 void oracle_tags_begin(struct oracle_machine *machine);
-/* Whether the command would part key i from its tag. */
+/* Return whether the command would separate key i from its tag. */
 bool oracle_tags_forbid(const struct oracle_machine *machine, const struct wire_command *command,
                         uint32_t i);
-/* Of an EXEC, whose client may know nothing of tags: a policy gives way, and a key is created at
- * its true home. */
+/* Amend an EXEC, whose client may know nothing of tags: tags override a policy, and a key is
+ * created at its true home. */
 void oracle_tags_amend(const struct oracle_machine *machine, struct wire_command *command);
 
 #endif

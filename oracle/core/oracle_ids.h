@@ -24,7 +24,7 @@ struct oracle_noted {
 /* Zero-initialise. */
 struct oracle_ids {
     struct oracle_noted *oldest; /* uthash */
-    uint64_t digest;             /* of the ids */
+    uint64_t digest;             /* hash of the ids */
 };
 
 static inline struct oracle_id oracle_id_of(kv_message_id id)

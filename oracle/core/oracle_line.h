@@ -53,7 +53,8 @@ static inline unsigned oracle_conflicts_of(unsigned kind)
     return (kind & ORACLE_CLAIM_WRITES) != 0 ? (1U << ORACLE_CLAIMS) - 1 : writing;
 }
 
-/* Of a client's request. Any other command reaches the line as an EXEC. */
+/* Return whether a client's request may wait. Commands other than LOCK reach the line as an
+ * EXEC. */
 static inline bool oracle_may_wait(const struct wire_command *command)
 {
     return (command->op == WIRE_OP_LOCK || command->exec) && !command->no_wait &&
@@ -96,9 +97,9 @@ enum oracle_caller {
 
 struct oracle_waiter {
     struct oracle_id key;
-    kv_message_id id; /* its client's */
+    kv_message_id id; /* the id of the client's request */
     uint64_t floor;
-    kv_timestamp ticket;    /* of the message with which it joined */
+    kv_timestamp ticket;    /* timestamp of the message with which the waiter joined */
     uint32_t dispatches;    /* that have been executed */
     struct kv_buffer asked; /* as an EXEC */
 
@@ -108,8 +109,9 @@ struct oracle_waiter {
     struct oracle_claim *claims;
     enum oracle_waiter_phase phase;
     enum oracle_caller caller;
-    uint64_t since, silent_at, deadline; /* it joined; its caller counts as gone from either on */
-    bool rests;                          /* it is not looked at before the next TICK */
+    /* The waiter joined at `since`; its caller counts as gone from either of the other times. */
+    uint64_t since, silent_at, deadline;
+    bool rests; /* the waiter is skipped until the next TICK */
     kv_group_set destinations;
     uint64_t number;       /* SENT: of the dispatch */
     struct kv_buffer body; /* SENT */
@@ -123,14 +125,14 @@ struct oracle_line {
     struct oracle_ids withdrawals; /* [locks.md, T10] those from that level on */
     struct oracle_waiter *by_id;
     struct oracle_waiter_list all;
-    uint64_t digest; /* of the waiters */
+    uint64_t digest; /* hash of the waiters */
 
     struct oracle_key *keys;
     struct oracle_key_tree keys_in_order; /* Prefixes are looked up here. */
     uint64_t bytes;
     struct oracle_waiter_list ready, sent;
     uint32_t sent_count;
-    struct oracle_ids deadlines; /* of requests that may join soon */
+    struct oracle_ids deadlines; /* for requests that may join soon */
     kv_group_set down, lost;     /* the latter have been down for long */
     uint64_t down_at;            /* when the last one went down */
     uint64_t leadership;
@@ -165,13 +167,13 @@ void oracle_line_clear(struct oracle_line *line); /* `is_saved` stays */
 /* Any attempt of it, or NULL. */
 struct oracle_waiter *oracle_line_find(const struct oracle_line *line, kv_message_id id);
 
-/* Whether the command that is open would wait, and there is no room for it. */
+/* Return whether the command that is open would wait, and there is no room for it. */
 bool oracle_line_is_full(const struct oracle_machine *machine);
 
 /* The variables of a LOCK that is open. */
 void oracle_line_footprint(const struct oracle_machine *machine, struct machine_footprint *ret);
 
-/* [LW3] Whether the LOCK or EXEC that is open is new, and conflicts with a waiter. */
+/* [LW3] Return whether the LOCK or EXEC that is open is new, and conflicts with a waiter. */
 bool oracle_line_is_ahead(const struct oracle_machine *machine);
 
 /* [LW2] Let the command that is open wait. It holds all of its keys. False: it cannot. */

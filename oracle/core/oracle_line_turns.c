@@ -154,7 +154,7 @@ void oracle_line_hear(struct oracle_machine *machine, kv_message_id id, uint32_t
 {
     const uint64_t deadline = budget_ms == 0 ? NEVER
                               : budget_ms == 1
-                                  ? 0 /* its caller has gone */
+                                  ? 0 /* the caller has gone */
                                   : machine->leases.now + TICK_US + UINT64_C(1000) * budget_ms;
     struct oracle_waiter *waiter = oracle_line_find(&machine->line, id);
     if (waiter != NULL && waiter->id.attempt == id.attempt) {
@@ -164,7 +164,7 @@ void oracle_line_hear(struct oracle_machine *machine, kv_message_id id, uint32_t
     }
 }
 
-/* Where it would go now. The command is machine->dispatch then. */
+/* Compute the waiter's current destinations, and leave its command in machine->dispatch. */
 static void address(struct oracle_machine *machine, struct oracle_waiter *waiter)
 {
     wire_command_decode_again(kv_buffer_slice(&waiter->asked), &machine->dispatch);

@@ -59,7 +59,7 @@ struct load {
 struct key {
     struct oracle_vertex vertex;
     struct load load;
-    uint32_t first_edge; /* its edges end where those of the next key begin */
+    uint32_t first_edge; /* the key's edges end where those of the next key begin */
     uint32_t next;       /* in its unit, or NONE */
 };
 
@@ -84,7 +84,7 @@ struct oracle_partitioner {
     uint32_t position; /* in the loop of the phase */
     uint32_t sweep;
     uint32_t level;
-    bool changed; /* whether a unit has changed its community in this sweep */
+    bool changed; /* a unit has changed its community in this sweep */
 
     struct key *keys;
     struct edge *edges;
@@ -266,7 +266,7 @@ static void enter_key(struct oracle_partitioner *partitioner, uint32_t number)
 
 /* ---- Communities ---- */
 
-/* What a unit brings to its choice of a community or a partition. */
+/* The inputs to a unit's choice of a community or a partition. */
 struct choice {
     struct load load;
     uint64_t pairs;

@@ -18,7 +18,7 @@
 
 /* Two keys that commands have used together. */
 struct oracle_pair {
-    uint32_t keys[2]; /* their numbers, ascending */
+    uint32_t keys[2]; /* the keys' numbers, ascending */
     uint32_t count;   /* not 0 */
 };
 

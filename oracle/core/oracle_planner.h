@@ -17,7 +17,7 @@
 #define ORACLE_PLANNER_KEYS_MAX  131072
 #define ORACLE_PLANNER_PAIRS_MAX 262144
 
-/* [W3] How long a plan is tried. */
+/* [W3] A plan's trial lasts this long. */
 #define ORACLE_TRIAL_US 5000000
 
 struct oracle_planned {
@@ -29,12 +29,12 @@ struct oracle_planned {
     uint8_t target;          /* 0: the plan leaves it where it is */
     bool fixed;              /* the planner must not move it */
     bool moved;              /* the planner has moved it before */
-    uint8_t rest_doublings;  /* of its last rest */
+    uint8_t rest_doublings;  /* times that the key's last rest was doubled */
     kv_instant rests_until;
     uint8_t key[];
 };
 
-/* What the plan would have done to the commands that were sampled since it was made. */
+/* The effect that the plan would have had on the commands sampled since it was made. */
 struct oracle_trial {
     uint64_t commands;
     uint64_t affected;                 /* commands with a key that would move */
@@ -45,9 +45,9 @@ struct oracle_trial {
 };
 
 enum oracle_plan_verdict {
-    ORACLE_PLAN_USELESS,   /* it gains too little, or only by chance */
-    ORACLE_PLAN_IMPROVING, /* it gains, but the next plan is likely to be better */
-    ORACLE_PLAN_READY,     /* its keys should move */
+    ORACLE_PLAN_USELESS,   /* the plan gains too little, or only by chance */
+    ORACLE_PLAN_IMPROVING, /* the plan gains, but the next is likely to be better */
+    ORACLE_PLAN_READY,     /* the plan's keys should move */
 };
 
 enum oracle_planner_phase {

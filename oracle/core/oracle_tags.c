@@ -13,7 +13,7 @@ enum wire_verdict oracle_tags_vote(const struct oracle_machine *machine)
         return WIRE_VERDICT_UNSUPPORTED;
     }
     if (machine->splits.count > 0 && !machine->directory.homes.tags) {
-        return WIRE_VERDICT_PINNED; /* [splits.md, SP11] its client tries again */
+        return WIRE_VERDICT_PINNED; /* [splits.md, SP11] the client retries */
     }
     for (const struct oracle_pinned *pinned = machine->pins.by_key; pinned != NULL;
          pinned = pinned->hh.next) {

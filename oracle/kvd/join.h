@@ -9,11 +9,11 @@
 struct join_settings {
     const char *endpoints; /* HOST:PORT,... of other nodes */
     const char *directory;
-    const char *identity; /* its key; NULL: none */
+    const char *identity; /* the node's identity file, or NULL */
     const char *listen;   /* HOST:PORT; NULL: where the cluster expects it */
     kv_node_id self;
-    /* Of --or-join, else NULL. The node then waits until it has been added, and keeps its
-     * registered address whatever it listens on. */
+    /* The cluster file with --or-join, otherwise NULL. The node then waits until it has been added,
+     * and keeps its registered address whatever it listens on. */
     const struct node_config *file;
 };
 

@@ -35,8 +35,8 @@ struct row {
     const char *argument; /* NULL: it takes none */
     const char *help;
     void (*set)(struct kvd_options *options, const struct row *row, const char *value);
-    size_t field;       /* of a text, flag or number: its offset in the options */
-    uint64_t max, unit; /* of a number: from 1 to max, and stored times unit */
+    size_t field;       /* the offset of a text, flag or number in the options */
+    uint64_t max, unit; /* a number ranges from 1 to max, and is stored times unit */
 };
 
 static void print_help(FILE *to);
@@ -349,7 +349,7 @@ static void make_getopt_table(struct option *ret)
 static char **all_words(int argc, char **argv, int *ret_count)
 {
     const char *text = getenv("KVD_OPTIONS");
-    static char *copy, **words; /* they stay: the options point into them */
+    static char *copy, **words; /* never freed: the options point into them */
     copy = strdup(text == NULL ? "" : text);
     words = calloc((size_t)argc + strlen(copy) + 1, sizeof *words);
     if (copy == NULL || words == NULL) {

@@ -13,7 +13,7 @@
 /* Zero and NULL: not given. Texts borrow from argv and the environment. */
 struct kvd_options {
     const char *config_path, *directory, *listen, *join, *identity, *transport_name;
-    const struct wire_directory *joins; /* what came of `join` */
+    const struct wire_directory *joins; /* the cluster map obtained through `join` */
     const char *check_directory;        /* kvd check */
     const char *restore_file;           /* kvd restore */
     const char *first_backup;           /* --restore */

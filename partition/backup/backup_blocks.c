@@ -16,7 +16,7 @@
 #define STRONG_BYTES crypto_shorthash_siphashx24_BYTES
 #define MULTIPLIER   UINT64_C(0x9e3779b97f4a7c15)
 
-/* Of the parent that are read at once. */
+/* This many bytes of the parent are read at once. */
 #define WINDOW_BYTES ((size_t)256 * 1024)
 
 _Static_assert(WEAK_BYTES + STRONG_BYTES == BACKUP_BLOCK_HASH_BYTES, "the format");
@@ -63,9 +63,9 @@ void backup_blocks_hash(uint64_t seed, kv_slice blocks, struct kv_buffer *ret)
 /* A hash table of the blocks that are still missing. Links are block numbers plus one. */
 struct search {
     uint64_t seed;
-    uint64_t leaving_factor; /* of the word that has just left a block */
+    uint64_t leaving_factor; /* the weight of the word that has just left a block */
     const uint8_t *hashes;
-    uint64_t count; /* of blocks, and of buckets */
+    uint64_t count; /* the number of blocks, and of buckets */
     struct bucket {
         uint32_t filter; /* a bit for each of its blocks: most offsets need no further look */
         uint32_t first;

@@ -40,15 +40,15 @@ bool backup_is_increment(const char *path, const struct backup_key *key);
 KV_MUST_CHECK enum status backup_find_parent(const char *path, const struct backup_key *key,
                                              struct file_path *ret, struct file_error *error);
 
-/* Whether its snapshots cannot be read in place, because it is incremental or encrypted. */
+/* Return whether a backup is incremental or encrypted, so that it cannot be read in place. */
 bool backup_needs_expanding(const char *path);
 
-/* Of an increment or a whole file. *ret is NULL unless OK. */
+/* Open an increment or a whole file. *ret is NULL unless OK. */
 KV_MUST_CHECK enum status backup_chain_open(const char *path, const struct backup_key *key,
                                             struct backup_chain **ret, struct file_error *error);
 
-/* The same for the first run of an increment alone, which has the head of the backup. It needs no
- * parent, and takes a time that does not depend on the chain. */
+/* Open only an increment's first run, which holds the head of the backup. This needs no parent, and
+ * its time does not depend on the chain. */
 KV_MUST_CHECK enum status backup_chain_open_front(const char *path, const struct backup_key *key,
                                                   struct backup_chain **ret,
                                                   struct file_error *error);

@@ -151,7 +151,7 @@ enum status backup_source_open(struct backup_source *source, const char *path,
     const uint64_t last = (source->bytes - HEADER_BYTES) / STORED_BYTES;
     source->bytes -= HEADER_BYTES + (last + 1) * TAG_BYTES;
     source->cipher = cipher_new(key, header);
-    return load_block(source, last, error); /* it proves the size */
+    return load_block(source, last, error); /* the last block authenticates the size */
 }
 
 void backup_source_close(struct backup_source *source)

@@ -17,7 +17,7 @@
 #define CHUNK_BYTES_MAX 4096
 #define CUT_BELOW       (UINT64_MAX / 256)
 
-/* Of new bytes that wait to become one run; and of the parent that are read at once. */
+/* At most this many new bytes are gathered into one run, or read from the parent at once. */
 #define WINDOW_BYTES ((size_t)64 * 1024)
 
 struct known {
@@ -28,7 +28,7 @@ struct backup_increment {
     struct backup_chain *parent;
     struct file_path parent_path;
     uint64_t parent_digest;
-    struct kv_buffer known; /* its chunks, by hash */
+    struct kv_buffer known; /* the parent's chunks, by hash */
     uint64_t known_bytes;
     uint8_t window[WINDOW_BYTES];
     uint64_t window_at, window_bytes;
@@ -67,7 +67,7 @@ static void flush(struct backup_increment *increment)
     kv_buffer_clear(&increment->own);
 }
 
-/* What cannot be read is not there. */
+/* A chunk that cannot be read counts as absent. */
 static bool parent_has(struct backup_increment *increment, uint64_t at, kv_slice chunk)
 {
     if (at < increment->window_at ||

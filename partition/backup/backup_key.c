@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Of a key's file, with room for the white space that editors add. */
+/* The maximum size of a key's file, with room for the white space that editors add. */
 #define TEXT_BYTES_MAX  1024
 
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
@@ -65,7 +65,7 @@ enum status backup_key_read(const char *path, struct backup_key **ret, struct fi
     if (path == NULL) {
         return STATUS_OK;
     }
-    if (sodium_init() < 0) { /* it selects the fast code for this processor */
+    if (sodium_init() < 0) { /* this selects the fast code for this processor */
         return file_fail(error, STATUS_INVALID, "libsodium cannot be initialized");
     }
     FILE *file = fopen(path, "re");

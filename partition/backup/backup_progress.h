@@ -11,7 +11,7 @@ struct backup_progress {
     void *context;
 };
 
-/* How often a line on a terminal changes, and what erases it. */
+/* The interval between updates of a terminal's progress line, and the sequence that erases it. */
 #define BACKUP_PROGRESS_US    100000
 #define BACKUP_PROGRESS_ERASE "\r\033[K"
 

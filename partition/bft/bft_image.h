@@ -12,7 +12,7 @@
 struct bft_image {
     kv_slice rows, bonds;
     uint64_t time_us;
-    uint32_t module_count; /* of procedure files that its settings name */
+    uint32_t module_count; /* procedure files that the settings name */
 };
 
 /* False: it is no snapshot, or does not hold exactly this state. With `wanted` NULL, only its form
@@ -21,7 +21,7 @@ bool bft_image_open(kv_slice bytes, const struct bft_state *wanted, struct bft_i
 
 struct bft_key {
     kv_slice key, value;
-    uint32_t ttl_ms; /* what was left of it; 0: it does not expire */
+    uint32_t ttl_ms; /* the remaining lifetime; 0: the key does not expire */
 };
 
 /* The next key in ascending order; false: there is none. Keys of lease sessions are left out. */

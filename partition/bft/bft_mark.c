@@ -7,8 +7,8 @@
 
 #include "multicast/bft/counter/counter_sodium.h"
 
-/* What a snapshot has beside keys and values, for each row; and once, for names and the
- * certificate, at most. */
+/* A snapshot's overhead for each row, and its maximum fixed overhead for names and the
+ * certificate. */
 #define IMAGE_ROW_BYTES       16
 #define IMAGE_FIXED_BYTES_MAX (64 * 1024)
 

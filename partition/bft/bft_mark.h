@@ -34,7 +34,7 @@ struct bft_lease {
 };
 
 struct bft_mark {
-    uint64_t clock;          /* of the last timestamp */
+    uint64_t clock;          /* the clock of the last timestamp */
     struct kv_buffer owners; /* by session, KV_SESSIONS_MAX at most */
     struct bft_sum sum;
     /* The rest exists from the first settings on. Release 0.2 refuses such a checkpoint. */
@@ -55,7 +55,7 @@ static inline uint64_t bft_time_us(const struct bft_mark *mark)
 /* Add a row of the table with this number, or take it away. */
 void bft_count_row(struct bft_sum *sum, uint32_t table, const struct kv_map_row *row, bool comes);
 
-/* What replicas certify, from the encoded mark and the engine's saved head. */
+/* Compute the state that replicas certify, from the encoded mark and the engine's saved head. */
 struct bft_state bft_state_of(kv_slice mark, kv_slice head, const struct bft_sum *sum);
 
 #endif

@@ -21,19 +21,19 @@
 
 struct calls_batch {
     kv_group_id group;
-    kv_timestamp timestamp; /* of its CLOSE */
+    kv_timestamp timestamp; /* the timestamp of the batch's CLOSE */
     kv_slice tag;
-    struct wire_plan plan; /* its count is that of the calls */
+    struct wire_plan plan; /* plan.count is the number of calls */
     bool in_order;         /* whatever the plan says */
     struct wire_spared spared;
     struct calls_call {
         kv_timestamp timestamp;
         struct wire_call asked;
         /* [Q9] Neither is replicated, so they are set only in a batch of the mode verify. */
-        bool revoked;      /* its user has lost the right to make it */
+        bool revoked;      /* the user has lost the right to make the call */
         kv_slice woken_by; /* the signal that it has used up; empty: none */
     } calls[TURNS_CALLS_MAX];
-    struct kv_buffer bytes; /* of tag and calls */
+    struct kv_buffer bytes; /* storage for the tag and the calls */
 
     /* These four only while the machine is not being stepped. The value of a key, valid for as
      * long; false: it has none. */
@@ -43,11 +43,11 @@ struct calls_batch {
     void *machine;
     bool cancelled; /* then nothing is read any more */
 
-    /* What whoever runs it fills in. */
+    /* The thread that runs the batch fills in the remaining fields. */
     struct kv_buffer outcome; /* empty: its calls have FAILED */
     uint64_t took_ns;
     uint32_t cores;
-    bool redone;                    /* it was given up, and has run in order */
+    bool redone;                    /* the batch was aborted, and ran again in order */
     uint8_t steps[WIRE_PLAN_STEPS]; /* that were taken in a row; 0: not seen */
 };
 

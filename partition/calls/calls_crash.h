@@ -9,7 +9,7 @@
 
 #include "multicast/base/bytes.h"
 
-/* What a thread is running. All of it is borrowed while it is current. */
+/* The code that a thread is running. All fields are borrowed while it runs. */
 struct calls_suspect {
     const char *file;      /* NULL: the thread runs no code of a file, or it has no name */
     const char *procedure; /* NULL: the file is being loaded, which runs its constructors */

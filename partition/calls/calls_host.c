@@ -33,7 +33,7 @@ struct job {
     int bell_fd;
     uint32_t strikes;
     uint32_t rounds;       /* that it has run */
-    struct file_error why; /* it is held; "": no reason for an alarm */
+    struct file_error why; /* the reason for holding the job; "": no cause for an alarm */
     TAILQ_ENTRY(job) link;
 };
 TAILQ_HEAD(jobs, job);
@@ -164,7 +164,7 @@ static void run(struct calls_host *host, struct job *job, const struct calls_set
                                                                              : batch->plan.mode]++;
 }
 
-/* The same. False: it is to be held. */
+/* Run a job, or return false if it must be held. The caller holds the host's mutex. */
 static bool serve(struct calls_host *host, struct job *job)
 {
     struct calls_setting setting = {.latch = &job->seat->latch};
@@ -249,7 +249,7 @@ static void keep(void *context)
         const uint64_t at_ns = kv_monotonic_ns() + 1000000000 / ROUNDS_PER_SECOND;
         const struct timespec at = {(time_t)(at_ns / 1000000000), (long)(at_ns % 1000000000)};
         while (!host->ending && pthread_cond_timedwait(&host->changed, &host->mutex, &at) ==
-                                    0) { /* it was for somebody else */
+                                    0) { /* the signal was for another thread */
         }
         pthread_mutex_unlock(&host->mutex);
         if (host->settings.directory != NULL) {

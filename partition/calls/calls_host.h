@@ -33,7 +33,7 @@ struct calls_host_settings {
 struct calls_host *calls_host_new(const struct calls_host_settings *settings);
 void calls_host_destroy(struct calls_host **host);
 
-/* Whether it has all these files. */
+/* Return whether the host has all these procedure files. */
 bool calls_host_has(struct calls_host *host, const struct wire_procedures *procedures);
 
 /* False: the command closes a batch that needs a file which the node does not have. */
@@ -56,8 +56,8 @@ struct calls_seat {
     struct calls_host *host; /* NULL: it runs no calls */
     pthread_mutex_t latch;
     uint32_t out;     /* batches that have not been taken back */
-    atomic_uint done; /* of those */
-    atomic_uint held; /* of those: their file is missing, or they are set aside */
+    atomic_uint done; /* those that have finished */
+    atomic_uint held; /* those whose file is missing, or that are set aside */
 };
 
 void calls_seat_open(struct calls_seat *seat, struct calls_host *host);

@@ -9,8 +9,8 @@
 #include "partition/calls/calls_crash.h"
 #include "partition/calls/calls_internal.h"
 
-/* What counts against a call's memory for each piece, and for each row beside its name. No sizeof:
- * every machine must count alike. */
+/* A call is charged this much memory for each block, and for each row in addition to its name.
+ * These avoid sizeof, because every machine must count alike. */
 #define BLOCK_COST    32
 #define ROW_COST      512
 #define DAWDLE_US_MAX 300

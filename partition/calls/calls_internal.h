@@ -54,9 +54,9 @@ struct calls_attempt {
     struct calls_batch *batch;
     const struct calls_setting *setting;
     enum turns_mode mode;
-    pthread_mutex_t mutex;     /* of the table */
+    pthread_mutex_t mutex;     /* guards `rows` */
     struct calls_row *rows;    /* uthash: the overlay */
-    atomic_size_t keys, bytes; /* of the calls that have ended */
+    atomic_size_t keys, bytes; /* totals of the calls that have ended */
     struct calls_task tasks[];
 };
 

@@ -188,7 +188,8 @@ void calls_modules_scan(struct calls_modules *modules, const char *directory)
     struct calls_files files = {.looks = modules->files.looks + 1};
     struct kv_buffer names = {0};
     struct file_path path;
-    (void)file_io_system()->list(file_io_system(), directory, &names); /* it may be made later */
+    /* The directory may not exist yet. */
+    (void)file_io_system()->list(file_io_system(), directory, &names);
     for (size_t at = 0; at < names.size;) {
         const char *name = (const char *)names.data + at;
         const size_t stem = strcspn(name, ".=");

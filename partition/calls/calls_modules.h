@@ -31,7 +31,7 @@ struct calls_files {
         char name[WIRE_NAME_BYTES_MAX + 1];
         uint64_t stamp;
         uint64_t hash;          /* 0: it cannot be used */
-        struct file_error text; /* why not; else its procedures */
+        struct file_error text; /* the error, or a list of the file's procedures */
     } of[CALLS_FILES_MAX];
 };
 
@@ -56,7 +56,7 @@ void calls_modules_files(struct calls_modules *modules, struct calls_files *ret)
 /* The procedures of a file; NULL: the node does not have it. Blocks the first time. */
 const kv_procedure *calls_modules_find(struct calls_modules *modules, uint64_t hash);
 
-/* The same, with a name for the file that is valid until calls_modules_close. */
+/* Like calls_modules_find, but also give the file's name, valid until calls_modules_close. */
 const kv_procedure *calls_modules_find_named(struct calls_modules *modules, uint64_t hash,
                                              const char **ret_name);
 

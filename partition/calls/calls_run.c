@@ -33,7 +33,7 @@ struct calls_row *calls_row_of(struct calls_attempt *attempt, kv_slice name)
 
 /* ---- The end of a call ---- */
 
-/* [Q6] What it has made is too much for any batch, or for this one. */
+/* [Q6] Check whether the call's output is too large for any batch, or for the rest of this one. */
 static void make_room(struct calls_task *task)
 {
     struct calls_attempt *attempt = task->attempt;

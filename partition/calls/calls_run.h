@@ -9,18 +9,18 @@
 #include "partition/calls/calls_batch.h"
 #include "partition/calls/kv_procedure.h"
 
-/* Of what a batch changes, answers and signals: as of any command. In the mode `verify` it has to
- * fit a value of a SETTLE. */
+/* A batch's changes, answers and signals have the size limit of any command. In the mode `verify`
+ * they must fit into a value of a SETTLE. */
 #define CALLS_OUTCOME_BYTES_MAX  KV_BODY_BYTES_MAX
 #define CALLS_VERIFIED_BYTES_MAX (KV_VALUE_BYTES_MAX - 4096)
-/* Of all that one call reads, writes and asks for; eight may run at a time in each batch. */
+/* The limit on all that one call reads, writes and allocates. A batch may run eight at a time. */
 #define CALLS_MEMORY_BYTES_MAX ((size_t)32 * 1024 * 1024)
 /* Procedures inside of one another: a circle of them must not overflow the stack. */
 #define CALLS_DEPTH_MAX 16
 
 struct calls_setting {
-    const kv_procedure *modules[WIRE_MODULES_MAX]; /* those of the plan */
-    const char *files[WIRE_MODULES_MAX];           /* their names, for the log; may be NULL */
+    const kv_procedure *modules[WIRE_MODULES_MAX]; /* the plan's modules */
+    const char *files[WIRE_MODULES_MAX];           /* file names for the log; may be NULL */
     pthread_mutex_t *latch;                        /* held by whoever steps the machine */
     bool dawdles;                                  /* calls are delayed at random */
 };

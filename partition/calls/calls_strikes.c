@@ -41,7 +41,7 @@ static bool is_of(const struct calls_strike *strike, kv_timestamp batch)
     return strike->clock == batch.clock.value && strike->group == batch.group.value;
 }
 
-/* Its own, else the one that gives way. */
+/* Return the batch's own slot, or else the slot to reuse. */
 static uint32_t slot_of(const struct calls_strikes *strikes, kv_timestamp batch)
 {
     uint32_t oldest = 0;

@@ -18,7 +18,7 @@
 #define CALLS_STRIKES_MAX 2
 
 struct calls_strike {
-    uint64_t clock; /* of its CLOSE; 0: the slot is free */
+    uint64_t clock; /* the clock of the batch's CLOSE; 0: the slot is free */
     uint32_t group, count;
 };
 
@@ -36,9 +36,9 @@ enum status calls_strikes_open(struct calls_strikes *strikes, const char *direct
                                struct file_error *error);
 void calls_strikes_close(struct calls_strikes *strikes);
 
-/* Of a batch that does not run. */
+/* Return the strikes of a batch that is not running. */
 uint32_t calls_strikes_of(const struct calls_strikes *strikes, kv_timestamp batch);
-/* It is about to run: returns its slot. It has. */
+/* Call these before and after running a batch. The first returns the slot for the second. */
 uint32_t calls_strikes_begin(struct calls_strikes *strikes, kv_timestamp batch);
 void calls_strikes_end(struct calls_strikes *strikes, uint32_t slot);
 

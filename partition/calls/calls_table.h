@@ -18,7 +18,7 @@ struct calls_entry {
     uint64_t until_us; /* ordered time up to which it may stay parked */
     bool parked;
     bool revoked;              /* [Q9] not replicated */
-    struct kv_buffer woken_by; /* likewise: the signal that has last woken it */
+    struct kv_buffer woken_by; /* the signal that last woke the call; not replicated */
     struct kv_buffer text;     /* parked: the name of its signal; ended: its answer */
     enum wire_verdict verdict; /* ended */
     TAILQ_ENTRY(calls_entry) link;
@@ -30,11 +30,11 @@ TAILQ_HEAD(calls_entries, calls_entry);
 struct calls_tag {
     struct calls_entries entries; /* by their timestamps */
     uint32_t open;
-    uint32_t revoked;      /* of the entries; not replicated */
+    uint32_t revoked;      /* the number of revoked entries; not replicated */
     struct calls_closing { /* a leader's */
         uint32_t expected; /* calls that no CLOSE was ordered for */
         uint32_t batches;  /* that it has ordered, and that are not over */
-        kv_instant at;     /* of the last one */
+        kv_instant at;     /* when the last batch was ordered */
         uint64_t call_ns;  /* mean time of the expected calls (calls_window.h) */
         bool is_slow;      /* the last batch is likely to take long */
         bool named;        /* the last call had named its rows */
@@ -73,10 +73,10 @@ struct calls_entry *calls_table_add(struct calls_table *table, struct calls_tag 
                                     kv_message_id id, struct calls_call call, uint64_t until_us);
 /* The oldest open ones. Returns how many. */
 uint32_t calls_table_oldest(const struct calls_tag *tag, uint32_t most, struct calls_entry **ret);
-/* What a batch has made of one, with its signals. */
+/* Apply a batch's result for one call, including its signals. */
 void calls_table_apply(struct calls_table *table, struct calls_tag *tag, struct calls_entry *entry,
                        const struct calls_end *end);
-/* Who is parked and whose time is over has TIMED_OUT. */
+/* End the parked calls that are past their deadline with TIMED_OUT. */
 void calls_table_time_out(struct calls_table *table, struct calls_tag *tag, uint64_t time_us);
 /* [Q9] Mark the calls that `before` allowed and `now` does not. */
 struct wire_users;

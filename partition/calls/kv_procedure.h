@@ -87,7 +87,7 @@ static inline void kv_call_remove(kv_call *call, const char *name)
     call->does->put(call, name, (kv_text){NULL, 0});
 }
 
-/* What the client gets; empty without this. */
+/* Set the answer that the client receives. The default is empty. */
 static inline void kv_call_answer(kv_call *call, kv_text answer)
 {
     call->does->answer(call, answer);

@@ -42,7 +42,7 @@ static inline uint32_t wire_bucket_in(const struct wire_homes *homes, kv_slice k
 {
     return wire_bucket_of(homes->tags && wire_has_tag(key) ? wire_tag_of(key) : key);
 }
-/* Whether it is the key's bucket, with tags or without. */
+/* Return whether this is the key's bucket, with tags or without. */
 bool wire_may_be_in(uint32_t bucket, kv_slice key);
 
 struct wire_call {
@@ -81,7 +81,7 @@ void wire_spared_sort(struct wire_spared *spared);
 /* A copy with the bytes of its keys; kv_free its `keys`. */
 struct wire_spared wire_spared_copy(const struct wire_spared *spared);
 
-/* Of CALL, CLOSE and SETTLE; as wire_command_fits. */
+/* Do the checks of wire_command_fits for CALL, CLOSE and SETTLE. */
 bool wire_call_fits(const struct wire_command *command, kv_group_set destinations, bool execution);
 
 #endif

@@ -125,7 +125,7 @@ enum wire_op {
 #undef X
 };
 
-/* What a step of a TXN has beside its key. */
+/* The operands of a TXN step, other than its key. */
 enum wire_operands {
     WIRE_OPERANDS_NONE,
     WIRE_OPERANDS_VALUE,
@@ -210,7 +210,7 @@ static inline bool wire_step_only_reads(enum wire_step_kind kind)
 /* A version is u64 clock, u16 group; the row of a STAT is that and u64 end. Big endian. */
 enum { WIRE_KEY_VERSION_BYTES = 10, WIRE_STAT_BYTES = 18 };
 
-/* The same and i64: what a GET with WIRE_GET_TTL answers. */
+/* A GET with WIRE_GET_TTL answers with the row of a STAT, followed by an i64. */
 enum { WIRE_ROW_STAT_BYTES = 26 };
 
 /* A guard or a step; unused operands are zero. */

@@ -10,7 +10,7 @@
 
 /* Which part of the store routes and executes it. */
 enum wire_op_kind {
-    WIRE_KIND_OTHER,    /* it is handled by name */
+    WIRE_KIND_OTHER,    /* each such operation is a case of its own */
     WIRE_KIND_ACCESS,   /* steps on keys where they are; only these may have a policy */
     WIRE_KIND_PER_KEY,  /* a verdict for each key; a NO to one does not affect the others */
     WIRE_KIND_LOCK,     /* to the owners of its keys and the oracle [locks.md, L1] */
@@ -22,11 +22,11 @@ enum wire_op_kind {
     WIRE_KIND_CALLS     /* procedures (call.h) */
 };
 
-/* What is done to a key by a command: bits. */
+/* Bits for the ways in which a command uses a key. */
 enum wire_use { WIRE_USE_READ = 1, WIRE_USE_WRITE = 2, WIRE_USE_REMOVE = 4 };
 
-/* Whether it is still ordered when a disk is full. Deletes are, with what a client needs to send
- * them; and a holder may keep or release what it holds. */
+/* This says whether an operation is still ordered when a disk is full. Deletes are, with what a
+ * client needs to send them; and a holder may keep or release what it holds. */
 enum wire_full_disk {
     WIRE_FULL_DISK_NO,
     WIRE_FULL_DISK_YES,
@@ -45,19 +45,19 @@ enum wire_rows {
     WIRE_ROWS_NEVER   /* no caller gets its answer as it is */
 };
 
-/* Properties that cut across the kinds: bits. */
+/* Bits for properties that cut across the kinds. Each comment says what such an operation does. */
 enum wire_trait {
-    WIRE_TRAIT_READS = 1 << 0,     /* it changes nothing, and may be served as a read */
-    WIRE_TRAIT_UNORDERED = 1 << 1, /* it is only ever served as a read */
-    WIRE_TRAIT_WHOLE = 1 << 2,     /* it has no queues: it waits for all that was delivered */
-    WIRE_TRAIT_LISTS = 1 << 3,     /* it lists or counts keys that it does not name (rights.h) */
-    WIRE_TRAIT_SETS = 1 << 4,      /* it may set values, which may have a ttl or a session */
-    WIRE_TRAIT_GRANTS = 1 << 5,    /* it begins a lock or a session, which lasts for `ttl_ms` */
-    WIRE_TRAIT_TO_ALL = 1 << 6,    /* it goes to all groups */
+    WIRE_TRAIT_READS = 1 << 0,     /* changes nothing, and may be served as a read */
+    WIRE_TRAIT_UNORDERED = 1 << 1, /* is only ever served as a read */
+    WIRE_TRAIT_WHOLE = 1 << 2,     /* has no queues: it waits for all that was delivered */
+    WIRE_TRAIT_LISTS = 1 << 3,     /* lists or counts keys that it does not name (rights.h) */
+    WIRE_TRAIT_SETS = 1 << 4,      /* may set values, which may have a ttl or a session */
+    WIRE_TRAIT_GRANTS = 1 << 5,    /* begins a lock or a session, which lasts for `ttl_ms` */
+    WIRE_TRAIT_TO_ALL = 1 << 6,    /* goes to all groups */
     WIRE_TRAIT_OWN = 1 << 7,       /* a group sends it in its own name, outside any session */
-    WIRE_TRAIT_TOKEN = 1 << 8,     /* it needs `token` */
-    WIRE_TRAIT_TARGET = 1 << 9,    /* it needs `target`, and brings its keys there */
-    WIRE_TRAIT_LIMIT = 1 << 10,    /* it needs `limit` */
+    WIRE_TRAIT_TOKEN = 1 << 8,     /* needs `token` */
+    WIRE_TRAIT_TARGET = 1 << 9,    /* needs `target`, and brings its keys there */
+    WIRE_TRAIT_LIMIT = 1 << 10,    /* needs `limit` */
     WIRE_TRAIT_COUNTS = 1 << 11,   /* `number` may be positive */
     WIRE_TRAIT_SIGNED = 1 << 12,   /* `number` may be anything */
     WIRE_TRAIT_BFT = 1 << 13       /* a store that tolerates Byzantine faults serves it */
@@ -157,13 +157,13 @@ static inline bool wire_op_sets(enum wire_op op)
     return wire_op_has(op, WIRE_TRAIT_SETS);
 }
 
-/* Whether it goes to the owners of its keys. */
+/* Return whether the operation goes to the owners of its keys. */
 static inline bool wire_op_is_on_keys(enum wire_op op)
 {
     return wire_op_is_access(op) || wire_op_is_per_key(op) || wire_op_is_lock(op);
 }
 
-/* Whether it may run under the token of a lock [locks.md, L4]. */
+/* Return whether the operation may run under the token of a lock [locks.md, L4]. */
 static inline bool wire_op_runs_under_lock(enum wire_op op)
 {
     return wire_op_is_access(op) || op == WIRE_OP_DELETE;

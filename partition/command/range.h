@@ -77,18 +77,18 @@ static inline bool wire_ranges_delete(const struct wire_ranges *ranges)
     return ranges->count > 0 && wire_ranges_used(ranges, WIRE_RANGE_GUARD) < ranges->count;
 }
 
-/* [SN15] Whether they conflict with a command that reads or writes the keys of `range`. */
+/* [SN15] Return whether the ranges conflict with a command that reads or writes `range`. */
 bool wire_ranges_conflict(const struct wire_ranges *ranges, struct wire_range range, bool write);
 
-/* The same for one key. */
+/* Return whether the ranges conflict with a command that reads or writes one key. */
 bool wire_ranges_conflict_key(const struct wire_ranges *ranges, kv_slice key, bool write);
 
 /* [span, [use, from, to, digest] ...] */
 void wire_pack_ranges(struct kv_buffer *packer, const struct wire_ranges *ranges);
 void wire_read_ranges(struct wire_reader *reader, struct wire_ranges *ret);
 
-/* The same keys, with a bound that is a longest key and a zero byte replaced by one that a command
- * can carry. Other bounds stay as they are. The result may borrow from `room`. */
+/* Return an equivalent range that a command can carry. Only a bound that consists of a longest key
+ * and a zero byte is replaced. The result may borrow from `room`. */
 #define WIRE_RANGE_ROOM_BYTES ((size_t)2 * KV_KEY_BYTES_MAX)
 struct wire_range wire_range_fit(struct wire_range range, uint8_t room[WIRE_RANGE_ROOM_BYTES]);
 

@@ -11,7 +11,7 @@
 #define GATE_PREFIX "\0kvgate\0"
 enum { GATE_DATABASE_BYTES = 10, GATE_RECORD_BYTES = 18, GATE_PAGE_BYTES = 38 };
 
-/* How many bytes stand before the user's key. */
+/* Return the length of the gateway's prefix before the user's key. */
 static size_t gate_front(kv_slice key)
 {
     const size_t at = sizeof GATE_PREFIX - 1;
@@ -87,7 +87,7 @@ const char *wire_command_forbidden(const struct wire_command *command, const str
                                           : "this requires a node certificate";
     }
     if (command->op == WIRE_OP_VIEW && command->number == WIRE_VIEW_POSITION) {
-        return NULL; /* [watches.md, OW2] It tells nothing of keys. */
+        return NULL; /* [watches.md, OW2] A position reveals nothing about keys. */
     }
     const bool ranged = command->op == WIRE_OP_VIEW || wire_command_is_page(command);
     bool reaches = !ranged || wire_user_reaches_range(user, wire_command_range(command));
@@ -106,7 +106,7 @@ const char *wire_command_forbidden(const struct wire_command *command, const str
     return NULL;
 }
 
-/* Whether a LOCKS asks only for prefixes within the user's. */
+/* Return whether a LOCKS asks only for prefixes within the user's. */
 static bool is_narrow(const struct wire_command *command, const struct wire_user *user)
 {
     bool narrow = command->op == WIRE_OP_LOCKS && command->value_count > 0;

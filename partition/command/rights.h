@@ -33,10 +33,10 @@ static inline bool wire_command_shows(const struct wire_command *command, kv_sli
            wire_prefixes_reach(command->values, command->value_count, key);
 }
 
-/* Where keys begin again that it shows, behind one that it does not. False: nowhere. */
+/* Find where the command's visible keys resume after a hidden key. Returns false if they do not. */
 bool wire_command_next_shown(const struct wire_command *command, kv_slice key, kv_slice *ret);
 
-/* Whether the user's prefixes allow a key, or all keys of a range. */
+/* Return whether the user's prefixes allow a key, or all keys of a range. */
 bool wire_user_reaches_key(const struct wire_user *user, kv_slice key);
 bool wire_user_reaches_range(const struct wire_user *user, struct wire_range range);
 

@@ -24,7 +24,7 @@ struct wire_trim {
 bool wire_command_trim(const struct wire_trim *trim, struct wire_command *scratch,
                        struct kv_buffer *ret);
 
-/* Whether the command was trimmed for another group, so that this one lacks its values. */
+/* Return whether the command was trimmed for another group, so that this one lacks its values. */
 static inline bool wire_command_is_hollow(const struct wire_command *command, kv_group_id group)
 {
     return command->trimmed_for.value != 0 && !kv_group_equal(command->trimmed_for, group);

@@ -16,11 +16,11 @@ struct engine_tagged;
 /* Commands that a leader orders in one step; the others follow with the next. */
 #define ENGINE_BATCH_ORDERS_MAX 64
 
-/* What has been delivered about a batch. It is the first byte of run->no, so it is saved; an
- * outcome stands behind it. */
+/* The round that a batch has reached through deliveries. It is saved as the first byte of run->no,
+ * where an outcome follows it. */
 enum engine_round { ENGINE_ROUND_FIRST = 1, ENGINE_ROUND_REDO, ENGINE_ROUND_SETTLED };
 
-/* What a member has computed. */
+/* The result that one replica has computed. */
 struct engine_token {
     kv_node_id node;
     enum engine_round round; /* 0: nothing */
@@ -33,8 +33,8 @@ struct engine_batch {
     struct wire_spared spared;
     bool verifies;
     bool behind;             /* another one of its tag: it counts in run->blocked */
-    bool active;             /* it has its turn, and calls */
-    struct calls_batch *job; /* that is out; or NULL */
+    bool active;             /* the batch has its turn, and contains calls */
+    struct calls_batch *job; /* the outstanding job, or NULL */
     struct engine_token own;
     struct engine_token *others; /* KV_MEMBERS_MAX, or NULL */
     kv_instant quiet_until;      /* a token or a verdict has left */
@@ -54,9 +54,9 @@ struct engine_batches {
 
 /* ---- engine_tag.c ---- */
 
-/* Whether no batch stands in the way of the opened footprint. */
+/* Return whether no batch stands in the way of the opened footprint. */
 bool engine_tag_is_free(const struct engine *engine);
-/* Whether the variable is a key that a stuck batch takes, or a tag with a stuck key. */
+/* Return whether the variable is a key that a stuck batch takes, or a tag with a stuck key. */
 bool engine_tag_stops(const struct engine *engine, kv_slice variable);
 /* The run has taken the places of the opened footprint; it leaves them. */
 void engine_tag_enter(struct engine *engine, struct engine_run *run);
@@ -74,7 +74,7 @@ kv_slice engine_tag_name(const struct engine_tag *tag);
 enum engine_round engine_batch_round(const struct engine_batch *batch);
 /* At its turn: whether it can be executed. If not, it is under way. */
 bool engine_batch_is_over(struct engine *engine, struct engine_batch *batch);
-/* What it is executed with. */
+/* Return the vote with which the batch is executed. */
 struct machine_vote engine_batch_vote(const struct engine *engine,
                                       const struct engine_batch *batch);
 void engine_batch_free(struct engine *engine, struct engine_batch *batch);

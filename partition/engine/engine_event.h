@@ -37,7 +37,7 @@ struct engine_event {
     bool batch_held; /* for every kind: a batch that is out cannot run until an operator acts */
     bool paused;     /* for every kind: start no errand or expiry [snapshots.md, SN8] */
     const struct wire_directory *directory; /* the node's copy, for every kind; NULL: none */
-    const struct wire_config *members;      /* of the group, at a leader; NULL: not known */
+    const struct wire_config *members;      /* the group's replicas, at a leader; NULL: unknown */
     kv_group_set silent;    /* for every kind: the order takes no message for these groups now */
     kv_group_set failed;    /* for every kind, at a leader: these groups seem to be down */
     uint64_t round_trip_us; /* for every kind: the longest between nodes; 0: not known */

@@ -5,7 +5,7 @@
 
 #include "partition/engine/engine_internal.h"
 
-/* How long it waits for running batches of calls: twice the default limit of one batch. */
+/* A fence waits this long for running batches of calls: twice the default limit of one batch. */
 #define BATCH_PATIENCE_US 120000000
 
 /* A decision that is not committed after this time was refused by the log. */
@@ -17,11 +17,11 @@ struct engine_fence {
     struct wire_ranges ranges; /* count 0: it takes the bucket; they borrow from the run's body */
     bool impatient;
     bool agreed;   /* the decision is there, and a yes */
-    bool met_lock; /* in front of it */
+    bool met_lock; /* a lock was in front of the fence */
     kv_instant since, quiet_until;
-    uint32_t blocked;         /* of its run, when a leader last looked */
+    uint32_t blocked;         /* run->blocked at the leader's last check */
     kv_instant moved_at;      /* when something in front last made progress */
-    struct kv_buffer payload; /* of what this member has written */
+    struct kv_buffer payload; /* the payload that this replica has written */
     LIST_ENTRY(engine_fence) link;
 };
 

@@ -40,10 +40,10 @@ struct engine_fences {
     uint64_t last_us[ENGINE_PAUSES_MAX];
 };
 
-/* Whether no fence stands in the way of the opened footprint. */
+/* Return whether no fence stands in the way of the opened footprint. */
 bool engine_fence_is_free(const struct engine *engine);
 
-/* Whether a stuck fence covers the variable. */
+/* Return whether a stuck fence covers the variable. */
 bool engine_fence_is_stuck(const struct engine *engine, struct machine_variable variable);
 
 /* The run has taken the places of the opened footprint; it leaves them. */
@@ -56,10 +56,11 @@ void engine_fence_advance(struct engine *engine, struct engine_run *run);
 /* Behind a step: a leader writes the decisions that are due. `batch_held`: as in engine_event. */
 void engine_fences_decide(struct engine *engine, bool batch_held);
 
-/* Whether the run is a fence that may change rows of the range; or, unless `rows`, anything. */
+/* Return whether the run is a fence that may change rows of the range; or, unless `rows`,
+ * anything. */
 bool engine_fence_changes(const struct engine_run *run, struct wire_range range, bool rows);
 
-/* How much of run->blocked is for all that. */
+/* Return the part of run->blocked that is due to fences and to engine_wait_for. */
 uint32_t engine_fence_blocks(const struct engine_run *run);
 
 /* A run has no turn until another one has left its places; and it waits for none in that way any

@@ -11,7 +11,7 @@ static bool is_for(const struct engine_forecast *forecast, const struct engine_r
            kv_timestamp_compare(forecast->timestamp, run->timestamp) == 0;
 }
 
-/* Whether it would be opened and have its turn at its delivery, as a plain exchange of votes. */
+/* Return whether the command would open and run on delivery, as a plain exchange of votes. */
 static bool opens_free(struct engine *engine, const struct engine_event *event)
 {
     const struct wire_entry *entry = event->entry;

@@ -17,7 +17,7 @@ struct engine_early {
 struct engine_signal {
     kv_group_id group;
     bool present;
-    bool logged;   /* it is in the committed log */
+    bool logged;   /* the signal is in the committed log */
     bool appended; /* by this member, as the leader that it is */
     uint8_t verdict;
     struct kv_buffer payload;
@@ -63,7 +63,7 @@ void engine_send_forward(struct engine *engine, const struct machine_dispatch *d
 void engine_maybe_append(struct engine *engine, struct engine_run *run,
                          struct engine_signal *signal);
 
-/* What was said about a message that turned out not to need it. */
+/* Drop the signals received for a message that turned out not to need them. */
 void engine_expected_drop(struct engine *engine, kv_message_id id);
 
 /* The cursor has moved. A vote on a message that had passed, or was vetoed, may have come after

@@ -15,7 +15,7 @@ struct engine_tagged {
     struct engine_tag *tag;
     bool locks;
     TAILQ_ENTRY(engine_tagged) in_line, in_locks;
-    struct engine_tagged *next; /* of the run */
+    struct engine_tagged *next; /* the run's next entry */
 };
 TAILQ_HEAD(line, engine_tagged);
 

@@ -6,8 +6,8 @@
  * not a digest: so a leader that computes wrongly is outvoted like any other member. */
 #include "partition/engine/engine_internal.h"
 
-/* How long the others are waited for when a majority has told and differs: before a REDO, and
- * before the calls have FAILED. */
+/* When a majority has reported differing results, the leader waits this long for the others: before
+ * a REDO, and before the calls have FAILED. */
 #define FIRST_PATIENCE_US 50000
 #define REDO_PATIENCE_US  2000000
 /* A verdict that is not delivered after this time was refused by the log. */

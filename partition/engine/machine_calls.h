@@ -17,11 +17,11 @@ struct calls_batch;
 /* A variable of this size is a tag, with zeros behind it. */
 #define MACHINE_TAG_VARIABLE_BYTES (KV_KEY_BYTES_MAX + 3)
 
-/* What a command has to do with calls. */
+/* A command's role in procedure calls. */
 struct machine_calls {
     enum {
-        MACHINE_CALLS_OTHER,  /* it may open or answer some */
-        MACHINE_CALLS_BATCH,  /* it takes all keys of the tag but those that it spares */
+        MACHINE_CALLS_OTHER,  /* the command may open or answer calls */
+        MACHINE_CALLS_BATCH,  /* the command takes all keys of the tag that it does not spare */
         MACHINE_CALLS_SETTLE, /* from its delivery on, `batch` has this outcome */
         MACHINE_CALLS_REDO    /* or is to run again, in order */
     } kind;
@@ -32,7 +32,7 @@ struct machine_calls {
     kv_slice outcome; /* empty: there is none, and its calls have FAILED */
 };
 
-/* What a leader knows. */
+/* The information that a leader gives its machine. */
 struct machine_lead {
     const struct engine *engine; /* for the questions below */
     const struct wire_directory *directory;
@@ -42,10 +42,10 @@ struct machine_lead {
 
 /* Batches of a tag that are delivered and not over. */
 uint32_t engine_batches_of(const struct engine *engine, kv_slice tag);
-/* Whether another one would wait for a failed group (engine_stuck.h). */
+/* Return whether a new batch of the tag would wait for a failed group (engine_stuck.h). */
 bool engine_tag_is_stuck(const struct engine *engine, kv_slice tag);
-/* Its keys that a lock has, or somebody who waits for one; ret->keys has room for `most`. They
- * borrow until the next step. */
+/* List the tag's keys that are held by a lock, or by a command that waits for one. ret->keys has
+ * room for `most` keys, which are borrowed until the next step. */
 void engine_keys_to_spare(const struct engine *engine, kv_slice tag, uint32_t most,
                           struct wire_spared *ret);
 
@@ -54,7 +54,8 @@ struct machine_calls_ops {
     struct calls_batch *(*take)(void *state, bool in_order);
     /* Nobody waits for it any more, and it must not read the state; it still comes back. */
     void (*cancel)(struct calls_batch *batch);
-    /* It has come back, and is freed. *ret is replaced by its outcome; NULL: it was cancelled. */
+    /* Free a batch that has returned, and put its outcome in *ret. `ret` is NULL if it was
+     * cancelled. */
     void (*outcome)(void *state, struct calls_batch *batch, struct kv_buffer *ret);
     /* The next call that has ended; its answer borrows until the next one. False: none. */
     bool (*answered)(void *state, kv_message_id *ret_id, kv_timestamp *ret_timestamp,

@@ -43,7 +43,7 @@ static void drop_older_half(struct kv_barriers *barriers)
 void kv_barriers_deliver(struct kv_barriers *barriers, struct kv_barriers_place place,
                          kv_timestamp before, kv_group_set partners)
 {
-    if (place.position != barriers->delivered + 1) { /* it goes on from a checkpoint or snapshot */
+    if (place.position != barriers->delivered + 1) { /* resumed from a checkpoint or snapshot */
         kv_buffer_clear(&barriers->kept);
         barriers->floor = before;
         barriers->floor_index = 0; /* the machine reports that gap */
@@ -60,7 +60,7 @@ void kv_barriers_deliver(struct kv_barriers *barriers, struct kv_barriers_place 
     kv_buffer_append(&barriers->kept, &barrier, sizeof barrier);
 }
 
-/* How many barriers end at or before this index. */
+/* Count the barriers that end at or before this index. */
 static size_t count_before(const struct kv_barriers *barriers, uint64_t index)
 {
     size_t low = 0;
@@ -75,8 +75,8 @@ static size_t count_before(const struct kv_barriers *barriers, uint64_t index)
     return low;
 }
 
-/* Of the first `count` barriers the last one with each partner. A watch that begins after them may
- * read a partner from before them. */
+/* Append the last barrier with each other group, among the first `count`. A watch that begins after
+ * them may read that group from before them. */
 static void append_past(const struct kv_barriers *barriers, size_t count, kv_timestamp passed,
                         struct kv_buffer *ret)
 {

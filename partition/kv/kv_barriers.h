@@ -20,7 +20,7 @@
 
 /* Zero-initialise. */
 struct kv_barriers {
-    struct kv_buffer kept; /* of struct wire_barrier */
+    struct kv_buffer kept; /* an array of struct wire_barrier */
     uint64_t delivered;    /* position of the last delivery */
     kv_timestamp floor;    /* barriers up to this timestamp are not kept */
     uint64_t floor_index;  /* those that were dropped lie before this index */
@@ -29,7 +29,7 @@ struct kv_barriers {
 /* A replica's place in the delivered sequence of its group. */
 struct kv_barriers_place {
     uint64_t position;
-    kv_timestamp timestamp; /* of that delivery; for kv_barriers_read, the cursor */
+    kv_timestamp timestamp; /* that delivery's timestamp; for kv_barriers_read, the cursor */
 };
 
 /* The other partitions with which a message may exchange keys; mostly none. `scratch` is

@@ -11,7 +11,7 @@ struct kv_machine;
 struct kv_calls {
     struct calls_table table;
     struct calls_closer closer;
-    /* Of the command that is open. */
+    /* These fields describe the open command. */
     struct machine_calls footprint;
     struct wire_plan plan;
     uint8_t variable[MACHINE_TAG_VARIABLE_BYTES];

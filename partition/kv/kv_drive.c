@@ -269,7 +269,7 @@ static void send_next(struct kv_machine *machine, const struct wire_directory *d
         }
         if (drive->lists->may_split && !list->parted &&
             list->copied_value_bytes > KV_WHOLE_VALUE_BYTES) {
-            kv_lists_part(drive->lists, passage.bucket); /* [SP6] it has grown since the walk */
+            kv_lists_part(drive->lists, passage.bucket); /* [SP6] the bucket grew after the walk */
         }
         wire_command_begin_passage(&machine->dispatch, WIRE_OP_COPY, passage);
         if (list->overflows ||
@@ -367,7 +367,7 @@ static void learn(struct kv_drive *drive, const struct wire_directory *directory
     }
     if (drive->splits != directory->wanted.splits) {
         drive->splits = directory->wanted.splits;
-        kv_lists_destroy(&drive->lists); /* they were made for the other setting */
+        kv_lists_destroy(&drive->lists); /* the lists were made for the other setting */
     }
 }
 

@@ -15,14 +15,14 @@ struct kv_machine;
 /* Bytes of values beyond which a COPY is full: a millisecond of the ordering thread. */
 #define KV_COPY_BYTES_MAX ((size_t)256 * 1024)
 
-/* What a member does as a leader. No part of the state. */
+/* The leader's background work, which is not replicated. */
 struct kv_drive {
-    uint64_t version; /* of the directory that it works by */
-    uint64_t moves;   /* of the same; 0: `homes` are not set */
+    uint64_t version; /* the version of the cluster map in use */
+    uint64_t moves;   /* that map's count of moves; 0: `homes` are not set */
     struct wire_homes homes;
     /* [SP15] The home that the rejection of an EXPIRE has named since `homes` changed; 0: none. */
     uint8_t hinted[KV_BUCKETS];
-    enum wire_splits splits; /* of the same directory */
+    enum wire_splits splits; /* the cluster map's setting */
     bool rests;              /* there is nothing to do until that or a home changes */
     bool in_use;             /* clients have been served since the last errand began */
     struct kv_lists *lists;  /* NULL: none */
@@ -31,7 +31,7 @@ struct kv_drive {
     uint32_t leaving_max;    /* the most buckets that were to leave since it last rested */
     bool is_narrow;          /* the lists leave out departing buckets, to serve split ones first */
     kv_instant walk_began;
-    uint64_t walked_us; /* how long the walk for these lists has taken */
+    uint64_t walked_us; /* time spent on the walk for these lists */
     bool spares_disk;   /* the pace is a long pause after a walk in vain */
     struct placement_pace pace;
     struct kv_buffer body;
@@ -40,9 +40,9 @@ struct kv_drive {
     kv_instant hint_at;
 };
 
-/* What a machine has about migration whether it leads or not. */
+/* The migration state that both leaders and followers keep. */
 struct kv_moves {
-    struct placement_splits splits; /* of which it is P or Q; part of the state */
+    struct placement_splits splits; /* those in which this group is P or Q; replicated */
     struct kv_list_limits limits;
     struct kv_machine_migration work;
 };
@@ -67,7 +67,7 @@ void kv_drive_clear(struct kv_drive *drive);
 /* The HANDOVER that is open has executed, here where the bucket was. `edge`: of its decision. */
 void kv_drive_handed(struct kv_machine *machine, enum wire_verdict verdict, kv_slice edge);
 
-/* Its decision would be too large. Returns whether the leader tries a smaller part next. */
+/* Handle a HANDOVER whose decision would be too large. Returns whether a smaller part is tried. */
 bool kv_drive_shrink(struct kv_machine *machine);
 
 /* The command that is open may go into a hint [W1]. */

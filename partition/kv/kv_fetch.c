@@ -5,7 +5,7 @@
 #include "partition/kv/kv_internal.h"
 #include "partition/store/store_fetch.h"
 
-/* Of the keys that are awaited, one in so many is looked for to tell whether the others need it. */
+/* One in this many awaited keys is sampled, to tell whether the others need fetching. */
 #define SAMPLE_KEYS 16
 
 void kv_fetch_key(void *state, struct machine_variable key, struct kv_fetch *fetch)

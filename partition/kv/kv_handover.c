@@ -17,8 +17,8 @@
 #include "partition/kv/kv_fetch.h"
 #include "partition/kv/kv_internal.h"
 
-/* Of values in a decision: what no COPY was full for, and one row that has changed since its
- * own. */
+/* The values in a decision are at most a remainder that did not fill a COPY, and one row that has
+ * changed since it was copied. */
 #define DECISION_VALUE_BYTES_MAX (KV_COPY_BYTES_MAX + (size_t)KV_VALUE_BYTES_MAX)
 
 enum { PREFIX_BYTES = KV_COPY_NAME_BYTES - sizeof(XXH128_canonical_t) };
@@ -47,7 +47,7 @@ void kv_set_home(struct kv_machine *machine, uint32_t bucket, kv_group_id home)
 
 /* ---- Copies ---- */
 
-/* Of an empty key: what all names of the bucket begin with. */
+/* Return the name of a key's copy. An empty key gives the prefix of all names in the bucket. */
 static kv_slice name_of(uint32_t bucket, kv_slice key, uint8_t name[KV_COPY_NAME_BYTES])
 {
     XXH128_canonical_t hash;
@@ -183,7 +183,8 @@ enum wire_verdict kv_handover_decide(void *state, struct kv_buffer *ret)
     if (lists == NULL || lists->stage != KV_LISTS_WHOLE || !lists->of[passage.bucket].kept) {
         return WIRE_VERDICT_STALE;
     }
-    KV_ASSERT(machine->homes.of[passage.bucket] == machine->group.value); /* else it has no list */
+    /* Only a bucket's home has its list. */
+    KV_ASSERT(machine->homes.of[passage.bucket] == machine->group.value);
     if (lists->of[passage.bucket].overflows) {
         const kv_slice key = kv_list_example(&lists->of[passage.bucket]);
         kv_buffer_append(ret, key.data, key.size);
@@ -268,7 +269,7 @@ static void give_bucket(struct kv_machine *machine, struct wire_passage passage,
     kv_note_removal(machine);
     kv_left_note(&machine->left, (kv_slice){0}, passage.to, machine->context.timestamp);
     calls_table_drop_bucket(&machine->calls.table, passage.bucket, edge);
-    kv_moved_clear(&machine->moved); /* it would hide the new home */
+    kv_moved_clear(&machine->moved); /* old hints would hide the new home */
 }
 
 static enum wire_verdict hand_over(struct kv_machine *machine, const struct machine_vote *votes,

@@ -12,7 +12,7 @@
 
 #define WALK_ROWS_MAX 256
 
-/* What a decision has for each key besides the key: its length and its partition. */
+/* A decision's overhead for each key: its length and its partition. */
 #define ITEM_BYTES_MIN 3
 
 /* Repetitions are removed from a packed list when they may be more than one part in so many. */
@@ -22,7 +22,7 @@
 #define PART_BYTES       ((size_t)192 * 1024)
 #define PART_VALUE_BYTES ((size_t)STORE_STEP_BYTES)
 
-/* [SP9] What a decision holds beside its edge and 1.25 MiB of values. */
+/* [SP9] A decision has this much room besides its edge and 1.25 MiB of values. */
 #define TAG_BYTES ((size_t)1728 * 1024)
 
 /* A parted list is shortened when it exceeds its limit by one part in so many. The walk has read
@@ -133,7 +133,7 @@ static kv_slice edge_of(const struct kv_lists *lists, uint32_t bucket)
     return split == NULL ? (kv_slice){0} : split->edge;
 }
 
-/* Whether the key belongs in its bucket's list. */
+/* Return whether the key belongs in its bucket's list. */
 static bool takes(const struct kv_lists *lists, uint32_t bucket, kv_slice key)
 {
     const struct kv_list *list = &lists->of[bucket];

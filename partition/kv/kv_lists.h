@@ -24,7 +24,7 @@
 #include "partition/kv/kv_parts.h"
 #include "partition/placement/placement_splits.h"
 
-/* Of all packed lists, unless BL2 needs more. Open lists get half as much again. */
+/* The memory for all packed lists, unless BL2 needs more. Open lists get half as much again. */
 #define KV_LISTS_BYTES_MAX ((size_t)64 * 1024 * 1024)
 
 /* Walks that list all departing buckets, at most. A retiring partition shrinks with each walk, so
@@ -33,12 +33,12 @@
 
 /* In bytes. Tests make them small. */
 struct kv_list_limits {
-    size_t whole_bytes; /* of one decision */
+    size_t whole_bytes; /* the size of one decision */
     size_t lists_bytes; /* KV_LISTS_BYTES_MAX */
     /* Weights (kv_parts.h) in a bucket that moves in parts, in ascending order. */
-    size_t part_bytes; /* of a part */
-    size_t tag_bytes;  /* of a part that is one tag */
-    size_t list_bytes; /* of its list, after that was shortened */
+    size_t part_bytes; /* the weight of a part */
+    size_t tag_bytes;  /* the weight of a part that is one tag */
+    size_t list_bytes; /* the weight of the bucket's list after shortening */
 };
 
 struct kv_list_limits kv_list_limits_default(void);
@@ -52,31 +52,31 @@ struct kv_listed {
 struct kv_list {
     bool kept;
     bool open;
-    bool overflows;            /* it has too many keys for a decision; `packed` has one of them */
+    bool overflows;            /* too many keys for a decision; `packed` has one of them */
     struct kv_buffer packed;   /* for each key: u16 size, bytes. Keys may be repeated. */
-    size_t packed_count;       /* of those */
-    bool parted;               /* its bucket is split, or is to be */
-    struct kv_buffer end;      /* it has no key from this one on; empty: it has no end */
-    struct kv_buffer part_end; /* likewise for `keys`, while it is open */
-    size_t walked_bytes;       /* that the keys from the walk take in a decision, at least */
-    size_t walked_value_bytes; /* of their rows */
-    size_t copied_value_bytes; /* of the open keys, when each was first copied */
-    size_t put_bytes;          /* of `packed` that may be repetitions */
-    size_t open_bytes;         /* that `keys` would take if they were packed */
+    size_t packed_count;       /* keys in `packed` */
+    bool parted;               /* the bucket is split, or is to be */
+    struct kv_buffer end;      /* the list's exclusive upper bound; empty: none */
+    struct kv_buffer part_end; /* the bound of `keys`, while the list is open */
+    size_t walked_bytes;       /* the least that the walk's keys take in a decision */
+    size_t walked_value_bytes; /* the size of those keys' values */
+    size_t copied_value_bytes; /* the open keys' values, as each was first copied */
+    size_t put_bytes;          /* bytes of `packed` that may be repetitions */
+    size_t open_bytes;         /* bytes that `keys` would take if they were packed */
     struct kv_listed *keys;    /* uthash */
     struct kv_listed *behind;  /* the last one that was looked at for a COPY; NULL: none */
 };
 
 struct kv_lists {
     const struct wire_homes *homes;        /* the machine's */
-    const struct placement_splits *splits; /* likewise */
+    const struct placement_splits *splits; /* the machine's */
     struct kv_list_limits limits;
     bool may_split;            /* a list that would overflow is parted instead */
     uint32_t taker;            /* a bucket whose list took keys when the walk last looked */
-    uint32_t count, count_min; /* of lists that are kept */
+    uint32_t count, count_min; /* numbers of lists that are kept */
     uint32_t last;    /* lists are dropped for memory from the bucket before this one, downwards */
     uint32_t current; /* the bucket that was opened last */
-    size_t packed_bytes, open_bytes; /* of memory */
+    size_t packed_bytes, open_bytes; /* memory in use */
     enum { KV_LISTS_ROWS, KV_LISTS_STUBS, KV_LISTS_WHOLE } stage;
     struct kv_buffer next; /* key at which the walk goes on */
     struct kv_list of[KV_BUCKETS];

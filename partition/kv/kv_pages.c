@@ -13,7 +13,7 @@ _Static_assert(KV_SCAN_BYTES_MAX + KV_VALUE_BYTES_MAX + KV_KEY_BYTES_MAX +
                    KV_BODY_BYTES_MAX,
                "a page fits a body");
 
-/* What is read: a view, or the present state. */
+/* The source of a read: a view, or the present state. */
 struct source {
     struct store_kept *rows, *bonds;
     struct machine_moment moment;

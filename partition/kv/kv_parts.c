@@ -7,14 +7,14 @@
 #include "partition/kv/kv_fetch.h"
 #include "partition/kv/kv_internal.h"
 
-/* Whether keys i - 1 and i have the same tag. */
+/* Return whether keys i - 1 and i have the same tag. */
 static bool is_inside_tag(struct kv_run run, size_t i)
 {
     return run.tags && i > 0 && i < run.count && wire_has_tag(run.keys[i]) &&
            kv_slice_equal(wire_tag_of(run.keys[i]), wire_tag_of(run.keys[i - 1]));
 }
 
-/* Of the value of key i. The caller asks for the keys in order. */
+/* Return the size of the value of key i. The caller asks for the keys in order. */
 static size_t value_bytes_of(struct kv_machine *machine, struct kv_run run, size_t i)
 {
     struct kv_map_row row;

@@ -22,19 +22,19 @@ struct kv_machine;
 struct kv_run {
     const kv_slice *keys;
     size_t count;
-    bool tags; /* they count */
+    bool tags; /* tags are enabled */
 };
 
 /* In bytes. */
 struct kv_cut_limits {
-    size_t weight;              /* of the keys before the cut */
+    size_t weight;              /* the most weight of the keys before the cut */
     size_t tag_weight;          /* up to which a tag that begins the run is taken whole */
     struct kv_machine *machine; /* NULL: values do not count */
-    size_t value_bytes;         /* of its rows, beyond which no key is added */
+    size_t value_bytes;         /* no key is added once the values exceed this */
 };
 
 struct kv_cut {
-    size_t count; /* of keys before it; at least 1, unless the run is empty */
+    size_t count; /* keys before the cut; at least 1, unless the run is empty */
     kv_slice key; /* above those, and at most the next; borrows from it. Empty: there is no next. */
 };
 

@@ -22,7 +22,7 @@
 /* Zero-initialise, and set cap_us. */
 struct kv_pause {
     uint64_t cap_us;     /* the operator's; 0: it never pauses; or KV_PAUSE_UNCAPPED */
-    uint64_t longest_us; /* of the pause that is active */
+    uint64_t longest_us; /* the limit on the active pause */
     bool active;
     kv_instant began;
     kv_instant allowed; /* when the next one may begin */
@@ -47,7 +47,7 @@ void kv_pause_resume(struct kv_pause *pause, const struct wire_command *view);
 void kv_pause_tick(struct kv_pause *pause, kv_instant now);
 kv_instant kv_pause_deadline(const struct kv_pause *pause);
 
-/* Whether the command could change a paused range. Every group of a command says the same. */
+/* Return whether the command could change a paused range. All of its groups agree on this. */
 bool kv_pause_holds(const struct kv_pause *pause, const struct wire_command *command);
 
 void kv_pause_close(struct kv_pause *pause);

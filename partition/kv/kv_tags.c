@@ -5,7 +5,7 @@
  * at home behind. */
 #include "partition/kv/kv_internal.h"
 
-/* What it adds to the digest of the homes; any number but 0. */
+/* Enabling tags adds this to the digest of the homes. Any number but 0 would do. */
 #define TAGS_DIGEST UINT64_C(0x7b746167737d)
 
 enum wire_verdict kv_tags_vote(const struct kv_machine *machine)
@@ -31,7 +31,7 @@ void kv_tags_begin(struct kv_machine *machine)
     machine->homes_digest += machine->homes.tags ? 0 : TAGS_DIGEST;
     machine->homes.tags = true;
     kv_moved_clear(&machine->moved);
-    kv_lists_destroy(&machine->drive.lists); /* they are by the buckets of before */
+    kv_lists_destroy(&machine->drive.lists); /* the lists use the old buckets */
     machine->drive.rests = false;
 }
 

@@ -7,7 +7,7 @@
 
 #include <string.h>
 
-/* What a row costs beyond kv_map_bytes: its slot in a half-full node, and the allocator's share. */
+/* A row's cost beyond kv_map_bytes: its slot in a half-full node, and the allocator's overhead. */
 #define ROW_OVERHEAD_BYTES 64
 
 /* Dropping a view below this part of the limit frees too little: all of them together take at most
@@ -122,7 +122,7 @@ static void drop(struct kv_views *views, struct kv_view *view)
     }
 }
 
-/* Of the memory, or of the number of views. */
+/* Return the memory that a user's views take, or their number. */
 static uint64_t share_of_user(const struct kv_views *views, uint32_t user, bool for_memory)
 {
     uint64_t share = 0;
@@ -140,7 +140,7 @@ static bool is_worth_dropping(const struct kv_views *views, const struct kv_view
            (view->bytes > 0 && view->idle >= ABANDONED_SWEEPS);
 }
 
-/* Of two views whose users have equal shares. */
+/* Return whether `view` is dropped before `other`, given that their users have equal shares. */
 static bool goes_before(const struct kv_views *views, const struct kv_view *view,
                         const struct kv_view *other, bool for_memory)
 {
@@ -279,7 +279,7 @@ uint64_t kv_views_open(struct kv_views *views, const struct wire_command *comman
     if (view != NULL && kv_view_is_unchanged(view, range) && !view->outdated) {
         return view->id;
     }
-    if (view != NULL && !view->read) { /* else this is a late copy of a request */
+    if (view != NULL && !view->read) { /* if it was read, this request is a late copy */
         drop(views, view);
     }
     if (views->count == KV_VIEWS_MAX) {

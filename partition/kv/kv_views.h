@@ -44,7 +44,7 @@ struct kv_view {
 struct kv_views {
     struct store *stores[KV_VIEW_STORES];
     uint64_t last_id;          /* begins at a random number */
-    uint64_t bytes, bytes_max; /* of all kept rows */
+    uint64_t bytes, bytes_max; /* size and limit of all kept rows */
     uint64_t uses;
     uint64_t idle_drops, limit_drops; /* counts of views that no client closed */
     bool observing;
@@ -62,7 +62,7 @@ struct kv_view *kv_views_find(struct kv_views *views, const struct wire_command 
 struct store_kept *kv_views_kept(struct kv_views *views, const struct kv_view *view,
                                  uint32_t store);
 
-/* Whether the view covers the range, and none of its rows has changed. */
+/* Return whether the view covers the range, and none of its rows has changed. */
 bool kv_view_is_unchanged(const struct kv_view *view, struct wire_range range);
 
 /* [SN4] Run a VIEW. Returns the id of a view of the present state. */

@@ -11,8 +11,8 @@
 
 /* Zero-initialise. */
 struct placement_pace {
-    uint64_t number; /* of the errand that is out; 0: none */
-    bool done;       /* it is */
+    uint64_t number; /* identifies the outstanding job; 0: none */
+    bool done;       /* that job has finished */
     kv_instant since, until, rests_until;
 };
 
@@ -36,8 +36,8 @@ static inline void placement_pace_rest(struct placement_pace *pace, uint64_t num
     pace->rests_until = number == pace->number ? until : pace->rests_until;
 }
 
-/* Whether the next one has to wait, until pace->until. Not `gentle`: there is nobody to make a
- * pause for. */
+/* Return whether the next job has to wait, until pace->until. `gentle` is false if there are no
+ * clients to pause for. */
 static inline bool placement_pace_waits(struct placement_pace *pace, kv_instant now, bool gentle)
 {
     if (pace->done) {

@@ -29,7 +29,7 @@ static void add_lease_session(struct kv_buffer *keys, kv_timestamp token)
     add_key(keys, kv_slice_of(name, sizeof name));
 }
 
-/* It concerns keys that it does not name, or takes effect at its delivery. */
+/* A command blocks others if it affects keys that it does not name, or takes effect on delivery. */
 static bool blocks(const struct wire_command *command)
 {
     const enum wire_op op = command->op;

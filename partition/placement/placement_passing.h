@@ -9,7 +9,7 @@
 
 #include "multicast/order/order_passing.h"
 
-/* Its context is a struct wire_command, which it overwrites. */
+/* The context is a struct wire_command, which the function overwrites. */
 order_classify placement_classify;
 
 #endif

@@ -6,7 +6,7 @@ void placement_tags(const struct machine_context *context, struct machine_footpr
 {
     machine_footprint_clear(ret);
     ret->elastic = (struct machine_elastic){.fences = true, .bucket = KV_BUCKETS};
-    ret->awaits = context->destinations; /* its own decision, too */
+    ret->awaits = context->destinations; /* a group awaits its own decision too */
     ret->tells = kv_group_set_without(context->destinations, context->group);
     ret->answers = kv_group_equal(context->group, KV_GROUP_ORACLE);
     placement_take_births(true, ret);

@@ -10,15 +10,15 @@
 /* Add the pages of these rows to a round, unless that is full. */
 void store_fetch(struct store *store, const struct store_need *need, struct kv_fetch *fetch);
 
-/* The same for a lookup, put or removal of one key. */
+/* Add the pages for a lookup, put or removal of one key. */
 void store_fetch_key(struct store *store, kv_slice key, struct kv_fetch *fetch);
 
 /* Wait until the pages of these rows are in memory: for all at once, not for one after another. */
 void store_await(struct store *store, const struct store_need *need);
 
-/* Whether fetching pays. Looking for a key's pages costs about as much as reading the key from
- * memory. So while they are found, only one key in STORE_SAMPLE_KEYS is looked for; after a miss,
- * the next STORE_COLD_KEYS all are. Zero-initialise. */
+/* A sampler decides whether fetching pays. Checking a key's pages costs about as much as reading
+ * the key from memory. So while they are found, only one key in STORE_SAMPLE_KEYS is checked; after
+ * a miss, the next STORE_COLD_KEYS all are. Zero-initialise. */
 struct store_sampler {
     uint32_t passed; /* keys since the last sample */
     uint32_t cold;   /* keys that are still to be looked for */
@@ -39,7 +39,7 @@ static inline bool store_sampler_is_due(struct store_sampler *sampler, uint32_t 
     return true;
 }
 
-/* What looking for one key has shown. */
+/* Record the result of checking one key. */
 static inline void store_sampler_note(struct store_sampler *sampler, bool missed)
 {
     sampler->cold = missed ? STORE_COLD_KEYS : sampler->cold - (sampler->cold > 0);

@@ -26,7 +26,7 @@
  * once. */
 #define FILE_ROOM_BYTES (INT64_C(4) * 1024 * 1024)
 
-/* What another process may have freed between a short write and the look at the disk. */
+/* Another process may have freed this much between a short write and the check of free space. */
 #define FILE_FREED_BYTES (UINT64_C(32) * 1024 * 1024)
 
 /* The releases of 0.9 share one format of free pages. LMDB's development branches call themselves
@@ -102,7 +102,7 @@ int store_lmdb_file_check_metas(const char *directory)
 
 struct missing {
     size_t from;    /* the first page that the file does not have */
-    uint64_t pages; /* of those that are missing: found to be free */
+    uint64_t pages; /* missing pages that were found to be free */
 };
 
 static void count_missing(void *context, const size_t *pages, size_t count)
@@ -113,7 +113,7 @@ static void count_missing(void *context, const size_t *pages, size_t count)
     }
 }
 
-/* How the child exits. */
+/* The child's exit codes. */
 enum { LOOK_WHOLE, LOOK_DAMAGED, LOOK_FAILED };
 
 /* In a child, which reads what may not be there. */
@@ -135,7 +135,7 @@ static int look_at_free_pages(const struct store_lmdb *lmdb, size_t has, size_t 
     return code == 0 && missing.pages == wants - has ? LOOK_WHOLE : LOOK_DAMAGED;
 }
 
-/* What ends a process that reads a missing or wrong page. */
+/* These signals end a process that reads a missing or wrong page. */
 static const int deadly[] = {SIGBUS, SIGSEGV, SIGABRT, SIGFPE};
 
 /* [Z6] A child that lacked memory or files, or was killed from outside, has found nothing. */

@@ -26,7 +26,7 @@
 
 static _Thread_local struct {
     atomic_bool on;
-    int fd; /* of its own: a failed write is told once to each opening, and LMDB must hear of it */
+    int fd; /* opened separately: each open file learns of a failed write once, and LMDB must too */
     timer_t timer;
 } trickle;
 

@@ -13,7 +13,7 @@
 #ifndef PARTITION_STORE_STORE_TRICKLE_H
 #define PARTITION_STORE_STORE_TRICKLE_H
 
-void store_trickle_begin(const char *directory); /* of an LMDB environment */
+void store_trickle_begin(const char *directory); /* takes an LMDB environment's directory */
 void store_trickle_end(void);
 
 #endif

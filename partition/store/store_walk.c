@@ -69,7 +69,7 @@ void store_walk_begin(struct store_walk *walk)
     }
 }
 
-/* It may give a tombstone of the kept maps. */
+/* Advance by one row, which may be a tombstone of the kept maps. */
 static bool step(struct store_walk *walk, struct kv_map_row *ret)
 {
     if (!walk->has_next && !walk->has_next_kept) {

@@ -49,7 +49,8 @@ void store_walk_begin(struct store_walk *walk);
 /* The row may be `unread` (store_read). False: no row is left. */
 bool store_walk_next(struct store_walk *walk, struct kv_map_row *ret);
 
-/* Of all rows and tombstones that walks of this store have passed, each with so many bytes more. */
+/* Return the bytes of all rows and tombstones that walks have passed, plus this overhead for
+ * each. */
 #define STORE_WALK_ROW_BYTES 64
 uint64_t store_walked_bytes(const struct store *store);
 

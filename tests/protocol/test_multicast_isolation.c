@@ -231,7 +231,7 @@ static void a_silent_group_gets_no_new_message_until_it_sends_a_fact(void **stat
     cluster_free(&cluster);
 }
 
-/* Its facts are late by more than the patience, but they keep coming. */
+/* The slow group's facts are late by more than the patience, but they keep coming. */
 static void a_slow_group_is_not_vetoed(void **state)
 {
     (void)state;

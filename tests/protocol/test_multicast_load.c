@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a busy node omits causes neither a retry nor a veto. [multicast.md, rules 49 and 50]
+/* A busy node's omissions cause neither a retry nor a veto. [multicast.md, rules 49 and 50]
  *
  * Nodes 11, 12, 13 are group 1, and 21, 22, 23 group 2. Times are in message delays. */
 #include <setjmp.h>

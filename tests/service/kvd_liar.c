@@ -142,7 +142,7 @@ static void report(const char *line, void *unused)
 {
     (void)unused;
     if (strstr(line, "rebuilding it") != NULL) {
-        (void)unlink("lie-state"); /* it stands for a fault that passes */
+        (void)unlink("lie-state"); /* the simulated fault is transient */
     }
     fprintf(stderr, "%s\n", line);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a restarted replica knows only from its checkpoint must reach its log, because the next
- * checkpoint replaces that one [rule 19]. */
+/* State that a restarted replica knows only from its checkpoint must reach its log, because the
+ * next checkpoint replaces that one [rule 19]. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a liar can put into the log or into a snapshot does no harm to a BFT store [rules 1, 12]. */
+/* A BFT store is unharmed by what a Byzantine replica puts into a log or snapshot [rules 1, 12]. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -25,7 +25,7 @@ static void encode(enum wire_op op, struct kv_buffer *ret)
     wire_command_encode(&command, ret);
 }
 
-/* Its verdict is in `answer`. */
+/* Execute a command, and leave its verdict in `answer`. */
 static kv_timestamp call(struct replica_application store, bft_digest client, enum wire_op op,
                          kv_timestamp session, uint64_t sequence)
 {
@@ -63,8 +63,8 @@ static void a_session_is_its_owners_and_runs_each_command_once(void **unused)
     bft_store_destroy(store);
 }
 
-/* Whether a registration that names one key and is signed with another one has an effect, when a
- * leader has ordered it. */
+/* Return whether a registration that names one key and is signed with another one has an effect,
+ * when a leader has ordered it. */
 static bool registers(const bft_secret *admitted, const bft_secret *named, const bft_secret *signer)
 {
     static struct replica replica;
@@ -283,7 +283,7 @@ static void a_missing_procedure_file_decides_no_answer(void **unused)
     assert_true(store.ops->collect(store.state, ann, &said));
     shared->suspended = true;
     while (store.ops->finish(store.state, (kv_slice){0}, &status) !=
-           BFT_HOLD_NONE) { /* it looks again soon */
+           BFT_HOLD_NONE) { /* the store checks again soon */
     }
     assert_false(store.ops->collect(store.state, bob, &said));
     assert_int_equal(said.outcome, BFT_NO_ROOM);
@@ -335,7 +335,8 @@ static void snapshots_and_ranges_are_refused(void **unused)
     bft_store_destroy(store);
 }
 
-/* Whether a follower in epoch 1 still waits for a packet after it was due to be forwarded. */
+/* Return whether a follower in epoch 1 still waits for a packet after it was due to be
+ * forwarded. */
 static bool waits_for(struct bft_packet packet)
 {
     static struct replica replica;

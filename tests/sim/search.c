@@ -82,7 +82,7 @@ struct search {
 
 struct point {
     struct search_state state;
-    uint64_t taken_hash; /* of the answered operations that have led to it */
+    uint64_t taken_hash; /* hash of the answered operations that led to this point */
 };
 
 static bool can_finish(struct search *search, uint32_t due, const struct point *point);
@@ -101,7 +101,7 @@ static void toggle(struct search *search, uint32_t i)
     }
 }
 
-/* Whether operation i can be the next one, and then the point after it. */
+/* Return whether operation i can come next, and if so, set *ret to the point after it. */
 static bool fits(const struct search *search, uint32_t due, uint32_t i, const struct point *point,
                  struct point *ret)
 {

@@ -18,7 +18,7 @@
 /* The end of an operation in doubt. */
 #define SEARCH_IN_DOUBT UINT64_MAX
 
-/* It is zero before the first operation. */
+/* The state is zero before the first operation. */
 struct search_state {
     uint32_t values[SEARCH_KEYS_MAX];
 };
@@ -53,7 +53,7 @@ struct search_result search_order(struct search_model model, struct search_opera
 /* The states that a search has reached, for rule 3. */
 struct search_visits {
     uint64_t *doubts; /* as bits: the operations in doubt that have led to the current state */
-    uint32_t words;   /* of `doubts` */
+    uint32_t words;   /* the length of `doubts` */
     uint32_t count;
     uint32_t *chains; /* by hash: the number of the latest visit, from 1 */
     struct kv_buffer visits;

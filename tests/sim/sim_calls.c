@@ -11,7 +11,7 @@
 
 #define TAGS         2
 #define TAKE_WAIT_MS 700
-/* It computes wrongly, where the others can outvote it. */
+/* This node computes wrong results, provided that the others can outvote it. */
 #define FAULTY_NODE 1
 
 static const char tags[TAGS][4] = {"{0}", "{1}"};
@@ -58,7 +58,7 @@ static void mimic_step(kv_call *call, const struct wire_command *command, uint32
     }
 }
 
-/* It begins at any of its keys, so that there are circles. */
+/* The procedure begins at any of its keys, so that calls wait for each other in cycles. */
 static void mimic(kv_call *call)
 {
     struct wire_command command;
@@ -170,7 +170,7 @@ static void draw_gathering(struct sim *sim, const struct wire_directory *directo
 {
     struct wire_command *command = &sim->work.command;
     const kv_slice tag = kv_slice_of_text(tags[below(sim, TAGS)]);
-    wire_command_begin(command, WIRE_OP_MOVE); /* it has no arrays before */
+    wire_command_begin(command, WIRE_OP_MOVE); /* this sets up the command's arrays */
     struct wire_spared keys = {.keys = command->keys};
     for (uint32_t i = 0; i < sim->parameters.partitions * SIM_FAMILIES * SIM_KEYS_MAX; i++) {
         keys.keys[keys.count] =

@@ -15,7 +15,7 @@
 #include "tests/sim/check_lives.h"
 #include "tests/sim/sim.h"
 
-/* Of the loops of a node, one in so many learns something. */
+/* A node learns something in one of this many iterations of its loop. */
 #define LEARNS_EVERY     8
 
 #define BRIEF_KEYS_AHEAD 12

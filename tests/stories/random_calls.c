@@ -439,7 +439,7 @@ static void act(struct user *user)
     (void)kv_client_run(user->client, 0);
 }
 
-/* What a program is left with when kv_client_open or a later call has failed. */
+/* Use the null handles that a program has after kv_client_open or a later call has failed. */
 static void use_no_handle(void)
 {
     const kv_bytes key = text_of("a");

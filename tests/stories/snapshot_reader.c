@@ -75,7 +75,7 @@ static void write_pairs(kv_client *client, kv_bytes first, kv_bytes second, uint
     }
 }
 
-/* Of the keys that begin with this letter. */
+/* Open a snapshot of the keys that begin with this letter. */
 static kv_snapshot *open_snapshot(kv_client *client, char letter)
 {
     const char next = (char)(letter + 1);
@@ -86,7 +86,7 @@ static kv_snapshot *open_snapshot(kv_client *client, char letter)
     return snapshot;
 }
 
-/* They sort after the keys of find_key. */
+/* Write many keys that expire in quick succession. They sort after the keys of find_key. */
 static void schedule_storm(kv_client *client)
 {
     enum { BATCH = 500 };

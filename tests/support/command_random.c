@@ -130,7 +130,8 @@ void wire_random_command(struct wire_random *random, struct wire_command *ret)
     wire_command_begin(ret, rows[row].op);
     ret->key_count =
         rows[row].min + (uint32_t)wire_random_number(random, rows[row].max - rows[row].min);
-    ret->key_count += ret->op == WIRE_OP_TXN && ret->key_count == 0; /* it has no ranges */
+    /* A TXN without ranges needs a key. */
+    ret->key_count += ret->op == WIRE_OP_TXN && ret->key_count == 0;
     ret->view = (struct wire_view){0};
     ret->value_count = ret->key_count * rows[row].values;
     for (uint32_t i = 0; i < ret->key_count; i++) {
@@ -139,7 +140,7 @@ void wire_random_command(struct wire_random *random, struct wire_command *ret)
             ret->keys[i] = kv_slice_of(random->pool, 1);
         }
     }
-    const bool sorted = kv_prng_chance(&random->prng, 1, 2); /* else there may be repeated ones */
+    const bool sorted = kv_prng_chance(&random->prng, 1, 2); /* unsorted keys may repeat */
     if (ret->op == WIRE_OP_TXN || wire_op_is_per_key(ret->op) || wire_op_is_lock(ret->op) ||
         (sorted && ret->op != WIRE_OP_SCAN && ret->op != WIRE_OP_VIEW)) {
         ret->key_count = sort_keys(ret);

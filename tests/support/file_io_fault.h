@@ -25,14 +25,14 @@ enum file_io_fault_kind {
     FILE_IO_FAULT_CRASH, /* the call may have its effect in the cache; it and all later ones fail */
 };
 
-/* What becomes of that which was not synced. */
+/* The effect of a power cut on unsynced data. */
 enum file_io_fault_cut { FILE_IO_FAULT_DROP, FILE_IO_FAULT_KEEP, FILE_IO_FAULT_RANDOM };
 
 struct file_io_fault *file_io_fault_new(uint64_t seed);
 void file_io_fault_destroy(struct file_io_fault **fault);
 
-/* The same files, cache and disk, no open handles and no faults; its chances are those of
- * `seed`. */
+/* Copy the files, cache and disk, without open handles or faults. `seed` drives the copy's random
+ * choices. */
 struct file_io_fault *file_io_fault_clone(const struct file_io_fault *fault, uint64_t seed);
 
 struct file_io *file_io_fault_io(struct file_io_fault *fault);
@@ -58,7 +58,7 @@ void file_io_fault_power_cut(struct file_io_fault *fault, enum file_io_fault_cut
 uint8_t *file_io_fault_bytes(struct file_io_fault *fault, const char *path, size_t *ret_size);
 void file_io_fault_changed(struct file_io_fault *fault, const char *path);
 
-/* What an operator may do; all durable at once. */
+/* These functions change files as an operator might. Each change is durable at once. */
 void file_io_fault_put(struct file_io_fault *fault, const char *path, const void *data,
                        size_t size);
 void file_io_fault_truncate(struct file_io_fault *fault, const char *path, size_t size);

@@ -55,7 +55,7 @@ void bft_ask(struct bft *bft, enum attestation_kind kind, struct bft_position ma
     bft->effects.request = (struct counter_request){kind, mark};
     if (kind == ATTESTATION_PROMISE ? mark.term > bft->counter.promised
                                     : !attestation_is_note(kind)) {
-        bft_write_request(bft); /* [rule 15] it changes the counter's state */
+        bft_write_request(bft); /* [rule 15] the request changes the counter's state */
     }
 }
 

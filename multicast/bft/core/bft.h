@@ -22,7 +22,7 @@
 
 struct bft;
 
-/* [rule 7] How long a request may wait in a term; and the time between two repetitions. */
+/* [rule 7] The time that a request may wait in a term, and the time between two repetitions. */
 #define BFT_PATIENCE_US 1000000
 #define BFT_BEAT_US     100000
 
@@ -33,7 +33,7 @@ struct bft;
 struct bft_settings {
     struct bft_trust trust;
     uint32_t window;      /* 1..BFT_WINDOW_MAX; the same at all replicas */
-    uint32_t cut_entries; /* the same at all replicas */
+    uint32_t cut_entries; /* must be equal at all replicas */
 };
 
 enum bft_cut {
@@ -65,7 +65,7 @@ enum bft_event_kind {
 struct bft_event {
     enum bft_event_kind kind;
     kv_instant now;
-    kv_instant waiting_since; /* of the oldest request that is not executed; NEVER: there is none */
+    kv_instant waiting_since; /* arrival of the oldest unexecuted request, or NEVER */
     const struct bft_message *message;
     kv_slice body;
     const struct attestation *attestation;
@@ -86,7 +86,7 @@ struct bft_item {
 };
 struct bft_effects {
     struct kv_buffer records, sends;
-    struct counter_request request; /* of kind NONE: there is none */
+    struct counter_request request; /* kind NONE means no request */
 };
 
 /* Take the first item off; false: there is none. */
@@ -118,11 +118,11 @@ struct bft_status {
     uint32_t self; /* or BFT_NOBODY: it only learns */
     uint64_t term, commit, certified;
     uint64_t ahead;     /* entries that it has attested beyond the commit */
-    uint64_t log_bytes; /* of committed entries that it holds */
+    uint64_t log_bytes; /* size of the committed entries in memory */
     uint32_t accused;   /* a bit for each replica that has signed a false statement */
-    bool blank;         /* it has no state of this epoch */
-    bool serves;        /* it is a member, and its counter is in this epoch */
-    bool started;       /* its term has a leader that has started it */
+    bool blank;         /* the replica has no state of this epoch */
+    bool serves;        /* the replica is a member, and its counter is in this epoch */
+    bool started;       /* a leader has started the current term */
     bool wants_image;
 };
 struct bft_status bft_status(const struct bft *bft);
@@ -138,8 +138,7 @@ bool bft_config_of(kv_slice body, struct bft_list *ret);
 /* The certificate of the checkpoint at an index, or NULL. */
 const struct bft_certificate *bft_certificate_at(const struct bft *bft, uint64_t index);
 
-/* [rules 12, 20] Whether a snapshot that has the state of this certificate may take the place of
- * the own state. */
+/* [rules 12, 20] Return whether a snapshot with the certified state may replace the local state. */
 bool bft_may_adopt(const struct bft *bft, const struct bft_certificate *certificate);
 
 #endif

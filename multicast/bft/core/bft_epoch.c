@@ -195,7 +195,7 @@ void bft_take_saved(struct bft *bft, const struct bft_certificate *saved)
     if (saved->at.index > bft->commit.index) {
         adopt(bft, saved);
     }
-    /* [rules 8, 19] What outlives the entries is written again, so that older records can go. */
+    /* [rules 8, 19] Rewrite the records that outlive the entries, so that older ones can go. */
     bft_write_links(bft);
     bft_write_evidence(bft, &bft->evidence);
 }

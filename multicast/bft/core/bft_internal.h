@@ -32,7 +32,7 @@ struct bft_epoch {
     uint32_t self, accused;
     bool blank;
     bool ended;              /* the epoch's CONFIG is committed */
-    struct bft_evidence led; /* of the highest term that is known to have started */
+    struct bft_evidence led; /* proves the highest term that is known to have started */
     struct bft_quorum proof; /* a commit certificate whose entries may be missing */
     struct attestation wishes[BFT_REPLICAS_MAX]; /* SUSPECT or PROMISE */
     struct bft_promise promises[BFT_REPLICAS_MAX];
@@ -57,7 +57,7 @@ struct bft {
     struct bft_certificate links[BFT_LINKS_MAX]; /* by the epoch that they end */
     bool has_unlogged_link; /* from the checkpoint of a restart, until the first step */
 
-    struct bft_position commit; /* its term means nothing */
+    struct bft_position commit; /* the term in this position is unused */
     struct bft_shelf log;       /* up to the commit */
     struct bft_shelf tree;      /* above it, of any branch, in no order */
     uint64_t log_bytes, uncut_bytes;
@@ -65,9 +65,9 @@ struct bft {
     struct attestation votes[][BFT_REPLICAS_MAX]; /* by index, around the window */
 };
 
-/* How a position relates to the commit. */
+/* The relation of a position to the commit. */
 enum bft_reach {
-    BFT_REACH_WHOLE, /* it is the commit, or all entries from there to it are here */
+    BFT_REACH_WHOLE, /* the commit itself, or linked to it by entries that are all here */
     BFT_REACH_PAST,  /* below it or on a branch beside it: nothing of it is still to be committed */
     BFT_REACH_LACKING, /* an entry is missing */
     BFT_REACH_BEYOND   /* beyond the window or the end of the epoch */
@@ -94,7 +94,7 @@ bft_digest bft_head_of(const struct bft *bft, const struct bft_block *block);
 enum bft_reach bft_reach(const struct bft *bft, struct bft_position mark);
 /* The ancestor at an index, or the first one on the way there that is not in the tree. */
 struct bft_position bft_descend(const struct bft *bft, struct bft_position mark, uint64_t index);
-/* Whether `upper` has all of `lower` that is above the commit. */
+/* Return whether `upper` includes all entries of `lower` above the commit. */
 bool bft_extends(const struct bft *bft, struct bft_position upper, struct bft_position lower);
 uint32_t bft_missing(const struct bft *bft, struct bft_position ret[BFT_ROOTS_MAX]);
 /* Keep the blocks that were missing. False: none of them was. */

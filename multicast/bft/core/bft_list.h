@@ -21,8 +21,8 @@
 #define BFT_ADDRESS_BYTES 112
 
 struct bft_replica {
-    bft_public_key key; /* of its counter */
-    uint32_t epoch;     /* in which it joined */
+    bft_public_key key; /* the key of the replica's counter */
+    uint32_t epoch;     /* the epoch in which the replica joined */
     uint64_t born_s;    /* since 1970 */
     char place[BFT_NAME_BYTES];
     char address[BFT_ADDRESS_BYTES];
@@ -78,27 +78,27 @@ void bft_list_sign(const struct bft_crypto *crypto, const bft_secret *secret,
                    struct bft_list *list);
 bool bft_list_is_signed(const struct bft_trust *trust, const struct bft_list *list);
 
-/* [rules 17, 18] Whether `next` may end the epoch of `list`. */
+/* [rules 17, 18] Return whether `next` may end the epoch of `list`. */
 bool bft_list_follows(const struct bft_trust *trust, const struct bft_list *list,
                       const struct bft_list *next);
 
 /* The number of the replica with this key, or BFT_NOBODY. */
 uint32_t bft_list_find(const struct bft_list *list, const bft_public_key *key);
 
-/* Whether a client with this key is served; the service's own always is. */
+/* Return whether a client with this key is served; the service's own always is. */
 bool bft_list_admits(const struct bft_trust *trust, const struct bft_list *list,
                      const bft_public_key *key);
 
-/* [rule 24] Whether the replica with this counter key, which joins with `epoch`, may be sent
+/* [rule 24] Return whether the replica with this counter key, which joins with `epoch`, may be sent
  * data. */
 bool bft_list_may_read(const struct bft_list *list, const bft_public_key *key, uint32_t epoch);
 
-/* Whether the replica that the attestation names has signed it, in the epoch of the list. LEAD and
- * APPEND also count as ACCEPT [rule 5]. */
+/* Return whether the attestation was signed by the replica that it names, in the list's epoch. LEAD
+ * and APPEND also count as ACCEPT [rule 5]. */
 bool bft_is_attested(const struct bft_trust *trust, const struct bft_list *list,
                      const struct attestation *attestation, enum attestation_kind kind);
 
-/* Whether exactly `needed` replicas have attested this position. */
+/* Return whether exactly `needed` replicas have attested this position. */
 bool bft_is_quorum(const struct bft_trust *trust, const struct bft_list *list,
                    const struct bft_quorum *quorum, enum attestation_kind kind,
                    struct bft_position mark, uint32_t needed);

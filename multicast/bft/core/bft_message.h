@@ -21,11 +21,12 @@
 #define BFT_ENTRY_BYTES_MAX   (BFT_PACKET_BYTES_MAX + 1024)
 #define BFT_ANSWERS_BYTES_MAX (KV_BODY_BYTES_MAX + 3 * 1024 * 1024)
 
-/* Who gathers packets, entries or a snapshot stops at this size, so that other messages pass in
- * between. */
+/* A message with packets, entries or snapshot data is filled only to this size, so that other
+ * messages can pass in between. */
 #define BFT_BYTES_WANTED (1024 * 1024)
 
-/* Of the tree over the packets of an entry: their signatures take a replica 20 ms at most. */
+/* The depth of the tree over an entry's packets is limited, so that checking their signatures takes
+ * at most 20 ms. */
 #define BFT_DEPTH_MAX   8
 #define BFT_PACKETS_MAX (1U << BFT_DEPTH_MAX)
 
@@ -103,7 +104,7 @@ struct bft_choice {
     struct bft_promise promises[BFT_QUORUM_MAX];
 };
 
-/* What the application has behind an entry. */
+/* A summary of the application's state after an entry. */
 struct bft_state {
     bft_digest digest;
     uint64_t bytes; /* no snapshot of it is larger */
@@ -113,8 +114,8 @@ struct bft_state {
 struct bft_certificate {
     struct bft_position at; /* in the first term of its epoch */
     struct bft_state state;
-    struct bft_list list;      /* in force behind it */
-    struct bft_position begin; /* of the epoch of that list */
+    struct bft_list list;      /* the list in force after the checkpoint */
+    struct bft_position begin; /* the start of that list's epoch */
     struct bft_quorum checks;
 };
 
@@ -148,23 +149,23 @@ struct bft_reply {
     kv_slice list;   /* encoded */
     bft_digest client;
     kv_slice answers;
-    uint32_t position, depth; /* of its leaf */
+    uint32_t position, depth; /* locate the reply's leaf in the tree */
     bft_digest path[BFT_DEPTH_MAX];
     struct bft_quorum attestations;
 };
 
-/* How a replica is, in its own words. */
+/* A replica's report on its own state. */
 struct bft_report {
-    bft_digest nonce; /* of the ASK */
+    bft_digest nonce; /* copied from the ASK */
     bft_public_key key;
     uint64_t term, executed, certified;
     uint32_t accused; /* a bit for each replica whose lie it has seen */
-    bool ready;       /* it has a state of its epoch */
+    bool ready;       /* the replica has a state of its epoch */
     struct bft_list list;
     struct attestation attestation; /* none if it is no member, or the nonce is zero */
 };
 
-/* Why a replica does not execute its next entry. */
+/* The reason why a replica does not execute its next entry. */
 enum bft_hold {
     BFT_HOLD_NONE,
     BFT_HOLD_RUNNING, /* the entry's procedure calls are running */
@@ -172,16 +173,17 @@ enum bft_hold {
     BFT_HOLD_CRASHED  /* [rule 33] those calls have ended the process twice */
 };
 
-/* [rule 22] What a REPORT has no room for, because released clients parse that strictly. */
+/* [rule 22] Further status fields. A REPORT cannot grow, since released clients parse it
+ * strictly. */
 struct bft_standing {
-    bft_digest nonce; /* of the QUERY */
+    bft_digest nonce; /* copied from the QUERY */
     bft_public_key key;
     uint32_t version; /* BFT_VERSION; one less if its certificate does not name it [rule 24] */
     uint32_t hold;    /* enum bft_hold */
     uint64_t executed;
     bool suspended;
-    bool dealt;                      /* it has its share of the receipt key */
-    char monitor[BFT_ADDRESS_BYTES]; /* where it serves HTTP, or "" */
+    bool dealt;                      /* the replica has its share of the receipt key */
+    char monitor[BFT_ADDRESS_BYTES]; /* the replica's HTTP address, or "" */
     struct bft_policy policy;
     struct attestation attestation; /* none if it is no member */
 };
@@ -234,16 +236,18 @@ struct bft_message {
 void bft_encode(const struct bft_message *message, struct kv_buffer *ret);
 bool bft_decode(kv_slice frame, struct bft_message *ret);
 
-/* Of a frame of bft_encode: its kind, and whether it can hold keys or values [rule 24]. */
+/* Return the kind of an encoded frame, and whether it can hold keys or values [rule 24]. */
 enum bft_kind bft_frame_kind(kv_slice frame);
 bool bft_frame_has_data(kv_slice frame);
 
-/* What the signature of a dealing is of; and whether it is the operator's, for this list. */
+/* Return the digest that is signed for a dealing; check that the operator signed it for this
+ * list. */
 bft_digest bft_dealing_digest(const struct bft_crypto *crypto, const struct bft_dealing *dealing);
 bool bft_dealing_is_for(const struct bft_trust *trust, const struct bft_dealing *dealing,
                         const struct bft_list *list);
 
-/* [rule 35] Whether f+1 replicas of the list have certified a checkpoint after this index. */
+/* [rule 35] Return whether f+1 replicas of the list have certified a checkpoint after this
+ * index. */
 bool bft_certifies(const struct bft_trust *trust, const struct bft_list *list,
                    const struct bft_certificate *certificate, uint64_t after);
 

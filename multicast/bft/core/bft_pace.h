@@ -14,21 +14,22 @@
 
 struct bft_pace {
     uint32_t history;   /* a bit for each recent second with a sample; 1: one was late */
-    uint64_t second;    /* of the lowest bit */
-    kv_instant late_at; /* of the last late sample */
+    uint64_t second;    /* the second that the lowest bit stands for */
+    kv_instant late_at; /* time of the last late sample */
     struct bft_pace_sync {
         uint64_t second, longest_us;
     } syncs[BFT_PACE_SECONDS];
     uint32_t slow_leaders; /* in a row */
-    uint32_t doublings;    /* of the allowed delay, until `relax_at` */
+    uint32_t doublings;    /* times that the allowed delay is doubled, until `relax_at` */
     kv_instant relax_at;
 };
 
 /* One packet, from being forwarded to the leader until this replica could answer it. */
 struct bft_sample {
     uint64_t waited_us;
-    uint64_t worked_us; /* of that, this replica was neither idle nor syncing */
-    uint64_t delay_us;  /* that the settings allow */
+    /* The part of the wait in which this replica was neither idle nor syncing. */
+    uint64_t worked_us;
+    uint64_t delay_us; /* the delay that the settings allow */
 };
 
 /* This replica's counter has taken so long to sync. */

@@ -36,7 +36,7 @@ enum bft_outcome {
 
 struct bft_answer {
     kv_message_id id;
-    bft_digest request; /* of the call's body */
+    bft_digest request; /* digest of the call's body */
     uint32_t outcome;   /* enum bft_outcome */
     kv_timestamp timestamp;
     kv_slice body;
@@ -47,7 +47,7 @@ void bft_code_packet(struct coder *coder, struct bft_packet *packet);
 void bft_code_call(struct coder *coder, struct bft_call *call);
 void bft_code_answer(struct coder *coder, struct bft_answer *answer);
 
-/* Who sends it, to which service; and what its signature is of. */
+/* Return a digest of the packet's sender and service, and the digest that the sender signs. */
 bft_digest bft_packet_client(const struct bft_trust *trust, const struct bft_packet *packet);
 bft_digest bft_packet_digest(const struct bft_trust *trust, const struct bft_packet *packet);
 
@@ -59,13 +59,13 @@ void bft_tree_grow(const struct bft_crypto *crypto, bft_digest *tree, uint32_t d
 /* Fill in the path of a reply that has position and depth. */
 void bft_tree_path(const bft_digest *tree, struct bft_reply *reply);
 
-/* What ANSWERS attests. It has the list in it, since one that the operator has signed may never
- * have come into force. */
+/* Return the position that ANSWERS attests. It covers the list, because a list that the operator
+ * has signed may never have come into force. */
 struct bft_position bft_answers_mark(const struct bft_crypto *crypto, const struct bft_list *list,
                                      uint64_t index, bft_digest root);
 
-/* What a client remembers: the newest list under which an answer was confirmed. Zero, but for
- * `trust`, at first. */
+/* The state with which a client verifies replies: the newest list under which an answer was
+ * confirmed. Zero-initialise, and set `trust`. */
 struct bft_belief {
     struct bft_trust trust;
     struct bft_list list;

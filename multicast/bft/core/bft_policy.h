@@ -6,7 +6,7 @@
 
 #include "multicast/bft/core/bft_list.h"
 
-/* What a replica reports that supports settings. Those of release 0.2 report nothing. */
+/* A replica that supports settings reports this version. Those of release 0.2 report none. */
 #define BFT_VERSION 2
 
 /* The first byte of an entry. CONFIG is followed by a list and POLICY by settings. PACKETS has the
@@ -34,7 +34,7 @@ struct bft_policy {
     uint32_t mode;    /* enum bft_mode */
     uint32_t threads; /* 0: the leader chooses */
     uint32_t module_count;
-    bft_digest modules[BFT_MODULES_MAX]; /* of the procedure files; zeros after the last */
+    bft_digest modules[BFT_MODULES_MAX]; /* hashes of the procedure files, then zeros */
     bft_signature signature;
 };
 
@@ -65,7 +65,7 @@ void bft_policy_sign(const struct bft_crypto *crypto, const bft_secret *secret,
                      struct bft_policy *policy);
 bool bft_policy_is_signed(const struct bft_trust *trust, const struct bft_policy *policy);
 
-/* Whether two settings differ only in serial, time and signature. */
+/* Return whether two settings differ only in serial, time and signature. */
 bool bft_policy_is_like(const struct bft_policy *a, const struct bft_policy *b);
 
 /* The settings in the body of an entry; false: it has none that the operator has signed. */

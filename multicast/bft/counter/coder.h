@@ -59,7 +59,7 @@ static inline void coder_require(struct coder *coder, bool good)
     coder->failed = coder->failed || !good;
 }
 
-/* Whether there is more to read; whether all was read, and nothing missing. */
+/* Return whether there is more to read, and whether all was read without an error. */
 static inline bool coder_has_more(const struct coder *coder)
 {
     return !coder->failed && coder->rest.size > 0;

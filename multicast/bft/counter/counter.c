@@ -32,7 +32,7 @@ static bool counter_allows(const struct counter_view *view, const struct counter
     case ATTESTATION_NONE:
         break;
     case ATTESTATION_PROMISE:
-        return term >= view->promised; /* the same one again: its replica may have lost it */
+        return term >= view->promised; /* a promise may be repeated: the replica may have lost it */
     case ATTESTATION_LEAD:
         return current && fresh;
     case ATTESTATION_APPEND:

@@ -30,7 +30,7 @@ typedef struct {
 #define BFT_SAME(a, b) (memcmp(&(a), &(b), sizeof(a)) == 0)
 #define BFT_BYTES(a)   kv_slice_of(&(a), sizeof(a))
 
-/* What is hashed begins with its purpose, so that nothing passes for something else. */
+/* Every hash input begins with its purpose, so that one kind cannot pass for another. */
 enum bft_purpose {
     BFT_HASH_OF_ATTESTATION = 1,
     BFT_HASH_OF_ENTRY,
@@ -60,7 +60,7 @@ enum bft_purpose {
 
 /* Pure functions, for any thread: libsodium's (counter_sodium.h), or the simulator's cheap ones. */
 struct bft_crypto {
-    /* Of `a` followed by `b`; for each purpose `a` has one size, or tells its own. */
+    /* Hash `a` followed by `b`. For each purpose, `a` has a fixed size or encodes its size. */
     bft_digest (*hash)(enum bft_purpose purpose, kv_slice a, kv_slice b);
     bft_signature (*sign)(const bft_secret *secret, bft_digest digest);
     bool (*verify)(const bft_public_key *key, bft_digest digest, const bft_signature *signature);
@@ -97,7 +97,7 @@ enum attestation_kind {
     ATTESTATION_REPORT
 };
 
-/* What a counter has signed. */
+/* A statement that a counter has signed. */
 struct attestation {
     enum attestation_kind kind;
     uint32_t replica;  /* whose key to try; not signed */
@@ -106,13 +106,13 @@ struct attestation {
     bft_signature signature;
 };
 
-/* Of PROMISE only the term counts; of APPEND the term, and the digest of the entry as the head. */
+/* PROMISE uses only the mark's term. APPEND uses the term, and the entry's digest as the head. */
 struct counter_request {
     enum attestation_kind kind;
     struct bft_position mark;
 };
 
-/* What anybody may know of a counter. */
+/* The public part of a counter's state. */
 struct counter_view {
     bft_public_key service, key;
     uint64_t promised;

@@ -28,8 +28,8 @@ KV_MUST_CHECK enum status counter_file_make(struct file_io *io, const char *path
 KV_MUST_CHECK enum status counter_file_read(struct file_io *io, const char *path,
                                             struct counter_file *ret, struct file_error *error);
 
-/* The same, for signing. The caller ensures that nobody else has the file open, and closes it even
- * after a failure. */
+/* Open the file for signing. The caller ensures that nobody else has the file open, and closes it
+ * even after a failure. */
 KV_MUST_CHECK enum status counter_file_open(struct file_io *io, const char *path,
                                             struct counter_file *ret, struct file_error *error);
 void counter_file_close(struct counter_file *file);

@@ -14,7 +14,7 @@
 /* Signatures that may be between their two rounds; beyond that the oldest one is aborted. */
 #define COUNTER_NONCES_MAX 64
 
-/* How long a commitment can be used. */
+/* A commitment can be used for this long. */
 #define COUNTER_NONCE_US 10000000
 
 struct counter_shares {

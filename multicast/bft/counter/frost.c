@@ -119,10 +119,10 @@ bool frost_is_commitment(const struct frost_commitment *commitment)
     return has_prime_order(commitment->hiding) && has_prime_order(commitment->binding);
 }
 
-/* What signers and the combiner all derive from a round and its message. */
+/* The values that signers and the combiner all derive from a round and its message. */
 struct derived {
     frost_scalar factors[FROST_SIGNERS_MAX];
-    bft_public_key shares[FROST_SIGNERS_MAX]; /* of the group commitment */
+    bft_public_key shares[FROST_SIGNERS_MAX]; /* each signer's share of the group commitment */
     bft_public_key commitment;
     frost_scalar challenge;
 };

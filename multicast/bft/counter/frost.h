@@ -12,14 +12,14 @@
 /* f+1 signers, for at most three faults. */
 #define FROST_SIGNERS_MAX 4
 
-/* Of a message that a counter signs. */
+/* The maximum size of a message that a counter signs. */
 #define FROST_MESSAGE_BYTES_MAX 512
 
 typedef struct {
     uint8_t bytes[32];
 } frost_scalar;
 
-/* What one signer holds, in one configuration epoch. Secret. */
+/* One signer's secret share of the key, for one configuration epoch. */
 struct frost_share {
     uint32_t epoch, signer, threshold;
     bft_public_key group;
@@ -45,7 +45,7 @@ struct frost_round {
 /* A signer's answer: a commitment to an empty round, and its part of the signature to a full
  * one. */
 struct frost_answer {
-    struct frost_commitment commitment; /* of signer 0: it refuses */
+    struct frost_commitment commitment; /* signer 0 means a refusal */
     frost_scalar part;
 };
 
@@ -63,7 +63,7 @@ bft_public_key frost_public(frost_scalar secret);
 struct frost_commitment frost_commit(const struct frost_share *share, const uint8_t random[64],
                                      struct frost_nonces *ret);
 
-/* Whether both points are canonical and of prime order. */
+/* Return whether both points are canonical and of prime order. */
 bool frost_is_commitment(const struct frost_commitment *commitment);
 
 /* Round two. False: the round does not have `threshold` valid commitments of ascending signers,

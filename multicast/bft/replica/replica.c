@@ -13,7 +13,7 @@
 #define COUNTER_TRIES_MAX 6000
 #define COUNTER_PAUSE_MS  10
 
-/* How often the second thread and waiting requests are polled. */
+/* The second thread and waiting requests are polled at this interval. */
 #define LOOK_US 5000
 
 static kv_instant now(void)

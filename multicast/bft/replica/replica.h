@@ -124,7 +124,7 @@ struct replica_settings {
     const char *directory;
     const char *address;  /* HOST:PORT to listen at */
     const char *counter;  /* the socket of its kvcounter */
-    const char *key_path; /* of a node (keys.h): links speak TLS only. NULL: plain */
+    const char *key_path; /* a node's identity file (keys.h), for TLS only; NULL: no TLS */
     int stop_fd;          /* readable when the replica is to stop */
     void (*report)(const char *line, void *unused); /* for the operator's log */
     /* Called every 200 ms; may be NULL. Returns the address that serves the figures, or "". */

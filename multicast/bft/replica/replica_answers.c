@@ -8,7 +8,7 @@
 #define PACKET_ANSWER_BYTES (2 * 1024 * 1024)
 #define ENTRY_ANSWER_BYTES  (8 * 1024 * 1024)
 
-/* How long answers wait for attestations. By then their clients have resent the requests. */
+/* Answers wait this long for attestations. By then their clients have resent the requests. */
 #define KEEP_US 2000000
 
 static void release(struct replica_batch *batch)

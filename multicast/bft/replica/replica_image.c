@@ -7,12 +7,12 @@
  * a sender can delay it. */
 #include "multicast/bft/replica/replica_internal.h"
 
-/* How long the sender has for a piece (1 MiB at 2 Mbit/s); and for the first piece, before the next
- * replica is asked. */
+/* The time allowed for sending a piece (1 MiB at 2 Mbit/s), and the wait for the first piece before
+ * the next replica is asked. */
 #define PIECE_US       5000000
 #define FIRST_PIECE_US 100000
 
-/* How long a backup may be silent before its snapshot is freed. */
+/* A backup's snapshot is freed after the backup has been silent for this long. */
 #define LEASE_US 300000000
 
 void replica_drop_image(struct replica_image *image)

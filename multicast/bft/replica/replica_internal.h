@@ -49,7 +49,7 @@ struct replica_waiter {
     struct replica_stopwatch forwarded;
 };
 
-/* Where the answers to one packet are. */
+/* The location of the answers to one packet. */
 struct replica_slot {
     bft_digest client;
     size_t at, size;
@@ -131,7 +131,7 @@ struct replica {
     uint64_t policy_proposed; /* in this term */
     uint64_t configured_at;   /* the index of the last settings that this process has executed */
     struct replica_open open;
-    enum bft_cut cut; /* of the last executed entry, until it is dealt with */
+    enum bft_cut cut; /* the last executed entry's cut, until it is handled */
     uint64_t executed;
     struct bft_list executed_list; /* in force after that entry */
     struct replica_batch batches[REPLICA_BATCHES];
@@ -139,15 +139,15 @@ struct replica {
     struct bft_pace pace;
     kv_instant term_began;
     uint64_t rest_us; /* spent idle or syncing, in all */
-    uint64_t ticks;   /* of the replicated clock, when it was last looked at */
+    uint64_t ticks;   /* the last reading of the replicated clock */
     kv_instant vote_at;
 
-    struct replica_figures figures; /* its counters are kept up to date */
+    struct replica_figures figures; /* the counters in it are always current */
     kv_instant watch_at, ping_at, heard[BFT_REPLICAS_MAX + 1];
     bool misdirected[BFT_REPLICAS_MAX + 1]; /* so that it is logged once */
     const char *monitor;                    /* the last result of `publish` */
     uint64_t key_stamp;
-    bool named; /* its certificate names it, or it has none */
+    bool named; /* the replica's certificate names it, or it has none */
 
     struct log *log;
     struct kv_buffer segments; /* replica_disk.c */
@@ -178,7 +178,7 @@ static inline bool replica_has_settings(const struct replica *replica)
 }
 /* Keep the first failure, whose text is in replica->error. */
 void replica_note(struct replica *replica, enum status status);
-/* The same. Returns whether there has been no failure so far. */
+/* Call replica_note, and return whether there has been no failure so far. */
 KV_MUST_CHECK bool replica_check(struct replica *replica, enum status status);
 struct file_path replica_path(const struct replica *replica, const char *name);
 /* Step the core and carry out all that follows; true: something was signed. */
@@ -190,7 +190,8 @@ void replica_accuse(struct replica *replica, uint32_t replicas, const char *what
 enum status replica_listen(struct replica *replica);
 /* Load the identity file, if it has changed. */
 enum status replica_secure(struct replica *replica, struct file_error *error);
-/* [rule 24] Whether entries and snapshots may go to the other end of a link, which may be NULL. */
+/* [rule 24] Return whether entries and snapshots may go to the other end of a link, which may be
+ * NULL. */
 bool replica_may_copy(const struct replica *replica, const struct link *link);
 void replica_follow_epoch(struct replica *replica);
 void replica_send_frame(struct replica *replica, uint64_t to, kv_slice frame);

@@ -19,7 +19,7 @@ static bool endpoint_of(const char *address, struct names_endpoint *ret)
     return names_parse(text, ret) && ret->port != 0;
 }
 
-/* Whether a certificate names a replica. */
+/* Return whether a certificate names a replica. */
 static bool names_replica(const struct keys_who *who, uint32_t *ret_epoch, bft_public_key *ret_key)
 {
     return who->kind == KEYS_NODE && bft_uri_parse(who->uri, ret_epoch, ret_key);

@@ -173,7 +173,7 @@ void replica_wake_parked(struct replica *replica)
     }
 }
 
-/* Whether an entry that is committed but not executed has this packet. */
+/* Return whether an entry that is committed but not executed has this packet. */
 static bool is_committed(const struct replica *replica, const struct replica_request *request)
 {
     const struct bft_entry *entry;

@@ -43,7 +43,7 @@ int zeromq_socket_send(void *socket, const void *data, size_t size, int flags);
 /* Receive one part without waiting. 0, or -1 with errno as zmq_msg_recv. */
 int zeromq_socket_receive(void *socket, zmq_msg_t *message);
 
-/* Where one DEALER connects to. It belongs to the socket's thread, and no call blocks. The owner
+/* A dialer connects one DEALER. It belongs to the socket's thread, and no call blocks. The owner
  * sets the first three fields, and zeroes the others. */
 struct zeromq_dialer {
     int epoll_fd; /* reports `slot` when a lookup has ended; -1: none */
@@ -53,7 +53,7 @@ struct zeromq_dialer {
     struct names_endpoint name;
     struct names_lookup *lookup;        /* NULL: none is under way */
     uint64_t next_us;                   /* no lookup begins before, by kv_monotonic_us */
-    char address[NAMES_ENDPOINT_BYTES]; /* of the name; empty until it is known */
+    char address[NAMES_ENDPOINT_BYTES]; /* the resolved name; empty until it is known */
 };
 
 /* Connect to an address, or begin to look up a name. 0, or -1 with errno as zmq_connect. */

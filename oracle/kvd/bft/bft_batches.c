@@ -238,7 +238,7 @@ static kv_timestamp strike_of(const struct bft_store *store)
     return (kv_timestamp){{store->index}, BFT_PARTITION};
 }
 
-/* [rules 33, 34] Why the calls of this entry must not run. A local failure never decides an
+/* [rules 33, 34] Return why the calls of this entry must not run. A local failure never decides an
  * answer. */
 static enum bft_hold find_hold(struct bft_store *store)
 {

@@ -12,8 +12,8 @@
 #include "partition/bft/bft_fact.h"
 #include "partition/kv/kv_machine.h"
 
-/* How often one process runs the replica. If the state comes out wrong so often, the program or the
- * machine is faulty. */
+/* One process starts the replica at most this many times. If the state is wrong that often, the
+ * program or the machine is faulty. */
 #define LIVES_MAX 4
 
 static void count_row(void *context, struct kv_map_row *row, bool comes)

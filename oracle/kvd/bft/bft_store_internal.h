@@ -23,15 +23,15 @@ struct bft_batches {
     bool ticked; /* in this entry, so waiting calls may have timed out */
     enum bft_hold hold;
     uint64_t began_us, retry_us;
-    uint32_t slot; /* of the strikes */
+    uint32_t slot; /* the batch's slot in `strikes` */
     sem_t done;
     pthread_mutex_t latch;
     struct calls_strikes strikes;
     struct calls_setting setting;
-    bft_digest loaded[BFT_MODULES_MAX]; /* of setting.modules */
+    bft_digest loaded[BFT_MODULES_MAX]; /* hashes of setting.modules */
     char names[BFT_MODULES_MAX][sizeof(bft_digest) * 2 + sizeof ".so"];
-    struct wire_plan plan; /* of this entry */
-    struct wire_plan next; /* that this replica would propose */
+    struct wire_plan plan; /* the current entry's plan */
+    struct wire_plan next; /* the plan that this replica would propose */
     struct bft_counts {
         uint64_t calls, parallel_batches, threads_max;
     } shown, counts; /* `counts` and the fields below belong to the other thread */
@@ -45,7 +45,7 @@ struct bft_store {
     struct engine *engine;
     struct engine_effects effects;
     struct state *checkpoints;
-    struct file_path directory; /* of the checkpoints, in the replica's directory */
+    struct file_path directory; /* holds the checkpoints, in the replica's directory */
     struct replica_journal *journal;
     struct replica_journal silent; /* in place of a NULL journal */
     uint32_t table_count;
@@ -57,7 +57,7 @@ struct bft_store {
 
     struct bft_mark mark; /* replicated, beside the engine */
 
-    uint64_t index; /* of the entry that is executed */
+    uint64_t index; /* the entry that is being executed */
     struct bft_batches batches;
     struct kv_buffer answer_bytes;
     struct wire_command command;

@@ -67,7 +67,7 @@ static void tell_service_manager(void)
     }
 }
 
-/* What admins have changed holds for the next life of the node, too. */
+/* Settings that admins have changed still apply after the node is reopened. */
 static void on_first_turn(const struct monitor *monitor, struct node *node)
 {
     node_set_debug(node, monitor_log_shows(NODE_DEBUG));
@@ -144,7 +144,7 @@ static void label_bundle(kv_slice body, struct node_label *ret)
     }
 }
 
-/* Of most commands only the beginning is read, [operation, [key ...: this runs for each request. */
+/* This runs for each request, so it reads only the operation and first key of most commands. */
 static void label(kv_slice body, struct node_label *ret)
 {
     struct wire_reader reader = wire_reader_of(body);
@@ -334,7 +334,7 @@ void monitor_on_closed(struct monitor *monitor)
     pthread_mutex_lock(&monitor->snapshot_lock);
     monitor->snapshot = (struct monitor_snapshot){0};
     pthread_mutex_unlock(&monitor->snapshot_lock);
-    monitor_traces_expire(monitor, KV_INSTANT_NEVER); /* their connections are gone */
+    monitor_traces_expire(monitor, KV_INSTANT_NEVER); /* the traces' connections are gone */
 }
 
 void monitor_destroy(struct monitor **monitor)

@@ -12,7 +12,7 @@
  * free. More are closed at once. */
 #define CONNECTIONS_MAX 24
 
-/* Of a connection on which nothing moves. */
+/* An idle connection is closed after this long. */
 #define IDLE_S 5
 
 #define SCHEME "tcp://"
@@ -69,8 +69,8 @@ static enum MHD_Result send_reply(struct MHD_Connection *connection,
     return result;
 }
 
-/* It answers as soon as the head is there, so no body is read and the connection is closed: an idle
- * one holds no thread. */
+/* Answer as soon as the headers have arrived. No body is read and the connection is closed, so that
+ * an idle one holds no thread. */
 static enum MHD_Result request_cb(void *context, struct MHD_Connection *connection,
                                   const char *path, const char *method, const char *version,
                                   const char *upload, size_t *upload_size, void **request)

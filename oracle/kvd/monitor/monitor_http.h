@@ -13,7 +13,7 @@
 
 #define MONITOR_METRICS_TYPE "text/plain; version=0.0.4; charset=utf-8"
 
-/* It starts as 200 with plain text. */
+/* A reply defaults to status 200 and plain text. */
 struct monitor_reply {
     FILE *body;
     unsigned code;

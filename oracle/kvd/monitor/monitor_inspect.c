@@ -41,7 +41,7 @@ static json_t *slow_rows(const struct monitor *monitor, kv_node_id node, json_in
     return rows;
 }
 
-/* Of what all nodes' files should agree on: not the order of nodes, and not `listen`. */
+/* Hash what all nodes' cluster files should agree on, which excludes node order and `listen`. */
 static json_t *digest_of(const struct node_config *file)
 {
     uint64_t digest = file->partitions;

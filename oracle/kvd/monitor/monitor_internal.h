@@ -41,7 +41,7 @@ struct monitor_heavy {
         kv_instant at;
         uint64_t work, key_hash;
         kv_group_id group;
-        uint16_t user, key_size; /* of the whole key; 0: the request has none */
+        uint16_t user, key_size; /* key_size is the untruncated size; 0: no key */
         uint8_t key[2 * NODE_LABEL_KEY_BYTES];
     } samples[MONITOR_SAMPLES_MAX];
 };
@@ -64,7 +64,7 @@ struct monitor {
         struct latency whole, phases[NODE_PHASES];
     } kinds[MONITOR_KINDS];
     struct latency sync;
-    /* Its counts when the last two periods with syncs began; the older one first. */
+    /* Copies of `sync` from the start of the last two periods with syncs, the older one first. */
     struct latency sync_before[2];
     kv_instant sync_period_at;
     _Atomic uint64_t turned_away[WIRE_OUTCOME_FORBIDDEN + 1];
@@ -82,7 +82,7 @@ struct monitor {
     } load;
     struct monitor_slow slow[MONITOR_SLOW_MAX]; /* a ring; slow_count is its end */
     struct monitor_heavy heavy;
-    json_t *gateways; /* their last announcements, by host and listeners */
+    json_t *gateways; /* the gateways' last announcements, by host and listeners */
     struct monitor_trace *traces[MONITOR_TRACES_MAX];
     struct wire_command command; /* scratch of traces and samples */
     bool released;               /* by `kvctl upgrade` */
@@ -102,7 +102,7 @@ extern const char *const monitor_phase_names[NODE_PHASES];
 
 /* monitor.c; any thread. */
 void monitor_snapshot(struct monitor *monitor, struct monitor_snapshot *ret);
-/* Why the node is not alive, or not ready, as a fixed text; NULL: it is. */
+/* Return a fixed text that says why the node is not alive, or not ready; NULL if it is. */
 const char *monitor_why_dead(const struct monitor_snapshot *snapshot);
 const char *monitor_why_unready(const struct monitor_snapshot *snapshot);
 /* HTTP knows no users, so on a closed node numbers of keys are shown only at an address that the

@@ -13,7 +13,7 @@ enum format { FORMAT_TEXT, FORMAT_LOGFMT, FORMAT_JSON };
 
 #define DUMP_FLAGS (JSON_COMPACT | JSON_ENCODE_ANY | JSON_REAL_PRECISION(10))
 
-/* How the node begins what it says of one of its members. */
+/* The node's log lines about one of its replicas begin with this text. */
 #define GROUP_PREFIX "group "
 
 static const char *const formats[] = {"text", "logfmt", "json", NULL};
@@ -135,7 +135,7 @@ void monitor_log(enum node_severity severity, const char *message, json_t *field
         break;
     }
     kv_buffer_append(&line, "", 1);
-    kv_text_tame((char *)line.data); /* it may quote a peer */
+    kv_text_tame((char *)line.data); /* the line may quote a peer */
     fprintf(stderr, "%s\n", (const char *)line.data);
     kv_buffer_close(&line);
     json_decref(event);

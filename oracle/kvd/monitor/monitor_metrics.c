@@ -276,7 +276,7 @@ static void write_links(const struct node_facts *facts, FILE *out)
 #undef X
 }
 
-/* What is left of a text is quoted in JSON as in a label. */
+/* Once a text is sanitised, JSON's quoting is also valid for a label. */
 static void write_label(const char *text, FILE *out)
 {
     json_t *tamed = survey_text(text, strlen(text));

@@ -12,8 +12,8 @@
 #include "oracle/kvd/monitor/monitor_internal.h"
 #include "partition/command/bundle.h"
 
-/* Of one trace; later ones are not followed. On a busy key others get ahead of the command that is
- * meant, by what is in flight. */
+/* A trace follows at most this many commands. On a busy key, all commands in flight may come before
+ * the one of interest. */
 #define COMMANDS_MAX 512
 #define EVENTS_MAX   4096
 
@@ -35,7 +35,7 @@ struct monitor_trace {
         const struct traced *command;
         enum node_station station;
         kv_group_id group;
-        bool own; /* it came by the connection that traces */
+        bool own; /* the command came on the tracing connection */
     } events[EVENTS_MAX];
 };
 

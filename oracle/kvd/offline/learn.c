@@ -19,7 +19,7 @@
 #include "partition/kv/kv_machine.h"
 #include "partition/store/store_lmdb.h"
 
-/* What LMDB may map at least; larger files are mapped whole anyway. */
+/* The minimum size of LMDB's map. Larger files are mapped whole anyway. */
 #define LEARN_MAP_BYTES  (UINT64_C(1) << 30)
 
 #define LEARN_PATH_BYTES 4096
@@ -30,7 +30,7 @@ static struct machine make_machine(kv_group_id group, uint32_t partitions)
                                                   : kv_machine_new(group, partitions);
 }
 
-/* Whether a state can be read as one of so many partitions. */
+/* Return whether a state can be loaded as that of a store with this many partitions. */
 static bool is_of(struct store_lmdb_view *view, kv_slice state, kv_group_id group,
                   uint32_t partitions)
 {

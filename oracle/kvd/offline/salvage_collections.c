@@ -64,7 +64,7 @@ static struct salvage_member *place_of(struct salvage *salvage, kv_slice key)
     return &salvage->members[owner != 0 ? owner : oracle_home_of(oracle, key).value];
 }
 
-/* Whether the key holds a head. The caller closes ret->ids in any case. */
+/* Return whether the key holds a head. The caller closes ret->ids in any case. */
 static bool list_pages(struct salvage *salvage, kv_slice key, struct redis_paged *ret,
                        bool *ret_is_listed)
 {
@@ -113,8 +113,8 @@ static void examine_all(struct collections *collections)
     }
 }
 
-/* Of a cursor that began at the first page. False: there is none left. *ret_key is the stored key
- * of its collection, and borrows from the row or from `room`. */
+/* Advance a cursor that began at the first page, or return false at the end. *ret_key is the stored
+ * key of the page's collection, and borrows from the row or from `room`. */
 static bool next_page(struct store_cursor *cursor, struct kv_map_row *ret, struct redis_name *room,
                       kv_slice *ret_key)
 {

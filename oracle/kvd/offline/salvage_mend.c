@@ -9,7 +9,7 @@
 #include "partition/engine/engine_internal.h"
 #include "partition/kv/kv_internal.h"
 
-/* What a lost group says is out of date. */
+/* Only survivors count, because a lost group's claim is out of date. */
 static bool owns(const struct salvage *salvage, uint32_t g, uint32_t bucket)
 {
     return salvage_has_survivor(salvage, g) && salvage_partition(salvage, g)->homes.of[bucket] == g;

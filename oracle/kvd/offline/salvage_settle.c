@@ -9,8 +9,8 @@
 #include "partition/calls/calls_modules.h"
 #include "partition/calls/calls_run.h"
 
-/* It ends when nothing has moved for longer than any retry waits, and any mark holds commands
- * back. */
+/* Settling ends after this long without progress, which is longer than any retry waits or any mark
+ * holds commands back. */
 #define QUIET_US (UINT64_C(30) * 1000 * 1000)
 #define ROUND_US 20000
 
@@ -21,8 +21,8 @@ struct settling {
     struct engine_effects done;
     struct kv_buffer post; /* messages for the next round */
     struct kv_buffer body;
-    struct kv_buffer batches;      /* addresses of those that are out */
-    struct calls_modules *modules; /* of each directory */
+    struct kv_buffer batches;      /* pointers to the outstanding batches */
+    struct calls_modules *modules; /* one for each directory */
 
     struct wire_frame_writer writer;
     struct wire_frame_reader reader;

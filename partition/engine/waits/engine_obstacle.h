@@ -18,7 +18,7 @@ enum engine_obstacle_kind {
     ENGINE_OBSTACLE_BATCH,   /* a batch of calls does not finish; the key is its tag */
     ENGINE_OBSTACLE_PIN,     /* the oracle runs a command on the key */
     ENGINE_OBSTACLE_KEYS,    /* the bucket has too many keys; this is one of them */
-    ENGINE_OBSTACLE_VALUES   /* its values change faster than they are copied; this is one */
+    ENGINE_OBSTACLE_VALUES /* the bucket's values change faster than they are copied; this is one */
 };
 
 struct engine_obstacle {
@@ -39,7 +39,7 @@ const struct engine_obstacle *engine_obstacle(const struct engine *engine);
 void engine_obstacle_meet(struct engine *engine, enum engine_obstacle_kind kind, uint32_t bucket,
                           kv_slice key);
 
-/* The same, because of the run in front that has a place for this variable. */
+/* Record an obstacle caused by the run in front that has a place for this variable. */
 void engine_obstacle_meet_run(struct engine *engine, uint32_t bucket,
                               const struct engine_run *front, kv_slice variable);
 
@@ -53,8 +53,8 @@ void engine_obstacle_review(struct engine *engine, const struct wire_directory *
  * valid until the next step. */
 struct engine_waiters {
     uint32_t count;
-    kv_slice oldest; /* its body */
-    kv_slice key;    /* one that it holds here; empty: none */
+    kv_slice oldest; /* the oldest waiter's body */
+    kv_slice key;    /* a key that it holds here; empty: none */
 };
 struct engine_waiters engine_waiters(const struct engine *engine, kv_group_set groups);
 

@@ -4,8 +4,8 @@
 
 #include "partition/engine/engine_internal.h"
 
-/* How long, beyond a few exchanges, a running group may take to vote. After that the command is
- * taken to be stuck there. */
+/* A running group may take this long to vote, beyond a few exchanges. After that the command counts
+ * as stuck there. */
 #define PATIENCE_US 250000
 
 /* Between two reviews. A long review is repeated less often, so it takes a small part of a core. */
@@ -56,7 +56,7 @@ static bool waits_for_stuck(const struct engine_run *run)
 /* [SK2] */
 static bool is_stuck(const struct engine *engine, const struct engine_run *run)
 {
-    if (run->state == ENGINE_RUN_HELD) { /* its REVOKE needs all its groups */
+    if (run->state == ENGINE_RUN_HELD) { /* a REVOKE needs all of the lock's groups */
         return (run->destinations.bits & engine->stuck.failed.bits) != 0 ||
                is_overdue_inside(engine, run->lock);
     }
@@ -70,7 +70,7 @@ void engine_stuck_judge(struct engine *engine, struct engine_run *run)
 {
     struct engine_stuck *stuck = &engine->stuck;
     if (run->wait.since.us == 0) {
-        run->wait.since = engine->now; /* it was loaded */
+        run->wait.since = engine->now; /* the run was loaded from saved state */
     }
     run->stuck = is_stuck(engine, run);
     if (!run->stuck) {
@@ -129,7 +129,7 @@ bool engine_is_stuck(const struct engine *engine, struct machine_variable variab
             engine_fence_is_stuck(engine, variable) || engine_tag_stops(engine, variable.key));
 }
 
-/* [locks.md, L7] Whether the opened command gets LOCKED without a wait. */
+/* [locks.md, L7] Return whether the opened command gets LOCKED without a wait. */
 static bool is_locked_out(const struct engine *engine)
 {
     const struct machine_footprint *footprint = &engine->footprint;

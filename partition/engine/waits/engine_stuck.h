@@ -22,8 +22,9 @@ struct engine_stuck {
 
 const struct engine_stuck *engine_stuck(const struct engine *engine);
 
-/* Whether the command that engine_fits has just seen would wait for a stuck key. *ret is then one
- * of its own keys or tags, or empty if it has none to blame; it borrows from the command. */
+/* Return whether the command that engine_fits has just seen would wait for a stuck key. *ret is
+ * then one of its own keys or tags, or empty if it has none to blame; it borrows from the
+ * command. */
 bool engine_stuck_meets(const struct engine *engine, kv_slice *ret);
 
 /* Return whether that command has `no_wait`, and would still wait for an earlier one. */

@@ -17,17 +17,17 @@
  * of its caller's time; 0: not known. */
 void engine_caller_waits(struct engine *engine, kv_message_id id, uint32_t budget_ms);
 
-/* The same for one that is about to be ordered. Both follow engine_fits. */
+/* Note the caller's budget for a request that is about to be ordered. Both follow engine_fits. */
 void engine_caller_asks(struct engine *engine, kv_message_id id, uint32_t budget_ms);
 
 /* The rest is for the files of the engine. */
 
 /* A run's part. It is this replica's own, and is not saved. */
 struct engine_wait {
-    kv_instant since;       /* its delivery; 0: it was loaded */
-    kv_instant heard_at;    /* of its client, by this leader; 0: set it at the next look */
-    kv_instant deadline;    /* of its caller; 0: not known */
-    kv_instant quiet_until; /* its withdrawal is under way */
+    kv_instant since;       /* the time of delivery; 0: the run was loaded */
+    kv_instant heard_at;    /* when this leader last heard the client; 0: set at the next check */
+    kv_instant deadline;    /* the caller's deadline; 0: unknown */
+    kv_instant quiet_until; /* a withdrawal is under way until then */
 };
 
 /* [T10] The client says that nobody waits for any attempt with this sequence number. */

@@ -25,8 +25,8 @@ static struct bft_position some_mark(const struct liar *liar)
     return mark;
 }
 
-/* Of kind NONE if the counter refuses. A lying machine sets a copy of its counter to `last`
- * first. */
+/* Return an attestation, of kind NONE if the counter refuses. A Byzantine machine first sets a copy
+ * of its counter to `last`. */
 static struct attestation obtain(const struct liar *liar, enum attestation_kind kind,
                                  struct bft_position mark, struct bft_position last)
 {
@@ -39,7 +39,7 @@ static struct attestation obtain(const struct liar *liar, enum attestation_kind 
                      &attestation)) {
         world_note(liar->world, liar->actor, &attestation);
         if (!liar->world->machine && !attestation_is_note(kind)) {
-            actor_crash(liar->world, liar->actor); /* its honest half has to ask the counter anew */
+            actor_crash(liar->world, liar->actor); /* the honest half must ask the counter again */
         }
     }
     return attestation;
@@ -202,8 +202,8 @@ static void lie_of_votes(const struct liar *liar)
     tell(liar, &message);
 }
 
-/* What a lying machine claims to have appended in a term that it was to lead: a branch beside the
- * start that was opened. */
+/* Invent what a Byzantine machine claims to have appended in a term that it was to lead: a branch
+ * beside the start that was opened. */
 static struct attestation invent_past(struct liar liar, uint64_t term)
 {
     liar.term = term;
@@ -308,8 +308,8 @@ static void lie_of_answer(const struct liar *liar)
         collect(liar, ATTESTATION_ANSWERS,
                 bft_answers_mark(crypto, &list, 1, bft_leaf(crypto, reply.client, reply.answers)),
                 list.faults + 1);
-    /* [C3] Where counters lie, a client is safe if it has seen the new list, or when the old one
-     * has ended. */
+    /* [C3] With Byzantine counters, a client is safe once it has seen the new list, or the old one
+     * has expired. */
     const bool has_seen = world->machine && chance(world, 500);
     belief.list = world->lists[has_seen ? world->epoch : 0];
     require(world,

@@ -8,7 +8,7 @@
 /* Before the votes: the entry's kind, its request, and a random byte. */
 #define VOTES_AT 3
 
-/* Of an entry. */
+/* An entry has at most this many votes. */
 #define VOTES_MAX 6
 
 struct ballot {

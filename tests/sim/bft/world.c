@@ -86,7 +86,7 @@ static bool is_vote(const struct attestation *attestation)
     return attestation->kind != ATTESTATION_PROMISE && !attestation_is_note(attestation->kind);
 }
 
-/* Whether a proof can be made, whoever knows of it. */
+/* Return whether a proof can be made, whoever knows of it. */
 static bool is_provable(struct world *world, struct bft_position mark)
 {
     const struct bft_list *list = &world->lists[bft_epoch_of(mark.term)];

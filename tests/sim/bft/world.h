@@ -34,13 +34,13 @@ struct actor {
     uint32_t deaf;  /* to these actors */
     uint32_t joins; /* with this epoch */
     struct counter counter;
-    struct counter_view copies[2]; /* of the counter: one and two changes ago */
-    /* Its disk. */
+    struct counter_view copies[2]; /* the counter, one and two changes ago */
+    /* The actor's disk. */
     struct bft_list first;
     struct kv_buffer records;
     size_t synced;
     struct bft_certificate saved;
-    /* Its application. The state is the head, and in `bytes` the requests that were executed. */
+    /* The application. Its state is the head, and in `bytes` the requests that were executed. */
     uint64_t executed, frozen;
     struct bft_state state;
     uint64_t waiting;
@@ -56,7 +56,7 @@ struct made {
     uint32_t ends_epoch;
 };
 
-/* Its bytes are in world.bytes. */
+/* A message, whose bytes are in world.bytes. */
 struct letter {
     uint32_t from, to;
     size_t at, size;
@@ -80,7 +80,7 @@ struct world {
     struct kv_buffer shared; /* after each executed entry, from index 0 */
     uint32_t executed_epoch; /* after the last of those */
     kv_instant ticked;
-    size_t delivered; /* of the letters */
+    size_t delivered; /* letters delivered so far */
     size_t chosen;    /* the highest of `made` that a quorum has attested */
 };
 

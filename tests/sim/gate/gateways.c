@@ -47,10 +47,10 @@ static struct {
     uint64_t write_us;
     uint64_t timeout_ms; /* 0: each start draws one */
     uint64_t stall_one_in;
-    uint64_t unlucky_one_in; /* of batches; 0: none */
+    uint64_t unlucky_one_in; /* one batch in this many is unlucky; 0: none */
     uint32_t exits_left;
     uint32_t steps_max; /* 0: the cluster's limit */
-    uint32_t sweepers;  /* of each, beside its own; also the channel of commits that wait for one */
+    uint32_t sweepers; /* extra sweepers per gateway; also the channel on which commits await one */
 } gateways;
 
 /* NULL: the running process is something else. */
@@ -71,7 +71,7 @@ OS_WRAP(gate_queue_steps_max, uint32_t, (const struct gate_queue *queue), (queue
     return gateways.steps_max != 0 ? gateways.steps_max : __real_gate_queue_steps_max(queue);
 }
 
-/* It ends early if the channel is woken. */
+/* A stall ends early if the channel is woken. */
 static void stall(const char *where, const void *channel, uint64_t us)
 {
     if (!gateways.rages) {
@@ -324,7 +324,7 @@ static void pause_gateway(struct gateway *gateway)
     process->paused = false;
 }
 
-/* Its rounds then lose against those of the other gateway until they take a lock. */
+/* Slow a gateway down, so that its rounds lose against the other's until they take a lock. */
 static void slow_gateway(struct gateway *gateway)
 {
     network.slow_us[gateway->machine->number] = 8 * gateways.write_us;

@@ -84,7 +84,7 @@ static int close_stream(void *cookie)
     return close(stream->fd);
 }
 
-/* It has no buffer, which the real process would flush at its exit for a killed one. */
+/* The stream is unbuffered, or the real process would flush a killed one's data at its exit. */
 OS_WRAP(fdopen, FILE *, (int fd, const char *mode), (fd, mode))
 {
     KV_ASSERT(mode[0] == 'w' && stream_count < STREAMS_MAX);

@@ -15,7 +15,7 @@
 #define SET_FD_FIRST (STREAMS_FD_FIRST + STREAMS_MAX)
 #define SETS_MAX     4096
 
-/* What an iteration takes, besides its calls. */
+/* An iteration takes at most this long, excluding its calls. */
 #define TURN_US_MAX 50
 
 struct entry {
@@ -25,7 +25,7 @@ struct entry {
 };
 
 struct ev_loop {
-    uint64_t now_us; /* of the monotonic clock, as of the last update */
+    uint64_t now_us; /* the monotonic clock at the last update */
     ev_tstamp wall_s;
     uint32_t count;
     struct entry entries[WATCHERS_MAX];

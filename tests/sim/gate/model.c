@@ -359,7 +359,7 @@ static uint64_t hash_of(const struct state *state)
     return hash;
 }
 
-/* Of the operations that are not placed. NULL: none of them has an answer. */
+/* Return the unplaced operation that was answered first, or NULL if none has an answer. */
 static const struct event *first_answered(void)
 {
     const struct event *first = NULL;
@@ -452,7 +452,7 @@ static void toggle(struct search *search, struct event *event)
     }
 }
 
-/* Whether an order goes on with this operation. `next` is as for can_finish. */
+/* Return whether an order can continue with this operation. `next` is as for can_finish. */
 static bool can_place(struct search *search, struct point point, struct event *event,
                       struct event *next)
 {

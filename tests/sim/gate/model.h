@@ -68,14 +68,14 @@ struct redis_model_command {
     enum redis_model_verb verb;
     enum redis_model_key key, other;
     uint32_t number;
-    uint16_t first, count; /* its elements */
+    uint16_t first, count; /* the command's elements */
 };
 
-/* What takes effect at one moment. */
+/* An operation's commands take effect atomically. */
 struct redis_model_operation {
     struct redis_model_command commands[REDIS_MODEL_COMMANDS_MAX];
     uint32_t count;
-    bool is_script; /* it ends at the first reply that is nil */
+    bool is_script; /* a script ends at the first reply that is nil */
     /* One bit, or none. It joins a WATCH to its EXEC, which runs only if the key has not changed
      * since, or was absent and is absent again. */
     uint32_t watch;

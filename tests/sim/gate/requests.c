@@ -15,13 +15,13 @@
 #include "tests/sim/node/operator.h"
 
 #define CALLERS      6
-#define REQUESTS_MAX 16 /* of each caller */
+#define REQUESTS_MAX 16 /* per caller */
 
 /* Each payment is sent so many times, by whichever callers come next. */
 #define REPEATS  3
 #define PAYMENTS (CALLERS * REQUESTS_MAX / REPEATS + 1)
 
-/* Of callers, their jobs, abandoned jobs, and the shared clients. */
+/* Tickets are held by callers, their jobs, abandoned jobs, and the shared clients. */
 #define TICKETS_MAX 256
 
 #define SOFT_BYTES  UINT64_C(65536)

@@ -18,7 +18,7 @@
 #define OPERATIONS_MAX 120
 #define WORK_US_MAX    (20 * OS_SECOND)
 
-/* Of one push: enough to turn an empty key into pages. */
+/* One push can have enough elements to turn an empty key into pages. */
 #define ELEMENTS_MAX 16
 
 /* A collection stays within the model's limit, even with what imports bring back. */
@@ -176,7 +176,7 @@ static int work(void *context)
     return 0;
 }
 
-/* It waits for ever, for a second, or until it closes its connection. */
+/* Each BLPOP waits for ever, for a second, or until the client closes its connection. */
 static int wait_for_elements(void *context)
 {
     struct redis_session *session = context;

@@ -10,7 +10,7 @@
 struct redis_session {
     uint32_t gateway;
     struct stream *stream;
-    size_t read; /* of the stream's replies */
+    size_t read; /* the read position in the stream's replies */
 };
 
 /* The size of every element and string. Set it before the first operation. */

@@ -11,7 +11,7 @@
 #define STREAMS_FD_FIRST 10000
 #define STREAMS_MAX      4096
 
-/* Its address is the channel on which its client waits. */
+/* A stream's address is the channel on which its client waits. */
 struct stream {
     int fd;
     const struct os_process *gateway;

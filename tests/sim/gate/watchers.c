@@ -19,10 +19,10 @@
 struct watcher {
     struct feeds_watcher core; /* first: effects name it by that */
     const char *prefix;
-    struct feeds_positions id;       /* where it resumes; without a count: now */
+    struct feeds_positions id;       /* the position to resume at; without a count: now */
     uint64_t seen[WATCHED_COUNTERS]; /* 0: any value may come next */
     bool joined;
-    uint64_t idle_until; /* it takes nothing until then, and does not reconnect */
+    uint64_t idle_until; /* until then the watcher neither reads nor reconnects */
 };
 
 static struct {

@@ -6,8 +6,8 @@
 enum mget_bug {
     MGET_NO_BUG,
     MGET_CURSOR,      /* `finished` is the cursor */
-    MGET_LOCK_WAITER, /* it skips a write that waits for a lock; with RELEASE, or that hides it */
-    MGET_PASSED,      /* it skips a write that the first unfinished one has passed */
+    MGET_LOCK_WAITER, /* `finished` skips a write that waits for a lock; needs RELEASE to show */
+    MGET_PASSED,      /* `finished` skips a write that the first unfinished one has passed */
     MGET_VERSION,     /* from here on: `changed` ignores this */
     MGET_DELETE,
     MGET_EXPIRY,

@@ -18,9 +18,9 @@
 static struct {
     struct os_process *taker;
     bool ends;
-    uint32_t count;      /* of finished backups */
-    uint64_t blocks_us;  /* how long kvctl's output blocks before each group */
-    struct host *doomed; /* it is about to be restarted; NULL: none is */
+    uint32_t count;      /* finished backups */
+    uint64_t blocks_us;  /* kvctl's output blocks this long before each group */
+    struct host *doomed; /* the host that is about to be restarted, or NULL */
 } backups;
 
 /* ---- Reading a backup ---- */

@@ -26,15 +26,15 @@
 #define COPIES 2
 
 static struct bft_host {
-    uint32_t first_epoch;            /* of the list that it was given */
+    uint32_t first_epoch;            /* the epoch of the host's initial list */
     struct os_process *counter;      /* NULL: it does not run */
     uint64_t counter_start_at;       /* not before */
     uint64_t counter_disk_errors;    /* before the counter's start */
-    uint64_t saved_index;            /* of the replica's newest checkpoint */
-    uint64_t damaged_index;          /* of the last checkpoint that the operator has damaged */
+    uint64_t saved_index;            /* index of the replica's newest checkpoint */
+    uint64_t damaged_index;          /* index of the last checkpoint that the operator damaged */
     bool lost_counter;               /* since the replica's start */
     struct counter_view released;    /* with the last attestation that has left the counter */
-    struct kv_buffer copies[COPIES]; /* of the counter's file, before its last changes */
+    struct kv_buffer copies[COPIES]; /* the counter's file before its last changes */
     struct kv_buffer current;        /* the file that a rollback has replaced; empty: none has */
 } bft_hosts[WORLD_HOSTS];
 

@@ -11,7 +11,7 @@
 
 #define TASKS_MAX 3
 
-/* How long the operator listens for the answers to one question. */
+/* The operator waits this long for the answers to one question. */
 #define LOOK_US (300 * OS_MS)
 
 /* A step that faults have held up for so long gets the second time without them. */
@@ -21,10 +21,10 @@
 static bft_secret secret;
 static struct service_probe probe;
 static struct bft_list list;     /* the newest that the operator has submitted */
-static struct bft_policy policy; /* the same */
+static struct bft_policy policy; /* the newest submitted settings */
 static uint32_t hosts_used;
 
-/* What each host has said when it was last asked. Zeros: nothing. */
+/* Each host's answer to the last question, or zeros if it gave none. */
 static struct sighting {
     uint32_t epoch;
     uint64_t executed, serial;

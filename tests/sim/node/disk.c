@@ -14,7 +14,7 @@
 /* More than any file of a run. */
 #define FILE_BYTES_MAX ((size_t)(OS_METERED ? 2048 : 256) * 1024 * 1024)
 
-/* What a call that reaches only the cache takes. */
+/* A call that reaches only the cache takes at most this long. */
 #define CALL_US_MAX 40
 
 /* A sector as it was before a write. */
@@ -386,7 +386,7 @@ void disk_drop_cache(struct disk_file *file)
     file->replaced.size = left * sizeof *sectors;
 }
 
-/* Of `count` unsynced changes a cut keeps the first ones, and each of the others by chance. */
+/* A power cut keeps the first unsynced changes, and each of the others by chance. */
 struct survivors {
     size_t first;
     bool others;

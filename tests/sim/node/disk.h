@@ -29,8 +29,8 @@ struct disk_file {
     bool is_directory, is_mapped, is_locked;
     uint8_t *data; /* zeros from `size` to `capacity` */
     size_t size, capacity, durable_size, allocated;
-    struct kv_buffer replaced; /* of a file: its sectors before unsynced writes */
-    struct kv_buffer names, durable_names, moves; /* of a directory */
+    struct kv_buffer replaced;                    /* a file's sectors before unsynced writes */
+    struct kv_buffer names, durable_names, moves; /* used only for a directory */
 };
 
 /* Moments at which a fault can lie in wait. */
@@ -84,8 +84,8 @@ void disk_drop_cache(struct disk_file *file);
 /* The file's bytes, at an address that stays. */
 void *disk_map(struct disk_file *file);
 
-/* What an operator does: put a file or a copy of a tree (or with NULL, nothing) in place, durably
- * and at once. */
+/* Act as an operator: put a file or a copy of a tree (or with NULL, nothing) in place, durably and
+ * at once. */
 void disk_put(struct disk *disk, const char *path, const struct disk_file *original);
 void disk_put_bytes(struct disk *disk, const char *path, kv_slice bytes);
 

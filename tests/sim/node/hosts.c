@@ -14,7 +14,7 @@ enum { EXIT_BAD_DATA = 65, EXIT_UNAVAILABLE = 69, EXIT_BAD_CONFIG = 78 };
 
 #define RESTART_US_MAX (2 * OS_SECOND)
 
-/* What an iteration of the event loop takes, besides its calls. */
+/* An iteration of the event loop takes at most this long, excluding its calls. */
 #define TURN_US_MAX 100
 
 /* Several times what a node takes to hand its leaderships over, even on a slow disk. */
@@ -25,7 +25,7 @@ enum { EXIT_BAD_DATA = 65, EXIT_UNAVAILABLE = 69, EXIT_BAD_CONFIG = 78 };
 
 static struct wire_directory newest_map;
 
-/* Where a read was last seen waiting. Its address is a channel. */
+/* The host on which a read was last seen waiting. This variable's address is a channel. */
 static struct host *reader;
 
 /* ---- Inside of kvd ---- */
@@ -255,9 +255,9 @@ static bool has_reason_to_exit(const struct host *host, const struct os_process 
         return process->told_to_stop;
     case KV_EXIT_DISK:
         return host->machine->disk->errors > host->disk_errors;
-    case EXIT_FAILURE: /* it could not open a new replica */
+    case EXIT_FAILURE: /* kvd could not open a new replica */
         return host->lacked_memory;
-    case EXIT_UNAVAILABLE: /* it has reached nobody, */
+    case EXIT_UNAVAILABLE: /* kvd has reached nobody, */
     case EXIT_BAD_CONFIG:  /* or a node that has not heard of it yet */
         return host->join.of[0] != '\0';
     case EXIT_BAD_DATA:
@@ -417,7 +417,7 @@ void host_kill(struct host *host)
 
 void host_cut_power(struct host *host)
 {
-    if (host->wanted) { /* else the operator may be at work there */
+    if (host->wanted) { /* the operator may be working on a disabled host */
         host->machine->off = true;
         host->lost_power = true;
         host_kill(host);
@@ -500,7 +500,8 @@ bool hosts_are_up(void)
     bool all = true;
     EACH_HOST(host)
     {
-        const bool removed = wanted->nodes[host->node].state == WIRE_NODE_OUT; /* it may refuse */
+        /* A removed node may refuse to start. */
+        const bool removed = wanted->nodes[host->node].state == WIRE_NODE_OUT;
         all = all && (!host->wanted || host->open != NULL || removed);
     }
     return all;

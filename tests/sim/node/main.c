@@ -169,12 +169,12 @@ struct job {
     pid_t pid; /* 0: it is free */
     uint64_t seed, schedule;
     bool rates, repeats;
-    struct os_result result, first; /* of a seed that runs twice */
+    struct os_result result, first; /* `first` is for a seed that runs twice */
 };
 
 /* A series of runs, which differ in the scenario or in the schedule. */
 struct series {
-    uint64_t seed, schedule; /* of the first run */
+    uint64_t seed, schedule; /* the first run's values */
     uint64_t runs;
     bool varies_schedule;
     bool rates;            /* only count the violations, and repeat no run */
@@ -202,7 +202,7 @@ static void start(struct job *job)
         return;
     }
     (void)setrlimit(RLIMIT_CPU, &(struct rlimit){CPU_SECONDS_MAX, CPU_SECONDS_MAX});
-    (void)!chdir("/proc"); /* where a call that escapes the simulation can create nothing */
+    (void)!chdir("/proc"); /* a call that escapes the simulation can create nothing here */
     if (job->repeats && !options.all_planted) {
         (void)mallopt(M_PERTURB, GARBAGE);
     }

@@ -17,19 +17,19 @@ extern struct network {
     uint64_t latency_us;           /* the usual time of a frame */
     uint64_t slow_us[OS_MACHINES]; /* frames to and from a machine take up to this much longer */
     uint64_t distant;              /* machines, as bits, that are far from all others */
-    uint64_t distance_us;          /* what that adds to each frame */
-    uint8_t zones[OS_MACHINES];    /* of each machine */
-    uint64_t between_zones_us[NETWORK_ZONES][NETWORK_ZONES]; /* what they add to each frame */
+    uint64_t distance_us;          /* the delay that this adds to each frame */
+    uint8_t zones[OS_MACHINES];    /* each machine's zone */
+    uint64_t between_zones_us[NETWORK_ZONES][NETWORK_ZONES]; /* the delay added to each frame */
     uint64_t spike_us
         [OS_MACHINES]; /* on connections that it makes, some frames take up to this much longer */
     uint32_t bloat;    /* each byte counts so many times, so that links fill up */
-    void (*on_send)(kv_slice frame); /* of the running process, before the frame leaves */
+    void (*on_send)(kv_slice frame); /* called in the sending process, before the frame leaves */
 } network;
 
 /* Cut or mend the route on which `from` makes connections to `to`. */
 void network_cut(uint32_t from, uint32_t to, bool cut);
 
-/* Whether a connection that `from` has made to `to` works at both ends. */
+/* Return whether a connection that `from` has made to `to` works at both ends. */
 bool network_connects(uint32_t from, uint32_t to);
 
 /* Reset the connections that a machine has made; their frames are lost. */

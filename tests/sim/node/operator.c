@@ -221,7 +221,7 @@ static bool restart_all(void)
 void operator_raise_level(void)
 {
     if (world.old_waits) {
-        os_sleep(5 * OS_SECOND); /* it rises by itself, and `upgrade` would lift the limit */
+        os_sleep(5 * OS_SECOND); /* the level rises by itself; `upgrade` would lift the limit */
     } else {
         operator_insist("upgrade");
     }

@@ -7,13 +7,13 @@
 #include "client/format/exit_code.h"
 #include "tests/sim/node/world.h"
 
-/* How long a repaired cluster may take to become healthy, or to do what it was told. */
+/* A repaired cluster may take this long to become healthy, or to do what it was told. */
 #define HEAL_US (90 * OS_SECOND)
 
 /* `status` with a timeout of a second, plus what the distance to the farthest node takes. */
 struct world_text operator_status_command(void);
 
-/* Whether `kvctl status` exits with 0. */
+/* Return whether `kvctl status` exits with 0. */
 bool operator_sees_health(void);
 
 /* After that: clients are served, even without one node whose groups have three replicas or
@@ -30,7 +30,7 @@ extern bool operator_keeps_buckets;
 /* Run a command that can be repeated. If it fails, faults are repaired, and then it has to work. */
 void operator_insist(const char *command);
 
-/* The same; a repetition may also end with this status. */
+/* Like operator_insist, but a repetition may also end with this status. */
 void operator_insist_or(const char *command, enum kvctl_exit done_before);
 
 /* Wait until `kvctl status` exits with 0. If it takes long, faults are repaired, and then it

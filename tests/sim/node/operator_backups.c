@@ -16,7 +16,7 @@
 #define LATER_US (1000000 * OS_SECOND)
 
 struct backup {
-    uint32_t number, full;  /* of this one, and of the full backup that its increments follow */
+    uint32_t number, full;  /* the numbers of this backup and of the full one that it builds on */
     struct world_text file; /* on the operator's machine */
     uint32_t partitions;
     struct clients_span span;
@@ -87,7 +87,7 @@ static void restore_node(struct host *host, const struct backup *backup, uint64_
     if (host_run(host, command.of) != 0) {
         os_fail("restore", "node %u cannot be restored", (unsigned)host->node);
     }
-    if (os_one_in(2)) { /* what a restore has reported as done is durable */
+    if (os_one_in(2)) { /* a restore that reported success must be durable */
         disk_cut_power(host->machine->disk);
     }
 }
@@ -127,7 +127,7 @@ static void restore_all(struct backup backup, const struct backup *wrong)
     hosts_forget_cluster();
     world.apart = (kv_group_set){0};
     const uint32_t replicas = world.nodes == 1 || os_one_in(4) ? 1 : 3;
-    const struct host *forgotten = /* it gets its data from the others */
+    const struct host *forgotten = /* this host gets its data from the others */
         odd == NULL && replicas == 3 && os_one_in(4) ? &world.hosts[os_between(0, 2)] : NULL;
     const uint64_t later_us = wrong != NULL && wrong->number == backup.number ? LATER_US : 0;
     operator_lay_out(world.nodes, replicas, backup.partitions);
@@ -200,7 +200,7 @@ bool operator_salvage(void)
         os_fail("salvage", "kvd salvage exits with %d", kvd->exit_status);
     }
     if (strstr((const char *)kvd->output.data, "Type '") != NULL) {
-        world_finish_early(); /* it has warned of a loss, so nothing is promised any more */
+        world_finish_early(); /* kvd has warned of a loss, so nothing is promised any more */
     }
     end_backup(&backup);
     restore_all(backup, NULL);

@@ -22,7 +22,7 @@
 /* Until every leader has noticed the stop (waiting.md, SK1). */
 #define NOTICE_US (4 * OS_SECOND)
 
-/* Of the locks and the lease session that the probes end themselves. */
+/* The lifetime of the locks and the lease session that the probes end themselves. */
 #define LONG_TTL_MS 60000
 
 struct key {
@@ -34,8 +34,8 @@ struct isolation {
     struct wire_homes homes;
     struct key spanned[2]; /* on a running partition, and on the stopped one */
     struct os_process *spanner;
-    struct key held[2]; /* likewise: a write holds the first, and waits for a lock on the second */
-    struct os_process *holder; /* of that write; NULL: there is none */
+    struct key held[2];        /* a write holds the first key, and waits for a lock on the second */
+    struct os_process *holder; /* the process of that write, or NULL */
     struct key leased;
     kv_token lock, session;
 };
@@ -90,7 +90,7 @@ static bool is_isolated(void)
     return world.isolation != WORLD_ISOLATION_MIXED && world.level_held == 0;
 }
 
-/* Where nodes may not offer, a command that is not served only ends the probes. */
+/* If nodes may not offer, a command that is not served only ends the probes. */
 static bool is_served(const struct isolation *isolation, const kv_client *client, const char *what,
                       kv_status status)
 {

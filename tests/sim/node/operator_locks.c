@@ -144,7 +144,7 @@ static int give_up(void *op)
 {
     kv_client *client = clients_open(LONG_MS);
     (void)kv_execute(client, op, NULL);
-    for (;;) { /* it stays connected */
+    for (;;) { /* keep the client connected */
         (void)kv_client_run(client, 100);
         os_sleep(100 * OS_MS);
     }

@@ -52,7 +52,7 @@ static void expect_stale_read(kv_client *client)
 
 bool operator_cut_off_minority(void)
 {
-    static bool done; /* its write stays in doubt, so the key serves once */
+    static bool done; /* the write stays in doubt, so the key serves once */
     if (done || draw_replica_of_key() == NULL) {
         return false;
     }

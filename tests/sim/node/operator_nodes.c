@@ -62,7 +62,7 @@ bool operator_replace_disk(void)
 
 /* ---- Nodes ---- */
 
-/* It may have the address of a node that has been removed. */
+/* Pick a spare host, which may have the address of a removed node. */
 static struct host *spare_host(void)
 {
     struct host *host = NULL;

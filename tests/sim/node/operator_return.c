@@ -7,7 +7,7 @@
 #include "tests/sim/node/network.h"
 #include "tests/sim/node/operator.h"
 
-/* How long the operator waits for a snapshot to interrupt, and how closely it looks. */
+/* The time that the operator waits for a snapshot to interrupt, and the polling interval. */
 #define TRANSFER_US (4 * OS_SECOND)
 #define LOOK_US     (2 * OS_MS)
 
@@ -92,7 +92,7 @@ static void fill_disk_briefly(const struct host *host)
     host->machine->disk->free_bytes = DISK_ROOMY;
 }
 
-/* Its checkpoint is in place, and the record of that is not yet in the log. */
+/* Cut the power when the checkpoint is in place, but its record is not yet in the log. */
 static void cut_power_when_installed(struct host *host)
 {
     if (hosts_await_snapshot(host, os.now + 2 * TRANSFER_US)) {

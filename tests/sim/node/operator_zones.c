@@ -11,7 +11,7 @@
 
 #define LOOK_US (500 * OS_MS)
 
-/* What docs/operations/zones.md allows for finding a way around a broken link. */
+/* The time that docs/operations/zones.md allows for finding a way around a broken link. */
 #define BYPASS_US (10 * OS_SECOND)
 
 /* Without a relay, a command waits three seconds for a follower, or for ever. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* os: see the header. A fiber starts by makecontext and then switches by _longjmp, which needs no
  * system call. */
-#undef _FORTIFY_SOURCE /* its longjmp refuses to change stacks */
+#undef _FORTIFY_SOURCE /* the fortified longjmp refuses to change stacks */
 #include "tests/sim/node/os.h"
 
 #include <errno.h>

@@ -40,10 +40,10 @@
 struct os_machine {
     uint32_t number; /* below OS_MACHINES; its address is 10.0.0.number */
     struct disk *disk;
-    uint64_t monotonic_base_us; /* what its clocks show at true time 0 */
+    uint64_t monotonic_base_us; /* the clocks' readings at true time 0 */
     uint64_t wall_base_us;
-    uint32_t rate_permille; /* of its monotonic clock; 1000 is exact */
-    bool off;               /* it has no power, so it does not even refuse connections */
+    uint32_t rate_permille; /* the monotonic clock's speed; 1000 is exact */
+    bool off;               /* without power, a machine does not even refuse connections */
 };
 
 struct os_process {
@@ -56,18 +56,18 @@ struct os_process {
     bool ended;
     int exit_status;
     struct kv_buffer output; /* stdout and stderr together; a NUL follows its last byte */
-    size_t line_at;          /* where its unfinished line begins */
+    size_t line_at;          /* the start of the unfinished line in `output` */
     void *owner;             /* for whoever has started it; the three hooks may be NULL */
     void (*on_line)(struct os_process *process, const char *line);
     void (*on_exit)(struct os_process *process);
     size_t (*on_input)(struct os_process *process, char *ret, size_t size);
 };
 
-/* What a run leaves behind, in memory that it shares with the real process that started it. */
+/* A run's result, in memory that it shares with the real process that started it. */
 struct os_result {
     struct sim_report report;
     bool finished;
-    uint64_t digest; /* of everything that has happened */
+    uint64_t digest; /* hash of everything that has happened */
     uint64_t virtual_us, operations, faults;
     uint64_t counts[COUNTS];
 };
@@ -174,7 +174,7 @@ void *os_object_of(int fd);
     }                                                                                              \
     static type simulated_##name parameters
 
-/* The same for a function that only has to succeed. */
+/* Wrap a function that only has to succeed. */
 #define OS_IGNORE(name, type, parameters, arguments)                                               \
     type __real_##name parameters;                                                                 \
     type __wrap_##name parameters;                                                                 \

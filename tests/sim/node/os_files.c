@@ -33,7 +33,7 @@ static struct descriptor {
     struct disk_file *file;
     size_t offset;
     bool holds_lock;
-    uint64_t count; /* of an eventfd; or of the descriptors that an epoll watches */
+    uint64_t count; /* an eventfd's value, or the number of descriptors that an epoll watches */
     int watched[WATCHED_MAX];
     void *object;
     void (*on_close)(void *object);

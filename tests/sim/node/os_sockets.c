@@ -11,11 +11,11 @@
 /* Connections that wait to be accepted. */
 #define BACKLOG_MAX 8
 
-/* Its address is the channel on which its owner waits. */
+/* A socket's address is the channel on which its owner waits. */
 struct local_socket {
     bool is_closed;
     struct local_socket *peer;
-    struct kv_buffer record; /* that has arrived; the product sends one and awaits the answer */
+    struct kv_buffer record; /* received data; the product sends one record and awaits the answer */
     struct local_socket *backlog[BACKLOG_MAX];
     uint32_t backlog_count;
 };
@@ -73,7 +73,7 @@ OS_WRAP(accept4, int, (int fd, struct sockaddr *ret, socklen_t *ret_size, int fl
     struct local_socket *listener = os_object_of(fd);
     (void)ret, (void)flags;
     if (ret_size != NULL) {
-        *ret_size = 0; /* its peer has no address */
+        *ret_size = 0; /* the peer has no address */
     }
     while (listener->backlog_count == 0) {
         (void)os_wait(listener, OS_NEVER);

@@ -17,7 +17,7 @@ uint64_t outage_machines_of(kv_group_id group);
 /* A random group, and usually one that was given nodes of its own. */
 kv_group_id outage_draw_group(void);
 
-/* Whether every group but this one keeps a majority without these machines. */
+/* Return whether every group but this one keeps a majority without these machines. */
 bool outage_spares_others(kv_group_id group, uint64_t machines);
 
 /* Kill these machines' nodes, cut their power, pause them, or cut them off from all others. */

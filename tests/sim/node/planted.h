@@ -61,7 +61,7 @@
     X(SPLIT_HINT_UNVERSIONED, "split_hint_unversioned", 10)                                        \
     X(LONE_REPLICA_UNSEEN, "lone_replica_unseen", 10)
 
-/* The same for the profile of transactions.h. */
+/* The planted bugs for the profile of transactions.h. */
 #define PLANTED_TRANSACTIONS_MAP(X)                                                                \
     X(OVERWRITE_OLD_ROW, "overwrite_old_row", 100)                                                 \
     X(NO_TOMBSTONE, "no_tombstone", 100)                                                           \
@@ -97,7 +97,7 @@
     X(CLEAR_TAKES_NAMED_KEYS, "clear_takes_named_keys", 100)                                       \
     X(READ_ONCE, "read_once", 2000)
 
-/* The same for the profile of bft.h. */
+/* The planted bugs for the profile of bft.h. */
 #define PLANTED_BFT_MAP(X)                                                                         \
     X(BFT_ATTEST_BEFORE_SYNC, "bft_attest_before_sync", 100)                                       \
     X(BFT_REQUEST_NOT_REPEATED, "bft_request_not_repeated", 100)                                   \
@@ -106,7 +106,7 @@
     X(BFT_PIECE_TRUNCATES, "bft_piece_truncates", 100)                                             \
     X(BFT_COUNTER_SYNC, "bft_counter_sync", 100)
 
-/* The same for the profile of ../gate/run.h. Names begin with the rule that they break. */
+/* The planted bugs for the profile of ../gate/run.h. Names begin with the rule that they break. */
 #define PLANTED_GATEWAYS_MAP(X)                                                                    \
     X(R7_READS_UNGUARDED, "r7_reads_unguarded", 100)                                               \
     X(R7_ABSENT_UNGUARDED, "r7_absent_unguarded", 100)                                             \
@@ -135,12 +135,12 @@
     X(HW1_FLOOR_STAYS, "hw1_floor_stays", 100)                                                     \
     X(HW2_LAST_CHANGE_AGAIN, "hw2_last_change_again", 100)
 
-/* The same for the profile of backups.h. */
+/* The planted bugs for the profile of backups.h. */
 #define PLANTED_BACKUPS_MAP(X)                                                                     \
     X(LEASE_NOT_RENEWED, "lease_not_renewed", 100)                                                 \
     X(CUT_AWAITS_NO_DONE, "cut_awaits_no_done", 100)
 
-/* The same for the profile of splits.h. */
+/* The planted bugs for the profile of splits.h. */
 #define PLANTED_SPLITS_MAP(X) X(SPLIT_ANY_OWNER, "split_any_owner", 1000)
 
 /* These are for the profile of ordered.h. Names begin with the rule that they break. */

@@ -24,7 +24,7 @@ uint64_t record_moment(void);
 /* A read of one key that the history has not seen by itself, between two moments. NULL: absent. */
 void record_read(kv_bytes key, const kv_bytes *value, uint64_t from, uint64_t to);
 
-/* The same for adding 1 to a key: asked now, and answered with a status and the sum. */
+/* Record an increment of a key by 1: first the request, then its status and the sum. */
 uint32_t record_count_begin(kv_bytes key);
 void record_count_end(uint32_t number, kv_status status, int64_t sum);
 

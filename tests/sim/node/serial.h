@@ -30,7 +30,7 @@ struct serial_operation {
 /* The operation has seen this value. Fails the run if it saw another one before. */
 void serial_read(struct serial_operation *operation, uint32_t key, uint32_t value);
 
-/* It has seen that so many of these keys exist. */
+/* Record that the operation saw `present` of these keys exist. */
 void serial_count(struct serial_operation *operation, unsigned keys, uint32_t present);
 
 /* Add it to the history, which ends the workload when it is nearly full. */

@@ -27,7 +27,7 @@ static bool has_key(unsigned keys, uint32_t key)
     return (keys >> key & 1) != 0;
 }
 
-/* Whether the operation could need this change of the key. */
+/* Return whether the operation could need this change of the key. */
 static bool observes(const struct serial_operation *operation, uint32_t key, uint32_t before,
                      uint32_t after)
 {

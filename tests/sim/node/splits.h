@@ -11,7 +11,7 @@
 
 #include "multicast/wire/directory.h"
 
-/* Of a key's name, with its terminating zero. */
+/* The size of a key's name, with its terminating zero. */
 #define SPLITS_NAME_BYTES 12
 
 /* With the option, the world needs several partitions and the newest feature level. */

@@ -24,7 +24,7 @@
 /* The workload ends here, which leaves room for what is under way. */
 #define OPERATIONS_MAX (SERIAL_OPERATIONS_MAX * 3 / 4)
 
-/* Of one burst, and of all. */
+/* The limits of one burst, and the maximum number of bursts. */
 #define BURST_OPERATIONS 60
 #define BURST_US_MAX     (4 * OS_SECOND)
 #define BURSTS_MAX       2
@@ -295,7 +295,7 @@ struct attempt {
     struct serial_operation operation;
 };
 
-/* What an attempt has read must be consistent even if it is not committed. */
+/* An attempt's reads must be consistent even if it is not committed. */
 static void abandon(struct attempt *attempt)
 {
     attempt->operation.writes = 0;
@@ -655,7 +655,7 @@ static void burst(void)
     }
 }
 
-/* It never exits, because the faults that it provokes are its threads. */
+/* This process never exits, because the faults that it provokes are its threads. */
 static int run_bursts(void *unused)
 {
     (void)unused;

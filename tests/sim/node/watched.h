@@ -7,7 +7,7 @@
 
 #define WATCHED_CHANGES_MAX 512
 
-/* What a watch saw of each key: the listed value, then its changes. */
+/* A watch's observations of each key: the listed value, then its changes. */
 struct watched {
     bool gap;
     uint32_t count[SERIAL_KEYS];

@@ -13,7 +13,7 @@ extern struct workload {
     uint32_t first_era, era; /* earlier ones were given up by a restore */
     uint32_t asked;          /* operations so far */
     uint64_t enabled;        /* kinds of operations */
-    bool calls;              /* their procedure is in use */
+    bool calls;              /* the workload's procedure is in use */
 } workload;
 
 void workload_draw(void);
@@ -47,7 +47,7 @@ struct workload_watcher {
 
 void workload_on_change(struct workload_watcher *watcher, const kv_change *change);
 
-/* Whether it has seen the last change of each counter of which it has seen any. */
+/* Return whether the watcher has seen the last change of each counter of which it has seen any. */
 bool workload_has_seen_all(const struct workload_watcher *watcher, kv_client *client);
 
 #endif

@@ -28,32 +28,33 @@ struct world_text {
 /* A machine that can run a node. */
 struct host {
     struct os_machine *machine;
-    uint16_t node;          /* its id; 0: the machine is spare */
+    uint16_t node;          /* the node's id; 0: the machine is spare */
     bool wanted;            /* the service manager keeps kvd running */
     uint32_t held_down;     /* by so many faults */
-    bool suspect;           /* its data are wrong by the operator's mistake */
+    bool suspect;           /* the data are wrong by the operator's mistake */
     bool has_served;        /* from this disk */
-    bool level_held;        /* it starts with $KV_LEVEL_MAX */
+    bool level_held;        /* kvd starts with $KV_LEVEL_MAX */
     struct world_text join; /* the argument of --join; empty: it starts with its cluster file */
     struct os_process *kvd; /* NULL: it does not run */
     struct node *open;      /* inside of that; NULL while it starts or reopens */
     uint64_t start_at;      /* not before */
     kv_group_set resumed;   /* replicas that need their former checkpoint no more */
-    uint32_t starts;        /* of kvd */
+    uint32_t starts;        /* times that kvd has started */
     uint64_t disk_errors;   /* before this start */
     bool lacked_memory;     /* since this start */
     bool lost_power;        /* ever, so that a snapshot which it was receiving may be torn */
-    enum { HOST_SOUND, HOST_DAMAGED, HOST_REBUILDING } checkpoint; /* of a BFT replica */
+    enum { HOST_SOUND, HOST_DAMAGED, HOST_REBUILDING } checkpoint; /* only for a BFT replica */
     struct host_durable { /* the highest that its disk has ever held */
         uint64_t term, index;
     } durable[KV_GROUPS_MAX];
 };
 
-/* What a planted bug needs in order to show. Skipping other worlds shortens the search. */
+/* The conditions that a planted bug needs in order to show. Skipping other worlds shortens the
+ * search. */
 enum world_need {
     WORLD_NEEDS_NOTHING,
-    WORLD_NEEDS_ONE_REPLICA,  /* of each group, at first */
-    WORLD_NEEDS_LONE_REPLICA, /* of a single partition; its node gets an old copy at once */
+    WORLD_NEEDS_ONE_REPLICA,  /* each group starts with one replica */
+    WORLD_NEEDS_LONE_REPLICA, /* one partition has one replica; its node gets an old copy at once */
     WORLD_NEEDS_SNAPSHOTS,    /* three replicas that keep little */
     WORLD_NEEDS_PARTITIONS,   /* several, with three replicas */
     WORLD_NEEDS_PROCEDURES,   /* and three replicas */
@@ -66,7 +67,7 @@ enum world_need {
 };
 
 extern struct world {
-    uint32_t nodes, replicas, partitions; /* of the first cluster file */
+    uint32_t nodes, replicas, partitions; /* as in the first cluster file */
     kv_group_set apart;                   /* groups to which it gives nodes of their own */
     uint32_t level_held;                  /* 0: none */
     bool old_waits;          /* nodes know no level with the oracle's line (lock-waits.md) */
@@ -91,7 +92,7 @@ extern struct world {
     bool mistaken;
     /* Failures of all replicas (shared.c). Faults of one kind may overlap, so they are counted. */
     uint32_t lmdb_refuses, memory_is_short;
-    uint32_t cold_one_in; /* of pages that are looked for, which are missing; 0: none */
+    uint32_t cold_one_in; /* one checked page in this many is not in memory; 0: none */
     /* Which nodes execute in slices of one entry (slices.c). */
     enum {
         WORLD_SLICED_UNDECIDED,
@@ -112,7 +113,7 @@ extern struct world {
     bool catch_up;           /* the profile in which every task lets a node come back */
     enum world_need need;    /* end at once in a world that lacks this */
     const char *needed_task; /* end at once unless the operator plans this; may be NULL */
-    bool tells_decisions;    /* of the protocol cores, in the trace */
+    bool tells_decisions;    /* the trace shows the protocol cores' decisions */
 } world;
 
 #define EACH_HOST(host)                                                                            \
@@ -124,8 +125,8 @@ static inline uint64_t host_bit(const struct host *host)
     return UINT64_C(1) << host->machine->number;
 }
 
-/* What the greatest distance adds to five round trips: those of a new connection with TLS and its
- * first question, or of a write to all partitions. */
+/* Return the time that the greatest distance adds to five round trips: those of a new connection
+ * with TLS and its first question, or of a write to all partitions. */
 uint64_t world_travel_us(void);
 
 struct world_text world_format(const char *format, ...) __attribute__((format(printf, 1, 2)));
@@ -137,7 +138,7 @@ _Noreturn void world_finish_early(void);
  * design. So the run ends early, if there have been two. */
 void world_finish_after_kills(const struct host *host, const char *line);
 
-/* Of a host, if world.zones is set. */
+/* Return a host's zone, if world.zones is set. */
 struct world_text world_zone(const struct host *host);
 
 /* In a secure world, put the certificate of a node, or else of a user, on a machine as WORLD_KEY.
@@ -184,9 +185,9 @@ const char *hosts_security(void);
 int host_run(struct host *host, const char *arguments);
 
 struct world_text host_address(const struct host *host);
-struct world_text hosts_addresses(void); /* of all that are enabled */
+struct world_text hosts_addresses(void); /* lists all enabled hosts */
 
-/* Of those that are enabled: a random one, or NULL; their number; whether all of them serve. */
+/* Return a random enabled host or NULL, the number of enabled hosts, and whether all serve. */
 struct host *hosts_any(void);
 uint32_t hosts_count(void);
 bool hosts_are_up(void);
@@ -214,8 +215,8 @@ void check_nodes_on_send(const struct host *host, kv_slice frame);
 /* ---- faults.c ---- */
 
 enum faults_mode {
-    FAULTS_RAGE,   /* they come and go */
-    FAULTS_FROZEN, /* what is down, cut or full stays so; nothing else happens */
+    FAULTS_RAGE,   /* faults come and go */
+    FAULTS_FROZEN, /* current faults persist, and no new ones begin */
     FAULTS_CALM    /* all are repaired */
 };
 

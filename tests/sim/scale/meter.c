@@ -26,7 +26,7 @@
 struct os_meter {
     double *sums; /* NULL: the machine has no event loop */
     double debt_us;
-    uint64_t period, used_us; /* of the quota */
+    uint64_t period, used_us; /* the quota's current period, and the time used in it */
 };
 
 struct meter_totals meter_totals;

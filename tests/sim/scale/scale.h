@@ -86,11 +86,11 @@ void meter_begin(void);
 extern struct load_totals {
     uint64_t failed, doubted;                    /* tries; of those, the ones in doubt */
     uint64_t light_us, light_done, light_failed; /* the longest; how many; and lost locks */
-    uint64_t done[2], waited_us[2];              /* of local and of spanning commands */
-    struct kv_buffer latencies_us;               /* of uint32_t */
+    uint64_t done[2], waited_us[2];              /* for local and for spanning commands */
+    struct kv_buffer latencies_us;               /* an array of uint32_t */
 } load_totals;
 
-extern int64_t load_rate; /* of the open loop, now */
+extern int64_t load_rate; /* the open loop's current rate */
 
 /* Stores the records and returns when all clients run, which they do until the simulation ends. */
 void load_start(struct os_machine *machine);
