@@ -29,7 +29,7 @@
 
 struct job {
     struct calls_batch *batch;
-    struct calls_seat *seat;
+    struct calls_queue *queue;
     int bell_fd;
     uint32_t strikes;
     uint32_t rounds;       /* that it has run */
@@ -43,7 +43,7 @@ struct calls_host {
     uint32_t cores;
     struct calls_modules modules;
     pthread_mutex_t mutex;
-    /* A thread has left, or a batch is back while a seat closes; or the keeper is to leave. */
+    /* A thread has left, or a batch is back while a queue closes; or the keeper is to leave. */
     pthread_cond_t changed;
     struct calls_strikes strikes;
     struct jobs queued, running, held, done;
@@ -53,7 +53,7 @@ struct calls_host {
     uint64_t calls, redone, batches[TURNS_VERIFY + 1];
 
     /* The node's thread alone has these. */
-    uint32_t out, seats_out; /* batches that have not been taken back, and their seats */
+    uint32_t out, queues_out; /* batches that have not been taken back, and their queues */
     struct missing_file {
         uint64_t hash, asked_ns;
         char name[WIRE_NAME_BYTES_MAX + 1]; /* "": the log needs it, and it is no longer in use */
@@ -77,15 +77,15 @@ static void raise_alarm(const struct calls_host *host, const struct calls_batch 
 /* Under the mutex. */
 static void set_why(struct job *job, const struct file_error *why)
 {
-    job->seat->held += (unsigned)(why->text[0] != '\0') - (unsigned)(job->why.text[0] != '\0');
+    job->queue->held += (unsigned)(why->text[0] != '\0') - (unsigned)(job->why.text[0] != '\0');
     job->why = *why;
 }
 
 static bool is_cancelled(const struct job *job)
 {
-    pthread_mutex_lock(&job->seat->latch);
+    pthread_mutex_lock(&job->queue->latch);
     const bool cancelled = job->batch->cancelled;
-    pthread_mutex_unlock(&job->seat->latch);
+    pthread_mutex_unlock(&job->queue->latch);
     return cancelled;
 }
 
@@ -167,7 +167,7 @@ static void run(struct calls_host *host, struct job *job, const struct calls_set
 /* Run a job, or return false if it must be held. The caller holds the host's mutex. */
 static bool serve(struct calls_host *host, struct job *job)
 {
-    struct calls_setting setting = {.latch = &job->seat->latch};
+    struct calls_setting setting = {.latch = &job->queue->latch};
     struct file_error why = {""};
     job->rounds = 0;
     pthread_mutex_unlock(&host->mutex);
@@ -196,7 +196,7 @@ static void work(void *context)
         const bool done = serve(host, job);
         TAILQ_REMOVE(&host->running, job, link);
         TAILQ_INSERT_TAIL(done ? &host->done : &host->held, job, link);
-        if (done && atomic_fetch_add(&job->seat->done, 1) == 0) {
+        if (done && atomic_fetch_add(&job->queue->done, 1) == 0) {
             (void)eventfd_write(job->bell_fd, 1);
         }
         if (host->closing) {
@@ -417,26 +417,26 @@ void calls_host_notes(struct calls_host *host,
     }
 }
 
-void calls_seat_open(struct calls_seat *seat, struct calls_host *host)
+void calls_queue_open(struct calls_queue *queue, struct calls_host *host)
 {
-    *seat = (struct calls_seat){.host = host, .latch = PTHREAD_MUTEX_INITIALIZER};
+    *queue = (struct calls_queue){.host = host, .latch = PTHREAD_MUTEX_INITIALIZER};
 }
 
-uint32_t calls_seat_threads(const struct calls_seat *seat)
+uint32_t calls_queue_threads(const struct calls_queue *queue)
 {
-    const struct calls_host *host = seat->host;
+    const struct calls_host *host = queue->host;
     const uint32_t all = threads_max(host);
-    const uint32_t share = all / (host->seats_out + (seat->out == 0));
-    const uint32_t left = all - MIN(all, host->out - seat->out);
-    return MAX(1, MAX(share, left)) + seat->held;
+    const uint32_t share = all / (host->queues_out + (queue->out == 0));
+    const uint32_t left = all - MIN(all, host->out - queue->out);
+    return MAX(1, MAX(share, left)) + queue->held;
 }
 
-void calls_seat_add(struct calls_seat *seat, struct calls_batch *batch, int bell_fd)
+void calls_queue_add(struct calls_queue *queue, struct calls_batch *batch, int bell_fd)
 {
-    struct calls_host *host = seat->host;
+    struct calls_host *host = queue->host;
     struct job *job = kv_alloc(sizeof *job);
-    *job = (struct job){.batch = batch, .seat = seat, .bell_fd = bell_fd};
-    host->seats_out += seat->out++ == 0;
+    *job = (struct job){.batch = batch, .queue = queue, .bell_fd = bell_fd};
+    host->queues_out += queue->out++ == 0;
     host->out++;
     begin_keeping(host, true);
     pthread_mutex_lock(&host->mutex);
@@ -448,10 +448,10 @@ void calls_seat_add(struct calls_seat *seat, struct calls_batch *batch, int bell
     }
 }
 
-static struct calls_batch *take_from(struct jobs *jobs, struct calls_seat *seat)
+static struct calls_batch *take_from(struct jobs *jobs, struct calls_queue *queue)
 {
     struct job *job = TAILQ_FIRST(jobs);
-    while (job != NULL && job->seat != seat) {
+    while (job != NULL && job->queue != queue) {
         job = TAILQ_NEXT(job, link);
     }
     if (job == NULL) {
@@ -460,35 +460,35 @@ static struct calls_batch *take_from(struct jobs *jobs, struct calls_seat *seat)
     struct calls_batch *batch = job->batch;
     TAILQ_REMOVE(jobs, job, link);
     kv_free(job);
-    seat->host->seats_out -= --seat->out == 0;
-    seat->host->out--;
+    queue->host->queues_out -= --queue->out == 0;
+    queue->host->out--;
     return batch;
 }
 
-struct calls_batch *calls_seat_take(struct calls_seat *seat)
+struct calls_batch *calls_queue_take(struct calls_queue *queue)
 {
-    if (atomic_load(&seat->done) == 0) {
+    if (atomic_load(&queue->done) == 0) {
         return NULL;
     }
-    pthread_mutex_lock(&seat->host->mutex);
-    struct calls_batch *batch = take_from(&seat->host->done, seat);
-    atomic_fetch_sub(&seat->done, 1);
-    pthread_mutex_unlock(&seat->host->mutex);
+    pthread_mutex_lock(&queue->host->mutex);
+    struct calls_batch *batch = take_from(&queue->host->done, queue);
+    atomic_fetch_sub(&queue->done, 1);
+    pthread_mutex_unlock(&queue->host->mutex);
     return batch;
 }
 
-void calls_seat_close(struct calls_seat *seat)
+void calls_queue_close(struct calls_queue *queue)
 {
-    struct calls_host *host = seat->host;
-    if (seat->out == 0) {
+    struct calls_host *host = queue->host;
+    if (queue->out == 0) {
         return;
     }
     pthread_mutex_lock(&host->mutex);
     host->closing = true;
-    while (seat->out > 0) {
-        struct calls_batch *batch = take_from(&host->done, seat);
-        batch = batch != NULL ? batch : take_from(&host->held, seat);
-        batch = batch != NULL ? batch : take_from(&host->queued, seat);
+    while (queue->out > 0) {
+        struct calls_batch *batch = take_from(&host->done, queue);
+        batch = batch != NULL ? batch : take_from(&host->held, queue);
+        batch = batch != NULL ? batch : take_from(&host->queued, queue);
         if (batch != NULL) {
             calls_batch_free(batch);
             continue;

@@ -2,9 +2,9 @@
 /* calls_host: where the batches of a node run: never on its own thread, which a procedure could
  * keep. [docs/internals/protocol/calls.md, Q3, Q7, Q8]
  *
- *     calls_seat_add -> queued -> running -> done -> calls_seat_take
- *                          \-> held: its file is missing, or it is set aside; looked at again now
- *                          and then
+ *     calls_queue_add -> queued -> running -> done -> calls_queue_take
+ *                           \-> held: its file is missing, or it is set aside; looked at again now
+ *                           and then
  *
  * Threads.  The node's. `report` is called on others. */
 #ifndef PARTITION_CALLS_CALLS_HOST_H
@@ -29,7 +29,7 @@ struct calls_host_settings {
     void (*report)(const char *line, void *context);
 };
 
-/* The texts are borrowed for its life. No seat is left when it is destroyed. */
+/* The texts are borrowed for its life. No queue is left when it is destroyed. */
 struct calls_host *calls_host_new(const struct calls_host_settings *settings);
 void calls_host_destroy(struct calls_host **host);
 
@@ -51,8 +51,8 @@ void calls_host_notes(struct calls_host *host,
                       void (*note)(struct kv_buffer *notes, const char *format, ...),
                       struct kv_buffer *ret);
 
-/* A member's place at the host. */
-struct calls_seat {
+/* One replica's queue of batches at the host. */
+struct calls_queue {
     struct calls_host *host; /* NULL: it runs no calls */
     pthread_mutex_t latch;
     uint32_t out;     /* batches that have not been taken back */
@@ -60,31 +60,31 @@ struct calls_seat {
     atomic_uint held; /* those whose file is missing, or that are set aside */
 };
 
-void calls_seat_open(struct calls_seat *seat, struct calls_host *host);
-/* All its batches are cancelled: waits for them, and frees them. */
-void calls_seat_close(struct calls_seat *seat);
+void calls_queue_open(struct calls_queue *queue, struct calls_host *host);
+/* Wait for the batches, which must all be cancelled, and free them. */
+void calls_queue_close(struct calls_queue *queue);
 
 /* Around whatever reads or changes the member's rows; no batch is added or taken in between. */
-static inline void calls_seat_enter(struct calls_seat *seat)
+static inline void calls_queue_enter(struct calls_queue *queue)
 {
-    if (seat->out > 0) {
-        pthread_mutex_lock(&seat->latch);
+    if (queue->out > 0) {
+        pthread_mutex_lock(&queue->latch);
     }
 }
-static inline void calls_seat_leave(struct calls_seat *seat)
+static inline void calls_queue_leave(struct calls_queue *queue)
 {
-    if (seat->out > 0) {
-        pthread_mutex_unlock(&seat->latch);
+    if (queue->out > 0) {
+        pthread_mutex_unlock(&queue->latch);
     }
 }
 
-/* [CW2] Return the threads that the seat can count on: an equal share, or all that the others
+/* [CW2] Return the threads that the queue can count on: an equal share, or all that the others
  * leave. A batch that is held takes none, and so counts as a further thread. */
-uint32_t calls_seat_threads(const struct calls_seat *seat);
+uint32_t calls_queue_threads(const struct calls_queue *queue);
 
 /* `bell_fd` is an eventfd, and is rung when it is done. */
-void calls_seat_add(struct calls_seat *seat, struct calls_batch *batch, int bell_fd);
+void calls_queue_add(struct calls_queue *queue, struct calls_batch *batch, int bell_fd);
 /* NULL: none is done. */
-struct calls_batch *calls_seat_take(struct calls_seat *seat);
+struct calls_batch *calls_queue_take(struct calls_queue *queue);
 
 #endif

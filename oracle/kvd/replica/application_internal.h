@@ -22,7 +22,7 @@ struct application {
     struct machine partition;  /* the engine's machine, if it is the KV machine; else zero */
     struct kv_buffer narrowed; /* scratch for permit_judge */
     struct engine_effects effects;
-    struct calls_seat seat;
+    struct calls_queue call_queue;
     struct kv_barriers barriers;
     const struct wire_directory *map; /* the node's; NULL before the first delivery */
     struct kv_pause pause;

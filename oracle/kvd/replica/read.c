@@ -106,13 +106,13 @@ bool application_stale_read(void *state, kv_slice body, struct node_read_answer 
         ret->work = application_work(application);
         return true;
     }
-    calls_seat_enter(&application->seat);
+    calls_queue_enter(&application->call_queue);
     ret->is_early =
         application->partition.ops != NULL && engine_read_is_early(application->engine, body);
     if (!ret->is_early) {
         ret->body = engine_read(application->engine, body);
     }
-    calls_seat_leave(&application->seat);
+    calls_queue_leave(&application->call_queue);
     ret->work = application_work(application);
     return application_is_sound(application);
 }

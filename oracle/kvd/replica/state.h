@@ -25,7 +25,7 @@
 
 #define STATE_BLOB_ENGINE "engine"
 
-struct calls_seat;
+struct calls_queue;
 
 struct state_settings {
     kv_cluster_id cluster;
@@ -33,7 +33,7 @@ struct state_settings {
     kv_node_id node;
     uint64_t map_bytes; /* what a member's file may grow to: address space */
     /* Of procedure calls that may read the stores meanwhile; NULL: there are none. */
-    struct calls_seat *seat;
+    struct calls_queue *call_queue;
 };
 
 /* The machine is the engine's. */

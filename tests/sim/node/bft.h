@@ -16,7 +16,7 @@
 #include "tests/sim/node/world.h"
 
 /* The client file, on the machines of the operator and of the clients. */
-#define BFT_CARD "simulated.kvs"
+#define BFT_SERVICE_FILE "simulated.kvs"
 
 /* ---- bft_hosts.c ---- */
 

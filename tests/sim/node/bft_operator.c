@@ -153,15 +153,15 @@ static void keep_replicas(void)
 
 static void replace_replica(void)
 {
-    struct bft_replica *seat = &list.replicas[os_between(0, list.count - 1)];
-    const struct bft_replica outgoing = *seat;
+    struct bft_replica *replaced = &list.replicas[os_between(0, list.count - 1)];
+    const struct bft_replica outgoing = *replaced;
     struct host *host = &world.hosts[hosts_used++];
     const struct bft_replica incoming = bft_host_prepare(host, secret.key, list.epoch + 1);
     os_say("replaces %s by %s", outgoing.place, incoming.place);
     bft_host_enable(host, list);
     awaited_index = highest_index;
     insist(has_learner_caught_up, "the new replica has caught up");
-    *seat = incoming;
+    *replaced = incoming;
     begin_epoch(outgoing);
     /* The outgoing replica attests nothing any more, so it rarely syncs its log. */
     if (os_one_in(2)) {
@@ -189,17 +189,17 @@ static void damage_checkpoint(void)
 
 /* ---- A run ---- */
 
-static void hand_out_card(void)
+static void distribute_service_file(void)
 {
     struct world_text addresses = host_address(&world.hosts[0]);
     for (uint32_t i = 1; i < list.count + TASKS_MAX; i++) {
         addresses = world_format("%s,%s", addresses.of, host_address(&world.hosts[i]).of);
     }
-    const struct world_text card = world_format(
+    const struct world_text text = world_format(
         "service: " WORLD_NAME "\nkey: %s\nsecurity: %s\nendpoints: %s\n",
         seal_text_of(secret.key.bytes).text, world.secure ? "keys" : "none", addresses.of);
     for (uint32_t i = 0; i < OS_MACHINES; i++) {
-        disk_put_bytes(world.machines[i].disk, BFT_CARD, kv_slice_of_text(card.of));
+        disk_put_bytes(world.machines[i].disk, BFT_SERVICE_FILE, kv_slice_of_text(text.of));
     }
     static struct service errors;
     if (!service_probe_open(&errors, &probe, secret.key, world.secure ? WORLD_KEY : NULL)) {
@@ -221,7 +221,7 @@ static void deploy(void)
     for (uint32_t i = 0; i < list.count; i++) {
         bft_host_enable(&world.hosts[i], list);
     }
-    hand_out_card();
+    distribute_service_file();
 }
 
 int bft_operator_run(void)
