@@ -49,7 +49,7 @@ struct flight {
 };
 
 struct kv_sealed {
-    struct bft_belief belief;
+    struct bft_verifier verifier;
     bft_secret secret;
     const char *unfit; /* the error in the secret key's file */
     struct bft_packet packet;
@@ -92,7 +92,7 @@ static uint32_t slot_of(kv_client *client, const char *address, size_t size)
 static void choose_instance(struct kv_sealed *bft, bft_secret random)
 {
     memcpy(&bft->packet.instance, random.seed, sizeof random.seed);
-    bft->self = bft_packet_client(&bft->belief.trust, &bft->packet);
+    bft->self = bft_packet_client(&bft->verifier.trust, &bft->packet);
 }
 
 void kv_sealed_leave_to_parent(kv_client *client)
@@ -113,7 +113,7 @@ void kv_sealed_open(kv_client *client, void *card)
     struct kv_sealed *bft = client->sealed = kv_alloc_zero(1, sizeof *bft);
     wire_answer_new(&bft->answer);
     const bft_secret random = bft_secret_new();
-    bft->belief.trust = (struct bft_trust){bft_sodium(), given->key};
+    bft->verifier.trust = (struct bft_trust){bft_sodium(), given->key};
     bft->unfit = service_client_secret(&bft->secret);
     bft->packet.key = bft->secret.key;
     choose_instance(bft, random);
@@ -180,8 +180,8 @@ static void send_packet(kv_client *client)
     const bool to_all = bft->target == NO_SLOT;
     bft->timeouts = timeouts;
     bft->packet.calls = kv_buffer_slice(&bft->calls);
-    bft->packet.signature = bft->belief.trust.crypto->sign(
-        &bft->secret, bft_packet_digest(&bft->belief.trust, &bft->packet));
+    bft->packet.signature = bft->verifier.trust.crypto->sign(
+        &bft->secret, bft_packet_digest(&bft->verifier.trust, &bft->packet));
     kv_buffer_clear(&bft->bytes);
     bft_code_packet(CODER_TO(&bft->bytes), &bft->packet);
     kv_buffer_clear(&bft->calls);
@@ -402,12 +402,12 @@ static void meet_replicas(kv_client *client, const struct bft_list *list)
 static const char *on_reply(kv_client *client, uint32_t slot, const struct bft_reply *reply)
 {
     struct kv_sealed *bft = client->sealed;
-    const struct bft_list *list = &bft->belief.list;
+    const struct bft_list *list = &bft->verifier.list;
     const uint32_t epoch = list->epoch;
     /* Ids are never used for two requests, so answers to this client are answers to these very
      * requests. */
     const char *doubt = BFT_SAME(reply->client, bft->self)
-                            ? bft_doubt(&bft->belief, reply, (uint64_t)time(NULL))
+                            ? bft_doubt(&bft->verifier, reply, (uint64_t)time(NULL))
                             : "the answer was meant for another client";
     if (doubt != NULL) {
         return doubt;
@@ -441,15 +441,15 @@ static const char *on_report(kv_client *client, uint32_t slot, const struct bft_
     if (bft->target == slot) {
         bft->target = NO_SLOT;
     }
-    if (!bft_list_is_signed(&bft->belief.trust, list)) {
+    if (!bft_list_is_signed(&bft->verifier.trust, list)) {
         return "it belongs to a service with a different signing key; get a current .kvs file "
                "from its operator";
     }
-    if (list->epoch < bft->belief.list.epoch) {
+    if (list->epoch < bft->verifier.list.epoch) {
         return NULL;
     }
     meet_replicas(client, list);
-    return bft_list_admits(&bft->belief.trust, list, &bft->secret.key)
+    return bft_list_admits(&bft->verifier.trust, list, &bft->secret.key)
                ? NULL
                : "it serves only the clients listed under 'clients:'; set KV_CLIENT_KEY to the "
                  "key file of one";

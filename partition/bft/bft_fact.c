@@ -19,7 +19,7 @@ void bft_encode_get(kv_slice key, struct kv_buffer *ret)
     kv_free(command);
 }
 
-const char *bft_fact_of(struct bft_belief *belief, kv_slice key, kv_slice frame,
+const char *bft_fact_of(struct bft_verifier *verifier, kv_slice key, kv_slice frame,
                         struct bft_fact *ret)
 {
     struct bft_message message;
@@ -28,14 +28,14 @@ const char *bft_fact_of(struct bft_belief *belief, kv_slice key, kv_slice frame,
     if (key.size == 0 || !bft_decode(frame, &message) || message.kind != BFT_REPLY) {
         return "the receipt is incomplete";
     }
-    const char *doubt = bft_doubt(belief, &message.reply, /* now_s */ 0);
+    const char *doubt = bft_doubt(verifier, &message.reply, /* now_s */ 0);
     if (doubt != NULL) {
         return doubt;
     }
     bft_code_answer(&(struct coder){.rest = message.reply.answers}, &attested);
     bft_encode_get(key, &body);
     const bft_digest request =
-        belief->trust.crypto->hash(BFT_HASH_OF_REQUEST, (kv_slice){0}, kv_buffer_slice(&body));
+        verifier->trust.crypto->hash(BFT_HASH_OF_REQUEST, (kv_slice){0}, kv_buffer_slice(&body));
     struct wire_answer *answer = kv_alloc(sizeof *answer);
     answer->room = (struct wire_room){0};
     /* In a session a client could have got the recorded answer of another command under this one's
@@ -48,7 +48,7 @@ const char *bft_fact_of(struct bft_belief *belief, kv_slice key, kv_slice frame,
     if (holds) {
         const bool present = answer->verdict == WIRE_VERDICT_OK;
         *ret = (struct bft_fact){key, present ? answer->rows[0].value : (kv_slice){0}, present,
-                                 belief->list.epoch,
+                                 verifier->list.epoch,
                                  message.reply.attestations.attestations[0].mark.index};
     }
     kv_free(answer);

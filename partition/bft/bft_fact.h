@@ -17,8 +17,8 @@ struct bft_fact {
 void bft_encode_get(kv_slice key, struct kv_buffer *ret);
 
 /* From the frame of a REPLY. NULL, or a fixed text that says why it proves nothing about the key.
- * The belief changes as in bft_doubt; its list may have expired. */
-const char *bft_fact_of(struct bft_belief *belief, kv_slice key, kv_slice frame,
+ * The verifier changes as in bft_doubt; its list may have expired. */
+const char *bft_fact_of(struct bft_verifier *verifier, kv_slice key, kv_slice frame,
                         struct bft_fact *ret);
 
 /* Append the text that is signed, of less than FROST_MESSAGE_BYTES_MAX bytes. */

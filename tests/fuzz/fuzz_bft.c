@@ -49,7 +49,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     KV_ASSERT(kv_slice_equal(kv_buffer_slice(&again), kv_slice_of(data, size)));
     kv_buffer_close(&again);
     if (message.kind == BFT_REPLY) {
-        (void)bft_doubt(&(struct bft_belief){.trust = settings.trust}, &message.reply, 1);
+        (void)bft_doubt(&(struct bft_verifier){.trust = settings.trust}, &message.reply, 1);
         bft_code_answer(&(struct coder){.rest = message.reply.answers}, &(struct bft_answer){0});
     } else if (message.kind == BFT_REQUEST) {
         struct bft_packet packet;

@@ -111,7 +111,7 @@ static bool take_first(const struct service *service, struct fetch *fetch,
     bft_code_certificate(&coder, &fetch->certificate);
     fetch->total = piece->total;
     return coder_is_done(&coder) && piece->total <= fetch->certificate.state.bytes &&
-           bft_certifies(&fetch->probe.belief.trust, &service->list, &fetch->certificate,
+           bft_certifies(&fetch->probe.verifier.trust, &service->list, &fetch->certificate,
                          fetch->after);
 }
 

@@ -36,23 +36,23 @@ static bool save_list(struct service *service)
 
 /* [C3] Load the newest membership list that this machine has seen. There is none if its file is
  * lost. */
-static void load_list(struct service *service, struct bft_belief *belief)
+static void load_list(struct service *service, struct bft_verifier *verifier)
 {
     struct kv_buffer bytes = {0};
     struct bft_list list = {0};
     (void)file_load(NULL, service_path(service, "list").text, BFT_BYTES_WANTED, &bytes, NULL);
     struct coder coder = {.rest = kv_buffer_slice(&bytes)};
     bft_code_list(&coder, &list);
-    if (coder_is_done(&coder) && bft_list_is_signed(&belief->trust, &list)) {
-        belief->list = list;
+    if (coder_is_done(&coder) && bft_list_is_signed(&verifier->trust, &list)) {
+        verifier->list = list;
     }
     kv_buffer_close(&bytes);
 }
 
 static void meet_replicas(struct service_probe *probe)
 {
-    for (uint32_t i = 0; i < probe->belief.list.count; i++) {
-        service_probe_add(probe, probe->belief.list.replicas[i].address);
+    for (uint32_t i = 0; i < probe->verifier.list.count; i++) {
+        service_probe_add(probe, probe->verifier.list.replicas[i].address);
     }
 }
 
@@ -64,7 +64,7 @@ bool service_probe_as_operator(struct service *service, struct service_probe *pr
         service_probe_close(probe);
         return false;
     }
-    load_list(service, &probe->belief);
+    load_list(service, &probe->verifier);
     service_probe_add(probe, service->endpoints);
     meet_replicas(probe);
     return true;
@@ -191,9 +191,9 @@ static bool look(struct service *service)
     if (!service_probe_as_operator(service, &probe)) {
         return false;
     }
-    const uint32_t known = probe.belief.list.epoch;
+    const uint32_t known = probe.verifier.list.epoch;
     view->confirmed = service_probe_confirm(service, &probe);
-    service->list = probe.belief.list;
+    service->list = probe.verifier.list;
     service->list_ends_s = service->list.ends_s;
     view->epoch = service->list.epoch;
     view->count = service->list.count;
@@ -326,7 +326,7 @@ static bool has_learnt(struct service *service, struct service_probe *probe, bft
 static bool order(struct service *service, struct service_probe *probe, struct bft_list *list)
 {
     const uint64_t until_us = service_deadline(service, SERVICE_LEARN_MS);
-    const struct bft_list *now = &probe->belief.list;
+    const struct bft_list *now = &probe->verifier.list;
     sign(service, list);
     do {
         service_probe_send(probe, &(struct bft_message){.kind = BFT_LIST, .list = *list});
@@ -462,13 +462,13 @@ static bool runs(struct service *service)
         service_probe_send(&probe, &(struct bft_message){.kind = BFT_ASK});
         while (!answers && service_probe_hear(&probe, until_us)) {
             answers = probe.heard.kind == BFT_REPORT &&
-                      bft_list_is_signed(&probe.belief.trust, &probe.heard.report.list) &&
-                      bft_list_find(&probe.belief.list, &probe.heard.report.key) != BFT_NOBODY;
+                      bft_list_is_signed(&probe.verifier.trust, &probe.heard.report.list) &&
+                      bft_list_find(&probe.verifier.list, &probe.heard.report.key) != BFT_NOBODY;
         }
         reached = false;
-        for (uint32_t i = 0; i < probe.belief.list.count; i++) {
+        for (uint32_t i = 0; i < probe.verifier.list.count; i++) {
             reached =
-                reached || !service_probe_misses(&probe, probe.belief.list.replicas[i].address);
+                reached || !service_probe_misses(&probe, probe.verifier.list.replicas[i].address);
         }
     }
     service_probe_close(&probe);

@@ -13,7 +13,7 @@ bool service_probe_open(struct service *service, struct service_probe *probe, bf
 {
     struct keys *keys = NULL;
     struct keys_error error;
-    *probe = (struct service_probe){.belief.trust = {bft_sodium(), key}};
+    *probe = (struct service_probe){.verifier.trust = {bft_sodium(), key}};
     if (net_client_open(NET_TRANSPORT_DIRECT, &probe->net) != STATUS_OK) {
         return service_fail(service, KVCTL_EXIT_UNAVAILABLE, "cannot create a socket: %m");
     }
@@ -116,7 +116,7 @@ static bool is_answer(struct service_probe *probe, bft_digest self)
     if (probe->heard.kind != BFT_REPLY || !BFT_SAME(self, reply->client)) {
         return false;
     }
-    probe->doubt = bft_doubt(&probe->belief, reply, probe->now_s);
+    probe->doubt = bft_doubt(&probe->verifier, reply, probe->now_s);
     bft_code_answer(&(struct coder){.rest = reply->answers}, &answer);
     return probe->doubt == NULL && answer.body.size > 0;
 }
@@ -124,7 +124,7 @@ static bool is_answer(struct service_probe *probe, bft_digest self)
 bool service_probe_get(struct service_probe *probe, const bft_secret *secret, kv_slice key,
                        uint64_t until_us)
 {
-    const struct bft_trust *trust = &probe->belief.trust;
+    const struct bft_trust *trust = &probe->verifier.trust;
     struct kv_buffer body = {0}, calls = {0}, bytes = {0};
     bool answered = false;
     bft_encode_get(key, &body);

@@ -13,7 +13,7 @@
 struct service_probe {
     struct net_client *net;
     uint32_t count; /* the number of slots */
-    struct bft_belief belief;
+    struct bft_verifier verifier;
     uint64_t now_s;    /* at which lists must not have ended; 0: they may have */
     const char *doubt; /* the reason why the last rejected answer was not trusted, or NULL */
     struct bft_message heard;

@@ -98,12 +98,12 @@ void service_print_fact(const struct kvctl_options *options, const struct bft_fa
 static const char *check(const struct kvctl_options *options, bft_public_key service,
                          kv_slice bytes)
 {
-    struct bft_belief belief = {.trust = {bft_sodium(), service}};
+    struct bft_verifier verifier = {.trust = {bft_sodium(), service}};
     struct coder coder = {.rest = bytes};
     struct bft_fact fact;
     kv_slice key;
     coder_slice(&coder, &key, KV_KEY_BYTES_MAX);
-    const char *why = bft_fact_of(&belief, key, coder.rest, &fact);
+    const char *why = bft_fact_of(&verifier, key, coder.rest, &fact);
     if (why == NULL) {
         service_print_fact(options, &fact);
     }

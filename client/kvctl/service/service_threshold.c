@@ -91,10 +91,10 @@ struct signing {
 
 static bool is_usable(const struct signing *signing, const struct bft_share *share, uint32_t i)
 {
-    const struct bft_belief *belief = &signing->probe.belief;
+    const struct bft_verifier *verifier = &signing->probe.verifier;
     return share->answer.commitment.signer == i + 1 &&
            frost_is_commitment(&share->answer.commitment) &&
-           bft_dealing_is_for(&belief->trust, &share->dealing, &belief->list);
+           bft_dealing_is_for(&verifier->trust, &share->dealing, &verifier->list);
 }
 
 /* Ask these replicas until f+1 have answered, and return those. An answer counts only for the
@@ -102,7 +102,7 @@ static bool is_usable(const struct signing *signing, const struct bft_share *sha
 static uint32_t run_round(struct signing *signing, uint32_t asked)
 {
     struct service_probe *probe = &signing->probe;
-    const struct bft_list *list = &probe->belief.list;
+    const struct bft_list *list = &probe->verifier.list;
     const struct bft_share *share = &probe->heard.share;
     const uint64_t until_us = kv_now_us() + signing->round_us;
     uint32_t answered = 0;
@@ -133,7 +133,7 @@ enum attempt { ATTEMPT_SIGNED, ATTEMPT_EXCLUDED, ATTEMPT_TOO_FEW };
 
 static enum attempt attempt(struct signing *signing)
 {
-    const struct bft_list *list = &signing->probe.belief.list;
+    const struct bft_list *list = &signing->probe.verifier.list;
     struct frost_round *round = &signing->ask.vouch.round;
     bft_public_key keys[FROST_SIGNERS_MAX];
     frost_scalar parts[FROST_SIGNERS_MAX];
@@ -171,13 +171,13 @@ static bool sign_reply(struct signing *signing)
     signing->ask = (struct bft_message){.kind = BFT_VOUCH,
                                         .vouch = {.key = kv_buffer_slice(&signing->key),
                                                   .reply = kv_buffer_slice(&signing->reply)}};
-    if (bft_fact_of(&probe->belief, signing->ask.vouch.key, signing->ask.vouch.reply,
+    if (bft_fact_of(&probe->verifier, signing->ask.vouch.key, signing->ask.vouch.reply,
                     &signing->fact) != NULL) {
         return false;
     }
-    bft_fact_text(&probe->belief.trust.service, &signing->fact, &signing->text);
-    for (uint32_t i = 0; i < probe->belief.list.count; i++) {
-        service_probe_add(probe, probe->belief.list.replicas[i].address);
+    bft_fact_text(&probe->verifier.trust.service, &signing->fact, &signing->text);
+    for (uint32_t i = 0; i < probe->verifier.list.count; i++) {
+        service_probe_add(probe, probe->verifier.list.replicas[i].address);
     }
     for (signing->excluded = 0; result == ATTEMPT_EXCLUDED;) { /* each turn excludes a replica */
         result = attempt(signing);

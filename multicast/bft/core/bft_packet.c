@@ -99,25 +99,25 @@ struct bft_position bft_answers_mark(const struct bft_crypto *crypto, const stru
 }
 
 /* Saves the check of a signature with nearly every answer. */
-static bool is_believed(const struct bft_belief *belief, const struct bft_list *list)
+static bool is_known_list(const struct bft_verifier *verifier, const struct bft_list *list)
 {
-    const bft_digest known = bft_list_digest(belief->trust.crypto, &belief->list);
-    const bft_digest shown = bft_list_digest(belief->trust.crypto, list);
-    return BFT_SAME(known, shown) && list->ends_s == belief->list.ends_s &&
-           BFT_SAME(list->signature, belief->list.signature);
+    const bft_digest known = bft_list_digest(verifier->trust.crypto, &verifier->list);
+    const bft_digest shown = bft_list_digest(verifier->trust.crypto, list);
+    return BFT_SAME(known, shown) && list->ends_s == verifier->list.ends_s &&
+           BFT_SAME(list->signature, verifier->list.signature);
 }
 
-const char *bft_doubt(struct bft_belief *belief, const struct bft_reply *reply, uint64_t now_s)
+const char *bft_doubt(struct bft_verifier *verifier, const struct bft_reply *reply, uint64_t now_s)
 {
-    const struct bft_trust *trust = &belief->trust;
+    const struct bft_trust *trust = &verifier->trust;
     struct coder coder = {.rest = reply->list};
     struct bft_list list = {0};
     bft_code_list(&coder, &list);
     if (!coder_is_done(&coder) ||
-        !(is_believed(belief, &list) || bft_list_is_signed(trust, &list))) {
+        !(is_known_list(verifier, &list) || bft_list_is_signed(trust, &list))) {
         return "its membership list is not signed with the service's signing key";
     }
-    if (list.epoch < belief->list.epoch) {
+    if (list.epoch < verifier->list.epoch) {
         return "its membership list is from an earlier configuration epoch";
     }
     if (list.ends_s != 0 && list.ends_s < now_s) {
@@ -130,6 +130,6 @@ const char *bft_doubt(struct bft_belief *belief, const struct bft_reply *reply, 
                        bft_witnesses_of(&list))) {
         return "too few replicas signed this answer";
     }
-    belief->list = list;
+    verifier->list = list;
     return NULL;
 }

@@ -66,13 +66,13 @@ struct bft_position bft_answers_mark(const struct bft_crypto *crypto, const stru
 
 /* The state with which a client verifies replies: the newest list under which an answer was
  * confirmed. Zero-initialise, and set `trust`. */
-struct bft_belief {
+struct bft_verifier {
     struct bft_trust trust;
     struct bft_list list;
 };
 
-/* NULL: a correct replica has given these answers, and the belief has the reply's list. Else a
+/* NULL: a correct replica has given these answers, and the verifier has the reply's list. Else a
  * fixed text that says why not. `now_s`: since 1970. */
-const char *bft_doubt(struct bft_belief *belief, const struct bft_reply *reply, uint64_t now_s);
+const char *bft_doubt(struct bft_verifier *verifier, const struct bft_reply *reply, uint64_t now_s);
 
 #endif

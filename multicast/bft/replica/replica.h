@@ -92,7 +92,8 @@ struct replica_application_ops {
     /* Fill in the figures about calls. */
     void (*count)(void *state, struct replica_figures *ret);
     /* [rule 40] Append the text of a receipt; false: the reply proves no value of this key. */
-    bool (*vouch)(struct bft_belief *belief, const struct bft_vouch *asked, struct kv_buffer *ret);
+    bool (*vouch)(struct bft_verifier *verifier, const struct bft_vouch *asked,
+                  struct kv_buffer *ret);
     /* Keep a view of the current state, until `thaw` says that it was written or abandoned. */
     struct bft_state (*freeze)(void *state);
     enum status (*thaw)(struct state *checkpoints, bool written);

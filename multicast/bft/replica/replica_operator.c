@@ -59,12 +59,12 @@ void replica_on_query(struct replica *replica, const struct bft_message *message
 void replica_on_vouch(struct replica *replica, const struct bft_message *message)
 {
     const struct bft_vouch *asked = &message->vouch;
-    struct bft_belief belief = {replica->trust, replica->list};
+    struct bft_verifier verifier = {replica->trust, replica->list};
     struct bft_message answer = {.kind = BFT_SHARE, .share.nonce = asked->nonce};
     struct kv_buffer text = {0};
     if (read_dealing(replica, &answer.share.dealing) &&
-        replica->application.ops->vouch(&belief, asked, &text) &&
-        belief.list.epoch == replica->list.epoch) {
+        replica->application.ops->vouch(&verifier, asked, &text) &&
+        verifier.list.epoch == replica->list.epoch) {
         /* If the counter is gone, the answer is a refusal, and the next attestation reports it. */
         (void)counter_socket_vouch(replica->counter, asked->round, kv_buffer_slice(&text),
                                    &answer.share.answer);

@@ -179,13 +179,13 @@ static struct bft_shared *on_shared(void *state)
     return &((struct bft_store *)state)->mark.shared;
 }
 
-static bool on_vouch(struct bft_belief *belief, const struct bft_vouch *asked,
+static bool on_vouch(struct bft_verifier *verifier, const struct bft_vouch *asked,
                      struct kv_buffer *ret)
 {
     struct bft_fact fact;
-    const bool proven = bft_fact_of(belief, asked->key, asked->reply, &fact) == NULL;
+    const bool proven = bft_fact_of(verifier, asked->key, asked->reply, &fact) == NULL;
     if (proven) {
-        bft_fact_text(&belief->trust.service, &fact, ret);
+        bft_fact_text(&verifier->trust.service, &fact, ret);
     }
     return proven;
 }

@@ -298,7 +298,7 @@ static void lie_of_answer(const struct liar *liar)
 {
     struct world *world = liar->world;
     const struct bft_crypto *crypto = world->settings.trust.crypto;
-    struct bft_belief belief = {.trust = world->settings.trust};
+    struct bft_verifier verifier = {.trust = world->settings.trust};
     struct bft_list list = *liar->list;
     struct kv_buffer bytes = {0};
     bft_code_list(CODER_TO(&bytes), &list);
@@ -311,9 +311,9 @@ static void lie_of_answer(const struct liar *liar)
     /* [C3] With Byzantine counters, a client is safe once it has seen the new list, or the old one
      * has expired. */
     const bool has_seen = world->machine && chance(world, 500);
-    belief.list = world->lists[has_seen ? world->epoch : 0];
+    verifier.list = world->lists[has_seen ? world->epoch : 0];
     require(world,
-            bft_doubt(&belief, &reply, world->machine && !has_seen ? world->epoch : 0) != NULL,
+            bft_doubt(&verifier, &reply, world->machine && !has_seen ? world->epoch : 0) != NULL,
             "a false answer is believed");
     kv_buffer_close(&bytes);
 }

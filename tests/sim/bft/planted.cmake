@@ -158,7 +158,7 @@ mutate(multicast/bft/counter/counter.c
   "bft_epoch_of(term) == bft_epoch_of(view->promised)"
   "(PLANTED(NOTES_OF_OLD_EPOCHS) || @OLD@)")
 mutate(multicast/bft/core/bft_packet.c
-  "list.epoch < belief->list.epoch"
+  "list.epoch < verifier->list.epoch"
   "(!PLANTED(OLDER_LISTS) && @OLD@)")
 mutate(multicast/bft/core/bft_packet.c
   "list.ends_s < now_s"
