@@ -13,7 +13,7 @@
 #include "bench/load/driver.h"
 #include "bench/load/interrupt.h"
 #include "bench/load/worker.h"
-#include "client/lib/service_card.h"
+#include "client/lib/service_client_file.h"
 #include "multicast/base/assert.h"
 #include "multicast/base/bytes.h"
 
@@ -420,7 +420,7 @@ static enum bench_end open_control(struct benchmark *benchmark, const char *endp
         return fail(benchmark, endpoints, kv_status_text(status));
     }
     status = bench_usage_read(benchmark->control, settings->timeout_ms, &benchmark->result->before);
-    if (status == KV_REFUSED && service_is_card(endpoints)) {
+    if (status == KV_REFUSED && service_is_client_file(endpoints)) {
         benchmark->result->before =
             (struct bench_usage){.partitions = 1}; /* members that may lie tell no counters */
         status = KV_OK;

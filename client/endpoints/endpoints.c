@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "client/endpoints/endpoints_internal.h"
-#include "client/lib/service_card.h"
+#include "client/lib/service_client_file.h"
 #include "multicast/base/address.h"
 #include "multicast/wire/message.h"
 
@@ -115,8 +115,8 @@ void endpoints_finish(struct endpoints_builder *builder, struct kv_endpoints *re
 static enum status endpoints_from_card(const char *path, struct kv_endpoints *ret,
                                        struct kv_endpoints_error *error)
 {
-    struct service_card card;
-    const char *why = service_card_read(path, &card);
+    struct service_client_file card;
+    const char *why = service_client_file_read(path, &card);
     if (why != NULL) {
         snprintf(error->text, sizeof error->text, "%.300s: %s", path, why);
         return STATUS_INVALID;
@@ -131,7 +131,7 @@ enum status kv_endpoints_from_list(const char *list, const char *origin, struct 
     struct endpoints_builder builder = {0};
     const char *at = list;
 
-    if (service_is_card(list)) {
+    if (service_is_client_file(list)) {
         return endpoints_from_card(list, ret, error);
     }
 

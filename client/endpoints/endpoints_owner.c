@@ -11,7 +11,7 @@
 
 #include "client/endpoints/endpoints.h"
 #include "client/endpoints/endpoints_internal.h"
-#include "client/lib/service_card.h"
+#include "client/lib/service_client_file.h"
 #include "multicast/file/file.h"
 #include "multicast/config/node_config.h"
 #include "multicast/file/file_facts.h"
@@ -161,7 +161,7 @@ static bool is_copy(const char *file, struct kv_endpoints_error *error)
 enum status endpoints_from_own_file(const char *path, struct kv_endpoints *ret,
                                     struct kv_endpoints_error *error)
 {
-    if (service_is_card(path)) {
+    if (service_is_client_file(path)) {
         return kv_endpoints_from_list(path, path, ret, error);
     }
     const enum status status = kv_endpoints_from_file(path, ret, error);

@@ -16,7 +16,7 @@
 #include "client/kvctl/local/process.h"
 #include "client/format/shown.h"
 #include "client/kvctl/cli/target.h"
-#include "client/lib/service_card.h"
+#include "client/lib/service_client_file.h"
 
 #define HISTORY_LINES_MAX 1000
 
@@ -50,7 +50,7 @@ static char
 static struct kv_scout *follow_endpoints(const struct kvctl_options *options)
 {
     const char *list = getenv("KV_ENDPOINTS");
-    if (list == NULL || list[0] == '\0' || service_is_card(list) ||
+    if (list == NULL || list[0] == '\0' || service_is_client_file(list) ||
         (size_t)snprintf(endpoints, sizeof endpoints, ENDPOINTS_NAME "%s", list) >=
             sizeof endpoints) {
         return NULL;

@@ -107,9 +107,9 @@ void kv_sealed_leave_to_parent(kv_client *client)
     }
 }
 
-void kv_sealed_open(kv_client *client, void *card)
+void kv_sealed_open(kv_client *client, void *client_file)
 {
-    const struct service_card *given = card;
+    const struct service_client_file *given = client_file;
     struct kv_sealed *bft = client->sealed = kv_alloc_zero(1, sizeof *bft);
     wire_answer_new(&bft->answer);
     const bft_secret random = bft_secret_new();

@@ -10,7 +10,7 @@
 #define KV_LIB_KV_SEALED_H
 
 #include "client/lib/kv.h"
-#include "client/lib/service_card.h"
+#include "client/lib/service_client_file.h"
 #include "multicast/wire/message.h"
 
 #define KV_SEALED_UNSUPPORTED                                                                      \
@@ -20,8 +20,8 @@
 
 struct kv_sealed;
 
-/* Sets client->attested; `card` is a struct service_card, borrowed. */
-void kv_sealed_open(kv_client *client, void *card);
+/* Sets client->attested; `client_file` is a struct service_client_file, borrowed. */
+void kv_sealed_open(kv_client *client, void *client_file);
 void kv_sealed_close(struct kv_sealed **bft);
 
 /* A child drops the requests of its parent, and signs as another instance. It takes any client. */

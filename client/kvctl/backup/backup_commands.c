@@ -30,7 +30,7 @@ static enum kvctl_exit back_up(const struct kvctl_options *options, const struct
                    ? kvctl_fail(options, KVCTL_EXIT_USAGE,
                                 "backup: a BFT service has only single, full backups; leave out "
                                 "--since, --every, --keep, --full-every and --backup-key")
-                   : service_backup_by_card(options, path);
+                   : service_backup_by_client_file(options, path);
     }
     if (series) {
         return parent.path == NULL && !to_stdout

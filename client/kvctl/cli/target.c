@@ -9,7 +9,7 @@
 
 #include "client/endpoints/scout.h"
 #include "client/lib/kv_read.h"
-#include "client/lib/service_card.h"
+#include "client/lib/service_client_file.h"
 #include "multicast/file/file_facts.h"
 #include "multicast/net/keys.h"
 #include "multicast/net/net.h"
@@ -100,7 +100,7 @@ enum kvctl_exit kvctl_check_output(const struct kvctl_options *options, const ch
         {authority.text, "the cluster's certificate authority"},
         {getenv("KV_CLIENT_KEY"), "the client's key"},
         {found.file, "the cluster file"},
-        {found.list != NULL && service_is_card(found.list) ? found.list : NULL,
+        {found.list != NULL && service_is_client_file(found.list) ? found.list : NULL,
          "the service's client file"},
     };
     enum kvctl_exit code = KVCTL_EXIT_OK;

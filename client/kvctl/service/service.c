@@ -177,8 +177,8 @@ uint32_t service_serving(const struct service *service)
     return count;
 }
 
-bool service_find_card(struct service *service, struct service_card *ret,
-                       struct file_path *ret_path)
+bool service_find_client_file(struct service *service, struct service_client_file *ret,
+                              struct file_path *ret_path)
 {
     const struct kv_endpoints_options given = {service->options->endpoints,
                                                service->options->cluster};
@@ -187,8 +187,8 @@ bool service_find_card(struct service *service, struct service_card *ret,
     if (kv_endpoints_find(&given, &endpoints, &error) != STATUS_OK) {
         return service_fail(service, KVCTL_EXIT_USAGE, "%s", error.text);
     }
-    const bool is_bft = service_is_card(endpoints.list) &&
-                        service_card_read(endpoints.list, ret) == NULL && ret->sealed;
+    const bool is_bft = service_is_client_file(endpoints.list) &&
+                        service_client_file_read(endpoints.list, ret) == NULL && ret->sealed;
     if (ret_path != NULL) {
         snprintf(ret_path->text, sizeof ret_path->text, "%s", endpoints.list);
     }
@@ -203,14 +203,14 @@ bool service_find_card(struct service *service, struct service_card *ret,
 
 bool service_connect(struct service *service, kv_client **ret)
 {
-    const struct file_path card = service_path(service, SERVICE_OWN_CARD);
+    const struct file_path client_file = service_path(service, SERVICE_OWN_CLIENT_FILE);
     const struct file_path admin = service_path(service, "keys/user-admin.pem");
     const kv_client_options options = {
         .struct_size = sizeof options, .identity = admin.text, .is_interrupted = kvctl_ends_waits};
-    const kv_status status = kv_client_open(card.text, &options, ret);
+    const kv_status status = kv_client_open(client_file.text, &options, ret);
     if (status != KV_OK) {
         return service_fail(service, KVCTL_EXIT_FAILURE,
-                            "%s: %s; 'kvctl service deploy' writes it again", card.text,
+                            "%s: %s; 'kvctl service deploy' writes it again", client_file.text,
                             kv_status_text(status));
     }
     return true;

@@ -14,7 +14,7 @@
 #include <inttypes.h>
 
 #include "client/kvctl/cli/target.h"
-#include "client/lib/service_card.h"
+#include "client/lib/service_client_file.h"
 #include "multicast/bft/counter/counter_sodium.h"
 #include "multicast/bft/core/bft_message.h"
 #include "multicast/file/file.h"
@@ -43,7 +43,7 @@
 #define SERVICE_START_MS 60000
 
 /* The operator's own client file in NAME.service, which exists before the public one. */
-#define SERVICE_OWN_CARD "own.kvs"
+#define SERVICE_OWN_CLIENT_FILE "own.kvs"
 
 enum service_kind { SERVICE_CRASH, SERVICE_PROCESS, SERVICE_MACHINE };
 extern const char *const service_kind_names[];
@@ -91,7 +91,7 @@ struct service {
     char error[SERVICE_TEXT_BYTES];
 
     /* The plan. */
-    struct file_path file, home, card; /* absolute */
+    struct file_path file, home, client_file; /* absolute */
     char name[BFT_NAME_BYTES];
     enum service_kind kind;
     uint32_t faults, count, partitions;
@@ -165,8 +165,8 @@ uint32_t service_serving(const struct service *service);
 bool service_connect(struct service *service, kv_client **ret);
 
 /* The client file that the options name, if it is of a Byzantine kind. `ret_path` may be NULL. */
-bool service_find_card(struct service *service, struct service_card *ret,
-                       struct file_path *ret_path);
+bool service_find_client_file(struct service *service, struct service_client_file *ret,
+                              struct file_path *ret_path);
 
 /* service_place.c. A script is lines that call the functions of place.sh; running it frees it, and
  * so does a failure. */

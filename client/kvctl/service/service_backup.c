@@ -264,7 +264,8 @@ bool service_backup_write(struct service *service, const char *path)
     memcpy(backup.name, service->name, sizeof backup.name);
     if (service->kind == SERVICE_CRASH) {
         return service_fail(service, KVCTL_EXIT_USAGE,
-                            "with kind crash, use 'kvctl --cluster %s backup'", service->card.text);
+                            "with kind crash, use 'kvctl --cluster %s backup'",
+                            service->client_file.text);
     }
     if (strcmp(path, "-") == 0 && isatty(STDOUT_FILENO) == 1) {
         return service_fail(service, KVCTL_EXIT_USAGE, "stdout is a terminal; redirect it");
@@ -295,30 +296,30 @@ bool service_backup_write(struct service *service, const char *path)
 
 /* ---- By the client file ---- */
 
-static bool open_by_card(struct service *service)
+static bool open_by_client_file(struct service *service)
 {
-    struct service_card card;
-    if (!service_find_card(service, &card, &service->card)) {
+    struct service_client_file client_file;
+    if (!service_find_client_file(service, &client_file, &service->client_file)) {
         return false;
     }
-    const char *path = service->card.text;
-    memcpy(service->name, card.name, sizeof card.name);
-    memcpy(service->endpoints, card.endpoints, sizeof card.endpoints);
+    const char *path = service->client_file.text;
+    memcpy(service->name, client_file.name, sizeof client_file.name);
+    memcpy(service->endpoints, client_file.endpoints, sizeof client_file.endpoints);
     snprintf(service->home.text, sizeof service->home.text, "%.*s%s.service",
-             (int)(basename(path) - path), path, card.name);
+             (int)(basename(path) - path), path, client_file.name);
     service->kind = SERVICE_PROCESS; /* a backup is the same for both Byzantine kinds */
     service->way = &service_bft_way;
-    service->secure = card.identity[0] != '\0';
+    service->secure = client_file.identity[0] != '\0';
     const struct file_path key = service_path(service, "service.key");
     const char *why = service_secret_read(key.text, &service->secret);
-    if (why == NULL && !BFT_SAME(service->secret.key, card.key)) {
+    if (why == NULL && !BFT_SAME(service->secret.key, client_file.key)) {
         why = "it is the key of another service";
     }
     if (why != NULL) {
         return service_fail(service, KVCTL_EXIT_AUTH,
                             "%s: %s; only its operator can back up a BFT service, with "
                             "%s.service beside the client file",
-                            key.text, why, card.name);
+                            key.text, why, client_file.name);
     }
     return true;
 }
@@ -326,21 +327,21 @@ static bool open_by_card(struct service *service)
 bool service_is_named(const struct kvctl_options *options)
 {
     struct service *service = kv_alloc_zero(1, sizeof *service);
-    struct service_card card;
+    struct service_client_file client_file;
     service->options = options;
-    const bool named = service_find_card(service, &card, NULL);
+    const bool named = service_find_client_file(service, &client_file, NULL);
     kv_free(service);
     return named;
 }
 
-enum kvctl_exit service_backup_by_card(const struct kvctl_options *options, const char *path)
+enum kvctl_exit service_backup_by_client_file(const struct kvctl_options *options, const char *path)
 {
     struct service *service = kv_alloc_zero(1, sizeof *service);
     service->options = options;
     service->lock = -1;
     kvctl_catch_signals();
     const enum kvctl_exit code =
-        open_by_card(service) && service_lock(service) && service_backup_write(service, path)
+        open_by_client_file(service) && service_lock(service) && service_backup_write(service, path)
             ? KVCTL_EXIT_OK
             : kvctl_fail(options, service->code, "backup: %s", service->error);
     service_unlock(service);

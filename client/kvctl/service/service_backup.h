@@ -33,7 +33,8 @@ bool service_backup_write(struct service *service, const char *path);
 /* Test whether the options name the client file of a BFT service; run `kvctl backup` for such a
  * service. */
 bool service_is_named(const struct kvctl_options *options);
-enum kvctl_exit service_backup_by_card(const struct kvctl_options *options, const char *path);
+enum kvctl_exit service_backup_by_client_file(const struct kvctl_options *options,
+                                              const char *path);
 
 /* service_load.c: put its keys into an empty store, and compare a scan. NULL, or what has failed,
  * valid until the client's next call. After a failure, the client must only be closed. */

@@ -88,7 +88,7 @@ void service_tidy(struct service *service)
     }
 }
 
-static bool write_card(struct service *service, const char *path)
+static bool write_client_file(struct service *service, const char *path)
 {
     struct kv_buffer text = {0};
     struct file_error error;
@@ -229,7 +229,7 @@ static bool found(struct service *service, const struct service_backup *backup)
     char promise[SERVICE_TEXT_BYTES];
     bool good = service_write(service, "promise", service_promise(service, promise)) &&
                 write_cluster(service) &&
-                write_card(service, service_path(service, SERVICE_OWN_CARD).text);
+                write_client_file(service, service_path(service, SERVICE_OWN_CLIENT_FILE).text);
     for (uint32_t i = 0; good && i < service->place_count; i++) {
         const bool is_spare = i >= service->count; /* which may be unreachable */
         const bool cleared = service_do(service, &service->places[i], "may_found; each retire");
@@ -281,7 +281,7 @@ static bool check_places(struct service *service)
 static bool resume(struct service *service)
 {
     if (!service_open(service) || !service_refresh_admin(service) ||
-        !write_card(service, service_path(service, SERVICE_OWN_CARD).text)) {
+        !write_client_file(service, service_path(service, SERVICE_OWN_CLIENT_FILE).text)) {
         return false;
     }
     if (service->options->kvd != NULL) {
@@ -326,8 +326,8 @@ static bool is_founded(const struct service *service)
 static bool open_backup(struct service *service, const char *path, struct service_backup *ret)
 {
     const char *trusted =
-        service->options->cluster != NULL ? service->options->cluster : service->card.text;
-    struct service_card card;
+        service->options->cluster != NULL ? service->options->cluster : service->client_file.text;
+    struct service_client_file client_file;
     const char *why = service_backup_open(path, ret);
     if (why != NULL) {
         return service_fail(service, KVCTL_EXIT_FAILURE, "%s: %s", path, why);
@@ -337,16 +337,16 @@ static bool open_backup(struct service *service, const char *path, struct servic
             service, KVCTL_EXIT_CONDITION,
             "%s is already deployed, and --from needs a new service; use another name, or "
             "keep a copy of %s and destroy it first",
-            service->name, service->card.text);
+            service->name, service->client_file.text);
     }
-    why = service_card_read(trusted, &card);
+    why = service_client_file_read(trusted, &client_file);
     if (why != NULL) {
         return service_fail(
             service, KVCTL_EXIT_USAGE,
             "%s: %s; give the old service's client file with --cluster, to verify the backup",
             trusted, why);
     }
-    if (!BFT_SAME(card.key, ret->key)) {
+    if (!BFT_SAME(client_file.key, ret->key)) {
         return service_fail(service, KVCTL_EXIT_CONDITION, "%s is not signed by the service of %s",
                             path, trusted);
     }
@@ -380,7 +380,7 @@ static bool deploy(struct service *service, const struct service_backup *backup)
                             "another command has deployed %s meanwhile", service->name);
     }
     const bool serves = is_founded(service) ? resume(service) : found(service, backup);
-    return serves && write_card(service, service->card.text);
+    return serves && write_client_file(service, service->client_file.text);
 }
 
 bool service_deploy(struct service *service)
@@ -492,8 +492,9 @@ bool service_change(struct service *service, uint32_t slot, const struct service
     struct service_replica next = service_replica_at(place, free_port, service->view.epoch + 1);
     service_tidy(service);
     if (!service_install(service, place) ||
-        !write_card(service, service_path(service, SERVICE_OWN_CARD).text) ||
-        !write_card(service, service->card.text) || !service->way->change(service, slot, &next) ||
+        !write_client_file(service, service_path(service, SERVICE_OWN_CLIENT_FILE).text) ||
+        !write_client_file(service, service->client_file.text) ||
+        !service->way->change(service, slot, &next) ||
         !service_await(service, next.id, service_deadline(service, SERVICE_START_MS))) {
         return false;
     }

@@ -124,9 +124,9 @@ static bool destroy(struct service *service)
     if (!stop(service) || !everywhere(service, "destroy")) {
         return false;
     }
-    (void)unlink(service->card.text);
+    (void)unlink(service->client_file.text);
     file_remove_tree(service->home.text);
-    const char *const removed[] = {service->home.text, service->card.text};
+    const char *const removed[] = {service->home.text, service->client_file.text};
     for (size_t i = 0; i < sizeof removed / sizeof removed[0]; i++) {
         if (access(removed[i], F_OK) == 0) {
             return service_fail(service, KVCTL_EXIT_FAILURE,
@@ -180,7 +180,8 @@ static bool act(struct service *service, enum kvctl_service_act what,
         if (!service_read(service, path) || !service_deploy(service)) {
             return false;
         }
-        kvctl_note(service->options, "clients connect with --cluster %s", service->card.text);
+        kvctl_note(service->options, "clients connect with --cluster %s",
+                   service->client_file.text);
         return done(service, "serving");
     case KVCTL_SERVICE_STATUS:
         return service_read(service, path) && service_status(service);

@@ -412,7 +412,7 @@ static void complete(struct service *service)
     const struct file_path procedures = service->procedures;
     choose_founders(service);
     snprintf(service->home.text, FILE_PATH_BYTES, "%.*s%s.service", beside, file, service->name);
-    snprintf(service->card.text, FILE_PATH_BYTES, "%.*s%s.kvs", beside, file, service->name);
+    snprintf(service->client_file.text, FILE_PATH_BYTES, "%.*s%s.kvs", beside, file, service->name);
     if (procedures.text[0] != '\0' && procedures.text[0] != '/') {
         snprintf(service->procedures.text, FILE_PATH_BYTES, "%.*s%.*s", beside, file,
                  SERVICE_TEXT_BYTES, procedures.text);
@@ -459,7 +459,7 @@ bool service_read(struct service *service, const char *path)
     struct kv_buffer text = {0};
     struct file_error error;
     *service = (struct service){.options = service->options, .lock = -1};
-    if (service_is_card(path)) {
+    if (service_is_client_file(path)) {
         return service_fail(service, KVCTL_EXIT_USAGE,
                             "%s is the file for clients; give the YAML file of the service", path);
     }

@@ -30,7 +30,7 @@ static void print_receipt(const struct kvctl_options *options, kv_slice key, kv_
 bool service_probe_as_client(struct service *service, struct service_probe *probe, const char *word,
                              struct kv_buffer *ret_key)
 {
-    struct service_card card = {0};
+    struct service_client_file client_file = {0};
     const char *why = service_client_secret(&service->secret);
     if (why != NULL) {
         return service_fail(service, KVCTL_EXIT_AUTH, "the file of KV_CLIENT_KEY: %s", why);
@@ -42,13 +42,14 @@ bool service_probe_as_client(struct service *service, struct service_probe *prob
                             "a key must have 1 to %d bytes, in the selected encoding",
                             KV_KEY_BYTES_MAX);
     }
-    if (!service_find_card(service, &card, NULL) ||
-        !service_probe_open(service, probe, card.key,
-                            service_card_identity(&card, service->options->identity))) {
+    if (!service_find_client_file(service, &client_file, NULL) ||
+        !service_probe_open(
+            service, probe, client_file.key,
+            service_client_file_identity(&client_file, service->options->identity))) {
         return false;
     }
     probe->now_s = (uint64_t)time(NULL);
-    service_probe_add(probe, card.endpoints);
+    service_probe_add(probe, client_file.endpoints);
     if (!service_probe_get(probe, &service->secret, kv_buffer_slice(ret_key),
                            service_deadline(service, KVCTL_TIMEOUT_MS_DEFAULT))) {
         return service_fail(service, KVCTL_EXIT_UNAVAILABLE,
@@ -111,8 +112,8 @@ static const char *check(const struct kvctl_options *options, bft_public_key ser
 }
 
 /* `text` ends with a NUL. */
-static bool verify_text(struct service *service, const struct service_card *card, const char *path,
-                        const char *text)
+static bool verify_text(struct service *service, const struct service_client_file *client_file,
+                        const char *path, const char *text)
 {
     struct kv_buffer bytes = {0};
     const char *why = NULL;
@@ -126,22 +127,22 @@ static bool verify_text(struct service *service, const struct service_card *card
     const char *encoded = prefix != NULL ? prefix + strlen(PREFIX) : "";
     if (format_decode(KVCTL_ENCODING_BASE64, kv_bytes_of(encoded, strcspn(encoded, "\" \t\r\n")),
                       &bytes, &why)) {
-        why = check(service->options, card->key, kv_buffer_slice(&bytes));
+        why = check(service->options, client_file->key, kv_buffer_slice(&bytes));
     }
     kv_buffer_close(&bytes);
     if (why != NULL) {
         return service_fail(service, KVCTL_EXIT_CONDITION, "%s is not a valid receipt of %s: %s",
-                            path, card->name, why);
+                            path, client_file->name, why);
     }
     return true;
 }
 
 bool service_verify(struct service *service, const char *path)
 {
-    struct service_card card = {0};
+    struct service_client_file client_file = {0};
     struct kv_buffer text = {0};
     struct file_error error;
-    if (!service_find_card(service, &card, NULL)) {
+    if (!service_find_client_file(service, &client_file, NULL)) {
         return false;
     }
     if (file_load(NULL, path, RECEIPT_BYTES_MAX, &text, &error) != STATUS_OK) {
@@ -150,7 +151,7 @@ bool service_verify(struct service *service, const char *path)
     }
     (void)format_input_whole(&text);
     kv_buffer_append(&text, "", 1);
-    const bool good = verify_text(service, &card, path, (const char *)text.data);
+    const bool good = verify_text(service, &client_file, path, (const char *)text.data);
     kv_buffer_close(&text);
     return good;
 }

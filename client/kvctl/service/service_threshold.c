@@ -40,7 +40,7 @@ void service_deal(struct service *service, struct kv_buffer *script, uint32_t i)
 /* The file is beside the client file, because it must outlive the service as its receipts do. */
 static struct file_path receipt_key_path(const struct service *service)
 {
-    struct file_path path = service->card;
+    struct file_path path = service->client_file;
     memcpy(path.text + strlen(path.text) - strlen("kvs"), "pem", sizeof "pem");
     return path;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* service_card: see the header. */
-#include "client/lib/service_card.h"
+/* service_client_file: see the header. */
+#include "client/lib/service_client_file.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -10,7 +10,7 @@
 #include "multicast/bft/counter/counter_sodium.h"
 #include "multicast/net/keys.h"
 
-/* Twice the longest card. */
+/* Twice the longest client file. */
 #define TEXT_BYTES_MAX 8192
 
 /* All that counts is ASCII without spaces. Leaving out the rest also reads UTF-16, byte order marks
@@ -58,12 +58,12 @@ static bool copy(kv_slice value, char *ret, size_t size)
            (size_t)snprintf(ret, size, "%.*s", (int)value.size, (const char *)value.data) < size;
 }
 
-const char *service_card_read(const char *path, struct service_card *ret)
+const char *service_client_file_read(const char *path, struct service_client_file *ret)
 {
     char text[TEXT_BYTES_MAX];
     const char *why = read_text(path, text);
     /* A line that is lost must never make a client believe more. */
-    *ret = (struct service_card){.sealed = !says(text, "kind:", "crash")};
+    *ret = (struct service_client_file){.sealed = !says(text, "kind:", "crash")};
     if (why != NULL) {
         return why;
     }
@@ -103,10 +103,11 @@ const char *service_client_secret(bft_secret *ret)
     return path != NULL && path[0] != '\0' ? service_secret_read(path, ret) : NULL;
 }
 
-const char *service_card_identity(const struct service_card *card, const char *named)
+const char *service_client_file_identity(const struct service_client_file *client_file,
+                                         const char *named)
 {
     named = named != NULL ? named : secure_getenv("KV_IDENTITY");
-    return card->identity[0] == '\0'           ? NULL
+    return client_file->identity[0] == '\0'    ? NULL
            : named != NULL && named[0] != '\0' ? named
-                                               : card->identity;
+                                               : client_file->identity;
 }

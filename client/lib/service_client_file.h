@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* service_card: NAME.kvs, all that a client knows of a service (docs/operations/services.md): lines
- * of "word: value".
+/* service_client_file: NAME.kvs, all that a client knows of a service
+ * (docs/operations/services.md): lines of "word: value".
  *
  * Values; for any thread. It allocates nothing, since it runs in other people's programs. */
-#ifndef KV_LIB_SERVICE_CARD_H
-#define KV_LIB_SERVICE_CARD_H
+#ifndef KV_LIB_SERVICE_CLIENT_FILE_H
+#define KV_LIB_SERVICE_CLIENT_FILE_H
 
 #include <limits.h>
 
@@ -13,7 +13,7 @@
 /* Two for each place. */
 #define SERVICE_ADDRESSES_MAX 32
 
-struct service_card {
+struct service_client_file {
     char name[BFT_NAME_BYTES];
     bool sealed; /* the service is BFT and has a key; otherwise it is an ordinary cluster */
     bft_public_key key;
@@ -23,21 +23,22 @@ struct service_card {
 };
 
 /* Return true if a text given as endpoints names a .kvs file. */
-static inline bool service_is_card(const char *text)
+static inline bool service_is_client_file(const char *text)
 {
     const char *ending = strrchr(text, '.');
     return ending != NULL && strcmp(ending, ".kvs") == 0;
 }
 
 /* Read one, or a file with a secret key. NULL, or a fixed text that says what is wrong with it. */
-const char *service_card_read(const char *path, struct service_card *ret);
+const char *service_client_file_read(const char *path, struct service_client_file *ret);
 const char *service_secret_read(const char *path, bft_secret *ret);
 
 /* The key with which this program signs: that in the file $KV_CLIENT_KEY, else a new one. As
  * above. */
 const char *service_client_secret(bft_secret *ret);
 
-/* The key file for links: `named`, $KV_IDENTITY, or the card's. NULL: links are plain. */
-const char *service_card_identity(const struct service_card *card, const char *named);
+/* The key file for links: `named`, $KV_IDENTITY, or the client file's. NULL: links are plain. */
+const char *service_client_file_identity(const struct service_client_file *client_file,
+                                         const char *named);
 
 #endif
