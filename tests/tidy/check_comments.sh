@@ -1,18 +1,13 @@
 #!/usr/bin/env bash
 # A comment begins with its subject, or with a verb that tells the reader what a function does. This
 # rejects the usual openings of those that do not. The node's files also use standard words.
-# The files of the first release are exempt, and so are those in fragment_files.txt, a list that may
-# only shrink.
+# The files of the first release are exempt.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 . tests/tidy/files.sh
 mapfile -t files < <(later_files '*.c' '*.h')
 
 perl -0777 -ne '
-    BEGIN {
-        open my $list, "<", "tests/tidy/fragment_files.txt" or die "cannot read the list: $!";
-        %exempt = map { $_ => 1 } split " ", <$list>;
-    }
     sub complain {
         my ($offset, $text) = @_;
         print "check_comments: $ARGV:", 1 + (substr($_, 0, $offset) =~ tr/\n//), ": $text\n";
@@ -24,8 +19,7 @@ perl -0777 -ne '
     while (m{$literal|/\*(.*?)\*/}gs) {
         my ($offset, $comment) = ($-[0], $1 // "");
         next unless $comment =~ /^[\s*]*(?:\[[^]]*\]\s*)?($opening)\b(?!_)/;
-        $needed{$ARGV} = 1;
-        complain($offset, "a comment begins with \"$1\"; name its subject") if $in_node || !$exempt{$ARGV};
+        complain($offset, "a comment begins with \"$1\"; name its subject");
     }
     # Strings are output, which programs may read. ORIGIN is the name of a message on the wire.
     my $kept = qr/$literal|wire_origin|as\.origin|\bORIGIN\b|MESSAGE_ORIGIN|PROBLEM_ORIGIN|in[\s*]+doubt/;
@@ -33,10 +27,6 @@ perl -0777 -ne '
         complain($-[0], "\"$1\" is not a standard word; see docs/internals/glossary.md") if defined $1;
     }
     END {
-        for (grep { !$needed{$_} } sort keys %exempt) {
-            print "check_comments: $_ needs no exemption; remove it from fragment_files.txt\n";
-            $failed = 1;
-        }
         print "check_comments: ok\n" unless $failed;
         $? = $failed ? 1 : 0;
     }' "${files[@]}"
