@@ -122,9 +122,11 @@ static bool client_route_over(struct client *client, struct client_operation *op
                              client->level.number >= WIRE_LEVEL_SCALE;
     const bool may_hold_homes = client->level.number >= WIRE_LEVEL_PLACED; /* [locks.md, L13] */
     command->holds_homes = may_hold_homes && command->op == WIRE_OP_LOCK;
-    const bool is_too_new = command->op == WIRE_OP_TXN && command->number != 0 &&
+    const bool is_too_new = command->op == WIRE_OP_TXN && command->form != WIRE_FORM_PLAIN &&
                             client->level.number < WIRE_LEVEL_RECORDS;
-    command->number = is_too_new ? 0 : command->number; /* Its failed step stays unnamed. */
+    if (is_too_new) {
+        command->form = WIRE_FORM_PLAIN; /* Its failed step stays unnamed. */
+    }
     command->ranges.span = client->partitions;
     command->owner_count = operation->exec ? 0 : command->key_count;
     memcpy(command->owners, client->owners, command->owner_count);
@@ -262,7 +264,7 @@ void client_route(struct client *client, struct client_operation *operation,
         if (operation->recoded) {
             struct wire_command *confirmed =
                 client_decode(client, kv_buffer_slice(&operation->command));
-            confirmed->number = WIRE_CLOSE_CONFIRMED;
+            confirmed->form = WIRE_CLOSE_CONFIRMED;
             kv_buffer_clear(&operation->body);
             wire_command_encode(confirmed, &operation->body);
         }
@@ -274,7 +276,7 @@ void client_route(struct client *client, struct client_operation *operation,
     } else if (wire_op_is_access(operation->op)) {
         client_find_owners(client, command);
         if (client_is_one_owner(client, command->key_count) &&
-            (command->op != WIRE_OP_MGET || command->number == 0)) {
+            (command->op != WIRE_OP_MGET || command->form == WIRE_FORM_PLAIN)) {
             client_route_alone(operation, (kv_group_id){client->owners[0]});
         } else if (client_gather_start(client, operation, command)) {
             return;

@@ -167,8 +167,8 @@ enum status client_on_submit(struct client *client, const struct client_submit *
     operation->checks_ends = submit->checks_ends;
     operation->skips_count = submit->skips_count;
     operation->never_ordered =
-        command->ranges.count > 0 ||
-        (command->number != 0 && (command->op == WIRE_OP_GET || command->op == WIRE_OP_MGET));
+        command->ranges.count > 0 || (command->form != WIRE_FORM_PLAIN &&
+                                      (command->op == WIRE_OP_GET || command->op == WIRE_OP_MGET));
     operation->policy = client_policy_of(client, submit);
     operation->target = submit->target;
     if (submit->aim != NULL) {

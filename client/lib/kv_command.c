@@ -418,9 +418,8 @@ static kv_status kv_add_one(kv_client *client, const kv_op *op)
         kv_set_error(client, "a ttl cannot be combined with a token or no_wait");
         return KV_INVALID;
     }
-    client->command->number = wire_op_has(client->command->op, WIRE_TRAIT_SIGNED) ? op->number
-                              : op->code == KV_OP_TTL                             ? WIRE_GET_TTL
-                                                                                  : 0;
+    client->command->number = wire_op_has(client->command->op, WIRE_TRAIT_SIGNED) ? op->number : 0;
+    client->command->form = op->code == KV_OP_TTL ? WIRE_GET_TTL : WIRE_FORM_PLAIN;
     return status;
 }
 

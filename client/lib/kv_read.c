@@ -2,8 +2,6 @@
 /* kv_read: see the header. A read keeps a copy of its steps, to send the TXN if it must. */
 #include "client/lib/kv_read.h"
 
-#include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -13,6 +11,7 @@
 #include "multicast/base/assert.h"
 #include "multicast/base/clock.h"
 #include "multicast/wire/users.h"
+#include "partition/command/guard.h"
 
 /* One piece of memory: this, the guards and steps, their keys, the rows, and the bytes of the keys
  * and of the guards' values. Each guard and step has a row. */
@@ -130,46 +129,12 @@ bool kv_result_tells_ttl(const kv_result *result, uint32_t row)
     return row < kv_result_count(result) && result->rows[row].stat != NULL;
 }
 
-/* An absent key counts as 0, and only the shortest decimal form is a number. */
-static bool number_of(const struct wire_row *row, int64_t *ret)
-{
-    char text[sizeof "-9223372036854775808"] = "";
-    if (row->value.size > 0 && row->value.size < sizeof text) {
-        memcpy(text, row->value.data, row->value.size);
-    }
-    *ret = strtoll(text, NULL, 10);
-    snprintf(text, sizeof text, "%" PRId64, *ret);
-    return !row->present || kv_slice_equal(row->value, kv_slice_of_text(text));
-}
-
-/* This must agree with kv_guard_holds of the partitions. */
 static bool holds(const kv_step *guard, const struct wire_row *row)
 {
-    const kv_slice operand = kv_slice_of(guard->value.data, guard->value.size);
-    const int order = kv_slice_compare(row->value, operand);
-    int64_t number;
-    switch ((int)guard->code) {
-    case KV_GUARD_EXISTS:
-        return row->present;
-    case KV_GUARD_ABSENT:
-        return !row->present;
-    case KV_GUARD_EQ:
-        return row->present && order == 0;
-    case KV_GUARD_NE:
-        return !row->present || order != 0;
-    case KV_GUARD_LT:
-        return row->present && order < 0;
-    case KV_GUARD_GT:
-        return row->present && order > 0;
-    case KV_GUARD_AT_LEAST:
-        return number_of(row, &number) && number >= guard->number;
-    case KV_GUARD_AT_MOST:
-        return number_of(row, &number) && number <= guard->number;
-    default:
-        KV_ASSERT(guard->code == KV_GUARD_VERSION);
-        return kv_slice_equal(operand,
-                              kv_slice_of(row->value.data, row->present ? KV_VERSION_BYTES : 0));
-    }
+    const struct wire_step step = {.kind = (enum wire_step_kind)guard->code,
+                                   .value = kv_slice_of(guard->value.data, guard->value.size),
+                                   .number = guard->number};
+    return wire_guard_holds(&step, row->present ? &row->value : NULL);
 }
 
 /* Give the result of the TXN. False: its rows are more than the TXN could return. */
@@ -237,9 +202,9 @@ static kv_status submit_reading(struct reading *reading)
                 .policy = reading->txn.policy};
     if (reading->has_stats && reading->has_one_key) {
         op.code = KV_OP_GET;
-        variant.number = reading->has_gets ? WIRE_GET_STAT : WIRE_GET_STAT_ONLY;
+        variant.form = reading->has_gets ? WIRE_GET_STAT : WIRE_GET_STAT_ONLY;
     } else if (reading->has_stats) {
-        variant.number = WIRE_MGET_VERSIONS;
+        variant.form = WIRE_MGET_VERSIONS;
     }
     if (reading->has_stats &&
         !may_have_level(client, reading->has_one_key ? WIRE_LEVEL_READS : WIRE_LEVEL_RANGES)) {
@@ -318,7 +283,7 @@ static kv_status submit_locks(kv_client *client, const kv_op *op, kv_done done, 
     const kv_op all = {.code = KV_OP_LOCKS, .limit = op->limit, .deadline_us = op->deadline_us};
     struct kv_variant variant = {.locks_of = op};
     if (level >= WIRE_LEVEL_READS) {
-        variant.number =
+        variant.locks_number =
             op->token.clock != 0 ? -(int64_t)(op->token.clock & INT64_MAX) : op->number;
     } else if (op->number != 0) {
         return KV_UNSUPPORTED;
@@ -349,7 +314,7 @@ static bool may_fail(const kv_step *steps, uint32_t count)
     return may;
 }
 
-static int64_t number_for(const kv_client *client, const kv_op *op)
+static enum wire_form form_for(const kv_client *client, const kv_op *op)
 {
     if (op->code == KV_OP_TXN && op->number == WIRE_TXN_GUARDS_NAMES) {
         return WIRE_TXN_GUARDS_NAMES;
@@ -357,7 +322,7 @@ static int64_t number_for(const kv_client *client, const kv_op *op)
     const bool names =
         op->code == KV_OP_TXN && client->sealed == NULL &&
         (may_fail(op->steps, op->step_count) || may_fail(op->otherwise, op->otherwise_count));
-    return names ? WIRE_TXN_NAMES_STEP : 0;
+    return names ? WIRE_TXN_NAMES_STEP : WIRE_FORM_PLAIN;
 }
 
 kv_status kv_submit_read(kv_client *client, const kv_op *op, bool shared, kv_done done,
@@ -386,6 +351,6 @@ kv_status kv_submit_read(kv_client *client, const kv_op *op, bool shared, kv_don
                                        .skips_count = true,
                                        .checks_ends = op->code == KV_OP_MGET &&
                                                       op->number == KV_MGET_CHECKS_ENDS,
-                                       .number = number_for(client, op)};
+                                       .form = form_for(client, op)};
     return kv_submit_variant(client, op, variant, done, context);
 }

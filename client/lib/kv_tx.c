@@ -324,7 +324,7 @@ static bool read_unordered(kv_tx *tx, uint32_t count, kv_status *ret)
     }
     wire_command_begin(command, WIRE_OP_MGET);
     wire_command_reserve(command, count + tx->guards);
-    command->number = WIRE_MGET_VERSIONS;
+    command->form = WIRE_MGET_VERSIONS;
     for (uint32_t i = 0; i < count; i++) {
         command->keys[command->key_count++] = tx->rows[tx->wanted[i]].key;
     }

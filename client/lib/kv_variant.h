@@ -4,12 +4,14 @@
 #define CLIENT_LIB_KV_VARIANT_H
 
 #include "client/lib/kv.h"
+#include "partition/command/forms.h"
 
 /* The options of a command that its kv_op does not carry. */
 struct kv_variant {
     bool shared;
     bool apart, checks_ends, skips_count; /* as in client_submit */
-    int64_t number;
+    enum wire_form form;
+    int64_t locks_number;  /* the `number` of a LOCKS (forms.h) */
     const kv_op *locks_of; /* a LOCKS needs only the locks that can be in the way of this */
 };
 kv_status kv_submit_variant(kv_client *client, const kv_op *op, struct kv_variant variant,

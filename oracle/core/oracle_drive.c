@@ -59,7 +59,7 @@ static kv_instant send_move(struct oracle_machine *machine, struct machine_erran
 {
     struct oracle_drive *drive = &machine->drive;
     struct wire_command *move = &machine->dispatch;
-    move->number = WIRE_MOVE_OWN;
+    move->form = WIRE_MOVE_OWN;
     move->no_wait = true;
     qsort(move->keys, move->key_count, sizeof move->keys[0], compare_keys);
     placement_name_homes(move, &machine->splits, &machine->directory.homes, machine->partitions);

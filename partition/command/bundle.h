@@ -2,14 +2,11 @@
 /* bundle: an MPUT or MGET that stands for so many PUTs or GETs of different callers.
  * [docs/internals/protocol/bundles.md]
  *
- * It has `no_wait` and one of the numbers below, and is for one partition. Pure. */
+ * A bundle goes to one partition, and never waits for a lock. Pure. */
 #ifndef PARTITION_COMMAND_BUNDLE_H
 #define PARTITION_COMMAND_BUNDLE_H
 
 #include "partition/command/command.h"
-
-/* The second is for an MGET whose rows are to have a `stat`. */
-enum { WIRE_BUNDLE = WIRE_MGET_DATED + 1, WIRE_BUNDLE_STATS };
 
 #define WIRE_BUNDLE_KEYS_MAX 64
 
@@ -18,8 +15,7 @@ enum { WIRE_BUNDLE = WIRE_MGET_DATED + 1, WIRE_BUNDLE_STATS };
 
 static inline bool wire_command_is_bundle(const struct wire_command *command)
 {
-    return command->number >= WIRE_BUNDLE &&
-           (command->op == WIRE_OP_MPUT || command->op == WIRE_OP_MGET);
+    return command->form >= WIRE_BUNDLE_PUTS;
 }
 
 /* Return the operation that the callers of a command have asked for. */

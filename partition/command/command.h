@@ -30,6 +30,7 @@ enum wire_policy {
 
 struct wire_command {
     enum wire_op op;
+    enum wire_form form;
     bool exec; /* for the oracle: find the owners, and run it */
     enum wire_policy policy;
     kv_group_id target; /* CREATE, MOVE, and policies other than EXCHANGE: a partition; else 0 */

@@ -48,6 +48,25 @@ _Static_assert(KV_SCAN_ROWS_MAX <= KV_COMMAND_KEYS_MAX, "a page of a scan fits a
 _Static_assert(KV_TXN_STEPS_MAX <= KV_COMMAND_KEYS_MAX, "the rows of a txn fit an answer");
 _Static_assert(2 <= KV_COMMAND_KEYS_MAX, "a cas has two values");
 
+static const struct {
+    uint8_t op;
+    int8_t number;
+} forms[] = {
+#define X(NAME, OP, number, ...) [WIRE_##NAME] = {WIRE_OP_##OP, number},
+    WIRE_FORM_MAP(X)
+#undef X
+};
+
+static enum wire_form form_of(uint64_t op, int64_t number)
+{
+    for (size_t form = 1; number != 0 && form < sizeof forms / sizeof forms[0]; form++) {
+        if (forms[form].op == op && forms[form].number == number) {
+            return (enum wire_form)form;
+        }
+    }
+    return WIRE_FORM_PLAIN;
+}
+
 /* Whether a key of this size may stand in a command; only the bounds of a scan may be empty. */
 static bool key_fits(enum wire_op op, kv_slice key)
 {
@@ -109,11 +128,10 @@ static bool scan_bits_fit(int64_t bits)
 
 static bool bundle_fits(const struct wire_command *command)
 {
-    const int64_t last = command->op == WIRE_OP_MGET ? WIRE_BUNDLE_STATS : WIRE_BUNDLE;
-    return command->number <= last && command->key_count <= WIRE_BUNDLE_KEYS_MAX &&
-           command->no_wait && !command->exec && command->owner_count == 0 &&
-           command->home_count == 0 && command->policy == WIRE_POLICY_EXCHANGE &&
-           command->ttl_ms == 0 && !wire_command_has_session(command);
+    return command->key_count <= WIRE_BUNDLE_KEYS_MAX && command->no_wait && !command->exec &&
+           command->owner_count == 0 && command->home_count == 0 &&
+           command->policy == WIRE_POLICY_EXCHANGE && command->ttl_ms == 0 &&
+           !wire_command_has_session(command);
 }
 
 /* Numbers that an operation does not use are zero: equal commands have equal bytes. */
@@ -123,18 +141,7 @@ static bool numbers_fit(const struct wire_command *command)
     return (command->number == 0 || wire_op_has(command->op, WIRE_TRAIT_SIGNED) ||
             (wire_op_has(command->op, WIRE_TRAIT_COUNTS) && command->number > 0) ||
             (command->op == WIRE_OP_SCAN && scan_bits_fit(command->number)) ||
-            (command->op == WIRE_OP_MOVE && command->number == WIRE_MOVE_OWN) ||
-            (command->op == WIRE_OP_SESSION_CLOSE && command->number == WIRE_CLOSE_CONFIRMED) ||
-            (command->op == WIRE_OP_MGET && command->number >= WIRE_MGET_STAMPED &&
-             command->number <= WIRE_MGET_DATED) ||
-            (command->op == WIRE_OP_MGET && command->number >= WIRE_MGET_ENDS_STATS &&
-             command->number <= WIRE_MGET_STATS) ||
-            (command->op == WIRE_OP_TXN && (command->number == WIRE_TXN_NAMES_STEP ||
-                                            command->number == WIRE_TXN_GUARDS_NAMES)) ||
-            wire_command_is_bundle(command) ||
-            (command->op == WIRE_OP_LOCKS && command->number != INT64_MIN) ||
-            (command->op == WIRE_OP_GET && command->number >= WIRE_GET_TTL &&
-             command->number <= WIRE_GET_STAT_ONLY)) &&
+            (command->op == WIRE_OP_LOCKS && command->number != INT64_MIN)) &&
            (limited ? command->limit >= 1 : command->limit == 0);
 }
 
@@ -225,7 +232,7 @@ static bool more_fits(const struct wire_command *command)
     if (command->op != WIRE_OP_TXN) {
         return !has_lock(command) && !has_placement(command) &&
                (command->op == WIRE_OP_VIEW || wire_command_is_page(command) ||
-                (command->op == WIRE_OP_MGET && command->number == 0));
+                (command->op == WIRE_OP_MGET && command->form == WIRE_FORM_PLAIN));
     }
     return !command->exec && command->policy == WIRE_POLICY_EXCHANGE &&
            !wire_command_has_token(command) && wire_command_steps_fit_ranges(command) &&
@@ -347,6 +354,7 @@ void wire_command_encode(const struct wire_command *command, struct kv_buffer *r
     KV_ASSERT(shape != NULL);
     KV_ASSERT(command->key_count >= shape->keys_min && command->key_count <= shape->keys_max);
     KV_ASSERT(values_fit(command, shape));
+    KV_ASSERT(command->form == WIRE_FORM_PLAIN || forms[command->form].op == command->op);
     KV_ASSERT(numbers_fit(command) && command->limit <= KV_SCAN_ROWS_MAX);
     KV_ASSERT(placement_fits(command) && wire_command_step_count(command) <= KV_TXN_STEPS_MAX);
     KV_ASSERT((command->op == WIRE_OP_TXN) ==
@@ -374,7 +382,8 @@ void wire_command_encode(const struct wire_command *command, struct kv_buffer *r
         KV_ASSERT(command->values[i].size <= KV_VALUE_BYTES_MAX);
         wire_pack_bytes(ret, command->values[i]);
     }
-    wire_pack_int(ret, command->number);
+    wire_pack_int(ret,
+                  command->form == WIRE_FORM_PLAIN ? command->number : forms[command->form].number);
     wire_pack_uint(ret, command->limit);
     if (all) {
         pack_placement(ret, command);
@@ -572,7 +581,9 @@ static enum status read_command(kv_slice bytes, struct wire_command *ret)
     wire_reader_require(&reader, values_fit(ret, shape));
     wire_read_slices(&reader, shape->values_per_key == 0 ? KV_KEY_BYTES_MAX : KV_VALUE_BYTES_MAX,
                      ret->value_count, ret->values);
-    ret->number = wire_read_int(&reader);
+    const int64_t number = wire_read_int(&reader);
+    ret->form = form_of(op, number);
+    ret->number = ret->form == WIRE_FORM_PLAIN ? number : 0;
     ret->limit = (uint32_t)wire_read_uint(&reader, UINT32_MAX);
     wire_reader_require(&reader, numbers_fit(ret));
     if (ret->limit > KV_SCAN_ROWS_MAX) {
@@ -636,7 +647,7 @@ uint32_t wire_command_peek_bundle(kv_slice bytes)
     for (uint32_t left = wire_read_array(&reader, keys); left > 0; left--) {
         (void)wire_read_bytes(&reader, KV_VALUE_BYTES_MAX);
     }
-    return wire_read_uint(&reader, WIRE_BUNDLE_STATS) >= WIRE_BUNDLE ? keys : 0;
+    return form_of(op, wire_read_int(&reader)) >= WIRE_BUNDLE_PUTS ? keys : 0;
 }
 
 /* ---- Answers ---- */

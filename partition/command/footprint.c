@@ -247,7 +247,8 @@ bool wire_command_fits(const struct wire_command *command, kv_group_set destinat
     const bool on_keys = wire_op_is_on_keys(command->op);
     const bool expires = command->op == WIRE_OP_EXPIRE;
     if ((command->target.value != 0 && !is_partition(command, command->target, partitions)) ||
-        (command->number != 0 && (command->op == WIRE_OP_GET || command->op == WIRE_OP_MGET)) ||
+        (command->form != WIRE_FORM_PLAIN &&
+         (command->op == WIRE_OP_GET || command->op == WIRE_OP_MGET)) ||
         command->view.id != 0) {
         return false;
     }

@@ -157,8 +157,7 @@ struct wire_passage wire_command_passage(const struct wire_command *command);
 /* Whether only a group itself may send it. */
 static inline bool wire_command_is_own(const struct wire_command *command)
 {
-    return wire_op_has(command->op, WIRE_TRAIT_OWN) ||
-           (command->op == WIRE_OP_MOVE && command->number == WIRE_MOVE_OWN);
+    return wire_op_has(command->op, WIRE_TRAIT_OWN) || command->form == WIRE_MOVE_OWN;
 }
 
 /* A DIRECTORY command; it borrows from `room`, which is cleared first. */

@@ -1,24 +1,49 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* forms: the values of a command's `number` that select a form of its operation. */
+/* forms: the variants of an operation. On the wire a form takes the place of the command's
+ * `number`, so an operation has either forms or a number. Only the codec knows that encoding. */
 #ifndef KV_COMMAND_FORMS_H
 #define KV_COMMAND_FORMS_H
 
-/* `number` of a GET that asks how long its key lives; such a GET is a read, never ordered.
- * The answer's is ms, or one of the other two. */
-enum { WIRE_GET_TTL = 1, WIRE_TTL_NONE = -1, WIRE_TTL_SESSION = -2 };
+/* X(NAME, OP, number on the wire, LEVEL that a node demands, "meaning")
+ * The forms of GET and MGET are never ordered. The bundles come last (bundle.h). */
+#define WIRE_FORM_MAP(X)                                                                           \
+    X(GET_TTL, GET, 1, FIRST, "the answer's number says how long the key lives")                   \
+    X(GET_STAT, GET, 2, FIRST, "the row has a stat")                                               \
+    X(GET_STAT_ONLY, GET, 3, FIRST, "the row has a stat, and no value")                            \
+    X(MGET_STAMPED, MGET, 1, FIRST, "the answer's number is a stamp [placement.md, R5]")           \
+    X(MGET_STAMP_ONLY, MGET, 2, FIRST, "a stamp, and no rows")                                     \
+    X(MGET_VERSIONS, MGET, 3, FIRST, "a stamp, and rows with a stat [snapshots.md, SN19]")         \
+    X(MGET_DATED, MGET, 4, SCALE, "a stamp, and two timestamps as places [R8]")                    \
+    X(MGET_STATS, MGET, -1, RECORDS, "rows with a stat, and no stamp")                             \
+    X(MGET_ENDS, MGET, -2, STAMPED_ENDS, "as DATED; keys with an expiry time have a stat [R11]")   \
+    X(MGET_ENDS_STATS, MGET, -3, STAMPED_ENDS, "as ENDS, but every row has a stat")                \
+    X(TXN_NAMES_STEP, TXN, 1, RECORDS,                                                             \
+      "if a step fails, the answer's number is -(1 + WIRE_BRANCHES * step + branch)")              \
+    X(TXN_GUARDS_NAMES, TXN, 2, NAMES, "range guards take each version as zeros [SN14]")           \
+    X(MOVE_OWN, MOVE, 1, FIRST, "the oracle wants this move, and not a person")                    \
+    X(CLOSE_CONFIRMED, SESSION_CLOSE, 1, CONFIRMED, "the answer waits for all groups' deliveries") \
+    X(BUNDLE_PUTS, MPUT, 5, BUNDLES, "each key stands for a PUT")                                  \
+    X(BUNDLE_GETS, MGET, 5, BUNDLES, "each key stands for a GET")                                  \
+    X(BUNDLE_STATS, MGET, 6, BUNDLES, "each key stands for a GET_STAT")
 
-/* From feature level 21: the same for a GET whose row has a `stat`, and its value or none. */
-enum { WIRE_GET_STAT = 2, WIRE_GET_STAT_ONLY };
+enum wire_form {
+    WIRE_FORM_PLAIN,
+#define X(NAME, ...) WIRE_##NAME,
+    WIRE_FORM_MAP(X)
+#undef X
+};
 
-/* Also from that level, a positive `number` of a LOCKS is how many rows to skip. A negative one
- * asks only for the locks whose token has the clock -number. From level 29, a LOCKS with keys asks
- * only for one holder and the first waiters of each of them. */
+/* The answer to a WIRE_GET_TTL has milliseconds, or one of these. */
+enum { WIRE_TTL_NONE = -1, WIRE_TTL_SESSION = -2 };
 
-/* The `number` of an MGET that is not ordered and asks for a stamp of its keys, which is the
- * `number` of its answer: with their values, or without [placement.md, R5]; or with values and
- * versions [snapshots.md, SN19]; or with values, and with two timestamps as places [R8]. */
-enum { WIRE_MGET_STAMPED = 1, WIRE_MGET_STAMP_ONLY, WIRE_MGET_VERSIONS, WIRE_MGET_DATED };
+/* The places in the answer to a WIRE_MGET_DATED. */
 enum { WIRE_DATE_CHANGED, WIRE_DATE_FINISHED, WIRE_DATES };
+
+/* ---- Options that combine, which are bits or counts in `number` ---- */
+
+/* From level 21, a positive `number` of a LOCKS is how many rows to skip. A negative one asks only
+ * for the locks whose token has the clock -number. From level 29, a LOCKS with keys asks only for
+ * one holder and the first waiters of each of them. */
 
 /* `number` of a SCAN whose rows have no values; the answer's is how many keys the partition has. */
 enum { WIRE_SCAN_KEYS = 1 };
@@ -44,11 +69,5 @@ enum {
 };
 /* After a pause a leader grants no other for this many times its length. */
 #define WIRE_VIEW_PAUSE_COST 10
-
-/* `number` of a MOVE that the oracle wants, not a person. */
-enum { WIRE_MOVE_OWN = 1 };
-
-/* `number` of a SESSION_CLOSE with a token that is answered after all groups have delivered it. */
-enum { WIRE_CLOSE_CONFIRMED = 1 };
 
 #endif

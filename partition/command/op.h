@@ -180,19 +180,6 @@ enum wire_operands {
 #define WIRE_TTL_MS_MAX (UINT64_C(1000) * UINT32_MAX)
 #define WIRE_TTL_KEPT   (WIRE_TTL_MS_MAX + 1)
 
-/* The `number` of a TXN whose failure is to name its step. Then the answer's number is
- * -(1 + WIRE_BRANCHES * step + branch), unless no step has failed. */
-enum { WIRE_TXN_NAMES_STEP = 1 };
-
-/* The `number` of a TXN whose range guards ask only which keys exist: their digests take each
- * version as zeros. [snapshots.md, SN14] */
-enum { WIRE_TXN_GUARDS_NAMES = 2 };
-
-/* More values for the `number` of an MGET (command.h). STATS asks for values and versions, but for
- * no stamp. ENDS is WIRE_MGET_DATED for keys that may have an expiry time; their rows have a stat.
- * With ENDS_STATS, all rows do. [placement.md, R11] */
-enum { WIRE_MGET_STATS = -1, WIRE_MGET_ENDS = -2, WIRE_MGET_ENDS_STATS = -3 };
-
 enum wire_step_kind {
 #define X(NAME, name, number, ...) WIRE_GUARD_##NAME = (number),
     WIRE_GUARD_MAP(X)
@@ -210,7 +197,7 @@ static inline bool wire_step_only_reads(enum wire_step_kind kind)
 /* A version is u64 clock, u16 group; the row of a STAT is that and u64 end. Big endian. */
 enum { WIRE_KEY_VERSION_BYTES = 10, WIRE_STAT_BYTES = 18 };
 
-/* A GET with WIRE_GET_TTL answers with the row of a STAT, followed by an i64. */
+/* A row's `stat` is the row of a STAT, followed by the i64 that a WIRE_GET_TTL answers. */
 enum { WIRE_ROW_STAT_BYTES = 26 };
 
 /* A guard or a step; unused operands are zero. */

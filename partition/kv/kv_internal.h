@@ -5,12 +5,13 @@
  * 2. kv_step.c says what a guard or a step does to one value, kv_branch.c runs a list of them on the keys that are here.
  * 3. kv_vote.c votes on a command to several groups, kv_execute.c carries it out.
  * 4. kv_places.c knows which keys of this home are elsewhere, kv_moved.c remembers where keys went, kv_changes.c what they
- *    became, kv_bonds.c which of them do not last, kv_expire.c which of those are to go. kv_number.c is decimal text, kv_save.c bytes. */
+ *    became, kv_bonds.c which of them do not last, kv_expire.c which of those are to go. kv_save.c is bytes. */
 #ifndef KV_KV_KV_INTERNAL_H
 #define KV_KV_KV_INTERNAL_H
 
 #include "multicast/base/assert.h"
 #include "multicast/wire/level.h"
+#include "partition/command/kv_number.h"
 #include "partition/kv/kv_arena.h"
 #include "partition/kv/kv_bonds.h"
 #include "partition/kv/kv_calls.h"
@@ -18,7 +19,6 @@
 #include "partition/kv/kv_elastic.h"
 #include "partition/kv/kv_expire.h"
 #include "partition/kv/kv_machine.h"
-#include "partition/kv/kv_number.h"
 #include "partition/store/store.h"
 #include "partition/kv/kv_moved.h"
 #include "partition/kv/kv_views.h"

@@ -39,7 +39,7 @@ enum wire_verdict kv_ranges_vote(struct kv_machine *machine)
         own->shares[i] = (struct wire_digest){0};
         store_walk_begin(&walk);
         while (store_walk_next(&walk, &row) && ++rows[step->use] <= WIRE_RANGE_ROWS_MAX) {
-            if (machine->command.number == WIRE_TXN_GUARDS_NAMES) {
+            if (machine->command.form == WIRE_TXN_GUARDS_NAMES) {
                 row.version = (kv_timestamp){0};
             }
             if (!kv_is_hidden(machine, row.key)) {

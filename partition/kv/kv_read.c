@@ -72,7 +72,7 @@ static void add_stats(struct kv_machine *machine, struct wire_answer *ret)
     for (uint32_t i = 0; i < ret->row_count; i++) {
         const struct kv_state *state = &machine->pending[i].state;
         const bool wanted = ret->rows[i].present &&
-                            (machine->command.number != WIRE_MGET_ENDS || state->bond.end_ms != 0);
+                            (machine->command.form != WIRE_MGET_ENDS || state->bond.end_ms != 0);
         ret->rows[i].stat = wanted ? kv_row_stat(machine, state, kv_moment_of(machine)) : NULL;
         bytes += state->value.size + KV_ANSWER_ROW_OVERHEAD_MAX + WIRE_ROW_STAT_BYTES;
     }
@@ -92,8 +92,8 @@ static void stamp(struct kv_machine *machine, struct wire_answer *ret)
     }
     /* Every later removal of these keys is ordered after the read, and so raises removed_at. */
     const bool vouches = kv_timestamp_compare(machine->removed_at, machine->context.timestamp) <= 0;
-    const int64_t question = machine->command.number;
-    const bool tells_ends = question <= WIRE_MGET_ENDS;
+    const enum wire_form question = machine->command.form;
+    const bool tells_ends = question == WIRE_MGET_ENDS || question == WIRE_MGET_ENDS_STATS;
     const bool takes_ends = tells_ends || question == WIRE_MGET_STAMP_ONLY;
     bool possible = kv_is_wide(machine);
     uint64_t hash = 0;
@@ -127,7 +127,7 @@ static void finish_bundle(struct kv_machine *machine, struct wire_answer *ret)
     size_t bytes = 0;
     for (uint32_t i = 0; i < ret->row_count; i++) {
         const struct kv_state *state = &machine->pending[i].state;
-        if (state->present && machine->command.number == WIRE_BUNDLE_STATS) {
+        if (state->present && machine->command.form == WIRE_BUNDLE_STATS) {
             ret->rows[i].stat = kv_row_stat(machine, state, kv_moment_of(machine));
         }
         bytes += ret->rows[i].value.size;
@@ -142,7 +142,7 @@ static void add_stat(struct kv_machine *machine, struct wire_row *row)
     struct kv_state state;
     (void)kv_presence_of(machine, machine->command.keys[0], &state);
     row->stat = kv_row_stat(machine, &state, kv_moment_of(machine));
-    if (machine->command.number == WIRE_GET_STAT_ONLY) {
+    if (machine->command.form == WIRE_GET_STAT_ONLY) {
         row->value.size = 0;
     }
 }
@@ -167,21 +167,20 @@ bool kv_read(struct kv_machine *machine, struct wire_answer *ret)
         kv_branch_reset(machine);
         kv_alone_execute(machine, ret); /* nothing is written: every step only reads */
     }
-    if (machine->command.op == WIRE_OP_GET && machine->command.number == WIRE_GET_TTL &&
-        ret->verdict == WIRE_VERDICT_OK) {
+    if (machine->command.form == WIRE_GET_TTL && ret->verdict == WIRE_VERDICT_OK) {
         const struct kv_bond bond = kv_bond_of(&machine->bonds, machine->command.keys[0]);
         ret->number = kv_bond_left_ms(&bond, kv_moment_of(machine));
     }
-    if (machine->command.op == WIRE_OP_GET && machine->command.number >= WIRE_GET_STAT &&
+    if ((machine->command.form == WIRE_GET_STAT || machine->command.form == WIRE_GET_STAT_ONLY) &&
         ret->verdict == WIRE_VERDICT_OK) {
         add_stat(machine, &ret->rows[0]);
     }
     if (machine->command.op == WIRE_OP_MGET && ret->verdict == WIRE_VERDICT_OK) {
         if (wire_command_is_bundle(&machine->command)) {
             finish_bundle(machine, ret);
-        } else if (machine->command.number == WIRE_MGET_STATS) {
+        } else if (machine->command.form == WIRE_MGET_STATS) {
             add_stats(machine, ret);
-        } else if (machine->command.number != 0) {
+        } else if (machine->command.form != WIRE_FORM_PLAIN) {
             stamp(machine, ret);
         } else {
             ret->number = first_end_ms(machine, ret);

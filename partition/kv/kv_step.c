@@ -3,6 +3,7 @@
 #include <endian.h>
 #include <string.h>
 
+#include "partition/command/guard.h"
 #include "partition/kv/kv_internal.h"
 
 static void step_set(struct kv_outcome *ret, kv_slice value)
@@ -145,8 +146,7 @@ static bool omits_values(const struct kv_machine *machine)
 {
     const struct wire_command *command = &machine->command;
     return machine->context.read &&
-           ((command->op == WIRE_OP_GET && command->number == WIRE_GET_STAT_ONLY) ||
-            (command->op == WIRE_OP_MGET && command->number == WIRE_MGET_STAMP_ONLY));
+           (command->form == WIRE_GET_STAT_ONLY || command->form == WIRE_MGET_STAMP_ONLY);
 }
 
 /* [Y6] Return whether the step or guard looks at the bytes of a value of this size. */
@@ -263,55 +263,16 @@ void kv_step_run(struct kv_machine *machine, const struct wire_step *step, struc
     KV_UNREACHABLE();
 }
 
-/* A number to compare with; an absent key counts as 0, as it does for INCR. */
-static bool guard_number(const struct kv_state *state, int64_t *ret)
-{
-    *ret = 0;
-    return !state->present || kv_number_parse(state->value, ret);
-}
-
 bool kv_guard_holds(const struct kv_machine *machine, const struct wire_step *guard,
                     struct kv_state *stored)
 {
     read_if_needed(machine, guard, stored);
     const struct kv_state *state = seen(machine, stored);
     uint8_t stat[WIRE_STAT_BYTES];
-    int64_t number;
-    switch (guard->kind) {
-    case WIRE_GUARD_EXISTS:
-        return state->present;
-    case WIRE_GUARD_ABSENT:
-        return !state->present;
-    case WIRE_GUARD_EQ:
-        return state->present && kv_slice_equal(state->value, guard->value);
-    case WIRE_GUARD_NE:
-        return !state->present || !kv_slice_equal(state->value, guard->value);
-    case WIRE_GUARD_LT:
-        return state->present && kv_slice_compare(state->value, guard->value) < 0;
-    case WIRE_GUARD_GT:
-        return state->present && kv_slice_compare(state->value, guard->value) > 0;
-    case WIRE_GUARD_AT_LEAST:
-        return guard_number(state, &number) && number >= guard->number;
-    case WIRE_GUARD_AT_MOST:
-        return guard_number(state, &number) && number <= guard->number;
-    case WIRE_GUARD_VERSION:
+    kv_slice found = state->value;
+    if (guard->kind == WIRE_GUARD_VERSION) {
         kv_write_stat(state, stat);
-        return kv_slice_equal(guard->value,
-                              kv_slice_of(stat, state->present ? WIRE_KEY_VERSION_BYTES : 0));
-    case WIRE_STEP_STAT:
-    case WIRE_STEP_END:
-    case WIRE_STEP_LAST:
-    case WIRE_STEP_REPLACE:
-    case WIRE_STEP_GET:
-    case WIRE_STEP_PUT:
-    case WIRE_STEP_PUT_IF_ABSENT:
-    case WIRE_STEP_DELETE:
-    case WIRE_STEP_CAS:
-    case WIRE_STEP_INCR:
-    case WIRE_STEP_APPEND:
-    case WIRE_STEP_RECORD:
-    case WIRE_STEP_ADVANCE:
-        break;
+        found = kv_slice_of(stat, sizeof stat);
     }
-    KV_UNREACHABLE();
+    return wire_guard_holds(guard, state->present ? &found : NULL);
 }

@@ -67,8 +67,7 @@ void placement_footprint(const struct wire_command *command, const struct machin
     ret->token = holder && wire_command_is_inside(command) ? command->token : (kv_timestamp){0};
     if (command->op == WIRE_OP_MARK || command->op == WIRE_OP_SESSION_CLOSE) {
         /* There is nothing to agree on. Votes only tell that it was delivered. [locks.md, K8] */
-        const bool confirms =
-            command->op == WIRE_OP_SESSION_CLOSE && command->number == WIRE_CLOSE_CONFIRMED;
+        const bool confirms = command->form == WIRE_CLOSE_CONFIRMED;
         ret->awaits = ret->tells = confirms ? others : (kv_group_set){0};
         ret->ends = (kv_session_id){command->token};
     }

@@ -232,8 +232,8 @@ void placement_answer_no(const struct placement_tally *tally, enum wire_verdict 
     }
     const enum wire_branch branch = placement_branch_of(tally);
     const struct placement_branch *met = &tally->branches[branch];
-    if (command->op == WIRE_OP_TXN && command->number == WIRE_TXN_NAMES_STEP &&
-        met->verdict == verdict && verdict != WIRE_VERDICT_TOO_LARGE) {
+    if (command->form == WIRE_TXN_NAMES_STEP && met->verdict == verdict &&
+        verdict != WIRE_VERDICT_TOO_LARGE) {
         ret->number = -(1 + (int64_t)WIRE_BRANCHES * met->step + branch);
     }
     const bool shows = verdict == WIRE_VERDICT_EXISTS || verdict == WIRE_VERDICT_MISMATCH;

@@ -306,14 +306,14 @@ static void snapshots_and_ranges_are_refused(void **unused)
         static const enum wire_op ops[FORMS] = {WIRE_OP_VIEW, WIRE_OP_SCAN, WIRE_OP_MGET,
                                                 WIRE_OP_MGET, WIRE_OP_MGET, WIRE_OP_TXN,
                                                 WIRE_OP_MPUT};
-        static const int64_t numbers[FORMS] = {[PAGE] = WIRE_SCAN_VERSIONS,
-                                               [STAMPED] = WIRE_MGET_STAMPED,
-                                               [VERSIONS] = WIRE_MGET_VERSIONS};
+        static const enum wire_form forms[FORMS] = {
+            [STAMPED] = WIRE_MGET_STAMPED, [VERSIONS] = WIRE_MGET_VERSIONS};
         wire_command_begin(&command, ops[form]);
         command.keys[0] = command.values[0] = kv_slice_of_text("a");
         command.keys[1] = kv_slice_of_text("b");
         command.key_count = form <= PAGE ? 2 : form != RANGE;
-        command.number = numbers[form];
+        command.form = forms[form];
+        command.number = form == PAGE ? WIRE_SCAN_VERSIONS : 0;
         command.limit = form == PAGE;
         command.view.id = form == VIEWED;
         command.ranges.count = form == RANGE;

@@ -47,11 +47,11 @@ struct kv_bundle {
 
 static const struct {
     enum wire_op op;
-    int64_t number, member_number;
+    enum wire_form form, member_form;
     uint32_t count_max;
 } kinds[KV_BUNDLE_KINDS] = {
-    [KV_BUNDLE_PUTS] = {WIRE_OP_MPUT, WIRE_BUNDLE, 0, WIRE_BUNDLE_KEYS_MAX},
-    [KV_BUNDLE_GETS] = {WIRE_OP_MGET, WIRE_BUNDLE, 0, GETS_MAX},
+    [KV_BUNDLE_PUTS] = {WIRE_OP_MPUT, WIRE_BUNDLE_PUTS, WIRE_FORM_PLAIN, WIRE_BUNDLE_KEYS_MAX},
+    [KV_BUNDLE_GETS] = {WIRE_OP_MGET, WIRE_BUNDLE_GETS, WIRE_FORM_PLAIN, GETS_MAX},
     [KV_BUNDLE_STATS] = {WIRE_OP_MGET, WIRE_BUNDLE_STATS, WIRE_GET_STAT, GETS_MAX},
 };
 
@@ -99,7 +99,7 @@ static void submit_singly(kv_client *client, struct kv_bundle *bundle)
     for (uint32_t i = 0; i < bundle->count; i++) {
         const struct member *member = &bundle->members[i];
         wire_command_begin(command, wire_bundle_member_op(kinds[bundle->kind].op));
-        command->number = kinds[bundle->kind].member_number;
+        command->form = kinds[bundle->kind].member_form;
         add_to_command(command, bundle, member);
         submit(client,
                (struct client_submit){.deadline = member->deadline, .context = member->call});
@@ -124,7 +124,7 @@ static void launch(kv_client *client, struct kv_bundle *bundle)
     line->flying[bundle->group.value]++;
     wire_command_begin(command, kinds[bundle->kind].op);
     wire_command_reserve(command, bundle->count);
-    command->number = kinds[bundle->kind].number;
+    command->form = kinds[bundle->kind].form;
     command->no_wait = true;
     for (uint32_t i = 0; i < bundle->count; i++) {
         add_to_command(command, bundle, &bundle->members[i]);
@@ -209,10 +209,10 @@ static enum kv_bundle_kind kind_of(const struct client_submit *wanted)
     if (command->op == WIRE_OP_PUT) {
         return command->values[0].size <= VALUE_BYTES_MAX ? KV_BUNDLE_PUTS : KV_BUNDLE_KINDS;
     }
-    if (command->number == WIRE_GET_STAT) {
+    if (command->form == WIRE_GET_STAT) {
         return KV_BUNDLE_STATS;
     }
-    return command->number == 0 ? KV_BUNDLE_GETS : KV_BUNDLE_KINDS;
+    return command->form == WIRE_FORM_PLAIN ? KV_BUNDLE_GETS : KV_BUNDLE_KINDS;
 }
 
 static uint64_t slack_of(const struct client_event *event)

@@ -131,7 +131,7 @@ static bool has_newer_form(const struct wire_command *command)
 {
     return command->ranges.count > 0 || wire_command_has_view(command) ||
            wire_command_is_page(command) || command->trimmed_for.value != 0 ||
-           (command->op == WIRE_OP_MGET && command->number != 0) ||
+           (command->op == WIRE_OP_MGET && command->form != WIRE_FORM_PLAIN) ||
            wire_command_level(command) >= WIRE_LEVEL_RECORDS;
 }
 

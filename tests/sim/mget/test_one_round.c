@@ -36,7 +36,7 @@ static kv_timestamp date_of(struct together *together, kv_slice key, uint32_t da
 {
     struct wire_command *command = command_begin(together, WIRE_OP_MGET);
     command->keys[command->key_count++] = key;
-    command->number = WIRE_MGET_DATED;
+    command->form = WIRE_MGET_DATED;
     assert_int_equal(read_verdict(together, together_read(together, group_of(1))), WIRE_VERDICT_OK);
     assert_int_equal(together->answer.place_count, WIRE_DATES);
     return together->answer.places[date].version;

@@ -154,7 +154,8 @@ static bool is_recorded(const struct client_submit *submit)
     }
     return command->op != WIRE_OP_SESSION_CLOSE && command->op != WIRE_OP_SCAN &&
            command->op != WIRE_OP_CALL && submit->aim == NULL && command->ranges.count == 0 &&
-           !wire_command_is_large(command) && (command->op != WIRE_OP_MGET || command->number == 0);
+           !wire_command_is_large(command) &&
+           (command->op != WIRE_OP_MGET || command->form == WIRE_FORM_PLAIN);
 }
 
 OS_WRAP(client_step, enum status,

@@ -89,6 +89,7 @@ static void bench_keep_request(struct bench *bench, const struct client_send *se
     kept->destinations = request->destinations;
     kept->op = command.op;
     kept->number = command.number;
+    kept->form = command.form;
     kept->token = command.token;
     kept->ttl_ms = (uint32_t)command.ttl_ms;
     kept->limit = command.limit;

@@ -36,6 +36,7 @@ struct bench_send {
     kv_group_set destinations;
     enum wire_op op;
     int64_t number;
+    enum wire_form form;
     kv_timestamp token;
     uint32_t ttl_ms;
     uint32_t limit;

@@ -38,14 +38,15 @@ static void submit(struct bench *bench, const struct wire_command *command)
     assert_int_equal(bench_submit_command(bench, 1, command, SECOND, false), STATUS_OK);
 }
 
-static void expect_round(struct bench *bench, int64_t number, struct bench_send ret[PARTITIONS])
+static void expect_round(struct bench *bench, enum wire_form form,
+                         struct bench_send ret[PARTITIONS])
 {
     for (uint32_t i = 0; i < PARTITIONS; i++) {
         ret[i] = bench_expect_send(bench);
         assert_int_equal(ret[i].mode, WIRE_REQUEST_READ);
         assert_int_equal(ret[i].group.value, 1 + i);
         assert_int_equal(ret[i].key_count, 1);
-        assert_int_equal(ret[i].number, number);
+        assert_int_equal(ret[i].form, form);
     }
     bench_expect_nothing(bench);
 }
@@ -79,7 +80,7 @@ static void expect_ordered(struct bench *bench)
     const struct bench_send send = bench_next_request(bench, 0);
     assert_int_equal(send.mode, WIRE_REQUEST_ORDERED);
     assert_int_equal(send.key_count, PARTITIONS);
-    assert_int_equal(send.number, 0);
+    assert_int_equal(send.form, WIRE_FORM_PLAIN);
     bench_assert_open(bench, 1);
 }
 

@@ -118,11 +118,11 @@ static void all_groups_count_the_rows_of_a_plain_vote_towards_the_limit(void **s
 
 /* ---- Stamps ---- */
 
-static uint32_t ask(struct together *together, kv_slice key, int64_t question)
+static uint32_t ask(struct together *together, kv_slice key, enum wire_form question)
 {
     struct wire_command *command = command_begin(together, WIRE_OP_MGET);
     command->keys[command->key_count++] = key;
-    command->number = question;
+    command->form = question;
     return together_read(together, group_of(1));
 }
 
@@ -224,7 +224,7 @@ static void a_key_with_an_expiry_time_has_no_stamp(void **state)
         wire_command_mark_uses(command);
         (void)together_order(together, command_id(2 + lasts, 0), kv_group_set_of(group_of(1)));
         run_for(together, SHORT_US);
-        for (int64_t first = WIRE_MGET_STAMPED; first <= WIRE_MGET_DATED; first++) {
+        for (enum wire_form first = WIRE_MGET_STAMPED; first <= WIRE_MGET_DATED; first++) {
             if (first != WIRE_MGET_STAMP_ONLY) {
                 assert_int_equal(read_verdict(together, ask(together, key, first)),
                                  lasts ? WIRE_VERDICT_OK : WIRE_VERDICT_DEFERRED);

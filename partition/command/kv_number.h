@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_number: converts between numbers and the values that hold them. */
-#ifndef KV_KV_NUMBER_H
-#define KV_KV_NUMBER_H
+#ifndef PARTITION_COMMAND_KV_NUMBER_H
+#define PARTITION_COMMAND_KV_NUMBER_H
 
 #include "multicast/base/bytes.h"
 

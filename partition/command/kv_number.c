@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_number: decimal text <-> 64-bit numbers, canonical only. strtoll would take blanks, signs and
  * zeros as well, and depends on errno; printf on the locale. */
-#include "partition/kv/kv_internal.h"
+#include "partition/command/kv_number.h"
 
 bool kv_number_parse(kv_slice text, int64_t *ret)
 {
