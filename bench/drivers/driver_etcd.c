@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* etcd as a driver: Put and Range of its gRPC interface, over libnghttp2.
+/* etcd as a driver: Put, Range and Txn of its gRPC interface, over libnghttp2.
  *
  * 1. One connection, with a stream for each command in flight, as etcd's own client has. It goes to
  *    the leader if that is among the endpoints: another member would add a hop.
@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "bench/load/driver.h"
+#include "bench/drivers/etcd_transfer.h"
 #include "bench/drivers/protobuf.h"
 #include "multicast/base/limits.h"
 
@@ -63,6 +64,25 @@ static bool get_row(const void *source, uint32_t row, kv_bytes *ret_key, kv_byte
     return true;
 }
 
+static kv_status submit(void *connection, const kv_op *op, bench_done done, void *context);
+
+/* A TXN with a value is a later request of a transfer, which is encoded already. */
+static void continue_transfer(struct etcd *etcd, const struct call *call, kv_slice message)
+{
+    struct kv_buffer request = {0};
+    if (bench_etcd_transfer_next(message, &request)) {
+        const kv_op op = {.code = KV_OP_TXN, .value = kv_bytes_of(request.data, request.size)};
+        const kv_status status = submit(etcd, &op, call->done, call->context);
+        if (status != KV_OK) {
+            call->done(call->context, status, &(struct bench_rows){0});
+        }
+    } else {
+        call->done(call->context, KV_OK,
+                   &(struct bench_rows){.count = bench_etcd_transfer_is_done(message) ? 2 : 0});
+    }
+    kv_buffer_close(&request);
+}
+
 static void complete(struct etcd *etcd, struct call *call)
 {
     struct kv_buffer response = call->response; /* `done` may use the call again */
@@ -80,6 +100,8 @@ static void complete(struct etcd *etcd, struct call *call)
         etcd->answers = good;
         etcd->leads = bench_protobuf_get(header, HEADER_MEMBER).number ==
                       bench_protobuf_get(message, RESPONSE_LEADER).number;
+    } else if (good && call->code == KV_OP_TXN) {
+        continue_transfer(etcd, call, message);
     } else {
         kv_slice found[KV_SCAN_ROWS_MAX];
         struct bench_rows rows = {.source = found, .get = get_row};
@@ -286,6 +308,12 @@ static void encode(const kv_op *op, struct kv_buffer *ret)
         bench_protobuf_bytes(ret, RANGE_END,
                              op->to.size == 0 ? unbounded : kv_slice_of(op->to.data, op->to.size));
         bench_protobuf_number(ret, RANGE_LIMIT, op->limit == 0 ? KV_SCAN_ROWS_MAX : op->limit);
+    } else if (op->step_count > 0) {
+        const kv_bytes from = op->steps[0].key, to = op->steps[1].key;
+        bench_etcd_transfer_begin(kv_slice_of(from.data, from.size), kv_slice_of(to.data, to.size),
+                                  ret);
+    } else if (op->code == KV_OP_TXN) {
+        kv_buffer_append(ret, op->value.data, op->value.size);
     } else if (op->key.size > 0) {
         bench_protobuf_bytes(ret, REQUEST_KEY, kv_slice_of(op->key.data, op->key.size));
     }
@@ -325,6 +353,9 @@ static kv_status begin(struct etcd *etcd, const char *path, const kv_op *op, ben
 
 static kv_status submit(void *connection, const kv_op *op, bench_done done, void *context)
 {
+    if (op->code == KV_OP_TXN) {
+        return begin(connection, "/etcdserverpb.KV/Txn", op, done, context);
+    }
     if (op->code == KV_OP_DELETE) {
         return begin(connection, "/etcdserverpb.KV/DeleteRange", op, done, context);
     }

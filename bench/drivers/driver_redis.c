@@ -25,8 +25,9 @@
 
 struct connection {
     struct pool *pool;
-    redisContext *redis;          /* NULL: not open */
-    bool wants_write;             /* epoll knows that the command is not out yet */
+    redisContext *redis; /* NULL: not open */
+    bool wants_write;    /* epoll knows that the command is not out yet */
+    bool has_script;
     struct command *first, *last; /* in flight */
 };
 
@@ -86,6 +87,7 @@ static void close_connection(struct connection *connection)
     if (connection->redis != NULL) {
         redisFree(connection->redis); /* closes the socket, so epoll forgets it */
         connection->redis = NULL;
+        connection->has_script = false;
     }
 }
 
@@ -156,6 +158,21 @@ static kv_status pool_connect(void *connection)
     return open_connection(&pool->connections[0]) ? KV_OK : KV_UNAVAILABLE;
 }
 
+/* A connection sends the script once, and from then on its SHA-1. */
+static bool append_transfer(struct connection *connection, kv_bytes from, kv_bytes to)
+{
+    static const char script[] =
+        "if (tonumber(redis.call('GET', KEYS[1])) or 0) < 1 then return {} end "
+        "return {redis.call('DECR', KEYS[1]), redis.call('INCR', KEYS[2])}";
+    static const char sha1[] = "cf6b0cdf8e5f35d0b869fe80de9f60827bd264d3";
+    const bool is_known = connection->has_script;
+
+    connection->has_script = true;
+    return redisAppendCommand(connection->redis, "%s %s 2 %b %b", is_known ? "EVALSHA" : "EVAL",
+                              is_known ? sha1 : script, from.data, from.size, to.data,
+                              to.size) == REDIS_OK;
+}
+
 /* Pack a command. False: there is no such one. */
 static bool append(struct connection *connection, const kv_op *op)
 {
@@ -166,6 +183,9 @@ static bool append(struct connection *connection, const kv_op *op)
     const uint32_t keys = several ? op->count : 1;
     int count = 1;
 
+    if (op->code == KV_OP_TXN) {
+        return append_transfer(connection, op->steps[0].key, op->steps[1].key);
+    }
     if (op->code != KV_OP_GET && op->code != KV_OP_PUT && op->code != KV_OP_DELETE && !several) {
         return false;
     }

@@ -48,7 +48,8 @@ struct bench_driver {
     kv_status (*connect)(void *connection);
 
     /* As kv_submit: after KV_OK `done` is called exactly once, from run. GET, PUT, DELETE, SCAN, MGET and MPUT; KV_REFUSED for what
-     * the system does not have. */
+     * the system does not have. A TXN moves 1 from the key of its first step to that of its second;
+     * if that was covered, its answer counts two rows. */
     kv_status (*submit)(void *connection, const kv_op *op, bench_done done, void *context);
 
     /* Work until something has completed or timeout_us have passed, to the precision of the system's timers. */

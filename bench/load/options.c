@@ -361,8 +361,12 @@ static const char *complete(struct parsing *parsing)
     if (settings->no_load && settings->load_only) {
         return "--no-load and --load-only leave nothing to do";
     }
-    if (settings->has_multi && !parsing->given[BENCH_OPTION_KEYS]) {
+    if ((settings->has_multi || settings->workload->transfers) &&
+        !parsing->given[BENCH_OPTION_KEYS]) {
         settings->keys_per_command = 2;
+    }
+    if (settings->workload->transfers && settings->keys_per_command != 2) {
+        return "a transfer has two keys; leave out --keys-per-command";
     }
     if (settings->multi_percent > 0 && settings->keys_per_command < 2) {
         return "--multi needs --keys-per-command of two or more";
@@ -560,7 +564,7 @@ void bench_options_help(FILE *out)
           out);
     for (const struct bench_workload *workload = bench_workloads; workload->name != NULL;
          workload++) {
-        fprintf(out, "  %-5s %s (%s)\n", workload->name, workload->meaning,
+        fprintf(out, "  %-8s %s (%s)\n", workload->name, workload->meaning,
                 bench_distribution_name(workload->distribution));
     }
     fputs("\nOptions:\n", out);

@@ -18,7 +18,7 @@ struct bench_driver;
 
 /* X(NAME, "name", short or 0, "ARGUMENT" or NULL, "text") */
 #define BENCH_OPTION_MAP(X)                                                                        \
-    X(WORKLOAD, "workload", 'w', "NAME", "a b c d e f (YCSB), put or get; default: a")             \
+    X(WORKLOAD, "workload", 'w', "NAME", "a b c d e f (YCSB), put, get or transfer; default: a")   \
     X(DRIVER, "driver", 'd', "NAME",                                                               \
       "the system at --endpoints: kv (default), redis, zookeeper or etcd")                         \
     X(RECORDS, "records", 'n', "N", "number of keys to load; default: 10000")                      \

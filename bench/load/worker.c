@@ -21,6 +21,9 @@
 /* Longest stay in the library before pausing virtual clients and the stop flag are looked at. */
 #define TURN_US 10000
 
+/* An account of the workload `transfer` begins with this, so no run empties it. */
+#define BALANCE "1000000000"
+
 enum player_state {
     PLAYER_WAITING,  /* its operation is in flight */
     PLAYER_PAUSING,  /* begins its next operation in the next turn */
@@ -173,6 +176,11 @@ static bool finish_part(struct player *player, enum bench_outcome outcome, uint6
     return true;
 }
 
+static bool is_transfer(const struct player *player)
+{
+    return player->part == BENCH_UPDATE && player->worker->settings->workload->transfers;
+}
+
 static bool may_be_deleted(const struct player *player)
 {
     return player->worker->settings->workload->share[BENCH_DELETE] > 0;
@@ -211,6 +219,8 @@ static enum bench_outcome judge(const struct player *player, kv_status status,
     } else if (outcome == BENCH_OUTCOME_OK && player->part == BENCH_SCAN) {
         good = bench_scan_check(&player->worker->values, rows, player->keys.hashes[0],
                                 player->keys.naming, player->rows);
+    } else if (outcome == BENCH_OUTCOME_OK && is_transfer(player)) {
+        good = rows->count == 2; /* Otherwise the first key has no balance. */
     }
     return good ? outcome : BENCH_OUTCOME_CORRUPT;
 }
@@ -296,6 +306,7 @@ struct question {
     char names[BENCH_KEYS_MAX][BENCH_KEY_BYTES];
     kv_bytes keys[BENCH_KEYS_MAX];
     kv_bytes values[BENCH_KEYS_MAX];
+    kv_step steps[3];
 };
 
 /* Fields that may be too short to be checked one by one are written as a single field. */
@@ -309,6 +320,9 @@ static kv_bytes make_value(struct bench_worker *worker, uint32_t slot, uint64_t 
 {
     size_t size = 0;
 
+    if (worker->settings->workload->transfers) {
+        return kv_bytes_of(BALANCE, sizeof BALANCE - 1);
+    }
     if (!joins_fields(worker->settings)) {
         return bench_value_make(&worker->values, slot, hash, &worker->prng);
     }
@@ -316,6 +330,18 @@ static kv_bytes make_value(struct bench_worker *worker, uint32_t slot, uint64_t 
         size += bench_lengths_draw(&worker->field_bytes, &worker->prng);
     }
     return bench_value_make_sized(&worker->values, slot, hash, size, &worker->prng);
+}
+
+static void make_transfer(kv_bytes from, kv_bytes to, struct question *ret)
+{
+    ret->steps[0] = kv_step_number(KV_GUARD_AT_LEAST, from, 1);
+    ret->steps[1] = kv_step_number(KV_STEP_INCR, from, -1);
+    ret->steps[2] = kv_step_number(KV_STEP_INCR, to, 1);
+    ret->op = (kv_op){.code = KV_OP_TXN,
+                      .guards = ret->steps,
+                      .guard_count = 1,
+                      .steps = ret->steps + 1,
+                      .step_count = 2};
 }
 
 static void make_question(struct player *player, struct question *ret)
@@ -333,6 +359,10 @@ static void make_question(struct player *player, struct question *ret)
         if (writes) {
             ret->values[i] = make_value(worker, i, hash);
         }
+    }
+    if (is_transfer(player)) {
+        make_transfer(ret->keys[0], ret->keys[count - 1], ret);
+        return;
     }
     ret->op = (kv_op){.key = ret->keys[0], .keys = ret->keys, .count = count};
     switch (player->part) {

@@ -21,7 +21,14 @@ const struct bench_workload bench_workloads[] = {
      BENCH_WORKLOAD_DEFAULTS(BENCH_SCAN_ROWS_MAX)},
     BENCH_WORKLOAD_MAP(X)
 #undef X
-        {.name = NULL},
+        {.name = "transfer",
+         .share = {[BENCH_UPDATE] = 1},
+         .distribution = BENCH_UNIFORM,
+         .fields = 1,
+         .meaning = "guarded transfers between two balances",
+         .transfers = true,
+         BENCH_WORKLOAD_DEFAULTS(BENCH_SCAN_ROWS_MAX)},
+    {.name = NULL},
 };
 
 const struct bench_workload *bench_workload_find(const char *name)

@@ -78,6 +78,7 @@ struct bench_workload {
     uint64_t first_record; /* of those that are loaded and drawn */
     uint64_t record_count; /* 0: all from first_record on */
     bool ordered;
+    bool transfers; /* Records are balances, and an update moves 1 between two of them. */
     struct bench_naming naming;
     uint32_t key_bytes; /* 0: as the prefix and the digits make it */
     double zipfian_constant;

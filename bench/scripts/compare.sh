@@ -18,7 +18,7 @@ set -euo pipefail
 here="$(cd "$(dirname "$0")" && pwd)"
 bin="$(realpath "${1:-build/bin}")" rounds="${2:-5}" seconds="${3:-5}"
 records="${RECORDS:-10000}" warm="${WARM:-10}" systems="${SYSTEMS:-kv etcd zookeeper redis}"
-cases="${CASES:-put-1-1 put-64-64 put-64-1 get-1-1 get-64-64 get-64-1 dead put-16-16-10000 put-16-16-100000}"
+cases="${CASES:-put-1-1 put-64-64 put-64-1 get-1-1 get-64-64 get-64-1 dead put-16-16-10000 put-16-16-100000 transfer-64-64 transfer-64-1}"
 declare -A pids
 export PATH="$bin:$PATH"
 work="$(mktemp -d "${TMPDIR:-/tmp}/kv-compare-XXXXXX")"
@@ -246,6 +246,13 @@ for case in $cases; do
         continue
     fi
     IFS=- read -r workload clients connections bytes <<<"$case"
+    if [[ "$workload" = transfer || "${loaded:-}" = transfer ]]; then # Balances are other values.
+        loaded="$workload"
+        for system in $systems; do
+            # shellcheck disable=SC2046
+            kvbench run $(target "$system") -w "$workload" -n "$records" --value-bytes 100 --load-only >/dev/null
+        done
+    fi
     for round in $(seq "$rounds"); do
         for system in $systems; do
             # Fewer large records: ZooKeeper has them all in its heap.

@@ -293,7 +293,8 @@ enum status client_step(struct client *client, const struct client_event *event,
         status = client_on_submit(client, &event->submit);
         break;
     case CLIENT_EVENT_LET_GO:
-        client_on_let_go(client, event->submit.context);
+    case CLIENT_EVENT_TAKE_BACK:
+        client_on_let_go(client, event);
         break;
     case CLIENT_EVENT_MESSAGE:
         client_recycle(client);

@@ -108,11 +108,12 @@ struct client_submit {
 
 enum client_event_kind {
     CLIENT_EVENT_SUBMIT,
-    CLIENT_EVENT_LET_GO,  /* send what is kept back with `submit.context`, unless it has ended */
-    CLIENT_EVENT_MESSAGE, /* `message` came in through `slot` */
-    CLIENT_EVENT_TIME,    /* `now` has come */
-    CLIENT_EVENT_ROOM,    /* the link to `node` is nearly empty (client_links.h) */
-    CLIENT_EVENT_CLOSE    /* complete everything now, end the session */
+    CLIENT_EVENT_LET_GO,    /* send what is kept back with `submit.context`, unless it has ended */
+    CLIENT_EVENT_TAKE_BACK, /* drop it instead, without a completion */
+    CLIENT_EVENT_MESSAGE,   /* `message` came in through `slot` */
+    CLIENT_EVENT_TIME,      /* `now` has come */
+    CLIENT_EVENT_ROOM,      /* the link to `node` is nearly empty (client_links.h) */
+    CLIENT_EVENT_CLOSE      /* complete everything now, end the session */
 };
 
 struct client_event {
@@ -218,6 +219,11 @@ kv_instant client_deadline(const struct client *client);
 
 /* Return whether a bundle may be submitted now, and so until the next CLOSE. */
 bool client_takes_bundles(const struct client *client);
+bool client_takes_wide_members(const struct client *client, enum client_policy policy); /* [BU9] */
+
+/* Decode the command that is kept back with this context. False: it has ended. */
+bool client_find_kept(const struct client *client, const void *context, struct wire_command *ret,
+                      kv_instant *ret_deadline);
 
 /* Operations submitted and not yet completed. A bundle counts as its members. */
 uint32_t client_outstanding(const struct client *client);

@@ -11,6 +11,7 @@
 
 #include "client/core/client_internal.h"
 #include "client/core/client_overload.h"
+#include "partition/command/bundle.h"
 
 /* What became of the leg's latest sending, rather than of an older one. */
 static bool client_is_latest(const struct client_leg *leg, kv_node_id from)
@@ -194,11 +195,33 @@ static bool client_name_rows(struct client *client, const struct client_operatio
     return true;
 }
 
+/* The same for a bundle of TXNs, whose members each took a branch [bundles.md, BU10]. */
+static bool client_name_members(const struct wire_command *bundle, struct wire_answer *answer)
+{
+    uint32_t row = 0;
+    for (enum wire_branch branch = 0; branch < WIRE_BRANCHES; branch++) {
+        for (uint32_t s = 0; s < bundle->branch_count[branch]; s++) {
+            const uint32_t key = wire_command_step_key(bundle, branch, s);
+            if (wire_bundle_branch(bundle, key, (uint64_t)answer->number) != branch) {
+                continue;
+            }
+            if (row == answer->row_count) {
+                return false;
+            }
+            answer->rows[row++].key = bundle->keys[key];
+        }
+    }
+    return row == answer->row_count;
+}
+
 /* The same for rows that stand for the steps of the branch that was taken. */
 static bool client_name_steps(struct client *client, const struct client_operation *operation)
 {
     struct wire_answer *answer = client->answer;
     const struct wire_command *command = client_decode(client, client_body_of(operation));
+    if (command->form == WIRE_BUNDLE_TXNS) {
+        return client_name_members(command, answer);
+    }
     const enum wire_branch branch = answer->number == 0 ? WIRE_BRANCH_ELSE : WIRE_BRANCH_THEN;
     const uint32_t steps = wire_command_steps(command, branch);
     if (answer->row_count !=

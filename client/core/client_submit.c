@@ -131,6 +131,14 @@ static enum wire_policy client_policy_of(const struct client *client,
     KV_UNREACHABLE();
 }
 
+/* The planner learns from each command which keys are used together. */
+bool client_takes_wide_members(const struct client *client, enum client_policy policy)
+{
+    return client->level.number >= WIRE_LEVEL_MEMBERS && !client->rebalances &&
+           client_policy_of(client, &(struct client_submit){.policy = policy}) ==
+               WIRE_POLICY_EXCHANGE;
+}
+
 enum status client_on_submit(struct client *client, const struct client_submit *submit)
 {
     const struct wire_command *command = submit->command;
@@ -157,7 +165,7 @@ enum status client_on_submit(struct client *client, const struct client_submit *
     }
     operation->context = submit->context;
     operation->op = command->op;
-    operation->bundled = wire_command_is_bundle(command) ? (uint8_t)command->key_count : 0;
+    operation->bundled = wire_command_is_bundle(command) ? (uint8_t)wire_bundle_count(command) : 0;
     operation->in_order =
         wire_command_has_token(command) || (command->no_wait && operation->bundled == 0);
     operation->read_only = client_only_reads(command);
@@ -194,13 +202,35 @@ enum status client_on_submit(struct client *client, const struct client_submit *
     return STATUS_OK;
 }
 
-void client_on_let_go(struct client *client, const void *context)
+static struct client_operation *client_kept_with(const struct client *client, const void *context)
 {
     struct client_operation *operation = TAILQ_FIRST(&client->kept_back);
     while (operation != NULL && operation->context != context) {
         operation = TAILQ_NEXT(operation, link);
     }
-    if (operation != NULL && !kv_instant_reached(operation->deadline, client->now)) {
+    return operation;
+}
+
+bool client_find_kept(const struct client *client, const void *context, struct wire_command *ret,
+                      kv_instant *ret_deadline)
+{
+    const struct client_operation *operation = client_kept_with(client, context);
+    if (operation != NULL) {
+        wire_command_decode_again(kv_buffer_slice(&operation->command), ret);
+        *ret_deadline = operation->deadline;
+    }
+    return operation != NULL;
+}
+
+void client_on_let_go(struct client *client, const struct client_event *event)
+{
+    struct client_operation *operation = client_kept_with(client, event->submit.context);
+    if (event->kind == CLIENT_EVENT_TAKE_BACK) {
+        KV_ASSERT(operation != NULL);
+        client->outstanding--;
+        client->counters.submitted--;
+        client_release(client, operation);
+    } else if (operation != NULL && !kv_instant_reached(operation->deadline, client->now)) {
         /* Its submission goes on here, so client_fail must not complete it in this step. */
         client_set_state(operation, CLIENT_OPERATION_FREE);
         client_attempt(client, operation);

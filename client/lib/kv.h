@@ -126,9 +126,9 @@ typedef struct kv_client_options {
  * call. keyless: use no key, whatever could be found; a closed cluster turns it away. */
     const kv_client *login_of;
     bool keyless;
-    /* While this returns true, waits and operations end: KV_INTERRUPTED, or KV_IN_DOUBT. */
-    bool (*is_interrupted)(void *interrupt_context);
+    bool (*is_interrupted)(void *interrupt_context); /* true ends waits and operations */
     void *interrupt_context;
+    bool bundle_transactions; /* pipelined MPUTs and TXNs may share a command, and a watch event */
 } kv_client_options;
 
 /* Prepare a client for the nodes at "host:port,host:port,..." (any subset of the cluster; the first 16 are used to find the others;

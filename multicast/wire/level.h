@@ -89,11 +89,13 @@ enum {
     WIRE_LEVEL_PLACED = 29,
     /* The step ADVANCE, with which the receipts of a slot replace one another. */
     WIRE_LEVEL_SLOTS = 30,
+    /* Bundles of MPUTs and of TXNs, and the members that a vote names. */
+    WIRE_LEVEL_MEMBERS = 31,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_SLOTS
+#define WIRE_VERSION     WIRE_LEVEL_MEMBERS
 
 /* A level, and the cluster that has it. */
 struct wire_level {

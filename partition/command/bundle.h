@@ -1,16 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* bundle: an MPUT or MGET that stands for so many PUTs or GETs of different callers.
+/* bundle: one command that stands for the operations of several callers, its members.
  * [docs/internals/protocol/bundles.md]
  *
- * A bundle goes to one partition, and never waits for a lock. Pure. */
+ * A bundle has one of the forms WIRE_BUNDLE_*, and never waits for a lock. Pure. */
 #ifndef PARTITION_COMMAND_BUNDLE_H
 #define PARTITION_COMMAND_BUNDLE_H
 
 #include "partition/command/command.h"
 
-#define WIRE_BUNDLE_KEYS_MAX 64
+/* A set of members fits a uint64_t. */
+#define WIRE_BUNDLE_MEMBERS_MAX 64
 
-/* [BU6] A bundle of gets whose values have more bytes than this is TOO_LARGE. */
+/* A bundle has at most this many keys, and this many guards and steps. */
+#define WIRE_BUNDLE_ITEMS_MAX 512
+
+/* [BU6] A bundle whose rows have more bytes than this is TOO_LARGE. */
 #define WIRE_BUNDLE_BYTES_MAX (64 * 1024)
 
 static inline bool wire_command_is_bundle(const struct wire_command *command)
@@ -18,14 +22,49 @@ static inline bool wire_command_is_bundle(const struct wire_command *command)
     return command->form >= WIRE_BUNDLE_PUTS;
 }
 
-/* Return the operation that the callers of a command have asked for. */
-static inline enum wire_op wire_bundle_member_op(enum wire_op op)
+/* Return whether the members of such a bundle may have several keys, and so span partitions. */
+static inline bool wire_form_has_wide_members(enum wire_form form)
 {
-    return op == WIRE_OP_MPUT ? WIRE_OP_PUT : WIRE_OP_GET;
+    return form >= WIRE_BUNDLE_MPUTS;
 }
 
-/* Return how many operations these bytes stand for if they are a bundle, and otherwise 0. The bytes
- * may be malformed. */
-uint32_t wire_command_peek_bundle(kv_slice bytes);
+/* Return how many operations a bundle stands for. */
+static inline uint32_t wire_bundle_count(const struct wire_command *bundle)
+{
+    return wire_form_has_wide_members(bundle->form) ? bundle->members.count : bundle->key_count;
+}
+
+/* Return the operation that the callers of a bundle have asked for. */
+static inline enum wire_op wire_bundle_member_op(enum wire_form form)
+{
+    static const uint8_t ops[] = {[WIRE_BUNDLE_PUTS] = WIRE_OP_PUT,
+                                  [WIRE_BUNDLE_GETS] = WIRE_OP_GET,
+                                  [WIRE_BUNDLE_STATS] = WIRE_OP_GET,
+                                  [WIRE_BUNDLE_MPUTS] = WIRE_OP_MPUT,
+                                  [WIRE_BUNDLE_TXNS] = WIRE_OP_TXN};
+    return (enum wire_op)ops[form];
+}
+
+/* Return the bit of the member that has this key, in a bundle of TXNs. */
+static inline uint64_t wire_bundle_bit(const struct wire_command *bundle, uint32_t key)
+{
+    return UINT64_C(1) << bundle->members.of_key.data[key];
+}
+
+/* [BU10] Return the branch of that member. The guards of the members in `failed` do not hold. */
+static inline enum wire_branch wire_bundle_branch(const struct wire_command *bundle, uint32_t key,
+                                                  uint64_t failed)
+{
+    return (wire_bundle_bit(bundle, key) & failed) != 0 ? WIRE_BRANCH_ELSE : WIRE_BRANCH_THEN;
+}
+
+/* Zero is a command that is no bundle. */
+struct wire_bundle_label {
+    enum wire_form form;
+    uint32_t count;
+};
+
+/* The bytes are not decoded, and may be malformed. */
+struct wire_bundle_label wire_command_peek_bundle(kv_slice bytes);
 
 #endif

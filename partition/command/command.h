@@ -80,6 +80,10 @@ struct wire_command {
         uint32_t user;   /* set by the node that takes the request */
     } view;
     struct wire_ranges ranges; /* TXN, which then may have no keys */
+    struct {
+        uint32_t count;
+        kv_slice of_key; /* TXN: a byte for each key, the number of its member; MPUT: empty */
+    } members;           /* defined only in a bundle of MPUTs or TXNs */
 
     struct wire_room room;
     struct {

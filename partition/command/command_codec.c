@@ -5,6 +5,7 @@
  *              [op, [key ...], [value ...], number, limit, placement, txn]          if one of the two is there
  *              [op, [key ...], [value ...], number, limit, placement, txn, lock]    if there is a lock
  *              [op, [key ...], [value ...], number, limit, placement, txn, lock or nil, view or ranges]
+ *              [op, [key ...], [value ...], number, limit, placement, txn, lock, member of each key, members]
  *   view       [id, opener, user]; a TXN has ranges instead (range.h)
  *   placement  [exec, policy, target, owners] or nil, if all of that is zero; owners: one byte per key, or none; behind them homes, if there are any;
  *              behind those (perhaps none) the partition that it is trimmed for, if it is
@@ -27,19 +28,20 @@
 #include "multicast/wire/packer.h"
 #include "multicast/wire/reader.h"
 
-#define COMMAND_FIELDS      5
-#define COMMAND_FIELDS_ALL  7
-#define COMMAND_FIELDS_LOCK 8
-#define COMMAND_FIELDS_MORE 9
-#define VIEW_FIELDS         3
-#define LOCK_FIELDS         7
-#define PLACEMENT_FIELDS    4
-#define TXN_FIELDS          3
-#define STEP_FIELDS         2 /* without operands */
-#define ANSWER_FIELDS       5
-#define ANSWER_FIELDS_ALL   6
-#define ROW_FIELDS          2
-#define PLACE_FIELDS        5
+#define COMMAND_FIELDS         5
+#define COMMAND_FIELDS_ALL     7
+#define COMMAND_FIELDS_LOCK    8
+#define COMMAND_FIELDS_MORE    9
+#define COMMAND_FIELDS_MEMBERS 10
+#define VIEW_FIELDS            3
+#define LOCK_FIELDS            7
+#define PLACEMENT_FIELDS       4
+#define TXN_FIELDS             3
+#define STEP_FIELDS            2 /* without operands */
+#define ANSWER_FIELDS          5
+#define ANSWER_FIELDS_ALL      6
+#define ROW_FIELDS             2
+#define PLACE_FIELDS           5
 
 /* A hint names a group or counts partitions. */
 #define HINT_MAX (KV_GROUPS_MAX - 1)
@@ -128,8 +130,12 @@ static bool scan_bits_fit(int64_t bits)
 
 static bool bundle_fits(const struct wire_command *command)
 {
-    return command->key_count <= WIRE_BUNDLE_KEYS_MAX && command->no_wait && !command->exec &&
-           command->owner_count == 0 && command->home_count == 0 &&
+    const bool may_span = wire_form_has_wide_members(command->form);
+    return wire_bundle_count(command) <= WIRE_BUNDLE_MEMBERS_MAX &&
+           command->key_count <= WIRE_BUNDLE_ITEMS_MAX &&
+           wire_command_step_count(command) <= WIRE_BUNDLE_ITEMS_MAX && command->no_wait &&
+           !command->exec &&
+           (may_span || (command->owner_count == 0 && command->home_count == 0)) &&
            command->policy == WIRE_POLICY_EXCHANGE && command->ttl_ms == 0 &&
            !wire_command_has_session(command);
 }
@@ -217,6 +223,10 @@ static bool txn_fits(const struct wire_command *command)
     bool fits = wire_command_step_count(command) + command->ranges.count >= 1;
     for (uint32_t i = 0; i < command->key_count; i++) {
         fits = fits && command->uses[i] != 0;
+    }
+    for (uint32_t i = 0; command->form == WIRE_BUNDLE_TXNS && i < command->key_count; i++) {
+        fits = fits && command->members.of_key.data[i] < command->members.count &&
+               (command->uses[i] & WIRE_USE_REMOVE) == 0; /* or it might need the oracle */
     }
     return fits;
 }
@@ -364,11 +374,13 @@ void wire_command_encode(const struct wire_command *command, struct kv_buffer *r
     const bool lock = has_lock(command);
     const bool more = has_more(command);
     const bool all = has_placement(command) || has_tail(command) || more;
+    const bool members = wire_form_has_wide_members(command->form);
     size_t before = ret->size;
-    wire_pack_array(ret, !all   ? COMMAND_FIELDS
-                         : more ? COMMAND_FIELDS_MORE
-                         : lock ? COMMAND_FIELDS_LOCK
-                                : COMMAND_FIELDS_ALL);
+    wire_pack_array(ret, !all      ? COMMAND_FIELDS
+                         : members ? COMMAND_FIELDS_MEMBERS
+                         : more    ? COMMAND_FIELDS_MORE
+                         : lock    ? COMMAND_FIELDS_LOCK
+                                   : COMMAND_FIELDS_ALL);
     wire_pack_uint(ret, command->op);
     wire_pack_array(ret, command->key_count);
     for (uint32_t i = 0; i < command->key_count; i++) {
@@ -394,6 +406,9 @@ void wire_command_encode(const struct wire_command *command, struct kv_buffer *r
     }
     if (more) {
         pack_more(ret, command);
+    } else if (members) {
+        wire_pack_bytes(ret, command->members.of_key);
+        wire_pack_uint(ret, command->members.count);
     }
     KV_ASSERT(ret->size - before <= KV_BODY_BYTES_MAX);
 }
@@ -562,13 +577,23 @@ static void read_more(struct wire_reader *reader, struct wire_command *ret)
     wire_reader_require(reader, reader->status != STATUS_OK || (has_more(ret) && more_fits(ret)));
 }
 
+static void read_members(struct wire_reader *reader, struct wire_command *ret)
+{
+    read_lock(reader, ret);
+    ret->members.of_key = wire_read_bytes(reader, WIRE_BUNDLE_ITEMS_MAX);
+    ret->members.count = (uint32_t)wire_read_uint(reader, WIRE_BUNDLE_MEMBERS_MAX);
+    wire_reader_require(reader, ret->members.count > 0 &&
+                                    ret->members.of_key.size ==
+                                        (ret->op == WIRE_OP_TXN ? ret->key_count : 0));
+}
+
 static enum status read_command(kv_slice bytes, struct wire_command *ret)
 {
     if (bytes.size > KV_BODY_BYTES_MAX) {
         return STATUS_TOO_LARGE;
     }
     struct wire_reader reader = wire_reader_of(bytes);
-    const uint32_t fields = wire_read_array(&reader, COMMAND_FIELDS_MORE);
+    const uint32_t fields = wire_read_array(&reader, COMMAND_FIELDS_MEMBERS);
     wire_reader_require(&reader, fields == COMMAND_FIELDS || fields >= COMMAND_FIELDS_ALL);
     uint64_t op = wire_read_uint(&reader, UINT8_MAX);
     const struct wire_op_row *shape = wire_op_find(op);
@@ -585,7 +610,8 @@ static enum status read_command(kv_slice bytes, struct wire_command *ret)
     ret->form = form_of(op, number);
     ret->number = ret->form == WIRE_FORM_PLAIN ? number : 0;
     ret->limit = (uint32_t)wire_read_uint(&reader, UINT32_MAX);
-    wire_reader_require(&reader, numbers_fit(ret));
+    wire_reader_require(&reader, numbers_fit(ret) && wire_form_has_wide_members(ret->form) ==
+                                                         (fields == COMMAND_FIELDS_MEMBERS));
     if (ret->limit > KV_SCAN_ROWS_MAX) {
         wire_reader_fail(&reader, STATUS_TOO_LARGE);
     }
@@ -596,6 +622,8 @@ static enum status read_command(kv_slice bytes, struct wire_command *ret)
             read_lock(&reader, ret);
         } else if (fields == COMMAND_FIELDS_MORE) {
             read_more(&reader, ret);
+        } else if (fields == COMMAND_FIELDS_MEMBERS) {
+            read_members(&reader, ret);
         }
         wire_reader_require(&reader, has_placement(ret) || has_tail(ret) || has_more(ret));
     }
@@ -624,22 +652,28 @@ void wire_command_decode_again(kv_slice bytes, struct wire_command *ret)
 uint32_t wire_command_peek_keys(kv_slice bytes)
 {
     struct wire_reader reader = wire_reader_of(bytes);
-    const uint32_t fields = wire_read_array(&reader, COMMAND_FIELDS_MORE);
+    const uint32_t fields = wire_read_array(&reader, COMMAND_FIELDS_MEMBERS);
     const uint64_t op = wire_read_uint(&reader, UINT8_MAX);
     const uint32_t keys = wire_read_array(&reader, KV_COMMAND_KEYS_MAX);
     return fields == COMMAND_FIELDS_MORE || op == WIRE_OP_SCAN ? 0 : keys;
 }
 
-uint32_t wire_command_peek_bundle(kv_slice bytes)
+struct wire_bundle_label wire_command_peek_bundle(kv_slice bytes)
 {
+    const struct wire_bundle_label none = {0};
     struct wire_reader reader = wire_reader_of(bytes);
-    if (wire_read_array(&reader, COMMAND_FIELDS_MORE) != COMMAND_FIELDS_LOCK) {
-        return 0;
+    const uint32_t fields = wire_read_array(&reader, COMMAND_FIELDS_MEMBERS);
+    if (fields != COMMAND_FIELDS_LOCK && fields != COMMAND_FIELDS_MEMBERS) {
+        return none;
     }
     const uint64_t op = wire_read_uint(&reader, UINT8_MAX);
-    const uint32_t keys = wire_read_array(&reader, WIRE_BUNDLE_KEYS_MAX);
+    if (fields == COMMAND_FIELDS_MEMBERS) { /* The count is the last field, and fits one byte. */
+        return (struct wire_bundle_label){op == WIRE_OP_TXN ? WIRE_BUNDLE_TXNS : WIRE_BUNDLE_MPUTS,
+                                          bytes.data[bytes.size - 1]};
+    }
+    const uint32_t keys = wire_read_array(&reader, WIRE_BUNDLE_MEMBERS_MAX);
     if (op != WIRE_OP_MPUT && op != WIRE_OP_MGET) {
-        return 0;
+        return none;
     }
     for (uint32_t i = 0; i < keys; i++) {
         (void)wire_read_bytes(&reader, KV_KEY_BYTES_MAX);
@@ -647,7 +681,8 @@ uint32_t wire_command_peek_bundle(kv_slice bytes)
     for (uint32_t left = wire_read_array(&reader, keys); left > 0; left--) {
         (void)wire_read_bytes(&reader, KV_VALUE_BYTES_MAX);
     }
-    return form_of(op, wire_read_int(&reader)) >= WIRE_BUNDLE_PUTS ? keys : 0;
+    const enum wire_form form = form_of(op, wire_read_int(&reader));
+    return form >= WIRE_BUNDLE_PUTS ? (struct wire_bundle_label){form, keys} : none;
 }
 
 /* ---- Answers ---- */

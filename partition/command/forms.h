@@ -24,7 +24,9 @@
     X(CLOSE_CONFIRMED, SESSION_CLOSE, 1, CONFIRMED, "the answer waits for all groups' deliveries") \
     X(BUNDLE_PUTS, MPUT, 5, BUNDLES, "each key stands for a PUT")                                  \
     X(BUNDLE_GETS, MGET, 5, BUNDLES, "each key stands for a GET")                                  \
-    X(BUNDLE_STATS, MGET, 6, BUNDLES, "each key stands for a GET_STAT")
+    X(BUNDLE_STATS, MGET, 6, BUNDLES, "each key stands for a GET_STAT")                            \
+    X(BUNDLE_MPUTS, MPUT, 7, MEMBERS, "the keys are those of several MPUTs")                       \
+    X(BUNDLE_TXNS, TXN, 7, MEMBERS, "the keys, guards and steps are those of several TXNs")
 
 enum wire_form {
     WIRE_FORM_PLAIN,

@@ -15,6 +15,29 @@ static size_t drop_foreign(const struct wire_command *command, uint32_t key, kv_
     return size;
 }
 
+/* [bundles.md, BU11] The first key of each other group stays, so the destinations and the replier
+ * do, too. */
+static void drop_foreign_keys(struct wire_command *command)
+{
+    kv_group_set seen = {0};
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < command->key_count; i++) {
+        const kv_group_id owner = {command->owners[i]};
+        if (kv_group_equal(owner, command->trimmed_for) || !kv_group_set_has(seen, owner)) {
+            seen.bits |= kv_group_set_of(owner).bits;
+            command->keys[kept] = command->keys[i];
+            command->values[kept] = command->values[i];
+            command->homes[kept] = command->homes[i];
+            command->owners[kept] = command->owners[i];
+            kept++;
+        }
+    }
+    command->key_count = kept;
+    command->value_count = kept;
+    command->owner_count = kept;
+    command->home_count = command->home_count > 0 ? kept : 0;
+}
+
 bool wire_command_trim(const struct wire_trim *trim, struct wire_command *scratch,
                        struct kv_buffer *ret)
 {
@@ -37,6 +60,9 @@ bool wire_command_trim(const struct wire_trim *trim, struct wire_command *scratc
     }
     if (saved < trim->saves_least) {
         return false;
+    }
+    if (scratch->form == WIRE_BUNDLE_MPUTS) {
+        drop_foreign_keys(scratch);
     }
     kv_buffer_clear(ret);
     wire_command_encode(scratch, ret);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_alone: commands to this partition alone. Nearly all commands, so the ones on one key take the shortest way. */
+#include "partition/kv/kv_bundled.h"
 #include "partition/kv/kv_internal.h"
 #include "partition/kv/kv_record.h"
 
@@ -55,6 +56,10 @@ static void alone_several(struct kv_machine *machine, struct wire_answer *ret)
     }
     if (tally->verdict != WIRE_VERDICT_OK) {
         placement_answer_no(tally, tally->verdict, ret);
+        return;
+    }
+    if (command->form == WIRE_BUNDLE_TXNS) {
+        kv_bundled_execute(machine, NULL, ret);
         return;
     }
     tally->guards_hold = kv_branch_guards(machine, NULL);

@@ -5,6 +5,7 @@
  * 2. exchange: this partition runs the steps on its own keys. move: the target runs all of them on what was sent to it, and keeps
  *    the keys. borrow: the target does, and reports to the others what has become of their keys.
  * 3. Stubs follow: of keys whose home this is. */
+#include "partition/kv/kv_bundled.h"
 #include "partition/kv/kv_internal.h"
 #include "partition/kv/kv_record.h"
 
@@ -419,6 +420,8 @@ void kv_execute_shared(struct kv_machine *machine, const struct machine_vote *vo
         } else if (wire_op_is_session(command->op)) {
             kv_lives_execute(machine);
         }
+    } else if (command->form == WIRE_BUNDLE_TXNS) {
+        kv_bundled_execute(machine, machine->mine, ret);
     } else {
         execute_access(machine, ret);
     }

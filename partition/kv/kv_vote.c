@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "partition/command/trim.h"
+#include "partition/kv/kv_bundled.h"
 #include "partition/kv/kv_internal.h"
 #include "partition/kv/kv_record.h"
 
@@ -70,7 +71,8 @@ static size_t vote_presence(struct kv_machine *machine, enum wire_verdict *ret)
 }
 
 /* Rows that whoever answers needs; of a step that cannot be done, too, if there is room. Returns what they take of it. */
-static uint32_t vote_rows(struct kv_machine *machine, enum wire_branch branch, uint32_t room)
+static uint32_t vote_rows(struct kv_machine *machine, enum wire_branch branch, const bool *keys,
+                          uint32_t room)
 {
     const struct wire_command *command = &machine->command;
     const struct placement_branch *met = &machine->own.branches[branch];
@@ -79,7 +81,7 @@ static uint32_t vote_rows(struct kv_machine *machine, enum wire_branch branch, u
     uint32_t used = met->verdict == WIRE_VERDICT_OK ? met->bytes : 0;
     for (uint32_t s = met->verdict == WIRE_VERDICT_OK ? 0 : met->step; s < steps; s++) {
         const struct placement_result *result = &machine->results[branch][s];
-        if (!machine->mine[wire_command_step_key(command, branch, s)] || !result->present) {
+        if (!keys[wire_command_step_key(command, branch, s)] || !result->present) {
             continue;
         }
         if (met->verdict != WIRE_VERDICT_OK) {
@@ -98,19 +100,26 @@ static void vote_branches(struct kv_machine *machine)
 {
     struct placement_vote *own = &machine->own;
     uint32_t room = KV_SIGNAL_BYTES_MAX;
-    own->guards_hold = kv_branch_guards(machine, machine->mine);
+    bool then[WIRE_BUNDLE_ITEMS_MAX];
+    const bool *keys[WIRE_BRANCHES] = {machine->mine, machine->mine};
+    if (machine->command.form == WIRE_BUNDLE_TXNS) {
+        kv_bundled_vote(machine, then);
+        keys[WIRE_BRANCH_THEN] = then;
+    } else {
+        own->guards_hold = kv_branch_guards(machine, machine->mine);
+    }
     for (uint32_t b = 0; b < WIRE_BRANCHES; b++) {
         const enum wire_branch branch = (enum wire_branch)b;
         if (branch == WIRE_BRANCH_THEN && !own->guards_hold) {
             continue; /* it is not taken, whatever others say */
         }
         struct placement_branch *met = &own->branches[branch];
-        kv_branch_run(machine, branch, machine->mine, true, machine->results[branch], met);
+        kv_branch_run(machine, branch, keys[branch], true, machine->results[branch], met);
         if (met->verdict == WIRE_VERDICT_OK && met->bytes > room) {
             *met = (struct placement_branch){.verdict = WIRE_VERDICT_TOO_LARGE};
             continue;
         }
-        room -= vote_rows(machine, branch, room);
+        room -= vote_rows(machine, branch, keys[branch], room);
     }
 }
 
@@ -189,7 +198,7 @@ static bool is_plain(const struct kv_machine *machine)
 {
     const struct placement_vote *own = &machine->own;
     return kv_has_plain_votes(machine) && !machine->stale && own->guards_hold &&
-           own->item_count == 0 && own->row_count == 0 &&
+           own->failed_members == 0 && own->item_count == 0 && own->row_count == 0 &&
            own->branches[WIRE_BRANCH_THEN].verdict == WIRE_VERDICT_OK &&
            own->branches[WIRE_BRANCH_ELSE].verdict == WIRE_VERDICT_OK;
 }
@@ -254,10 +263,14 @@ void kv_vote_payload(struct kv_machine *machine, kv_group_id to, struct kv_buffe
     if (machine->plain && kv_is_wide(machine)) {
         return;
     }
+    if (command->form == WIRE_BUNDLE_MPUTS) {
+        return; /* [bundles.md, BU11] Each group numbers the keys differently. */
+    }
     bool spoken_of[KV_COMMAND_KEYS_MAX];
     memset(spoken_of, 0, command->key_count * sizeof *spoken_of);
     placement_vote_begin(sent);
     sent->guards_hold = own->guards_hold;
+    sent->failed_members = own->failed_members;
     sent->branches[WIRE_BRANCH_THEN] = own->branches[WIRE_BRANCH_THEN];
     sent->branches[WIRE_BRANCH_ELSE] = own->branches[WIRE_BRANCH_ELSE];
     for (uint32_t i = 0; i < own->item_count; i++) {

@@ -55,6 +55,7 @@ struct placement_row {
 
 struct placement_vote {
     bool guards_hold;
+    uint64_t failed_members; /* in a bundle of TXNs, those with a guard that does not hold */
     struct placement_branch branches[WIRE_BRANCHES];
     uint32_t item_count;
     struct placement_item items[KV_COMMAND_KEYS_MAX];
@@ -85,6 +86,7 @@ struct placement_tally {
     const struct wire_command *command;
     enum wire_verdict verdict; /* OK, or the strongest NO to the whole command (V3) */
     bool guards_hold;
+    uint64_t failed_members; /* in a bundle of TXNs, those with a guard that does not hold */
     struct placement_branch branches[WIRE_BRANCHES];
     struct placement_key {
         enum wire_verdict verdict; /* CREATE, DELETE, MOVE: the strongest of this key */

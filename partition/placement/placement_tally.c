@@ -88,6 +88,7 @@ void placement_tally_begin(struct placement_tally *tally, const struct wire_comm
     tally->command = command;
     tally->verdict = WIRE_VERDICT_OK;
     tally->guards_hold = true;
+    tally->failed_members = 0;
     for (uint32_t branch = 0; branch < WIRE_BRANCHES; branch++) {
         tally->branches[branch] = (struct placement_branch){.verdict = WIRE_VERDICT_OK};
         if (wire_op_is_access(command->op)) {
@@ -148,6 +149,7 @@ void placement_tally_add(struct placement_tally *tally, enum wire_verdict verdic
         return;
     }
     tally->guards_hold = tally->guards_hold && vote->guards_hold;
+    tally->failed_members |= vote->failed_members;
     for (uint32_t branch = 0; branch < WIRE_BRANCHES; branch++) {
         add_branch(&tally->branches[branch], &vote->branches[branch]);
     }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* placement_vote: votes <-> bytes.
  *
- *   vote    [guards hold, then, else, [item ...], [row ...]], and [share ...] if it has any
+ *   vote    [guards hold, then, else, [item ...], [row ...]], and [share ...] or failed members if it has any
  *   branch  [verdict, step, bytes]
  *   item    [key, verdict, present, value or nil, group, version clock, version group, bond or nil]
  *   bond    [session clock, session group, left], zeros: the receiver's own; or [end]
@@ -20,6 +20,7 @@
 void placement_vote_begin(struct placement_vote *vote)
 {
     vote->guards_hold = true;
+    vote->failed_members = 0;
     vote->branches[WIRE_BRANCH_THEN] = (struct placement_branch){.verdict = WIRE_VERDICT_OK};
     vote->branches[WIRE_BRANCH_ELSE] = (struct placement_branch){.verdict = WIRE_VERDICT_OK};
     vote->item_count = 0;
@@ -74,7 +75,8 @@ void placement_vote_encode(const struct placement_vote *vote, struct kv_buffer *
 {
     const size_t before = ret->size;
     size_t bytes = 0;
-    wire_pack_array(ret, VOTE_FIELDS + (vote->share_count > 0));
+    const bool has_more = vote->share_count > 0 || vote->failed_members != 0;
+    wire_pack_array(ret, has_more ? VOTE_FIELDS + 1 : VOTE_FIELDS);
     wire_pack_bool(ret, vote->guards_hold);
     pack_branch(ret, &vote->branches[WIRE_BRANCH_THEN]);
     pack_branch(ret, &vote->branches[WIRE_BRANCH_ELSE]);
@@ -103,6 +105,8 @@ void placement_vote_encode(const struct placement_vote *vote, struct kv_buffer *
     }
     if (vote->share_count > 0) {
         wire_pack_array(ret, vote->share_count);
+    } else if (vote->failed_members != 0) {
+        wire_pack_uint(ret, vote->failed_members);
     }
     for (uint32_t i = 0; i < vote->share_count; i++) {
         wire_pack_digest(ret, vote->shares[i]);
@@ -211,7 +215,10 @@ enum status placement_vote_decode(kv_slice bytes, const struct wire_command *com
         read_row(&reader, command, &ret->rows[i]);
     }
     ret->share_count = 0;
-    if (fields != VOTE_FIELDS) {
+    ret->failed_members = 0;
+    if (fields > VOTE_FIELDS && command->form == WIRE_BUNDLE_TXNS) {
+        ret->failed_members = wire_read_uint(&reader, UINT64_MAX);
+    } else if (fields != VOTE_FIELDS) {
         ret->share_count = wire_read_array(&reader, command->ranges.count);
         wire_reader_require(&reader, fields > VOTE_FIELDS && ret->share_count > 0 &&
                                          ret->share_count == command->ranges.count);

@@ -83,6 +83,14 @@ static kv_status submit(kv_op_code code, unsigned i, uint64_t deadline_us)
 {
     const kv_bytes key = text(outcomes[i].key);
     outcomes[i].calls = 0;
+    if (code == KV_OP_PUT && getenv("KV_BUNDLE_TRANSACTIONS") != NULL) { /* Half of these span. */
+        char second[64];
+        (void)snprintf(second, sizeof second, "a/second/%s", outcomes[i].key);
+        const kv_step steps[] = {{KV_STEP_PUT, .key = key, .value = key},
+                                 {KV_STEP_PUT, .key = text(second)}};
+        const kv_op txn = {KV_OP_TXN, .steps = steps, .step_count = 2, .deadline_us = deadline_us};
+        return kv_submit(client, &txn, on_done, &outcomes[i]);
+    }
     return kv_submit(client,
                      &(kv_op){.code = code, .key = key, .value = key, .deadline_us = deadline_us},
                      on_done, &outcomes[i]);

@@ -27,6 +27,11 @@ for name in $(bundles); do
     [[ "$name" = *own_result || "$name" = *forbidden* ]] || scenario "$name"
 done
 
+say "transfers count singly, although they share commands"
+KV_BUNDLE_TRANSACTIONS=1 expect 0 kvbench run -w transfer -n 1000 --clients 64 --operations 1000
+await 20 at_least 1000 '^kv_command_duration_seconds_count.*"txn"'
+same "the sum of the balances" 1000000000000 "$(kvctl scan --prefix user --all | awk '{ sum += $2 } END { printf "%.0f", sum }')"
+
 say "a bundle that meets a lock after a change of leader is still split"
 read -ra keys < <(kvctl where k{1..40} | awk '$2 == 1 { printf "%s ", $1 }')
 expect 0 kvctl lock "${keys[3]}" --ttl 10m -q
@@ -51,5 +56,9 @@ await 60 kvctl put a/ready 1
 for name in only_the_forbidden_key_is_refused lone_gets_have_confirmers; do
     say "with a user's rights, ${name//_/ }"
     expect 0 bundles "$endpoints" "$name"
+done
+for name in $(bundles | grep -E '^(each|only|a_moved|the_limit|closing)'); do
+    say "as transactions, ${name//_/ }"
+    KV_BUNDLE_TRANSACTIONS=1 expect 0 bundles "$endpoints" "$name"
 done
 done_

@@ -5,8 +5,9 @@
 
 #include <sys/param.h>
 
+#include "client/lib/calls/kv_members.h"
 #include "client/lib/kv_internal.h"
-#include "partition/command/bundle.h"
+#include "partition/command/removal.h"
 
 /* With fewer gets in a bundle, the node works on one while the program makes the next. */
 #define GETS_MAX 32
@@ -14,70 +15,95 @@
 /* [BU1] */
 #define VALUE_BYTES_MAX 1024
 
+/* [BU9] The items of a member are its keys, or its guards and steps. */
+#define MEMBER_ITEMS_MAX 32
+#define MEMBER_BYTES_MAX 4096
+
 /* [BU2] A member loses at most this much of its time, and at most this part of it. */
 #define DEADLINE_SLACK_US    10000
 #define DEADLINE_SLACK_PARTS 64
-
-/* [BU8] */
-#define GATHER_US 1000
 
 /* [BU5] */
 #define REST_US      1000000
 #define REFUSALS_MAX 16
 
-struct member {
-    struct kv_call *call;
-    kv_instant deadline;
-    uint32_t at; /* the key's offset in the bundle's bytes; the value follows */
-    uint16_t key_size, value_size;
+static const struct {
+    enum wire_form form;
+    bool writes;
+    uint32_t count_max, items_max;
+    uint32_t full_bytes;
+    uint32_t gather_us; /* [BU8] */
+} kinds[KV_BUNDLE_KINDS] = {
+    [KV_BUNDLE_PUTS] = {WIRE_BUNDLE_PUTS, true, WIRE_BUNDLE_MEMBERS_MAX, WIRE_BUNDLE_MEMBERS_MAX,
+                        UINT32_MAX, 1000},
+    [KV_BUNDLE_MPUTS] = {WIRE_BUNDLE_MPUTS, true, WIRE_BUNDLE_MEMBERS_MAX, WIRE_BUNDLE_ITEMS_MAX,
+                         16384, 3000},
+    [KV_BUNDLE_TXNS] = {WIRE_BUNDLE_TXNS, true, WIRE_BUNDLE_MEMBERS_MAX, WIRE_BUNDLE_ITEMS_MAX,
+                        16384, 3000},
+    [KV_BUNDLE_GETS] = {WIRE_BUNDLE_GETS, false, GETS_MAX, GETS_MAX, UINT32_MAX, 1000},
+    [KV_BUNDLE_STATS] = {WIRE_BUNDLE_STATS, false, GETS_MAX, GETS_MAX, UINT32_MAX, 1000},
+};
+
+/* A line has the bundles of one kind for one set of partitions. It exists while it has any. */
+struct kv_bundle_line {
+    LIST_ENTRY(kv_bundle_line) in_chain;
+    enum kv_bundle_kind kind;
+    kv_group_set groups;
+    struct kv_bundle *open; /* may be NULL */
+    uint32_t flying;
+    bool overflowed; /* The last bundle has left because it had no more room. */
 };
 
 struct kv_bundle {
     struct kv_call call; /* first: the core's context */
-    LIST_ENTRY(kv_bundle) in_all;
-    enum kv_bundle_kind kind;
-    kv_group_id group;
-    uint32_t count;
+    LIST_ENTRY(kv_bundle) in_all, in_open;
+    struct kv_bundle_line *line;
     kv_instant gathers_until;
-    struct kv_buffer bytes;
-    struct kv_pending pending; /* only puts have this and the claims */
-    struct kv_key_claim claims[WIRE_BUNDLE_KEYS_MAX];
-    struct member members[WIRE_BUNDLE_KEYS_MAX];
+    kv_instant deadline, deadline_min; /* [BU2] */
+    struct kv_members members;
+    struct kv_pending pending;    /* Only writes have this and the claims. */
+    struct kv_key_claim claims[]; /* The members' keys follow. */
 };
 
-static const struct {
-    enum wire_op op;
-    enum wire_form form, member_form;
-    uint32_t count_max;
-} kinds[KV_BUNDLE_KINDS] = {
-    [KV_BUNDLE_PUTS] = {WIRE_OP_MPUT, WIRE_BUNDLE_PUTS, WIRE_FORM_PLAIN, WIRE_BUNDLE_KEYS_MAX},
-    [KV_BUNDLE_GETS] = {WIRE_OP_MGET, WIRE_BUNDLE_GETS, WIRE_FORM_PLAIN, GETS_MAX},
-    [KV_BUNDLE_STATS] = {WIRE_OP_MGET, WIRE_BUNDLE_STATS, WIRE_GET_STAT, GETS_MAX},
-};
+/* ---- Lines ---- */
+
+static struct kv_bundle_line *line_of(struct kv_bundles *bundles, enum kv_bundle_kind kind,
+                                      kv_group_set groups)
+{
+    const uint64_t chain = groups.bits % KV_BUNDLE_CHAINS;
+    struct kv_bundle_line *line = LIST_FIRST(&bundles->chains[chain]);
+    while (line != NULL && (line->groups.bits != groups.bits || line->kind != kind)) {
+        line = LIST_NEXT(line, in_chain);
+    }
+    if (line == NULL) {
+        line = kv_alloc(sizeof *line);
+        *line = (struct kv_bundle_line){.kind = kind, .groups = groups};
+        LIST_INSERT_HEAD(&bundles->chains[chain], line, in_chain);
+    }
+    return line;
+}
+
+static void maybe_end_line(struct kv_bundle_line *line)
+{
+    if (line->open == NULL && line->flying == 0) {
+        LIST_REMOVE(line, in_chain);
+        kv_free(line);
+    }
+}
 
 static void destroy(struct kv_bundle *bundle)
 {
     LIST_REMOVE(bundle, in_all);
-    kv_buffer_close(&bundle->bytes);
+    kv_members_close(&bundle->members);
     kv_free(bundle);
 }
 
 /* ---- Submitting ---- */
 
-static void add_to_command(struct wire_command *command, const struct kv_bundle *bundle,
-                           const struct member *member)
-{
-    const uint8_t *key = bundle->bytes.data + member->at;
-    command->keys[command->key_count++] = kv_slice_of(key, member->key_size);
-    if (bundle->kind == KV_BUNDLE_PUTS) {
-        command->values[command->value_count++] =
-            kv_slice_of(key + member->key_size, member->value_size);
-    }
-}
-
 static void submit(kv_client *client, struct client_submit wanted)
 {
     wanted.command = client->bundles.command;
+    wanted.policy = CLIENT_POLICY_EXCHANGE;
     wanted.is_accepted = true;
     const struct client_event event = {
         .kind = CLIENT_EVENT_SUBMIT, .now = kv_now(), .submit = wanted};
@@ -85,89 +111,82 @@ static void submit(kv_client *client, struct client_submit wanted)
     KV_ASSERT(status == STATUS_OK); /* a client that closes has no bundles left to submit */
 }
 
-/* [BU4] */
-static void let_followers_go(kv_client *client, struct kv_bundle *bundle)
+static void submit_singly(kv_client *client, struct kv_bundle *bundle, enum kv_bundle_kind kind)
 {
-    if (bundle->kind == KV_BUNDLE_PUTS) {
-        kv_order_end(client, &bundle->pending, bundle->claims, bundle->count);
-    }
-}
-
-static void submit_singly(kv_client *client, struct kv_bundle *bundle)
-{
-    struct wire_command *command = client->bundles.command;
-    for (uint32_t i = 0; i < bundle->count; i++) {
-        const struct member *member = &bundle->members[i];
-        wire_command_begin(command, wire_bundle_member_op(kinds[bundle->kind].op));
-        command->form = kinds[bundle->kind].member_form;
-        add_to_command(command, bundle, member);
+    for (uint32_t i = 0; i < bundle->members.count; i++) {
+        const struct kv_member *member = &bundle->members.of[i];
+        kv_members_single(&bundle->members, i, client->bundles.command);
+        const bool is_left = bundle->deadline.us == 0; /* by kv_bundles_leave_to_parent */
         submit(client,
-               (struct client_submit){.deadline = member->deadline, .context = member->call});
+               (struct client_submit){.deadline = is_left ? bundle->deadline : member->deadline,
+                                      .context = member->call});
     }
-    let_followers_go(client, bundle);
+    if (kinds[kind].writes) {
+        kv_order_end(client, &bundle->pending, bundle->claims, bundle->members.key_count,
+                     /* ret_free */ NULL);
+    }
     destroy(bundle);
 }
 
-static void launch(kv_client *client, struct kv_bundle *bundle)
+/* The line stays, even if it has no bundle any more. */
+static void launch(kv_client *client, struct kv_bundle_line *line, bool overflows)
 {
-    struct kv_bundle_line *line = &client->bundles.lines[bundle->kind];
-    struct wire_command *command = client->bundles.command;
-    KV_ASSERT(line->open[bundle->group.value] == bundle);
-    line->open[bundle->group.value] = NULL;
-    line->groups = kv_group_set_without(line->groups, bundle->group);
-    line->overflowed = kv_group_set_without(line->overflowed, bundle->group);
+    struct kv_bundle *bundle = line->open;
+    uint8_t room[WIRE_BUNDLE_ITEMS_MAX];
+    KV_ASSERT(bundle != NULL && bundle->members.count > 0);
+    line->open = NULL;
+    line->overflowed = overflows;
+    LIST_REMOVE(bundle, in_open);
     client->bundles.open_count--;
-    if (bundle->count == 1) {
-        submit_singly(client, bundle);
+    if (bundle->members.count == 1) {
+        submit_singly(client, bundle, line->kind);
         return;
     }
-    line->flying[bundle->group.value]++;
-    wire_command_begin(command, kinds[bundle->kind].op);
-    wire_command_reserve(command, bundle->count);
-    command->form = kinds[bundle->kind].form;
-    command->no_wait = true;
-    for (uint32_t i = 0; i < bundle->count; i++) {
-        add_to_command(command, bundle, &bundle->members[i]);
-    }
-    submit(client, (struct client_submit){.deadline = bundle->members[0].deadline,
+    line->flying++;
+    kv_members_merge(&bundle->members, room, client->bundles.command);
+    kv_group_set others = line->groups;
+    const struct client_aim aim = {.group = kv_group_set_take(&others)};
+    submit(client, (struct client_submit){.deadline = bundle->deadline,
                                           .shared = true,
-                                          .aim = &(struct client_aim){.group = bundle->group},
+                                          .aim = others.bits == 0 ? &aim : NULL,
                                           .context = &bundle->call});
 }
 
 /* [BU8] */
-static kv_instant due_of(const struct kv_bundle_line *line, kv_group_id group)
+static kv_instant due_of(const struct kv_bundle *bundle)
 {
-    const bool gathers =
-        line->flying[group.value] > 0 && !kv_group_set_has(line->overflowed, group);
-    return gathers ? line->open[group.value]->gathers_until : (kv_instant){0};
+    const bool gathers = bundle->line->flying > 0 && !bundle->line->overflowed;
+    return gathers ? bundle->gathers_until : (kv_instant){0};
 }
 
-static void launch_line(kv_client *client, enum kv_bundle_kind kind, kv_instant now)
+static void launch_kinds(kv_client *client, enum kv_bundle_kind end, kv_instant now)
 {
-    const struct kv_bundle_line *line = &client->bundles.lines[kind];
-    for (kv_group_set left = line->groups; left.bits != 0;) {
-        const kv_group_id group = kv_group_set_take(&left);
-        if (due_of(line, group).us <= now.us) {
-            launch(client, line->open[group.value]);
+    for (enum kv_bundle_kind kind = 0; kind < end; kind++) {
+        struct kv_bundle *next = LIST_FIRST(&client->bundles.of[kind].open);
+        while (next != NULL) {
+            struct kv_bundle_line *line = next->line;
+            next = LIST_NEXT(next, in_open);
+            if (due_of(line->open).us <= now.us) {
+                launch(client, line, /* overflows */ false);
+                maybe_end_line(line);
+            }
         }
     }
 }
 
 void kv_bundles_launch(kv_client *client, kv_instant now)
 {
-    for (enum kv_bundle_kind kind = 0; kind < KV_BUNDLE_KINDS; kind++) {
-        launch_line(client, kind, now);
-    }
+    launch_kinds(client, KV_BUNDLE_KINDS, now);
 }
 
 kv_instant kv_bundles_due(const struct kv_bundles *bundles)
 {
     kv_instant due = KV_INSTANT_NEVER;
     for (enum kv_bundle_kind kind = 0; kind < KV_BUNDLE_KINDS; kind++) {
-        const struct kv_bundle_line *line = &bundles->lines[kind];
-        for (kv_group_set left = line->groups; left.bits != 0;) {
-            due = kv_instant_min(due, due_of(line, kv_group_set_take(&left)));
+        const struct kv_bundle *bundle;
+        LIST_FOREACH(bundle, &bundles->of[kind].open, in_open)
+        {
+            due = kv_instant_min(due, due_of(bundle));
         }
     }
     return due;
@@ -176,11 +195,8 @@ kv_instant kv_bundles_due(const struct kv_bundles *bundles)
 /* The core counts only what it has been given, so it gets everything before it must refuse. */
 void kv_bundles_make_way(kv_client *client)
 {
-    if (client->flying >= client->outstanding_max) {
-        kv_bundles_launch(client, KV_INSTANT_NEVER);
-    } else {
-        launch_line(client, KV_BUNDLE_PUTS, KV_INSTANT_NEVER);
-    }
+    const bool is_full = client->flying >= client->outstanding_max;
+    launch_kinds(client, is_full ? KV_BUNDLE_KINDS : KV_BUNDLE_GETS, KV_INSTANT_NEVER);
 }
 
 void kv_bundles_leave_to_parent(kv_client *client)
@@ -189,19 +205,46 @@ void kv_bundles_leave_to_parent(kv_client *client)
     kv_order_forget_all(client->bundles.order);
     LIST_FOREACH(bundle, &client->bundles.all, in_all)
     {
-        bundle->members[0].deadline = (kv_instant){0};
+        bundle->deadline = (kv_instant){0};
     }
     kv_bundles_launch(client, KV_INSTANT_NEVER);
 }
 
 /* ---- Joining ---- */
 
+static uint32_t items_of(const struct wire_command *command)
+{
+    return MAX(command->key_count, wire_command_step_count(command));
+}
+
+/* [BU9] Other steps are meant to fail at times, or may need the oracle. A full disk admits a
+ * command that only helps to remove data, but not its bundle. */
+static bool is_simple(const struct wire_command *command)
+{
+    if (items_of(command) > MEMBER_ITEMS_MAX || command->ranges.count > 0 ||
+        wire_command_helps_removal(command)) {
+        return false;
+    }
+    size_t bytes = 0;
+    for (uint32_t i = 0; i < command->key_count; i++) {
+        bytes += command->keys[i].size + (command->value_count > 0 ? command->values[i].size : 0);
+    }
+    for (uint32_t s = 0; s < wire_command_step_count(command); s++) {
+        const enum wire_step_kind kind = command->steps[s].kind;
+        if (!wire_step_only_reads(kind) && kind != WIRE_STEP_PUT && kind != WIRE_STEP_INCR &&
+            kind != WIRE_STEP_APPEND && kind != WIRE_STEP_REPLACE) {
+            return false;
+        }
+        bytes += command->steps[s].value.size;
+    }
+    return bytes <= MEMBER_BYTES_MAX;
+}
+
 /* [BU1] KV_BUNDLE_KINDS: the operation leaves by itself. */
-static enum kv_bundle_kind kind_of(const struct client_submit *wanted)
+static enum kv_bundle_kind kind_of(const kv_client *client, const struct client_submit *wanted)
 {
     const struct wire_command *command = wanted->command;
-    if ((command->op != WIRE_OP_PUT && command->op != WIRE_OP_GET) || wanted->stale_ok ||
-        wanted->shared || wanted->aim != NULL || wanted->target.value != 0 ||
+    if (wanted->stale_ok || wanted->shared || wanted->aim != NULL || wanted->target.value != 0 ||
         wanted->least_loaded || command->no_wait || wire_command_has_token(command) ||
         wire_command_has_session(command) || command->ttl_ms != 0) {
         return KV_BUNDLE_KINDS;
@@ -209,151 +252,198 @@ static enum kv_bundle_kind kind_of(const struct client_submit *wanted)
     if (command->op == WIRE_OP_PUT) {
         return command->values[0].size <= VALUE_BYTES_MAX ? KV_BUNDLE_PUTS : KV_BUNDLE_KINDS;
     }
-    if (command->form == WIRE_GET_STAT) {
-        return KV_BUNDLE_STATS;
+    if (command->op == WIRE_OP_GET && command->form == WIRE_FORM_PLAIN) {
+        return KV_BUNDLE_GETS;
     }
-    return command->form == WIRE_FORM_PLAIN ? KV_BUNDLE_GETS : KV_BUNDLE_KINDS;
+    if ((command->op == WIRE_OP_MPUT || command->op == WIRE_OP_TXN) &&
+        client->bundles.takes_transactions &&
+        client_takes_wide_members(client->core, wanted->policy) && is_simple(command)) {
+        return command->op == WIRE_OP_MPUT ? KV_BUNDLE_MPUTS : KV_BUNDLE_TXNS;
+    }
+    return command->form == WIRE_GET_STAT ? KV_BUNDLE_STATS : KV_BUNDLE_KINDS;
 }
 
-static uint64_t slack_of(const struct client_event *event)
+/* An operation that may join a bundle. */
+struct candidate {
+    const struct client_submit *wanted;
+    enum kv_bundle_kind kind;
+    kv_group_set groups;
+    kv_instant now;
+    bool must_wait; /* [BU4] */
+    uint64_t hashes[MEMBER_ITEMS_MAX];
+};
+
+static bool consider(const kv_client *client, const struct client_event *event,
+                     struct candidate *ret)
 {
-    return MIN(DEADLINE_SLACK_US,
-               (event->submit.deadline.us - event->now.us) / DEADLINE_SLACK_PARTS);
+    const struct wire_command *command = event->submit.command;
+    ret->kind = kind_of(client, &event->submit);
+    if (ret->kind == KV_BUNDLE_KINDS || client->sealed != NULL ||
+        !client_takes_bundles(client->core) ||
+        !kv_instant_reached(client->bundles.of[ret->kind].rests_until, event->now) ||
+        kv_instant_reached(event->submit.deadline, event->now)) {
+        return false;
+    }
+    ret->wanted = &event->submit;
+    ret->groups.bits = 0;
+    ret->now = event->now;
+    ret->must_wait = false;
+    for (uint32_t i = 0; i < command->key_count; i++) {
+        const kv_slice key = command->keys[i];
+        const kv_group_id group = client_partition_of(client->core, key);
+        ret->groups.bits |= kv_group_set_of(group).bits;
+        if (kinds[ret->kind].writes) {
+            ret->hashes[i] = kv_order_hash(key);
+            ret->must_wait |= !kv_order_is_free(client->bundles.order, key, ret->hashes[i], group);
+        }
+    }
+    return true;
 }
 
-/* [BU2] */
-static bool has_room(const struct kv_bundle *bundle, const struct client_event *event)
+static void open_bundle(struct kv_bundles *bundles, struct kv_bundle_line *line)
 {
-    const uint64_t deadline_us = event->submit.deadline.us;
-    const uint64_t first_us = bundle->members[0].deadline.us;
-    return deadline_us >= first_us && deadline_us - first_us <= slack_of(event);
-}
-
-static struct kv_bundle *open_bundle(struct kv_bundles *bundles, enum kv_bundle_kind kind,
-                                     kv_group_id group)
-{
+    const uint32_t items = kinds[line->kind].items_max;
     if (bundles->command == NULL) {
         wire_command_new(&bundles->command);
     }
-    struct kv_bundle *bundle = kv_alloc(sizeof *bundle);
+    struct kv_bundle *bundle =
+        kv_alloc(sizeof *bundle + items * (sizeof *bundle->claims + sizeof(struct kv_member_key)));
     bundle->call = (struct kv_call){.is_bundle = true};
-    bundle->kind = kind;
-    bundle->group = group;
-    bundle->count = 0;
-    bundle->bytes = (struct kv_buffer){0};
+    bundle->line = line;
+    bundle->deadline = KV_INSTANT_NEVER;
+    bundle->deadline_min = (kv_instant){0};
+    kv_members_init(&bundle->members, kinds[line->kind].form, (void *)&bundle->claims[items]);
     LIST_INSERT_HEAD(&bundles->all, bundle, in_all);
-    bundles->lines[kind].open[group.value] = bundle;
-    bundles->lines[kind].groups.bits |= kv_group_set_of(group).bits;
+    LIST_INSERT_HEAD(&bundles->of[line->kind].open, bundle, in_open);
+    line->open = bundle;
     bundles->open_count++;
-    if (kind == KV_BUNDLE_PUTS) {
-        kv_order_begin(&bundles->order, &bundle->pending, group);
+    if (kinds[line->kind].writes) {
+        kv_order_begin(&bundles->order, &bundle->pending, line->groups);
     }
-    return bundle;
 }
 
-static void join(struct kv_bundle *bundle, const struct client_submit *wanted)
+static bool has_room(const struct kv_bundle *bundle, const struct client_submit *wanted,
+                     uint64_t slack_us)
 {
-    const kv_slice key = wanted->command->keys[0];
-    const kv_slice value =
-        bundle->kind == KV_BUNDLE_PUTS ? wanted->command->values[0] : (kv_slice){0};
-    const struct member member = {.call = wanted->context,
-                                  .deadline = wanted->deadline,
-                                  .at = (uint32_t)bundle->bytes.size,
-                                  .key_size = (uint16_t)key.size,
-                                  .value_size = (uint16_t)value.size};
-    kv_buffer_append(&bundle->bytes, key.data, key.size);
-    kv_buffer_append(&bundle->bytes, value.data, value.size);
-    bundle->members[bundle->count++] = member;
+    const uint32_t items = MAX(bundle->members.key_count, bundle->members.step_count);
+    return items + items_of(wanted->command) <= kinds[bundle->line->kind].items_max &&
+           wanted->deadline.us >= bundle->deadline_min.us && /* [BU2] */
+           wanted->deadline.us - slack_us <= bundle->deadline.us;
 }
 
-static void launch_early(kv_client *client, struct kv_bundle *bundle)
+static void join(kv_client *client, const struct candidate *candidate)
 {
-    struct kv_bundle_line *line = &client->bundles.lines[bundle->kind];
-    const kv_group_set group = kv_group_set_of(bundle->group);
-    launch(client, bundle);
-    line->overflowed.bits |= group.bits;
+    const struct client_submit *wanted = candidate->wanted;
+    const enum kv_bundle_kind kind = candidate->kind;
+    const uint64_t slack_us =
+        MIN(DEADLINE_SLACK_US, (wanted->deadline.us - candidate->now.us) / DEADLINE_SLACK_PARTS);
+    KV_ASSERT(!candidate->must_wait); /* BU4 */
+    struct kv_bundle_line *line = line_of(&client->bundles, kind, candidate->groups);
+    if (line->open != NULL && !has_room(line->open, wanted, slack_us)) {
+        launch(client, line, /* overflows */ true);
+    }
+    if (line->open == NULL) {
+        open_bundle(&client->bundles, line);
+        line->open->gathers_until =
+            kv_instant_add(candidate->now, MIN(kinds[kind].gather_us, slack_us));
+    }
+    struct kv_bundle *bundle = line->open;
+    struct kv_members *members = &bundle->members;
+    bundle->deadline = kv_instant_min(bundle->deadline, wanted->deadline);
+    bundle->deadline_min.us = MAX(bundle->deadline_min.us, wanted->deadline.us - slack_us);
+    for (uint32_t i = 0; kinds[kind].writes && i < wanted->command->key_count; i++) {
+        kv_order_claim(client->bundles.order, &bundle->pending,
+                       &bundle->claims[members->key_count + i], candidate->hashes[i]);
+    }
+    kv_members_add(members, wanted);
+    if (members->count == kinds[kind].count_max || members->bytes.size >= kinds[kind].full_bytes) {
+        launch(client, line, /* overflows */ true);
+    }
 }
 
 bool kv_bundles_take(kv_client *client, const struct client_event *event)
 {
-    const enum kv_bundle_kind kind = kind_of(&event->submit);
-    if (kind == KV_BUNDLE_KINDS || client->flying >= client->outstanding_max ||
-        client->sealed != NULL || !client_takes_bundles(client->core) ||
-        !kv_instant_reached(client->bundles.lines[kind].rests_until, event->now) ||
-        kv_instant_reached(event->submit.deadline, event->now)) {
+    struct candidate candidate;
+    if (client->flying >= client->outstanding_max || !consider(client, event, &candidate)) {
         return false;
     }
-    const kv_slice key = event->submit.command->keys[0];
-    const kv_group_id group = client_partition_of(client->core, key);
-    const uint64_t hash = kind == KV_BUNDLE_PUTS ? kv_order_hash(key) : 0;
-    if (kind == KV_BUNDLE_PUTS && !kv_order_is_free(client->bundles.order, key, hash, group)) {
+    if (candidate.must_wait) {
+        ((struct kv_call *)event->submit.context)->may_join = true;
         const enum status status = kv_order_submit(client, event);
-        KV_ASSERT(status == STATUS_OK); /* The put is small, and there is room */
-        return true;
-    }
-    struct kv_bundle *bundle = client->bundles.lines[kind].open[group.value];
-    if (bundle != NULL && !has_room(bundle, event)) {
-        launch_early(client, bundle);
-        bundle = NULL;
-    }
-    if (bundle == NULL) {
-        bundle = open_bundle(&client->bundles, kind, group);
-        bundle->gathers_until = kv_instant_add(event->now, MIN(GATHER_US, slack_of(event)));
-    }
-    if (kind == KV_BUNDLE_PUTS) {
-        kv_order_claim(client->bundles.order, &bundle->pending, &bundle->claims[bundle->count],
-                       hash);
-    }
-    join(bundle, &event->submit);
-    if (bundle->count == kinds[kind].count_max) {
-        launch_early(client, bundle);
+        KV_ASSERT(status == STATUS_OK); /* The write is small, and there is room. */
+    } else {
+        join(client, &candidate);
     }
     return true;
 }
 
 /* ---- Completing ---- */
 
-/* [BU3] */
-static void tell_answers(kv_client *client, const struct kv_bundle *bundle,
-                         const struct client_completion *completion)
+/* [BU4] The core still keeps this write back, but it has nothing to wait for any more. */
+static void join_late(kv_client *client, struct kv_call *call)
 {
-    kv_result result = kv_result_of(completion);
-    for (uint32_t i = 0; i < bundle->count; i++) {
-        kv_status status = KV_OK;
-        if (bundle->kind != KV_BUNDLE_PUTS) {
-            result.rows = &completion->answer->rows[i];
-            result.count = result.rows->present ? 1 : 0;
-            status = result.rows->present ? KV_OK : KV_NOT_FOUND;
-        }
-        kv_call_back(client, bundle->members[i].call, status, &result);
+    struct kv_bundles *bundles = &client->bundles;
+    struct candidate candidate;
+    if (bundles->late == NULL) {
+        wire_command_new(&bundles->late);
+    }
+    struct client_event event = {
+        .now = kv_now(),
+        .submit = {.command = bundles->late, .policy = CLIENT_POLICY_EXCHANGE, .context = call}};
+    const bool joins =
+        client_find_kept(client->core, call, bundles->late, &event.submit.deadline) &&
+        consider(client, &event, &candidate);
+    if (joins) {
+        join(client, &candidate);
+    }
+    event.kind = joins ? CLIENT_EVENT_TAKE_BACK : CLIENT_EVENT_LET_GO;
+    const enum status status = client_step(client->core, &event, &client->effects);
+    KV_ASSERT(status == STATUS_OK);
+}
+
+static void let_followers_go(kv_client *client, struct kv_bundle *bundle)
+{
+    struct kv_call *next = NULL;
+    kv_order_end(client, &bundle->pending, bundle->claims, bundle->members.key_count, &next);
+    for (; next != NULL; next = next->next) {
+        join_late(client, next);
+    }
+}
+
+/* [BU5] */
+static void count_refusal(struct kv_bundles *bundles, enum kv_bundle_kind kind, bool is_refused)
+{
+    uint32_t *refusals = &bundles->of[kind].refusals;
+    if (!is_refused) {
+        *refusals -= *refusals > 0;
+    } else if (*refusals < REFUSALS_MAX) {
+        (*refusals)++;
+    } else {
+        bundles->of[kind].rests_until = kv_instant_add(kv_now(), REST_US);
     }
 }
 
 void kv_bundle_complete(kv_client *client, const struct client_completion *completion)
 {
     struct kv_bundle *bundle = completion->context;
-    KV_ASSERT(bundle->call.is_bundle && bundle->count > 1);
-    struct kv_bundle_line *line = &client->bundles.lines[bundle->kind];
-    line->flying[bundle->group.value]--;
-    if (completion->result == CLIENT_STUCK) { /* [BU5] */
-        if (line->refusals == REFUSALS_MAX) {
-            line->rests_until = kv_instant_add(kv_now(), REST_US);
-        } else {
-            line->refusals++;
-        }
-        submit_singly(client, bundle);
+    KV_ASSERT(bundle->call.is_bundle && bundle->members.count > 1);
+    const enum kv_bundle_kind kind = bundle->line->kind;
+    bundle->line->flying--;
+    maybe_end_line(bundle->line);
+    count_refusal(&client->bundles, kind, completion->result == CLIENT_STUCK);
+    if (completion->result == CLIENT_STUCK) {
+        submit_singly(client, bundle, kind);
         return;
     }
-    if (line->refusals > 0) {
-        line->refusals--;
+    if (kinds[kind].writes) {
+        let_followers_go(client, bundle);
     }
-    let_followers_go(client, bundle);
     if (completion->result == CLIENT_ANSWERED) {
-        tell_answers(client, bundle, completion);
+        kv_members_answer(client, &bundle->members, completion);
     } else {
         struct client_completion own = *completion;
-        for (uint32_t i = 0; i < bundle->count; i++) {
-            own.context = bundle->members[i].call;
+        for (uint32_t i = 0; i < bundle->members.count; i++) {
+            own.context = bundle->members.of[i].call;
             kv_complete(client, &own);
         }
     }
@@ -363,11 +453,18 @@ void kv_bundle_complete(kv_client *client, const struct client_completion *compl
 void kv_bundles_close(struct kv_bundles *bundles)
 {
     kv_order_close(&bundles->order);
-    struct kv_bundle *next = LIST_FIRST(&bundles->all);
-    while (next != NULL) {
+    for (struct kv_bundle *next = LIST_FIRST(&bundles->all); next != NULL;) {
         struct kv_bundle *bundle = next;
         next = LIST_NEXT(bundle, in_all);
         destroy(bundle);
     }
+    for (uint32_t i = 0; i < KV_BUNDLE_CHAINS; i++) {
+        for (struct kv_bundle_line *next = LIST_FIRST(&bundles->chains[i]); next != NULL;) {
+            struct kv_bundle_line *line = next;
+            next = LIST_NEXT(line, in_chain);
+            kv_free(line);
+        }
+    }
     wire_command_destroy(&bundles->command);
+    wire_command_destroy(&bundles->late);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kv_bundle: plain puts or gets of one partition that are submitted in one turn leave as one
- * command. [docs/internals/protocol/bundles.md]
+/* kv_bundle: small operations of one kind, for the same partitions, that are submitted in one turn
+ * leave as one command. [docs/internals/protocol/bundles.md]
  *
  * All but kv_bundles_close run inside of kv_try. They step the core, and leave it to the caller to
  * carry out the effects. */
@@ -12,26 +12,36 @@
 #include "client/core/client.h"
 #include "client/lib/calls/kv_order.h"
 
-enum kv_bundle_kind { KV_BUNDLE_PUTS, KV_BUNDLE_GETS, KV_BUNDLE_STATS, KV_BUNDLE_KINDS };
+/* The writes come first. */
+enum kv_bundle_kind {
+    KV_BUNDLE_PUTS,
+    KV_BUNDLE_MPUTS,
+    KV_BUNDLE_TXNS,
+    KV_BUNDLE_GETS,
+    KV_BUNDLE_STATS,
+    KV_BUNDLE_KINDS
+};
+
+/* The bits of any two partitions have different remainders by this prime. */
+#define KV_BUNDLE_CHAINS 67
 
 /* Zero is a client without bundles. */
 struct kv_bundles {
+    bool takes_transactions;    /* [BU9] */
     LIST_HEAD(, kv_bundle) all; /* open or in flight */
-    struct kv_bundle_line {
-        kv_group_set groups;     /* that have an open bundle */
-        kv_group_set overflowed; /* whose last bundle has left because it had no more room */
-        struct kv_bundle *open[KV_GROUPS_MAX];
-        uint16_t flying[KV_GROUPS_MAX];
+    LIST_HEAD(, kv_bundle_line) chains[KV_BUNDLE_CHAINS];
+    struct {
+        LIST_HEAD(, kv_bundle) open;
         uint32_t refusals; /* Each bundle that is not refused takes one away. */
         kv_instant rests_until;
-    } lines[KV_BUNDLE_KINDS];
+    } of[KV_BUNDLE_KINDS];
     uint32_t open_count;
     struct kv_order *order;
-    struct wire_command *command; /* scratch; the client's own may be in use */
+    struct wire_command *command, *late; /* scratch; the client's own may be in use */
 };
 
-/* Take the call if it may join a bundle, or is a put that must wait for one. The event would submit
- * client->command by itself. */
+/* Take the call if it may join a bundle, or is a write that must wait for one. The event would
+ * submit client->command by itself. */
 bool kv_bundles_take(kv_client *client, const struct client_event *event);
 
 /* [BU4] Call this before an operation that has not joined is submitted. */

@@ -13,10 +13,11 @@ struct kv_call {
     kv_done done;
     void *context;
     bool is_bundle;        /* the call is the head of a kv_bundle, and has no other field */
+    bool may_join;         /* a bundle, after the one that it waits for */
     bool each;             /* the answer has a verdict for each key */
     uint32_t key_count;    /* the caller's count, if there is a place_of */
     uint32_t *place_of;    /* the place of the caller's key i in the command; NULL: i */
-    struct kv_call *next;  /* free list */
+    struct kv_call *next;  /* in the free list, or in that of kv_order_end */
     struct kv_call *older; /* list of all, free or not */
     struct kv_kept *kept;  /* NULL, unless it waits for a bundle (kv_order.h) */
     bool flying, writes, of_procedure, has_ranges;

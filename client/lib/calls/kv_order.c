@@ -3,8 +3,8 @@
  *
  * 1. A write that is kept back claims its own keys, with all that it waits for. So a later write of
  *    one of them waits at least as long, and the newest claim of a key speaks for all its claims.
- * 2. Writes are let go in the order of their submission, and join no bundle then. So none waits for
- *    a bundle that was begun after it. */
+ * 2. Writes are let go in the order of their submission. Only one that no other write follows may
+ *    join a bundle then. So none waits for a bundle that was begun after it. */
 #include "client/lib/calls/kv_order.h"
 
 #include <sys/param.h>
@@ -45,13 +45,19 @@ static void widen(struct kv_ahead *ahead, struct kv_ahead other)
     ahead->serial = MAX(ahead->serial, other.serial);
 }
 
-static struct kv_ahead ahead_of_key(const struct kv_order *order, kv_slice key, uint64_t hash,
-                                    kv_group_id group)
+static const struct kv_key_claim *newest_claim(const struct kv_order *order, uint64_t hash)
 {
     const struct kv_key_claim *claim = LIST_FIRST(&order->chains[hash % CHAINS]);
     while (claim != NULL && claim->hash != hash) {
         claim = LIST_NEXT(claim, link);
     }
+    return claim;
+}
+
+static struct kv_ahead ahead_of_key(const struct kv_order *order, kv_slice key, uint64_t hash,
+                                    kv_group_id group)
+{
+    const struct kv_key_claim *claim = newest_claim(order, hash);
     struct kv_ahead ahead = claim != NULL ? *claim->ahead : (struct kv_ahead){0};
     for (const struct kv_kept *kept = TAILQ_FIRST(&order->kept);
          order->wide_count > 0 && kept != NULL; kept = TAILQ_NEXT(kept, link)) {
@@ -105,7 +111,7 @@ static void remove_claims(struct kv_key_claim *claims, uint32_t count)
 
 /* ---- Bundles ---- */
 
-void kv_order_begin(struct kv_order **order, struct kv_pending *pending, kv_group_id group)
+void kv_order_begin(struct kv_order **order, struct kv_pending *pending, kv_group_set groups)
 {
     if (*order == NULL) {
         *order = kv_alloc_zero(1, sizeof **order);
@@ -113,7 +119,7 @@ void kv_order_begin(struct kv_order **order, struct kv_pending *pending, kv_grou
         TAILQ_INIT(&(*order)->kept);
     }
     (*order)->serial++;
-    pending->self = (struct kv_ahead){kv_group_set_of(group), (*order)->serial};
+    pending->self = (struct kv_ahead){groups, (*order)->serial};
     TAILQ_INSERT_TAIL(&(*order)->pending, pending, link);
 }
 
@@ -128,15 +134,24 @@ static bool has_pending(const struct kv_order *order, struct kv_ahead ahead)
     for (const struct kv_pending *pending = TAILQ_FIRST(&order->pending);
          pending != NULL && pending->self.serial <= ahead.serial;
          pending = TAILQ_NEXT(pending, link)) {
-        if ((pending->self.groups.bits & ahead.groups.bits) != 0) {
+        if ((pending->self.groups.bits & ~ahead.groups.bits) == 0) {
             return true;
         }
     }
     return false;
 }
 
+static bool has_follower(const struct kv_order *order, const struct kv_kept *kept)
+{
+    bool has = order->wide_count > 0;
+    for (uint32_t i = 0; i < kept->count && !has; i++) {
+        has = newest_claim(order, kept->claims[i].hash) != &kept->claims[i];
+    }
+    return has;
+}
+
 void kv_order_end(kv_client *client, struct kv_pending *pending, struct kv_key_claim *claims,
-                  uint32_t count)
+                  uint32_t count, struct kv_call **ret_free)
 {
     struct kv_order *order = client->bundles.order;
     remove_claims(claims, count);
@@ -145,10 +160,18 @@ void kv_order_end(kv_client *client, struct kv_pending *pending, struct kv_key_c
     while (next != NULL) {
         struct kv_kept *kept = next;
         next = TAILQ_NEXT(kept, link);
-        if (!has_pending(order, kept->ahead)) {
+        if (has_pending(order, kept->ahead)) {
+            continue;
+        }
+        struct kv_call *call = kept->call;
+        const bool joins = ret_free != NULL && call->may_join && !has_follower(order, kept);
+        kv_order_forget(order, call);
+        if (joins) {
+            *ret_free = call;
+            ret_free = &call->next;
+        } else {
             const struct client_event event = {
-                .kind = CLIENT_EVENT_LET_GO, .now = kv_now(), .submit.context = kept->call};
-            kv_order_forget(order, kept->call);
+                .kind = CLIENT_EVENT_LET_GO, .now = kv_now(), .submit.context = call};
             const enum status status = client_step(client->core, &event, &client->effects);
             KV_ASSERT(status == STATUS_OK);
         }

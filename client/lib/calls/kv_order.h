@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kv_order: keeps a write from overtaking a bundled put of the same key. A bundle that is refused
+/* kv_order: keeps a write from overtaking a bundled one of the same key. A bundle that is refused
  * for one key sends all of its members again, so later writes of their keys wait for its answer.
  * [docs/internals/protocol/bundles.md, BU4]
  *
@@ -13,7 +13,7 @@
 #include "client/core/client.h"
 #include "client/lib/calls/kv_call.h"
 
-/* This stands for the bundles of these partitions up to this serial number. Zero is none. */
+/* This stands for the bundles within these partitions, up to this serial number. Zero is none. */
 struct kv_ahead {
     kv_group_set groups;
     uint64_t serial;
@@ -26,28 +26,29 @@ struct kv_key_claim {
     const struct kv_ahead *ahead;
 };
 
-/* An unanswered bundle of puts. */
+/* An unanswered bundle of writes. */
 struct kv_pending {
     TAILQ_ENTRY(kv_pending) link;
     struct kv_ahead self;
 };
 
-/* NULL is a client that has not bundled a put yet. */
+/* NULL is a client that has not bundled a write yet. */
 struct kv_order;
 
 uint64_t kv_order_hash(kv_slice key);
 
-/* Return whether a put of this key, which belongs to this partition, has nothing to wait for. */
+/* Return whether a write of this key, which is in this partition, has nothing to wait for. */
 bool kv_order_is_free(const struct kv_order *order, kv_slice key, uint64_t hash, kv_group_id group);
 
 /* The caller owns `pending` and the claims, which must stay in place until kv_order_end. */
-void kv_order_begin(struct kv_order **order, struct kv_pending *pending, kv_group_id group);
+void kv_order_begin(struct kv_order **order, struct kv_pending *pending, kv_group_set groups);
 void kv_order_claim(struct kv_order *order, const struct kv_pending *pending,
                     struct kv_key_claim *claim, uint64_t hash);
 
-/* The bundle has ended, or its members have been submitted singly. Send what has waited for it. */
+/* The bundle has ended, or its members have been submitted singly. Send what has waited for it.
+ * With `ret_free`, the calls that may join a bundle are not sent, but linked there. */
 void kv_order_end(kv_client *client, struct kv_pending *pending, struct kv_key_claim *claims,
-                  uint32_t count);
+                  uint32_t count, struct kv_call **ret_free);
 
 /* Submit an operation that joins no bundle. The core keeps it back if it has to wait. */
 enum status kv_order_submit(kv_client *client, const struct client_event *event);

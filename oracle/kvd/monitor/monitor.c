@@ -137,10 +137,10 @@ static bool may_wait(kv_slice call)
 
 static void label_bundle(kv_slice body, struct node_label *ret)
 {
-    const uint32_t count = wire_command_peek_bundle(body);
-    if (count > 0) {
-        ret->kind = (uint8_t)wire_bundle_member_op((enum wire_op)ret->kind);
-        ret->count = (uint8_t)count;
+    const struct wire_bundle_label bundle = wire_command_peek_bundle(body);
+    if (bundle.count > 0) {
+        ret->kind = (uint8_t)wire_bundle_member_op(bundle.form);
+        ret->count = (uint8_t)bundle.count;
     }
 }
 
@@ -154,7 +154,7 @@ static void label(kv_slice body, struct node_label *ret)
                              ? wire_read_bytes(&reader, KV_KEY_BYTES_MAX)
                              : (kv_slice){0};
     ret->count = 1;
-    if (ret->kind == WIRE_OP_MPUT || ret->kind == WIRE_OP_MGET) {
+    if (ret->kind == WIRE_OP_MPUT || ret->kind == WIRE_OP_MGET || ret->kind == WIRE_OP_TXN) {
         label_bundle(body, ret);
     }
     ret->patient = ret->kind == WIRE_OP_LOCK || (ret->kind == WIRE_OP_CALL && may_wait(body));

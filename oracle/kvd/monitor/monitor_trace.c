@@ -79,7 +79,7 @@ static const struct traced *command_of(struct monitor *monitor, struct monitor_t
     }
     const struct wire_command *command = &monitor->command;
     const enum wire_op op =
-        wire_command_is_bundle(command) ? wire_bundle_member_op(command->op) : command->op;
+        wire_command_is_bundle(command) ? wire_bundle_member_op(command->form) : command->op;
     trace->commands[trace->command_count] = (struct traced){passage->id, op};
     return &trace->commands[trace->command_count++];
 }

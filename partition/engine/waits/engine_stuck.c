@@ -165,6 +165,28 @@ bool engine_stuck_would_queue(const struct engine *engine)
     return engine->footprint.no_wait && !engine_queue_is_free(engine) && !is_locked_out(engine);
 }
 
+static bool is_late(const struct engine *engine, const struct engine_run *run, kv_instant now)
+{
+    return now.us > run->wait.since.us + engine_exchanges_us(engine);
+}
+
+bool engine_stuck_has_late(const struct engine *engine, kv_instant now)
+{
+    return !TAILQ_EMPTY(&engine->waiting) && is_late(engine, TAILQ_FIRST(&engine->waiting), now);
+}
+
+bool engine_stuck_meets_late(const struct engine *engine, kv_instant now)
+{
+    const struct machine_footprint *footprint = &engine->footprint;
+    for (uint32_t i = 0; i < footprint->count && engine_stuck_has_late(engine, now); i++) {
+        const struct engine_queue *queue = engine_queue_find(engine, footprint->variables[i].key);
+        if (queue != NULL && is_late(engine, TAILQ_FIRST(&queue->places)->run, now)) {
+            return engine_stuck_would_queue(engine);
+        }
+    }
+    return false;
+}
+
 bool engine_stuck_meets_read(struct engine *engine, kv_slice body, kv_slice *ret)
 {
     *ret = (kv_slice){0};

@@ -30,6 +30,12 @@ bool engine_stuck_meets(const struct engine *engine, kv_slice *ret);
 /* Return whether that command has `no_wait`, and would still wait for an earlier one. */
 bool engine_stuck_would_queue(const struct engine *engine);
 
+/* [bundles.md, BU12] Return whether any command has waited for several round trips; and whether the
+ * command that engine_fits has just seen would wait for such a one. An idle engine does not know
+ * the time. */
+bool engine_stuck_has_late(const struct engine *engine, kv_instant now);
+bool engine_stuck_meets_late(const struct engine *engine, kv_instant now);
+
 /* As engine_stuck_meets, for the body of a linearizable read. */
 bool engine_stuck_meets_read(struct engine *engine, kv_slice body, kv_slice *ret);
 

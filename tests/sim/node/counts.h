@@ -77,6 +77,7 @@ enum count_scope {
     X(ORDERED_EXCEPTIONS, ORDERED, "tokens that cover a command which was delivered later")        \
     X(DATED_READS, PROVOKED, "reads of keys with expiry dates that needed no log entry")           \
     X(FEED_EXCEPTIONS, PROVOKED, "ids with an exception from a shared feed")                       \
+    X(SPANNING_MEMBERS, PROVOKED, "compared members of bundles that span partitions")              \
     X(RESENT_BUNDLES, PROVOKED, "bundles that were refused while a sending was unanswered")        \
     X(REPLACED_LEADERS, PROVOKED, "answers of a replaced leader that a client has set aside")      \
     X(GATE_ORDERED, GATEWAYS, "histories of Redis clients that were found strictly serializable")  \

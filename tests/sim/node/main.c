@@ -248,9 +248,10 @@ static void add_verdicts(struct sim_report *report, uint64_t seed, struct totals
 
 static void print_violation(const struct job *job, const struct sim_report *report)
 {
-    printf("seed %" PRIu64 ": VIOLATION of %s: %s\n  %s%s%s", job->seed, report->checker,
+    printf("seed %" PRIu64 ": VIOLATION of %s: %s\n  %s%s%s%s", job->seed, report->checker,
            report->text, sim_command_replay(&options, job->seed).text,
-           slices_all ? " --slices" : "", with_splits ? " --with-splits" : "");
+           slices_all ? " --slices" : "", with_splits ? " --with-splits" : "",
+           world.with_bundles ? " --with-bundles" : "");
     if (job->schedule != 0) {
         printf(" --schedule %" PRIu64, job->schedule);
     }
@@ -563,6 +564,7 @@ int main(int argc, char **argv)
         {"slices", "let every node execute in slices of one entry", &slices_all, NULL},
         {"with-splits", "let buckets move in parts, except in bft and provoked", &with_splits,
          NULL},
+        {"with-bundles", "let clients bundle MPUTs and transactions", &world.with_bundles, NULL},
         {"schedule", "N: run a seed's scenario with other delays; the default is 0", NULL,
          take_schedule},
         {"no-leads", "with --all-planted, search unaided", &ignores_leads, NULL},

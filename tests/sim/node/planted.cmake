@@ -453,3 +453,19 @@ mutate(partition/kv/kv_tags.c
   "return is_divided ?"
   "if (PLANTED(FORMER_HOME_READ_ALONE) && !is_divided) { return machine->group; }
    return is_divided && !PLANTED(DIVIDED_TAG_READ_ALONE) ?")
+
+mutate(partition/placement/placement_tally.c
+  "tally->failed_members |= vote->failed_members;"
+  "tally->failed_members |= PLANTED(MEMBER_FAILS_UNTOLD) && tally->failed_members != 0 ? 0 : vote->failed_members;")
+mutate(partition/kv/kv_bundled.c
+  "tally->branches[b] = met;"
+  "if (!PLANTED(MEMBER_STEP_IGNORED)) { tally->branches[b] = met; }")
+mutate(client/lib/calls/kv_order.c
+  "const bool joins = ret_free != NULL && call->may_join && !has_follower(order, kept);"
+  "static uint64_t once;
+   const bool is_ahead = PLANTED(MEMBER_JOINS_AHEAD) && once != order->serial;
+   once = order->serial;
+   const bool joins = ret_free != NULL && call->may_join && (PLANTED(MEMBER_JOINS_AHEAD) ? is_ahead : !has_follower(order, kept));")
+mutate(partition/engine/waits/engine_stuck.c
+  "return !TAILQ_EMPTY(&engine->waiting) &&"
+  "return !PLANTED(MEMBER_BEHIND_STUCK) && !TAILQ_EMPTY(&engine->waiting) &&")

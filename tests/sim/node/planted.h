@@ -163,6 +163,10 @@
     X(STAMP_OF_DATE, "stamp_of_date", 4)                                                           \
     X(FEED_WITHOUT_EXCEPTIONS, "feed_without_exceptions", 4)                                       \
     X(BUNDLE_SPLIT_IN_DOUBT, "bundle_split_in_doubt", 4)                                           \
+    X(MEMBER_FAILS_UNTOLD, "member_fails_untold", 4)                                               \
+    X(MEMBER_STEP_IGNORED, "member_step_ignored", 20)                                              \
+    X(MEMBER_JOINS_AHEAD, "member_joins_ahead", 4)                                                 \
+    X(MEMBER_BEHIND_STUCK, "member_behind_stuck", 4)                                               \
     X(BUNDLE_OVERTAKEN, "bundle_overtaken", 4)                                                     \
     X(DIVIDED_TAG_READ_ALONE, "divided_tag_read_alone", 4)                                         \
     X(FORMER_HOME_READ_ALONE, "former_home_read_alone", 4)                                         \

@@ -296,6 +296,8 @@ void provoked_run(void)
     operator_insist("leader prefer 1 --group 1");
     kv_client *client = clients_open(TIMEOUT_MS);
     create_keys(client);
+    os_say("compares bundles of transactions with single ones");
+    provoked_check_bundles(client); /* before the nodes have measured any long round trip */
     os_say("reads keys that keep their expiry date");
     read_dated_keys(client);
     os_say("watches commands that pass each other");

@@ -22,6 +22,12 @@ void provoked_check_feed(void);
 /* Check that bundles, locks and ranges give the same results wherever their keys are. */
 void provoked_check_placement(void);
 
+/* Check that MPUTs and TXNs give the same answers with and without bundles. */
+void provoked_check_bundles(kv_client *other);
+
+/* A client's writes need not keep their order while this count rises. */
+uint64_t provoked_redirects_of(kv_client *client);
+
 void provoked_expect_ok(const kv_client *client, kv_status status);
 
 #endif

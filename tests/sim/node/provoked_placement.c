@@ -79,7 +79,7 @@ static void submit_write(kv_client *client, kv_op_code code, uint32_t key, int64
     model[key] = code == KV_OP_DELETE ? 0 : number + (code == KV_OP_INCR ? model[key] : 0);
 }
 
-static uint64_t redirects_of(kv_client *client)
+uint64_t provoked_redirects_of(kv_client *client)
 {
     static const char name[] = "\"redirects\":";
     return strtoull(strstr(kv_client_stats_json(client), name) + strlen(name), NULL, 10);
@@ -97,7 +97,7 @@ static void pipeline_writes(kv_client *other)
     }
     place_elsewhere(other, keys[KEYS - 1]);
     const kv_token token = lock(other, keys[KEYS - 2]);
-    const uint64_t redirects = redirects_of(client);
+    const uint64_t redirects = provoked_redirects_of(client);
     for (uint32_t key = 0; key < KEYS; key++) {
         submit_write(client, KV_OP_PUT, key, model);
     }
@@ -109,7 +109,7 @@ static void pipeline_writes(kv_client *other)
     }
     run_until(client, 1);
     /* The order is not promised across a change of leader, and the nodes balance their leaders. */
-    const bool has_order = redirects_of(client) == redirects;
+    const bool has_order = provoked_redirects_of(client) == redirects;
     provoked_expect_ok(other, kv_unlock(other, token));
     run_until(client, 0);
     for (uint32_t key = 0; key < KEYS && has_order; key++) {

@@ -26,6 +26,8 @@ static struct pending {
     const void *context;
     uint32_t number;
     uint32_t members; /* a bundle has so many numbers, from `number` on; otherwise 0 */
+    enum wire_form form;
+    uint32_t rows[WIRE_BUNDLE_MEMBERS_MAX][WIRE_BRANCHES];
 } pending[PENDING_MAX];
 
 void record_process(const struct os_process *process)
@@ -66,20 +68,57 @@ static void complete(uint32_t number, const struct client_completion *completion
     os.result->operations += completion->result == CLIENT_ANSWERED;
 }
 
-/* The history has the callers' own operations. Return the number of the first. */
-static uint32_t ask_members(const struct wire_command *bundle)
+static void add_steps(const struct wire_command *bundle, const uint32_t *place_of, uint32_t member,
+                      struct wire_command *ret)
+{
+    const uint32_t otherwise = bundle->guard_count + bundle->branch_count[WIRE_BRANCH_THEN];
+    for (uint32_t s = 0; s < wire_command_step_count(bundle); s++) {
+        struct wire_step step = bundle->steps[s];
+        if (bundle->members.of_key.data[step.key] == member) {
+            step.key = place_of[step.key];
+            ret->steps[wire_command_step_count(ret)] = step;
+            (*(s < bundle->guard_count ? &ret->guard_count : &ret->branch_count[s >= otherwise]))++;
+        }
+    }
+}
+
+/* The history has the callers' own operations. But a bundle of MPUTs does not say which keys belong
+ * together, so it must be atomic as a whole. */
+static void ask_members(const struct wire_command *bundle, struct pending *slot)
 {
     static struct wire_command member;
-    uint32_t last = 0;
-    for (uint32_t i = 0; i < bundle->key_count; i++) {
-        wire_command_begin(&member, wire_bundle_member_op(bundle->op));
-        member.keys[member.key_count++] = bundle->keys[i];
-        if (bundle->op == WIRE_OP_MPUT) {
-            member.values[member.value_count++] = bundle->values[i];
+    static uint32_t place_of[WIRE_BUNDLE_ITEMS_MAX];
+    slot->form = bundle->form;
+    slot->members = bundle->form == WIRE_BUNDLE_MPUTS ? 1 : wire_bundle_count(bundle);
+    for (uint32_t m = 0; m < slot->members; m++) {
+        wire_command_begin(&member, wire_bundle_member_op(bundle->form));
+        for (uint32_t i = 0; i < bundle->key_count; i++) {
+            if (member.op == WIRE_OP_MPUT ||
+                m == (member.op == WIRE_OP_TXN ? bundle->members.of_key.data[i] : i)) {
+                place_of[i] = member.key_count;
+                member.values[member.key_count] = bundle->values[i];
+                member.keys[member.key_count++] = bundle->keys[i];
+            }
         }
-        last = ask(&member, /* stale */ false);
+        member.value_count = bundle->value_count > 0 ? member.key_count : 0;
+        add_steps(bundle, place_of, m, &member);
+        memcpy(slot->rows[m], member.branch_count, sizeof slot->rows[m]);
+        slot->number = ask(&member, /* stale */ false) - m;
     }
-    return last + 1 - bundle->key_count;
+}
+
+static void take_branch(const struct pending *slot, const struct wire_answer *whole,
+                        uint32_t member, struct wire_answer *ret)
+{
+    const struct wire_row *rows = whole->rows;
+    const uint64_t own = (uint64_t)whole->number >> member & 1;
+    for (uint32_t m = 0; m < slot->members; m++) {
+        const uint64_t branch = (uint64_t)whole->number >> m & 1;
+        rows += branch < own || (branch == own && m < member) ? slot->rows[m][branch] : 0;
+    }
+    ret->number = own == WIRE_BRANCH_THEN;
+    ret->row_count = slot->rows[member][own];
+    memcpy(ret->rows, rows, ret->row_count * sizeof *rows);
 }
 
 static void complete_members(const struct pending *slot, const struct client_completion *completion)
@@ -89,7 +128,9 @@ static void complete_members(const struct pending *slot, const struct client_com
     const bool is_answered = completion->result == CLIENT_ANSWERED;
     for (uint32_t i = 0; i < slot->members; i++) {
         wire_answer_begin(&answer, WIRE_VERDICT_OK);
-        if (is_answered && completion->answer->row_count > 0) {
+        if (is_answered && slot->form == WIRE_BUNDLE_TXNS) {
+            take_branch(slot, completion->answer, i, &answer);
+        } else if (is_answered && completion->answer->row_count > 0) {
             const struct wire_row *row = &completion->answer->rows[i];
             answer.verdict = row->present ? WIRE_VERDICT_OK : WIRE_VERDICT_NOT_FOUND;
             answer.row_count = row->present;
@@ -111,10 +152,12 @@ static void on_submit(const struct client_submit *submit)
         KV_ASSERT(slot + 1 < pending + PENDING_MAX);
         slot++;
     }
-    *slot =
-        wire_command_is_bundle(command)
-            ? (struct pending){os.self, submit->context, ask_members(command), command->key_count}
-            : (struct pending){os.self, submit->context, ask(command, submit->stale_ok), 0};
+    *slot = (struct pending){.process = os.self, .context = submit->context};
+    if (wire_command_is_bundle(command)) {
+        ask_members(command, slot);
+    } else {
+        slot->number = ask(command, submit->stale_ok);
+    }
     if (command->op == WIRE_OP_PUT) {
         last_submitted[os.self->machine->number] = slot->number;
     }
@@ -172,6 +215,10 @@ OS_WRAP(client_step, enum status,
     if (status == STATUS_OK && event->kind == CLIENT_EVENT_SUBMIT &&
         recorded[os.self->machine->number] == os.self && is_recorded(&event->submit)) {
         on_submit(&event->submit);
+    }
+    if (event->kind == CLIENT_EVENT_TAKE_BACK) { /* The operation comes again in a bundle. */
+        on_complete(&(struct client_completion){
+            .context = event->submit.context, .result = CLIENT_STUCK, .why = "taken back"});
     }
     for (uint32_t i = before; i < effects->count; i++) {
         if (effects->effects[i].kind == CLIENT_EFFECT_COMPLETE) {

@@ -219,6 +219,36 @@ static void run_pipeline(kv_client *client)
     }
 }
 
+/* These share no key, so those for the same partitions leave in one bundle. The MPUTs are large
+ * enough to be trimmed. */
+static void run_bundles(kv_client *client)
+{
+    static char padded[2][WIRE_TRIM_BYTES];
+    const uint64_t first = os_between(0, 11);
+    struct request accounts = {0};
+    on_accounts(&accounts);
+    for (uint64_t i = first; i < first + ACCOUNTS; i += 2) {
+        const kv_bytes from = accounts.keys[i % ACCOUNTS];
+        const kv_step steps[] = {
+            kv_step_number(KV_GUARD_AT_LEAST, from, 0), kv_step_number(KV_STEP_INCR, from, -1),
+            kv_step_number(KV_STEP_INCR, accounts.keys[(i + 1) % ACCOUNTS], 1)};
+        const kv_op txn = {KV_OP_TXN, .guards = steps, .guard_count = 1, .steps = steps + 1,
+                           .step_count = 2};
+        (void)kv_submit(client, &txn, NULL, NULL);
+    }
+    for (uint64_t i = first; i < first + strlen(REGISTERS); i += 2) {
+        struct request request = {
+            .op = {KV_OP_MPUT, .keys = request.keys, .values = request.values}};
+        for (uint32_t k = 0; k < 2; k++) {
+            add_key(&request, key_of(workload.era, REGISTERS[(i + k) % strlen(REGISTERS)]));
+            memcpy(padded[k], request.texts[k].of, sizeof request.texts[k].of);
+            request.values[k] = kv_bytes_of(padded[k], sizeof padded[k]);
+        }
+        (void)kv_submit(client, &request.op, NULL, NULL);
+    }
+    (void)kv_submit(client, &accounts.op, check_sum, NULL);
+}
+
 static void run_locked(kv_client *client)
 {
     const kv_lock_options options = {.ttl_ms = (uint32_t)os_spread(500, 4000)};
@@ -399,7 +429,9 @@ void workload_step(kv_client *client)
         if (++workload.asked % ERA_OPERATIONS == 0 && workload.era + 8 < WORKLOAD_ERAS_MAX) {
             workload.era++;
         }
-        if (kinds[kind].run != NULL) {
+        if (world.with_bundles && os_one_in(4)) {
+            run_bundles(client);
+        } else if (kinds[kind].run != NULL) {
             kinds[kind].run(client);
         } else {
             kinds[kind].draw(&request);

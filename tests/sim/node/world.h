@@ -105,6 +105,7 @@ extern struct world {
     bool backups;            /* that of backups.h, which includes it */
     bool splits;             /* that of splits.h, which includes it too */
     bool with_splits;        /* the option of splits.h, in any profile */
+    bool with_bundles;       /* new clients set the option bundle_transactions */
     bool ordered;            /* that of ordered.h, which uses its worlds */
     bool clocks_differ;      /* by so much that a client's writes need not keep their order */
     bool bft;                /* the profile of bft.h */

@@ -30,6 +30,7 @@ target_link_libraries(kvsim-scale PRIVATE kv_sim_counted)
 
 if(KV_TESTS)
   kv_compute(sim scale bash ${CMAKE_CURRENT_SOURCE_DIR}/targets.sh $<TARGET_FILE:kvsim-scale>)
+  kv_compute(sim scale_all bash ${CMAKE_CURRENT_SOURCE_DIR}/targets.sh $<TARGET_FILE:kvsim-scale> all)
   kv_compute(sim overload bash ${CMAKE_CURRENT_SOURCE_DIR}/overload.sh $<TARGET_FILE:kvsim-scale> 2000)
   kv_compute(sim overload_lasting bash ${CMAKE_CURRENT_SOURCE_DIR}/overload.sh $<TARGET_FILE:kvsim-scale> 20000)
 endif()

@@ -22,6 +22,8 @@
     X(split, 0, 0, 1, "1: send one command to each partition, which is not atomic")                \
     X(locks, 0, 0, 1, "1: lock the keys, and unlock them, instead of writing them")                \
     X(calls, 0, 0, 1, "1: call a procedure on one row instead; it takes up to 5 ms")               \
+    X(bank, 0, 0, 1, "1: with keys=2, a write is a guarded transfer")                              \
+    X(bundle, 0, 0, 1, "1: clients set the option bundle_transactions")                            \
     X(get, 0, 0, 1, "1: clients read instead of writing")                                          \
     X(writers, 0, 0, 100, "with get=1: so many of each 100 clients write, and only they span")     \
     X(records, 20000, 1, SCALE_MANY, "keys in the store")                                          \

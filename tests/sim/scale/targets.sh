@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The simulated cluster scales as docs/bench/scaling.md says. usage: targets.sh KVSIM_SCALE
+# The simulated cluster scales as docs/bench/scaling.md says. usage: targets.sh KVSIM_SCALE [all]
 set -euo pipefail
 shopt -s inherit_errexit
 program="$1"
@@ -26,10 +26,17 @@ one="$(measure rate apart=1 keys=2 clients=256 records=2000 span=0 ms=1000)"
 for target in 1:0.82 10:0.68; do
     four="$(measure rate apart=1 keys=2 partitions=4 clients=1024 connections=4 records=8000 "span=${target%:*}")"
     expect "share of linear on four partitions, ${target%:*} % spanning" "$four / 4 / $one" ">= ${target#*:}"
+    expect "commands a second there" "$four" ">= 4 * 48000 * ${target#*:}"
+done
+
+for target in 10:340000 100:170000; do
+    [ "${2:-}" = all ] || break
+    eight="$(measure rate apart=1 keys=2 partitions=8 clients=2048 connections=8 records=16000 bundle=1 "span=${target%:*}")"
+    expect "bundled commands a second on eight partitions, ${target%:*} % spanning" "$eight" ">= ${target#*:}"
 done
 
 mixed="$(measure rate partitions=2 clients=256 span=1)"
-expect "puts a second, 1 % of them spanning" "$mixed" ">= 110000"
+expect "puts a second, 1 % of them spanning" "$mixed" ">= 120000"
 
 fast="$(measure rate partitions=4 keys=2 get=1 writers=3 span=100)"
 slow="$(measure rate partitions=4 keys=2 get=1 writers=3 span=100 sync=2000)"
@@ -43,6 +50,9 @@ two="$(measure user partitions=2 keys=2 span=100 ms=500)"
 budget "two keys on two partitions" "$two" 155.1
 ten="$(measure user partitions=4 keys=10 ms=500)"
 budget "ten keys on four partitions" "$ten" 477.0
+budget "two keys on two partitions, bundled" "$(measure user partitions=2 keys=2 span=100 bundle=1)" 27.5
+budget "a transfer, bundled" "$(measure user partitions=2 keys=2 span=100 bank=1 bundle=1)" 66.8
+budget "ten keys on four partitions, bundled" "$(measure user partitions=4 keys=10 bundle=1)" 207.2
 call="$(measure user calls=1 clients=1 records=100 ms=3000)"
 budget "a procedure call" "$call" 140.9
 

@@ -1,0 +1,92 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* kv_bundled: see the header. */
+#include "partition/kv/kv_bundled.h"
+
+static uint64_t failed_members(struct kv_machine *machine, const bool *mine)
+{
+    const struct wire_command *command = &machine->command;
+    uint64_t failed = 0;
+    for (uint32_t i = 0; i < command->guard_count; i++) {
+        const struct wire_step *guard = &command->steps[i];
+        if ((mine == NULL || mine[guard->key]) &&
+            !kv_guard_holds(machine, guard, kv_branch_state(machine, guard->key))) {
+            failed |= wire_bundle_bit(command, guard->key);
+        }
+    }
+    return failed;
+}
+
+static void mark_keys(const struct wire_command *command, const bool *mine, uint64_t failed,
+                      enum wire_branch branch, bool ret[WIRE_BUNDLE_ITEMS_MAX])
+{
+    KV_ASSERT(command->form == WIRE_BUNDLE_TXNS && command->key_count <= WIRE_BUNDLE_ITEMS_MAX);
+    for (uint32_t i = 0; i < command->key_count; i++) {
+        ret[i] = (mine == NULL || mine[i]) && wire_bundle_branch(command, i, failed) == branch;
+    }
+}
+
+void kv_bundled_vote(struct kv_machine *machine, bool ret_then[WIRE_BUNDLE_ITEMS_MAX])
+{
+    machine->own.failed_members = failed_members(machine, machine->mine);
+    mark_keys(&machine->command, machine->mine, machine->own.failed_members, WIRE_BRANCH_THEN,
+              ret_then);
+}
+
+/* [BU5, BU6] A step that a voter could not do rejects the bundle, even if its member takes the other
+ * branch. The vote says nothing of the steps after it. */
+static enum wire_verdict verdict_of(const struct placement_tally *tally)
+{
+    enum wire_verdict verdict = tally->verdict;
+    uint64_t bytes = 0;
+    for (enum wire_branch b = 0; b < WIRE_BRANCHES && verdict == WIRE_VERDICT_OK; b++) {
+        bytes += tally->branches[b].bytes;
+        verdict =
+            bytes > WIRE_BUNDLE_BYTES_MAX ? WIRE_VERDICT_TOO_LARGE : tally->branches[b].verdict;
+    }
+    return verdict;
+}
+
+static void add_rows(const struct placement_tally *tally, enum wire_branch branch,
+                     struct wire_answer *ret)
+{
+    const struct wire_command *command = tally->command;
+    for (uint32_t s = 0; s < command->branch_count[branch]; s++) {
+        const uint32_t key = wire_command_step_key(command, branch, s);
+        const struct placement_result *row = &tally->rows[branch][s];
+        if (wire_bundle_branch(command, key, tally->failed_members) == branch) {
+            ret->rows[ret->row_count++] = (struct wire_row){
+                .value = row->present ? row->value : (kv_slice){0}, .present = row->present};
+        }
+    }
+}
+
+void kv_bundled_execute(struct kv_machine *machine, const bool *mine, struct wire_answer *ret)
+{
+    const struct wire_command *command = &machine->command;
+    struct placement_tally *tally = &machine->tally;
+    if (mine == NULL) {
+        tally->failed_members = failed_members(machine, NULL);
+    }
+    for (enum wire_branch b = 0; b < WIRE_BRANCHES && verdict_of(tally) == WIRE_VERDICT_OK; b++) {
+        bool keys[WIRE_BUNDLE_ITEMS_MAX];
+        struct placement_branch met;
+        mark_keys(command, mine, tally->failed_members, b, keys);
+        kv_branch_run(machine, b, keys, /* bounded */ mine == NULL, tally->rows[b], &met);
+        if (mine == NULL) {
+            tally->branches[b] = met;
+        } else {
+            KV_ASSERT(met.verdict == WIRE_VERDICT_OK ||
+                      kv_is_damaged(machine)); /* as in the vote */
+        }
+    }
+    wire_answer_begin(ret, verdict_of(tally));
+    if (ret->verdict != WIRE_VERDICT_OK) {
+        return;
+    }
+    ret->number = (int64_t)tally->failed_members;
+    add_rows(tally, WIRE_BRANCH_THEN, ret);
+    add_rows(tally, WIRE_BRANCH_ELSE, ret);
+    for (uint32_t i = 0; i < command->key_count; i++) {
+        kv_branch_apply(machine, i);
+    }
+}
