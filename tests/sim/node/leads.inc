@@ -56,6 +56,10 @@
 {"lw3_lock_overtakes", 1}, /* 4 of 4 */
 {"lw4_turn_out_of_order", 1}, /* 4 of 4 */
 {"lw5_gone_caller_stays", 21}, /* 4 of 4 */
+{"member_behind_stuck", 1}, /* 4 of 4 */
+{"member_fails_untold", 1}, /* 4 of 4 */
+{"member_joins_ahead", 1}, /* 4 of 4 */
+{"member_step_ignored", 3}, /* 4 of 4 */
 {"mixed_restores", 35}, /* 4 of 4 */
 {"moves_not_copied", 5}, /* 1 of 4 */
 {"no_own_writes", 2}, /* 2 of 4 */
