@@ -3,6 +3,7 @@
 #ifndef KV_TESTS_NODE_LAYERS_H
 #define KV_TESTS_NODE_LAYERS_H
 
+#include "multicast/admission/admission_internal.h"
 #include "multicast/node/auth/auth_internal.h"
 #include "multicast/node/membership/membership_internal.h"
 #include "multicast/node/node_loop.h"

@@ -1,3 +1,4 @@
+add_subdirectory(admission)
 add_subdirectory(api)
 add_subdirectory(backup)
 add_subdirectory(base)

@@ -10,6 +10,7 @@
 #ifndef KV_NODE_NODE_APPLICATION_H
 #define KV_NODE_NODE_APPLICATION_H
 
+#include "multicast/admission/reasons.h"
 #include "multicast/base/fetch.h"
 #include "multicast/node/base/node_permit.h"
 #include "multicast/node/base/node_port.h"
@@ -35,24 +36,15 @@ enum node_admission {
     NODE_BUSY,            /* too many messages wait for others */
     NODE_STUCK,           /* BUSY for long, as when a group has failed; ret->body says why */
     NODE_PAUSED,          /* order the request when the pause is over */
-    NODE_HELD,            /* ask again after node_port_resume for ret->timestamp; one group only */
-    NODE_QUEUED,          /* ask again in each turn; ret->timestamp is a line; one group only */
+    NODE_HELD,            /* ask again after node_port_resume for the lock; one group only */
+    NODE_QUEUED,          /* ask again in each turn (admission/lines.h); one group only */
     NODE_MALFORMED        /* the body is not a valid command, or may not go to these destinations */
 };
 
-/* Requests wait in one line if they wait for the same room (serve/node_lines.h). A shared line
- * waits for room that the other lines need too. No clock has the bit of NODE_LINE. */
-#define NODE_LINE        (UINT64_C(1) << 63)
-#define NODE_LINE_SHARED (UINT64_C(1) << 61)
-
-static inline uint64_t node_line_of(uint64_t hash, bool is_shared)
-{
-    return NODE_LINE | (is_shared ? NODE_LINE_SHARED : 0) | hash % NODE_LINE_SHARED;
-}
-
 struct node_verdict {
     enum node_admission admission;
-    /* For ADMIT and PAUSED, this is the request's work beyond its bytes (node_admission.h). */
+    struct admit_wait wait; /* PAUSED, HELD and QUEUED have this. */
+    /* For ADMIT and PAUSED, this is the request's work beyond its bytes (admission.h). */
     uint64_t work;
     uint64_t moved_bytes;  /* and the most bytes of values that it may move between its groups */
     uint64_t answer_bytes; /* and of the values that this group would return */
@@ -118,8 +110,8 @@ struct node_application_ops {
     void (*step)(void *state, const struct node_port *port, struct node_event event);
     /* Return when the next NODE_EVENT_TICK is due. */
     kv_instant (*deadline)(const void *state);
-    /* Look a request up, without changing anything that is replicated. *ret is set for RECORDED,
-     * STUCK, HELD and QUEUED, and is valid until the next call. */
+    /* Look a request up, without changing anything that is replicated. *ret is set for RECORDED
+     * and STUCK, and is valid until the next call. */
     struct node_verdict (*admit)(void *state, const struct wire_request *request,
                                  struct node_answer *ret);
     /* Run a read that must see everything delivered so far. It is answered now or later. Return

@@ -9,7 +9,6 @@ void node_meter_take(struct node *node, struct node_timing *timing, kv_slice bod
 {
     if (node->settings.observer != NULL && timing->taken.us == 0) {
         timing->taken = arrived;
-        timing->aside_us = node->meter.was_aside ? node->now.us - arrived.us : 0;
         timing->sync_us = node->meter.sync_us;
         node->settings.observer->label(body, &timing->label);
     }

@@ -13,7 +13,6 @@ struct node_meter {
     kv_instant sample_until;     /* from then on, both are outdated */
     uint64_t sync_us;            /* total time of all syncs so far */
     kv_instant step_began;       /* start of the application's current step */
-    bool was_aside;              /* the request that is being taken has waited aside */
 };
 
 /* These are the times of one request. All are zero before it is taken. */

@@ -50,7 +50,7 @@ struct node_settings {
     uint64_t reserve_bytes; /* node_space.h; 0: NODE_RESERVE_BYTES */
     /* Tests replace this function. NULL means file_free_bytes. */
     int (*free_bytes)(const char *directory, uint64_t *ret);
-    uint64_t window_work;     /* 0: NODE_WINDOW_WORK */
+    uint64_t window_work;     /* 0: ADMIT_WINDOW_WORK */
     uint64_t slice_bytes;     /* 0: NODE_SLICE_BYTES; 1 makes slices of one entry */
     uint64_t backup_lease_us; /* 0: NODE_BACKUP_LEASE_US */
     /* Append the hashes of a backup's blocks. If this is NULL, a request for them fails. */

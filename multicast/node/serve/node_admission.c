@@ -1,99 +1,65 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_admission: what happens when a request arrives. */
+/* node_admission: gathers facts for the admission core. */
 #include "multicast/node/serve/node_admission.h"
-
-#include <sys/param.h>
 
 #include "multicast/node/serve/serve_internal.h"
 #include "multicast/order/order_offer.h"
 
-/* The queue may take this part of the write buffer. */
-#define BUFFER_PART 4
-
-/* A window may take this part. When a checkpoint ends, a whole window of waiting writes begins at
- * once, and exceeds the limit on entries by that much. */
-#define WINDOW_BUFFER_PART 8
-
-/* A request is refused while some of its budget is left, besides the time until a delivery: a
- * tenth, and at least the last part, in which no client resends. But it may always wait for
- * half. */
-#define MARGIN_PART 10
-#define MARGIN_US   200000
-
-/* A command on several groups waits for votes after its delivery. */
-#define SHARED_LAGS 2
-
-/* An answer may take so long on a connection that is backed up. */
-#define BACKED_UP_US 1000000
-
-/* A request that travels with large copies for other groups may be older than its budget says. */
-#define COPY_BYTES_PER_US 10
-
-/* A request that the application holds is refused only when its caller has gone. An earlier refusal
- * would look like overload, and the cause may end at the last moment. */
-#define HELD_AFTER_US 500000
-
-/* This many commands of other groups are remembered, which is a tenth of a second at full speed.
- * One that is forgotten waits like any other, until its group sends it again with its body. */
-#define NAMED_MAX 8192
-
-static uint64_t least_window(const struct node *node)
-{
-    return node->settings.window_work != 0 ? node->settings.window_work : NODE_WINDOW_WORK;
-}
-
 void node_admission_open(struct node *node)
 {
-    struct node_backlog *admission = &node->serve->admission;
-    const uint64_t part = node->settings.memory_bytes / BUFFER_PART;
-    admission->queue = node_queue_new();
-    admission->counts = node_queue_counts(admission->queue);
-    admission->bytes_max = part > NODE_QUEUE_BYTES_MIN ? part : NODE_QUEUE_BYTES_MIN;
-    admission->read_work_max = NODE_TURN_READ_TIMES * least_window(node);
+    node->serve->admit = admit_new((struct admit_settings){
+        .buffer_bytes = node->settings.memory_bytes, .window_work = node->settings.window_work});
+    node->serve->queued = admit_counts(node->serve->admit);
 }
 
-void node_admission_close(struct node_backlog *admission)
+static bool leads(const struct node_member *member)
 {
-    node_queue_destroy(&admission->queue);
-    kv_free(admission->named);
+    return raft_role(order_raft(member->order)) == RAFT_LEADER;
 }
 
-void node_admission_open_member(const struct node *node, struct node_member *member)
+/* ---- Groups ---- */
+
+struct admit_group_facts node_admission_group(const struct node *node,
+                                              const struct node_member *member)
 {
-    node_window_init(&member->serve->window, least_window(node),
-                     node->settings.memory_bytes / WINDOW_BUFFER_PART);
+    return (struct admit_group_facts){.id = member->group,
+                                      .is_behind = member->slice.behind_since.us != 0,
+                                      .is_paced = node_checkpoint_slows_writes(node, member)};
 }
 
-static uint64_t hash_of(kv_group_id group, kv_message_id id)
+kv_group_set node_admission_stalled(const struct node *node)
 {
-    const struct kv_message_key key = kv_message_key_of(id);
-    return XXH3_64bits_withSeed(&key, sizeof key, group.value);
-}
-
-void node_admission_name(struct node_backlog *admission, kv_group_id group, kv_message_id id)
-{
-    const uint64_t hash = hash_of(group, id);
-    if (admission->named == NULL) {
-        admission->named = kv_alloc_zero(NAMED_MAX, sizeof *admission->named);
+    kv_group_set stalled = {0};
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        const struct node_member *member = &node->members[i];
+        const struct admit_group_facts group = node_admission_group(node, member);
+        if ((group.is_behind && leads(member)) || group.is_paced ||
+            node_checkpoint_is_behind(node, member)) {
+            stalled.bits |= kv_group_set_of(member->group).bits;
+        }
     }
-    admission->named[hash % NAMED_MAX] = hash;
+    return stalled;
 }
 
-bool node_admission_is_named(const struct node *node, const struct node_member *member,
-                             const struct wire_request *request)
+/* One peer may be slow by itself, or get a snapshot. */
+static bool links_are_behind(const struct node *node, const struct node_member *member)
 {
-    const uint64_t *named = node->serve->admission.named;
-    if (named == NULL || request->destinations.bits == kv_group_set_of(member->group).bits) {
-        return false;
+    const struct wire_config *config = raft_config(order_raft(member->order));
+    uint32_t behind = 0;
+    for (uint32_t i = 0; i < config->count; i++) {
+        const kv_node_id peer = config->members[i].node;
+        behind += !kv_node_equal(peer, node->self) && net_server_flow(node->net, peer).behind;
     }
-    const uint64_t hash = hash_of(member->group, request->id);
-    return named[hash % NAMED_MAX] == hash;
+    return 2 * behind >= config->count;
 }
 
-bool node_admission_has_room(const struct node *node, const struct node_member *member)
+/* ---- Requests ---- */
+
+static bool is_begun(const struct node *node, const struct node_member *member,
+                     const struct wire_request *request)
 {
-    return !node_window_is_full(&member->serve->window) && member->slice.behind_since.us == 0 &&
-           !node_checkpoint_slows_writes(node, member);
+    return order_has_seen(member->order, request->id) ||
+           admit_is_proposed(node->serve->admit, member->group, request);
 }
 
 /* [A4] Renewals, unlocks and registrations are among the writes that free space or are needed for
@@ -106,142 +72,247 @@ static bool is_urgent(const struct node_member *member, const struct wire_reques
             application->serve_ops->relief(application->state, request) == NODE_RELIEF_FREES);
 }
 
-bool node_admission_may_hold(const struct node *node, const struct node_member *member,
-                             const struct wire_request *request)
+/* [AD3] A replica that does not lead tells the client so at once. */
+static bool is_exempt(const struct node *node, const struct node_member *member,
+                      const struct wire_request *request)
 {
-    return raft_role(order_raft(member->order)) == RAFT_LEADER &&
-           !order_has_seen(member->order, request->id) &&
-           !node_admission_is_named(node, member, request) && !is_urgent(member, request);
+    return request->mode == WIRE_REQUEST_ORDERED &&
+           (!leads(member) || is_begun(node, member, request) || is_urgent(member, request));
 }
 
-static uint64_t lag_of(const struct node_member *member, const struct wire_request *request)
+static bool is_shared(const struct node_member *member, const struct wire_request *request)
 {
-    const bool is_shared = request->mode == WIRE_REQUEST_ORDERED &&
-                           request->destinations.bits != kv_group_set_of(member->group).bits;
-    return (is_shared ? SHARED_LAGS : 1) * member->serve->window.lag_us;
+    return request->mode == WIRE_REQUEST_ORDERED &&
+           request->destinations.bits != kv_group_set_of(member->group).bits;
 }
 
-/* Waiting writes count only while a partner lags. Otherwise a stalled client would keep an old lag
- * in force, since only an ordered write measures it again. */
-static bool is_busy(const struct node *node, const struct node_member *member)
-{
-    return member->serve->window.open > 0 ||
-           (node->serve->admission.counts->waiting[member->group.value] > 0 &&
-            order_offer_lags(member->order, kv_group_set_up_to(KV_GROUPS_MAX - 1), node->now));
-}
-
-/* [A30] Return the time that a write must have left. While requests are given up, one that is too
- * late would take the place of one that is not. An idle group takes any, and so measures again. */
-static uint64_t needs_of(const struct node *node, const struct node_member *member,
+static bool partner_lags(const struct node *node, const struct node_member *member,
                          const struct wire_request *request)
 {
-    const bool sheds = node->now.us < member->serve->window.sheds_until.us && is_busy(node, member);
-    return sheds && request->mode == WIRE_REQUEST_ORDERED && request->budget_ms != 0
-               ? lag_of(member, request)
-               : 0;
+    return request->mode == WIRE_REQUEST_ORDERED && request->body.size >= ORDER_BULKY_BYTES &&
+           order_offer_lags(member->order,
+                            kv_group_set_without(request->destinations, member->group), node->now);
 }
 
-/* [A29] A group cannot refuse what another has begun, so the slower one's backlog would only
- * grow. */
-bool node_admission_awaits_partner(const struct node_member *member,
-                                   const struct wire_request *request, kv_instant now)
+static inline struct admit_facts facts_of(const struct node *node, const struct node_member *member,
+                                          const struct wire_request *request)
 {
-    return now.us < member->serve->window.sheds_until.us && request->mode == WIRE_REQUEST_ORDERED &&
-           request->body.size >= ORDER_BULKY_BYTES &&
-           order_offer_lags(member->order,
-                            kv_group_set_without(request->destinations, member->group), now);
+    return (struct admit_facts){.now = node->now,
+                                .budget_ms = request->budget_ms,
+                                .group.id = member->group,
+                                .is_write = request->mode == WIRE_REQUEST_ORDERED,
+                                .is_shared = is_shared(member, request)};
+}
+
+static bool begins(const struct node *node, const struct admit_facts *facts)
+{
+    return admit_decide(node->serve->admit, facts).kind == ADMIT_BEGIN;
 }
 
 /* Under load this function decodes nothing, so that refusing a request costs little beside
- * executing it. */
-bool node_admission_holds_write(const struct node *node, const struct node_member *member,
-                                const struct net_route *route, const struct wire_request *request)
+ * executing it. A linearizable read asks about its connection once it is confirmed. */
+bool node_admission_holds(const struct node *node, const struct node_member *member,
+                          const struct node_offer *offer)
 {
-    const struct node_backlog *admission = &node->serve->admission;
-    const bool waits =
-        admission->counts->waiting[member->group.value] > 0 ||
-        (admission->disk_pages > 0 && admission->counts->aside[member->group.value] > 0) ||
-        !node_admission_has_room(node, member) ||
-        node_fetch_is_cold(&member->application, request->body) ||
-        net_server_is_backed_up(node->net, route) ||
-        needs_of(node, member, request) > UINT64_C(1000) * request->budget_ms ||
-        node_admission_awaits_partner(member, request, node->now);
-    return waits && node_admission_may_hold(node, member, request);
+    const struct wire_request *request = offer->request;
+    struct admit_facts facts = facts_of(node, member, request);
+    if (facts.is_write) {
+        facts.group = node_admission_group(node, member);
+    }
+    facts.budget_ms = 0;
+    if (begins(node, &facts)) {
+        facts.missing_pages = node_fetch_is_cold(&member->application, request->body);
+        facts.is_backed_up = facts.missing_pages == 0 && request->mode != WIRE_REQUEST_READ &&
+                             net_server_is_backed_up(node->net, offer->route);
+        facts.budget_ms = request->budget_ms;
+        facts.partner_lags = partner_lags(node, member, request);
+        if (begins(node, &facts)) {
+            return false;
+        }
+    }
+    facts.is_exempt = is_exempt(node, member, request);
+    return !begins(node, &facts);
 }
 
-struct node_window_time node_admission_time(const struct node *node, kv_instant now)
+/* [A19] Request the missing pages, if the disk has room. Only a sample of the requests is checked,
+ * and each that has been held. */
+static uint32_t fetch_pages(const struct node *node, const struct node_member *member,
+                            struct admit_request *queued)
 {
-    return (struct node_window_time){now, node->load.slept_us, node->meter.sync_us};
+    const kv_slice body = queued->arrival.request.body;
+    if (member->application.fetch_ops == NULL || !admit_awaits_pages(queued) ||
+        (admit_shows_overload(queued) && !node_fetch_is_due(&member->application, body))) {
+        return 0;
+    }
+    return node_fetch_round(&member->application, body, &queued->fetched,
+                            admit_pages_allowed(node->serve->admit));
 }
 
-void node_admission_mark(const struct node *node, struct node_member *member)
+/* A write that is still held comes from a line or from the large commands. It has passed the other
+ * checks before, and must keep its place. */
+struct admit_decision node_admission_decide(const struct node *node,
+                                            const struct node_member *member,
+                                            struct admit_facts *facts)
 {
-    node_window_mark(&member->serve->window, raft_last(order_raft(member->order)),
-                     node_admission_time(node, node->now));
+    const struct admit *admit = node->serve->admit;
+    struct admit_request *queued = facts->queued;
+    const struct admit_arrival *arrival = &queued->arrival;
+    *facts = facts_of(node, member, &arrival->request);
+    facts->queued = queued;
+    facts->is_lost = net_server_has_lost(node->net, &arrival->route);
+    facts->is_exempt =
+        admit_held_for(queued) != ADMIT_NO_REASON || is_exempt(node, member, &arrival->request);
+    if (facts->is_exempt || (!facts->is_write && !begins(node, facts))) {
+        return admit_decide(admit, facts);
+    }
+    facts->skips_expiry = true;
+    facts->is_backed_up = net_server_is_backed_up(node->net, &arrival->route);
+    facts->partner_lags = partner_lags(node, member, &arrival->request);
+    if (admit_reasons[admit_decide(admit, facts).reason].scope != ADMIT_SCOPE_CONNECTION) {
+        facts->missing_pages = fetch_pages(node, member, queued);
+    }
+    facts->skips_expiry = !begins(node, facts);
+    return admit_decide(admit, facts);
 }
 
-uint64_t node_admission_take(struct node *node, struct node_member *member,
+bool node_admission_holds_large(struct node *node, const struct node_member *member,
+                                const struct node_offer *offer, uint64_t large_bytes)
+{
+    node_admission_follow_large(node);
+    if (admit_large_watches_links(node->serve->admit) && links_are_behind(node, member)) {
+        admit_large_note_slow_links(node->serve->admit, member->group, node->now);
+    }
+    const struct admit_cost cost = {
+        .request = offer->request,
+        .large_bytes = large_bytes,
+        .stalled = node_admission_stalled(node),
+        .held_for = offer->queued == NULL ? ADMIT_NO_REASON : admit_held_for(offer->queued)};
+    struct admit_facts facts = facts_of(node, member, offer->request);
+    facts.cost = &cost;
+    facts.is_exempt = is_begun(node, member, offer->request);
+    return !begins(node, &facts);
+}
+
+bool node_admission_bars_reply(const struct node *node, size_t bytes)
+{
+    const struct admit_cost cost = {.reply_bytes = bytes};
+    return !begins(node, &(struct admit_facts){.now = node->now, .cost = &cost});
+}
+
+struct admit_request *node_admission_add(struct node *node, const struct node_member *member,
+                                         const struct node_offer *offer)
+{
+    const struct admit_arrival arrival = {.route = *offer->route,
+                                          .group = member->group,
+                                          .request = *offer->request,
+                                          .arrived = offer->arrived};
+    struct admit_facts facts = facts_of(node, member, offer->request);
+    facts.is_backed_up = admit_deadline_of(&arrival).us != KV_INSTANT_NEVER.us &&
+                         net_server_is_backed_up(node->net, offer->route);
+    facts.any_lags =
+        facts.is_write && admit_awaited(node->serve->admit, member->group).open_work == 0 &&
+        order_offer_lags(member->order, kv_group_set_up_to(KV_GROUPS_MAX - 1), node->now);
+    return admit_add(node->serve->admit, arrival, &facts);
+}
+
+void node_admission_hold(struct node *node, struct admit_request *queued, struct admit_wait wait)
+{
+    admit_hold(node->serve->admit, &(struct admit_facts){.now = node->now, .queued = queued}, wait);
+}
+
+/* ---- Writes that have been ordered ---- */
+
+static struct admit_window_time time_of(const struct node *node, kv_instant now)
+{
+    return (struct admit_window_time){now, node->load.slept_us, node->meter.sync_us};
+}
+
+static void note_logged(const struct node *node, const struct node_member *member)
+{
+    admit_note_logged(node->serve->admit, member->group, raft_last(order_raft(member->order)),
+                      time_of(node, node->now));
+}
+
+uint64_t node_admission_take(struct node *node, const struct node_member *member,
                              const struct wire_request *request, uint64_t work)
 {
-    work += (uint64_t)(kv_group_set_count(request->destinations) - 1) * NODE_PARTNER_WORK;
-    /* [A5] Light writers need the room, unless the links are the limit. */
-    if (!node_admission_is_named(node, member, request) ||
-        (request->body.size >= ORDER_BULKY_BYTES && !node_checkpoint_slows_writes(node, member))) {
-        node_window_take(&member->serve->window, work);
-    }
-    if (node_window_wants_mark(&member->serve->window)) {
-        node_admission_mark(node, member);
+    const struct admit_group_facts group = {.id = member->group,
+                                            .is_paced = is_shared(member, request) &&
+                                                        node_checkpoint_slows_writes(node, member)};
+    work = admit_note_ordered(node->serve->admit, group, request, work);
+    if (admit_wants_index(node->serve->admit, member->group)) {
+        note_logged(node, member);
     }
     return work;
 }
 
-/* A request is refused as late as its client still learns of that in time. Any earlier refusal
- * would let later requests overtake it, and a deep pipeline that is merely slow would fail. */
-static kv_instant expiry_of(const struct node *node, const struct node_member *member,
-                            const struct node_arrival *arrival)
+/* [A21] The oracle answers a MOVE while its values are still on their way. Other commands do not
+ * wait for this node's followers, which would cost throughput on narrow links. */
+void node_admission_take_large(struct node *node, const struct node_member *member,
+                               const struct admit_cost *cost, bool moves_values)
 {
-    const struct wire_request *request = &arrival->request;
-    if (request->budget_ms == 0 || request->budget_ms == UINT32_MAX) {
-        return KV_INSTANT_NEVER;
+    struct admit_command command = {.id = cost->request->id, .group = member->group};
+    if (moves_values) {
+        command.others = kv_group_set_without(cost->request->destinations, member->group);
     }
-    const uint64_t budget_us = UINT64_C(1000) * request->budget_ms;
-    const uint64_t others = (uint64_t)(kv_group_set_count(request->destinations) - 1);
-    const uint64_t copies_bytes = request->body.size * others;
-    const uint64_t copies_us =
-        copies_bytes >= NODE_HEAVY_BYTES ? copies_bytes / COPY_BYTES_PER_US : 0;
-    const uint64_t answer_us =
-        net_server_is_backed_up(node->net, &arrival->route) ? BACKED_UP_US : 0;
-    const uint64_t margin_us =
-        MAX(budget_us / MARGIN_PART, MARGIN_US) + lag_of(member, request) + copies_us + answer_us;
-    const uint64_t needs_us = MIN(needs_of(node, member, request), budget_us);
-    const uint64_t kept_us = MAX(MIN(margin_us, budget_us / 2), needs_us);
-    return kv_instant_add(arrival->arrived, budget_us - kept_us);
+    admit_large_take(node->serve->admit, command, cost, node->sync.usual_us, node->now);
 }
 
-struct node_queued *node_admission_add(struct node *node, const struct node_member *member,
-                                       const struct net_route *route,
-                                       const struct wire_request *request, kv_instant arrived)
+void node_admission_follow_commits(const struct node *node, const struct node_member *member)
 {
-    struct node_arrival arrival = {
-        .route = *route, .group = member->group, .request = *request, .arrived = arrived};
-    arrival.expires = expiry_of(node, member, &arrival);
-    return node_queue_add(node->serve->admission.queue, &arrival);
-}
-
-void node_admission_set_aside(struct node *node, struct node_queued *queued, uint64_t cause)
-{
-    if (node_cause_is_line(cause)) {
-        node_lines_hold(node, queued, cause);
+    struct admit *admit = node->serve->admit;
+    const struct admit_awaited awaited = admit_awaited(admit, member->group);
+    if (awaited.open_work == 0) {
         return;
     }
-    const struct node_arrival *arrival = &queued->arrival;
-    const bool was_aside = queued->was_aside;
-    node_queue_step_aside(node->serve->admission.queue, queued, cause);
-    if (cause == NODE_CAUSE_HEAVY) {
-        queued->was_aside = was_aside; /* this wait is a sign of load */
-    } else if (cause != NODE_CAUSE_PAUSE && arrival->expires.us != 0 &&
-               arrival->expires.us != KV_INSTANT_NEVER.us) {
-        node_queue_postpone(node->serve->admission.queue, queued,
-                            kv_instant_add(node_deadline_of(arrival), HELD_AFTER_US));
+    const kv_index commit = raft_commit(order_raft(member->order));
+    if (!leads(member)) {
+        admit_note_deposed(admit, member->group);
+    } else if (awaited.commit.value != 0 && awaited.commit.value <= commit.value) {
+        admit_note_committed(admit, member->group, commit, time_of(node, node_clock()));
     }
+}
+
+void node_admission_follow_log(const struct node *node, const struct node_member *member)
+{
+    struct admit *admit = node->serve->admit;
+    struct admit_awaited awaited = admit_awaited(admit, member->group);
+    if (awaited.unmarked_work > 0) {
+        note_logged(node, member);
+    }
+    if (awaited.open_work > 0) {
+        node_admission_follow_commits(node, member);
+        awaited = admit_awaited(admit, member->group);
+    }
+    if (awaited.delivery.value != 0 && order_has_delivered(member->order, awaited.delivery)) {
+        admit_note_delivered(admit, member->group, node->now);
+    }
+}
+
+static bool is_pending_at(const struct node_member *member, kv_message_id id)
+{
+    const struct node_application *application = &member->application;
+    return order_has_undelivered(member->order, id) ||
+           (application->serve_ops != NULL &&
+            application->serve_ops->has_pending(application->state, id));
+}
+
+static bool is_pending(struct node *node, struct admit_command command)
+{
+    bool is = node_waiters_timing(&node->waiters, command.group, command.id) != NULL;
+    for (uint32_t i = 0; i < node->member_count && !is; i++) {
+        const struct node_member *member = &node->members[i];
+        is = kv_group_set_has(command.others, member->group) && is_pending_at(member, command.id);
+    }
+    return is;
+}
+
+void node_admission_follow_large(struct node *node)
+{
+    struct admit *admit = node->serve->admit;
+    bool has_ended[ADMIT_LARGE_MAX] = {false};
+    for (uint32_t i = 0; i < admit_large_count(admit); i++) {
+        has_ended[i] = !is_pending(node, admit_large_command(admit, i));
+    }
+    admit_large_prune(admit, has_ended, node->now);
 }

@@ -34,12 +34,11 @@ enum node_limit node_limit_of(const struct node_limit_sample *sample)
 
 static bool awaits_disk(const struct node *node)
 {
-    const struct node_backlog *admission = &node->serve->admission;
-    bool awaits = admission->disk_pages > 0;
+    bool awaits = admit_figures(node->serve->admit).awaits_pages;
     for (uint32_t i = 0; i < node->member_count && !awaits; i++) {
         const struct node_member *member = &node->members[i];
         const uint16_t lane = member->group.value;
-        awaits = admission->counts->waiting[lane] + admission->counts->aside[lane] > 0 &&
+        awaits = node->serve->queued->waiting[lane] + node->serve->queued->held[lane] > 0 &&
                  (node_checkpoint_slows_writes(node, member) ||
                   node_buffer_stops_execution(node, member) ||
                   member->slice.cold.value > order_delivered_index(member->order).value);
@@ -51,33 +50,32 @@ static bool awaits_disk(const struct node *node)
 static uint64_t sync_total_us(const struct node *node)
 {
     const uint64_t running_us = node->sync.running ? node->now.us - node->sync.began.us : 0;
-    return MAX(node->meter.sync_us + running_us, node->serve->admission.limit.sync_us);
+    return MAX(node->meter.sync_us + running_us, node->serve->limit.sync_us);
 }
 
 static void vote(struct node *node)
 {
-    struct node_backlog *admission = &node->serve->admission;
-    struct node_limit_watch *watch = &admission->limit;
-    const struct node_lines_backlog lines = node_lines_backlog(node);
+    struct node_limit_watch *watch = &node->serve->limit;
+    const struct admit_lines_backlog lines = admit_lines_backlog(node->serve->admit, node->now);
     const enum node_limit limit = node_limit_of(
         &(struct node_limit_sample){.period_us = node->now.us - watch->at.us,
                                     .slept_us = node->load.slept_us - watch->slept_us,
                                     .sync_us = sync_total_us(node) - watch->sync_us,
                                     .syncs_beside = node_sync_is_beside(node),
                                     .awaits_disk = awaits_disk(node),
-                                    .awaits_lines = 2 * lines.bytes > admission->counts->bytes});
+                                    .awaits_lines = 2 * lines.bytes > node->serve->queued->bytes});
     for (uint32_t i = 0; i < NODE_LIMITS; i++) {
         watch->votes[i] -= watch->votes[i] / FADING;
     }
     watch->votes[limit] += VOTE;
     /* Behind calls that take seconds, some seconds see no wait end. */
-    admission->longest_wait_us[0] = MAX(admission->longest_wait_us[0], lines.waited_us);
+    admit_note_delay(node->serve->admit, lines.waited_us);
 }
 
 void node_limit_tick(struct node *node)
 {
-    struct node_limit_watch *watch = &node->serve->admission.limit;
-    if (node_admission_has_backlog(node) || node->serve->admission.crowd_waits) {
+    struct node_limit_watch *watch = &node->serve->limit;
+    if (node_admission_has_backlog(node) || node->serve->crowd_waits) {
         vote(node);
     }
     watch->at = node->now;

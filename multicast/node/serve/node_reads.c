@@ -17,6 +17,7 @@
  * [confirmers.md] A read that has confirmers needs no round, and so confirms nothing for others. */
 #include <sys/param.h>
 
+#include "multicast/admission/uplink.h"
 #include "multicast/node/serve/serve_internal.h"
 
 #define READS_FIRST 64
@@ -112,8 +113,10 @@ static inline struct node_read *take_read(struct node *node, struct node_member 
 }
 
 static inline void keep_request(struct node *node, struct node_read *read,
-                                const struct wire_request *request, kv_instant arrived)
+                                const struct node_offer *offer)
 {
+    const struct wire_request *request = offer->request;
+    const kv_instant arrived = offer->arrived;
     const uint64_t budget_us = UINT64_C(1000) * request->budget_ms;
     const kv_instant latest = kv_instant_add(node->now, NODE_READ_WAIT_US);
     read->give_up =
@@ -127,15 +130,15 @@ static inline void keep_request(struct node *node, struct node_read *read,
 }
 
 static inline void begin_round(struct node *node, struct node_member *member,
-                               const struct net_route *route, const struct wire_request *request,
-                               kv_instant arrived)
+                               const struct node_offer *offer)
 {
-    struct node_read *read = take_read(node, member, route, request);
+    const struct wire_request *request = offer->request;
+    struct node_read *read = take_read(node, member, offer->route, request);
     const struct wire_confirmers confirmers =
         node->pace.shares_rounds ? (struct wire_confirmers){0} : request->confirmers; /* [CF9] */
     if (read != NULL && confirm(node, member, read, confirmers)) {
         read->round = ++member->serve->rounds_begun;
-        keep_request(node, read, request, arrived);
+        keep_request(node, read, offer);
     }
 }
 
@@ -147,13 +150,11 @@ static bool leads(const struct node_member *member)
 void node_read_begin(struct node *node, struct node_member *member, const struct net_route *route,
                      const struct wire_request *request)
 {
-    const bool waits = node_admission_holds_reads(&node->serve->admission) ||
-                       node_fetch_is_cold(&member->application, request->body);
-    if (waits && leads(member)) {
-        node_admission_add(node, member, route, request, node->now)->arrival.round =
-            member->serve->rounds_begun + 1;
+    const struct node_offer offer = {.route = route, .request = request, .arrived = node->now};
+    if (node_admission_holds(node, member, &offer) && leads(member)) {
+        node_admission_add(node, member, &offer)->arrival.round = member->serve->rounds_begun + 1;
     } else {
-        begin_round(node, member, route, request, node->now);
+        begin_round(node, member, &offer);
     }
 }
 
@@ -197,8 +198,8 @@ static void send_answer(struct node *node, struct node_member *member, struct no
     reply.as.reply = read->reply;
     reply.as.reply.body = body;
     node_outbox_answer(&node->outbox, &read->route, &reply);
-    if (body.size >= NODE_CROWD_REPLY_BYTES) {
-        node_crowd_add(&node->serve->admission.crowd, &read->route, read->give_up, node->now);
+    if (body.size >= ADMIT_LARGE_REPLY_BYTES) {
+        admit_note_reply(node->serve->admit, &read->route, read->give_up, node->now);
     }
     member->reads_served++;
     node_meter_answer(node, member->group, read->id, &read->timing);
@@ -207,13 +208,12 @@ static void send_answer(struct node *node, struct node_member *member, struct no
 
 static void note_crowded_wait(struct node *node, const struct node_read *read)
 {
-    uint64_t *longest_us = &node->serve->admission.longest_wait_us[0];
-    *longest_us = MAX(*longest_us, node->now.us - read->arrived.us);
+    admit_note_delay(node->serve->admit, node->now.us - read->arrived.us);
 }
 
 static void refuse_crowded(struct node *node, struct node_member *member, struct node_read *read)
 {
-    node->serve->admission.refusals++;
+    admit_note_refusal(node->serve->admit);
     note_crowded_wait(node, read);
     node_answer_outcome(node, &read->route, member->group, read->id, WIRE_OUTCOME_BUSY);
     slot_give(member, read);
@@ -225,7 +225,7 @@ static void await_crowd(struct node *node, struct node_member *member, struct no
     for (uint32_t i = 0; i < member->serve->read_capacity; i++) {
         const struct node_read *other = &member->serve->reads[i];
         if (other->is_crowded && kv_message_id_equal(other->id, read->id) &&
-            node_crowd_is_route(&other->route, &read->route)) {
+            admit_uplink_is_route(&other->route, &read->route)) {
             slot_give(member, read);
             return;
         }
@@ -239,7 +239,7 @@ static void await_crowd(struct node *node, struct node_member *member, struct no
     read->reply.outcome = 0;
     read->is_crowded = true;
     member->serve->reads_crowded++;
-    node->serve->admission.crowd_waits = true;
+    node->serve->crowd_waits = true;
 }
 
 void node_port_answer_read(const struct node_port *port, const struct node_read_answer *answer)
@@ -255,13 +255,13 @@ void node_port_answer_read(const struct node_port *port, const struct node_read_
         .term = read->term,
     };
     member->serve->reads_running--;
-    const uint64_t work = NODE_READ_WORK + read->body.size + answer->work + answer->body.size;
-    port->node->serve->admission.read_work += work;
+    const uint64_t work = ADMIT_READ_WORK + read->body.size + answer->work + answer->body.size;
+    admit_note_read(port->node->serve->admit, work);
     port->node->slices.answer_bytes_left -= (int64_t)answer->body.size;
     node_meter_work(port->node, &(struct node_begun){member->group, read->route.user,
                                                      kv_buffer_slice(&read->body), work});
-    if (answer->body.size >= NODE_CROWD_REPLY_BYTES &&
-        node_crowd_holds(&port->node->serve->admission.crowd, port->node->now)) {
+    if (answer->body.size >= ADMIT_LARGE_REPLY_BYTES &&
+        node_admission_bars_reply(port->node, answer->body.size)) {
         await_crowd(port->node, member, read);
         return;
     }
@@ -308,20 +308,20 @@ static inline void run_read(struct node *node, struct node_member *member, struc
     const struct node_port port = node_port_of(node, member);
     node_meter_deliver(node, &read->timing);
     const size_t bytes = read->body.size;
-    const uint64_t work_before = node->serve->admission.read_work;
+    const uint64_t work_before = admit_read_work(node->serve->admit);
     read->runs = true;
     member->serve->reads_running++;
     const uint64_t work = member->application.ops->read(member->application.state, &port,
                                                         (uint64_t)(read - member->serve->reads),
                                                         kv_buffer_slice(&read->body));
-    if (node->serve->admission.read_work == work_before) { /* it has no answer yet */
-        node->serve->admission.read_work += NODE_READ_WORK + bytes + work;
+    if (admit_read_work(node->serve->admit) == work_before) { /* it has no answer yet */
+        admit_note_read(node->serve->admit, ADMIT_READ_WORK + bytes + work);
     }
 }
 
 /* It gives up its slot, so that one client's backlog does not take those of the others. */
 static void queue_read(struct node *node, struct node_member *member, struct node_read *read,
-                       bool was_aside)
+                       bool is_returned)
 {
     const struct wire_request request = {.id = read->id,
                                          .mode = WIRE_REQUEST_READ,
@@ -330,12 +330,13 @@ static void queue_read(struct node *node, struct node_member *member, struct nod
     if (read->recalled) {
         node_answer_outcome(node, &read->route, member->group, read->id, WIRE_OUTCOME_BUSY);
     } else {
-        struct node_queued *queued =
-            node_admission_add(node, member, &read->route, &request, read->arrived);
+        const struct node_offer offer = {
+            .route = &read->route, .request = &request, .arrived = read->arrived};
+        struct admit_request *queued = node_admission_add(node, member, &offer);
         /* [CF3] A queued read has lost its confirmers, so only a later round serves it. */
         queued->arrival.round =
             read->term.value != 0 ? member->serve->rounds_begun + 1 : read->round;
-        queued->was_aside = was_aside;
+        admit_note_returned(queued, is_returned);
     }
     slot_give(member, read);
 }
@@ -345,18 +346,21 @@ void node_port_return_read(const struct node_port *port, uint64_t token)
     struct node_read *read = running_read(port->member, token);
     port->member->serve->reads_running--;
     read->round = port->member->serve->round_confirmed; /* it has run, so it was confirmed */
-    queue_read(port->node, port->member, read, /* was_aside */ true);
+    queue_read(port->node, port->member, read, /* is_returned */ true);
 }
 
 /* [A9] Small reads would pay noticeably for asking about their connection, so only the first of a
  * turn does. Once one read waits, the others follow it into the queue, where each is asked about. */
 static bool has_to_wait(const struct node *node, const struct net_route *route)
 {
-    const struct node_backlog *admission = &node->serve->admission;
-    const bool asks = admission->read_work == 0 || admission->read_work >= UNASKED_WORK_MAX;
-    return node_admission_holds_reads(admission) ||
-           (asks &&
-            (net_server_is_backed_up(node->net, route) || net_server_has_lost(node->net, route)));
+    const uint64_t work = admit_read_work(node->serve->admit);
+    struct admit_facts facts = {.now = node->now};
+    if ((work == 0 || work >= UNASKED_WORK_MAX) &&
+        admit_decide(node->serve->admit, &facts).kind == ADMIT_BEGIN) {
+        facts.is_backed_up = net_server_is_backed_up(node->net, route);
+        facts.is_lost = net_server_has_lost(node->net, route);
+    }
+    return admit_decide(node->serve->admit, &facts).kind != ADMIT_BEGIN;
 }
 
 static void on_confirmed(struct node *node, struct node_member *member, struct node_read *read)
@@ -365,7 +369,7 @@ static void on_confirmed(struct node *node, struct node_member *member, struct n
         member->serve->round_confirmed = read->round;
     }
     if (has_to_wait(node, &read->route)) {
-        queue_read(node, member, read, /* was_aside */ false);
+        queue_read(node, member, read, /* is_returned */ false);
     } else {
         run_read(node, member, read);
     }
@@ -395,18 +399,18 @@ void node_read_decided(struct node *node, struct node_member *member,
     }
 }
 
-void node_read_resume(struct node *node, struct node_member *member,
-                      const struct node_arrival *arrival)
+void node_read_resume(struct node *node, struct node_member *member, const struct node_offer *offer)
 {
+    const struct admit_arrival *arrival = &offer->queued->arrival;
     if (arrival->round > member->serve->round_confirmed || !leads(member)) {
-        node->serve->admission.read_work += NODE_READ_WORK + arrival->request.body.size;
-        begin_round(node, member, &arrival->route, &arrival->request, arrival->arrived);
+        admit_note_read(node->serve->admit, ADMIT_READ_WORK + arrival->request.body.size);
+        begin_round(node, member, offer);
         return;
     }
     struct node_read *read = take_read(node, member, &arrival->route, &arrival->request);
     if (read != NULL) {
         read->round = arrival->round;
-        keep_request(node, read, &arrival->request, arrival->arrived);
+        keep_request(node, read, offer);
         run_read(node, member, read);
     }
 }
@@ -447,7 +451,7 @@ void node_reads_serve_crowded(struct node *node, struct node_member *member)
 {
     for (uint32_t i = 0; i < CROWDED_AT_ONCE_MAX && member->serve->reads_crowded > 0; i++) {
         struct node_read *read = best_crowded(node, member);
-        if (read == NULL || node_crowd_holds(&node->serve->admission.crowd, node->now)) {
+        if (read == NULL || node_admission_bars_reply(node, ADMIT_LARGE_REPLY_BYTES)) {
             return;
         }
         read->is_crowded = false;

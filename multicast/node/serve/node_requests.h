@@ -41,17 +41,16 @@ struct node_read {
  * kept. */
 struct node_fate {
     enum { NODE_FATE_TAKEN, NODE_FATE_REFUSED, NODE_FATE_PAUSED } kind;
-    uint64_t work, cause; /* `cause` is set only for PAUSED */
+    uint64_t work;
+    struct admit_wait wait; /* Only PAUSED has one. */
 };
 
 /* node_requests.c: handle a request whose turn it is. */
 struct node_fate node_on_ordered(struct node *node, struct node_member *member,
-                                 const struct net_route *route, const struct wire_request *request,
-                                 kv_instant arrived);
+                                 const struct node_offer *offer);
 /* Return false if the read has to wait until no command waits for a slice. */
 bool node_on_stale_read(struct node *node, struct node_member *member,
-                        const struct net_route *route, const struct wire_request *request,
-                        kv_instant arrived);
+                        const struct node_offer *offer);
 
 /* node_reads.c: start a linearizable read, and act on what Raft has decided. */
 void node_read_begin(struct node *node, struct node_member *member, const struct net_route *route,
@@ -60,7 +59,7 @@ void node_on_term_request(struct node *node, const struct net_route *route, kv_g
                           const struct wire_term_request *request);
 /* The read has waited in the queue. */
 void node_read_resume(struct node *node, struct node_member *member,
-                      const struct node_arrival *arrival);
+                      const struct node_offer *offer);
 void node_read_decided(struct node *node, struct node_member *member,
                        const struct raft_read *decided);
 /* Call this after deliveries. */

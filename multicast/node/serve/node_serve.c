@@ -11,7 +11,7 @@ void node_serve_open(struct node *node)
 
 void node_serve_close(struct node *node)
 {
-    node_admission_close(&node->serve->admission);
+    admit_destroy(&node->serve->admit);
     node_watches_close(&node->serve->watches);
     kv_free(node->serve);
 }
@@ -19,7 +19,7 @@ void node_serve_close(struct node *node)
 void node_serve_open_member(const struct node *node, struct node_member *member)
 {
     member->serve = kv_alloc_zero(1, sizeof *member->serve);
-    node_admission_open_member(node, member);
+    admit_open_group(node->serve->admit, member->group);
 }
 
 void node_serve_close_member(struct node_member *member)
@@ -51,7 +51,7 @@ void node_serve_recall(struct node *node, const struct node_users_change *change
         return;
     }
     node_waiters_drop(&node->waiters, recall_waiter, &(struct recall){node, change->changed});
-    node_queue_recall(node->serve->admission.queue, change->changed, WIRE_USER_NUMBERS);
+    admit_recall(node->serve->admit, change->changed);
     for (uint32_t i = 0; i < node->member_count; i++) {
         const struct node_application *application = &node->members[i].application;
         node_reads_recall(node, &node->members[i], change->changed);

@@ -100,8 +100,8 @@ struct wire_member_status node_member_status(const struct node *node,
         .commands = member->commands + application.bundled_puts,
         .reads = member->reads_served + application.bundled_gets,
         .messages = member->messages,
-        .waiting = application.waiting + application.held +
-                   node->serve->admission.counts->aside[member->group.value],
+        .waiting =
+            application.waiting + application.held + node->serve->queued->held[member->group.value],
         .checkpoint = node_storage_checkpoint(member),
     };
 }

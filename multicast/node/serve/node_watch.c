@@ -197,8 +197,7 @@ void node_watch_on_request(struct node *node, const struct net_route *route, kv_
 /* [A9] A watch that catches up would keep its client's own requests waiting for the link. */
 static bool maybe_yield(const struct node *node, struct node_watch *watch)
 {
-    const struct node_backlog *admission = &node->serve->admission;
-    if (!(admission->reads_rest || admission->writes_rest) ||
+    if (!admit_has_paused_connections(node->serve->admit) ||
         !net_server_is_backed_up(node->net, &watch->route)) {
         return false;
     }

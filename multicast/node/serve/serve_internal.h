@@ -7,13 +7,14 @@
 #include "multicast/node/base/node_internal.h"
 #include "multicast/node/membership/node_membership.h"
 #include "multicast/node/serve/node_admission.h"
+#include "multicast/node/serve/node_limit.h"
 #include "multicast/node/serve/node_requests.h"
 #include "multicast/node/serve/node_serve.h"
 #include "multicast/node/serve/node_watch.h"
 #include "multicast/node/storage/node_storage.h"
 
 struct node_member_serve {
-    struct node_window window;
+
     int64_t allowance; /* The replica gets this work for a turn (node_slices.c). */
     uint64_t rounds_begun, round_confirmed; /* These count confirmations of reads. */
     kv_instant confirmed_at; /* A majority has confirmed a round that began at this time. */
@@ -31,7 +32,11 @@ struct node_member_serve {
 };
 
 struct node_serve {
-    struct node_backlog admission;
+    struct admit *admit;
+    const struct admit_counts *queued; /* These are the counts of `admit`. */
+    kv_instant uplink_at;              /* The watched replies are checked again then. */
+    bool crowd_waits;                  /* Some reads may be waiting for those. */
+    struct node_limit_watch limit;
     struct node_watches watches;
 };
 

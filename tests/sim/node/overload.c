@@ -35,14 +35,20 @@ OS_WRAP(node_admission_open, void, (struct node * node), (node))
     node->settings.window_work = window_work;
     __real_node_admission_open(node);
     if (window_work != 0 && os_one_in(4)) {
-        node->serve->admission.bytes_max = os_spread(4096, 65536);
+        node->serve->admit->bytes_max = os_spread(4096, 65536);
     }
 }
 
-OS_WRAP(node_window_init, void, (struct node_window * window, uint64_t least, uint64_t most),
+OS_WRAP(admit_window_init, void, (struct admit_window * window, uint64_t least, uint64_t most),
         (window, least, most))
 {
-    __real_node_window_init(window, least, window_work != 0 ? 4 * least : most);
+    __real_admit_window_init(window, least, window_work != 0 ? 4 * least : most);
+}
+
+OS_WRAP(admit_end_turn, void, (struct admit * admit), (admit))
+{
+    __real_admit_end_turn(admit);
+    admit_check(admit);
 }
 
 OS_WRAP(engine_size, struct engine_size, (const struct engine *engine), (engine))
@@ -64,40 +70,40 @@ static void check_awaited(const struct node *node, const struct wire_request *re
 }
 
 OS_WRAP(node_on_ordered, struct node_fate,
-        (struct node * node, struct node_member *member, const struct net_route *route,
-         const struct wire_request *request, kv_instant arrived),
-        (node, member, route, request, arrived))
+        (struct node * node, struct node_member *member, const struct node_offer *offer),
+        (node, member, offer))
 {
-    if (!node_admission_is_named(node, member, request)) {
-        check_awaited(node, request, arrived);
+    const struct wire_request *request = offer->request;
+    if (!admit_is_proposed(node->serve->admit, member->group, request)) {
+        check_awaited(node, request, offer->arrived);
     } else {
-        os_count(route->size == 0 ? COUNT_KEPT_BEGUN : COUNT_NAMED_BEGUN);
+        os_count(offer->route->size == 0 ? COUNT_KEPT_BEGUN : COUNT_NAMED_BEGUN);
     }
-    return __real_node_on_ordered(node, member, route, request, arrived);
+    return __real_node_on_ordered(node, member, offer);
 }
 
 OS_WRAP(node_read_resume, void,
-        (struct node * node, struct node_member *member, const struct node_arrival *arrival),
-        (node, member, arrival))
+        (struct node * node, struct node_member *member, const struct node_offer *offer),
+        (node, member, offer))
 {
-    check_awaited(node, &arrival->request, arrival->arrived);
+    check_awaited(node, offer->request, offer->arrived);
     os_count(COUNT_READS_QUEUED);
-    __real_node_read_resume(node, member, arrival);
+    __real_node_read_resume(node, member, offer);
 }
 
 /* ---- 2 ---- */
 
 /* The last write outside of a flood that has had to wait, and how far one flood is ahead of it. */
 static struct {
-    const struct node_queue *queue;
-    struct node_arrival arrival;
+    const struct admit_queue *queue;
+    struct admit_arrival arrival;
     struct net_route flood;
     int64_t lead;
 } light;
 
 static uint64_t largest_work;
 
-static bool is_of_flood(const struct node_arrival *arrival)
+static bool is_of_flood(const struct admit_arrival *arrival)
 {
     return memmem(arrival->request.body.data, arrival->request.body.size, "flood", 5) != NULL;
 }
@@ -107,19 +113,19 @@ static bool is_same(const struct net_route *a, const struct net_route *b)
     return a->size == b->size && memcmp(a->bytes, b->bytes, a->size) == 0;
 }
 
-static bool light_waits_in(const struct node_queue *queue)
+static bool light_waits_in(const struct admit_queue *queue)
 {
-    const struct node_queued *queued =
+    const struct admit_request *queued =
         light.queue != queue
             ? NULL
-            : node_queue_find_write(queue, light.arrival.group, light.arrival.request.id);
+            : admit_queue_find_write(queue, light.arrival.group, light.arrival.request.id);
     return queued != NULL && queued->copies > 0 &&
            queued->arrival.arrived.us == light.arrival.arrived.us &&
-           node_queue_counts(queue)->aside[light.arrival.group.value] == 0;
+           admit_queue_counts(queue)->held[light.arrival.group.value] == 0;
 }
 
-OS_WRAP(node_queue_add, struct node_queued *,
-        (struct node_queue * queue, const struct node_arrival *arrival), (queue, arrival))
+OS_WRAP(admit_queue_add, struct admit_request *,
+        (struct admit_queue * queue, const struct admit_arrival *arrival), (queue, arrival))
 {
     if (arrival->request.mode == WIRE_REQUEST_ORDERED && !is_of_flood(arrival) &&
         !light_waits_in(queue)) {
@@ -128,16 +134,16 @@ OS_WRAP(node_queue_add, struct node_queued *,
         light.flood.size = 0;
         light.lead = 0;
     }
-    struct node_queued *queued = __real_node_queue_add(queue, arrival);
-    node_queue_check(queue);
+    struct admit_request *queued = __real_admit_queue_add(queue, arrival);
+    admit_queue_check(queue);
     return queued;
 }
 
-OS_WRAP(node_queue_finish, void,
-        (struct node_queue * queue, struct node_queued *queued, uint64_t work),
+OS_WRAP(admit_queue_finish, void,
+        (struct admit_queue * queue, struct admit_request *queued, uint64_t work),
         (queue, queued, work))
 {
-    const struct node_arrival *arrival = &queued->arrival;
+    const struct admit_arrival *arrival = &queued->arrival;
     largest_work = work > largest_work ? work : largest_work;
     if (light_waits_in(queue) && arrival->request.mode == WIRE_REQUEST_ORDERED &&
         kv_group_equal(arrival->group, light.arrival.group)) {
@@ -149,12 +155,12 @@ OS_WRAP(node_queue_finish, void,
             light.lead += (int64_t)work;
             os_count(COUNT_BESIDE_FLOOD);
         }
-        if (light.lead > (int64_t)(UINT64_C(2) * (NODE_QUANTUM_WORK + largest_work))) {
+        if (light.lead > (int64_t)(UINT64_C(2) * (ADMIT_QUANTUM_WORK + largest_work))) {
             os_fail("overload", "a write waits behind %" PRId64 " units of another's backlog",
                     light.lead);
         }
     }
-    __real_node_queue_finish(queue, queued, work);
+    __real_admit_queue_finish(queue, queued, work);
 }
 
 /* ---- 3 ---- */

@@ -329,20 +329,20 @@ mutate(partition/kv/kv_places.c
 # ---- Overload (docs/internals/protocol/admission.md) ----
 
 mutate(multicast/node/serve/node_admission_turn.c
-  "const struct node_fate fate = offer_write(node, member, queued); node->meter.was_aside = false;"
-  "if (PLANTED(REFUSED_IS_ORDERED) && node->now.us > queued->arrival.arrived.us + (queued->arrival.expires.us - queued->arrival.arrived.us) / 2) {
-     answer_copies(node, queued, WIRE_OUTCOME_BUSY); }
+  "const struct node_fate fate = admit_is_write(queued)"
+  "if (PLANTED(REFUSED_IS_ORDERED) && admit_is_write(queued) && node->now.us > queued->arrival.arrived.us + (queued->arrival.expires.us - queued->arrival.arrived.us) / 2) {
+     send_refusal(node, (struct admit_refusal){*offer.route, member->group, offer.request->id, WIRE_OUTCOME_BUSY, queued->copies}); }
    @OLD@")
-mutate(multicast/node/serve/node_admission.c
-  "if (request->budget_ms == 0 ||"
-  "@OLD@ PLANTED(EXPIRED_IS_BEGUN) ||")
-mutate(multicast/node/serve/node_admission_turn.c
-  "kv_instant_reached(node_deadline_of(&queued->arrival), node->now)"
+mutate(multicast/admission/decide.c
+  "admit_deadline_of(arrival).us == KV_INSTANT_NEVER.us"
+  "@OLD@ || PLANTED(EXPIRED_IS_BEGUN)")
+mutate(multicast/admission/decide.c
+  "kv_instant_reached(admit_deadline_of(arrival), facts->now)"
   "(@OLD@ && !PLANTED(EXPIRED_IS_BEGUN))")
-mutate(multicast/node/serve/node_queue.c
+mutate(multicast/admission/queue.c
   "queued->share->credit -= (int64_t)work;"
   "queued->share->credit -= PLANTED(BACKLOG_GOES_FIRST) ? 0 : (int64_t)work;")
-mutate(multicast/node/serve/node_queue.c
+mutate(multicast/admission/queue.c
   "if (share->place == SHARE_NEW &&"
   "@OLD@ !PLANTED(BACKLOG_GOES_FIRST) &&")
 

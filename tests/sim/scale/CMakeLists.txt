@@ -14,6 +14,7 @@ endif()
 
 # What an event loop runs for a command. These objects take the place of those in the libraries.
 set(patterns multicast/base/* multicast/log/* multicast/node/* multicast/node/base/* multicast/node/storage/*
+  multicast/admission/*
   multicast/node/serve/* multicast/node/auth/node_auth multicast/node/membership/node_members multicast/node/membership/node_digests
   multicast/order/* multicast/raft/* multicast/wire/* oracle/kvd/monitor/monitor
   oracle/kvd/replica/application oracle/kvd/replica/admit oracle/kvd/replica/read

@@ -12,12 +12,10 @@ kv_test(unit node_membership test_node_membership.c node_rig.c LIBS kv_node)
 kv_test(unit node_fetch test_node_fetch.c node_rig.c
   LIBS kv_node Threads::Threads -Wl,--wrap=net_server_has_lost,--wrap=net_server_is_backed_up)
 kv_test(unit node_slices test_node_slices.c node_rig.c LIBS kv_node Threads::Threads)
-kv_test(unit node_crowd test_node_crowd.c LIBS kv_node)
 kv_test(unit node_heavy test_node_heavy.c node_rig.c LIBS kv_node
   -Wl,--wrap=net_server_has_lost,--wrap=node_checkpoint_is_behind,--wrap=node_storage_member_facts)
 kv_test(unit node_lines test_node_lines.c node_rig.c LIBS kv_node -Wl,--wrap=net_server_has_lost)
 kv_test(unit node_load test_node_load.c LIBS kv_node)
-kv_test(unit node_queue test_node_queue.c LIBS kv_node_queue)
 kv_test(unit node_pace test_node_pace.c LIBS kv_node)
 kv_test(unit node_reads test_node_reads.c node_rig.c LIBS kv_node -Wl,--wrap=net_server_has_lost)
 kv_test(unit node_watch test_node_watch.c node_rig.c LIBS kv_node Threads::Threads)

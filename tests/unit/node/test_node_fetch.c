@@ -145,9 +145,9 @@ static void ask(uint8_t client, uint32_t number)
 /* As if the time between two looks at the disk had passed. */
 static void turn(void)
 {
-    rig.node->serve->admission.disk_at = (kv_instant){0};
+    rig.node->serve->admit->disk_at = (kv_instant){0};
     (void)node_turn(rig.node);
-    node_queue_check(rig.node->serve->admission.queue);
+    admit_queue_check(rig.node->serve->admit->queue);
 }
 
 /* The disk completes what has been requested. Returns how many pages that was. */
@@ -242,7 +242,7 @@ static void a_request_waits_while_its_client_takes_no_answers(void **state)
 /* [A30] Only a write that is ordered can correct the time that writes are believed to take. */
 static void a_stalled_client_does_not_keep_an_idle_group_refusing(void **state)
 {
-    struct node_window *window = &node_member_of(rig.node, (kv_group_id){1})->serve->window;
+    struct admit_window *window = rig.node->serve->admit->windows[1];
     (void)state;
     reads[0] = reads[1] = CACHED;
     is_backed_up = true;

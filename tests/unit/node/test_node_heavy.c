@@ -222,7 +222,7 @@ static void a_heavy_command_that_would_end_too_late_is_refused(void **state)
     rig.node->now.us += BUDGET_MS * 1000 * 2 / 3;
     finish(1, 1);
     assert_false(is_ordered(1, 3));
-    assert_int_equal(rig.node->serve->admission.refusals, 1);
+    assert_int_equal(rig.node->serve->admit->refusals, 1);
 }
 
 /* Eight of these have room in the limit on weights. */
@@ -268,9 +268,9 @@ static void the_newest_goes_first_once_a_command_has_waited_in_vain(void **state
     assert_false(offer(1, 5, BULKY_BYTES));
     rig.node->now.us += BUDGET_MS * 1000 * 2 / 3;
     assert_false(offer(1, 6, BULKY_BYTES) || offer(1, 7, BULKY_BYTES));
-    assert_int_equal(rig.node->serve->admission.refusals, 1);
-    rig.node->serve->admission.heavy.running[0].began = rig.node->now;
-    rig.node->serve->admission.heavy.running[0].target_us = 0; /* so the limit stays at two */
+    assert_int_equal(rig.node->serve->admit->refusals, 1);
+    rig.node->serve->admit->large.running[0].began = rig.node->now;
+    rig.node->serve->admit->large.running[0].target_us = 0; /* so the limit stays at two */
     finish(1, 3);
     assert_true(is_ordered(1, 7));
     assert_false(is_ordered(1, 6));
@@ -310,7 +310,7 @@ static void another_heavy_command_counts_only_until_it_is_answered(void **state)
 static void new_work_waits_for_the_window_of_the_oracle_and_a_renewal_does_not(void **state)
 {
     (void)state;
-    node_window_take(&member_of(0)->serve->window, 64 * MIB);
+    admit_window_take(rig.node->serve->admit->windows[0], 64 * MIB);
     assert_false(offer(0, 1, 100));
     assert_true(offer(0, 2, RENEWAL_BYTES));
 }

@@ -38,11 +38,10 @@ static struct node_verdict admit(void *state, const struct wire_request *request
                                  struct node_answer *ret)
 {
     uint64_t line = 0;
-    (void)state;
+    (void)state, (void)ret;
     memcpy(&line, request->body.data, sizeof line);
     if (line != 0 && room == 0) {
-        ret->timestamp.clock.value = node_line_of(line, false);
-        return (struct node_verdict){.admission = NODE_QUEUED};
+        return (struct node_verdict){.admission = NODE_QUEUED, .wait = {ADMIT_PROCEDURE, line}};
     }
     room -= line != 0;
     taken = request->id.sequence;
@@ -202,7 +201,7 @@ static void closed_connections_show_an_overload_without_a_deadline(void **state)
         lost_below = i < 10 ? 0 : (uint8_t)(i - 10);
         assert_true(step() == sent || i < 25);
     }
-    assert_true(node_queue_counts(rig.node->serve->admission.queue)->aside[1] <= 4 * 11);
+    assert_true(admit_queue_counts(rig.node->serve->admit->queue)->held[1] <= 4 * 11);
 }
 
 static void a_light_connection_passes_the_backlog_of_another(void **state)
@@ -220,12 +219,12 @@ static void a_light_connection_passes_the_backlog_of_another(void **state)
 static void the_writes_of_a_line_too_many_are_refused(void **state)
 {
     (void)state;
-    for (uint64_t line = 1; line <= NODE_LINES_MAX + 1; line++) {
+    for (uint64_t line = 1; line <= ADMIT_LINES_MAX + 1; line++) {
         send_writes(1, 0, line);
     }
     rig.node->now.us += STEP_US;
     node_admission_end_turn(rig.node);
-    assert_int_equal(rig.node->serve->admission.refusals, 1);
+    assert_int_equal(rig.node->serve->admit->refusals, 1);
 }
 
 static enum node_limit limit_of(uint64_t slept_percent, uint64_t sync_percent, bool beside)

@@ -186,16 +186,16 @@ static void light_writers_pass_heavy_ones_within_an_allowance_for_each_checkpoin
     while (passed < MANY_ROWS && takes_write_of(node, member, LIGHT)) {
         passed++;
     }
-    assert_in_range(passed, 2 * NODE_QUEUE_JUMPS_MAX, MANY_ROWS / 8);
-    assert_int_equal(node->serve->admission.counts->waiting[member->group.value], 2);
+    assert_in_range(passed, 2 * ADMIT_QUEUE_JUMPS_MAX, MANY_ROWS / 8);
+    assert_int_equal(node->serve->admit->counts->waiting[member->group.value], 2);
 
     /* The oracle's checkpoint is next, so the partition's rows stay. */
     node_member_of(node, KV_GROUP_ORACLE)->storage->cut.wanted = true;
     assert_int_equal(sem_post(&may_finish), 0);
-    while (node->serve->admission.counts->waiting[member->group.value] == 2) {
+    while (node->serve->admit->counts->waiting[member->group.value] == 2) {
         (void)node_turn(node);
     }
-    assert_int_equal(node->serve->admission.counts->waiting[member->group.value], 1);
+    assert_int_equal(node->serve->admit->counts->waiting[member->group.value], 1);
     assert_int_equal(*rows, MANY_ROWS);
     assert_int_equal(sem_post(&may_finish), 0);
     assert_int_equal(sem_post(&may_finish), 0);
@@ -221,8 +221,11 @@ static void a_long_checkpoint_releases_the_buffer_gradually(void **state)
          age_us = 2 * age_us + 60000000) {
         node->now = kv_instant_add(member->storage->cut.at, age_us);
         *rows = allowed + 1;
-        assert_true(node_admission_has_room(node, member)); /* there is always some more */
-        while (node_admission_has_room(node, member) && *rows < most) {
+        assert_true(
+            admit_has_room(node->serve->admit,
+                           node_admission_group(node, member))); /* there is always some more */
+        while (admit_has_room(node->serve->admit, node_admission_group(node, member)) &&
+               *rows < most) {
             allowed = (*rows)++;
         }
         assert_true(*rows < most);
@@ -232,7 +235,7 @@ static void a_long_checkpoint_releases_the_buffer_gradually(void **state)
     const uint64_t last = raft_last(order_raft(member->order)).value;
     assert_false(takes_write(node, member));
     assert_int_equal(sem_post(&may_finish), 0);
-    while (node->serve->admission.counts->waiting[member->group.value] > 0) {
+    while (node->serve->admit->counts->waiting[member->group.value] > 0) {
         (void)node_turn(node);
     }
     /* The request was not refused. */

@@ -118,10 +118,11 @@ static uint32_t turns_to_finish(void)
     uint32_t turns = 0;
     for (; delivered < COMMANDS; turns++) {
         assert_in_range(turns, 0, TURNS_MAX);
-        assert_false(node_admission_has_room(rig.node, member));
+        assert_false(
+            admit_has_room(rig.node->serve->admit, node_admission_group(rig.node, member)));
         assert_true(node_turn(rig.node) || delivered == COMMANDS);
     }
-    assert_true(node_admission_has_room(rig.node, member));
+    assert_true(admit_has_room(rig.node->serve->admit, node_admission_group(rig.node, member)));
     return turns;
 }
 

@@ -9,55 +9,60 @@
 #include <cmocka.h>
 
 #include "multicast/base/prng.h"
-#include "multicast/node/serve/node_queue.h"
-#include "multicast/node/serve/node_window.h"
+#include "multicast/admission/queue.h"
+#include "multicast/admission/window.h"
 
 #define LANE 1
 #define MS   UINT64_C(1000)
 
-static struct node_arrival arrival_of(uint16_t user, uint8_t connection, uint64_t sequence)
+static struct admit_arrival arrival_of(uint16_t user, uint8_t connection, uint64_t sequence)
 {
     const kv_session_id session = {{{(uint64_t)user << 8 | connection | 1 << 20}, {0}}};
-    return (struct node_arrival){
+    return (struct admit_arrival){
         .route = {.size = 1, .bytes = {connection}, .user = user},
         .group = {LANE},
         .request = {.id = {.session = session, .sequence = sequence}, .mode = WIRE_REQUEST_ORDERED},
         .expires = KV_INSTANT_NEVER};
 }
 
-static struct node_queued *add(struct node_queue *queue, uint16_t user, uint8_t connection,
-                               uint64_t sequence)
+static struct admit_request *add(struct admit_queue *queue, uint16_t user, uint8_t connection,
+                                 uint64_t sequence)
 {
-    const struct node_arrival arrival = arrival_of(user, connection, sequence);
-    return node_queue_add(queue, &arrival);
+    const struct admit_arrival arrival = arrival_of(user, connection, sequence);
+    return admit_queue_add(queue, &arrival);
 }
 
-static struct node_arrival serve(struct node_queue *queue, uint64_t work)
+static struct admit_arrival serve(struct admit_queue *queue, uint64_t work)
 {
-    struct node_queued *queued = node_queue_next(queue, LANE);
+    struct admit_request *queued = admit_queue_next(queue, LANE);
     assert_non_null(queued);
-    const struct node_arrival arrival = queued->arrival;
-    node_queue_finish(queue, queued, work);
+    const struct admit_arrival arrival = queued->arrival;
+    admit_queue_finish(queue, queued, work);
     return arrival;
+}
+
+static struct admit_wait lock_of(int clock)
+{
+    return (struct admit_wait){ADMIT_LOCK, (uint64_t)clock};
 }
 
 static int open_queue(void **state)
 {
-    *state = node_queue_new();
+    *state = admit_queue_new();
     return 0;
 }
 
 static int close_queue(void **state)
 {
-    node_queue_check(*state);
-    node_queue_destroy((struct node_queue **)state);
+    admit_queue_check(*state);
+    admit_queue_destroy((struct admit_queue **)state);
     return 0;
 }
 
 /* [AQ3] User 1 has one connection with small requests; user 2 has eight, one with large ones. */
 static void neither_connections_nor_sizes_buy_a_larger_share(void **state)
 {
-    const uint64_t large = UINT64_C(5) * NODE_QUANTUM_WORK;
+    const uint64_t large = UINT64_C(5) * ADMIT_QUANTUM_WORK;
     uint64_t of_user[3] = {0};
     uint64_t of_connection[9] = {0};
     for (uint64_t sequence = 1; sequence <= 1000; sequence++) {
@@ -66,14 +71,14 @@ static void neither_connections_nor_sizes_buy_a_larger_share(void **state)
         }
     }
     while (of_user[1] < UINT64_C(900) * 8192) {
-        const struct node_arrival next = node_queue_next(*state, LANE)->arrival;
+        const struct admit_arrival next = admit_queue_next(*state, LANE)->arrival;
         const uint64_t work = next.route.bytes[0] == 8 ? large : 8192;
         serve(*state, work);
         of_user[next.route.user] += work;
         of_connection[next.route.bytes[0]] += work;
-        assert_true(of_user[1] <= of_user[2] + NODE_QUANTUM_WORK + large);
-        assert_true(of_user[2] <= of_user[1] + NODE_QUANTUM_WORK + large);
-        assert_true(of_connection[8] <= of_connection[1] + NODE_QUANTUM_WORK + large);
+        assert_true(of_user[1] <= of_user[2] + ADMIT_QUANTUM_WORK + large);
+        assert_true(of_user[2] <= of_user[1] + ADMIT_QUANTUM_WORK + large);
+        assert_true(of_connection[8] <= of_connection[1] + ADMIT_QUANTUM_WORK + large);
     }
 }
 
@@ -117,74 +122,74 @@ static void requests_are_served_by_their_ids_however_they_arrive(void **state)
 /* [AQ1] */
 static void a_copy_is_counted_and_one_of_a_kept_request_waits_again(void **state)
 {
-    struct node_queued *queued = add(*state, 1, 0, 1);
-    const uint64_t bytes = node_queue_counts(*state)->bytes;
+    struct admit_request *queued = add(*state, 1, 0, 1);
+    const uint64_t bytes = admit_queue_counts(*state)->bytes;
     assert_ptr_equal(add(*state, 1, 0, 1), queued);
     assert_int_equal(queued->copies, 2);
-    node_queue_keep(*state, queued, KV_INSTANT_NEVER);
-    assert_null(node_queue_next(*state, LANE));
-    assert_ptr_equal(node_queue_find_write(*state, (kv_group_id){LANE}, queued->arrival.request.id),
-                     queued);
+    admit_queue_keep(*state, queued, KV_INSTANT_NEVER);
+    assert_null(admit_queue_next(*state, LANE));
+    assert_ptr_equal(
+        admit_queue_find_write(*state, (kv_group_id){LANE}, queued->arrival.request.id), queued);
     assert_int_equal(add(*state, 1, 0, 1)->copies, 1);
-    assert_int_equal(node_queue_counts(*state)->bytes, bytes);
-    assert_non_null(node_queue_next(*state, LANE));
+    assert_int_equal(admit_queue_counts(*state)->bytes, bytes);
+    assert_non_null(admit_queue_next(*state, LANE));
 }
 
-static void what_is_aside_or_rests_holds_back_nobody(void **state)
+static void what_is_held_or_paused_holds_back_nobody(void **state)
 {
-    node_queue_step_aside(*state, add(*state, 1, 0, 1), 7);
+    admit_queue_hold(*state, add(*state, 1, 0, 1), lock_of(7));
     add(*state, 1, 0, 2);
     assert_int_equal(serve(*state, 1).request.id.sequence, 2);
-    node_queue_resume(*state, LANE, 7);
-    node_queue_rest(*state, node_queue_next(*state, LANE));
+    admit_queue_resume(*state, LANE, lock_of(7));
+    admit_queue_pause(*state, admit_queue_next(*state, LANE));
     add(*state, 1, 1, 3);
     assert_int_equal(serve(*state, 1).request.id.sequence, 3);
-    assert_null(node_queue_next(*state, LANE));
-    node_queue_wake(*state);
+    assert_null(admit_queue_next(*state, LANE));
+    admit_queue_wake(*state);
     assert_int_equal(serve(*state, 1).request.id.sequence, 1);
 }
 
 static void a_resumed_request_can_rejoin_its_connection(void **state)
 {
-    node_queue_step_aside(*state, add(*state, 1, 0, 1), 7);
-    node_queue_step_aside(*state, add(*state, 1, 1, 2), 7);
-    node_queue_resume(*state, LANE, 7);
-    struct node_queued *first = node_queue_next(*state, LANE);
-    const uint64_t both = node_queue_backlog_bytes(first);
-    assert_true(node_queue_rejoin(*state, first));
-    assert_int_equal(node_queue_backlog_bytes(first), both / 2);
+    admit_queue_hold(*state, add(*state, 1, 0, 1), lock_of(7));
+    admit_queue_hold(*state, add(*state, 1, 1, 2), lock_of(7));
+    admit_queue_resume(*state, LANE, lock_of(7));
+    struct admit_request *first = admit_queue_next(*state, LANE);
+    const uint64_t both = admit_queue_backlog_bytes(first);
+    assert_true(admit_queue_rejoin(*state, first));
+    assert_int_equal(admit_queue_backlog_bytes(first), both / 2);
     assert_int_equal(serve(*state, 1).request.id.sequence, 2);
-    assert_false(node_queue_rejoin(*state, node_queue_next(*state, LANE)));
+    assert_false(admit_queue_rejoin(*state, admit_queue_next(*state, LANE)));
 }
 
-static void a_cause_resumes_its_own_requests_first_and_in_their_order(void **state)
+static void a_wait_resumes_its_own_requests_first_and_in_their_order(void **state)
 {
     for (uint8_t connection = 1; connection <= 20; connection++) {
-        node_queue_step_aside(*state, add(*state, 1, connection, 1), 1 + connection % 2);
+        admit_queue_hold(*state, add(*state, 1, connection, 1), lock_of(1 + connection % 2));
     }
-    node_queue_step_aside(*state, add(*state, 1, 2, 1), 1); /* a resend keeps its place */
+    admit_queue_hold(*state, add(*state, 1, 2, 1), lock_of(1)); /* a resend keeps its place */
     add(*state, 1, 0, 1);
-    node_queue_resume(*state, LANE, 1);
+    admit_queue_resume(*state, LANE, lock_of(1));
     for (uint8_t connection = 2; connection <= 22; connection += 2) {
         assert_int_equal(serve(*state, 1).route.bytes[0], connection % 22);
     }
-    assert_null(node_queue_next(*state, LANE));
-    node_queue_resume_all(*state, LANE);
-    assert_int_equal(node_queue_counts(*state)->waiting[LANE], 10);
+    assert_null(admit_queue_next(*state, LANE));
+    admit_queue_resume_all(*state, LANE);
+    assert_int_equal(admit_queue_counts(*state)->waiting[LANE], 10);
 }
 
 /* Also beyond one turn of the wheel. */
 static void each_request_expires_within_a_tick_of_its_time(void **state)
 {
     for (uint64_t i = 1; i <= 1000; i++) {
-        struct node_arrival arrival = arrival_of(1, (uint8_t)i, i);
+        struct admit_arrival arrival = arrival_of(1, (uint8_t)i, i);
         arrival.expires.us = i * i * 7;
-        node_queue_add(*state, &arrival);
+        admit_queue_add(*state, &arrival);
     }
-    for (kv_instant now = {0}; node_queue_counts(*state)->bytes > 0; now.us += MS) {
-        for (struct node_queued *queued; (queued = node_queue_expired(*state, now)) != NULL;) {
-            assert_in_range(now.us - queued->arrival.expires.us, 0, NODE_QUEUE_TICK_US + MS);
-            node_queue_remove(*state, queued);
+    for (kv_instant now = {0}; admit_queue_counts(*state)->bytes > 0; now.us += MS) {
+        for (struct admit_request *queued; (queued = admit_queue_expired(*state, now)) != NULL;) {
+            assert_in_range(now.us - queued->arrival.expires.us, 0, ADMIT_QUEUE_TICK_US + MS);
+            admit_queue_remove(*state, queued);
         }
     }
 }
@@ -192,11 +197,11 @@ static void each_request_expires_within_a_tick_of_its_time(void **state)
 static void a_changed_user_loses_only_its_own_requests(void **state)
 {
     add(*state, 1, 0, 1);
-    struct node_queued *changed = add(*state, 2, 1, 1);
-    node_queue_recall(*state, (const bool[]){false, false, true}, 3);
-    assert_ptr_equal(node_queue_expired(*state, (kv_instant){1}), changed);
-    node_queue_remove(*state, changed);
-    assert_null(node_queue_expired(*state, (kv_instant){1}));
+    struct admit_request *changed = add(*state, 2, 1, 1);
+    admit_queue_recall(*state, (const bool[]){false, false, true}, 3);
+    assert_ptr_equal(admit_queue_expired(*state, (kv_instant){1}), changed);
+    admit_queue_remove(*state, changed);
+    assert_null(admit_queue_expired(*state, (kv_instant){1}));
 }
 
 static void the_heaviest_connection_loses_its_newest_requests(void **state)
@@ -204,12 +209,12 @@ static void the_heaviest_connection_loses_its_newest_requests(void **state)
     for (uint64_t sequence = 1; sequence <= 100; sequence++) {
         add(*state, 1, sequence % 10 == 0, sequence);
     }
-    for (uint64_t last = UINT64_MAX; node_queue_counts(*state)->waiting[LANE] > 22;) {
-        struct node_queued *queued = node_queue_heaviest(*state);
+    for (uint64_t last = UINT64_MAX; admit_queue_counts(*state)->waiting[LANE] > 22;) {
+        struct admit_request *queued = admit_queue_heaviest(*state);
         assert_int_equal(queued->arrival.route.bytes[0], 0);
         assert_true(queued->arrival.request.id.sequence < last);
         last = queued->arrival.request.id.sequence;
-        node_queue_remove(*state, queued);
+        admit_queue_remove(*state, queued);
     }
 }
 
@@ -223,20 +228,20 @@ static void the_heaviest_connection_loses_its_newest_requests(void **state)
  * time of a commit after many, with a window that is full. */
 static uint64_t settled_us(uint64_t per_us, uint64_t distance_us, bool sleeps, bool on_links)
 {
-    struct node_window window;
-    struct node_window_time time = {0};
+    struct admit_window window;
+    struct admit_window_time time = {0};
     uint64_t took_us = 0;
-    node_window_init(&window, LEAST, MOST);
-    node_window_note_distance(&window, distance_us);
+    admit_window_init(&window, LEAST, MOST);
+    admit_window_note_distance(&window, distance_us);
     for (uint64_t index = 1; index <= 1000; index++) {
         const uint64_t work = index <= 20 ? 1024 : window.size;
-        node_window_take(&window, work);
-        node_window_mark(&window, (kv_index){index}, time);
-        node_window_note_distance(&window, distance_us + (on_links ? work / per_us : 0));
+        admit_window_take(&window, work);
+        admit_window_mark(&window, (kv_index){index}, time);
+        admit_window_note_distance(&window, distance_us + (on_links ? work / per_us : 0));
         took_us = distance_us + work / per_us;
         time.now.us += took_us;
         time.slept_us += on_links ? took_us : sleeps ? distance_us : 0;
-        node_window_commit(&window, (kv_index){index}, time);
+        admit_window_commit(&window, (kv_index){index}, time);
         assert_int_equal(window.open, 0);
     }
     return took_us;
@@ -259,9 +264,9 @@ int main(void)
         TEST(a_light_connection_goes_first_but_many_starve_nobody),
         TEST(requests_are_served_by_their_ids_however_they_arrive),
         TEST(a_copy_is_counted_and_one_of_a_kept_request_waits_again),
-        TEST(what_is_aside_or_rests_holds_back_nobody),
+        TEST(what_is_held_or_paused_holds_back_nobody),
         TEST(a_resumed_request_can_rejoin_its_connection),
-        TEST(a_cause_resumes_its_own_requests_first_and_in_their_order),
+        TEST(a_wait_resumes_its_own_requests_first_and_in_their_order),
         TEST(each_request_expires_within_a_tick_of_its_time),
         TEST(a_changed_user_loses_only_its_own_requests),
         TEST(the_heaviest_connection_loses_its_newest_requests),

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_window: see the header. */
-#include "multicast/node/serve/node_window.h"
+/* window: see the header. */
+#include "multicast/admission/window.h"
 
 #include <sys/param.h>
 
@@ -13,31 +13,31 @@
 /* One commit has a weight of 1/BASE_PARTS in base_us. */
 #define BASE_PARTS 4
 
-void node_window_init(struct node_window *window, uint64_t least, uint64_t most)
+void admit_window_init(struct admit_window *window, uint64_t least, uint64_t most)
 {
     KV_ASSERT(least > 0);
     most = most > FIRST_TIMES * least ? most : FIRST_TIMES * least;
-    *window = (struct node_window){.least = least, .most = most, .size = FIRST_TIMES * least};
+    *window = (struct admit_window){.least = least, .most = most, .size = FIRST_TIMES * least};
 }
 
-static uint64_t target_us(const struct node_window *window)
+static uint64_t target_us(const struct admit_window *window)
 {
-    return NODE_WINDOW_SLACK_US + 3 * window->base_us;
+    return ADMIT_WINDOW_SLACK_US + 3 * window->base_us;
 }
 
-void node_window_mark(struct node_window *window, kv_index last, struct node_window_time time)
+void admit_window_mark(struct admit_window *window, kv_index last, struct admit_window_time time)
 {
-    if (window->count < NODE_WINDOW_MARKS) {
-        window->marks[(window->first + window->count) % NODE_WINDOW_MARKS].work = 0;
+    if (window->count < ADMIT_WINDOW_MARKS) {
+        window->marks[(window->first + window->count) % ADMIT_WINDOW_MARKS].work = 0;
         window->count++;
     }
-    struct node_window_mark *mark =
-        &window->marks[(window->first + window->count - 1) % NODE_WINDOW_MARKS];
-    *mark = (struct node_window_mark){.index = last,
-                                      .at = time,
-                                      .work = mark->work + window->unmarked,
-                                      .is_light = window->open <= window->least ||
-                                                  window->size == window->least};
+    struct admit_window_mark *mark =
+        &window->marks[(window->first + window->count - 1) % ADMIT_WINDOW_MARKS];
+    *mark = (struct admit_window_mark){.index = last,
+                                       .at = time,
+                                       .work = mark->work + window->unmarked,
+                                       .is_light = window->open <= window->least ||
+                                                   window->size == window->least};
     window->unmarked = 0;
     if (window->probe.value == 0) {
         window->probe = last;
@@ -45,7 +45,7 @@ void node_window_mark(struct node_window *window, kv_index last, struct node_win
     }
 }
 
-void node_window_note_distance(struct node_window *window, uint64_t round_trip_us)
+void admit_window_note_distance(struct admit_window *window, uint64_t round_trip_us)
 {
     if (window->open == 0 || window->distance_us == 0 || round_trip_us < window->distance_us) {
         window->distance_us = round_trip_us;
@@ -55,19 +55,19 @@ void node_window_note_distance(struct node_window *window, uint64_t round_trip_u
 /* Only time in which the loop slept can raise the base, and only as far as distance and disks
  * explain it. Otherwise load on the CPU or on the links would count as distance, and justify more
  * load. */
-static void learn_base(struct node_window *window, struct node_window_time from,
-                       struct node_window_time to)
+static void learn_base(struct admit_window *window, struct admit_window_time from,
+                       struct admit_window_time to)
 {
     const uint64_t explained_us =
-        NODE_WINDOW_SLACK_US + window->distance_us + (to.synced_us - from.synced_us);
+        ADMIT_WINDOW_SLACK_US + window->distance_us + (to.synced_us - from.synced_us);
     const uint64_t waited_us = MIN(to.slept_us - from.slept_us, explained_us);
     const uint64_t sample_us = MIN(MAX(waited_us, window->base_us), to.now.us - from.now.us);
     window->base_us = (window->base_us * (BASE_PARTS - 1) + sample_us) / BASE_PARTS;
 }
 
 /* In one round trip a window grows by a quarter, or shrinks by half. */
-static void adapt(struct node_window *window, const struct node_window_mark *mark, bool was_full,
-                  struct node_window_time time)
+static void adapt(struct admit_window *window, const struct admit_window_mark *mark, bool was_full,
+                  struct admit_window_time time)
 {
     const uint64_t took_us = time.now.us - mark->at.now.us;
     if (mark->is_light) {
@@ -83,21 +83,22 @@ static void adapt(struct node_window *window, const struct node_window_mark *mar
     KV_ASSERT(window->least <= window->size && window->size <= window->most); /* AW1 */
 }
 
-void node_window_commit(struct node_window *window, kv_index commit, struct node_window_time time)
+void admit_window_commit(struct admit_window *window, kv_index commit,
+                         struct admit_window_time time)
 {
-    const bool was_full = node_window_is_full(window);
-    while (node_window_awaits(window, commit)) {
-        const struct node_window_mark *mark = &window->marks[window->first];
+    const bool was_full = admit_window_is_full(window);
+    while (admit_window_awaits(window, commit)) {
+        const struct admit_window_mark *mark = &window->marks[window->first];
         KV_ASSERT(window->open >= mark->work); /* AW2 */
         window->open -= mark->work;
         adapt(window, mark, was_full, time);
-        window->first = (window->first + 1) % NODE_WINDOW_MARKS;
+        window->first = (window->first + 1) % ADMIT_WINDOW_MARKS;
         window->count--;
     }
     KV_ASSERT(window->count > 0 || window->open == window->unmarked); /* AW2 */
 }
 
-void node_window_deliver(struct node_window *window, kv_instant now)
+void admit_window_deliver(struct admit_window *window, kv_instant now)
 {
     const uint64_t took_us = now.us - window->probe_at.us;
     const uint64_t faded_us = window->lag_us - window->lag_us / BASE_PARTS;
@@ -105,7 +106,7 @@ void node_window_deliver(struct node_window *window, kv_instant now)
     window->probe = (kv_index){0};
 }
 
-void node_window_forget(struct node_window *window)
+void admit_window_forget(struct admit_window *window)
 {
     window->probe = (kv_index){0};
     window->open = 0;

@@ -1,0 +1,2 @@
+kv_core(kv_admission admission.c check.c decide.c large.c lines.c queue.c turn.c uplink.c window.c
+  writes.c LIBS kv_wire)

@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* lines: the part of the admission core for writes that wait until their application has room, such
+ * as calls of slow procedures (docs/internals/protocol/calls.md, CW5 to CW7).
+ *
+ * The writes that wait for PROCEDURE or THREAD with one key form a *line*. They hold back nothing
+ * else, and expire like any other. In each turn the driver offers one write of each line after the
+ * other, until the application takes no more.
+ *
+ * Invariants. AL1 A write in a line is offered in every turn in which it is that line's next, or
+ *                 else it has expired.
+ *             AL2 A line serves its oldest write first, unless it is overloaded.
+ * The model and the ownership are those of admission.h. */
+#ifndef KV_ADMISSION_LINES_H
+#define KV_ADMISSION_LINES_H
+
+#include "multicast/admission/admission.h"
+
+/* Each line costs an offer in every turn. The writes of any further line are refused. */
+#define ADMIT_LINES_MAX 256
+
+/* Go to the next line that may have room, and return its oldest write. NULL ends the round. */
+const struct admit_request *admit_lines_advance(struct admit *admit, kv_instant now);
+
+/* Return the write that this line offers. Finish, hold or refuse it, and then end the offer, saying
+ * whether that write's connection had closed. */
+struct admit_request *admit_lines_offer(struct admit *admit, bool oldest_is_lost, kv_instant now);
+void admit_lines_end_offer(struct admit *admit, bool was_lost, kv_instant now);
+
+/* Return the memory of all writes in lines, and how long the oldest has waited. */
+struct admit_lines_backlog {
+    uint64_t bytes, waited_us;
+};
+struct admit_lines_backlog admit_lines_backlog(const struct admit *admit, kv_instant now);
+
+#endif

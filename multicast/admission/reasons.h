@@ -1,0 +1,53 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* reasons: why a request can wait at a node (docs/internals/protocol/admission.md). */
+#ifndef KV_ADMISSION_REASONS_H
+#define KV_ADMISSION_REASONS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* A wait holds back the request's whole lane, its connection, or only the request itself. In the
+ * last case the request is *held*, in one list with the others of the same reason and key. */
+enum admit_scope { ADMIT_SCOPE_LANE, ADMIT_SCOPE_CONNECTION, ADMIT_SCOPE_REQUEST };
+
+/* X(NAME, the name that operators see, the scope, true for a sign of overload). Each comment says
+ * what the request waits for. */
+/* clang-format off */
+#define ADMIT_REASON_MAP(X)                                                                        \
+    X(NO_REASON,  "",           LANE,       true)                                                  \
+    X(TURN,       "turn",       LANE,       true)  /* earlier requests */                          \
+    X(WINDOW,     "window",     LANE,       true)  /* commits of its group */                      \
+    X(EXECUTION,  "execution",  LANE,       true)  /* committed commands to run, as a write */     \
+    X(SLICE,      "execution",  REQUEST,    false) /* those, as a read; key: the group */          \
+    X(CHECKPOINT, "checkpoint", LANE,       true)  /* room in the write buffer */                  \
+    X(CONNECTION, "connection", CONNECTION, true)  /* the client to take earlier replies */        \
+    X(PARTNER,    "partner",    CONNECTION, true)  /* another of its groups, which lags */         \
+    X(DISK,       "pages",      CONNECTION, true)  /* a turn at a busy disk */                     \
+    X(PAGES,      "pages",      REQUEST,    false) /* pages that have been requested */            \
+    X(COPIES,     "copies",     REQUEST,    true)  /* large commands on several groups to end */   \
+    X(PROCEDURE,  "procedure",  REQUEST,    true)  /* calls of its tag; key: the line */           \
+    X(THREAD,     "procedure",  REQUEST,    true)  /* a thread for its call; key: the line */      \
+    X(LOCK,       "lock",       REQUEST,    false) /* an unlock; key: the lock's clock */          \
+    X(SNAPSHOT,   "snapshot",   REQUEST,    false) /* the end of a snapshot's pause */             \
+    X(PROPOSAL,   "turn",       REQUEST,    true)  /* another group to begin it, once refused */
+/* clang-format on */
+
+enum admit_reason {
+#define X(NAME, name, scope, is_overload) ADMIT_##NAME,
+    ADMIT_REASON_MAP(X)
+#undef X
+        ADMIT_REASONS
+};
+
+struct admit_wait {
+    enum admit_reason reason;
+    uint64_t key; /* This is 0 unless the table names a key. */
+};
+
+extern const struct admit_reason_row {
+    const char *name;
+    enum admit_scope scope;
+    bool is_overload;
+} admit_reasons[ADMIT_REASONS];
+
+#endif

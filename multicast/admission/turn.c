@@ -1,0 +1,156 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* turn: which waiting requests a turn of the event loop takes, and when the next turn is due. */
+#include "multicast/admission/admission_internal.h"
+
+/* A paused connection is checked again after this time. */
+#define PAUSE_US 1000
+
+/* A connection is light if its backlog fits this many times into what is left of the allowance. So
+ * the heavier ones stop early, and leave the rest to the lighter. */
+#define LIGHT_TIMES 8
+
+/* One turn passes over at most this many other connections in a lane. */
+#define PASSED_MAX 4
+
+/* [A19] After a second's polls without progress, a request goes on and takes its page faults. */
+bool admit_awaits_pages(const struct admit_request *queued)
+{
+    return queued->fetched.rounds < ADMIT_SECOND_US / ADMIT_DISK_POLL_US;
+}
+
+uint32_t admit_pages_allowed(const struct admit *admit)
+{
+    return admit->disk_pages < ADMIT_DISK_PAGES_MAX ? ADMIT_REQUEST_PAGES_MAX : 0;
+}
+
+/* ---- Writes ---- */
+
+void admit_begin_writes(struct admit *admit, kv_instant now)
+{
+    if (admit->disk_pages > 0 && kv_instant_reached(admit->disk_at, now)) {
+        admit->disk_pages = 0;
+        for (uint32_t lane = 0; lane <= ADMIT_LANE_READS; lane++) {
+            if (admit->counts->held[lane] > 0) {
+                admit_queue_resume(admit->queue, lane, (struct admit_wait){.reason = ADMIT_PAGES});
+            }
+        }
+        KV_ASSERT(admit->counts->by_reason[ADMIT_PAGES] == 0);
+    }
+}
+
+void admit_wake_writes(struct admit *admit)
+{
+    if (admit->writes_paused) {
+        admit_queue_wake(admit->queue);
+        admit->writes_paused = false;
+    }
+}
+
+bool admit_has_room(const struct admit *admit, struct admit_group_facts group)
+{
+    return admit_obstacle_of(admit, group) == ADMIT_NO_REASON;
+}
+
+static struct admit_request *next_in(struct admit *admit, uint32_t lane)
+{
+    KV_ASSERT(lane <= ADMIT_LANE_READS);
+    return admit->counts->waiting[lane] > 0 ? admit_queue_next(admit->queue, lane) : NULL;
+}
+
+struct admit_request *admit_next_write(struct admit *admit, struct admit_group_facts group)
+{
+    return admit_has_room(admit, group) ? next_in(admit, group.id.value) : NULL;
+}
+
+struct admit_request *admit_next_misdirected(struct admit *admit, kv_group_id group)
+{
+    KV_ASSERT(group.value < KV_GROUPS_MAX);
+    return next_in(admit, group.value);
+}
+
+/* Without any allowance the connections keep their order, so that the one that has waited longest
+ * goes first when the next checkpoint begins. */
+struct admit_request *admit_next_light_write(struct admit *admit, kv_group_id group,
+                                             uint64_t allowance, uint32_t *passed)
+{
+    const uint64_t light_bytes = allowance / LIGHT_TIMES;
+    KV_ASSERT(*passed <= PASSED_MAX);
+    if (admit_window_is_full(admit_window_of(admit, group)) || light_bytes < ADMIT_REQUEST_WORK) {
+        return NULL;
+    }
+    struct admit_request *queued;
+    while (*passed < PASSED_MAX && (queued = next_in(admit, group.value)) != NULL) {
+        if (admit_queue_rejoin(admit->queue, queued)) {
+            continue; /* The backlog of its own connection decides. */
+        }
+        if (admit_queue_backlog_bytes(queued) <= light_bytes) {
+            return queued;
+        }
+        admit_queue_charge(queued, ADMIT_QUANTUM_WORK); /* This ends the connection's turn. */
+        ++*passed;
+    }
+    return NULL;
+}
+
+/* ---- Reads ---- */
+
+void admit_begin_reads(struct admit *admit)
+{
+    if (admit->reads_paused) {
+        admit_queue_wake(admit->queue);
+        admit->reads_paused = false;
+    }
+}
+
+struct admit_request *admit_next_read(struct admit *admit)
+{
+    return admit->read_work < admit->read_work_max ? next_in(admit, ADMIT_LANE_READS) : NULL;
+}
+
+void admit_note_read(struct admit *admit, uint64_t work)
+{
+    admit->read_work += work;
+}
+
+uint64_t admit_read_work(const struct admit *admit)
+{
+    return admit->read_work;
+}
+
+/* ---- The end of a turn ---- */
+
+struct admit_request *admit_next_expired(struct admit *admit, kv_instant now)
+{
+    return admit_queue_expired(admit->queue, now);
+}
+
+struct admit_request *admit_next_excess(struct admit *admit)
+{
+    return admit->counts->bytes > admit->bytes_max ? admit_queue_heaviest(admit->queue) : NULL;
+}
+
+void admit_end_turn(struct admit *admit)
+{
+    KV_ASSERT(admit->counts->bytes <= admit->bytes_max); /* A14 */
+    admit->reads_left = admit->read_work >= admit->read_work_max;
+    admit->read_work = 0;
+}
+
+kv_instant admit_deadline(const struct admit *admit, bool writes_have_room, kv_instant now)
+{
+    const struct admit_counts *counts = admit->counts;
+    if (counts->bytes == 0) {
+        return KV_INSTANT_NEVER;
+    }
+    if (counts->waiting[ADMIT_LANE_READS] > 0 && (admit->reads_left || !admit->reads_paused)) {
+        return now;
+    }
+    if (writes_have_room && !admit->writes_paused) {
+        return now;
+    }
+    if (admit->disk_pages > 0) {
+        return admit->disk_at;
+    }
+    const bool is_paused = admit->reads_paused || admit->writes_paused;
+    return kv_instant_add(now, is_paused ? PAUSE_US : ADMIT_QUEUE_TICK_US);
+}

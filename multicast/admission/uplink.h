@@ -1,0 +1,67 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* uplink: finds out that many connections share a narrow link of the node, and then lets only a
+ * few large replies leave at a time (docs/internals/protocol/admission.md, A32). Pure.
+ *
+ * One reply for each connection can take longer than any caller waits, and then all bytes are
+ * wasted. Slow clients look alike, but their replies arrive, and so do those of fast clients. So
+ * the node watches some replies, and takes only failures as evidence. */
+#ifndef KV_ADMISSION_UPLINK_H
+#define KV_ADMISSION_UPLINK_H
+
+#include <string.h>
+
+#include "multicast/admission/admission.h"
+
+/* At most this many replies are watched, each on another connection. */
+#define ADMIT_UPLINK_WATCHED_MAX 64
+
+/* The uplink is congested when this many more replies have failed than arrived, and none was prompt. */
+#define ADMIT_UPLINK_FAILURES 4
+
+/* Then only this many leave at once, for this time. The limit does not prolong itself, because it may
+ * be too low. */
+#define ADMIT_UPLINK_LEAVING_MAX 4
+#define ADMIT_UPLINK_US          10000000
+
+/* Meanwhile a reply counts only for this time, so that slow clients cannot keep the others out. */
+#define ADMIT_UPLINK_LEAVING_US 500000
+
+/* A reply is prompt if it was not seen waiting after this time. Such a reply cannot have failed,
+ * because its caller may have read it, and closed the connection, between two ticks. */
+#define ADMIT_UPLINK_PROMPT_US 250000
+
+struct admit_uplink {
+    uint32_t count, failures;
+    kv_instant failed, limits_until;
+    struct admit_uplink_reply {
+        struct net_route route;
+        kv_instant sent, deadline;
+        bool is_slow;
+    } replies[ADMIT_UPLINK_WATCHED_MAX];
+};
+
+static inline bool admit_uplink_is_route(const struct net_route *a, const struct net_route *b)
+{
+    return a->size == b->size && memcmp(a->bytes, b->bytes, a->size) == 0;
+}
+
+/* A large reply goes to a connection in this turn. */
+void admit_uplink_add(struct admit_uplink *uplink, const struct net_route *route,
+                      kv_instant deadline, kv_instant now);
+
+/* Tell the state of the connection of replies[i]. The last reply may take its place. */
+void admit_uplink_observe(struct admit_uplink *uplink, uint32_t i, enum admit_link link,
+                          kv_instant now);
+
+static inline bool admit_uplink_limits(const struct admit_uplink *uplink, kv_instant now)
+{
+    return now.us < uplink->limits_until.us;
+}
+
+/* Return whether a large reply has to wait. */
+static inline bool admit_uplink_holds(const struct admit_uplink *uplink, kv_instant now)
+{
+    return admit_uplink_limits(uplink, now) && uplink->count >= ADMIT_UPLINK_LEAVING_MAX;
+}
+
+#endif

@@ -1,0 +1,2 @@
+kv_test(unit admission_queue test_queue.c LIBS kv_admission)
+kv_test(unit admission_uplink test_uplink.c LIBS kv_admission)
