@@ -44,6 +44,8 @@ enum problem_flag {
       "the only replica of a group has lost its data")                                             \
     X(REPLICA_SUSPENDED, "replica_suspended", UNHEALTHY, NODE, ALARM,                              \
       "a replica cannot use its checkpoint, and its group has no leader")                          \
+    X(FILES_LOST, "files_lost", UNHEALTHY, NODE, ALARM,                                            \
+      "files of a running node were deleted or truncated")                                         \
     X(BOOTSTRAP_WAITS, "bootstrap_waits", UNHEALTHY, NODE, UNREADY,                                \
       "an empty node is waiting for the other nodes in its cluster file")                          \
     X(CALLS_STUCK, "calls_stuck", UNHEALTHY, NODE, ALARM, "a batch of calls cannot run")           \

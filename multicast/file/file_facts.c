@@ -4,6 +4,7 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <poll.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/auxv.h>
@@ -103,4 +104,9 @@ const char *file_own_program(void)
     static const char link[] = "/proc/self/exe";
     /* NOLINTNEXTLINE(performance-no-int-to-ptr): the kernel passes the address as a number. */
     return access(link, F_OK) == 0 ? link : (const char *)getauxval(AT_EXECFN);
+}
+
+bool file_stderr_has_room(int wait_ms)
+{
+    return poll(&(struct pollfd){.fd = STDERR_FILENO, .events = POLLOUT}, 1, wait_ms) != 0;
 }

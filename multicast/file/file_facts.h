@@ -21,4 +21,8 @@ bool file_find_denied(const char *directory, int mode, struct file_error *error)
 /* Return a path that executes this program, also without /proc. It may be a link or relative. */
 const char *file_own_program(void);
 
+/* Return whether a write of up to PIPE_BUF bytes to stderr would return at once. Wait up to
+ * `wait_ms` for that. */
+bool file_stderr_has_room(int wait_ms);
+
 #endif

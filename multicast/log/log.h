@@ -56,6 +56,11 @@ struct log;
 /* Version of META alone, behind log_fence. */
 #define LOG_FORMAT_FENCED 2
 
+/* What to do about damage. Nothing is guessed: what is lost may have been promised to others. */
+#define LOG_ADVICE                                                                                 \
+    "nothing was changed; delete nothing; if every group has a quorum without this node, move "    \
+    "its directory aside; otherwise use 'kvd repair' (docs/operations/recovery.md)"
+
 enum log_record_kind {
     LOG_RECORD_HARD_STATE = 1,
     LOG_RECORD_ENTRY = 2,
@@ -191,6 +196,14 @@ uint64_t log_segment_needed(const struct log *log); /* at least log_segment_firs
 /* Which expendable segments log_open has dropped, and why; empty if none. The log owns the text. */
 const char *log_warning(const struct log *log);
 
+/* Return whether the file of a segment up to log_segment_now, or META, has been deleted or visibly
+ * truncated. Neither reads the file. */
+bool log_segment_is_lost(const struct log *log, uint64_t number);
+bool log_meta_is_lost(const struct log *log);
+
+/* Go on in a new segment. Without room for it this does nothing. Syncs; errors as log_sync. */
+KV_MUST_CHECK enum status log_leave_segment(struct log *log, struct file_error *error);
+
 /* As many segments as large values fill while one checkpoint is written. */
 #define LOG_SPARES_MAX 4
 
@@ -222,6 +235,15 @@ void log_close(struct log **log);
 /* Whose log a directory holds; nothing else is looked at, and nothing changed. NOT_FOUND: there is none. Others as log_open. */
 KV_MUST_CHECK enum status log_owner(const char *directory, kv_cluster_id *ret_cluster,
                                     kv_node_id *ret_node, struct file_error *error);
+
+/* These two are for a log that log_open finds CORRUPT. The first writes META again from a segment's
+ * header, if it is missing or damaged, and returns whether it has. `fenced` is as for log_fence. */
+bool log_mend_meta(const struct log_settings *settings, bool fenced);
+
+/* Show `visit` each record that verifies, in order, and NULL where some may be missing. A record is
+ * valid during that call. This changes nothing, and skips what it cannot read. */
+typedef void log_rescuer(void *context, const struct log_record *record);
+void log_rescue(const char *directory, log_rescuer *visit, void *context);
 
 /* What a log on disk holds, for a person. */
 struct log_verify_result {

@@ -5,6 +5,7 @@
  * log_segment.c  write: make segments, fill them with zeros ahead, place a batch, switch
  * log_recover.c  read: walk over all batches, judge what does not continue the chain, cut
  * log_browse.c   read batches again while the log is in use
+ * log_rescue.c   notice lost files, and read what is left of a damaged log
  * log_sweep.c    what becomes of segments that were given up
  * log_syncer.c   the thread of log_sync_begin
  * log_verify.c   the same walk for a person, changing nothing */
@@ -14,10 +15,6 @@
 #include "multicast/base/failpoint.h"
 #include "multicast/log/log.h"
 #include "multicast/log/log_format.h"
-
-/* What to do about damage. Nothing is guessed: what is lost here may have been promised to others. */
-#define LOG_ADVICE                                                                                 \
-    "nothing was changed; replace the node's data directory (docs/operations/recovery.md)"
 
 /* A directory that is locked by us, and whose log it holds. */
 struct log_directory {
@@ -160,6 +157,9 @@ enum status log_segment_is_unused(struct file_io *io, const char *path, bool *re
 /* Remove a segment, or turn it into a spare, and make that durable. It may be missing. */
 enum status log_segment_remove(const struct log_directory *directory, uint64_t number, bool spare,
                                struct file_error *error);
+
+/* Nothing is lost with a spare or a segment that was given up, so its absence is no failure. */
+bool log_is_missing(struct file_io *io, const char *path);
 
 /* Bytes by which a segment grows: a sixty-fourth. */
 uint64_t log_fill_step(uint64_t capacity);

@@ -61,8 +61,7 @@ static enum status segment_write_header(struct file_io *io, const struct log_seg
     return status != STATUS_OK ? status : file_sync(io, segment->handle, segment->path.text, error);
 }
 
-/* Nothing is lost with a spare or a segment that was given up, so its absence is no failure. */
-static bool is_missing(struct file_io *io, const char *path)
+bool log_is_missing(struct file_io *io, const char *path)
 {
     int handle = io->open(io, path, FILE_READ);
     const bool missing = handle == -ENOENT;
@@ -94,7 +93,7 @@ enum status log_segment_create(const struct log_directory *directory,
     }
     status = file_open(io, segment.path.text, spare != 0 ? FILE_WRITE : FILE_CREATE,
                        &segment.handle, error);
-    if (status != STATUS_OK && spare != 0 && is_missing(io, segment.path.text)) {
+    if (status != STATUS_OK && spare != 0 && log_is_missing(io, segment.path.text)) {
         status = file_open(io, segment.path.text, FILE_CREATE, &segment.handle, error);
     }
     if (status != STATUS_OK) {
@@ -127,7 +126,7 @@ enum status log_segment_remove(const struct log_directory *directory, uint64_t n
         (status = log_segment_path(directory, number, false, &kept, error)) != STATUS_OK ||
         ((status = spare ? file_rename(directory->io, path.text, kept.text, error)
                          : file_unlink(directory->io, path.text, error)) != STATUS_OK &&
-         !is_missing(directory->io, path.text)) ||
+         !log_is_missing(directory->io, path.text)) ||
         (status = file_failpoint(FAILPOINT_PRUNE_AFTER_UNLINK, path.text, error)) != STATUS_OK ||
         (status = file_sync_directory(directory->io, wal.text, error)) != STATUS_OK) {
         return status;
@@ -324,7 +323,7 @@ static bool keep_room(struct file_io *io, int handle, uint64_t *kept, uint64_t w
 static bool keep_room_in_next(struct log *log, uint64_t wanted)
 {
     struct file_io *io = log->directory.io;
-    struct file_path path;
+    struct file_path path = {""};
     int handle = -1;
     if (log->next_kept >= wanted || (log->next_kept == 0 && log->spares.count > 0)) {
         return true; /* a spare has its room, and there are spares only on a roomy disk */
@@ -334,6 +333,9 @@ static bool keep_room_in_next(struct log *log, uint64_t wanted)
                       file_open(io, path.text, log->next_kept > 0 ? FILE_WRITE : FILE_CREATE,
                                 &handle, NULL) == STATUS_OK &&
                       keep_room(io, handle, &log->next_kept, wanted, log->segment_bytes);
+    if (handle < 0 && log->next_kept > 0 && log_is_missing(io, path.text)) {
+        log->next_kept = 0; /* The next call makes the file again. */
+    }
     file_close(io, &handle);
     return kept;
 }
@@ -350,6 +352,20 @@ bool log_reserve(struct log *log, uint64_t bytes)
                      fits ? segment->position + need + LOG_BLOCK_BYTES : segment->capacity,
                      segment->capacity) &&
            (fits || keep_room_in_next(log, need + UINT64_C(2) * LOG_BLOCK_BYTES));
+}
+
+enum status log_leave_segment(struct log *log, struct file_error *error)
+{
+    struct file_io *io = log->directory.io;
+    struct file_path wal;
+    if (log_sync(log, error) == STATUS_OK &&
+        log_wal_path(&log->directory, &wal, NULL) == STATUS_OK &&
+        file_make_directory(io, wal.text, NULL) == STATUS_OK &&
+        file_sync_name(io, wal.text, NULL) == STATUS_OK &&
+        keep_room_in_next(log, LOG_CAPACITY_BYTES_MIN + 2 * log_fill_step(log->segment_bytes))) {
+        log->poisoned = segment_switch(log, LOG_BLOCK_BYTES, /* flags */ 0, &log->error);
+    }
+    return log_status(log, error);
 }
 
 enum status log_write_mark(struct log *log, uint32_t flags, struct file_error *error)

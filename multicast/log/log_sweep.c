@@ -31,6 +31,9 @@ void log_sweep_run(struct log *log)
                                   /* finished */ false, &path, &sweep->error);
         status =
             status != STATUS_OK ? status : file_unlink(directory->io, path.text, &sweep->error);
+        if (status == STATUS_IO && log_is_missing(directory->io, path.text)) {
+            status = STATUS_OK;
+        }
     }
     sweep->status = status;
 }

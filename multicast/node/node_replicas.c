@@ -111,7 +111,9 @@ static enum status stage_record(struct node *node, const struct log_record *reco
     }
     snprintf(error->text, sizeof error->text,
              "the log has records of group %u, but the cluster file gives node %u no replica of "
-             "it; restore the cluster file that this directory was created with",
+             "it; restore the cluster file that this directory was created with; if the file "
+             "DIRECTORY is lost instead, delete nothing; if every group has a quorum without this "
+             "node, move its directory aside; otherwise use 'kvctl salvage'",
              (unsigned)record->group.value, (unsigned)node->self.value);
     return STATUS_FOREIGN;
 }

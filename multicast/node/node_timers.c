@@ -57,6 +57,8 @@ static void judge_load(struct node *node)
 #define TIMER_MAP(X)                                                                               \
     /* A disk that takes 500 MB/s fills the usual reserve in this time. */                         \
     X(DISK_SPACE, DISK, MS(500), node_storage_tick)                                                \
+    X(FILES, DISK, MS(500), node_files_tick)                                                       \
+    X(MAP_FILE, DISK, MS(500), node_directory_keep_file)                                           \
     X(CLUSTER_MAP, MAP, MS(10), follow_map)                                                        \
     /* Raft hears of slow links several times in an election timeout. */                           \
     X(LINK_FLOWS, LINKS, MS(100), node_links_tick)                                                 \

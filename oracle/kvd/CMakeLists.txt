@@ -7,6 +7,7 @@ kv_library(kvd_replica
 kv_library(kvd_offline
   offline/check.c offline/learn.c offline/restore.c offline/salvage.c offline/salvage_gather.c offline/salvage_mend.c
   offline/salvage_collections.c offline/salvage_fill.c offline/salvage_member.c offline/salvage_rows.c offline/salvage_settle.c
+  offline/salvage_blobs.c offline/salvage_source.c
   LIBS kvd_replica kv_backup kv_collections kv_log)
 kv_library(kv_bft_store bft/bft_batches.c bft/bft_calls.c bft/bft_monitor.c bft/bft_store.c bft/bft_time.c
   LIBS kvd_replica kv_bft_replica kv_bft_state kv_monitor_http)

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "multicast/file/file.h"
+#include "multicast/file/file_facts.h"
 #include "multicast/file/file_mapped.h"
 #include "multicast/file/file_pages.h"
 #include "partition/store/store_lmdb_page.h"
@@ -113,6 +114,9 @@ static enum status rewrite(struct comparison *comparison, uint64_t number)
         pwrite(file, comparison->buffer, view->page_bytes, (off_t)offset) == view->page_bytes &&
         fdatasync(file) == 0;
     status = is_written ? compare(comparison, number, 1) : STATUS_CORRUPT;
+    if (!file_stderr_has_room(0)) {
+        return status; /* Checkpoints must not wait for a reader of the log. */
+    }
     fprintf(stderr,
             "kvd: ALARM: the disk has lost the page at byte %llu of %s; writing it again from "
             "memory has %s; check the disk\n",

@@ -32,7 +32,8 @@ static uint32_t find_page_bytes(int file)
     for (uint32_t bytes = PAGE_BYTES_MIN; bytes <= PAGE_BYTES_MAX; bytes *= 2) {
         if (pread(file, &first, sizeof first, 0) == (ssize_t)sizeof first &&
             pread(file, &second, sizeof second, bytes) == (ssize_t)sizeof second &&
-            second.page.number == 1 && (is_intact(&first, bytes) || is_intact(&second, bytes))) {
+            ((is_intact(&first, bytes) && second.page.number <= 1) ||
+             (is_intact(&second, bytes) && second.page.number == 1))) {
             return bytes;
         }
     }
@@ -51,8 +52,16 @@ static void mend_meta(uint8_t *page, uint32_t page_bytes, uint64_t pages)
     memcpy(page, &meta, sizeof meta);
 }
 
+static uint64_t older_meta(int file, uint32_t page_bytes)
+{
+    struct store_lmdb_meta first = {0}, second = {0};
+    (void)!pread(file, &first, sizeof first, 0);
+    (void)!pread(file, &second, sizeof second, page_bytes);
+    return second.transaction < first.transaction ? 1 : 0;
+}
+
 /* A page that cannot be read becomes zeros, and so a gap. */
-static enum status copy_pages(int from, uint32_t page_bytes, const char *path)
+static enum status copy_pages(int from, uint32_t page_bytes, bool older, const char *path)
 {
     struct stat about;
     const int to =
@@ -64,7 +73,9 @@ static enum status copy_pages(int from, uint32_t page_bytes, const char *path)
     uint8_t *page = kv_alloc_zero(1, page_bytes);
     enum status status = STATUS_OK;
     for (uint64_t number = 0; number < pages && status == STATUS_OK; number++) {
-        if (pread(from, page, page_bytes, (off_t)(number * page_bytes)) != (ssize_t)page_bytes) {
+        const uint64_t source =
+            older && number < STORE_LMDB_META_PAGES ? older_meta(from, page_bytes) : number;
+        if (pread(from, page, page_bytes, (off_t)(source * page_bytes)) != (ssize_t)page_bytes) {
             memset(page, 0, page_bytes);
         }
         if (number < STORE_LMDB_META_PAGES) {
@@ -79,7 +90,7 @@ static enum status copy_pages(int from, uint32_t page_bytes, const char *path)
     return status;
 }
 
-enum status store_lmdb_mend(const char *from, const char *to)
+enum status store_lmdb_mend(const char *from, const char *to, bool older)
 {
     struct file_path original, copy;
     enum status status = file_path_join(&original, from, "data.mdb", NULL);
@@ -93,7 +104,7 @@ enum status store_lmdb_mend(const char *from, const char *to)
     }
     const uint32_t page_bytes = find_page_bytes(file);
     status = page_bytes == 0 ? STATUS_CORRUPT : file_make_directory(NULL, to, NULL);
-    status = status != STATUS_OK ? status : copy_pages(file, page_bytes, copy.text);
+    status = status != STATUS_OK ? status : copy_pages(file, page_bytes, older, copy.text);
     (void)close(file);
     return status;
 }

@@ -147,6 +147,11 @@ bool store_lmdb_metas_agree(const struct store_lmdb_meta metas[STORE_LMDB_META_P
 /* Find a new view's map, free pages and trees, and verify LMDB's own tables. OK, CORRUPT. */
 enum status store_lmdb_roots_find(struct store_lmdb_view *view);
 
+/* ---- store_lmdb_rescue.c ---- */
+
+/* Make up a view's head from the rows that verify. CORRUPT: there are none. */
+enum status store_lmdb_rescue_head(struct store_lmdb_view *view);
+
 /* ---- store_lmdb_file.c ---- */
 
 /* Verify what LMDB believes of the meta pages when it opens the file in a directory. Returns its

@@ -144,3 +144,19 @@ struct store_sum store_lmdb_rescue(struct store_lmdb_view *view, uint32_t table,
     }
     return written;
 }
+
+/* A row's hash covers its key, so it verifies only with the right padding. */
+enum status store_lmdb_rescue_head(struct store_lmdb_view *view)
+{
+    uint64_t rows = 0;
+    for (uint32_t padded = 0; padded <= 1 && rows == 0; padded++) {
+        view->head = (struct store_lmdb_head){.generation = 1, .padded = padded == 1};
+        for (uint32_t t = 0; t <= view->lmdb->options.table_count; t++) {
+            view->tables[t].padding = padded * STORE_LMDB_PADDING_BYTES;
+            view->head.sums[t] =
+                rescue_table((struct rescue){.table = &view->tables[t], .has_gaps = true});
+            rows += view->head.sums[t].count;
+        }
+    }
+    return rows > 0 ? STATUS_OK : STATUS_CORRUPT;
+}

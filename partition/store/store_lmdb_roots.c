@@ -50,6 +50,20 @@ static bool find_map(struct store_lmdb_view *view, size_t head_root)
     return store_lmdb_page_header(page).number == head_root;
 }
 
+/* Without a head, the list of tables serves. Its page is aligned in memory, and has its number. */
+static bool guess_map(struct store_lmdb_view *view)
+{
+    MDB_val record;
+    if (get(view, STORE_LMDB_TABLES, store_lmdb_table_name(view->lmdb, 0), &record) != 0) {
+        return false;
+    }
+    const uint8_t *page =
+        (const uint8_t *)record.mv_data - (uintptr_t)record.mv_data % view->page_bytes;
+    const size_t number = store_lmdb_page_header(page).number;
+    view->map = number < view->pages ? page - number * view->page_bytes : NULL;
+    return view->map != NULL;
+}
+
 static enum status measure(struct store_lmdb_view *view)
 {
     MDB_env *env = mdb_txn_env(view->txn);
@@ -180,13 +194,16 @@ static bool plant_tables(struct store_lmdb_view *view, uint64_t *pages)
 enum status store_lmdb_roots_find(struct store_lmdb_view *view)
 {
     const size_t transaction = mdb_txn_id(view->txn);
-    struct store_lmdb_tree head;
+    struct store_lmdb_tree head = {0};
     struct store_lmdb_meta metas[STORE_LMDB_META_PAGES];
     const enum status status = measure(view);
     if (status != STATUS_OK) {
         return status;
     }
-    if (!find_tree(view, "head", &head) || !find_map(view, head.root)) {
+    const bool has_map = view->lmdb->options.headless
+                             ? guess_map(view)
+                             : find_tree(view, "head", &head) && find_map(view, head.root);
+    if (!has_map) {
         return STATUS_CORRUPT;
     }
     memcpy(&metas[0], store_lmdb_page_at(view, 0), sizeof metas[0]);

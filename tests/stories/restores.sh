@@ -59,11 +59,17 @@ removed="$(kvctl node list -o json | jq -r '.nodes[3].endpoint')"
 cp "$KV_CLUSTER/cluster.yaml" "$work/four.yaml"
 expect 0 kvctl node remove 4 --timeout 60s
 await 30 grep "node 4 was removed" "$KV_CLUSTER/node-4/log"
-expect 0 kvctl cluster stop
+expect 0 kvctl cluster kill 1 2 3
+running="$(cat "$KV_CLUSTER/node-4/pid")"
 cp "$work/three.yaml" "$KV_CLUSTER/cluster.yaml"
 for node in 1 2 3; do restore $node two; done
 launch 1 2 3
+await 60 status_is '.id != null'
+expect 0 kvctl get money --endpoints "$removed" --timeout 30s; same "while it still runs" 5 "$out"
+expect 0 kill "$running"
+await 30 kvd check "$(data 4)"
 await 60 status_is '.healthy and .id != null'
+same "the formats of restored checkpoints" "[4]" "$(status_of '[.nodes[].checkpoint_formats[]] | unique')"
 kvd --config "$work/four.yaml" --node 4 --dir "$(data 4)" 2>"$work/removed" &
 expect 0 kvctl get money --endpoints "$removed" --timeout 30s; same "its value" 5 "$out"
 kill $! && wait $!

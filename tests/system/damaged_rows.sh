@@ -210,5 +210,97 @@ peers() {
     await 60 is_rebuilt 3
 }
 
+# spoil PATTERN: a fresh copy with a flipped bit at the end of each match, in all generations.
+spoil() {
+    fresh
+    for place in $(python3 -c 'import re, sys
+for found in re.finditer(sys.argv[1].encode(), sys.stdin.buffer.read(), re.S):
+    print(found.end() - 1)' "$1" <"$(file 1)"); do flip "$copy/state/1/data.mdb" "$place"; done
+}
+
+bookkeeping() {
+    fill 1
+    expect 0 kvctl checkpoint --timeout 60s
+    expect 0 kvctl put later 1 --timeout 60s
+    kvctl scan --limit 5000 --timeout 60s >"$work/expected"
+    expect 0 kvctl cluster stop
+    for blob in KVH3 'mark\0.{30}' 'KVH3|mark\0.{30}|KVSTHEAD'; do
+        say "a flipped bit in $blob costs no row, and no entry of the log"
+        spoil "$blob"
+        expect 1 kvd repair "$copy"
+        expect 0 kvctl salvage "$work/saved" "$copy" <<<"lose data of group 1"
+        has "what is lost" "bookkeeping is lost, but not its rows" "$out"
+        restores "$work/saved" ""
+        rm "$work/saved"
+    done
+
+    say "the engine's sums vouch for the rows of a checkpoint without a head"
+    spoil KVSTHEAD
+    expect 0 kvd repair "$copy"
+    same "rows" "$(rows_in "$(data 1)")" "$(rows_in "$copy")"
+
+    say "without the list of tables, the log continues the generation before"
+    start --timeout 60s
+    expect 0 kvctl checkpoint --timeout 60s
+    expect 0 kvctl cluster stop
+    python3 -c 'import struct, sys
+with open(sys.argv[1], "r+b") as file:
+    data = file.read()
+    page = struct.unpack_from("I", data, 40)[0]
+    file.seek(page * max(struct.unpack_from("3Q", data, at + 128)[::-1] for at in (0, page))[2])
+    file.write(bytes(page))' "$(file 1)"
+    expect 65 kvd check "$(data 1)"
+    expect 0 kvd repair "$(data 1)"
+    serves_all
+}
+
+replays() {
+    start --nodes 3 --partitions 1
+    expect 0 kvctl put k2000 value-2000 --timeout 60s
+    await 60 agree
+    expect 0 kvctl checkpoint --timeout 60s
+    expect 0 kvctl cluster stop
+    say "all replicas replay their logs, and are killed six segments later, before a checkpoint"
+    for node in 1 2 3; do
+        flip_value "$node" 2000
+        mv "$(data "$node")"/state/1{,.damaged-1}
+    done
+    KV_FAILPOINTS="state.before_commit=delay:600000@1+" start --timeout 60s
+    same "failed puts" "" "$(seq 70 | jq -c '{op: "put", id: ., key: "filler", value: ("x" * 100000)}' | pipe)"
+    kvctl scan --limit 5000 --timeout 60s >"$work/expected"
+    expect 0 kvctl cluster kill 1 2 3
+    expect 0 kvctl salvage "$work/saved" "$old"/node-*/data </dev/null
+    restores "$work/saved" ""
+    expect 0 kvd repair "$(data 1)"
+    serves_all
+}
+
+# write_with NODE VALUE: only node 1 can win the election, so both histories get the same term.
+write_with() {
+    KVD_OPTIONS="--election-ms 3000 --keep-leaders" kvctl cluster restart "$1" --timeout 1ms >/dev/null 2>&1
+    kvctl cluster restart 1 --timeout 1ms >/dev/null 2>&1
+    expect 0 kvctl put "$2" "$2" --timeout 60s
+}
+
+diverges() {
+    KVD_OPTIONS="--election-ms 300 --keep-leaders"
+    start --nodes 3 --partitions 1
+    expect 0 kvctl cluster kill gate
+    await 60 agree
+    expect 0 kvctl cluster kill 1 2 3
+    cp -a "$(data 1)" "$work/older"
+    write_with 2 precious
+    expect 0 kvctl cluster kill 1 2
+    rm -r "$(data 1)" && mv "$work/older" "$(data 1)"
+    write_with 3 other
+    say "node 2 has other entries with the same terms and indexes"
+    kvctl cluster restart 2 --timeout 1ms >/dev/null 2>&1
+    await 30 grep "differs from the majority" "$old/node-2/log"
+    await 30 grep -r precious "$(data 2)/state/1.damaged-1"
+    expect_soon 9 "acknowledged writes may be lost" kvctl status
+    rm "$old"/node-*/data/ALARM
+    await 60 agree
+}
+
 "$1"
 done_

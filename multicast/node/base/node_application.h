@@ -194,8 +194,14 @@ struct node_checkpoint_ops {
                         struct node_error *error);
     /* Set the present state aside to be written with `mark`, while commands go on. */
     void (*freeze)(struct state *state, kv_slice mark);
-    /* Do a job on the writer thread. Meanwhile the node calls only changed_rows of this group. */
+    /* Do a job on the writer thread. Meanwhile the node calls only changed_rows, look and
+     * interrupt of this group. */
     enum status (*run)(struct state *state, const struct node_state_job *job);
+    /* Have the running slice of a scrub end early. May be NULL. */
+    void (*interrupt)(struct state *state);
+    /* Look for the last checkpoint's file, without reading it. NOT_FOUND means that it has no name,
+     * which a WRITE or a PACK mends. CORRUPT means that it has fewer than `bytes`. May be NULL. */
+    enum status (*look)(const struct state *state, uint64_t bytes);
     /* End the freeze. A state that was not written becomes part of the next checkpoint. CORRUPT
      * means that the checkpoint is not what was frozen. */
     enum status (*thaw)(struct state *state, bool written);

@@ -32,7 +32,7 @@ void node_digests_on_message(struct node *node, struct node_member *member,
     case NODE_OPINION_SELF:
         node_complain(node, NODE_ERROR, "group %u: ALARM: at position %llu",
                       (unsigned)member->group.value, (unsigned long long)at);
-        node_distrust(node, member, "its state differs from the majority's");
+        node_suspension_on_outvoted(node, member);
         return;
     }
 }

@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 #include <xxhash.h>
 
 #include "multicast/file/file_stamp.h"
@@ -87,11 +88,7 @@ enum status node_directory_read(const char *path, struct wire_directory *ret,
     enum status status = file_load(NULL, file.text, WIRE_DIRECTORY_BYTES_MAX, &bytes, &failure);
     if (status == STATUS_OK &&
         !wire_directory_file_decode(kv_buffer_slice(&bytes), ret, ret_hosted)) {
-        status = file_fail(
-            &failure, STATUS_CORRUPT,
-            "%.300s: damaged; nothing was changed; if the other nodes are serving, start this one "
-            "with an empty data directory, and it will copy its data from them",
-            file.text);
+        status = file_fail(&failure, STATUS_CORRUPT, "%.300s: damaged; " LOG_ADVICE, file.text);
     }
     (void)snprintf(error->text, sizeof error->text, "%s", failure.text);
     kv_buffer_close(&bytes);
@@ -137,6 +134,18 @@ bool node_directory_flush(struct node *node)
 {
     return !node->membership->directory.unsaved ||
            node_directory_save(node, node->membership->directory.hosted);
+}
+
+void node_directory_keep_file(struct node *node)
+{
+    struct node_directory *directory = &node->membership->directory;
+    struct file_path path;
+    if (directory->copy.wanted.version > 0 && !directory->unsaved &&
+        file_path_join(&path, node->settings.directory, "DIRECTORY", NULL) == STATUS_OK &&
+        access(path.text, F_OK) != 0) {
+        node_complain(node, NODE_ERROR, "ALARM: %s was deleted; writing it again", path.text);
+        directory->unsaved = true;
+    }
 }
 
 kv_group_set node_directory_hosted(const struct node *node)

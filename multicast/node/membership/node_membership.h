@@ -58,6 +58,9 @@ bool node_directory_follow(struct node *node);
 /* Save the map if it has changed, or save it with these groups as the hosted ones. Both return
  * false if that fails, and then change nothing. */
 bool node_directory_flush(struct node *node);
+
+/* Have the next flush write the file again if it has been deleted. */
+void node_directory_keep_file(struct node *node);
 bool node_directory_save(struct node *node, kv_group_set hosted);
 
 /* Send the map to the nodes that may lack it. */

@@ -104,6 +104,7 @@ void node_peers_open(struct node *node)
         struct node_member *member = &node->members[i];
         const struct node_committed committed = peers->record.committed[member->group.value];
         order_restore_commit(member->order, committed.index, committed.term);
+        node_suspension_check_end(node, member, committed.index);
     }
     node_suspension_resume(node);
     (void)node_peers_sync(node);
@@ -185,6 +186,19 @@ static bool votes_somewhere(const struct node *node, kv_node_id peer)
     return false;
 }
 
+/* A node tells clients the cluster's id only while it takes part. Before that, it may belong to
+ * another cluster, and after its removal the cluster may have been restored. The old clients of a
+ * removed node accept its map only with the id, so it echoes theirs. */
+static void choose_told_id(struct node *node)
+{
+    if (wire_directory_is_away(node->map, node->self)) {
+        node->outbox.echoed_epoch = node_epoch(node);
+        node->outbox.told_epoch = (kv_epoch){0};
+    } else if (node->membership->peers.record.started) {
+        node->outbox.told_epoch = node_epoch(node);
+    }
+}
+
 /* Greet the peers that have not greeted, and begin to take part once none is waited for. */
 static void ask_around(struct node *node)
 {
@@ -197,11 +211,7 @@ static void ask_around(struct node *node)
             maybe_greet(node, peer);
         }
     }
-    /* Nobody greets a removed node, and its clients accept its map only with the cluster's id. New
-     * clients must not learn that id, because the cluster may have been restored since. */
-    if (wire_directory_is_away(node->map, node->self)) {
-        node->outbox.echoed_epoch = node_epoch(node);
-    }
+    choose_told_id(node);
     /* An empty node needs one greeting: its start has to be named above those on its last disk. */
     const bool is_free = peers->was_empty && peers->start_at.us != KV_INSTANT_NEVER.us;
     const bool waits =
@@ -214,8 +224,7 @@ static void ask_around(struct node *node)
     const uint64_t start = node_peer_record_start(
         &peers->record, now > peers->start_seen ? now : peers->start_seen + 1);
     node->outbox.stamp.start = node_peers_sync(node) ? start : 0;
-    /* Any earlier, clients would stay with a node of another cluster. */
-    node->outbox.told_epoch = node_epoch(node);
+    choose_told_id(node);
     for (uint16_t id = 1; id <= KV_NODES_MAX; id++) {
         if (node->outbox.stamped[id]) {
             greet(node, (kv_node_id){id}); /* followers have nothing else to say to each other */

@@ -39,7 +39,7 @@ void node_suspension_alarm(const struct node *node, struct kv_buffer *ret)
     static const char stuck[] =
         "its data contradicts what other nodes recorded, so it waits until they form a "
         "majority without it; to continue with the remaining data, stop all nodes and remove "
-        "the PEERS file of each";
+        "the PEERS file of each; acknowledged writes may be lost then";
     struct file_path path;
     for (uint32_t i = 0; i < node->member_count; i++) {
         const struct node_member *member = &node->members[i];
@@ -123,6 +123,32 @@ void node_suspension_on_contradiction(struct node *node, struct node_member *mem
     raise_alarm(node, text);
     suspend_as_contradicted(node, member);
     (void)node_peers_sync(node);
+}
+
+/* The difference may come from the log, so replaying that would only repeat it. */
+void node_suspension_on_outvoted(struct node *node, const struct node_member *member)
+{
+    static const char why[] = "its state differs from the majority's";
+    node->membership->peers.record.suspended.bits |= kv_group_set_of(member->group).bits;
+    if (!node_peers_sync(node)) {
+        node_distrust(node, member, why);
+        return;
+    }
+    node_fail(node, STATUS_END, "ALARM: group %u in %s: %s; this node will keep it in %s.damaged-*",
+              (unsigned)member->group.value, node->settings.directory, why,
+              node_storage_path(member));
+}
+
+/* A truncated log looks like one that a power cut has torn. In a larger group the peers notice. */
+void node_suspension_check_end(struct node *node, const struct node_member *member,
+                               kv_index committed)
+{
+    const struct raft *raft = order_raft(member->order);
+    const struct wire_config *config = raft_config(raft);
+    if (config->count == 1 && kv_node_equal(config->members[0].node, node->self) && !member->lost &&
+        committed.value > raft_last(raft).value) {
+        raise_alarm(node, "the end of its log is missing; acknowledged writes may be lost");
+    }
 }
 
 void node_suspension_on_role(struct node_member *member)

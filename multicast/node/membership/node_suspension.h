@@ -3,7 +3,7 @@
  * cannot go on from its files, has forgotten promises, or has what the leader has lost.
  *
  *   TRUSTED -> suspended  [node_replicas_recover, node_suspension_on_old_copy,
- *                          node_suspension_on_contradiction]
+ *                          node_suspension_on_contradiction, node_suspension_on_outvoted]
  *   suspended -> blank    [node_suspension_tick]  checkpoint quarantined, log voided
  *
  * The other replicas may have the same trouble, and then the suspended ones hold all that is left.
@@ -24,6 +24,13 @@ struct node_member;
 /* `peer` has seen this node at a later state than its data directory has. `used` says that the node
  * has taken part with that directory in an earlier start. */
 void node_suspension_on_old_copy(struct node *node, kv_node_id peer, bool used);
+
+/* A majority has another state. Reopen the node, with this replica suspended. */
+void node_suspension_on_outvoted(struct node *node, const struct node_member *member);
+
+/* At the node's start, raise an alarm if a group's only log ends before what it had committed. */
+void node_suspension_check_end(struct node *node, const struct node_member *member,
+                               kv_index committed);
 
 /* At the node's start, suspend the replicas that were suspended before. */
 void node_suspension_resume(struct node *node);

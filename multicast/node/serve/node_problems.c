@@ -97,7 +97,7 @@ static void note_member(const struct node *node, const struct node_member *membe
         node_problem(ret, PROBLEM_REPLICAS_DIFFER,
                      "its replica of group %u and that of node %u have different states at "
                      "position %" PRIu64 "; start all replicas, so that a majority decides, or "
-                     "start the wrong one with an empty data directory",
+                     "move the wrong one's data directory aside and restart it",
                      group, (unsigned)other.value, position);
     }
     if (is_isolated(node, member)) {
@@ -193,6 +193,7 @@ void node_problems_notes(const struct node *node, struct kv_buffer *ret)
         node_problem(ret, PROBLEM_NODE_REMOVED, "it has been removed from the cluster; stop it");
     }
     note_suspended(node, ret);
+    node_files_notes(node, ret);
     for (uint32_t i = 0; i < node->member_count; i++) {
         note_member(node, &node->members[i], ret);
     }

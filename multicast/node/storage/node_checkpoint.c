@@ -80,6 +80,9 @@ bool node_mark_decode(kv_slice mark, struct raft_snapshot_point *ret_point, kv_s
 /* While checkpoints fail, requests that help to remove data may add entries up to here. */
 #define ENTRIES_HELP_EIGHTHS 4
 
+/* A follower takes no more entries than this while a scrub keeps its checkpoint waiting. */
+#define ENTRIES_SCRUB_EIGHTHS 4
+
 /* Background work yields at these pages, or at ENTRIES_DUE_EIGHTHS. Both lie below the points at
  * which clients begin to wait. */
 #define PAGES_STRAINED_EIGHTHS 2
@@ -153,7 +156,8 @@ bool node_checkpoint_is_full(const struct node *node, kv_group_id group)
 static bool is_at_limit(const struct node *node, const struct node_member *member)
 {
     return !kv_group_equal(member->group, KV_GROUP_ORACLE) &&
-           holds_much(node, member, ENTRIES_MAX_EIGHTHS) && node_writer_is_checkpointing(node);
+           holds_much(node, member, ENTRIES_MAX_EIGHTHS) &&
+           (node_writer_is_checkpointing(node) || node_writer_is_scrubbing(node));
 }
 
 bool node_checkpoint_is_behind(const struct node *node, const struct node_member *member)
@@ -272,10 +276,13 @@ static const struct setback *setback_of(enum status status)
 
 void node_checkpoint_explain(const struct node_member *member, char ret[NODE_CHECKPOINT_WHY_BYTES])
 {
+    static const char deleted[] = "as its file was deleted; do not stop the node; free other disk "
+                                  "space, or save the data with 'kvctl export'";
     const struct setback *setback = setback_of(member->storage->cut.failed);
     KV_ASSERT(setback != NULL);
     (void)snprintf(ret, NODE_CHECKPOINT_WHY_BYTES, "%s of group %u %s", setback->what,
-                   (unsigned)member->group.value, setback->why);
+                   (unsigned)member->group.value,
+                   member->storage->lacks_file ? deleted : setback->why);
 }
 
 /* ---- Beginning ---- */
@@ -320,6 +327,23 @@ static bool is_due(const struct node *node, const struct node_member *member)
            (node_compact_awaits_slices(member) && !node_is_behind(member)) ||
            ((cut->log_bytes > 0 || cut->behind_since.us != 0) &&
             kv_instant_reached(kv_instant_add(cut->at, pause_us - lead_us), node->now));
+}
+
+void node_checkpoint_interrupt_scrub(const struct node *node)
+{
+    const struct node_application *scrubbed = &node->storage->writer->member->application;
+    for (uint32_t i = 0; i < node->member_count && scrubbed->checkpoint_ops->interrupt != NULL;
+         i++) {
+        if (is_due(node, &node->members[i]) && node_checkpoint_can_begin(&node->members[i])) {
+            scrubbed->checkpoint_ops->interrupt(scrubbed->checkpoints);
+        }
+    }
+}
+
+bool node_checkpoint_awaits_scrub(const struct node *node, kv_group_id group)
+{
+    return exceeds(node, node->storage->entry_bytes, ENTRIES_SCRUB_EIGHTHS) &&
+           !kv_group_equal(group, KV_GROUP_ORACLE) && node_writer_is_scrubbing(node);
 }
 
 uint32_t node_checkpoint_want_all(struct node *node)

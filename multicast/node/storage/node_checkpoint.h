@@ -72,4 +72,10 @@ void node_checkpoint_on_shrunk(struct node *node, struct node_member *member, en
 void node_checkpoint_moved(struct node *node, struct node_member *member,
                            const struct raft_snapshot_point *point);
 
+/* End the running slice of a scrub early if a checkpoint is due. */
+void node_checkpoint_interrupt_scrub(const struct node *node);
+
+/* Return whether a follower must take no entries until that slice has ended. */
+bool node_checkpoint_awaits_scrub(const struct node *node, kv_group_id group);
+
 #endif

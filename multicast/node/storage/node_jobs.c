@@ -138,5 +138,8 @@ void node_jobs_turn(struct node *node)
     }
     if (node->storage->may_strain) {
         node_checkpoint_tell_strain(node);
+        if (node_writer_is_scrubbing(node)) {
+            node_checkpoint_interrupt_scrub(node);
+        }
     }
 }

@@ -142,7 +142,8 @@ static bool is_full(struct node *node, kv_group_id group)
 
 bool node_storage_takes_message(struct node *node, struct wire_message *message)
 {
-    if (message->kind == WIRE_MESSAGE_APPEND && is_full(node, message->group)) {
+    if (message->kind == WIRE_MESSAGE_APPEND &&
+        (is_full(node, message->group) || node_checkpoint_awaits_scrub(node, message->group))) {
         message->as.append.count = 0;
     }
     return node_space_takes_message(node, message);

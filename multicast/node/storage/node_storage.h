@@ -80,6 +80,12 @@ void node_distrust(struct node *node, const struct node_member *member, const ch
 /* Fail the node if an application has met damage on the disk. */
 void node_storage_check_health(struct node *node);
 
+/* Look for files that have been deleted or truncated, and write their content again. */
+void node_files_tick(struct node *node);
+
+/* Append the problem, while a restart would miss such a file. */
+void node_files_notes(const struct node *node, struct kv_buffer *ret);
+
 /* ---- The log ---- */
 
 /* Add the records in the replica's effects to the log's batch. */

@@ -12,7 +12,7 @@
 #include "multicast/file/resources.h"
 #include "multicast/node/storage/storage_internal.h"
 
-/* A scrub reads this part of the write buffer's size at a time. Checkpoints wait only so long. */
+/* A scrub reads this part of the write buffer's size at a time, unless a checkpoint is due. */
 #define SCRUB_BUFFER_PART 8
 
 /* Of a thread whose job can wait: it gets a tenth of a CPU that the node's thread wants, too. */

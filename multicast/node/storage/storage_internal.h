@@ -32,11 +32,20 @@ struct node_member_storage {
     char state_path[NODE_PATH_BYTES], image_path[NODE_PATH_BYTES], incoming_path[NODE_PATH_BYTES];
     char backup_path[NODE_PATH_BYTES];
     kv_instant snapshot_failed_at; /* A snapshot last had no room then; 0 after a success. */
+    bool lacks_file;               /* The checkpoint has been deleted, and is only open. */
     uint64_t held_bytes;           /* The Raft core holds entries of this size. */
+};
+
+/* This is the state of node_files.c. */
+struct node_files {
+    uint64_t looks;
+    uint64_t lost_segment; /* This is the highest one that was found lost, or 0. */
+    bool are_lost;
 };
 
 struct node_storage {
     struct node_space space;
+    struct node_files files;
     struct node_replay replay;
     struct node_backup_files backup_files;
     struct node_writer *writer; /* This is NULL while no replica has checkpoints. */
@@ -56,6 +65,12 @@ static inline bool node_writer_is_free(const struct node *node)
 {
     struct node_writer *writer = node->storage->writer;
     return writer != NULL && node_writer_state(writer) == WRITER_FREE;
+}
+
+static inline bool node_writer_is_scrubbing(const struct node *node)
+{
+    const struct node_writer *writer = node->storage->writer;
+    return writer != NULL && writer->job == NODE_JOB_SCRUB && !node_writer_is_free(node);
 }
 
 /* Read the whole of a piece of a snapshot, or return false. */

@@ -2,12 +2,15 @@
 /* monitor_log: see the header. A value is quoted as in JSON in all formats. */
 #include "oracle/kvd/monitor/monitor_log.h"
 
+#include <limits.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
 #include "client/survey/survey.h"
 #include "multicast/base/clock.h"
+#include "multicast/file/file_facts.h"
 
 enum format { FORMAT_TEXT, FORMAT_LOGFMT, FORMAT_JSON };
 
@@ -16,12 +19,18 @@ enum format { FORMAT_TEXT, FORMAT_LOGFMT, FORMAT_JSON };
 /* The node's log lines about one of its replicas begin with this text. */
 #define GROUP_PREFIX "group "
 
+/* A reader gets this long to make room. Once a line has been dropped, no further one waits. */
+#define READER_WAIT_MS 20
+
 static const char *const formats[] = {"text", "logfmt", "json", NULL};
 static const char *const levels[] = {"error", "warn", "info", "debug", NULL};
 
 static struct {
     uint32_t format, node;
     _Atomic uint32_t level; /* an admin may change it while another thread logs */
+    _Atomic uint64_t dropped,
+        untold;          /* These count lines; the log has yet to tell of the latter. */
+    _Atomic bool is_cut; /* Only the beginning of the last line has been written. */
 } logger = {.level = NODE_INFO};
 
 static bool choose(const char *const *words, const char *word, uint32_t *ret)
@@ -105,12 +114,24 @@ static json_t *event_of(const char *time, enum node_severity severity, const cha
     return event;
 }
 
-void monitor_log(enum node_severity severity, const char *message, json_t *fields)
+static bool write_line(kv_slice line, int wait_ms)
 {
-    if (!monitor_log_shows(severity)) {
-        json_decref(fields);
-        return;
+    for (size_t at = 0; at < line.size; at += PIPE_BUF - 1) {
+        if (!file_stderr_has_room(wait_ms)) {
+            logger.is_cut = logger.is_cut || at > 0;
+            return false;
+        }
+        const bool was_cut = atomic_exchange(&logger.is_cut, false);
+        const size_t size = line.size - at < PIPE_BUF ? line.size - at : PIPE_BUF - 1;
+        fprintf(stderr, "%s%.*s", was_cut ? "\n" : "", (int)size, (const char *)line.data + at);
     }
+    return true;
+}
+
+/* Free `fields`, and return whether the line was written. */
+static bool write_event(enum node_severity severity, const char *message, json_t *fields,
+                        int wait_ms)
+{
     const uint64_t now_ms = kv_unix_us() / 1000;
     struct kv_buffer line = {0};
     struct tm calendar;
@@ -136,8 +157,33 @@ void monitor_log(enum node_severity severity, const char *message, json_t *field
     }
     kv_buffer_append(&line, "", 1);
     kv_text_tame((char *)line.data); /* the line may quote a peer */
-    fprintf(stderr, "%s\n", (const char *)line.data);
+    line.size = strlen((const char *)line.data);
+    append(&line, "\n");
+    const bool is_written = write_line(kv_buffer_slice(&line), wait_ms);
     kv_buffer_close(&line);
     json_decref(event);
     json_decref(fields);
+    return is_written;
+}
+
+void monitor_log(enum node_severity severity, const char *message, json_t *fields)
+{
+    if (!monitor_log_shows(severity)) {
+        json_decref(fields);
+        return;
+    }
+    const uint64_t untold = atomic_exchange(&logger.untold, 0);
+    if (untold > 0 && !write_event(NODE_WARN, "log lines were dropped, because stderr was not read",
+                                   json_pack("{sI}", "lines", (json_int_t)untold), 0)) {
+        logger.untold += untold;
+    }
+    if (!write_event(severity, message, fields, untold > 0 ? 0 : READER_WAIT_MS)) {
+        logger.dropped++;
+        logger.untold++;
+    }
+}
+
+uint64_t monitor_log_dropped(void)
+{
+    return logger.dropped;
 }

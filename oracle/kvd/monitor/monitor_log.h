@@ -22,4 +22,7 @@ bool monitor_log_shows(enum node_severity severity);
 /* `fields`: a flat object, which is freed; or NULL. */
 void monitor_log(enum node_severity severity, const char *message, json_t *fields);
 
+/* Count the lines that were dropped because nobody read stderr. */
+uint64_t monitor_log_dropped(void);
+
 #endif

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "oracle/kvd/monitor/monitor_internal.h"
+#include "oracle/kvd/monitor/monitor_log.h"
 
 /* X("name", value, "help") */
 #define NODE_METRICS(X)                                                                            \
@@ -29,6 +30,8 @@
     X("kv_network_sent_bytes_total", facts->sent_bytes, "Bytes sent to clients and nodes.")        \
     X("kv_frames_dropped_total", facts->frames_dropped,                                            \
       "Frames dropped as malformed or from another cluster.")                                      \
+    X("kv_log_lines_dropped_total", monitor_log_dropped(),                                         \
+      "Log lines dropped because stderr was not read.")                                            \
     X("kv_access_refused_total", facts->refusals,                                                  \
       "Requests denied for lack of a certificate or permission.")                                  \
     X("kv_certificate_expiry_timestamp_seconds", facts->key_ends_s,                                \

@@ -166,6 +166,17 @@ static enum status renew_mark(const struct restore *restore, kv_group_id group,
     return STATUS_OK;
 }
 
+/* The cluster had reached the highest level of its groups. One that salvage left empty has none. */
+static void permit_formats(const struct restore *restore, struct state *state)
+{
+    for (uint32_t g = 0; g <= restore->head.partitions; g++) {
+        const struct state_image_source source = {.path = restore->whole.text,
+                                                  .offset = restore->parts[g].offset,
+                                                  .bytes = restore->parts[g].bytes};
+        state_permit(state, state_image_level(&source), /* copy_bytes_max */ UINT64_MAX);
+    }
+}
+
 /* The image becomes the state; then everything of it that belongs to the old cluster is left out, and the rest is written. */
 static enum status restore_state(struct restore *restore, kv_group_id group, struct state *state,
                                  struct engine *engine, struct machine machine)
@@ -185,6 +196,7 @@ static enum status restore_state(struct restore *restore, kv_group_id group, str
         kv_buffer_close(&mark);
         return status;
     }
+    permit_formats(restore, state);
     status = state_prepare(state, &source);
     if (status == STATUS_OK) {
         status = state_adopt(state, &mark);

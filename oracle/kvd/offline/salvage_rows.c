@@ -8,13 +8,16 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
-#include "oracle/core/oracle_internal.h"
 #include "oracle/kvd/offline/check.h"
 #include "oracle/kvd/offline/salvage_internal.h"
 #include "oracle/kvd/replica/application.h"
 #include "partition/kv/kv_internal.h"
 #include "partition/store/store_lmdb_mend.h"
+
+/* A gap with this as its table stands for lost blobs. */
+static const char blobs[] = "blobs";
 
 struct bound {
     uint8_t bytes[KV_KEY_BYTES_MAX];
@@ -58,11 +61,12 @@ static struct gap *gap_at(const struct kv_buffer *gaps, size_t i)
 }
 
 static enum status open_view(const struct salvage *salvage, kv_group_id group, const char *path,
-                             kv_node_id node, struct store_lmdb **ret_lmdb,
+                             kv_node_id node, bool headless, struct store_lmdb **ret_lmdb,
                              struct store_lmdb_view **ret)
 {
     struct store_lmdb_options options = check_options(path, salvage->identity.cluster, group, node);
     options.lenient = true;
+    options.headless = headless;
     const enum status status = store_lmdb_open(&options, ret_lmdb);
     return status != STATUS_OK ? status : store_lmdb_view_new(*ret_lmdb, ret);
 }
@@ -80,6 +84,8 @@ static void survey_row(void *context, const struct kv_map_row *row)
         repair->last.size = row->key.size;
         repair->kept.count++;
         repair->kept.digest += row->hash;
+        kv_clock *cut = &repair->salvage->cut.clock; /* The mark, which bounds it, may be lost. */
+        cut->value = MAX(cut->value, row->version.clock.value + 1);
     }
     if (row != NULL && repair->is_in_gap) {
         gap_at(&repair->gaps, repair->gaps.size / sizeof(struct gap) - 1)->before = repair->last;
@@ -124,7 +130,8 @@ static void ask_donor(struct repair *repair, const char *path, kv_node_id node)
     }
     store_clear(repair->offered, NULL);
     repair->next_gap = 0;
-    if (open_view(repair->salvage, repair->group, path, node, &lmdb, &view) == STATUS_OK) {
+    if (open_view(repair->salvage, repair->group, path, node, /* headless */ false, &lmdb, &view) ==
+        STATUS_OK) {
         (void)store_lmdb_rescue(view, repair->table, offer_row, repair);
     }
     store_lmdb_view_destroy(&view);
@@ -197,9 +204,12 @@ static enum status repair_table(struct repair *repair, struct store_lmdb_view *v
     repair->next_gap = 0;
     store_seek(repair->taken, (kv_slice){0}, &repair->cursor);
     repair->has_taken = store_next(&repair->cursor, &repair->next_taken);
-    (void)store_lmdb_rescue(view, repair->table, write_row, repair);
-    write_taken(repair, NULL);
-    if (!completes(repair, repair->taken)) {
+    const bool is_complete = completes(repair, repair->taken);
+    if (is_complete || name != blobs) { /* Pieces of different moments make no blob. */
+        (void)store_lmdb_rescue(view, repair->table, write_row, repair);
+        write_taken(repair, NULL);
+    }
+    if (!is_complete && name != blobs) {
         if (repair->gaps.size == 0) { /* only the digest shows it, as after a lost write */
             kv_buffer_append(&repair->gaps, &(struct gap){0}, sizeof(struct gap));
         }
@@ -214,99 +224,34 @@ static enum status repair_table(struct repair *repair, struct store_lmdb_view *v
     return status;
 }
 
-static void count_places(struct oracle_machine *oracle)
-{
-    struct store_cursor cursor;
-    struct kv_map_row row;
-    memset(oracle->places.counts, 0, sizeof oracle->places.counts);
-    for (store_seek(oracle->places.placed, (kv_slice){0}, &cursor); store_next(&cursor, &row);) {
-        oracle->places.counts[oracle_owner_in(&row).value]++;
-    }
-}
-
-/* The engine's saved state has the sums of the tables too, and loads only beside the same ones. So
- * it is loaded with those of `damaged`, and saved again with the true ones. */
-static enum status correct_sums(const struct salvage *salvage, kv_group_id group,
-                                struct store_lmdb_view *damaged, struct store_lmdb *lmdb)
-{
-    const struct machine machine = salvage_machine_new(salvage, group);
-    struct engine *engine = engine_new(group, machine, 0);
-    struct machine_store stores[MACHINE_STORES_MAX];
-    struct store_base bases[MACHINE_STORES_MAX];
-    const uint32_t count = machine.ops->stores(machine.state, stores);
-    struct store_lmdb_view *view = NULL;
-    struct store_lmdb_write *write = NULL;
-    struct kv_buffer head = {0};
-    enum status status = store_lmdb_view_new(lmdb, &view);
-    status = status != STATUS_OK ? status : store_lmdb_view_blob(view, STATE_BLOB_ENGINE, &head);
-    for (uint32_t t = 0; t < count && status == STATUS_OK; t++) {
-        bases[t] = store_lmdb_view_base(view, t);
-        bases[t].sum = store_lmdb_view_base(damaged, t).sum;
-    }
-    status = status != STATUS_OK ? status : engine_load_head(engine, kv_buffer_slice(&head), bases);
-    for (uint32_t t = 0; t < count && status == STATUS_OK; t++) {
-        bases[t] = store_lmdb_view_base(view, t);
-        store_clear(stores[t].store, &bases[t]);
-    }
-    status = status != STATUS_OK ? status : store_lmdb_write_new(lmdb, &write);
-    if (status == STATUS_OK) {
-        if (kv_group_equal(group, KV_GROUP_ORACLE)) {
-            count_places(machine.state);
-        }
-        kv_buffer_clear(&head);
-        engine_save_head(engine, &head);
-        store_lmdb_write_blob(write, STATE_BLOB_ENGINE, kv_buffer_slice(&head));
-        status = store_lmdb_write_commit(&write, &(uint64_t){0});
-    }
-    kv_buffer_close(&head);
-    engine_destroy(&engine);
-    store_lmdb_view_destroy(&view);
-    return status;
-}
-
-/* The blobs come first, because without all of them the rows cannot be used. */
 static enum status repair_tables(struct repair start, struct store_lmdb_view *view,
                                  const struct store_lmdb_options *options,
                                  struct kv_buffer *ret_gaps)
 {
-    struct repair repair = start;
-    repair.table = options->table_count;
-    enum status status = repair_table(&repair, view, "blobs", ret_gaps);
-    status = status == STATUS_OK && ret_gaps->size > 0 ? STATUS_CORRUPT : status;
-    for (uint32_t t = 0; t < options->table_count && status == STATUS_OK; t++) {
-        repair = start;
+    enum status status = STATUS_OK;
+    for (uint32_t t = 0; t <= options->table_count && status == STATUS_OK; t++) {
+        struct repair repair = start;
         repair.table = t;
-        status = repair_table(&repair, view, options->tables[t], ret_gaps);
+        status = repair_table(&repair, view, t < options->table_count ? options->tables[t] : blobs,
+                              ret_gaps);
     }
     return status;
 }
 
-enum status salvage_rows(struct salvage *salvage, kv_group_id group,
-                         const struct salvage_copying *copying, struct kv_buffer *ret_gaps)
+static enum status copy_view(struct salvage *salvage, kv_group_id group,
+                             const struct salvage_copying *copying, struct store_lmdb_view *view,
+                             bool headless, struct kv_buffer *ret_gaps)
 {
     struct store_lmdb_options options =
         check_options(copying->to, salvage->identity.cluster, group, copying->to_node);
     struct repair repair = {.salvage = salvage, .group = group, .scratch = salvage->scratch};
-    struct store_lmdb *damaged = NULL, *lmdb = NULL;
-    struct store_lmdb_view *view = NULL;
+    struct store_lmdb *lmdb = NULL;
+    bool is_made_up = false;
     options.read_only = false;
     options.map_bytes = APPLICATION_STATE_BYTES;
     file_remove_tree(copying->to);
-    char mended[SALVAGE_PATH_BYTES];
-    (void)snprintf(mended, sizeof mended, "%.4000s/mended", salvage->scratch);
-    enum status status =
-        open_view(salvage, group, copying->from, copying->from_node, &damaged, &view);
-    if (status == STATUS_CORRUPT) {
-        store_lmdb_close(&damaged);
-        status = store_lmdb_mend(copying->from, mended);
-        status = status != STATUS_OK
-                     ? status
-                     : open_view(salvage, group, mended, copying->from_node, &damaged, &view);
-    }
-    if (status == STATUS_OK && store_lmdb_view_generation(view) == 0) {
-        status = STATUS_NOT_FOUND;
-    }
-    status = status != STATUS_OK ? status : store_lmdb_open(&options, &lmdb);
+    kv_buffer_clear(ret_gaps);
+    enum status status = store_lmdb_open(&options, &lmdb);
     status = status != STATUS_OK ? status : store_lmdb_write_new(lmdb, &repair.write);
     if (status == STATUS_OK && store_lmdb_view_is_padded(view)) {
         store_lmdb_write_pad(repair.write);
@@ -316,14 +261,53 @@ enum status salvage_rows(struct salvage *salvage, kv_group_id group,
     }
     status = status != STATUS_OK ? status : repair_tables(repair, view, &options, ret_gaps);
     status = status != STATUS_OK ? status : store_lmdb_write_commit(&repair.write, &(uint64_t){0});
-    if (status == STATUS_OK && ret_gaps->size > 0) {
-        status = correct_sums(salvage, group, view, lmdb);
+    if (status == STATUS_OK) {
+        status = salvage_blobs(salvage, group, copying->source, view, lmdb, &is_made_up);
+    }
+    if (is_made_up) {
+        kv_buffer_append(ret_gaps, &(struct gap){.table = blobs}, sizeof(struct gap));
+    }
+    if (is_made_up && headless) { /* No sum is left that could show a missing row. */
+        kv_buffer_append(ret_gaps, &(struct gap){.table = options.tables[0]}, sizeof(struct gap));
     }
     store_lmdb_write_abort(&repair.write);
-    store_lmdb_view_destroy(&view);
-    store_lmdb_close(&damaged);
     store_lmdb_close(&lmdb);
-    file_remove_tree(mended);
+    return status;
+}
+
+/* These are the ways to read a damaged file, the best one first. */
+static const struct way {
+    bool mends, headless, older;
+} ways[] = {{.mends = false},
+            {.mends = true},
+            {.mends = true, .headless = true},
+            {.mends = true, .older = true}};
+
+enum status salvage_rows(struct salvage *salvage, kv_group_id group,
+                         const struct salvage_copying *copying, struct kv_buffer *ret_gaps)
+{
+    char mended[SALVAGE_PATH_BYTES];
+    enum status status = STATUS_CORRUPT;
+    (void)snprintf(mended, sizeof mended, "%.4000s/mended", salvage->scratch);
+    for (size_t i = 0; i < sizeof ways / sizeof ways[0] && status == STATUS_CORRUPT; i++) {
+        const struct way *way = &ways[i];
+        struct store_lmdb *damaged = NULL;
+        struct store_lmdb_view *view = NULL;
+        status = way->mends ? store_lmdb_mend(copying->from, mended, way->older) : STATUS_OK;
+        if (status == STATUS_OK) {
+            status = open_view(salvage, group, way->mends ? mended : copying->from,
+                               copying->from_node, way->headless, &damaged, &view);
+        }
+        if (status == STATUS_OK && store_lmdb_view_generation(view) == 0) {
+            status = way->older ? STATUS_CORRUPT : STATUS_NOT_FOUND;
+        }
+        if (status == STATUS_OK) {
+            status = copy_view(salvage, group, copying, view, way->headless, ret_gaps);
+        }
+        store_lmdb_view_destroy(&view);
+        store_lmdb_close(&damaged);
+        file_remove_tree(mended);
+    }
     return status;
 }
 
@@ -342,6 +326,14 @@ void salvage_rows_tell(kv_group_id group, const struct kv_buffer *gaps)
 {
     const struct gap *gap;
     for (size_t i = 0; (gap = gap_at(gaps, i)) != NULL; i++) {
+        if (gap->table == blobs) {
+            printf(
+                "group %u: the checkpoint's bookkeeping is lost, but not its rows. COMMANDS THAT "
+                "WERE UNDER WAY THEN MAY BE LOST OR REPEATED, and later procedure calls may be "
+                "lost. After the restore, set TTLs again and repeat 'kvctl procedures use'.\n",
+                (unsigned)group.value);
+            continue;
+        }
         printf("group %u: gap in table %s: all keys", (unsigned)group.value, gap->table);
         print_bound("after", &gap->after);
         print_bound("before", &gap->before);

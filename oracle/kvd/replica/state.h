@@ -24,6 +24,7 @@
 #define STATE_WALK_BYTES  (UINT64_C(256) * 1024 * 1024)
 
 #define STATE_BLOB_ENGINE "engine"
+#define STATE_BLOB_MARK   "mark"
 
 struct calls_queue;
 

@@ -9,6 +9,8 @@
 #include "multicast/base/assert.h"
 #include "multicast/file/file_reader.h"
 #include "multicast/file/file_writer.h"
+#include "oracle/kvd/replica/state.h"
+#include "partition/engine/engine_saved.h"
 
 #define IMAGE_MAGIC UINT64_C(0x314547414d49564b) /* "KVIMAGE1" */
 
@@ -146,7 +148,9 @@ static bool get(struct image_reader *reader, void *ret, size_t size)
         reader->failed = true;
         return false;
     }
-    XXH3_64bits_update(reader->hash, ret, size);
+    if (reader->hash != NULL) {
+        XXH3_64bits_update(reader->hash, ret, size);
+    }
     if (reader->source->on_read != NULL) {
         reader->source->on_read(reader->source->context, size);
     }
@@ -265,4 +269,25 @@ enum status state_image_load(const struct state_image_form *form,
     XXH3_freeState(reader.hash);
     file_reader_destroy(&reader.file);
     return good || status != STATUS_OK ? status : STATUS_CORRUPT;
+}
+
+uint16_t state_image_level(const struct state_image_source *source)
+{
+    struct image_reader reader = {.source = source};
+    struct kv_buffer mark = {0};
+    if (file_reader_new(source->path, source->offset, source->bytes, &reader.file, NULL) !=
+        STATUS_OK) {
+        return 0;
+    }
+    expect_number(&reader, IMAGE_MAGIC, 8);
+    (void)get_number(&reader, 8); /* the group and the counts */
+    expect_name(&reader, STATE_BLOB_MARK);
+    get_bytes(&reader, get_number(&reader, 8), &mark);
+    expect_name(&reader, STATE_BLOB_ENGINE);
+    (void)get_number(&reader, 8); /* its size */
+    expect_number(&reader, ENGINE_SAVE_MAGIC_LEVEL, 4);
+    const uint16_t level = (uint16_t)get_number(&reader, 2);
+    kv_buffer_close(&mark);
+    file_reader_destroy(&reader.file);
+    return level;
 }

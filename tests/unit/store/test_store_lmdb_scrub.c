@@ -86,6 +86,20 @@ static void a_row_that_the_file_has_lost_is_damage(void **state)
     assert_int_equal(finish(fixture, &read_again), STATUS_CORRUPT);
 }
 
+static void an_interrupt_ends_only_one_slice_early(void **state)
+{
+    struct lmdb_fixture *fixture = *state;
+    struct store_lmdb_scrub scrub;
+    lmdb_fixture_change(fixture, 4 * KEYS, 4 * KEYS);
+    lmdb_fixture_checkpoint(fixture);
+    store_lmdb_scrub_interrupt(fixture->lmdb);
+    assert_int_equal(store_lmdb_scrub(fixture->lmdb, MAP_BYTES, &scrub), STATUS_OK);
+    assert_false(scrub.finished);
+    assert_int_equal(store_lmdb_scrub(fixture->lmdb, MAP_BYTES, &scrub), STATUS_OK);
+    assert_true(scrub.finished);
+    assert_false(scrub.read_again);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -93,6 +107,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(checkpoints_between_slices_keep_the_sum_right),
         TEST(a_wrong_running_sum_is_no_damage),
+        TEST(an_interrupt_ends_only_one_slice_early),
         TEST(a_row_that_the_file_has_lost_is_damage),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
