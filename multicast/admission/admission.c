@@ -101,10 +101,10 @@ struct admit_request *admit_add(struct admit *admit, struct admit_arrival arriva
     return admit_queue_add(admit->queue, &arrival);
 }
 
-void admit_note_returned(struct admit_request *queued, bool is_returned)
+void admit_note_returned(struct admit_request *queued)
 {
     KV_ASSERT(!admit_is_write(queued));
-    queued->reasons = is_returned ? admit_bit_of(ADMIT_SLICE) : 0;
+    queued->reasons |= admit_bit_of(ADMIT_SLICE);
 }
 
 /* [A19, A25] A write that only follows another has taken its connection's turn too. */
@@ -249,16 +249,21 @@ struct admit_figures admit_figures(const struct admit *admit)
                                   .delay_us = admit->longest_wait_us[1],
                                   .slow_since = admit->slow_since,
                                   .awaits_pages = admit->disk_pages > 0,
-                                  .limits_large = admit->large.count_max != 0};
+                                  .congested_until = admit->uplink.limits_until};
 }
 
 bool admit_has_paused_connections(const struct admit *admit)
 {
-    return admit->reads_paused || admit->writes_paused;
+    return admit->counts->bytes > 0 && (admit->reads_paused || admit->writes_paused);
 }
 
-void admit_note_refusal(struct admit *admit)
+/* No read waits in the queue for the uplink, so the replies that are leaving show the delay. */
+void admit_note_refusal(struct admit *admit, kv_instant now)
 {
+KV_ASSERT(admit_uplink_holds(&admit->uplink, now));
+for (uint32_t i = 0; i < admit->uplink.count; i++) {
+admit_note_delay(admit, now.us - admit->uplink.replies[i].sent.us);
+}
     admit->refusals++;
 }
 

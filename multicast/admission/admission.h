@@ -17,6 +17,8 @@
  *             AD3 Only new work waits: not a resend of what is ordered, not a command that another
  *                 group has begun, and no renewal, unlock or registration.
  *             AD4 A request that has waited passes admit_decide like a new one.
+ *             AD5 A request waits only for groups that it names, or for a resource of the whole
+ *                 node. Commands that wait for a failed group hold such a resource only briefly.
  * Ownership.  Inputs are borrowed until the call returns. The core owns an admit_request, which is
  *             valid until it is finished, removed, refused or given up. */
 #ifndef KV_ADMISSION_ADMISSION_H
@@ -84,9 +86,7 @@ struct admit_facts {
     bool is_exempt;              /* The write is no new work (AD3). */
     bool is_backed_up;           /* The client has yet to take earlier replies. */
     bool is_lost;                /* The connection has closed. */
-    bool partner_lags, any_lags; /* Another group of a bulky write lags; any group does. */
     bool is_shared;              /* The write has several groups. */
-    bool skips_expiry;           /* The driver will ask again before it begins the write. */
 };
 
 struct admit_decision {
@@ -103,7 +103,7 @@ struct admit_request *admit_add(struct admit *admit, struct admit_arrival arriva
                                 const struct admit_facts *facts);
 
 /* Note that a read has already waited in its application, which is no sign of overload. */
-void admit_note_returned(struct admit_request *queued, bool is_returned);
+void admit_note_returned(struct admit_request *queued);
 
 /* Let facts->queued wait, for a reason that admit_decide or the application has given. */
 void admit_hold(struct admit *admit, const struct admit_facts *facts, struct admit_wait wait);
@@ -141,7 +141,6 @@ void admit_recall(struct admit *admit, const bool users[WIRE_USER_NUMBERS]);
 /* Each admit_next_* returns a request that stays in the queue, or NULL. Finish, hold or refuse it
  * before the next call. */
 void admit_begin_writes(struct admit *admit, kv_instant now);
-void admit_wake_writes(struct admit *admit);
 struct admit_request *admit_next_write(struct admit *admit, struct admit_group_facts group);
 
 /* Return any write of a group that this node does not lead, whatever room there is. */
@@ -216,14 +215,15 @@ struct admit_figures {
     uint64_t refusals;     /* This many copies have been refused for overload. */
     uint64_t delay_us;     /* This was the longest wait of the last second. */
     kv_instant slow_since; /* Each second since then has had a long wait; 0 if the last has not. */
-    bool awaits_pages, limits_large;
+    kv_instant congested_until; /* Large replies are limited until then. */
+bool awaits_pages;
 };
 struct admit_figures admit_figures(const struct admit *admit);
 
 bool admit_has_paused_connections(const struct admit *admit);
 
-/* Count a refusal of a request that was not in the queue, and a wait that has not ended. */
-void admit_note_refusal(struct admit *admit);
+/* Count a read that admit_decide has refused for its reply, and a wait that has not ended. */
+void admit_note_refusal(struct admit *admit, kv_instant now);
 void admit_note_delay(struct admit *admit, uint64_t waited_us);
 
 /* Call this once a second, with the nodes' latest round trip. */

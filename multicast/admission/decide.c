@@ -17,8 +17,7 @@
 /* An answer may take this long on a connection that is backed up. */
 #define BACKED_UP_US 1000000
 
-/* A request that travels with large copies for other groups may be older than its budget says. */
-#define COPY_BYTES_PER_US 10
+
 
 static uint64_t lag_of(const struct admit *admit, const struct admit_facts *facts)
 {
@@ -31,8 +30,7 @@ static inline uint64_t needs_of(const struct admit *admit, const struct admit_fa
 {
     const struct admit_window *window = admit_window_of(admit, facts->group.id);
     const bool sheds = facts->now.us < window->sheds_until.us &&
-                       (window->open > 0 ||
-                        (admit->counts->waiting[facts->group.id.value] > 0 && facts->any_lags));
+                       window->open > 0;
     return sheds && facts->is_write && facts->budget_ms != 0 ? lag_of(admit, facts) : 0;
 }
 
@@ -47,13 +45,9 @@ kv_instant admit_expiry_of(const struct admit *admit, const struct admit_arrival
         return KV_INSTANT_NEVER;
     }
     const uint64_t budget_us = UINT64_C(1000) * facts->budget_ms;
-    const uint64_t others = (uint64_t)(kv_group_set_count(arrival->request.destinations) - 1);
-    const uint64_t copies_bytes = arrival->request.body.size * others;
-    const uint64_t copies_us =
-        copies_bytes >= ADMIT_LARGE_BYTES ? copies_bytes / COPY_BYTES_PER_US : 0;
     const uint64_t answer_us = facts->is_backed_up ? BACKED_UP_US : 0;
     const uint64_t margin_us =
-        MAX(budget_us / MARGIN_PART, MARGIN_US) + lag_of(admit, facts) + copies_us + answer_us;
+        MAX(budget_us / MARGIN_PART, MARGIN_US) + lag_of(admit, facts)  + answer_us;
     const uint64_t needs_us = MIN(needs_of(admit, facts), budget_us);
     const uint64_t kept_us = MAX(MIN(margin_us, budget_us / 2), needs_us);
     KV_ASSERT(kept_us <= budget_us); /* AD2 */
@@ -123,12 +117,8 @@ static enum admit_reason reason_of(const struct admit *admit, const struct admit
     if (facts->is_exempt) {
         return ADMIT_NO_REASON; /* AD3 */
     }
-    if (facts->is_backed_up || (facts->is_lost && !facts->skips_expiry)) {
+    if (facts->is_backed_up || facts->is_lost) {
         return ADMIT_CONNECTION; /* [A9] The answer would only take memory. */
-    }
-    if (facts->partner_lags &&
-        facts->now.us < admit_window_of(admit, facts->group.id)->sheds_until.us) {
-        return ADMIT_PARTNER; /* A29 */
     }
     if (facts->missing_pages > 0) {
         return reason_of_disk(admit, facts);
@@ -152,7 +142,7 @@ static bool exceeds_uplink(const struct admit *admit, const struct admit_facts *
 
 struct admit_decision admit_decide(const struct admit *admit, const struct admit_facts *facts)
 {
-    if ((facts->queued != NULL && !facts->skips_expiry && is_over(facts)) ||
+    if ((facts->queued != NULL && is_over(facts)) ||
         (facts->cost != NULL && exceeds_uplink(admit, facts))) {
         return (struct admit_decision){.kind = ADMIT_REFUSE};
     }

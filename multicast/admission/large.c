@@ -4,6 +4,9 @@
 
 #include "multicast/admission/admission_internal.h"
 
+/* A command is large if it takes this much more than one copy. */
+#define LARGE_BYTES (UINT64_C(64) * 1024)
+
 /* A MOVE is large from this size of its values, because no window counts them. */
 #define MOVED_BYTES 1024
 
@@ -46,7 +49,7 @@ uint64_t admit_large_bytes(const struct admit *admit, struct admit_sizes sizes, 
     const uint64_t bytes = sizes.logged_bytes * sizes.groups + 2 * sizes.moved_bytes +
                            (sizes.groups - 1) * sizes.reply_bytes;
     const bool is_large =
-        bytes >= sizes.logged_bytes + ADMIT_LARGE_BYTES || sizes.moved_bytes >= MOVED_BYTES;
+        bytes >= sizes.logged_bytes + LARGE_BYTES || sizes.moved_bytes >= MOVED_BYTES;
     const bool loads_uplink = /* A32 */
         sizes.reply_bytes >= ADMIT_LARGE_REPLY_BYTES && admit_uplink_limits(&admit->uplink, now);
     return (is_large ? bytes + sizes.work / 2 * sizes.groups : 0) +
@@ -203,12 +206,12 @@ static struct admit_request *first_in(const struct admit *admit, uint32_t lane)
     return admit_queue_first_held(admit->queue, lane, (struct admit_wait){.reason = ADMIT_COPIES});
 }
 
-struct admit_request *admit_large_oldest(const struct admit *admit)
+struct admit_request *admit_large_oldest(const struct admit *admit, kv_group_set stalled)
 {
     struct admit_request *oldest = NULL;
     for (uint32_t g = 0; g < KV_GROUPS_MAX && admit->counts->by_reason[ADMIT_COPIES] > 0; g++) {
         struct admit_request *first = first_in(admit, g);
-        if (first != NULL &&
+        if (first != NULL && !is_stalled(&first->arrival.request, stalled) &&
             (oldest == NULL || first->arrival.arrived.us < oldest->arrival.arrived.us)) {
             oldest = first;
         }
@@ -217,18 +220,22 @@ struct admit_request *admit_large_oldest(const struct admit *admit)
 }
 
 /* [A33] */
-struct admit_request *admit_large_front(const struct admit *admit, kv_instant now)
+struct admit_request *admit_large_front(const struct admit *admit, kv_group_set stalled, kv_instant now)
 {
-    struct admit_request *oldest = admit_large_oldest(admit);
-    return oldest != NULL && now.us < admit->large.newest_until.us ? admit_queue_previous(oldest)
-                                                                   : oldest;
+    struct admit_request *oldest = admit_large_oldest(admit, stalled);
+if (oldest == NULL || kv_instant_reached(admit->large.newest_until, now)) {
+return oldest;
+}
+struct admit_request *newest = admit_queue_previous(oldest);
+return is_stalled(&newest->arrival.request, stalled) ? oldest : newest;
 }
 
 struct admit_request *admit_next_large(const struct admit *admit, kv_group_set stalled,
                                        kv_instant now)
 {
-    struct admit_request *next = admit_large_front(admit, now);
-    return next != NULL && !is_stalled(&next->arrival.request, stalled) && has_room(admit, now)
+    struct admit_request *next = admit_large_front(admit, stalled, now);
+KV_ASSERT(next == NULL || !is_stalled(&next->arrival.request, stalled)); /* A22 */
+return next != NULL && has_room(admit, now)
                ? next
                : NULL;
 }
@@ -241,7 +248,7 @@ bool admit_large_holds(const struct admit *admit, const struct admit_facts *fact
         is_running(&admit->large, cost->request->id)) {
         return false;
     }
-    return admit_large_oldest(admit) != NULL || is_stalled(cost->request, cost->stalled) ||
+    return first_in(admit, facts->group.id.value) != NULL || admit_large_oldest(admit, cost->stalled) != NULL || is_stalled(cost->request, cost->stalled) ||
            !has_room(admit, facts->now);
 }
 

@@ -12,8 +12,7 @@
 
 #include "multicast/admission/admission.h"
 
-/* A command is large if it takes this much more than one copy. */
-#define ADMIT_LARGE_BYTES (UINT64_C(64) * 1024)
+
 
 /* At most this many run, however large the write buffer is. */
 #define ADMIT_LARGE_MAX 256
@@ -51,9 +50,10 @@ uint32_t admit_large_count(const struct admit *admit);
 struct admit_command admit_large_command(const struct admit *admit, uint32_t i);
 void admit_large_prune(struct admit *admit, const bool *has_ended, kv_instant now);
 
-/* Return the command that has waited longest, and the one whose turn it is, or NULL. */
-struct admit_request *admit_large_oldest(const struct admit *admit);
-struct admit_request *admit_large_front(const struct admit *admit, kv_instant now);
+/* Return the command that has waited longest, and the one whose turn it is, or NULL. They pass over
+ * each group whose first command names a stalled one (AD5). */
+struct admit_request *admit_large_oldest(const struct admit *admit, kv_group_set stalled);
+struct admit_request *admit_large_front(const struct admit *admit, kv_group_set stalled, kv_instant now);
 
 /* Return whether one of those two must be given up, because it would end too late or is lost. */
 bool admit_large_maybe_drop(struct admit *admit, const struct admit_request *queued, bool is_lost,

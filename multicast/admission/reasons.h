@@ -21,7 +21,6 @@ enum admit_scope { ADMIT_SCOPE_LANE, ADMIT_SCOPE_CONNECTION, ADMIT_SCOPE_REQUEST
     X(SLICE,      "execution",  REQUEST,    false) /* those, as a read; key: the group */          \
     X(CHECKPOINT, "checkpoint", LANE,       true)  /* room in the write buffer */                  \
     X(CONNECTION, "connection", CONNECTION, true)  /* the client to take earlier replies */        \
-    X(PARTNER,    "partner",    CONNECTION, true)  /* another of its groups, which lags */         \
     X(DISK,       "pages",      CONNECTION, true)  /* a turn at a busy disk */                     \
     X(PAGES,      "pages",      REQUEST,    false) /* pages that have been requested */            \
     X(COPIES,     "copies",     REQUEST,    true)  /* large commands on several groups to end */   \

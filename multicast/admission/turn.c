@@ -36,10 +36,6 @@ void admit_begin_writes(struct admit *admit, kv_instant now)
         }
         KV_ASSERT(admit->counts->by_reason[ADMIT_PAGES] == 0);
     }
-}
-
-void admit_wake_writes(struct admit *admit)
-{
     if (admit->writes_paused) {
         admit_queue_wake(admit->queue);
         admit->writes_paused = false;

@@ -58,7 +58,7 @@ static inline bool admit_uplink_limits(const struct admit_uplink *uplink, kv_ins
     return now.us < uplink->limits_until.us;
 }
 
-/* Return whether a large reply has to wait. */
+/* Return whether a large reply may not leave. */
 static inline bool admit_uplink_holds(const struct admit_uplink *uplink, kv_instant now)
 {
     return admit_uplink_limits(uplink, now) && uplink->count >= ADMIT_UPLINK_LEAVING_MAX;

@@ -12,11 +12,6 @@
  * forgotten. */
 #define PEAK_HALF_LIFE_US 500000
 
-/* A group lags if its fact comes so long after this group's commit, besides two round trips. That
- * ends with a prompter fact, or if none comes for LAGGING_US. */
-#define LAG_US     100000
-#define LAGGING_US 200000
-
 /* Unanswered retries after which status calls a group silent: about 0.75 s on a local network. */
 #define SILENT_RETRIES 4
 
@@ -182,21 +177,11 @@ void order_offer_heard(struct order *order, struct order_message *message, kv_gr
     }
     const uint64_t took_us = order->now.us > since.us ? order->now.us - since.us : 0;
     note_wait(&order->offers.paces[group.value], took_us, order->now);
-    order->offers.paces[group.value].lags =
-        message->committed && took_us > LAG_US + 2 * order->offers.round_trip_us;
     order->offers.silent = kv_group_set_without(order->offers.silent, group);
     order_offer_advance(order, message);
 }
 
-bool order_offer_lags(const struct order *order, kv_group_set groups, kv_instant now)
-{
-    bool lags = false;
-    while (groups.bits != 0) {
-        const struct order_pace *pace = &order->offers.paces[kv_group_set_take(&groups).value];
-        lags = lags || (pace->lags && now.us < pace->heard_at.us + LAGGING_US);
-    }
-    return lags;
-}
+
 
 void order_offer_place(struct order *order, struct order_message *message,
                        enum order_offer_phase phase, kv_timestamp timestamp)

@@ -22,23 +22,20 @@ struct order_offers {
         uint64_t last_us;    /* that offer's wait, unless it met an outage */
         uint64_t peak_us;    /* the longest recent wait, as of `peak_at` */
         kv_instant peak_at;
-        bool lags; /* the last fact came long after this group's own commit */
-    } paces[KV_GROUPS_MAX];
+        } paces[KV_GROUPS_MAX];
 };
 
 /* The kind of entry for a new message to several groups. */
 enum wire_entry_kind order_proposal_kind(const struct order *order, kv_message_id id);
 
 /* A leader waits for the facts of a message from `since` on. For other messages than offers, that
- * only shows which groups lag. */
+ * only measures how long groups take. */
 void order_offer_await(struct order *order, struct order_message *message, kv_instant since);
 
 /* A fact of `group` on the message has become known. */
 void order_offer_heard(struct order *order, struct order_message *message, kv_group_id group);
 
-/* Return whether one of these groups is still busy with what this leader has committed a while ago.
- * A group that has gone silent does not lag, because offers to it are vetoed. */
-bool order_offer_lags(const struct order *order, kv_group_set groups, kv_instant now);
+
 
 /* A leader appends the offer's PLACE or VETO if that is due, or sets its timer for the veto. */
 void order_offer_advance(struct order *order, struct order_message *message);

@@ -35,7 +35,7 @@ enum node_admission {
     NODE_SESSION_FULL,    /* too many requests are above the session's floor */
     NODE_BUSY,            /* too many messages wait for others */
     NODE_STUCK,           /* BUSY for long, as when a group has failed; ret->body says why */
-    NODE_PAUSED,          /* order the request when the pause is over */
+    NODE_PAUSED,          /* ask again after node_port_resume for the pause */
     NODE_HELD,            /* ask again after node_port_resume for the lock; one group only */
     NODE_QUEUED,          /* ask again in each turn (admission/lines.h); one group only */
     NODE_MALFORMED        /* the body is not a valid command, or may not go to these destinations */
@@ -241,11 +241,9 @@ enum node_relief {
     NODE_RELIEF_FREES  /* The request frees space, or is needed by one that does. */
 };
 
-/* serve/ calls these. Without them, nothing is paused or trimmed, and nobody can watch. */
+/* serve/ calls these. Without them, nothing is trimmed, and nobody can watch. */
 struct node_serve_ops {
     enum node_relief (*relief)(void *state, const struct wire_request *request);
-    /* Return whether `admit` may say PAUSED now. */
-    bool (*pauses)(const void *state);
     /* Return whether this replica has a command, or a vote on it, and has yet to execute it. */
     bool (*has_pending)(const void *state, kv_message_id id);
     /* Return what this group logs of a request: its body, or a shorter one that is valid until the

@@ -4,6 +4,7 @@
 #ifndef MULTICAST_NODE_NODE_PORT_H
 #define MULTICAST_NODE_NODE_PORT_H
 
+#include "multicast/admission/reasons.h"
 #include "multicast/node/base/node_slice.h"
 #include "multicast/workers/node_workers.h"
 #include "multicast/order/order.h"
@@ -90,8 +91,8 @@ void node_port_send(const struct node_port *port, const struct wire_message *mes
 void node_port_append(const struct node_port *port, const struct order_remote *remote);
 void node_port_submit(const struct node_port *port, const struct order_submit *submit);
 
-/* Offer the writes that were NODE_HELD for this timestamp again, in their order. */
-void node_port_resume(const struct node_port *port, kv_timestamp cause);
+/* Offer the writes that were NODE_HELD or NODE_PAUSED with this wait again, in their order. */
+void node_port_resume(const struct node_port *port, struct admit_wait wait);
 
 /* Tell the followers of the commit index now, and not with the next entries, because the leader
  * waits for them to deliver what it has. */

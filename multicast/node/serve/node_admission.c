@@ -3,13 +3,14 @@
 #include "multicast/node/serve/node_admission.h"
 
 #include "multicast/node/serve/serve_internal.h"
-#include "multicast/order/order_offer.h"
+
 
 void node_admission_open(struct node *node)
 {
     node->serve->admit = admit_new((struct admit_settings){
         .buffer_bytes = node->settings.memory_bytes, .window_work = node->settings.window_work});
     node->serve->queued = admit_counts(node->serve->admit);
+node->serve->uplink_at = KV_INSTANT_NEVER;
 }
 
 static bool leads(const struct node_member *member)
@@ -86,13 +87,7 @@ static bool is_shared(const struct node_member *member, const struct wire_reques
            request->destinations.bits != kv_group_set_of(member->group).bits;
 }
 
-static bool partner_lags(const struct node *node, const struct node_member *member,
-                         const struct wire_request *request)
-{
-    return request->mode == WIRE_REQUEST_ORDERED && request->body.size >= ORDER_BULKY_BYTES &&
-           order_offer_lags(member->order,
-                            kv_group_set_without(request->destinations, member->group), node->now);
-}
+
 
 static inline struct admit_facts facts_of(const struct node *node, const struct node_member *member,
                                           const struct wire_request *request)
@@ -119,14 +114,11 @@ bool node_admission_holds(const struct node *node, const struct node_member *mem
     if (facts.is_write) {
         facts.group = node_admission_group(node, member);
     }
-    facts.budget_ms = 0;
     if (begins(node, &facts)) {
         facts.missing_pages = node_fetch_is_cold(&member->application, request->body);
         facts.is_backed_up = facts.missing_pages == 0 && request->mode != WIRE_REQUEST_READ &&
                              net_server_is_backed_up(node->net, offer->route);
-        facts.budget_ms = request->budget_ms;
-        facts.partner_lags = partner_lags(node, member, request);
-        if (begins(node, &facts)) {
+        if (facts.missing_pages == 0 && !facts.is_backed_up) {
             return false;
         }
     }
@@ -162,17 +154,13 @@ struct admit_decision node_admission_decide(const struct node *node,
     facts->is_lost = net_server_has_lost(node->net, &arrival->route);
     facts->is_exempt =
         admit_held_for(queued) != ADMIT_NO_REASON || is_exempt(node, member, &arrival->request);
-    if (facts->is_exempt || (!facts->is_write && !begins(node, facts))) {
-        return admit_decide(admit, facts);
-    }
-    facts->skips_expiry = true;
     facts->is_backed_up = net_server_is_backed_up(node->net, &arrival->route);
-    facts->partner_lags = partner_lags(node, member, &arrival->request);
-    if (admit_reasons[admit_decide(admit, facts).reason].scope != ADMIT_SCOPE_CONNECTION) {
-        facts->missing_pages = fetch_pages(node, member, queued);
-    }
-    facts->skips_expiry = !begins(node, facts);
-    return admit_decide(admit, facts);
+const struct admit_decision decision = admit_decide(admit, facts);
+if (facts->is_exempt || decision.kind == ADMIT_REFUSE || decision.reason == ADMIT_CONNECTION) {
+return decision;
+}
+facts->missing_pages = fetch_pages(node, member, queued);
+return facts->missing_pages == 0 ? decision : admit_decide(admit, facts);
 }
 
 bool node_admission_holds_large(struct node *node, const struct node_member *member,
@@ -193,10 +181,14 @@ bool node_admission_holds_large(struct node *node, const struct node_member *mem
     return !begins(node, &facts);
 }
 
-bool node_admission_bars_reply(const struct node *node, size_t bytes)
+bool node_admission_refuses_reply(struct node *node, size_t bytes)
 {
-    const struct admit_cost cost = {.reply_bytes = bytes};
-    return !begins(node, &(struct admit_facts){.now = node->now, .cost = &cost});
+const struct admit_cost cost = {.reply_bytes = bytes};
+const bool refuses = !begins(node, &(struct admit_facts){.now = node->now, .cost = &cost});
+if (refuses) {
+admit_note_refusal(node->serve->admit, node->now);
+}
+return refuses;
 }
 
 struct admit_request *node_admission_add(struct node *node, const struct node_member *member,
@@ -207,11 +199,8 @@ struct admit_request *node_admission_add(struct node *node, const struct node_me
                                           .request = *offer->request,
                                           .arrived = offer->arrived};
     struct admit_facts facts = facts_of(node, member, offer->request);
-    facts.is_backed_up = admit_deadline_of(&arrival).us != KV_INSTANT_NEVER.us &&
+    facts.is_backed_up = 
                          net_server_is_backed_up(node->net, offer->route);
-    facts.any_lags =
-        facts.is_write && admit_awaited(node->serve->admit, member->group).open_work == 0 &&
-        order_offer_lags(member->order, kv_group_set_up_to(KV_GROUPS_MAX - 1), node->now);
     return admit_add(node->serve->admit, arrival, &facts);
 }
 
@@ -239,7 +228,8 @@ uint64_t node_admission_take(struct node *node, const struct node_member *member
     const struct admit_group_facts group = {.id = member->group,
                                             .is_paced = is_shared(member, request) &&
                                                         node_checkpoint_slows_writes(node, member)};
-    work = admit_note_ordered(node->serve->admit, group, request, work);
+    member->serve->has_ordered = true;
+work = admit_note_ordered(node->serve->admit, group, request, work);
     if (admit_wants_index(node->serve->admit, member->group)) {
         note_logged(node, member);
     }
@@ -286,7 +276,9 @@ void node_admission_follow_log(const struct node *node, const struct node_member
     }
     if (awaited.delivery.value != 0 && order_has_delivered(member->order, awaited.delivery)) {
         admit_note_delivered(admit, member->group, node->now);
-    }
+awaited.delivery.value = 0;
+}
+member->serve->has_ordered = awaited.open_work > 0 || awaited.delivery.value != 0;
 }
 
 static bool is_pending_at(const struct node_member *member, kv_message_id id)

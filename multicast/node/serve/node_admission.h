@@ -45,8 +45,8 @@ struct admit_decision node_admission_decide(const struct node *node,
 bool node_admission_holds_large(struct node *node, const struct node_member *member,
                                 const struct node_offer *offer, uint64_t large_bytes);
 
-/* Return whether a read's reply of this size may not leave now. */
-bool node_admission_bars_reply(const struct node *node, size_t bytes);
+/* Return whether a read must be refused, because its large reply may not leave now. */
+bool node_admission_refuses_reply(struct node *node, size_t bytes);
 
 /* Let a request wait for its turn. The second function gives it another wait. */
 struct admit_request *node_admission_add(struct node *node, const struct node_member *member,
@@ -66,6 +66,9 @@ void node_admission_follow_log(const struct node *node, const struct node_member
 void node_admission_follow_large(struct node *node);
 
 /* ---- node_admission_turn.c: effects ---- */
+
+/* Watch a large reply that leaves in this turn. */
+void node_admission_watch_reply(struct node *node, const struct net_route *route, kv_instant deadline);
 
 struct node_queue_facts node_admission_facts(const struct node *node);
 

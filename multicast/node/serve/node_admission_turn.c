@@ -39,8 +39,7 @@ static void give_up(struct node *node, struct admit_request *queued)
     const struct admit_facts facts = {
         .now = node->now,
         .queued = queued,
-        .is_backed_up = queued->copies > 0 && admit_shows_overload(queued) &&
-                        !admit_is_recalled(queued) && admit_is_write(queued) &&
+        .is_backed_up = 
                         net_server_is_backed_up(node->net, &queued->arrival.route)};
     send_refusal(node, admit_give_up(node->serve->admit, &facts));
 }
@@ -129,8 +128,7 @@ void node_admission_on_proposal(struct node *node, struct node_member *member, k
     }
     struct admit_request *queued = admit_note_proposal(node->serve->admit, member->group, id);
     if (queued != NULL) {
-        struct node_offer offer = offer_of(queued);
-        offer.queued = NULL;
+        const struct node_offer offer = offer_of(queued);
         const struct node_fate fate = queued->copies == 0
                                           ? offer_kept(node, member, offer)
                                           : offer_write(node, member, queued, &offer);
@@ -141,17 +139,9 @@ void node_admission_on_proposal(struct node *node, struct node_member *member, k
 
 /* ---- Writes ---- */
 
-void node_port_resume(const struct node_port *port, kv_timestamp cause)
+void node_port_resume(const struct node_port *port, struct admit_wait wait)
 {
-    admit_resume(port->node->serve->admit, port->member->group.value,
-                 (struct admit_wait){ADMIT_LOCK, cause.clock.value});
-}
-
-static bool has_ended_pause(const struct node *node, const struct node_member *member)
-{
-    return admit_holds(node->serve->admit, member->group.value,
-                       (struct admit_wait){.reason = ADMIT_SNAPSHOT}) &&
-           !member->application.serve_ops->pauses(member->application.state);
+admit_resume(port->node->serve->admit, port->member->group.value, wait);
 }
 
 /* [A24] */
@@ -178,8 +168,6 @@ static void serve_lane(struct node *node, kv_group_id group)
     struct node_member *member = node_member_of(node, group);
     if (!leads(member)) {
         admit_resume_all(admit, group.value);
-    } else if (has_ended_pause(node, member)) {
-        admit_resume(admit, group.value, (struct admit_wait){.reason = ADMIT_SNAPSHOT});
     }
     if (member != NULL) {
         node_admission_follow_commits(node, member);
@@ -221,9 +209,9 @@ static void serve_large(struct node *node)
 {
     const struct admit *admit = node->serve->admit;
     node_admission_follow_large(node);
-    for (bool dropped = true; dropped;) {
-        dropped = maybe_drop_large(node, admit_large_oldest(admit)) ||
-                  maybe_drop_large(node, admit_large_front(admit, node->now));
+    for (bool dropped = node->serve->queued->by_reason[ADMIT_COPIES] > 0; dropped;) {
+        dropped = maybe_drop_large(node, admit_large_oldest(admit, (kv_group_set){0})) ||
+                  maybe_drop_large(node, admit_large_front(admit, node_admission_stalled(node), node->now));
     }
     struct admit_request *queued;
     while (node->failure == STATUS_OK && (queued = next_large(node)) != NULL) {
@@ -251,42 +239,33 @@ static enum admit_link link_of(const struct node *node, const struct net_route *
     return net_server_is_backed_up(node->net, route) ? ADMIT_LINK_BACKED_UP : ADMIT_LINK_FREE;
 }
 
-static kv_instant uplink_deadline(const struct node *node)
+void node_admission_watch_reply(struct node *node, const struct net_route *route, kv_instant deadline)
 {
-    return admit_reply_count(node->serve->admit) > 0 || node->serve->crowd_waits
-               ? node->serve->uplink_at
-               : KV_INSTANT_NEVER;
+admit_note_reply(node->serve->admit, route, deadline, node->now);
+node->serve->uplink_at = kv_instant_min(node->serve->uplink_at, kv_instant_add(node->now, UPLINK_TICK_US));
 }
 
 /* [A32] */
 static void tick_uplink(struct node *node)
 {
     struct admit *admit = node->serve->admit;
-    node->serve->uplink_at = kv_instant_add(node->now, UPLINK_TICK_US);
     for (uint32_t i = admit_reply_count(admit); i-- > 0;) {
         admit_note_link(admit, i, link_of(node, admit_reply_route(admit, i)), node->now);
     }
-    node->serve->crowd_waits = false;
-    const uint64_t first = node->now.us / UPLINK_TICK_US; /* The groups take turns. */
-    for (uint32_t i = 0; i < node->member_count; i++) {
-        struct node_member *member = &node->members[(first + i) % node->member_count];
-        node_reads_serve_crowded(node, member);
-        node->serve->crowd_waits |= member->serve->reads_crowded > 0;
-    }
+    node->serve->uplink_at = admit_reply_count(admit) > 0 ? kv_instant_add(node->now, UPLINK_TICK_US) : KV_INSTANT_NEVER;
 }
 
 void node_admission_begin_writes(struct node *node)
 {
     const struct admit_counts *counts = node->serve->queued;
-    admit_begin_writes(node->serve->admit, node->now);
-    if (kv_instant_reached(uplink_deadline(node), node->now)) {
+    if (kv_instant_reached(node->serve->uplink_at, node->now)) {
         tick_uplink(node);
     }
-    admit_wake_writes(node->serve->admit);
     if (counts->bytes == 0) {
         return;
     }
-    serve_large(node);
+    admit_begin_writes(node->serve->admit, node->now);
+serve_large(node);
     serve_lines(node);
     for (uint16_t g = 0; counts->bytes > 0 && g < KV_GROUPS_MAX; g++) {
         if (counts->waiting[g] > 0 || counts->held[g] > 0) {
@@ -342,7 +321,9 @@ void node_admission_end_turn(struct node *node)
     struct admit *admit = node->serve->admit;
     for (uint32_t i = 0; i < node->member_count; i++) {
         const struct node_member *member = &node->members[i];
-        node_admission_follow_log(node, member);
+        if (member->serve->has_ordered) {
+node_admission_follow_log(node, member);
+}
         if (node->serve->queued->by_reason[ADMIT_SLICE] > 0 && member->slice.lag == 0) {
             admit_resume(admit, ADMIT_LANE_READS,
                          (struct admit_wait){ADMIT_SLICE, member->group.value});
@@ -390,7 +371,7 @@ static kv_instant queue_deadline(const struct node *node)
     for (uint32_t i = 0; i < node->member_count; i++) {
         const struct node_member *member = &node->members[i];
         if (counts->held[member->group.value] > 0 &&
-            (!leads(member) || has_ended_pause(node, member))) {
+            !leads(member)) {
             return node->now;
         }
         has_room |= counts->waiting[member->group.value] > 0 &&
@@ -401,6 +382,6 @@ static kv_instant queue_deadline(const struct node *node)
 
 kv_instant node_admission_deadline(const struct node *node)
 {
-    const kv_instant uplink = uplink_deadline(node);
+    const kv_instant uplink = node->serve->uplink_at;
     return node_admission_has_backlog(node) ? kv_instant_min(queue_deadline(node), uplink) : uplink;
 }

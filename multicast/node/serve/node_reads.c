@@ -17,7 +17,6 @@
  * [confirmers.md] A read that has confirmers needs no round, and so confirms nothing for others. */
 #include <sys/param.h>
 
-#include "multicast/admission/uplink.h"
 #include "multicast/node/serve/serve_internal.h"
 
 #define READS_FIRST 64
@@ -25,15 +24,7 @@
 /* After so much work of reads in a turn, each further one checks its connection. */
 #define UNASKED_WORK_MAX 32768
 
-/* So many reads may wait for a crowd, which leaves the other slots to small ones. Their
- * bodies have at most READ_BODY_KEPT_MAX. */
-#define CROWDED_MAX (NODE_READS_MAX / 4)
 
-/* They are refused when only this time, or half of theirs, is left (A13). */
-#define CROWDED_MARGIN_US 400000
-
-/* So many of them go on after one look, because each takes a search. */
-#define CROWDED_AT_ONCE_MAX 16
 
 /* Bytes of a body buffer that a free slot keeps: most reads name a key or a few. */
 #define READ_BODY_KEPT_MAX 1024
@@ -71,8 +62,6 @@ static void slot_give(struct node_member *member, struct node_read *read)
     if (read->body.capacity > READ_BODY_KEPT_MAX) {
         kv_buffer_close(&read->body);
     }
-    member->serve->reads_crowded -= read->is_crowded;
-    read->is_crowded = false;
     read->used = false;
     read->next_free = member->serve->read_free;
     member->serve->read_free = (uint32_t)(read - member->serve->reads) + 1;
@@ -199,47 +188,11 @@ static void send_answer(struct node *node, struct node_member *member, struct no
     reply.as.reply.body = body;
     node_outbox_answer(&node->outbox, &read->route, &reply);
     if (body.size >= ADMIT_LARGE_REPLY_BYTES) {
-        admit_note_reply(node->serve->admit, &read->route, read->give_up, node->now);
+        node_admission_watch_reply(node, &read->route, read->give_up);
     }
     member->reads_served++;
     node_meter_answer(node, member->group, read->id, &read->timing);
     slot_give(member, read);
-}
-
-static void note_crowded_wait(struct node *node, const struct node_read *read)
-{
-    admit_note_delay(node->serve->admit, node->now.us - read->arrived.us);
-}
-
-static void refuse_crowded(struct node *node, struct node_member *member, struct node_read *read)
-{
-    admit_note_refusal(node->serve->admit);
-    note_crowded_wait(node, read);
-    node_answer_outcome(node, &read->route, member->group, read->id, WIRE_OUTCOME_BUSY);
-    slot_give(member, read);
-}
-
-/* [A32] The reply is dropped, and the read runs again later. One reply serves all of its copies. */
-static void await_crowd(struct node *node, struct node_member *member, struct node_read *read)
-{
-    for (uint32_t i = 0; i < member->serve->read_capacity; i++) {
-        const struct node_read *other = &member->serve->reads[i];
-        if (other->is_crowded && kv_message_id_equal(other->id, read->id) &&
-            admit_uplink_is_route(&other->route, &read->route)) {
-            slot_give(member, read);
-            return;
-        }
-    }
-    if (member->serve->reads_crowded == CROWDED_MAX || read->body.size > READ_BODY_KEPT_MAX) {
-        refuse_crowded(node, member, read);
-        return;
-    }
-    read->runs = false;
-    read->index = (kv_index){0};
-    read->reply.outcome = 0;
-    read->is_crowded = true;
-    member->serve->reads_crowded++;
-    node->serve->crowd_waits = true;
 }
 
 void node_port_answer_read(const struct node_port *port, const struct node_read_answer *answer)
@@ -261,8 +214,9 @@ void node_port_answer_read(const struct node_port *port, const struct node_read_
     node_meter_work(port->node, &(struct node_begun){member->group, read->route.user,
                                                      kv_buffer_slice(&read->body), work});
     if (answer->body.size >= ADMIT_LARGE_REPLY_BYTES &&
-        node_admission_bars_reply(port->node, answer->body.size)) {
-        await_crowd(port->node, member, read);
+        node_admission_refuses_reply(port->node, answer->body.size)) {
+        node_answer_outcome(port->node, &read->route, member->group, read->id, WIRE_OUTCOME_BUSY);
+slot_give(member, read);
         return;
     }
     /* [CF6] A confirmer may have told its term before the read arrived. */
@@ -336,7 +290,9 @@ static void queue_read(struct node *node, struct node_member *member, struct nod
         /* [CF3] A queued read has lost its confirmers, so only a later round serves it. */
         queued->arrival.round =
             read->term.value != 0 ? member->serve->rounds_begun + 1 : read->round;
-        admit_note_returned(queued, is_returned);
+        if (is_returned) {
+admit_note_returned(queued);
+}
     }
     slot_give(member, read);
 }
@@ -355,8 +311,7 @@ static bool has_to_wait(const struct node *node, const struct net_route *route)
 {
     const uint64_t work = admit_read_work(node->serve->admit);
     struct admit_facts facts = {.now = node->now};
-    if ((work == 0 || work >= UNASKED_WORK_MAX) &&
-        admit_decide(node->serve->admit, &facts).kind == ADMIT_BEGIN) {
+    if (work == 0 || work >= UNASKED_WORK_MAX) {
         facts.is_backed_up = net_server_is_backed_up(node->net, route);
         facts.is_lost = net_server_has_lost(node->net, route);
     }
@@ -425,39 +380,6 @@ void node_reads_unpark(struct node *node, struct node_member *member)
             const struct raft_read decided = {i, read->index, leads(member), read->term};
             node_read_decided(node, member, &decided);
         }
-    }
-}
-
-/* Refuse the reads that wait in vain for the crowd, and return the one with the most time left. */
-static struct node_read *best_crowded(struct node *node, struct node_member *member)
-{
-    struct node_read *best = NULL;
-    for (uint32_t i = 0; i < member->serve->read_capacity; i++) {
-        struct node_read *read = &member->serve->reads[i];
-        if (!read->is_crowded) {
-            continue;
-        }
-        const uint64_t margin_us = MIN(CROWDED_MARGIN_US, node->now.us - read->arrived.us);
-        if (!leads(member) || node->now.us + margin_us >= read->give_up.us) {
-            refuse_crowded(node, member, read);
-        } else if (best == NULL || read->give_up.us > best->give_up.us) {
-            best = read;
-        }
-    }
-    return best;
-}
-
-void node_reads_serve_crowded(struct node *node, struct node_member *member)
-{
-    for (uint32_t i = 0; i < CROWDED_AT_ONCE_MAX && member->serve->reads_crowded > 0; i++) {
-        struct node_read *read = best_crowded(node, member);
-        if (read == NULL || node_admission_bars_reply(node, ADMIT_LARGE_REPLY_BYTES)) {
-            return;
-        }
-        read->is_crowded = false;
-        member->serve->reads_crowded--;
-        note_crowded_wait(node, read);
-        on_confirmed(node, member, read);
     }
 }
 

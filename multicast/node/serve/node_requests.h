@@ -21,7 +21,6 @@ struct node_read {
     struct kv_buffer body;
     struct node_timing timing;
     bool runs;          /* the application has the read */
-    bool is_crowded;    /* the read waits until a large reply may leave */
     bool recalled;      /* the read's user has changed, so it is answered BUSY */
     kv_instant give_up; /* time at which the read is answered BUSY */
     kv_instant arrived;
@@ -64,8 +63,6 @@ void node_read_decided(struct node *node, struct node_member *member,
                        const struct raft_read *decided);
 /* Call this after deliveries. */
 void node_reads_unpark(struct node *node, struct node_member *member);
-/* [A32] Call this after each look at the crowd. */
-void node_reads_serve_crowded(struct node *node, struct node_member *member);
 void node_reads_recall(struct node *node, struct node_member *member,
                        const bool changed[WIRE_USER_NUMBERS]);
 void node_reads_close(struct node_member *member);

@@ -14,15 +14,14 @@
 #include "multicast/node/storage/node_storage.h"
 
 struct node_member_serve {
-
-    int64_t allowance; /* The replica gets this work for a turn (node_slices.c). */
+bool has_ordered; /* The admission core awaits commits or deliveries of this replica. */
+int64_t allowance; /* The replica gets this work for a turn (node_slices.c). */
     uint64_t rounds_begun, round_confirmed; /* These count confirmations of reads. */
     kv_instant confirmed_at; /* A majority has confirmed a round that began at this time. */
     struct node_read *reads;
     uint32_t read_capacity;
     uint32_t read_free;     /* This is the first free slot plus 1, or 0 if there is none. */
     uint32_t reads_parked;  /* This many reads are confirmed, and wait for deliveries. */
-    uint32_t reads_crowded; /* This many wait until a large reply may leave. */
     uint32_t reads_running; /* The application has this many reads. */
     kv_instant led_at;      /* The replica last knew a leader then, or needed none. */
     /* The operator's log has last reported these three. */
@@ -34,8 +33,7 @@ struct node_member_serve {
 struct node_serve {
     struct admit *admit;
     const struct admit_counts *queued; /* These are the counts of `admit`. */
-    kv_instant uplink_at;              /* The watched replies are checked again then. */
-    bool crowd_waits;                  /* Some reads may be waiting for those. */
+    kv_instant uplink_at;              /* The watched replies are checked then, or NEVER. */
     struct node_limit_watch limit;
     struct node_watches watches;
 };

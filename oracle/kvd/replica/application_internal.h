@@ -82,7 +82,6 @@ struct node_verdict application_admit(void *state, const struct wire_request *re
                                       struct node_answer *ret);
 void application_permit(void *state, struct node_permit *permit);
 bool application_vetoes(void *state, const struct wire_entry *entry);
-bool application_pauses(const void *state);
 bool application_has_pending(const void *state, kv_message_id id);
 enum node_relief application_relief(void *state, const struct wire_request *request);
 kv_slice application_trim(void *state, const struct wire_request *request);

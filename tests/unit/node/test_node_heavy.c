@@ -23,6 +23,7 @@
 static struct node_rig rig;
 static kv_group_id behind; /* the partition whose checkpoint is behind; 0: none */
 static uint64_t state_bytes;
+static uint16_t last_partition;
 static uint64_t pending; /* the sequence that partition 2 has yet to execute; 0: none */
 
 bool __wrap_net_server_has_lost(const struct net_server *server, const struct net_route *route);
@@ -63,11 +64,7 @@ static struct node_verdict admit(void *state, const struct wire_request *request
     return (struct node_verdict){.admission = NODE_ADMIT, .moved_bytes = moves ? MIB : 0};
 }
 
-static bool pauses(const void *state)
-{
-    (void)state;
-    return false;
-}
+
 
 static bool has_pending(const void *state, kv_message_id id)
 {
@@ -94,7 +91,7 @@ static void notes(void *state, const struct order_silence *silence, struct kv_bu
 static struct node_application application_new(kv_group_id group, void *context)
 {
     static const struct node_serve_ops serve_ops = {.relief = relief,
-                                                    .pauses = pauses,
+                                                    
                                                     .has_pending = has_pending,
                                                     .trim = trim,
                                                     .notes = notes};
@@ -110,7 +107,8 @@ static int open_node(void **state)
 {
     (void)state;
     behind.value = 0;
-    pending = 0;
+    last_partition = PARTITIONS;
+pending = 0;
     node_rig_open(&rig, PARTITIONS,
                   (struct node_settings){.application = application_new,
                                          .report = ignore,
@@ -148,11 +146,11 @@ static bool is_ordered(uint16_t group, uint64_t sequence)
     return order_has_seen(member_of(group)->order, id_of(sequence));
 }
 
-/* Send a request for all partitions to one group, and return whether that has ordered it. */
+/* Send a request for the partitions up to the last to one group. Return whether it was ordered. */
 static bool offer(uint16_t group, uint64_t sequence, size_t bytes)
 {
     static const uint8_t body[WIDE_BYTES];
-    const kv_group_set all = kv_group_set_up_to(PARTITIONS);
+    const kv_group_set all = kv_group_set_up_to(last_partition);
     const struct wire_message message = {
         .kind = WIRE_MESSAGE_REQUEST,
         .group = {group},
@@ -203,6 +201,18 @@ static void a_heavy_command_waits_for_the_checkpoints_of_all_its_groups(void **s
     assert_false(offer(1, 1, WIDE_BYTES) || offer(2, 2, WIDE_BYTES));
     behind.value = 0;
     assert_true(is_ordered(1, 1) && is_ordered(2, 2));
+}
+
+/* [AD5] */
+static void the_checkpoint_of_a_group_delays_no_command_of_other_groups(void **state)
+{
+    (void)state;
+    behind.value = PARTITIONS;
+    assert_false(offer(PARTITIONS, 1, WIDE_BYTES));
+    last_partition = 2;
+    assert_true(offer(1, 2, WIDE_BYTES));
+    behind.value = 0;
+    assert_true(is_ordered(PARTITIONS, 1));
 }
 
 static void stuck_commands_hold_back_others_only_for_a_while(void **state)
@@ -345,7 +355,8 @@ int main(void)
         TEST(heavy_commands_wait_in_their_order_and_hold_back_no_light_one),
         TEST(a_heavy_command_that_a_group_has_begun_does_not_wait),
         TEST(a_heavy_command_waits_for_the_checkpoints_of_all_its_groups),
-        TEST(stuck_commands_hold_back_others_only_for_a_while),
+        TEST(the_checkpoint_of_a_group_delays_no_command_of_other_groups),
+TEST(stuck_commands_hold_back_others_only_for_a_while),
         TEST(a_heavy_command_that_would_end_too_late_is_refused),
         TEST(after_late_commands_only_two_run_and_prompt_ones_raise_that),
         TEST(stuck_commands_are_no_sign_of_load),
