@@ -10,6 +10,8 @@ import subprocess
 import time
 import unittest
 
+import zmq
+
 from rig import PATIENCE_S, Gate, Wire, pack, place, program, until
 
 KEYS = 300
@@ -186,6 +188,79 @@ class Impatient(unittest.TestCase):
         """The line is a second or two long, for longer than the gateway's timeout."""
         requests = [pack("set", *pair) for pair in PAIRS]
         self.assertTrue(any(max(closed_loop(self.gate.redis, requests, 40, 8)) < float("inf") for _ in range(RUNS)))
+
+
+class ZeroMQ(unittest.TestCase):
+    """The callers state no timeout, and send at a fixed rate."""
+
+    def setUp(self) -> None:
+        self.gate = Gate(listeners=("zeromq",))
+        self.addCleanup(self.gate.close)
+        self.context = zmq.Context()
+        self.context.max_sockets = 8192
+        self.addCleanup(self.context.destroy, 0)
+
+    def connect(self) -> zmq.Socket:
+        dealer = self.context.socket(zmq.DEALER)
+        dealer.linger, dealer.sndhwm, dealer.rcvtimeo = 0, 0, 1000 * PATIENCE_S
+        dealer.connect(self.gate.zeromq)
+        return dealer
+
+    @staticmethod
+    def put(dealer: zmq.Socket, number: int) -> None:
+        key, value = PAIRS[0]  # With more partitions, JSON would make the CPU the limit on a busy machine.
+        dealer.send(b'{"id":%d,"op":"put","key":"%s","value":"%s"}' % (number, key.encode(), value))
+
+    def capacity(self, dealer: zmq.Socket) -> float:
+        until(links_are_quiet)
+        began, count, depth = time.monotonic(), 100, 8
+        for number in range(count + depth):
+            if number >= depth:
+                dealer.recv()
+            if number < count:
+                self.put(dealer, number)
+        return count / (time.monotonic() - began)
+
+    def story(self, leaves: bool) -> bool:
+        """A caller that leaves has a socket for each try. The others share one, and try once."""
+        shared, poller, patience_s = self.connect(), zmq.Poller(), 2
+        capacity = self.capacity(shared)
+        calls: list[Call] = []
+        running: dict[zmq.Socket, tuple[int, float]] = {}
+
+        def begin(number: int) -> None:
+            dealer = self.connect() if leaves else shared
+            poller.register(dealer, zmq.POLLIN)
+            running[dealer] = number, time.monotonic() + patience_s
+            calls[number].tries += 1
+            self.put(dealer, number)
+
+        began, seconds = time.monotonic(), BURST_S + RECOVERY_S + CALM_S
+        while (now := time.monotonic() - began) < seconds + patience_s:
+            while now < seconds and len(calls) < capacity * (BURST * min(now, BURST_S) + CALM * max(now - BURST_S, 0)):
+                calls.append(Call(None))
+                begin(len(calls) - 1)
+            for dealer, _ in poller.poll(10):
+                if (answer := dealer.recv_json())["status"] == "ok":
+                    calls[answer["id"]].answered = time.monotonic()
+            for dealer, (number, due) in list(running.items()):
+                if leaves and min(due, calls[number].answered) <= time.monotonic():
+                    del running[dealer]
+                    poller.unregister(dealer)
+                    dealer.close()
+                    if calls[number].answered > due and calls[number].tries < TRIES:
+                        begin(number)
+        later = [call.answered < call.began + patience_s for call in calls if call.began >= began + BURST_S + RECOVERY_S]
+        print(f"{self.id()}: capacity {capacity:.0f}/s; answered {sum(later)} of {len(later)} later", flush=True)
+        for dealer in {shared, *running}:
+            dealer.close()
+        return capacity >= 8 and sum(later) >= 0.9 * len(later)
+
+    def test_overload_by_one_socket_ends(self) -> None:
+        self.assertTrue(any(self.story(leaves=False) for _ in range(RUNS)))
+
+    def test_overload_by_callers_that_leave_ends(self) -> None:
+        self.assertTrue(any(self.story(leaves=True) for _ in range(RUNS)))
 
 
 class Library(unittest.TestCase):

@@ -217,13 +217,9 @@ static void run_shared(struct gate_caller *caller, struct gate_job **job)
     }
 }
 
-/* [R56] Only plain data waits for a window. A lock's holder passes, since others wait for it. */
 static bool yields(const struct gate_caller *caller, const kv_op *op)
 {
-    const bool is_data = op->code == KV_OP_GET || op->code == KV_OP_PUT ||
-                         op->code == KV_OP_DELETE || op->code == KV_OP_TXN ||
-                         op->code == KV_OP_SCAN;
-    return is_data && op->token.clock == 0 && !caller->frees && !caller->has_written;
+    return gate_is_plain_data(op) && !caller->frees && !caller->has_written;
 }
 
 /* [R57] Returns why the held job is not begun, or NULL. */

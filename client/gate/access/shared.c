@@ -36,9 +36,6 @@
 #define RESULT_COPIES    3
 #define UNPAID_BYTES_MAX ((size_t)4096)
 
-/* A request costs the links this much besides its keys and values, as at the nodes' admission. */
-#define REQUEST_BYTES 256
-
 enum job_state { JOB_QUEUED, JOB_SUBMITTED, JOB_ABANDONED, JOB_DONE };
 
 STAILQ_HEAD(jobs, gate_job);
@@ -94,7 +91,7 @@ static size_t bytes_of_steps(const kv_step *steps, uint32_t count)
 
 static size_t bytes_of_request(const kv_op *op)
 {
-    return REQUEST_BYTES + op->key.size + op->value.size +
+    return GATE_REQUEST_BYTES + op->key.size + op->value.size +
            bytes_of_steps(op->guards, op->guard_count) + bytes_of_steps(op->steps, op->step_count) +
            bytes_of_steps(op->otherwise, op->otherwise_count);
 }

@@ -27,6 +27,18 @@ static inline bool gate_is_write(const kv_op *op)
     return format_is_write(op->code) && !kv_is_plain_read(op);
 }
 
+/* [gate.md, R56] Only plain data waits for a window. A lock's holder passes, since others wait for
+ * it. */
+static inline bool gate_is_plain_data(const kv_op *op)
+{
+    const bool is_data =
+        (op->code >= KV_OP_GET && op->code <= KV_OP_TXN) || op->code == KV_OP_SCAN_REVERSE;
+    return is_data && op->token.clock == 0;
+}
+
+/* A request costs the links this much besides its keys and values, as at the nodes' admission. */
+#define GATE_REQUEST_BYTES 256
+
 struct gate_job {
     /* The owner sets these. The operation is borrowed until the job is done or abandoned. */
     struct gate_account *account;

@@ -4,7 +4,10 @@
  *
  * A watch has a client of its own, and takes the next change only when the last one could be sent.
  * Answers cannot wait like that: those to a peer that has ANSWERS_MAX unread are lost, as ROUTER
- * has it. */
+ * has it.
+ *
+ * A request first passes its window, and then needs room in its lane. It is *parked* while it waits:
+ * for the window in its peer's backlog, and for room in the lane. [gate.md, R47, R56, R57] */
 #include "client/gate/zeromq/zeromq.h"
 
 #include <errno.h>
@@ -18,9 +21,10 @@
 #include "client/gate/access/address.h"
 #include "client/gate/access/budget.h"
 #include "client/gate/access/lane.h"
-#include "client/format/change.h"
+#include "client/gate/access/shared.h"
+#include "client/gate/zeromq/zeromq_internal.h"
 #include "client/request/request.h"
-#include "client/request/request_watch.h"
+#include "multicast/base/hash_table.h"
 
 /* Operations in flight for all peers: what a client takes. A lane may have as many as are free. */
 #define OUTSTANDING_MAX 1024
@@ -28,11 +32,8 @@
 /* A lane starts no further request while it has so much of the budget. */
 #define LANE_BYTES_MAX (64 * GATE_MIB)
 
-/* Requests that wait for room in their lanes. Beyond it, the socket is not read. */
+/* Parked requests may take this much. Beyond it, the socket is not read. */
 #define PARKED_BYTES_MAX (64 * GATE_MIB)
-
-/* The requests, or a watch's changes, that one iteration takes. */
-#define TURN_MAX 512
 
 /* For each peer libzmq holds this many messages, which leaves room for a DEALER that sends some
  * thousands before it reads. */
@@ -43,72 +44,35 @@
 #define HELD_BYTES_MAX  (256 * GATE_MIB)
 #define SMALL_BYTES_MAX 1024
 
-/* The frames in front of a request: a few brokers' identities. */
-#define ENVELOPE_FRAMES_MAX      8
-#define ENVELOPE_FRAME_BYTES_MAX 255
-
-/* Each watch has a client of the store. A quiet watch sends its position, which also shows whether
- * its peer has gone. */
-#define WATCHES_MAX    256
-#define WATCH_QUIET_US 5000000
-
-struct envelope {
-    struct zeromq_server *server;
-    uint64_t arrived_us;
-    uint32_t count;
-    uint8_t sizes[ENVELOPE_FRAMES_MAX];
-    uint8_t frames[ENVELOPE_FRAMES_MAX][ENVELOPE_FRAME_BYTES_MAX];
-};
-
-struct watcher {
-    struct envelope to;
-    json_t *id;
-    json_t *unsent;
-    uint64_t told_us;
-    bool cancelled;          /* while it was being opened */
-    struct gate_share share; /* the descriptors of its client */
-    kv_client *client;
-    struct request_watch listing;
-
-    /* Opening waits for every partition, so a thread does it. Until it is joined, it has the
-     * client, the watch and these, and `unsent` is the answer. */
-    bool opening;
-    pthread_t opener;
-    struct kv_buffer prefix;
-    struct request_watch_query asked;
-    kv_status status;
+/* A request has a place from its arrival until its answer. */
+struct place {
+    struct lane *lane;
+    struct window *window; /* NULL if the request bypasses the windows */
+    struct window_ticket ticket;
+    uint64_t due_us; /* The request waits for its window until then. */
+    json_t *id;      /* With this, a refusal need not parse the request again. */
 };
 
 struct parked {
-    STAILQ_ENTRY(parked) in_lane;
-    size_t envelope_size, line_size;
+    STAILQ_ENTRY(parked) in_list;
+    struct place *place;
+    size_t envelope_size, line_size, counted_bytes;
     uint8_t bytes[]; /* the used part of its envelope, and its line */
 };
 
+/* A peer has a backlog while its first request waits for a window. Only that one has a ticket. */
+struct backlog {
+    uint8_t peer[ENVELOPE_FRAME_BYTES_MAX];
+    struct parked_list parked;
+    UT_hash_handle hh;
+};
+
+/* An iteration takes requests for at most this time. Parsing TURN_MAX large ones takes seconds, in
+ * which the windows would see no answers, and open. */
+#define RECEIVING_US 10000
+
 /* At the exit, the last answers have so long to leave. */
 #define LINGER_MS 500
-
-struct lane {
-    uint32_t count; /* requests in flight */
-    size_t bytes;   /* the total of those requests' shares */
-    STAILQ_HEAD(, parked) parked;
-};
-
-struct zeromq_server {
-    struct gate *gate;
-    void *context, *socket;
-    kv_client *client;
-    pthread_t thread;
-    bool runs;
-    atomic_bool drained;
-    atomic_size_t held_bytes;
-    struct lane lanes[GATE_LANES];
-    struct gate_share parked;
-    bool opens_slowly;          /* the last watch was not opened at once */
-    _Atomic uint64_t logged_us; /* state for gate_log_limit */
-    uint32_t watcher_count;
-    struct watcher *watchers[WATCHES_MAX];
-};
 
 /* libzmq calls this on one of its own threads. */
 static void sent_cb(void *text, void *server)
@@ -117,13 +81,15 @@ static void sent_cb(void *text, void *server)
     free(text);
 }
 
-/* 0; EAGAIN: the peer has too many unread; ENOBUFS: all have; anything else: it has gone. */
-static int send_json(const struct envelope *to, const json_t *json)
+int zeromq_send_json(const struct envelope *to, const json_t *json, size_t *ret_size)
 {
     struct zeromq_server *server = to->server;
     zmq_msg_t message;
     char small[SMALL_BYTES_MAX];
     const size_t size = json_dumpb(json, small, sizeof small, JSON_COMPACT);
+    if (ret_size != NULL) {
+        *ret_size = size;
+    }
     const size_t held_max = gate_capped(server->gate, HELD_BYTES_MAX);
     const bool fits = size > 0 && (size <= sizeof small || server->held_bytes + size <= held_max);
     char *text = fits ? malloc(size + 1) : NULL;
@@ -151,236 +117,58 @@ static int send_json(const struct envelope *to, const json_t *json)
     return failure;
 }
 
-/* Frees the answer. */
-static void answer(const struct envelope *to, json_t *json)
+struct sent zeromq_answer(const struct envelope *to, json_t *json)
 {
-    if (send_json(to, json) == ENOBUFS) {
+    size_t bytes = 0;
+    const int failure = zeromq_send_json(to, json, &bytes);
+    if (failure == ENOBUFS) {
         json_t *instead = json_pack("{sO ss ss ss}", "id", json_object_get(json, "id"), "status",
                                     "in_doubt", "error", "BUSY", "text",
                                     "the answer was dropped: too many answers are unread");
-        (void)send_json(to, instead);
+        (void)zeromq_send_json(to, instead, /* ret_size */ NULL);
         json_decref(instead);
     }
     json_decref(json);
+    return (struct sent){bytes, failure == EHOSTUNREACH};
+}
+
+/* Free a place. ROUTER tells that a caller has given up only when its answer cannot be sent. */
+static void leave(struct place *place, bool peer_has_gone, const struct window_answer *answered)
+{
+    if (place == NULL) {
+        return;
+    }
+    if (place->ticket.state != WINDOW_OUTSIDE) {
+        const uint64_t now_us = kv_now_us();
+        if (peer_has_gone && place->window->limits) {
+            window_note_gone(&place->ticket, now_us);
+        }
+        window_leave(&place->ticket, answered, now_us);
+    }
+    json_decref(place->id);
+    kv_free(place);
 }
 
 struct running {
     struct envelope to;
     struct gate_share share;
-    struct lane *lane;
+    struct place *place;
+    uint64_t began_us, patience_us;
 };
 
 static void on_done(void *context, kv_status status, bool in_doubt, json_t *json)
 {
-    (void)status, (void)in_doubt;
+    (void)in_doubt;
     struct running *running = context;
-    answer(&running->to, json);
-    running->lane->count--;
-    running->lane->bytes -= gate_share_bytes(&running->share);
+    struct lane *lane = running->place->lane;
+    const struct sent sent = zeromq_answer(&running->to, json);
+    const struct window_answer answered = {kv_now_us() - running->began_us, running->patience_us,
+                                           sent.bytes};
+    leave(running->place, sent.peer_has_gone, status >= KV_OK ? &answered : NULL);
+    lane->count--;
+    lane->bytes -= gate_share_bytes(&running->share);
     gate_share_set(&running->share, 0);
     kv_free(running);
-}
-
-/* ---- Watches ---- */
-
-static void remove_watcher(struct zeromq_server *server, uint32_t i)
-{
-    struct watcher *watcher = server->watchers[i];
-    server->watchers[i] = server->watchers[--server->watcher_count];
-    if (watcher->opening) {
-        pthread_join(watcher->opener, NULL);
-    }
-    kv_buffer_close(&watcher->prefix);
-    request_watch_close(&watcher->listing);
-    gate_account_give(server->gate->anonymous, &watcher->client);
-    gate_share_close(&watcher->share);
-    json_decref(watcher->id);
-    json_decref(watcher->unsent);
-    kv_free(watcher);
-}
-
-/* A string or {"hex": ...}; none is the empty one. */
-static bool read_prefix(const json_t *prefix, struct kv_buffer *ret)
-{
-    const json_t *text = json_is_object(prefix) ? json_object_get(prefix, "hex") : prefix;
-    const char *error;
-    return prefix == NULL ||
-           (json_is_string(text) &&
-            format_decode(text == prefix ? KVCTL_ENCODING_UTF8 : KVCTL_ENCODING_HEX,
-                          kv_bytes_of(json_string_value(text), json_string_length(text)), ret,
-                          &error));
-}
-
-/* The client, which may be NULL, gives the reason. */
-static json_t *with_status(json_t *json, kv_status status, const kv_client *client)
-{
-    struct request_caller failed = {0};
-    request_caller_note(&failed, client);
-    if (status != KV_OK) {
-        json_object_update_new(json, json_pack("{ss ss so}", "status", "failed", "error",
-                                               kv_status_name(status), "text",
-                                               request_reason_json(&failed.reason, status, false)));
-    }
-    return json;
-}
-
-static void *open_watch(void *context)
-{
-    struct watcher *watcher = context;
-    watcher->status = request_watch_open(&watcher->listing, watcher->client, &watcher->asked);
-    return NULL;
-}
-
-/* Answer a watch if its thread ends within this time. This may remove the watcher. */
-static void await_opener(struct zeromq_server *server, uint32_t i, uint64_t wait_us)
-{
-    struct watcher *watcher = server->watchers[i];
-    const int64_t end_us = gate_unix_us() + (int64_t)wait_us;
-    const struct timespec end = {end_us / 1000000, end_us % 1000000 * 1000};
-    watcher->opening = pthread_timedjoin_np(watcher->opener, NULL, &end) != 0;
-    server->opens_slowly = watcher->opening || watcher->status == KV_UNAVAILABLE;
-    if (watcher->opening) {
-        return;
-    }
-    if (watcher->status == KV_OK) {
-        json_object_set_new(watcher->unsent, "positions",
-                            request_watch_positions(&watcher->listing));
-    }
-    answer(&watcher->to, with_status(watcher->unsent, watcher->status, watcher->client));
-    watcher->unsent = NULL;
-    if (watcher->status != KV_OK || watcher->cancelled) {
-        remove_watcher(server, i);
-    }
-}
-
-/* KV_OK: it has taken the answer. */
-static kv_status watch(const struct envelope *from, const struct kvctl_operation *operation,
-                       json_t *json)
-{
-    struct zeromq_server *server = from->server;
-    const json_t *last = json_object_get(operation->request, "from");
-    struct gate_share share = gate_share_of(server->gate, server->gate->anonymous);
-    if (server->watcher_count == WATCHES_MAX) {
-        gate_log_limit(&server->logged_us,
-                       "the gateway has reached its limit of 256 ZeroMQ watches");
-        return KV_BUSY;
-    }
-    if (!gate_share_insist(&share, ADMISSION_DESCRIPTORS, server->gate->client_descriptors,
-                           GATE_WAITING_PART)) {
-        return KV_BUSY;
-    }
-    struct watcher *watcher = kv_alloc(sizeof *watcher);
-    server->watchers[server->watcher_count++] = watcher;
-    *watcher = (struct watcher){
-        .to = *from, .id = json_incref(operation->id), .told_us = kv_now_us(), .share = share};
-    const bool valid =
-        read_prefix(json_object_get(operation->request, "prefix"), &watcher->prefix) &&
-        (last == NULL || (json_is_string(last) &&
-                          format_positions_parse(json_string_value(last), watcher->asked.positions,
-                                                 &watcher->asked.position_count)));
-    watcher->asked.all = json_is_true(json_object_get(operation->request, "all"));
-    watcher->asked.prefix = gate_bytes(kv_buffer_slice(&watcher->prefix));
-    watcher->asked.timeout_ms = server->gate->timeout_ms;
-    kv_status status =
-        valid ? gate_account_take(server->gate->anonymous, &watcher->client) : KV_INVALID;
-    if (status == KV_OK && pthread_create(&watcher->opener, NULL, open_watch, watcher) != 0) {
-        status = KV_BUSY;
-    }
-    if (status != KV_OK) {
-        remove_watcher(server, server->watcher_count - 1);
-        return status;
-    }
-    /* In a healthy cluster, the watch sees the writes that its peer has sent right after it. */
-    watcher->unsent = json;
-    await_opener(server, server->watcher_count - 1,
-                 server->opens_slowly ? 0 : 2 * gate_patience_us(server->client));
-    return KV_OK;
-}
-
-static kv_status unwatch(const struct envelope *from, const json_t *id)
-{
-    for (uint32_t i = 0; i < from->server->watcher_count; i++) {
-        struct watcher *watcher = from->server->watchers[i];
-        if (!watcher->cancelled && json_equal(watcher->id, id) &&
-            memcmp(watcher->to.frames, from->frames, sizeof from->frames) == 0) {
-            watcher->cancelled = true;
-            if (!watcher->opening) {
-                remove_watcher(from->server, i);
-            }
-            return KV_OK;
-        }
-    }
-    return KV_NOT_FOUND;
-}
-
-/* Answer what is no operation of a pipe. */
-static void on_other(const struct envelope *from, const struct kvctl_operation *operation)
-{
-    const char *op = json_string_value(json_object_get(operation->request, "op"));
-    if (op == NULL || (strcmp(op, "watch") != 0 && strcmp(op, "unwatch") != 0)) {
-        answer(from, request_refusal_json(operation));
-        return;
-    }
-    json_t *json = json_pack("{sO ss ss}", "id", operation->id, "op", op, "status", "ok");
-    const bool opens = strcmp(op, "watch") == 0;
-    const kv_status status = opens ? watch(from, operation, json) : unwatch(from, operation->id);
-    if (!opens || status != KV_OK) {
-        answer(from, with_status(json, status, /* client */ NULL));
-    }
-}
-
-/* NULL: there is nothing to tell. A long run of changes that are left out gives a quiet event, so
- * that it cannot hold up the other peers. */
-static json_t *next_event(struct watcher *watcher)
-{
-    kv_change change;
-    enum request_watched listed = REQUEST_WATCHED_HIDDEN;
-    for (uint32_t count = 0; count < TURN_MAX && listed == REQUEST_WATCHED_HIDDEN; count++) {
-        listed = request_watch_next(&watcher->listing, /* timeout_ms */ 0, &change);
-    }
-    const bool changed = listed == REQUEST_WATCHED_CHANGE;
-    const bool is_due =
-        listed == REQUEST_WATCHED_HIDDEN || kv_now_us() - watcher->told_us >= WATCH_QUIET_US;
-    if (!changed && !is_due) {
-        return NULL;
-    }
-    json_t *event = changed
-                        ? request_watch_change_json(&watcher->listing, KVCTL_ENCODING_UTF8, &change)
-                        : format_event_json("quiet");
-    json_object_set(event, "id", watcher->id);
-    json_object_set_new(event, "positions", request_watch_positions(&watcher->listing));
-    watcher->told_us = kv_now_us();
-    return event;
-}
-
-/* Returns whether the watcher has more events ready. This may remove the watcher. */
-static bool turn_watcher(struct zeromq_server *server, uint32_t i)
-{
-    struct watcher *watcher = server->watchers[i];
-    if (watcher->opening) {
-        await_opener(server, i, 0);
-        return false;
-    }
-    if (!gate_account_is_valid(server->gate->anonymous)) {
-        remove_watcher(server, i);
-        return false;
-    }
-    for (uint32_t count = 0; count < TURN_MAX; count++) {
-        if (watcher->unsent == NULL) {
-            watcher->unsent = next_event(watcher);
-        }
-        const int failure =
-            watcher->unsent == NULL ? EAGAIN : send_json(&watcher->to, watcher->unsent);
-        if (failure != 0) {
-            if ((failure != EAGAIN && failure != ENOBUFS) || watcher->listing.status != KV_OK) {
-                remove_watcher(server, i);
-            }
-            return false;
-        }
-        json_decref(watcher->unsent);
-        watcher->unsent = NULL;
-    }
-    return true;
 }
 
 /* ---- Requests ---- */
@@ -401,24 +189,25 @@ static bool takes_requests(const struct zeromq_server *server)
 }
 
 /* The text is kept and parsed again, because it is much smaller than its operation. */
-static void park(const struct envelope *from, kv_slice line, struct lane *lane)
+static void park(const struct envelope *from, kv_slice line, struct place *place,
+                 struct parked_list *list)
 {
     const size_t used = offsetof(struct envelope, frames) + from->count * sizeof from->frames[0];
     struct parked *parked = kv_alloc(sizeof *parked + used + line.size);
-    *parked = (struct parked){.envelope_size = used, .line_size = line.size};
+    *parked = (struct parked){.place = place, .envelope_size = used, .line_size = line.size};
     memcpy(mempcpy(parked->bytes, from, used), line.data, line.size);
-    STAILQ_INSERT_TAIL(&lane->parked, parked, in_lane);
+    STAILQ_INSERT_TAIL(list, parked, in_list);
+    parked->counted_bytes = used + line.size + gate_json_bytes(place->id);
     gate_share_set(&from->server->parked,
-                   gate_share_bytes(&from->server->parked) + used + line.size);
+                   gate_share_bytes(&from->server->parked) + parked->counted_bytes);
 }
 
 /* The caller frees it. */
-static struct parked *unpark(struct zeromq_server *server, struct lane *lane)
+static struct parked *unpark(struct zeromq_server *server, struct parked_list *list)
 {
-    struct parked *parked = STAILQ_FIRST(&lane->parked);
-    STAILQ_REMOVE_HEAD(&lane->parked, in_lane);
-    gate_share_set(&server->parked,
-                   gate_share_bytes(&server->parked) - parked->envelope_size - parked->line_size);
+    struct parked *parked = STAILQ_FIRST(list);
+    STAILQ_REMOVE_HEAD(list, in_list);
+    gate_share_set(&server->parked, gate_share_bytes(&server->parked) - parked->counted_bytes);
     return parked;
 }
 
@@ -429,8 +218,69 @@ static bool run_client_cb(void *client)
     return true;
 }
 
-/* `turn`: the lane in which the request has waited, or NULL. */
-static void on_request(const struct envelope *from, kv_slice line, struct lane *turn)
+static struct place *place_new(const struct envelope *from, const struct kvctl_operation *operation)
+{
+    struct zeromq_server *server = from->server;
+    const uint32_t lane = gate_lane_of_operation(server->client, &operation->op);
+    const uint64_t timeout_ms =
+        operation->timeout_ms > 0 ? (uint64_t)operation->timeout_ms : server->gate->timeout_ms;
+    struct place *place = kv_alloc(sizeof *place);
+    *place = (struct place){.lane = &server->lanes[lane],
+                            .id = json_incref(operation->id),
+                            .due_us = from->arrived_us + 1000 * timeout_ms};
+    if (gate_is_plain_data(&operation->op)) {
+        place->window = gate_window_of(&server->windows, lane, gate_is_write(&operation->op));
+    }
+    return place;
+}
+
+/* Return the backlog in which a new request has to wait for its window, or NULL. */
+static struct backlog *enter_window(const struct envelope *from, kv_slice line, struct place *place)
+{
+    struct backlog *backlog = NULL;
+    HASH_FIND(hh, from->server->backlogs, from->frames[0], from->sizes[0], backlog);
+    if (backlog != NULL) {
+        return backlog;
+    }
+    window_enter(place->window, &place->ticket, GATE_REQUEST_BYTES + line.size, kv_now_us());
+    if (place->ticket.state == WINDOW_WAITS) {
+        backlog = kv_alloc_zero(1, sizeof *backlog);
+        memcpy(backlog->peer, from->frames[0], from->sizes[0]);
+        STAILQ_INIT(&backlog->parked);
+        HASH_ADD(hh, from->server->backlogs, peer, from->sizes[0], backlog);
+    }
+    return backlog;
+}
+
+/* Return whether a new request has been parked. */
+static bool maybe_park(const struct envelope *from, kv_slice line, struct place *place)
+{
+    struct lane *lane = place->lane;
+    struct backlog *backlog = place->window == NULL ? NULL : enter_window(from, line, place);
+    if (backlog == NULL && STAILQ_EMPTY(&lane->parked) && has_room(from->server, lane)) {
+        return false;
+    }
+    park(from, line, place, backlog != NULL ? &backlog->parked : &lane->parked);
+    return true;
+}
+
+/* This takes the share and the place. */
+static void submit(const struct envelope *from, struct kvctl_operation *operation,
+                   struct gate_share *share, struct place *place)
+{
+    kv_client *client = from->server->client;
+    struct running *running = kv_alloc(sizeof *running);
+    *running = (struct running){*from, *share, place, kv_now_us(), gate_patience_us(client)};
+    place->lane->count++;
+    place->lane->bytes += gate_share_bytes(share);
+    share->ticket = (struct admission_ticket){0};
+    while (!request_submit(client, REQUEST_GATE_JSON, operation, on_done, running)) {
+        (void)kv_client_run(client, -1);
+    }
+}
+
+/* Only a request that has been parked has a place, which this takes. */
+static void on_request(const struct envelope *from, kv_slice line, struct place *place)
 {
     kv_client *client = from->server->client;
     struct kvctl_operation operation = {0};
@@ -441,27 +291,79 @@ static void on_request(const struct envelope *from, kv_slice line, struct lane *
     share.context = client;
     share.runs_client = true;
     const enum gate_line parsed = gate_line_parse(&share, line, options, &operation);
-    struct lane *lane = turn == NULL && parsed == GATE_LINE_READY
-                            ? &from->server->lanes[gate_lane_of_operation(client, &operation.op)]
-                            : turn;
     if (parsed == GATE_LINE_BUSY) {
-        answer(from, gate_busy_json(&share, &operation));
+        const struct sent sent = zeromq_answer(from, gate_busy_json(&share, &operation));
+        leave(place, sent.peer_has_gone, /* answered */ NULL);
     } else if (parsed != GATE_LINE_READY) {
-        on_other(from, &operation);
-    } else if (turn == NULL && !(STAILQ_EMPTY(&lane->parked) && has_room(from->server, lane))) {
-        park(from, line, lane);
+        zeromq_on_other(from, &operation);
+        leave(place, /* peer_has_gone */ false, /* answered */ NULL);
+    } else if (place != NULL) {
+        submit(from, &operation, &share, place);
     } else {
-        struct running *running = kv_alloc(sizeof *running);
-        *running = (struct running){*from, share, lane};
-        lane->count++;
-        lane->bytes += gate_share_bytes(&share);
-        share.ticket = (struct admission_ticket){0};
-        while (!request_submit(client, REQUEST_GATE_JSON, &operation, on_done, running)) {
-            (void)kv_client_run(client, -1);
+        place = place_new(from, &operation);
+        if (!maybe_park(from, line, place)) {
+            submit(from, &operation, &share, place);
         }
     }
     gate_share_set(&share, 0);
     format_operation_close(&operation);
+}
+
+static struct envelope envelope_of(const struct parked *parked)
+{
+    struct envelope from = {0};
+    memcpy(&from, parked->bytes, parked->envelope_size);
+    return from;
+}
+
+static void expire(struct zeromq_server *server, struct parked *parked)
+{
+    const struct envelope from = envelope_of(parked);
+    json_t *busy = gate_busy_json(&(struct gate_share){.refusal = GATE_BACKLOG_TEXT},
+                                  &(struct kvctl_operation){.id = parked->place->id});
+    gate_log_limit(&server->gate->backlog_logged_us, GATE_BACKLOG_TEXT);
+    leave(parked->place, zeromq_answer(&from, busy).peer_has_gone, /* answered */ NULL);
+    kv_free(parked);
+}
+
+/* Refuse a backlog's first request, or pass it to its lane. Return false if it still waits. */
+static bool advance(struct zeromq_server *server, struct backlog *backlog)
+{
+    struct parked *first = STAILQ_FIRST(&backlog->parked);
+    struct place *place = first->place;
+    const uint64_t now_us = kv_now_us();
+    if (now_us >= place->due_us) {
+        expire(server, unpark(server, &backlog->parked));
+        return true;
+    }
+    if (place->ticket.state == WINDOW_OUTSIDE) {
+        window_enter(place->window, &place->ticket, GATE_REQUEST_BYTES + first->line_size, now_us);
+    }
+    while (place->ticket.state == WINDOW_WAITS) {
+        if (window_next(place->window, now_us) == NULL) {
+            return false;
+        }
+    }
+    STAILQ_REMOVE_HEAD(&backlog->parked, in_list);
+    STAILQ_INSERT_TAIL(&place->lane->parked, first, in_list);
+    return true;
+}
+
+/* The peers take turns. One pass can make room for a backlog that it has already seen. */
+static void serve_backlogs(struct zeromq_server *server)
+{
+    for (bool has_advanced = true; has_advanced;) {
+        has_advanced = false;
+        for (struct backlog *next = server->backlogs; next != NULL;) {
+            struct backlog *backlog = next;
+            next = backlog->hh.next;
+            has_advanced |= advance(server, backlog);
+            if (STAILQ_EMPTY(&backlog->parked)) {
+                HASH_DELETE(hh, server->backlogs, backlog);
+                kv_free(backlog);
+            }
+        }
+    }
 }
 
 static void start_parked(struct zeromq_server *server)
@@ -469,11 +371,10 @@ static void start_parked(struct zeromq_server *server)
     for (uint32_t i = 0; i < GATE_LANES && gate_share_bytes(&server->parked) > 0; i++) {
         struct lane *lane = &server->lanes[i];
         while (!STAILQ_EMPTY(&lane->parked) && has_room(server, lane)) {
-            struct parked *parked = unpark(server, lane);
-            struct envelope from = {0};
-            memcpy(&from, parked->bytes, parked->envelope_size);
+            struct parked *parked = unpark(server, &lane->parked);
+            const struct envelope from = envelope_of(parked);
             on_request(&from, kv_slice_of(parked->bytes + parked->envelope_size, parked->line_size),
-                       lane);
+                       parked->place);
             kv_free(parked);
         }
     }
@@ -498,7 +399,7 @@ static bool receive(struct zeromq_server *server)
     if (size >= 0 && fits) {
         from.arrived_us = kv_now_us();
         on_request(&from, format_line_trim(kv_slice_of(zmq_msg_data(&frame), (size_t)size)),
-                   /* turn */ NULL);
+                   /* place */ NULL);
     }
     zmq_msg_close(&frame);
     return size >= 0;
@@ -519,15 +420,18 @@ static void *run_thread(void *context)
     while (!server->gate->stopping) {
         zmq_pollitem_t items[WATCHES_MAX + 2];
         int count = 0, wait_ms = GATE_LOOK_MS;
-        for (uint32_t taken = 0; taken < TURN_MAX && takes_requests(server) && receive(server);) {
+        const uint64_t until_us = kv_now_us() + RECEIVING_US;
+        for (uint32_t taken = 0; taken < TURN_MAX && kv_now_us() < until_us &&
+                                 takes_requests(server) && receive(server);) {
             taken++;
         }
         (void)kv_client_run(server->client, 0);
+        serve_backlogs(server);
         start_parked(server);
         server->drained = server->gate->draining && gate_share_bytes(&server->parked) == 0 &&
                           kv_client_outstanding(server->client) == 0;
         for (uint32_t i = server->watcher_count; i-- > 0;) {
-            if (turn_watcher(server, i)) {
+            if (zeromq_turn_watcher(server, i)) {
                 wait_ms = 0;
             }
         }
@@ -587,6 +491,15 @@ bool zeromq_server_is_drained(const struct zeromq_server *server)
     return server == NULL || server->drained;
 }
 
+static void drop_parked(struct zeromq_server *server, struct parked_list *list)
+{
+    while (!STAILQ_EMPTY(list)) {
+        struct parked *parked = unpark(server, list);
+        leave(parked->place, /* peer_has_gone */ false, /* answered */ NULL);
+        kv_free(parked);
+    }
+}
+
 void zeromq_server_destroy(struct zeromq_server **server)
 {
     struct zeromq_server *closed = *server;
@@ -597,14 +510,21 @@ void zeromq_server_destroy(struct zeromq_server **server)
         pthread_join(closed->thread, NULL);
     }
     while (closed->watcher_count > 0) {
-        remove_watcher(closed, 0);
+        zeromq_remove_watcher(closed, 0);
     }
     for (struct lane *lane = closed->lanes; lane < closed->lanes + GATE_LANES; lane++) {
-        while (!STAILQ_EMPTY(&lane->parked)) {
-            kv_free(unpark(closed, lane));
-        }
+        drop_parked(closed, &lane->parked);
+    }
+    struct backlog *next = closed->backlogs;
+    HASH_CLEAR(hh, closed->backlogs);
+    while (next != NULL) {
+        struct backlog *backlog = next;
+        next = backlog->hh.next;
+        drop_parked(closed, &backlog->parked);
+        kv_free(backlog);
     }
     kv_client_close(&closed->client);
+    gate_windows_close(&closed->windows);
     zmq_close(closed->socket);
     zmq_ctx_term(closed->context);
     kv_free(closed);

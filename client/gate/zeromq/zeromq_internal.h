@@ -1,0 +1,96 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* zeromq_internal: the state of the ZeroMQ server. Only the server's thread uses it. */
+#ifndef CLIENT_GATE_ZEROMQ_INTERNAL_H
+#define CLIENT_GATE_ZEROMQ_INTERNAL_H
+
+#include <pthread.h>
+
+#include "client/gate/access/budget.h"
+#include "client/gate/access/lane.h"
+#include "client/request/request_watch.h"
+
+/* The requests, or a watch's changes, that one iteration takes. */
+#define TURN_MAX 512
+
+/* The frames in front of a request: a few brokers' identities. */
+#define ENVELOPE_FRAMES_MAX      8
+#define ENVELOPE_FRAME_BYTES_MAX 255
+
+/* Each watch has a client of the store. A quiet watch sends its position, which also shows whether
+ * its peer has gone. */
+#define WATCHES_MAX    256
+#define WATCH_QUIET_US 5000000
+
+struct envelope {
+    struct zeromq_server *server;
+    uint64_t arrived_us;
+    uint32_t count;
+    uint8_t sizes[ENVELOPE_FRAMES_MAX];
+    uint8_t frames[ENVELOPE_FRAMES_MAX][ENVELOPE_FRAME_BYTES_MAX];
+};
+
+struct watcher {
+    struct envelope to;
+    json_t *id;
+    json_t *unsent;
+    uint64_t told_us;
+    bool cancelled;          /* while it was being opened */
+    struct gate_share share; /* the descriptors of its client */
+    kv_client *client;
+    struct request_watch listing;
+
+    /* Opening waits for every partition, so a thread does it. Until it is joined, it has the
+     * client, the watch and these, and `unsent` is the answer. */
+    bool opening;
+    pthread_t opener;
+    struct kv_buffer prefix;
+    struct request_watch_query asked;
+    kv_status status;
+};
+
+STAILQ_HEAD(parked_list, parked);
+
+struct lane {
+    uint32_t count; /* requests in flight */
+    size_t bytes;   /* the total of those requests' shares */
+    struct parked_list parked;
+};
+
+struct zeromq_server {
+    struct gate *gate;
+    void *context, *socket;
+    kv_client *client;
+    pthread_t thread;
+    bool runs;
+    atomic_bool drained;
+    atomic_size_t held_bytes;
+    struct lane lanes[GATE_LANES];
+    struct gate_windows windows;
+    struct backlog *backlogs;
+    struct gate_share parked;
+    bool opens_slowly;          /* the last watch was not opened at once */
+    _Atomic uint64_t logged_us; /* state for gate_log_limit */
+    uint32_t watcher_count;
+    struct watcher *watchers[WATCHES_MAX];
+};
+
+/* ---- zeromq.c ---- */
+
+/* 0; EAGAIN: the peer has too many unread; ENOBUFS: all have; anything else: it has gone. */
+int zeromq_send_json(const struct envelope *to, const json_t *json, size_t *ret_size);
+
+struct sent {
+    size_t bytes;
+    bool peer_has_gone;
+};
+
+/* Frees the answer. */
+struct sent zeromq_answer(const struct envelope *to, json_t *json);
+
+/* ---- zeromq_watch.c ---- */
+
+void zeromq_on_other(const struct envelope *from, const struct kvctl_operation *operation);
+bool zeromq_turn_watcher(struct zeromq_server *server, uint32_t i);
+void zeromq_remove_watcher(struct zeromq_server *server, uint32_t i);
+
+#endif
