@@ -98,7 +98,11 @@ struct admit_request *admit_add(struct admit *admit, struct admit_arrival arriva
     KV_ASSERT(kv_group_equal(arrival.group, facts->group.id));
     KV_ASSERT(!facts->is_exempt); /* AD3 */
     arrival.expires = admit_expiry_of(admit, &arrival, facts);
-    return admit_queue_add(admit->queue, &arrival);
+    struct admit_request *queued = admit_queue_add(admit->queue, &arrival);
+    if (queued->copies == 1) {
+        admit_cause_enter(admit, queued, facts->now);
+    }
+    return queued;
 }
 
 void admit_note_returned(struct admit_request *queued)
@@ -136,10 +140,12 @@ void admit_hold(struct admit *admit, const struct admit_facts *facts, struct adm
     }
     if (admit_reasons[wait.reason].scope == ADMIT_SCOPE_CONNECTION) {
         admit_queue_pause(admit->queue, queued);
+        admit->lanes[admit_lane_of(arrival)].paused_by = wait.reason;
         admit->writes_paused |= admit_is_write(queued);
         admit->reads_paused |= !admit_is_write(queued);
         return;
     }
+    admit_cause_settle(admit, queued, facts->now);
     if (wait.reason == ADMIT_PROCEDURE || wait.reason == ADMIT_THREAD) {
         admit_lines_hold(admit, queued, wait, facts->now);
         return;
@@ -155,20 +161,19 @@ void admit_hold(struct admit *admit, const struct admit_facts *facts, struct adm
     }
 }
 
-void admit_resume(struct admit *admit, uint32_t lane, struct admit_wait wait)
+void admit_resume(struct admit *admit, uint32_t lane, struct admit_wait wait, kv_instant now)
 {
     KV_ASSERT(admit_reasons[wait.reason].scope == ADMIT_SCOPE_REQUEST);
+    for (struct admit_request *queued = admit_queue_first_held(admit->queue, lane, wait);
+         queued != NULL; queued = TAILQ_NEXT(queued, in_share)) {
+        admit_cause_settle(admit, queued, now);
+    }
     admit_queue_resume(admit->queue, lane, wait);
 }
 
 void admit_resume_all(struct admit *admit, uint32_t lane)
 {
     admit_queue_resume_all(admit->queue, lane);
-}
-
-bool admit_holds(const struct admit *admit, uint32_t lane, struct admit_wait wait)
-{
-    return admit_queue_first_held(admit->queue, lane, wait) != NULL;
 }
 
 /* ---- Leaving ---- */
@@ -227,6 +232,7 @@ struct admit_refusal admit_give_up(struct admit *admit, const struct admit_facts
     const kv_instant begins_by = {MAX(latest.us, facts->now.us)};
     const struct admit_refusal refusal =
         refuse_copies(admit, queued, WIRE_OUTCOME_BUSY, facts->now);
+    admit_cause_settle(admit, queued, facts->now);
     admit_queue_keep(admit->queue, queued, kv_instant_add(begins_by, KEPT_US));
     return refusal;
 }
@@ -260,10 +266,10 @@ bool admit_has_paused_connections(const struct admit *admit)
 /* No read waits in the queue for the uplink, so the replies that are leaving show the delay. */
 void admit_note_refusal(struct admit *admit, kv_instant now)
 {
-KV_ASSERT(admit_uplink_holds(&admit->uplink, now));
-for (uint32_t i = 0; i < admit->uplink.count; i++) {
-admit_note_delay(admit, now.us - admit->uplink.replies[i].sent.us);
-}
+    KV_ASSERT(admit_uplink_holds(&admit->uplink, now));
+    for (uint32_t i = 0; i < admit->uplink.count; i++) {
+        admit_note_delay(admit, now.us - admit->uplink.replies[i].sent.us);
+    }
     admit->refusals++;
 }
 

@@ -83,10 +83,10 @@ struct admit_facts {
     uint32_t missing_pages;
     struct admit_group_facts group;
     bool is_write;
-    bool is_exempt;              /* The write is no new work (AD3). */
-    bool is_backed_up;           /* The client has yet to take earlier replies. */
-    bool is_lost;                /* The connection has closed. */
-    bool is_shared;              /* The write has several groups. */
+    bool is_exempt;    /* The write is no new work (AD3). */
+    bool is_backed_up; /* The client has yet to take earlier replies. */
+    bool is_lost;      /* The connection has closed. */
+    bool is_shared;    /* The write has several groups. */
 };
 
 struct admit_decision {
@@ -109,9 +109,8 @@ void admit_note_returned(struct admit_request *queued);
 void admit_hold(struct admit *admit, const struct admit_facts *facts, struct admit_wait wait);
 
 /* End a wait in a lane, or all of them. Those requests then go first, in their order. */
-void admit_resume(struct admit *admit, uint32_t lane, struct admit_wait wait);
+void admit_resume(struct admit *admit, uint32_t lane, struct admit_wait wait, kv_instant now);
 void admit_resume_all(struct admit *admit, uint32_t lane);
-bool admit_holds(const struct admit *admit, uint32_t lane, struct admit_wait wait);
 
 /* Remove a request that has been begun in its turn, and charge its work to its user and connection.
  * The second function is for one that has been begun out of turn. */
@@ -141,7 +140,8 @@ void admit_recall(struct admit *admit, const bool users[WIRE_USER_NUMBERS]);
 /* Each admit_next_* returns a request that stays in the queue, or NULL. Finish, hold or refuse it
  * before the next call. */
 void admit_begin_writes(struct admit *admit, kv_instant now);
-struct admit_request *admit_next_write(struct admit *admit, struct admit_group_facts group);
+struct admit_request *admit_next_write(struct admit *admit, struct admit_group_facts group,
+                                       kv_instant now);
 
 /* Return any write of a group that this node does not lead, whatever room there is. */
 struct admit_request *admit_next_misdirected(struct admit *admit, kv_group_id group);
@@ -150,7 +150,7 @@ struct admit_request *admit_next_misdirected(struct admit *admit, kv_group_id gr
 struct admit_request *admit_next_light_write(struct admit *admit, kv_group_id group,
                                              uint64_t allowance, uint32_t *passed);
 void admit_begin_reads(struct admit *admit);
-struct admit_request *admit_next_read(struct admit *admit);
+struct admit_request *admit_next_read(struct admit *admit, kv_instant now);
 struct admit_request *admit_next_expired(struct admit *admit, kv_instant now);
 
 /* Return a request to refuse while the queue exceeds its limit. */
@@ -206,7 +206,10 @@ struct admit_request *admit_note_proposal(struct admit *admit, kv_group_id group
 bool admit_is_proposed(const struct admit *admit, kv_group_id group,
                        const struct wire_request *request);
 
-/* ---- Figures (admission.c) ---- */
+/* ---- Figures (admission.c, cause.c) ---- */
+
+struct admit_waited admit_waited(const struct admit *admit, const struct admit_request *queued,
+                                 kv_instant now);
 
 /* The result stays valid and up to date, so that the hot path needs no call. */
 const struct admit_counts *admit_counts(const struct admit *admit);
@@ -216,7 +219,7 @@ struct admit_figures {
     uint64_t delay_us;     /* This was the longest wait of the last second. */
     kv_instant slow_since; /* Each second since then has had a long wait; 0 if the last has not. */
     kv_instant congested_until; /* Large replies are limited until then. */
-bool awaits_pages;
+    bool awaits_pages;
 };
 struct admit_figures admit_figures(const struct admit *admit);
 

@@ -81,6 +81,11 @@ struct admit {
     uint64_t longest_wait_us[2]; /* The first is for this second, and the other for the last. */
     kv_instant slow_since;
 
+    struct admit_lane {
+        enum admit_reason stopped_by; /* The lane has been waiting for this since tally.until. */
+        enum admit_reason paused_by;  /* A connection of the lane was last paused for this. */
+        struct admit_tally tally;
+    } lanes[ADMIT_LANE_READS + 1];
     struct admit_window *windows[KV_GROUPS_MAX];
     struct admit_uplink uplink;
     struct admit_large large;
@@ -110,6 +115,12 @@ static inline enum admit_reason admit_obstacle_of(const struct admit *admit,
     }
     return admit_window_is_full(admit_window_of(admit, group.id)) ? ADMIT_WINDOW : ADMIT_NO_REASON;
 }
+
+/* cause.c: note that a request has been added, that its present wait ends, and what a lane waits
+ * for from now on. */
+void admit_cause_enter(struct admit *admit, struct admit_request *queued, kv_instant now);
+void admit_cause_settle(const struct admit *admit, struct admit_request *queued, kv_instant now);
+void admit_cause_stop(struct admit *admit, uint32_t lane, enum admit_reason reason, kv_instant now);
 
 /* decide.c: return when a request that arrives is to be refused. */
 kv_instant admit_expiry_of(const struct admit *admit, const struct admit_arrival *arrival,

@@ -17,8 +17,6 @@
 /* An answer may take this long on a connection that is backed up. */
 #define BACKED_UP_US 1000000
 
-
-
 static uint64_t lag_of(const struct admit *admit, const struct admit_facts *facts)
 {
     return (facts->is_shared ? SHARED_LAGS : 1) * admit_window_of(admit, facts->group.id)->lag_us;
@@ -29,8 +27,7 @@ static uint64_t lag_of(const struct admit *admit, const struct admit_facts *fact
 static inline uint64_t needs_of(const struct admit *admit, const struct admit_facts *facts)
 {
     const struct admit_window *window = admit_window_of(admit, facts->group.id);
-    const bool sheds = facts->now.us < window->sheds_until.us &&
-                       window->open > 0;
+    const bool sheds = facts->now.us < window->sheds_until.us && window->open > 0;
     return sheds && facts->is_write && facts->budget_ms != 0 ? lag_of(admit, facts) : 0;
 }
 
@@ -47,7 +44,7 @@ kv_instant admit_expiry_of(const struct admit *admit, const struct admit_arrival
     const uint64_t budget_us = UINT64_C(1000) * facts->budget_ms;
     const uint64_t answer_us = facts->is_backed_up ? BACKED_UP_US : 0;
     const uint64_t margin_us =
-        MAX(budget_us / MARGIN_PART, MARGIN_US) + lag_of(admit, facts)  + answer_us;
+        MAX(budget_us / MARGIN_PART, MARGIN_US) + lag_of(admit, facts) + answer_us;
     const uint64_t needs_us = MIN(needs_of(admit, facts), budget_us);
     const uint64_t kept_us = MAX(MIN(margin_us, budget_us / 2), needs_us);
     KV_ASSERT(kept_us <= budget_us); /* AD2 */

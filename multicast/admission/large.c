@@ -220,24 +220,23 @@ struct admit_request *admit_large_oldest(const struct admit *admit, kv_group_set
 }
 
 /* [A33] */
-struct admit_request *admit_large_front(const struct admit *admit, kv_group_set stalled, kv_instant now)
+struct admit_request *admit_large_front(const struct admit *admit, kv_group_set stalled,
+                                        kv_instant now)
 {
     struct admit_request *oldest = admit_large_oldest(admit, stalled);
-if (oldest == NULL || kv_instant_reached(admit->large.newest_until, now)) {
-return oldest;
-}
-struct admit_request *newest = admit_queue_previous(oldest);
-return is_stalled(&newest->arrival.request, stalled) ? oldest : newest;
+    if (oldest == NULL || kv_instant_reached(admit->large.newest_until, now)) {
+        return oldest;
+    }
+    struct admit_request *newest = admit_queue_previous(oldest);
+    return is_stalled(&newest->arrival.request, stalled) ? oldest : newest;
 }
 
 struct admit_request *admit_next_large(const struct admit *admit, kv_group_set stalled,
                                        kv_instant now)
 {
     struct admit_request *next = admit_large_front(admit, stalled, now);
-KV_ASSERT(next == NULL || !is_stalled(&next->arrival.request, stalled)); /* A22 */
-return next != NULL && has_room(admit, now)
-               ? next
-               : NULL;
+    KV_ASSERT(next == NULL || !is_stalled(&next->arrival.request, stalled)); /* A22 */
+    return next != NULL && has_room(admit, now) ? next : NULL;
 }
 
 bool admit_large_holds(const struct admit *admit, const struct admit_facts *facts)
@@ -248,8 +247,9 @@ bool admit_large_holds(const struct admit *admit, const struct admit_facts *fact
         is_running(&admit->large, cost->request->id)) {
         return false;
     }
-    return first_in(admit, facts->group.id.value) != NULL || admit_large_oldest(admit, cost->stalled) != NULL || is_stalled(cost->request, cost->stalled) ||
-           !has_room(admit, facts->now);
+    return first_in(admit, facts->group.id.value) != NULL ||
+           admit_large_oldest(admit, cost->stalled) != NULL ||
+           is_stalled(cost->request, cost->stalled) || !has_room(admit, facts->now);
 }
 
 /* [A23] A large command takes much longer than the writes by which its expiry was set. It may wait

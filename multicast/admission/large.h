@@ -12,8 +12,6 @@
 
 #include "multicast/admission/admission.h"
 
-
-
 /* At most this many run, however large the write buffer is. */
 #define ADMIT_LARGE_MAX 256
 
@@ -53,7 +51,8 @@ void admit_large_prune(struct admit *admit, const bool *has_ended, kv_instant no
 /* Return the command that has waited longest, and the one whose turn it is, or NULL. They pass over
  * each group whose first command names a stalled one (AD5). */
 struct admit_request *admit_large_oldest(const struct admit *admit, kv_group_set stalled);
-struct admit_request *admit_large_front(const struct admit *admit, kv_group_set stalled, kv_instant now);
+struct admit_request *admit_large_front(const struct admit *admit, kv_group_set stalled,
+                                        kv_instant now);
 
 /* Return whether one of those two must be given up, because it would end too late or is lost. */
 bool admit_large_maybe_drop(struct admit *admit, const struct admit_request *queued, bool is_lost,

@@ -140,15 +140,10 @@ static struct admit_share *share_of(struct admit_queue *queue, const struct shar
     return share;
 }
 
-static uint32_t lane_of(const struct admit_arrival *arrival)
-{
-    return arrival->request.mode == WIRE_REQUEST_ORDERED ? arrival->group.value : ADMIT_LANE_READS;
-}
-
 static struct admit_share *connection_of(struct admit_queue *queue,
                                          const struct admit_arrival *arrival)
 {
-    struct share_key key = {.lane = (uint16_t)lane_of(arrival),
+    struct share_key key = {.lane = (uint16_t)admit_lane_of(arrival),
                             .user = arrival->route.user,
                             .route_size = (uint8_t)(arrival->route.size + 1)};
     KV_ASSERT(arrival->route.size <= NET_ROUTE_BYTES_MAX);
@@ -389,7 +384,7 @@ static void hold_in(struct admit_queue *queue, struct admit_request *queued, uin
 void admit_queue_hold(struct admit_queue *queue, struct admit_request *queued,
                       struct admit_wait wait)
 {
-    hold_in(queue, queued, lane_of(&queued->arrival), wait);
+    hold_in(queue, queued, admit_lane_of(&queued->arrival), wait);
     queued->reasons |= UINT32_C(1) << wait.reason;
 }
 
@@ -567,7 +562,8 @@ void admit_queue_check(const struct admit_queue *queue)
     for (const struct admit_request *queued = queue->by_id; queued != NULL;
          queued = queued->hh.next) {
         const struct admit_share *share = queued->share;
-        const uint32_t lane = queued->copies == 0 ? ADMIT_LANE_KEPT : lane_of(&queued->arrival);
+        const uint32_t lane =
+            queued->copies == 0 ? ADMIT_LANE_KEPT : admit_lane_of(&queued->arrival);
         KV_ASSERT(queued->copies <= ADMIT_QUEUE_COPIES_MAX); /* AQ1 */
         KV_ASSERT(share->key.lane == lane && share->bytes >= bytes_of(queued));
         KV_ASSERT(share->parent == NULL || share->place > SHARE_OUT);

@@ -43,6 +43,11 @@
 
 struct admit_queue;
 
+static inline uint32_t admit_lane_of(const struct admit_arrival *arrival)
+{
+    return arrival->request.mode == WIRE_REQUEST_ORDERED ? arrival->group.value : ADMIT_LANE_READS;
+}
+
 struct admit_queue *admit_queue_new(void);
 void admit_queue_destroy(struct admit_queue **queue);
 

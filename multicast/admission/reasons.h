@@ -14,7 +14,7 @@ enum admit_scope { ADMIT_SCOPE_LANE, ADMIT_SCOPE_CONNECTION, ADMIT_SCOPE_REQUEST
  * what the request waits for. */
 /* clang-format off */
 #define ADMIT_REASON_MAP(X)                                                                        \
-    X(NO_REASON,  "",           LANE,       true)                                                  \
+    X(NO_REASON,  "none",       LANE,       true)                                                  \
     X(TURN,       "turn",       LANE,       true)  /* earlier requests */                          \
     X(WINDOW,     "window",     LANE,       true)  /* commits of its group */                      \
     X(EXECUTION,  "execution",  LANE,       true)  /* committed commands to run, as a write */     \
@@ -41,6 +41,12 @@ enum admit_reason {
 struct admit_wait {
     enum admit_reason reason;
     uint64_t key; /* This is 0 unless the table names a key. */
+};
+
+/* A request has spent this time in the queue, most of it for this reason. */
+struct admit_waited {
+    uint64_t us;
+    enum admit_reason reason;
 };
 
 extern const struct admit_reason_row {

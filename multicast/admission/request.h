@@ -21,8 +21,16 @@ struct admit_arrival {
     kv_group_id group;
     struct wire_request request;
     kv_instant arrived;
-    kv_instant expires; /* The core sets this time of the refusal. It may be NEVER. */
-    uint64_t round;     /* The driver notes here which confirmation can serve a read. */
+    kv_instant expires;         /* The core sets this time of the refusal. It may be NEVER. */
+    uint64_t round;             /* The driver notes here which confirmation can serve a read. */
+    struct admit_waited waited; /* A read may have been in the queue before. */
+};
+
+/* A tally finds the reason that has taken most of some time (cause.c). */
+struct admit_tally {
+    enum admit_reason leader;
+    uint64_t lead_us;
+    kv_instant until; /* The time is counted up to then. */
 };
 
 struct admit_request {
@@ -32,6 +40,8 @@ struct admit_request {
 
     /* The other fields are private to the core. */
     uint32_t reasons; /* Each reason for which the request has been held has a bit. */
+    kv_instant entered;
+    struct admit_tally tally;
     struct admit_share *share;
     TAILQ_ENTRY(admit_request) in_share;
     LIST_ENTRY(admit_request) in_tick;

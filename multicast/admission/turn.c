@@ -31,7 +31,7 @@ void admit_begin_writes(struct admit *admit, kv_instant now)
         admit->disk_pages = 0;
         for (uint32_t lane = 0; lane <= ADMIT_LANE_READS; lane++) {
             if (admit->counts->held[lane] > 0) {
-                admit_queue_resume(admit->queue, lane, (struct admit_wait){.reason = ADMIT_PAGES});
+                admit_resume(admit, lane, (struct admit_wait){.reason = ADMIT_PAGES}, now);
             }
         }
         KV_ASSERT(admit->counts->by_reason[ADMIT_PAGES] == 0);
@@ -53,9 +53,24 @@ static struct admit_request *next_in(struct admit *admit, uint32_t lane)
     return admit->counts->waiting[lane] > 0 ? admit_queue_next(admit->queue, lane) : NULL;
 }
 
-struct admit_request *admit_next_write(struct admit *admit, struct admit_group_facts group)
+static struct admit_request *next_unless(struct admit *admit, uint32_t lane,
+                                         enum admit_reason obstacle, kv_instant now)
 {
-    return admit_has_room(admit, group) ? next_in(admit, group.id.value) : NULL;
+    struct admit_request *queued = obstacle == ADMIT_NO_REASON ? next_in(admit, lane) : NULL;
+    enum admit_reason reason = obstacle;
+    if (admit->counts->waiting[lane] == 0) {
+        reason = ADMIT_NO_REASON;
+    } else if (obstacle == ADMIT_NO_REASON) {
+        reason = queued != NULL ? ADMIT_TURN : admit->lanes[lane].paused_by;
+    }
+    admit_cause_stop(admit, lane, reason, now);
+    return queued;
+}
+
+struct admit_request *admit_next_write(struct admit *admit, struct admit_group_facts group,
+                                       kv_instant now)
+{
+    return next_unless(admit, group.id.value, admit_obstacle_of(admit, group), now);
 }
 
 struct admit_request *admit_next_misdirected(struct admit *admit, kv_group_id group)
@@ -98,9 +113,10 @@ void admit_begin_reads(struct admit *admit)
     }
 }
 
-struct admit_request *admit_next_read(struct admit *admit)
+struct admit_request *admit_next_read(struct admit *admit, kv_instant now)
 {
-    return admit->read_work < admit->read_work_max ? next_in(admit, ADMIT_LANE_READS) : NULL;
+    const bool has_room = admit->read_work < admit->read_work_max;
+    return next_unless(admit, ADMIT_LANE_READS, has_room ? ADMIT_NO_REASON : ADMIT_TURN, now);
 }
 
 void admit_note_read(struct admit *admit, uint64_t work)

@@ -181,8 +181,6 @@ void order_offer_heard(struct order *order, struct order_message *message, kv_gr
     order_offer_advance(order, message);
 }
 
-
-
 void order_offer_place(struct order *order, struct order_message *message,
                        enum order_offer_phase phase, kv_timestamp timestamp)
 {

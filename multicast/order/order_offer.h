@@ -22,7 +22,7 @@ struct order_offers {
         uint64_t last_us;    /* that offer's wait, unless it met an outage */
         uint64_t peak_us;    /* the longest recent wait, as of `peak_at` */
         kv_instant peak_at;
-        } paces[KV_GROUPS_MAX];
+    } paces[KV_GROUPS_MAX];
 };
 
 /* The kind of entry for a new message to several groups. */
@@ -34,8 +34,6 @@ void order_offer_await(struct order *order, struct order_message *message, kv_in
 
 /* A fact of `group` on the message has become known. */
 void order_offer_heard(struct order *order, struct order_message *message, kv_group_id group);
-
-
 
 /* A leader appends the offer's PLACE or VETO if that is due, or sets its timer for the veto. */
 void order_offer_advance(struct order *order, struct order_message *message);

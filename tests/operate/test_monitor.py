@@ -10,7 +10,7 @@ from pathlib import Path
 
 from rig import PATIENCE_S, Case, ask, fetch, fetch_json, kill, kvctl, metrics, monitors, restart, run, until
 
-PHASES = ("ordering", "sync", "waiting", "execution")
+PHASES = ("ordering", "sync", "waiting", "execution", "queue")
 
 
 class Monitor(Case):
@@ -67,6 +67,15 @@ class Monitor(Case):
         self.assertGreaterEqual(incr["waiting_ms"], 30)
         self.assertRegex(self.log(1), "slow command group=.* sync_ms=")
         self.assertNotIn("kkkk", self.log(1))
+        self.assertEqual(list(put)[-4:], ["execution_ms", "key", "queue_ms", "queue_reason"])
+
+        def waits_for_the_window():
+            """These writes are several windows, each of which takes a slow sync."""
+            lines = (json.dumps({"op": "mput", "pairs": {f"{i}.{k}": "v" for k in range(200)}}) for i in range(100))
+            self.spawn("kvctl", "pipe", "--timeout", "60s").communicate("\n".join(lines))
+            return any(row["queue_reason"] == "window" and row["queue_ms"] >= 30 for row in ask("slow"))
+
+        until(waits_for_the_window)
 
     def test_logs_are_records_and_their_level_changes_while_it_runs(self):
         self.start(1)

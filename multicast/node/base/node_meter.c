@@ -5,12 +5,14 @@
 #include "multicast/node/base/node_internal.h"
 
 void node_meter_take(struct node *node, struct node_timing *timing, kv_slice body,
-                     kv_instant arrived)
+                     kv_instant arrived, struct admit_waited waited)
 {
     if (node->settings.observer != NULL && timing->taken.us == 0) {
         timing->taken = arrived;
         timing->sync_us = node->meter.sync_us;
         node->settings.observer->label(body, &timing->label);
+        timing->queue_us = waited.us;
+        timing->label.queue_reason = (uint8_t)waited.reason;
     }
 }
 
@@ -73,17 +75,19 @@ void node_meter_answer(struct node *node, kv_group_id group, kv_message_id id,
         return;
     }
     /* A request that was resent after its delivery has only waited. */
-    const bool ordered = timing->delivered.us != 0;
-    const uint64_t delivered_us = ordered ? timing->delivered.us : timing->taken.us;
+    const uint64_t begun_us = timing->taken.us + timing->queue_us;
+    const uint64_t delivered_us = timing->delivered.us != 0 ? timing->delivered.us : begun_us;
     /* A sync on the log's thread may have begun before the request came. */
-    const uint64_t until_us = less(delivered_us, timing->taken.us + timing->aside_us);
+    const uint64_t until_us = less(delivered_us, begun_us);
     const uint64_t sync_us = timing->sync_us < until_us ? timing->sync_us : until_us;
+    /* A wait for a lock has one phase, whether it comes before or after the ordering. */
+    const uint64_t lock_us = timing->label.queue_reason == ADMIT_LOCK ? timing->queue_us : 0;
     const uint64_t phases_us[NODE_PHASES] = {
         [NODE_PHASE_ORDERING] = until_us - sync_us,
         [NODE_PHASE_SYNC] = sync_us,
-        [NODE_PHASE_WAITING] =
-            less(node->meter.step_began.us, delivered_us) + (ordered ? timing->aside_us : 0),
+        [NODE_PHASE_WAITING] = less(node->meter.step_began.us, delivered_us) + lock_us,
         [NODE_PHASE_EXECUTION] = less(node_clock().us, node->meter.step_began.us),
+        [NODE_PHASE_QUEUE] = timing->queue_us - lock_us,
     };
     observer->answered(observer, group, &timing->label, phases_us);
     node_meter_pass(

@@ -21,13 +21,13 @@ struct node_timing {
     /* This is the meter's sync_us when the request was taken, and from its delivery on the increase
      * since then. */
     uint64_t sync_us;
-    uint64_t aside_us; /* time spent aside before the request was ordered */
+    uint64_t queue_us; /* time spent in the admission queue */
     struct node_label label;
 };
 
 /* Note that a request is taken. One that is sent again keeps its first time. */
 void node_meter_take(struct node *node, struct node_timing *timing, kv_slice body,
-                     kv_instant arrived);
+                     kv_instant arrived, struct admit_waited waited);
 
 /* Count the work of a request that has been begun. */
 void node_meter_work(struct node *node, const struct node_begun *request);

@@ -11,6 +11,7 @@
 #ifndef MULTICAST_NODE_NODE_OBSERVER_H
 #define MULTICAST_NODE_NODE_OBSERVER_H
 
+#include "multicast/admission/reasons.h"
 #include "multicast/base/problem.h"
 #include "multicast/net/net.h"
 #include "multicast/config/node_config.h"
@@ -25,9 +26,11 @@ enum node_severity { NODE_ERROR, NODE_WARN, NODE_INFO, NODE_DEBUG };
  *   sync       the time that this node spent in syncs of its log meanwhile
  *   waiting    from then until its turn, for locks, earlier commands, other groups' votes or the
  *              thread pool
- *   execution  the step of the application that answered it */
+ *   execution  the step of the application that answered it
+ *   queue      before all those, in the admission queue; it is last because it was added last */
 #define NODE_PHASE_MAP(X)                                                                          \
-    X(ORDERING, "ordering") X(SYNC, "sync") X(WAITING, "waiting") X(EXECUTION, "execution")
+    X(ORDERING, "ordering")                                                                        \
+    X(SYNC, "sync") X(WAITING, "waiting") X(EXECUTION, "execution") X(QUEUE, "queue")
 
 enum node_phase {
 #define X(NAME, name) NODE_PHASE_##NAME,
@@ -43,8 +46,9 @@ enum node_phase {
 struct node_label {
     uint16_t key_size; /* size of the whole key */
     uint8_t kind;
-    uint8_t count; /* the request stands for so many operations */
-    bool patient;  /* the request has asked to wait, so waiting does not make it slow */
+    uint8_t count;        /* the request stands for so many operations */
+    bool patient;         /* the request has asked to wait, so waiting does not make it slow */
+    uint8_t queue_reason; /* The node sets this enum admit_reason, the main one of the wait. */
     uint8_t key[NODE_LABEL_KEY_BYTES];
 };
 
@@ -73,7 +77,7 @@ struct node_passage {
 #define NODE_SAMPLE_PAUSE_US 500000
 
 /* A sample has a request that has been begun, and all work since the last sample
- * (node_admission.h). */
+ * (admission.h). */
 struct node_begun {
     kv_group_id group;
     uint16_t user;

@@ -4,13 +4,12 @@
 
 #include "multicast/node/serve/serve_internal.h"
 
-
 void node_admission_open(struct node *node)
 {
     node->serve->admit = admit_new((struct admit_settings){
         .buffer_bytes = node->settings.memory_bytes, .window_work = node->settings.window_work});
     node->serve->queued = admit_counts(node->serve->admit);
-node->serve->uplink_at = KV_INSTANT_NEVER;
+    node->serve->uplink_at = KV_INSTANT_NEVER;
 }
 
 static bool leads(const struct node_member *member)
@@ -87,8 +86,6 @@ static bool is_shared(const struct node_member *member, const struct wire_reques
            request->destinations.bits != kv_group_set_of(member->group).bits;
 }
 
-
-
 static inline struct admit_facts facts_of(const struct node *node, const struct node_member *member,
                                           const struct wire_request *request)
 {
@@ -155,12 +152,12 @@ struct admit_decision node_admission_decide(const struct node *node,
     facts->is_exempt =
         admit_held_for(queued) != ADMIT_NO_REASON || is_exempt(node, member, &arrival->request);
     facts->is_backed_up = net_server_is_backed_up(node->net, &arrival->route);
-const struct admit_decision decision = admit_decide(admit, facts);
-if (facts->is_exempt || decision.kind == ADMIT_REFUSE || decision.reason == ADMIT_CONNECTION) {
-return decision;
-}
-facts->missing_pages = fetch_pages(node, member, queued);
-return facts->missing_pages == 0 ? decision : admit_decide(admit, facts);
+    const struct admit_decision decision = admit_decide(admit, facts);
+    if (facts->is_exempt || decision.kind == ADMIT_REFUSE || decision.reason == ADMIT_CONNECTION) {
+        return decision;
+    }
+    facts->missing_pages = fetch_pages(node, member, queued);
+    return facts->missing_pages == 0 ? decision : admit_decide(admit, facts);
 }
 
 bool node_admission_holds_large(struct node *node, const struct node_member *member,
@@ -183,12 +180,12 @@ bool node_admission_holds_large(struct node *node, const struct node_member *mem
 
 bool node_admission_refuses_reply(struct node *node, size_t bytes)
 {
-const struct admit_cost cost = {.reply_bytes = bytes};
-const bool refuses = !begins(node, &(struct admit_facts){.now = node->now, .cost = &cost});
-if (refuses) {
-admit_note_refusal(node->serve->admit, node->now);
-}
-return refuses;
+    const struct admit_cost cost = {.reply_bytes = bytes};
+    const bool refuses = !begins(node, &(struct admit_facts){.now = node->now, .cost = &cost});
+    if (refuses) {
+        admit_note_refusal(node->serve->admit, node->now);
+    }
+    return refuses;
 }
 
 struct admit_request *node_admission_add(struct node *node, const struct node_member *member,
@@ -197,10 +194,10 @@ struct admit_request *node_admission_add(struct node *node, const struct node_me
     const struct admit_arrival arrival = {.route = *offer->route,
                                           .group = member->group,
                                           .request = *offer->request,
-                                          .arrived = offer->arrived};
+                                          .arrived = offer->arrived,
+                                          .waited = offer->waited};
     struct admit_facts facts = facts_of(node, member, offer->request);
-    facts.is_backed_up = 
-                         net_server_is_backed_up(node->net, offer->route);
+    facts.is_backed_up = net_server_is_backed_up(node->net, offer->route);
     return admit_add(node->serve->admit, arrival, &facts);
 }
 
@@ -229,7 +226,7 @@ uint64_t node_admission_take(struct node *node, const struct node_member *member
                                             .is_paced = is_shared(member, request) &&
                                                         node_checkpoint_slows_writes(node, member)};
     member->serve->has_ordered = true;
-work = admit_note_ordered(node->serve->admit, group, request, work);
+    work = admit_note_ordered(node->serve->admit, group, request, work);
     if (admit_wants_index(node->serve->admit, member->group)) {
         note_logged(node, member);
     }
@@ -276,9 +273,9 @@ void node_admission_follow_log(const struct node *node, const struct node_member
     }
     if (awaited.delivery.value != 0 && order_has_delivered(member->order, awaited.delivery)) {
         admit_note_delivered(admit, member->group, node->now);
-awaited.delivery.value = 0;
-}
-member->serve->has_ordered = awaited.open_work > 0 || awaited.delivery.value != 0;
+        awaited.delivery.value = 0;
+    }
+    member->serve->has_ordered = awaited.open_work > 0 || awaited.delivery.value != 0;
 }
 
 static bool is_pending_at(const struct node_member *member, kv_message_id id)

@@ -19,7 +19,8 @@ struct node_offer {
     const struct net_route *route;
     const struct wire_request *request;
     kv_instant arrived;
-    const struct admit_request *queued; /* NULL if the request has not waited */
+    const struct admit_request *queued; /* NULL if the request is not in the queue */
+    struct admit_waited waited;
 };
 
 /* ---- node_admission.c: facts ---- */
@@ -68,7 +69,8 @@ void node_admission_follow_large(struct node *node);
 /* ---- node_admission_turn.c: effects ---- */
 
 /* Watch a large reply that leaves in this turn. */
-void node_admission_watch_reply(struct node *node, const struct net_route *route, kv_instant deadline);
+void node_admission_watch_reply(struct node *node, const struct net_route *route,
+                                kv_instant deadline);
 
 struct node_queue_facts node_admission_facts(const struct node *node);
 

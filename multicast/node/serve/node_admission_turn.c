@@ -15,10 +15,11 @@ static bool is_lost(const struct node *node, const struct admit_request *queued)
     return net_server_has_lost(node->net, &queued->arrival.route);
 }
 
-static struct node_offer offer_of(const struct admit_request *queued)
+static struct node_offer offer_of(const struct node *node, const struct admit_request *queued)
 {
     const struct admit_arrival *arrival = &queued->arrival;
-    return (struct node_offer){&arrival->route, &arrival->request, arrival->arrived, queued};
+    return (struct node_offer){&arrival->route, &arrival->request, arrival->arrived, queued,
+                               admit_waited(node->serve->admit, queued, node->now)};
 }
 
 /* [AD1] A client counts refusals, to prove that a write was not executed. */
@@ -39,8 +40,7 @@ static void give_up(struct node *node, struct admit_request *queued)
     const struct admit_facts facts = {
         .now = node->now,
         .queued = queued,
-        .is_backed_up = 
-                        net_server_is_backed_up(node->net, &queued->arrival.route)};
+        .is_backed_up = net_server_is_backed_up(node->net, &queued->arrival.route)};
     send_refusal(node, admit_give_up(node->serve->admit, &facts));
 }
 
@@ -73,7 +73,7 @@ static struct node_fate offer_read(struct node *node, struct node_member *member
 
 static void begin(struct node *node, struct node_member *member, struct admit_request *queued)
 {
-    const struct node_offer offer = offer_of(queued);
+    const struct node_offer offer = offer_of(node, queued);
     const struct node_fate fate = admit_is_write(queued) ? offer_write(node, member, queued, &offer)
                                                          : offer_read(node, member, &offer);
     if (fate.kind == NODE_FATE_PAUSED) {
@@ -128,7 +128,7 @@ void node_admission_on_proposal(struct node *node, struct node_member *member, k
     }
     struct admit_request *queued = admit_note_proposal(node->serve->admit, member->group, id);
     if (queued != NULL) {
-        const struct node_offer offer = offer_of(queued);
+        const struct node_offer offer = offer_of(node, queued);
         const struct node_fate fate = queued->copies == 0
                                           ? offer_kept(node, member, offer)
                                           : offer_write(node, member, queued, &offer);
@@ -141,7 +141,7 @@ void node_admission_on_proposal(struct node *node, struct node_member *member, k
 
 void node_port_resume(const struct node_port *port, struct admit_wait wait)
 {
-admit_resume(port->node->serve->admit, port->member->group.value, wait);
+    admit_resume(port->node->serve->admit, port->member->group.value, wait, port->node->now);
 }
 
 /* [A24] */
@@ -174,7 +174,7 @@ static void serve_lane(struct node *node, kv_group_id group)
     }
     while (node->failure == STATUS_OK) {
         struct admit_request *queued =
-            leads(member) ? admit_next_write(admit, node_admission_group(node, member))
+            leads(member) ? admit_next_write(admit, node_admission_group(node, member), node->now)
                           : admit_next_misdirected(admit, group);
         if (queued == NULL) {
             break;
@@ -211,7 +211,8 @@ static void serve_large(struct node *node)
     node_admission_follow_large(node);
     for (bool dropped = node->serve->queued->by_reason[ADMIT_COPIES] > 0; dropped;) {
         dropped = maybe_drop_large(node, admit_large_oldest(admit, (kv_group_set){0})) ||
-                  maybe_drop_large(node, admit_large_front(admit, node_admission_stalled(node), node->now));
+                  maybe_drop_large(
+                      node, admit_large_front(admit, node_admission_stalled(node), node->now));
     }
     struct admit_request *queued;
     while (node->failure == STATUS_OK && (queued = next_large(node)) != NULL) {
@@ -239,10 +240,12 @@ static enum admit_link link_of(const struct node *node, const struct net_route *
     return net_server_is_backed_up(node->net, route) ? ADMIT_LINK_BACKED_UP : ADMIT_LINK_FREE;
 }
 
-void node_admission_watch_reply(struct node *node, const struct net_route *route, kv_instant deadline)
+void node_admission_watch_reply(struct node *node, const struct net_route *route,
+                                kv_instant deadline)
 {
-admit_note_reply(node->serve->admit, route, deadline, node->now);
-node->serve->uplink_at = kv_instant_min(node->serve->uplink_at, kv_instant_add(node->now, UPLINK_TICK_US));
+    admit_note_reply(node->serve->admit, route, deadline, node->now);
+    node->serve->uplink_at =
+        kv_instant_min(node->serve->uplink_at, kv_instant_add(node->now, UPLINK_TICK_US));
 }
 
 /* [A32] */
@@ -252,7 +255,8 @@ static void tick_uplink(struct node *node)
     for (uint32_t i = admit_reply_count(admit); i-- > 0;) {
         admit_note_link(admit, i, link_of(node, admit_reply_route(admit, i)), node->now);
     }
-    node->serve->uplink_at = admit_reply_count(admit) > 0 ? kv_instant_add(node->now, UPLINK_TICK_US) : KV_INSTANT_NEVER;
+    node->serve->uplink_at =
+        admit_reply_count(admit) > 0 ? kv_instant_add(node->now, UPLINK_TICK_US) : KV_INSTANT_NEVER;
 }
 
 void node_admission_begin_writes(struct node *node)
@@ -265,7 +269,7 @@ void node_admission_begin_writes(struct node *node)
         return;
     }
     admit_begin_writes(node->serve->admit, node->now);
-serve_large(node);
+    serve_large(node);
     serve_lines(node);
     for (uint16_t g = 0; counts->bytes > 0 && g < KV_GROUPS_MAX; g++) {
         if (counts->waiting[g] > 0 || counts->held[g] > 0) {
@@ -285,7 +289,8 @@ void node_admission_run_reads(struct node *node)
 {
     struct admit_request *queued;
     admit_begin_reads(node->serve->admit);
-    while (node->failure == STATUS_OK && (queued = admit_next_read(node->serve->admit)) != NULL) {
+    while (node->failure == STATUS_OK &&
+           (queued = admit_next_read(node->serve->admit, node->now)) != NULL) {
         serve(node, queued);
     }
 }
@@ -322,11 +327,11 @@ void node_admission_end_turn(struct node *node)
     for (uint32_t i = 0; i < node->member_count; i++) {
         const struct node_member *member = &node->members[i];
         if (member->serve->has_ordered) {
-node_admission_follow_log(node, member);
-}
+            node_admission_follow_log(node, member);
+        }
         if (node->serve->queued->by_reason[ADMIT_SLICE] > 0 && member->slice.lag == 0) {
             admit_resume(admit, ADMIT_LANE_READS,
-                         (struct admit_wait){ADMIT_SLICE, member->group.value});
+                         (struct admit_wait){ADMIT_SLICE, member->group.value}, node->now);
         }
     }
     if (node_admission_has_backlog(node)) {
@@ -370,8 +375,7 @@ static kv_instant queue_deadline(const struct node *node)
     bool has_room = false;
     for (uint32_t i = 0; i < node->member_count; i++) {
         const struct node_member *member = &node->members[i];
-        if (counts->held[member->group.value] > 0 &&
-            !leads(member)) {
+        if (counts->held[member->group.value] > 0 && !leads(member)) {
             return node->now;
         }
         has_room |= counts->waiting[member->group.value] > 0 &&

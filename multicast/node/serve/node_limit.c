@@ -75,7 +75,8 @@ static void vote(struct node *node)
 void node_limit_tick(struct node *node)
 {
     struct node_limit_watch *watch = &node->serve->limit;
-    if (node_admission_has_backlog(node) || node->now.us < admit_figures(node->serve->admit).congested_until.us) {
+    if (node_admission_has_backlog(node) ||
+        node->now.us < admit_figures(node->serve->admit).congested_until.us) {
         vote(node);
     }
     watch->at = node->now;

@@ -24,8 +24,6 @@
 /* After so much work of reads in a turn, each further one checks its connection. */
 #define UNASKED_WORK_MAX 32768
 
-
-
 /* Bytes of a body buffer that a free slot keeps: most reads name a key or a few. */
 #define READ_BODY_KEPT_MAX 1024
 
@@ -113,7 +111,7 @@ static inline void keep_request(struct node *node, struct node_read *read,
     read->arrived = arrived;
     read->budget_ms = request->budget_ms;
     read->timing = (struct node_timing){0};
-    node_meter_take(node, &read->timing, request->body, arrived);
+    node_meter_take(node, &read->timing, request->body, arrived, offer->waited);
     kv_buffer_clear(&read->body);
     kv_buffer_append(&read->body, request->body.data, request->body.size);
 }
@@ -216,7 +214,7 @@ void node_port_answer_read(const struct node_port *port, const struct node_read_
     if (answer->body.size >= ADMIT_LARGE_REPLY_BYTES &&
         node_admission_refuses_reply(port->node, answer->body.size)) {
         node_answer_outcome(port->node, &read->route, member->group, read->id, WIRE_OUTCOME_BUSY);
-slot_give(member, read);
+        slot_give(member, read);
         return;
     }
     /* [CF6] A confirmer may have told its term before the read arrived. */
@@ -285,14 +283,17 @@ static void queue_read(struct node *node, struct node_member *member, struct nod
         node_answer_outcome(node, &read->route, member->group, read->id, WIRE_OUTCOME_BUSY);
     } else {
         const struct node_offer offer = {
-            .route = &read->route, .request = &request, .arrived = read->arrived};
+            .route = &read->route,
+            .request = &request,
+            .arrived = read->arrived,
+            .waited = {read->timing.queue_us, read->timing.label.queue_reason}};
         struct admit_request *queued = node_admission_add(node, member, &offer);
         /* [CF3] A queued read has lost its confirmers, so only a later round serves it. */
         queued->arrival.round =
             read->term.value != 0 ? member->serve->rounds_begun + 1 : read->round;
         if (is_returned) {
-admit_note_returned(queued);
-}
+            admit_note_returned(queued);
+        }
     }
     slot_give(member, read);
 }

@@ -173,16 +173,23 @@ static uint64_t sum_of(const uint64_t phases_us[NODE_PHASES])
     return sum_us;
 }
 
-json_t *monitor_slow_json(const struct monitor_slow *slow)
+json_t *monitor_slow_json(const struct monitor_slow *slow, json_t *key)
 {
     json_t *json = json_pack("{si ss sf}", "group", slow->group.value, "command",
                              wire_op_name((enum wire_op)slow->label.kind), "total_ms",
                              (double)sum_of(slow->phases_us) / 1000);
-#define X(NAME, name)                                                                              \
-    json_object_set_new(json, name "_ms",                                                          \
-                        json_real((double)slow->phases_us[NODE_PHASE_##NAME] / 1000));
-    NODE_PHASE_MAP(X)
-#undef X
+    for (uint32_t i = 0; i < NODE_PHASES; i++) {
+        char name[sizeof "execution_ms"];
+        if (i == NODE_PHASE_QUEUE && key != NULL) {
+            json_object_set_new(json, "key", key); /* Released columns keep their places. */
+        }
+        (void)snprintf(name, sizeof name, "%s_ms", monitor_phase_names[i]);
+        json_object_set_new(json, name, json_real((double)slow->phases_us[i] / 1000));
+    }
+    const bool has_waited = slow->phases_us[NODE_PHASE_QUEUE] > 0;
+    json_object_set_new(
+        json, "queue_reason",
+        json_string(admit_reasons[has_waited ? slow->label.queue_reason : ADMIT_NO_REASON].name));
     return json;
 }
 
@@ -206,7 +213,7 @@ static void on_answered(struct node_observer *self, kv_group_id group,
     memcpy(slow->phases_us, phases_us, sizeof slow->phases_us);
     if (kv_instant_reached(monitor->slow_line_at, monitor->now)) {
         monitor->slow_line_at = kv_instant_add(monitor->now, SLOW_LINE_US);
-        monitor_log(NODE_WARN, "slow command", monitor_slow_json(slow));
+        monitor_log(NODE_WARN, "slow command", monitor_slow_json(slow, /* key */ NULL));
     }
 }
 

@@ -32,10 +32,8 @@ static json_t *slow_rows(const struct monitor *monitor, kv_node_id node, json_in
         const struct monitor_slow *slow = &monitor->slow[i % MONITOR_SLOW_MAX];
         json_t *row =
             json_pack("{sI si}", "time_us", (json_int_t)slow->time_us, "node", node.value);
-        json_object_update_new(row, monitor_slow_json(slow));
-        json_object_set_new(
-            row, "key",
-            monitor_key_json(slow->label.key, NODE_LABEL_KEY_BYTES, slow->label.key_size));
+        json_t *key = monitor_key_json(slow->label.key, NODE_LABEL_KEY_BYTES, slow->label.key_size);
+        json_object_update_new(row, monitor_slow_json(slow, key));
         json_array_append_new(rows, row);
     }
     return rows;

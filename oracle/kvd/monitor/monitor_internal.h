@@ -109,7 +109,7 @@ const char *monitor_why_unready(const struct monitor_snapshot *snapshot);
  * operator has chosen. */
 bool monitor_shows_counts(const struct monitor *monitor, const struct node_facts *facts);
 /* Group, command and times, as a new object; not the key. */
-json_t *monitor_slow_json(const struct monitor_slow *slow);
+json_t *monitor_slow_json(const struct monitor_slow *slow, json_t *key); /* This takes `key`. */
 
 /* monitor_paths.c; statuses of monitor_new. */
 enum status monitor_listen(struct monitor *monitor, struct node_error *error);

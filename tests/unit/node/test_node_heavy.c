@@ -64,8 +64,6 @@ static struct node_verdict admit(void *state, const struct wire_request *request
     return (struct node_verdict){.admission = NODE_ADMIT, .moved_bytes = moves ? MIB : 0};
 }
 
-
-
 static bool has_pending(const void *state, kv_message_id id)
 {
     return state != NULL && id.sequence == pending;
@@ -91,7 +89,7 @@ static void notes(void *state, const struct order_silence *silence, struct kv_bu
 static struct node_application application_new(kv_group_id group, void *context)
 {
     static const struct node_serve_ops serve_ops = {.relief = relief,
-                                                    
+
                                                     .has_pending = has_pending,
                                                     .trim = trim,
                                                     .notes = notes};
@@ -108,7 +106,7 @@ static int open_node(void **state)
     (void)state;
     behind.value = 0;
     last_partition = PARTITIONS;
-pending = 0;
+    pending = 0;
     node_rig_open(&rig, PARTITIONS,
                   (struct node_settings){.application = application_new,
                                          .report = ignore,
@@ -356,7 +354,7 @@ int main(void)
         TEST(a_heavy_command_that_a_group_has_begun_does_not_wait),
         TEST(a_heavy_command_waits_for_the_checkpoints_of_all_its_groups),
         TEST(the_checkpoint_of_a_group_delays_no_command_of_other_groups),
-TEST(stuck_commands_hold_back_others_only_for_a_while),
+        TEST(stuck_commands_hold_back_others_only_for_a_while),
         TEST(a_heavy_command_that_would_end_too_late_is_refused),
         TEST(after_late_commands_only_two_run_and_prompt_ones_raise_that),
         TEST(stuck_commands_are_no_sign_of_load),
