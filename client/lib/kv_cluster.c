@@ -8,6 +8,7 @@
 
 #include "client/lib/kv_inspect.h"
 #include "client/lib/kv_internal.h"
+#include "multicast/base/note.h"
 
 /* Pause before a hand-over is asked for again: a leader that is being elected needs about that
  * long. */
@@ -420,12 +421,12 @@ const char *kv_cluster_status_node_note(const kv_cluster_status *status, uint32_
             return note + size + 1;
         }
     }
-    return strcmp(name, "why") == 0 && more->why != NULL ? more->why : "";
+    return strcmp(name, NOTE_WHY) == 0 && more->why != NULL ? more->why : "";
 }
 
 const char *kv_cluster_status_node_zone(const kv_cluster_status *status, uint32_t i)
 {
-    return kv_cluster_status_node_note(status, i, "zone");
+    return kv_cluster_status_node_note(status, i, NOTE_ZONE);
 }
 
 uint32_t kv_cluster_status_partitions(const kv_cluster_status *status)

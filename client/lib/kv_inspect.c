@@ -3,6 +3,7 @@
 #include "client/lib/kv_inspect.h"
 
 #include "client/lib/kv_internal.h"
+#include "multicast/base/note.h"
 
 struct inspection {
     struct kv_listener listener;
@@ -46,7 +47,7 @@ kv_status kv_inspect(kv_client *client, const kv_cluster_status *status, uint32_
     for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
         const kv_node_id id = {(uint16_t)kv_cluster_status_node(status, i).node};
         if ((node == 0 || node == id.value) &&
-            kv_cluster_status_node_note(status, i, "version")[0] != '\0' &&
+            kv_cluster_status_node_note(status, i, NOTE_VERSION)[0] != '\0' &&
             client_node_endpoint(client->core, id).size > 0) {
             inspection.awaited[id.value] = true;
             inspection.left++;

@@ -12,6 +12,7 @@
 #include "client/core/client_parts.h"
 #include "client/lib/kv_internal.h"
 #include "multicast/base/clock.h"
+#include "multicast/base/note.h"
 
 /* The nodes are asked this many times, for this long each, whether they obey a change: a second in
  * all. */
@@ -57,8 +58,9 @@ static void await_obeyed(kv_client *client, int64_t version)
         (void)kv_client_run(client, OBEY_LOOK_MS);
         all = kv_cluster_status_patiently(client, 0, OBEY_LOOK_MS, &status) == KV_OK;
         for (uint32_t i = 0; all && i < kv_cluster_status_nodes(status); i++) {
-            all = strtoll(kv_cluster_status_node_note(status, i, "users"), NULL, 10) >= version ||
-                  kv_cluster_status_node_note(status, i, "why")[0] != '\0';
+            all =
+                strtoll(kv_cluster_status_node_note(status, i, NOTE_USERS), NULL, 10) >= version ||
+                kv_cluster_status_node_note(status, i, NOTE_WHY)[0] != '\0';
         }
         kv_cluster_status_free(status);
     }

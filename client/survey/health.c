@@ -12,6 +12,7 @@
 #include "client/survey/recovery.h"
 #include "client/survey/survey.h"
 #include "multicast/base/clock.h"
+#include "multicast/base/note.h"
 #include "multicast/net/names.h"
 
 /* A node that has been up for so long has been found by all who can find it. */
@@ -92,8 +93,8 @@ uint32_t health_voters(const kv_cluster_status *status, uint32_t group)
     long long newest = 0;
     uint32_t voters = 0;
     for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
-        const char *digits = kv_cluster_status_node_note(status, i, "voters");
-        const long long version = number_noted(status, i, "directory");
+        const char *digits = kv_cluster_status_node_note(status, i, NOTE_VOTERS);
+        const long long version = number_noted(status, i, NOTE_DIRECTORY);
         if (version > newest && group < strlen(digits)) {
             newest = version;
             voters = (uint32_t)(digits[group] - '0');
@@ -111,7 +112,7 @@ static uint32_t size_of(const kv_cluster_status *status, const struct node_confi
         nodes < NODE_CONFIG_MEMBERS_DEFAULT ? nodes : NODE_CONFIG_MEMBERS_DEFAULT;
     uint32_t voters = health_voters(status, group);
     for (uint32_t i = 0; i < nodes && voters == 0; i++) {
-        const char *digits = kv_cluster_status_node_note(status, i, "voters");
+        const char *digits = kv_cluster_status_node_note(status, i, NOTE_VOTERS);
         voters = group < strlen(digits) ? (uint32_t)(digits[group] - '0') : 0;
     }
     if (voters == 0 && config != NULL && group < config->group_count) {
@@ -367,8 +368,8 @@ long long health_outvoted(const kv_cluster_status *status, uint32_t place)
 {
     long long sum = 0;
     for (unsigned group = 1; group < KV_GROUPS_MAX; group++) {
-        char name[sizeof "outvoted.4294967295"];
-        (void)snprintf(name, sizeof name, "outvoted.%u", group);
+        char name[NOTE_NAME_BYTES];
+        (void)snprintf(name, sizeof name, NOTE_OUTVOTED, group);
         sum += number_noted(status, place, name);
     }
     return sum;
@@ -376,8 +377,8 @@ long long health_outvoted(const kv_cluster_status *status, uint32_t place)
 
 uint32_t health_format(const kv_cluster_status *status, uint32_t place, uint32_t group)
 {
-    char name[sizeof "format.4294967295"];
-    (void)snprintf(name, sizeof name, "format.%u", group);
+    char name[NOTE_NAME_BYTES];
+    (void)snprintf(name, sizeof name, NOTE_FORMAT, group);
     return (uint32_t)number_noted(status, place, name);
 }
 
@@ -433,7 +434,7 @@ static void judge_reported(const kv_cluster_status *status, uint32_t place, stru
 {
     const kv_node_status node = kv_cluster_status_node(status, place);
     const char *alarm = kv_cluster_status_node_alarm(status, place);
-    const char *calls = kv_cluster_status_node_note(status, place, "calls_alarm");
+    const char *calls = kv_cluster_status_node_note(status, place, NOTE_CALLS_ALARM);
     if (alarm[0] != '\0') {
         find(health, PROBLEM_DATA_SUSPECT, "node %u: ALARM: %s", node.node, alarm);
     }
@@ -484,14 +485,14 @@ static void judge_recovery(const kv_cluster_status *status, uint32_t place, stru
 static void judge_node(const kv_cluster_status *status, uint32_t place, struct health *health)
 {
     const uint32_t node = kv_cluster_status_node(status, place).node;
-    const char *trouble = kv_cluster_status_node_note(status, place, "trouble");
+    const char *trouble = kv_cluster_status_node_note(status, place, NOTE_TROUBLE);
     const long long outvoted = health_outvoted(status, place);
     char whose[sizeof "node 4294967295"];
     judge_recovery(status, place, health);
     judge_reported(status, place, health);
     (void)snprintf(whose, sizeof whose, "node %u", node);
-    judge_expiry(health, whose, number_noted(status, place, "key_ends"),
-                 kv_cluster_status_node_note(status, place, "key_ends_with")[0] != '\0'
+    judge_expiry(health, whose, number_noted(status, place, NOTE_KEY_ENDS),
+                 kv_cluster_status_node_note(status, place, NOTE_KEY_ENDS_WITH)[0] != '\0'
                      ? ", together with a CA in its chain; renew that CA first"
                      : "; see 'kvctl help keygen'");
     if (trouble[0] != '\0') {
@@ -508,17 +509,17 @@ static void judge_node(const kv_cluster_status *status, uint32_t place, struct h
 static void judge_links_to(const kv_cluster_status *status, uint32_t place, struct health *health)
 {
     const kv_node_status to = kv_cluster_status_node(status, place);
-    const char *why = kv_cluster_status_node_note(status, place, "why");
-    char name[sizeof "link.4294967295"];
-    char unheard[sizeof "unheard.4294967295"];
+    const char *why = kv_cluster_status_node_note(status, place, NOTE_WHY);
+    char name[NOTE_NAME_BYTES];
+    char unheard[NOTE_NAME_BYTES];
     if (why[0] != '\0') {
         find(health, PROBLEM_NODE_DOWN, "node %u (%s): %s%s", to.node, to.endpoint, why,
              survey_is_reached_by_peers(status, to.node)
                  ? "; other nodes reach it, but it cannot be reached from here"
                  : "");
     }
-    (void)snprintf(name, sizeof name, "link.%u", to.node);
-    (void)snprintf(unheard, sizeof unheard, "unheard.%u", to.node);
+    (void)snprintf(name, sizeof name, NOTE_LINK, to.node);
+    (void)snprintf(unheard, sizeof unheard, NOTE_UNHEARD, to.node);
     for (uint32_t k = 0; k < kv_cluster_status_nodes(status) && to.uptime_ms >= FOUND_MS; k++) {
         const kv_node_status from = kv_cluster_status_node(status, k);
         why = kv_cluster_status_node_note(status, k, name);
@@ -540,7 +541,7 @@ uint64_t health_backup_us(const kv_cluster_status *status)
 {
     long long latest_us = 0;
     for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
-        const long long us = number_noted(status, i, "backup_us");
+        const long long us = number_noted(status, i, NOTE_BACKUP_US);
         latest_us = us > latest_us ? us : latest_us;
     }
     return (uint64_t)latest_us;

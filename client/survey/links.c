@@ -8,12 +8,13 @@
 
 #include "client/survey/survey.h"
 #include "multicast/base/bytes.h"
+#include "multicast/base/note.h"
 
 struct survey_link survey_link_of(const kv_cluster_status *status, uint32_t place, uint32_t to)
 {
-    char name[sizeof "peer.4294967295"];
+    char name[NOTE_NAME_BYTES];
     char *rest = NULL;
-    (void)snprintf(name, sizeof name, "peer.%u", to);
+    (void)snprintf(name, sizeof name, NOTE_PEER, to);
     struct survey_link link;
     link.round_trip_us = strtoull(kv_cluster_status_node_note(status, place, name), &rest, 10);
     link.retransmissions = strtoull(rest, &rest, 10);
@@ -28,8 +29,8 @@ static bool is_down(struct survey_link link)
 
 bool survey_is_reached_by_peers(const kv_cluster_status *status, uint32_t node)
 {
-    char failure[sizeof "link.4294967295"];
-    (void)snprintf(failure, sizeof failure, "link.%u", node);
+    char failure[NOTE_NAME_BYTES];
+    (void)snprintf(failure, sizeof failure, NOTE_LINK, node);
     for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
         const kv_node_status peer = kv_cluster_status_node(status, i);
         if (strcmp(survey_link_of(status, i, node).state, "relayed") == 0) {

@@ -7,13 +7,14 @@
 #include <string.h>
 
 #include "multicast/base/limits.h"
+#include "multicast/base/note.h"
 
 /* Entries by which a replica of an old node may be behind: about a second of a busy group. */
 #define OLD_LAG_MAX 65536
 
 static bool is_old(const kv_cluster_status *status, uint32_t place)
 {
-    return strverscmp(kv_cluster_status_node_note(status, place, "version"), "0.4") < 0;
+    return strverscmp(kv_cluster_status_node_note(status, place, NOTE_VERSION), "0.4") < 0;
 }
 
 static bool is_far_behind(const kv_cluster_status *status, kv_member_status member)
@@ -43,13 +44,13 @@ struct recovery recovery_of(const kv_cluster_status *status, uint32_t place)
 {
     const kv_node_status node = kv_cluster_status_node(status, place);
     struct recovery recovery = {0};
-    char name[sizeof "behind.4294967295"];
+    char name[NOTE_NAME_BYTES];
     if (!node.reachable) {
         return recovery;
     }
     recovery.groups.bits =
-        strtoull(kv_cluster_status_node_note(status, place, "recovering"), NULL, 16);
-    (void)snprintf(name, sizeof name, "behind.%u", node.node);
+        strtoull(kv_cluster_status_node_note(status, place, NOTE_RECOVERING), NULL, 16);
+    (void)snprintf(name, sizeof name, NOTE_BEHIND, node.node);
     for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
         const char *note = kv_cluster_status_node_note(status, i, name);
         if (note[0] != '\0') {

@@ -8,6 +8,7 @@
 #include "client/survey/latency.h"
 #include "client/survey/links.h"
 #include "client/survey/survey.h"
+#include "multicast/base/note.h"
 
 /* Rows that fit a screen; `kvctl locks` and `kvctl slow` have all. */
 #define LOCK_ROWS_MAX  20
@@ -59,7 +60,7 @@ static json_t *node_row(struct view *view, uint32_t place)
 {
     const kv_cluster_status *status = view->now->status;
     const kv_node_status node = kv_cluster_status_node(status, place);
-    const char *security = kv_cluster_status_node_note(status, place, "security");
+    const char *security = kv_cluster_status_node_note(status, place, NOTE_SECURITY);
     struct latency sync = {0};
     if (seconds_of(view, node.node) > 0) {
         latency_add_gain(&sync, json_object_get(view->now->answers[node.node], "sync"),
@@ -73,11 +74,11 @@ static json_t *node_row(struct view *view, uint32_t place)
     return json_pack(
         "{si ss so so so so so so}", "node", node.node, "state", node.reachable ? "up" : "down",
         "endpoint", text_of(node.endpoint), "version",
-        text_of(kv_cluster_status_node_note(status, place, "version")), "uptime_ms",
+        text_of(kv_cluster_status_node_note(status, place, NOTE_VERSION)), "uptime_ms",
         known(node.reachable, node.uptime_ms), "disk_free_bytes",
         known(node.reachable, node.disk_free), "sync_p99_ms", quantile(&sync, 0.99), "refused",
         known(security[0] != '\0',
-              strtoull(kv_cluster_status_node_note(status, place, "refused"), NULL, 10)));
+              strtoull(kv_cluster_status_node_note(status, place, NOTE_REFUSED), NULL, 10)));
 }
 
 static json_t *group_row(struct view *view, uint32_t group)

@@ -9,6 +9,7 @@
 #include <xxhash.h>
 
 #include "multicast/base/clock.h"
+#include "multicast/base/note.h"
 #include "multicast/file/resources.h"
 #include "multicast/turns/turns_pool.h"
 #include "partition/calls/calls_crash.h"
@@ -386,33 +387,35 @@ void calls_host_notes(struct calls_host *host,
             const struct calls_batch *batch = job->batch;
             alarm = job->why.text[0] != '\0' ? job->why.text : alarm;
             if (job->strikes >= CALLS_STRIKES_MAX) {
-                note(ret, "aside.%016" PRIx64 "=%" PRIu64,
+                note(ret, NOTE_ASIDE "=%" PRIu64,
                      (uint64_t)XXH3_64bits(batch->tag.data, batch->tag.size),
                      batch->timestamp.clock.value);
             }
         }
     }
     if (alarm[0] != '\0') {
-        note(ret, "calls_alarm=a batch of calls (see the node's log) %s", alarm);
+        note(ret, NOTE_CALLS_ALARM "=a batch of calls (see the node's log) %s", alarm);
     }
     if (host->calls > 0) {
-        note(ret, "calls=%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64,
+        note(ret,
+             NOTE_CALLS "=%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64,
              host->calls, host->redone, host->batches[TURNS_ORDER], host->batches[TURNS_DECLARED],
              host->batches[TURNS_TURNS], host->batches[TURNS_VERIFY]);
     }
     pthread_mutex_unlock(&host->mutex);
     calls_modules_files(&host->modules, &files);
     if (files.looks > 0) {
-        note(ret, "module_looks=%" PRIu64, files.looks);
+        note(ret, NOTE_MODULE_LOOKS "=%" PRIu64, files.looks);
     }
     if (files.skipped > 0) {
         note(ret,
-             "module_limit=its --procedures directory has %u files, and a node reads at most %d; "
+             NOTE_MODULE_LIMIT
+             "=its --procedures directory has %u files, and a node reads at most %d; "
              "remove those that are not in use",
              files.count + files.skipped, CALLS_FILES_MAX);
     }
     for (uint32_t i = 0; i < files.count; i++) {
-        note(ret, "module.%s=%" PRIu64 " %s", files.of[i].name, files.of[i].hash,
+        note(ret, NOTE_MODULE "%s=%" PRIu64 " %s", files.of[i].name, files.of[i].hash,
              files.of[i].text.text);
     }
 }

@@ -39,14 +39,8 @@ bool calls_host_has(struct calls_host *host, const struct wire_procedures *proce
 /* False: the command closes a batch that needs a file which the node does not have. */
 bool calls_host_can_run(struct calls_host *host, kv_slice command);
 
-/* Lines of the node's status:
- *     problem.procedure_missing=TEXT    one of these two questions has just had the answer no
- *     module.NAME=HASH PROCEDURE...     or 0, and why it cannot be used
- *     module_looks=N                    how often it has looked for those
- *     module_limit=TEXT                 there are more files than it looks at
- *     aside.HASH=CLOCK                  a batch that is set aside, by the XXH3-64 of its tag
- *     calls_alarm=TEXT                  why a batch is held
- *     calls=CALLS REDONE BATCHES...     since the start; batches for each mode */
+/* Append the notes on procedures (multicast/base/note.h), and problem.procedure_missing if one of
+ * these two questions has just had the answer no. */
 void calls_host_notes(struct calls_host *host,
                       void (*note)(struct kv_buffer *notes, const char *format, ...),
                       struct kv_buffer *ret);

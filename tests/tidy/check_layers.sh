@@ -81,6 +81,9 @@ forbid client/format '\bkv_(client|submit|execute|cursor|reader|snapshot|tx|watc
     "uses a client; that belongs in client/request"
 forbid 'client/gate/(http|zeromq)' '\b(kv_op|kv_step|kv_step_of|kv_submit\w*|kv_execute|KV_(OP|STEP|GUARD)_\w+)\b' \
     "builds an operation; that belongs in client/request"
+while read -r file; do
+    complain "$file spells out the name of a status note; take it from multicast/base/note.h"
+done < <(grep -lE '(node_note|elastic_note)\([^"()]*, "[a-z]' "${files[@]}")
 
 while read -r file; do
     complain "$file declares a test; declare it under tests/"

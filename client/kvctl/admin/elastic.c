@@ -11,6 +11,7 @@
 #include "client/kvctl/local/cluster.h"
 #include "client/survey/health.h"
 #include "client/survey/survey.h"
+#include "multicast/base/note.h"
 
 /* Between two looks; between two lines of progress where they cannot replace each other. */
 #define LOOK_MS 100
@@ -173,7 +174,7 @@ static void catch_up(struct kvctl_elastic *elastic)
     uint64_t version = 0;
     kvctl_elastic_ask(elastic);
     for (uint32_t i = 0; i < KV_NODES_MAX; i++) {
-        const bool told = kvctl_elastic_note(elastic, i, "directory", &version, 1);
+        const bool told = kvctl_elastic_note(elastic, i, NOTE_DIRECTORY, &version, 1);
         for (uint32_t tries = 0;
              told && elastic->directory.wanted.version < version && tries < CHANGES_MAX; tries++) {
             (void)look(elastic);

@@ -8,6 +8,7 @@
 #include "client/kvctl/admin/elastic.h"
 #include "client/kvctl/local/security.h"
 #include "client/lib/kv_inspect.h"
+#include "multicast/base/note.h"
 #include "multicast/net/net.h"
 #include "multicast/wire/codec.h"
 
@@ -279,7 +280,7 @@ static enum node_security security_of(const struct kvctl_elastic *elastic)
     for (uint32_t i = 0; elastic->status != NULL && i < kv_cluster_status_nodes(elastic->status);
          i++) {
         const enum node_security told =
-            node_security_named(kv_cluster_status_node_note(elastic->status, i, "security"));
+            node_security_named(kv_cluster_status_node_note(elastic->status, i, NOTE_SECURITY));
         most = told > most ? told : most;
     }
     return most;

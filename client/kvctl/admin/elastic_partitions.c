@@ -8,6 +8,7 @@
 #include "client/kvctl/cli/progress.h"
 #include "client/survey/health.h"
 #include "client/survey/survey.h"
+#include "multicast/base/note.h"
 #include "multicast/wire/level.h"
 #include "partition/command/call.h"
 
@@ -50,8 +51,8 @@ void kvctl_find_splits(const kv_cluster_status *status, const struct wire_direct
         return;
     }
     for (uint32_t first = 0; first < KV_BUCKETS; first += NOTED_BUCKETS) {
-        char name[sizeof "splits.4294967295"];
-        (void)snprintf(name, sizeof name, "splits.%u", first);
+        char name[NOTE_NAME_BYTES];
+        (void)snprintf(name, sizeof name, NOTE_SPLIT_TARGETS, first);
         const char *targets = kv_cluster_status_node_note(status, place, name);
         for (uint32_t b = first; *targets != '\0' && b < KV_BUCKETS; b++) {
             where->split_to[b] = (uint8_t)(*targets++ - '0') % KV_GROUPS_MAX;
@@ -60,7 +61,7 @@ void kvctl_find_splits(const kv_cluster_status *status, const struct wire_direct
         }
     }
     char *rest = NULL;
-    const char *note = kv_cluster_status_node_note(status, place, "splits");
+    const char *note = kv_cluster_status_node_note(status, place, NOTE_SPLITS);
     const uint64_t count = strtoull(note, &rest, 10);
     const uint64_t version = strtoull(rest, &rest, 10);
     const uint64_t moves = strtoull(rest, &rest, 10);
@@ -169,9 +170,9 @@ static void tell_pauses(struct kvctl_elastic *elastic)
     uint64_t worst[2] = {0};
     kvctl_elastic_ask(elastic);
     for (uint32_t p = 1; p <= elastic->directory.partitions; p++) {
-        char name[sizeof "pause.4294967295"];
+        char name[NOTE_NAME_BYTES];
         uint64_t told[2];
-        (void)snprintf(name, sizeof name, "pause.%u", p);
+        (void)snprintf(name, sizeof name, NOTE_PAUSE, p);
         for (uint32_t i = 0; i < KV_NODES_MAX; i++) {
             if (kvctl_elastic_note(elastic, i, name, told, 2)) {
                 worst[0] = told[0] > worst[0] ? told[0] : worst[0];

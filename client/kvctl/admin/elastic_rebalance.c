@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "client/kvctl/admin/elastic.h"
+#include "multicast/base/note.h"
 
 /* The numbers of the note "rebalance". */
 enum { TRIALS, MOVED, MOVED_AGAIN, COMMANDS, CROSSING, CROSSING_AFTER, PLANNED, NUMBERS };
@@ -18,7 +19,7 @@ static const char *const settings[] = {
 static void read_numbers(const struct kvctl_elastic *elastic, uint64_t ret[NUMBERS])
 {
     for (uint32_t i = 0; i < KV_NODES_MAX; i++) {
-        if (kvctl_elastic_note(elastic, i, "rebalance", ret, NUMBERS)) {
+        if (kvctl_elastic_note(elastic, i, NOTE_REBALANCE, ret, NUMBERS)) {
             return;
         }
     }

@@ -6,6 +6,7 @@
 #include "client/kvctl/admin/admin_commands.h"
 #include "client/kvctl/admin/elastic.h"
 #include "client/kvctl/data/request.h"
+#include "multicast/base/note.h"
 
 static const struct kvctl_command command = {
     .name = "watch keep-previous",
@@ -91,7 +92,7 @@ static bool is_any_behind(const struct kvctl_elastic *elastic, uint64_t wanted)
     bool is_behind = elastic->status == NULL;
     for (uint32_t i = 0; !is_behind && i < kv_cluster_status_nodes(elastic->status); i++) {
         uint64_t version = 0;
-        (void)kvctl_elastic_note(elastic, i, "directory", &version, 1);
+        (void)kvctl_elastic_note(elastic, i, NOTE_DIRECTORY, &version, 1);
         is_behind = kv_cluster_status_node(elastic->status, i).reachable && version < wanted;
     }
     return is_behind;

@@ -8,6 +8,7 @@
 
 #include "client/kvctl/admin/elastic.h"
 #include "client/lib/kv_directory.h"
+#include "multicast/base/note.h"
 #include "multicast/turns/turns_choice.h"
 #include "partition/command/call.h"
 
@@ -31,10 +32,10 @@ static struct file file_at(const struct kvctl_elastic *elastic, uint32_t place, 
 {
     char note[NOTE_BYTES];
     char *text = NULL;
-    snprintf(note, sizeof note, "module.%.*s", WIRE_NAME_BYTES_MAX + 1, name);
+    snprintf(note, sizeof note, NOTE_MODULE "%.*s", WIRE_NAME_BYTES_MAX + 1, name);
     const uint64_t hash =
         strtoull(kv_cluster_status_node_note(elastic->status, place, note), &text, 10);
-    const char *limit = kv_cluster_status_node_note(elastic->status, place, "module_limit");
+    const char *limit = kv_cluster_status_node_note(elastic->status, place, NOTE_MODULE_LIMIT);
     return (struct file){hash, text[0] != '\0'    ? text + 1
                                : limit[0] != '\0' ? limit
                                : kv_cluster_status_node(elastic->status, place).reachable
@@ -92,7 +93,7 @@ static enum kvctl_exit change(struct kvctl_elastic *elastic, kvctl_edit edit)
     enum kvctl_exit code = kvctl_elastic_change(elastic, edit);
     kvctl_elastic_ask(elastic);
     for (uint32_t i = 0; i < node_count(elastic) && code == KVCTL_EXIT_OK; i++) {
-        code = await_note(elastic, i, "directory", elastic->directory.wanted.version);
+        code = await_note(elastic, i, NOTE_DIRECTORY, elastic->directory.wanted.version);
     }
     return code == KVCTL_EXIT_OK ? kvctl_procedures_list(elastic) : code;
 }
@@ -188,10 +189,10 @@ enum kvctl_exit kvctl_procedures_use(struct kvctl_elastic *elastic)
                           "each node's --procedures directory");
     }
     for (uint32_t i = 0; i < node_count(elastic); i++) {
-        (void)kvctl_elastic_note(elastic, i, "module_looks", &looks[i], 1);
+        (void)kvctl_elastic_note(elastic, i, NOTE_MODULE_LOOKS, &looks[i], 1);
     }
     for (uint32_t i = 0; i < node_count(elastic) && code == KVCTL_EXIT_OK; i++) {
-        code = await_note(elastic, i, "module_looks", looks[i] + LOOKS_AWAITED);
+        code = await_note(elastic, i, NOTE_MODULE_LOOKS, looks[i] + LOOKS_AWAITED);
     }
     code = code == KVCTL_EXIT_OK ? find_file(elastic, &(struct file){0}) : code;
     code = code == KVCTL_EXIT_OK ? kvctl_tags_ensure(elastic) : code;
@@ -319,7 +320,7 @@ static uint64_t aside_at(const struct kvctl_elastic *elastic, kv_node_id node, k
 {
     char note[NOTE_BYTES];
     uint64_t clock = 0;
-    snprintf(note, sizeof note, "aside.%016" PRIx64, (uint64_t)XXH3_64bits(tag.data, tag.size));
+    snprintf(note, sizeof note, NOTE_ASIDE, (uint64_t)XXH3_64bits(tag.data, tag.size));
     for (uint32_t i = 0; i < node_count(elastic); i++) {
         if (kv_cluster_status_node(elastic->status, i).node == node.value) {
             (void)kvctl_elastic_note(elastic, i, note, &clock, 1);

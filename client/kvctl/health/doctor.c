@@ -10,6 +10,7 @@
 #include "client/lib/kv_inspect.h"
 #include "client/survey/latency.h"
 #include "client/survey/links.h"
+#include "multicast/base/note.h"
 
 /* Each write waits for a sync, and a spinning disk of its own is faster than this. */
 #define SYNC_MEDIAN_MS_MAX 20
@@ -196,9 +197,9 @@ static void check_space(struct doctor *doctor, const struct patient *patient)
 static struct patient patient_at(const struct doctor *doctor, uint32_t place)
 {
     const kv_node_status node = kv_cluster_status_node(doctor->survey->status, place);
-    return (struct patient){place, node,
-                            kv_cluster_status_node_note(doctor->survey->status, place, "version"),
-                            doctor->survey->answers[node.node]};
+    return (struct patient){
+        place, node, kv_cluster_status_node_note(doctor->survey->status, place, NOTE_VERSION),
+        doctor->survey->answers[node.node]};
 }
 
 /* With whom the others are compared; there is one. */
@@ -249,8 +250,8 @@ static void check_settings(struct doctor *doctor, const struct patient *patient)
 static void check_ports(struct doctor *doctor, const struct patient *patient)
 {
     const kv_cluster_status *status = doctor->survey->status;
-    char note[sizeof "link.4294967295"];
-    snprintf(note, sizeof note, "link.%u", patient->node.node);
+    char note[NOTE_NAME_BYTES];
+    snprintf(note, sizeof note, NOTE_LINK, patient->node.node);
     for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
         const char *why = kv_cluster_status_node_note(status, i, note);
         if (why[0] != '\0') {

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "client/lib/kv_inspect.h"
+#include "multicast/base/note.h"
 
 const char *kvctl_group_text(uint32_t group)
 {
@@ -170,11 +171,11 @@ json_t *kvctl_health_json(const kv_cluster_status *status, const struct health *
         json_t *node = node_json(kv_cluster_status_node(status, i));
         set_number(node, "level_max", kv_cluster_status_node_level(status, i));
         kvctl_health_keys_json(status, i, node);
-        const char *monitor = kv_cluster_status_node_note(status, i, "monitor");
+        const char *monitor = kv_cluster_status_node_note(status, i, NOTE_MONITOR);
         if (monitor[0] != '\0') {
             json_object_set_new(node, "monitor", json_string(monitor));
         }
-        const char *machine = kv_cluster_status_node_note(status, i, "machine");
+        const char *machine = kv_cluster_status_node_note(status, i, NOTE_MACHINE);
         if (machine[0] != '\0') {
             json_object_set_new(node, "machine", json_string(machine));
         }
@@ -214,8 +215,8 @@ static void print_nodes(const kv_cluster_status *status, FILE *file)
 {
     static const char *const heads[] = {"NODE", "ENDPOINT", "STATE", "UPTIME", "SYNCS", "DROPPED"};
     const uint32_t always = sizeof heads / sizeof heads[0];
-    const bool machines = has_label(status, "machine");
-    const bool zones = has_label(status, "zone");
+    const bool machines = has_label(status, NOTE_MACHINE);
+    const bool zones = has_label(status, NOTE_ZONE);
     struct kvctl_table table = {.columns = always + machines + zones};
     for (size_t i = 0; i < always; i++) {
         kvctl_table_add(&table, "%s", heads[i]);
@@ -241,7 +242,7 @@ static void print_nodes(const kv_cluster_status *status, FILE *file)
             }
         }
         if (machines) {
-            add_label(&table, kv_cluster_status_node_note(status, i, "machine"));
+            add_label(&table, kv_cluster_status_node_note(status, i, NOTE_MACHINE));
         }
         if (zones) {
             add_label(&table, kv_cluster_status_node_zone(status, i));

@@ -4,11 +4,12 @@
 
 #include "client/kvctl/health/health.h"
 #include "client/kvctl/cli/report.h"
+#include "multicast/base/note.h"
 
 void kvctl_health_calls_json(const kv_cluster_status *status, uint32_t i, json_t *node)
 {
     static const char *const fields[] = {"calls", "redone", "order", "declared", "turns", "verify"};
-    const char *numbers = kv_cluster_status_node_note(status, i, "calls");
+    const char *numbers = kv_cluster_status_node_note(status, i, NOTE_CALLS);
     if (numbers[0] == '\0') {
         return;
     }

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "client/kvctl/health/health.h"
+#include "multicast/base/note.h"
 
 static long long number_of(const kv_cluster_status *status, uint32_t i, const char *name)
 {
@@ -12,11 +13,11 @@ static long long number_of(const kv_cluster_status *status, uint32_t i, const ch
 
 void kvctl_health_keys_json(const kv_cluster_status *status, uint32_t i, json_t *node)
 {
-    const char *security = kv_cluster_status_node_note(status, i, "security");
-    const long long ends_s = number_of(status, i, "key_ends");
+    const char *security = kv_cluster_status_node_note(status, i, NOTE_SECURITY);
+    const long long ends_s = number_of(status, i, NOTE_KEY_ENDS);
     if (security[0] != '\0') {
         json_object_set_new(node, "security", json_string(security));
-        json_object_set_new(node, "refused", json_integer(number_of(status, i, "refused")));
+        json_object_set_new(node, "refused", json_integer(number_of(status, i, NOTE_REFUSED)));
         json_object_set_new(node, "key_ends", ends_s == 0 ? json_null() : json_integer(ends_s));
     }
 }
@@ -27,11 +28,11 @@ void kvctl_health_print_keys(const kv_cluster_status *status, FILE *file)
     bool told = false;
     bool closed = true;
     for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
-        const char *security = kv_cluster_status_node_note(status, i, "security");
+        const char *security = kv_cluster_status_node_note(status, i, NOTE_SECURITY);
         told = told || security[0] != '\0';
         closed = closed &&
                  (!kv_cluster_status_node(status, i).reachable || strcmp(security, "keys") == 0);
-        refused += (unsigned long long)number_of(status, i, "refused");
+        refused += (unsigned long long)number_of(status, i, NOTE_REFUSED);
     }
     if (told) {
         fprintf(file, "%s; %llu refusals\n",

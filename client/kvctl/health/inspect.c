@@ -7,6 +7,7 @@
 
 #include "client/kvctl/health/health_commands.h"
 #include "multicast/base/assert.h"
+#include "multicast/base/note.h"
 
 #define TOP_INTERVAL_MS_DEFAULT 1000
 #define SLOW_ROWS_DEFAULT       1000
@@ -38,7 +39,7 @@ static enum kvctl_exit check_answered(const struct kvctl_inspect *inspect, uint3
     for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
         const kv_node_status node = kv_cluster_status_node(status, i);
         const bool is_old =
-            node.reachable && kv_cluster_status_node_note(status, i, "version")[0] == '\0';
+            node.reachable && kv_cluster_status_node_note(status, i, NOTE_VERSION)[0] == '\0';
         exists = exists || node.node == only;
         if ((only == 0 || node.node == only) && inspect->survey.answers[node.node] == NULL) {
             return kvctl_fail(inspect->options, KVCTL_EXIT_UNAVAILABLE, "%s: skipping node %u: %s",

@@ -5,6 +5,7 @@
 #include <time.h>
 
 #include "client/kvctl/health/inspect.h"
+#include "multicast/base/note.h"
 
 #define HEAD_BYTES 32
 
@@ -95,7 +96,7 @@ void kvctl_print_records_result(const struct kvctl_options *options, json_t *row
 void kvctl_print_monitors(const kv_cluster_status *status)
 {
     for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
-        const char *url = kv_cluster_status_node_note(status, i, "monitor");
+        const char *url = kv_cluster_status_node_note(status, i, NOTE_MONITOR);
         if (url[0] != '\0') {
             printf("status page and /metrics of node %u: %s\n",
                    kv_cluster_status_node(status, i).node, url);

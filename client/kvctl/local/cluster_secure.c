@@ -15,6 +15,7 @@
 #include "client/kvctl/local/security.h"
 #include "client/kvctl/cli/target.h"
 #include "client/lib/kv_inspect.h"
+#include "multicast/base/note.h"
 #include "multicast/net/keys.h"
 
 #define TIMEOUT_MS_DEFAULT 15000
@@ -104,9 +105,9 @@ static bool have_all(const kv_cluster_status *status, enum node_security securit
     for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
         const kv_node_status node = kv_cluster_status_node(status, i);
         const enum node_security has =
-            node_security_named(kv_cluster_status_node_note(status, i, "security"));
-        const char *trouble = kv_cluster_status_node_note(status, i, "trouble");
-        const bool knows_users = kv_cluster_status_node_note(status, i, "users")[0] != '\0';
+            node_security_named(kv_cluster_status_node_note(status, i, NOTE_SECURITY));
+        const char *trouble = kv_cluster_status_node_note(status, i, NOTE_TROUBLE);
+        const bool knows_users = kv_cluster_status_node_note(status, i, NOTE_USERS)[0] != '\0';
         if (has < security || (security > NODE_SECURITY_NONE && !knows_users)) {
             (void)file_fail(
                 why, STATUS_INVALID, "node %u: %s", node.node,
@@ -163,7 +164,7 @@ static bool is_closed(const struct kvctl_cluster *cluster)
                             KVCTL_EXIT_OK &&
                         kvctl_connect(cluster->options, &target, &client) == KVCTL_EXIT_OK &&
                         kv_cluster_status_get(client, TIMEOUT_MS_DEFAULT, &status) == KV_OK &&
-                        strcmp(kv_cluster_status_node_note(status, 0, "security"), "keys") == 0;
+                        strcmp(kv_cluster_status_node_note(status, 0, NOTE_SECURITY), "keys") == 0;
     kv_cluster_status_free(status);
     kv_client_close(&client);
     kvctl_target_close(&target);

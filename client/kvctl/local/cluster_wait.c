@@ -15,6 +15,7 @@
 #include "client/kvctl/health/health.h"
 #include "client/kvctl/cli/target.h"
 #include "client/lib/kv_inspect.h"
+#include "multicast/base/note.h"
 #include "multicast/wire/directory_file.h"
 
 /* How long the nodes have for one answer, and the pause between two questions: a new cluster is
@@ -215,8 +216,8 @@ static bool node_serves(const struct kvctl_cluster *cluster, const kv_cluster_st
         }
         for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
             const kv_node_status told = kv_cluster_status_node(status, i);
-            wanted +=
-                told.node == node && kv_cluster_status_node_note(status, i, "directory")[0] == '\0';
+            wanted += told.node == node &&
+                      kv_cluster_status_node_note(status, i, NOTE_DIRECTORY)[0] == '\0';
         }
     }
     return serving >= wanted;
@@ -271,7 +272,7 @@ static bool is_ready(struct kvctl_cluster *cluster, kv_client *client, uint32_t 
     ready = ready && !has_stranger(cluster, status);
     for (uint32_t i = 0; i < kv_cluster_status_nodes(status) && cluster->page[0] == '\0'; i++) {
         snprintf(cluster->page, sizeof cluster->page, "%s",
-                 ready ? kv_cluster_status_node_note(status, i, "monitor") : "");
+                 ready ? kv_cluster_status_node_note(status, i, NOTE_MONITOR) : "");
     }
     kv_cluster_status_free(status);
     return ready;

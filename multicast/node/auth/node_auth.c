@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "multicast/base/note.h"
 #include "multicast/node/auth/auth_internal.h"
 
 #define MARK_FILE "CLOSED"
@@ -335,16 +336,16 @@ void node_auth_facts(const struct node *node, struct node_facts *ret)
 void node_auth_notes(const struct node *node, struct kv_buffer *ret)
 {
     const struct node_auth *auth = node->auth;
-    node_note(ret, "security=%s", node_security_name(auth->security));
-    node_note(ret, "refused=%" PRIu64, net_server_refused(node->net));
-    node_note(ret, "trouble=%s", auth->trouble.text);
+    node_note(ret, NOTE_SECURITY "=%s", node_security_name(auth->security));
+    node_note(ret, NOTE_REFUSED "=%" PRIu64, net_server_refused(node->net));
+    node_note(ret, NOTE_TROUBLE "=%s", auth->trouble.text);
     if (auth->known) {
-        node_note(ret, "users=%" PRIu64, auth->users.version);
+        node_note(ret, NOTE_USERS "=%" PRIu64, auth->users.version);
     }
     if (auth->keys != NULL) {
-        node_note(ret, "key_ends=%" PRId64, keys_who(auth->keys)->ends_s);
+        node_note(ret, NOTE_KEY_ENDS "=%" PRId64, keys_who(auth->keys)->ends_s);
     }
     if (auth->keys != NULL && keys_who(auth->keys)->ends_with_authority) {
-        node_note(ret, "key_ends_with=authority");
+        node_note(ret, NOTE_KEY_ENDS_WITH "=authority");
     }
 }

@@ -8,6 +8,7 @@
 #include <unistd.h>
 #include <xxhash.h>
 
+#include "multicast/base/note.h"
 #include "multicast/file/file_stamp.h"
 #include "multicast/node/base/node_host.h"
 #include "multicast/node/membership/membership_internal.h"
@@ -531,8 +532,8 @@ void node_directory_notes(const struct node *node, struct kv_buffer *ret)
         sizes[g] = (char)('0' + voters);
     }
     if (copy->wanted.version > 0) {
-        node_note(ret, "directory=%" PRIu64, copy->wanted.version);
+        node_note(ret, NOTE_DIRECTORY "=%" PRIu64, copy->wanted.version);
     }
-    node_note(ret, "voters=%s", sizes);
+    node_note(ret, NOTE_VOTERS "=%s", sizes);
     node_failure_domains_notes(node, ret);
 }

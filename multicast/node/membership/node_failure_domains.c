@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "multicast/base/note.h"
 #include "multicast/node/membership/membership_internal.h"
 
 /* The operator is warned from this id on. The remaining ids leave time to plan a new cluster. */
@@ -162,10 +163,10 @@ void node_failure_domains_notes(const struct node *node, struct kv_buffer *ret)
     const struct wire_wanted *wanted = &node->membership->directory.copy.wanted;
     const struct wire_site own = wire_site_of(wanted, node->self);
     if (own.machine[0] != '\0') {
-        node_note(ret, "machine=%s", own.machine);
+        node_note(ret, NOTE_MACHINE "=%s", own.machine);
     }
     if (own.zone[0] != '\0') {
-        node_note(ret, "zone=%s", own.zone);
+        node_note(ret, NOTE_ZONE "=%s", own.zone);
     }
     if (!leads_oracle(node)) {
         return; /* so that each problem is reported once */

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "multicast/base/note.h"
 #include "multicast/file/file_stamp.h"
 #include "multicast/net/listen_choice.h"
 #include "multicast/node/membership/membership_internal.h"
@@ -320,8 +321,8 @@ void node_links_notes(const struct node *node, struct kv_buffer *ret)
     for (uint16_t id = 1; id <= node->membership->links.last; id++) {
         const char *why = why_down(node, id);
         if (why[0] != '\0') {
-            node_note(ret, "link.%u=%s: %s", (unsigned)id, node->membership->links.of[id].endpoint,
-                      why);
+            node_note(ret, NOTE_LINK "=%s: %s", (unsigned)id,
+                      node->membership->links.of[id].endpoint, why);
         }
     }
 }

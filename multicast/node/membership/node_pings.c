@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "multicast/base/note.h"
 #include "multicast/node/membership/node_stop.h"
 #include "multicast/node/membership/membership_internal.h"
 
@@ -197,7 +198,7 @@ void node_pings_notes(const struct node *node, struct kv_buffer *ret)
     for (kv_node_id id = {1}; id.value <= node->membership->links.last; id.value++) {
         if (is_peer(node, id)) {
             const struct node_link_facts facts = facts_of(node, id);
-            node_note(ret, "peer.%u=%" PRIu64 " %" PRIu64 " %s", (unsigned)id.value,
+            node_note(ret, NOTE_PEER "=%" PRIu64 " %" PRIu64 " %s", (unsigned)id.value,
                       facts.round_trip_us, facts.retransmissions,
                       node_link_state_name(node_mesh_state(&node->membership->pings.mesh, id)));
         }

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "multicast/base/note.h"
 #include "multicast/node/serve/serve_internal.h"
 
 /* A replica is isolated after this many election timeouts without a leader; an election takes
@@ -51,7 +52,7 @@ static void note_recovering(const struct node *node, struct kv_buffer *ret)
     if (groups.bits != 0) {
         node_problem(ret, PROBLEM_CATCHING_UP,
                      "it is still recovering its data; do not stop another node yet");
-        node_note(ret, "recovering=%" PRIx64, groups.bits);
+        node_note(ret, NOTE_RECOVERING "=%" PRIx64, groups.bits);
     }
 }
 
@@ -169,7 +170,7 @@ static void note_unheard(const struct node *node, kv_node_id peer, struct kv_buf
     for (uint32_t i = 0; i < node->member_count; i++) {
         if (raft_silence_us(order_raft(node->members[i].order), peer) >
             ISOLATED_TIMEOUTS * node->settings.election_timeout_us) {
-            node_note(ret, "unheard.%u=%u", (unsigned)peer.value,
+            node_note(ret, NOTE_UNHEARD "=%u", (unsigned)peer.value,
                       (unsigned)node->members[i].group.value);
             return;
         }

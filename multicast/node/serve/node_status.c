@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "multicast/base/note.h"
 #include "multicast/node/serve/serve_internal.h"
 
 /* Of a cluster that has never changed; it rises with each change of what is wanted, and each birth. */
@@ -144,7 +145,7 @@ void node_on_status_request(struct node *node, const struct net_route *route,
     for (uint32_t i = 0; i < node->member_count; i++) {
         const uint64_t backup_us = node_member_backup_us(node, &node->members[i]);
         if (backup_us != 0) {
-            node_note(&notes, "backup_us=%" PRIu64, backup_us);
+            node_note(&notes, NOTE_BACKUP_US "=%" PRIu64, backup_us);
         }
         members[i] = node_member_status(node, &node->members[i]);
         if (!node_guard_sees_all(node, route)) {

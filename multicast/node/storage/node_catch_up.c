@@ -5,6 +5,7 @@
 #include <inttypes.h>
 
 #include "multicast/base/clock.h"
+#include "multicast/base/note.h"
 #include "multicast/node/storage/storage_internal.h"
 #include "multicast/wire/codec.h"
 
@@ -284,7 +285,7 @@ void node_catch_up_notes(const struct node *node, struct kv_buffer *ret)
     node_catch_up_facts(node, all);
     for (const struct node_catch_up_facts *of = all; of <= all + KV_NODES_MAX; of++) {
         if (of->node.value != 0) {
-            node_note(ret, "behind.%u=%" PRIx64 " %" PRIu64 " %" PRIu64 " %" PRIu64,
+            node_note(ret, NOTE_BEHIND "=%" PRIx64 " %" PRIu64 " %" PRIu64 " %" PRIu64,
                       (unsigned)of->node.value, of->groups.bits, of->done_bytes, of->left_bytes,
                       of->bytes_per_second);
         }

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "multicast/base/clock.h"
+#include "multicast/base/note.h"
 #include "multicast/wire/reader.h"
 #include "oracle/kvd/monitor/monitor_internal.h"
 #include "partition/command/bundle.h"
@@ -240,9 +241,9 @@ static void on_synced(struct node_observer *self, uint64_t took_us)
 static void notes(const struct node_observer *self, struct kv_buffer *ret)
 {
     const struct monitor *monitor = (const struct monitor *)self;
-    node_note(ret, "version=%s", monitor->settings.version);
+    node_note(ret, NOTE_VERSION "=%s", monitor->settings.version);
     if (monitor->http.address[0] != '\0') {
-        node_note(ret, "monitor=http://%s", monitor->http.address);
+        node_note(ret, NOTE_MONITOR "=http://%s", monitor->http.address);
     }
 }
 

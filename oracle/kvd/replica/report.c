@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "multicast/base/note.h"
 #include "multicast/base/problem.h"
 #include "oracle/kvd/replica/application_internal.h"
 #include "oracle/kvd/replica/obstacle.h"
@@ -46,7 +47,7 @@ static void note_splits(const struct machine *oracle, struct kv_buffer *ret)
     if (map == NULL || map->wanted.splits == WIRE_SPLITS_UNSET) {
         return;
     }
-    node_note(ret, "splits=%u %" PRIu64 " %" PRIu64, splits->count, map->wanted.version,
+    node_note(ret, NOTE_SPLITS "=%u %" PRIu64 " %" PRIu64, splits->count, map->wanted.version,
               map->moves);
     for (uint32_t first = 0; first < KV_BUCKETS && splits->count > 0; first += NOTED_BUCKETS) {
         char targets[NOTED_BUCKETS + 1] = "";
@@ -55,7 +56,7 @@ static void note_splits(const struct machine *oracle, struct kv_buffer *ret)
             targets[i] = (char)('0' + (split == NULL ? 0 : split->passage.to.value));
         }
         if (strspn(targets, "0") < NOTED_BUCKETS) {
-            node_note(ret, "splits.%u=%s", first, targets);
+            node_note(ret, NOTE_SPLIT_TARGETS "=%s", first, targets);
         }
     }
 }
@@ -64,7 +65,7 @@ void application_notes(void *state, const struct order_silence *silence, struct 
 {
     struct application *application = state;
     if (state_format(application->checkpoints) != 0) {
-        node_note(ret, "format.%u=%u", (unsigned)application->group.value,
+        node_note(ret, NOTE_FORMAT "=%u", (unsigned)application->group.value,
                   state_format(application->checkpoints));
     }
     obstacle_note(application->engine, application->group, ret);
@@ -73,14 +74,14 @@ void application_notes(void *state, const struct order_silence *silence, struct 
     if (!kv_group_equal(application->group, KV_GROUP_ORACLE)) {
         const struct engine_pauses pauses = engine_pauses(application->engine);
         if (engine_outvoted(application->engine) > 0) {
-            node_note(ret, "outvoted.%u=%" PRIu64, (unsigned)application->group.value,
+            node_note(ret, NOTE_OUTVOTED "=%" PRIu64, (unsigned)application->group.value,
                       engine_outvoted(application->engine));
         }
         if (pauses.count > 0) {
-            node_note(ret, "pause.%u=%" PRIu64 " %" PRIu64, (unsigned)application->group.value,
+            node_note(ret, NOTE_PAUSE "=%" PRIu64 " %" PRIu64, (unsigned)application->group.value,
                       pauses.median_us, pauses.longest_us);
             const struct kv_machine_migration work = kv_machine_migration(&application->partition);
-            node_note(ret, "walk.%u=%" PRIu64 " %" PRIu64 " %" PRIu64,
+            node_note(ret, NOTE_WALK "=%" PRIu64 " %" PRIu64 " %" PRIu64,
                       (unsigned)application->group.value, work.visited, work.given, work.splits);
         }
         return;
@@ -96,8 +97,8 @@ void application_notes(void *state, const struct order_silence *silence, struct 
     const struct oracle_rebalance told = oracle_machine_rebalance(&application->oracle);
     if (told.trials > 0) {
         node_note(ret,
-                  "rebalance=%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64
-                  " %" PRIu64,
+                  NOTE_REBALANCE "=%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64
+                                 " %" PRIu64 " %" PRIu64,
                   told.trials, told.moved, told.moved_again, told.commands, told.crossing,
                   told.crossing_after, told.planned);
     }

@@ -1,0 +1,69 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* note: the names of all notes in a node's status, for their writers and readers. Pure.
+ *
+ * A note is a line NAME=VALUE, and each comment below gives the value. Names and values are part of
+ * the wire, and kv_cluster_status_node_note shows them, so a released one never changes. A name with
+ * a conversion is a format for printf. The notes of problems are in problem.h. */
+#ifndef MULTICAST_BASE_NOTE_H
+#define MULTICAST_BASE_NOTE_H
+
+#include <inttypes.h>
+
+/* Every name but a module's fits into this size. */
+#define NOTE_NAME_BYTES 32
+
+/* ---- The node itself ---- */
+
+#define NOTE_VERSION "version" /* the release of kvd */
+#define NOTE_MONITOR "monitor" /* the URL of the monitor */
+#define NOTE_MACHINE "machine" /* the name of the machine */
+#define NOTE_ZONE    "zone"    /* the name of the zone */
+#define NOTE_WHY     "why"     /* from libkv: why it does not reach the node */
+
+/* ---- Security ---- */
+
+#define NOTE_SECURITY      "security" /* none, both or keys */
+#define NOTE_REFUSED       "refused"  /* the number of refused connections */
+#define NOTE_TROUBLE       "trouble"  /* the reason why a new certificate or mode is not used */
+#define NOTE_USERS         "users"    /* the version of the table of users */
+#define NOTE_KEY_ENDS      "key_ends" /* the Unix time at which the certificate expires */
+#define NOTE_KEY_ENDS_WITH "key_ends_with" /* "authority" if that expires first */
+
+/* ---- Other nodes, by their id ---- */
+
+#define NOTE_LINK    "link.%u"    /* ENDPOINT: the reason why it is not reached */
+#define NOTE_PEER    "peer.%u"    /* ROUND_TRIP_US RETRANSMISSIONS STATE */
+#define NOTE_UNHEARD "unheard.%u" /* a group whose replica there does not answer */
+#define NOTE_BEHIND  "behind.%u"  /* HEX_GROUPS DONE_BYTES LEFT_BYTES BYTES_PER_SECOND */
+
+/* ---- The cluster ---- */
+
+#define NOTE_DIRECTORY     "directory"  /* the version of the cluster map */
+#define NOTE_VOTERS        "voters"     /* one digit for each group */
+#define NOTE_RECOVERING    "recovering" /* the groups that recover here, in hex */
+#define NOTE_BACKUP_US     "backup_us"  /* the Unix time of the last backup */
+#define NOTE_REBALANCE     "rebalance"  /* the seven numbers of oracle_rebalance */
+#define NOTE_SPLITS        "splits"     /* COUNT MAP_VERSION MOVES */
+#define NOTE_SPLIT_TARGETS "splits.%u"  /* one character for each bucket from this one on */
+
+/* ---- Replicas, by their group ---- */
+
+#define NOTE_FORMAT   "format.%u"   /* the format of the checkpoint's file */
+#define NOTE_OUTVOTED "outvoted.%u" /* the number of batches in which it was outvoted */
+#define NOTE_PAUSE    "pause.%u"    /* MEDIAN_US LONGEST_US of the moves of buckets */
+#define NOTE_WALK     "walk.%u"     /* VISITED GIVEN SPLITS of those moves */
+
+/* ---- Procedures ---- */
+
+#define NOTE_CALLS        "calls"        /* CALLS REDONE, and BATCHES for each mode */
+#define NOTE_CALLS_ALARM  "calls_alarm"  /* the reason why a batch is held */
+#define NOTE_MODULE_LOOKS "module_looks" /* the number of searches for modules */
+#define NOTE_MODULE_LIMIT "module_limit" /* a text, if there are too many files */
+
+/* A module's name follows this. The value is HASH PROCEDURE..., or 0 and why it cannot be used. */
+#define NOTE_MODULE "module."
+
+/* The value is the clock of a batch that is set aside. The name has the XXH3-64 of its tag. */
+#define NOTE_ASIDE "aside.%016" PRIx64
+
+#endif
