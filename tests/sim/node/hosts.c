@@ -161,12 +161,6 @@ OS_WRAP(node_set_debug, void, (struct node * node, bool on), (node, on))
     __real_node_set_debug(node, on || world.tells_decisions);
 }
 
-OS_WRAP(file_stderr_has_room, bool, (int wait_ms), (wait_ms))
-{
-    (void)wait_ms;
-    return true;
-}
-
 OS_WRAP(monitor_log, void, (enum node_severity severity, const char *message, void *fields),
         (severity, message, fields))
 {

@@ -17,7 +17,7 @@
 #define KEY_WEIGHT 32
 
 static uint64_t window_work; /* 0: this world has no overload */
-static uint32_t floods, commands;
+static uint32_t floods, commands, overflows;
 
 static struct flood_command {
     char names[2][16];
@@ -49,6 +49,17 @@ OS_WRAP(admit_end_turn, void, (struct admit * admit), (admit))
 {
     __real_admit_end_turn(admit);
     admit_check(admit);
+}
+
+OS_WRAP(admit_queue_heaviest, struct admit_request *, (struct admit_queue * queue), (queue))
+{
+    overflows++;
+    return __real_admit_queue_heaviest(queue);
+}
+
+uint32_t overload_overflows(void)
+{
+    return overflows;
 }
 
 OS_WRAP(engine_size, struct engine_size, (const struct engine *engine), (engine))

@@ -19,4 +19,7 @@ void overload_run(kv_client *client);
 /* Check 3, in a healthy cluster. */
 void overload_check(kv_client *client);
 
+/* Return how many requests have been refused because a queue exceeded its limit. */
+uint32_t overload_overflows(void);
+
 #endif

@@ -8,6 +8,7 @@
 #include "tests/sim/node/operator.h"
 #include "tests/sim/node/ordered.h"
 #include "tests/sim/node/outage.h"
+#include "tests/sim/node/overload.h"
 #include "tests/sim/node/provoked.h"
 
 #define TIMEOUT_MS (HEAL_US / OS_MS)
@@ -113,6 +114,7 @@ static bool run(kv_client *other, enum obstacle obstacle, bool bundles,
                            .partition = bundles ? 2 : 1}};
     kv_client *client = open_client(bundles);
     const uint64_t redirects = provoked_redirects_of(client);
+    const uint32_t overflows = overload_overflows();
     kv_result *result = NULL;
     provoked_expect_ok(other, kv_execute(other, &hindrances[obstacle], &result));
     for (uint32_t i = 0; i < OPERATIONS; i++) {
@@ -127,7 +129,8 @@ static bool run(kv_client *other, enum obstacle obstacle, bool bundles,
     provoked_expect_ok(other, kv_mget(other, keys, KEYS, &result));
     on_done(&operations[OPERATIONS], KV_OK, result);
     kv_result_free(result);
-    const bool has_order = provoked_redirects_of(client) == redirects;
+    const bool has_order =
+        provoked_redirects_of(client) == redirects && overload_overflows() == overflows;
     kv_client_close(&client);
     return has_order;
 }

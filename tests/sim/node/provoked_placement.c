@@ -9,6 +9,7 @@
 #include "tests/sim/node/operator.h"
 #include "tests/sim/node/ordered.h"
 #include "tests/sim/node/outage.h"
+#include "tests/sim/node/overload.h"
 #include "tests/sim/node/provoked.h"
 
 #define TIMEOUT_MS (HEAL_US / OS_MS)
@@ -98,6 +99,7 @@ static void pipeline_writes(kv_client *other)
     place_elsewhere(other, keys[KEYS - 1]);
     const kv_token token = lock(other, keys[KEYS - 2]);
     const uint64_t redirects = provoked_redirects_of(client);
+    const uint32_t overflows = overload_overflows();
     for (uint32_t key = 0; key < KEYS; key++) {
         submit_write(client, KV_OP_PUT, key, model);
     }
@@ -108,8 +110,10 @@ static void pipeline_writes(kv_client *other)
         }
     }
     run_until(client, 1);
-    /* The order is not promised across a change of leader, and the nodes balance their leaders. */
-    const bool has_order = provoked_redirects_of(client) == redirects;
+    /* The order is not promised across a change of leader, and the nodes balance their leaders.
+     * Nor is it for writes that a full queue has refused. */
+    const bool has_order =
+        provoked_redirects_of(client) == redirects && overload_overflows() == overflows;
     provoked_expect_ok(other, kv_unlock(other, token));
     run_until(client, 0);
     for (uint32_t key = 0; key < KEYS && has_order; key++) {
