@@ -453,8 +453,17 @@ int main(int argc, char **argv)
     if (argc == 2 && strcmp(argv[1], SCRIPT_PROCESS_OPTION) == 0) {
         return script_process_main();
     }
-    read_options(&program, argc, argv);
+    /* 'kvctl cluster run' finds out in this way which of its user's options are refused. */
+    const bool only_checks = argc > 1 && strcmp(argv[1], "--check-options") == 0;
+    if (only_checks) {
+        argv[1] = argv[0];
+    }
+    read_options(&program, argc - only_checks, argv + only_checks);
     make_gate(&program);
+    if (only_checks) {
+        load_tls(&program);
+        return EXIT_SUCCESS;
+    }
     /* The usual limit of 1024 descriptors is for programs that use select. */
     if (getrlimit(RLIMIT_NOFILE, &descriptors) == 0) {
         descriptors.rlim_cur = descriptors.rlim_max;

@@ -107,7 +107,8 @@ class Container(Case):
     def test_the_environment_gives_the_gateway_its_options(self):
         pathlib.Path("secret").write_text("pw")
         for options, events, warns in (("--notify-keyspace-events  Ex\n--paging off\n", b"xE", False), ("--tls-cert a --tls-key b", b"", True),
-                                       ("--allow-host", b"", True)):
+                                       ("--allow-host", b"", True),
+                                       ("--anonymous gate --timeout 5 --notify-keyspace-events Ex --typo", b"xE", True)):
             process, output, _, redis, _ = self.start_container(KVGATE_OPTIONS=options, KV_GATEWAY_PASSWORD_FILE="secret")
             wire = Wire(redis)
             self.assertEqual(wire("auth", "gate", "pw"), b"+OK")

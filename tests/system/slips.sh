@@ -58,6 +58,16 @@ for options in --unknown "--redis ${node#tcp://}" "--endpoints $node"; do
     has "it keeps its address" "$chosen" "$out"
 done
 
+say "a gateway with TLS"
+expect 5 kvctl ready "https://$chosen" --timeout 1s
+expect 0 openssl req -x509 -newkey ed25519 -nodes -subj /CN=gate -keyout tls.key -out tls.crt
+KVGATE_OPTIONS="--tls-cert $work/tls.crt --tls-key $work/tls.key --http $chosen" expect 0 kvctl cluster restart gate
+has "its address" "https://$chosen" "$out"
+expect_soon 0 OK kvctl ready
+expect 0 kvctl cluster pause gate
+expect 5 kvctl ready --timeout 200ms; has "why" "timed out" "$err"
+expect 0 kvctl cluster resume gate
+
 say "a copied and a renamed directory"
 cp -al cluster copy
 expect 5 kvctl ready --dir copy
@@ -81,4 +91,7 @@ rm -r cluster/node-1/data
 expect 0 kvctl cluster start -o json
 same "nodes" "down running" "$(jq -r '.nodes[].state' <<<"$out" | xargs)"
 expect 0 kvctl get last
+# A node that runs while its directory is renamed may miss its files, and rightly says so.
+alarms_expected=1
+same "other alarms" "" "$(grep -h ALARM cluster/node-*/log | grep -vE "data were deleted|checkpoint was deleted")"
 done_

@@ -49,6 +49,7 @@ struct run {
     pid_t children[NODE + 1];      /* by KVCTL_GATE and NODE; 0: none */
     int lock;                      /* -1: none */
     const char *gate_options;      /* "": none */
+    bool sifts_options;            /* kvgate has refused them together */
     char password[TEXT_BYTES_MAX]; /* that was chosen for the user gate; "": none */
 };
 
@@ -250,6 +251,53 @@ static void add_word(struct kv_buffer *words, const char *word)
     kv_buffer_append(words, (const void *)&word, sizeof word);
 }
 
+/* Ask kvgate whether it takes one option, which has `count` words. */
+static bool is_accepted(struct run *run, const char *program, const char *const *option,
+                        size_t count)
+{
+    const char *const own[] = {program, "--check-options", "--plaintext", "--cluster",
+                               run->cluster->local.directory};
+    struct kv_buffer words = {0};
+    int status = -1;
+    kv_buffer_append(&words, (const void *)own, sizeof own);
+    kv_buffer_append(&words, (const void *)option, count * sizeof *option);
+    /* With --endpoints, a container that has served its own data would turn to another cluster. */
+    const bool has_endpoints = kvctl_gate_has_option(&words, "--e");
+    add_word(&words, NULL);
+    if (!has_endpoints &&
+        spawn(run, KVCTL_GATE, (const char *const *)words.data) == KVCTL_EXIT_OK) {
+        (void)TEMP_FAILURE_RETRY(waitpid(run->children[KVCTL_GATE], &status, 0));
+        run->children[KVCTL_GATE] = 0;
+    }
+    kv_buffer_close(&words);
+    return status == 0;
+}
+
+/* `words` has the program and then its options. */
+static void drop_refused_options(struct run *run, struct kv_buffer *words)
+{
+    const char *const *all = (const char *const *)words->data;
+    const size_t count = words->size / sizeof *all;
+    struct kv_buffer kept = {0};
+    add_word(&kept, all[0]);
+    for (size_t first = 1, end; first < count; first = end) {
+        end = first + 1;
+        while (end < count && all[end][0] != '-') {
+            end++;
+        }
+        if (is_accepted(run, all[0], all + first, end - first)) {
+            kv_buffer_append(&kept, (const void *)(all + first), (end - first) * sizeof *all);
+        } else {
+            kvctl_warn(run->cluster->options,
+                       "cluster run: kvgate cannot use %s here, so it starts without that option; "
+                       "correct " KVCTL_GATE_OPTIONS,
+                       all[first]);
+        }
+    }
+    kv_buffer_close(words);
+    *words = kept;
+}
+
 /* kvgate itself does not read the variable, which its systemd unit expands. The words of the
  * variable come first, so that they cannot change the addresses. */
 static enum kvctl_exit start_gateway(struct run *run)
@@ -272,6 +320,9 @@ static enum kvctl_exit start_gateway(struct run *run)
     add_word(&words, program.text);
     kv_buffer_append(&text, run->gate_options, strlen(run->gate_options) + 1);
     kvctl_gate_split_options(run->cluster, (char *)text.data, &words);
+    if (run->sifts_options) {
+        drop_refused_options(run, &words);
+    }
     kv_buffer_append(&words, (const void *)own, sizeof own);
     if (!kvctl_gate_has_option(&words, "--pa")) {
         add_word(&words, "--paging=on");
@@ -284,8 +335,12 @@ static enum kvctl_exit start_gateway(struct run *run)
 }
 
 /* Earlier versions ignored the variable, so a container with an unusable one must still start. */
-static enum kvctl_exit start_without_options(struct run *run)
+static enum kvctl_exit start_with_fewer_options(struct run *run)
 {
+    if (!run->sifts_options) {
+        run->sifts_options = true;
+        return start_gateway(run);
+    }
     kvctl_warn(run->cluster->options,
                "cluster run: kvgate refuses " KVCTL_GATE_OPTIONS
                " (see its message above), so it starts without any of those options");
@@ -324,10 +379,11 @@ static enum kvctl_exit supervise(struct run *run)
             run->children[is_node ? NODE : KVCTL_GATE] = 0;
             const bool refuses_options = !is_node && run->gate_options[0] != '\0' &&
                                          WIFEXITED(status) &&
-                                         WEXITSTATUS(status) == KVCTL_EXIT_USAGE;
+                                         (WEXITSTATUS(status) == KVCTL_EXIT_USAGE ||
+                                          (run->sifts_options && WEXITSTATUS(status) != 0));
             code =
                 refuses_options
-                    ? start_without_options(run)
+                    ? start_with_fewer_options(run)
                     : fail_for_child(run, is_node ? "kvd has exited" : "kvgate has exited", status);
         }
     }

@@ -2,6 +2,7 @@
 /* ready: 'kvctl ready' asks one /readyz. It is the health check of the container image, which has
  * no HTTP client. */
 #include <errno.h>
+#include <gnutls/gnutls.h>
 #include <netdb.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -31,11 +32,59 @@ static int connect_to(const struct addrinfo *address, uint64_t timeout_ms)
     return handle;
 }
 
-/* NULL, or why there is no answer. */
-static const char *fetch(const char *host, const char *port, uint64_t timeout_ms,
+static const char request[] = "GET /readyz HTTP/1.0\r\nHost: localhost\r\n\r\n";
+
+static const char *socket_error(void)
+{
+    return strerror(errno == EAGAIN || errno == EINPROGRESS ? ETIMEDOUT : errno);
+}
+
+/* The next three functions fill a zeroed `ret`. They return NULL, or why there is no answer. */
+static const char *exchange(int handle, char ret[ANSWER_BYTES])
+{
+    if (send(handle, request, strlen(request), MSG_NOSIGNAL) < 0 ||
+        recv(handle, ret, ANSWER_BYTES - 1, MSG_WAITALL) < 0) {
+        return socket_error();
+    }
+    return NULL;
+}
+
+/* The certificate is not verified: the probe sends no secret, and uses a local address that the
+ * certificate seldom names. */
+static const char *exchange_with_tls(int handle, char ret[ANSWER_BYTES])
+{
+    gnutls_certificate_credentials_t credentials = NULL;
+    gnutls_session_t session = NULL;
+    size_t size = 0;
+    ssize_t result = gnutls_certificate_allocate_credentials(&credentials);
+    if (result < 0) {
+        return gnutls_strerror((int)result);
+    }
+    result = gnutls_init(&session, GNUTLS_CLIENT | GNUTLS_NO_SIGNAL);
+    if (result >= 0) {
+        gnutls_transport_set_int(session, handle);
+        gnutls_handshake_set_timeout(session, 0); /* The socket has the timeout. */
+        result = gnutls_set_default_priority(session);
+        result = result < 0 ? result
+                            : gnutls_credentials_set(session, GNUTLS_CRD_CERTIFICATE, credentials);
+        result = result < 0 ? result : gnutls_handshake(session);
+        result = result < 0 ? result : gnutls_record_send(session, request, strlen(request));
+        while (result > 0 && size < ANSWER_BYTES - 1) {
+            result = gnutls_record_recv(session, ret + size, ANSWER_BYTES - 1 - size);
+            size += result > 0 ? (size_t)result : 0;
+        }
+        gnutls_deinit(session);
+    }
+    gnutls_certificate_free_credentials(credentials);
+    if (size > 0 || result >= 0) {
+        return NULL;
+    }
+    return result == GNUTLS_E_AGAIN ? strerror(ETIMEDOUT) : gnutls_strerror((int)result);
+}
+
+static const char *fetch(const char *host, const char *port, bool has_tls, uint64_t timeout_ms,
                          char ret[ANSWER_BYTES])
 {
-    static const char request[] = "GET /readyz HTTP/1.0\r\nHost: localhost\r\n\r\n";
     struct addrinfo *found = NULL;
     const int result =
         getaddrinfo(host, port, &(struct addrinfo){.ai_socktype = SOCK_STREAM}, &found);
@@ -46,21 +95,20 @@ static const char *fetch(const char *host, const char *port, uint64_t timeout_ms
     for (const struct addrinfo *at = found; at != NULL && handle < 0; at = at->ai_next) {
         handle = connect_to(at, timeout_ms);
     }
-    ssize_t size = handle < 0 ? -1 : send(handle, request, strlen(request), MSG_NOSIGNAL);
-    if (size > 0) {
-        size = recv(handle, ret, ANSWER_BYTES - 1, MSG_WAITALL);
-    }
-    const int code = errno == EAGAIN || errno == EINPROGRESS ? ETIMEDOUT : errno;
+    const char *why = handle < 0 ? socket_error()
+                      : has_tls  ? exchange_with_tls(handle, ret)
+                                 : exchange(handle, ret);
     file_close(NULL, &handle);
     freeaddrinfo(found);
-    ret[size > 0 ? size : 0] = '\0';
-    return size < 0 ? strerror(code) : NULL;
+    return why;
 }
 
 static enum kvctl_exit ask(const struct kvctl_options *options, const char *address)
 {
-    static const char scheme[] = "http://", head_end[] = "\r\n\r\n";
-    char host[ADDRESS_BYTES], answer[ANSWER_BYTES];
+    static const char https[] = "https://", head_end[] = "\r\n\r\n";
+    char host[ADDRESS_BYTES], answer[ANSWER_BYTES] = "";
+    const bool has_tls = strncmp(address, https, strlen(https)) == 0;
+    const char *scheme = has_tls ? https : "http://";
     const bool has_scheme = strncmp(address, scheme, strlen(scheme)) == 0;
     (void)snprintf(host, sizeof host, "%s", address + (has_scheme ? strlen(scheme) : 0));
     char *port = strrchr(host, ':');
@@ -71,7 +119,7 @@ static enum kvctl_exit ask(const struct kvctl_options *options, const char *addr
     }
     const bool has_brackets = host[0] == '[' && port[-1] == ']';
     port[has_brackets ? -1 : 0] = '\0';
-    const char *why = fetch(host + has_brackets, port + 1,
+    const char *why = fetch(host + has_brackets, port + 1, has_tls,
                             kvctl_timeout_ms(options, KVCTL_TIMEOUT_MS_DEFAULT), answer);
     if (why != NULL) {
         return kvctl_fail(options, KVCTL_EXIT_UNAVAILABLE, "ready: %s: %s; check that it runs",
@@ -80,7 +128,8 @@ static enum kvctl_exit ask(const struct kvctl_options *options, const char *addr
     char *body = strstr(answer, head_end);
     if (body == NULL || strncmp(answer, "HTTP/1.", strlen("HTTP/1.")) != 0) {
         return kvctl_fail(options, KVCTL_EXIT_UNAVAILABLE,
-                          "ready: %s does not answer in HTTP; give a port without TLS", address);
+                          "ready: %s does not answer in HTTP; for TLS, give https://HOST:PORT",
+                          address);
     }
     body += strlen(head_end);
     body[strcspn(body, "\r\n")] = '\0';
