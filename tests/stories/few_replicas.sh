@@ -9,15 +9,17 @@ advised() {
     same "doctor's verdict" note "$(kvctl doctor -o json --timeout 30s | jq -r '.. | objects | select(.kind == "few_replicas") | .verdict')"
 }
 
-say "a single node is told only by doctor"
+say "a single node is told, but has no finding"
 start --nodes 1 --partitions 2
 await 30 status_is '.findings == []'
+expect_soon 0 "cannot survive" kvctl status
 has "doctor" "add two nodes" "$(kvctl doctor --timeout 30s)"
 
 say "two nodes need a third"
 expect 0 kvctl cluster add-node
 expect 0 kvctl node even --replicas 2 --timeout 60s
 has "the warning" "partition 2 (2 replicas) cannot survive the failure of a node; add a third node" "$err"
+has "the first node" "node 1 names no other node, start that node with --join" "$err"
 advised "the oracle (2 replicas), partition 1 (2 replicas)"
 
 say "a resize that spreads single copies says so"
@@ -34,4 +36,5 @@ await 30 status_is '.findings == []'
 say "a command that takes the spare replica away warns too"
 expect 0 kvctl node remove 3 --replicas 2 --timeout 60s
 has "the warning" "add a third node" "$err"
+[[ "$err" != *--join* ]] || complain "no group has grown: $err"
 done_

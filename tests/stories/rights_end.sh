@@ -85,6 +85,15 @@ expect 3 kvctl user remove eve
 same "audit" "user remove eve (refused: NOT_FOUND),user remove eve,user remove eve (refused: NOT_FOUND)" \
     "$(kvctl audit -o json | jq -r '[.audit[].what | select(contains("remove"))] | join(",")')"
 
+say "a name that is used again gets a warning while it has receipts"
+expect 0 kvctl user add eve --role writer --prefix old/ --password <<<sesame
+same "no warning without receipts" "" "$(grep warning <<<"$err")"
+gate="$(sed -n 's/^http //p' "$KV_CLUSTER/gate/addresses")"
+await 20 curl -fsu eve:sesame -H "Idempotency-Key: 1" -X PUT -d 1 "$gate/v1/keys/old/k"
+expect 0 kvctl user remove eve
+expect 0 kvctl user add eve --role reader --prefix new/
+has "warning" "has left receipts" "$err"
+
 say "a removed user's waiting call takes no job, and the next waiter gets it"
 expect 0 kvctl user add dan --role writer --prefix '{jobs}'
 expect 0 kvctl keygen user dan
@@ -113,4 +122,10 @@ await 20 grep -q http:// "$work/removed"
 is_unready() { curl -s "$(grep -o 'http://[0-9.:]*' "$work/removed")/readyz" | grep "has been removed"; }
 await 30 is_unready
 expect 7 kvctl get admin --identity "$keys/node-4.pem"
+
+say "a restore names the removed node, whose certificate it no longer refuses"
+expect 0 kvctl backup "$work/later.kvb" --timeout 60s
+echo "security: keys" >>"$work/open.yaml"
+expect 0 kvd restore --config "$work/open.yaml" --node 1 --dir "$work/later" --identity "$keys/node-1.pem" "$work/later.kvb"
+same "warnings" "node 4 was removed" "$(grep -o 'node [0-9]* was removed' <<<"$err")"
 done_

@@ -295,6 +295,12 @@ void kvctl_health_print(const kv_cluster_status *status, const struct health *he
     print_nodes(status, file);
     fputc('\n', file);
     print_members(status, health, file);
+    /* One node is a deliberate choice, so this is no finding for monitors to report. */
+    if (kv_cluster_status_nodes(status) == 1 && health->groups[0].members == 1) {
+        fputs(
+            "\nthis cluster has one copy of its data, and cannot survive the failure of its node\n",
+            file);
+    }
     fprintf(file, "\nfeature level %u", kv_cluster_status_level(status));
     if (!kv_cluster_status_knows_level(status)) {
         fputs(" on the nodes that answer, which may not know the cluster's yet", file);

@@ -141,6 +141,22 @@ static void limit_preferences(const struct restore *restore, uint16_t level,
     kv_free(places);
 }
 
+/* The new cluster map lacks the removed nodes, and only the map refuses their certificates. */
+static void warn_of_removed_nodes(const struct restore *restore,
+                                  const struct oracle_machine *oracle)
+{
+    for (uint32_t id = 1; id <= KV_NODES_MAX; id++) {
+        if (oracle->directory.wanted.nodes[id].state == WIRE_NODE_OUT &&
+            node_auth_restores_closed(restore->settings->door)) {
+            erase_progress(restore);
+            fprintf(stderr,
+                    "kvd: warning: the restored cluster forgets that node %u was removed; use a "
+                    "new CA if anybody may still have that node's certificate\n",
+                    id);
+        }
+    }
+}
+
 /* Where the log of a group begins: as if one entry had been applied. It takes the place of the backup's mark. */
 static enum status renew_mark(const struct restore *restore, kv_group_id group,
                               struct kv_buffer *mark)
@@ -200,6 +216,9 @@ static enum status restore_state(struct restore *restore, kv_group_id group, str
     status = state_prepare(state, &source);
     if (status == STATUS_OK) {
         status = state_adopt(state, &mark);
+    }
+    if (status == STATUS_OK && kv_group_equal(group, KV_GROUP_ORACLE)) {
+        warn_of_removed_nodes(restore, machine.state);
     }
     if (status == STATUS_OK) {
         status = engine_begin_anew(engine, restore->head.cut, restore->anew);
