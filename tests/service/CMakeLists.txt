@@ -1,10 +1,5 @@
 kv_test(unit counter test_counter.c LIBS kv_support kv_counter_process)
 kv_test(unit frost test_frost.c LIBS kv_counter_process PkgConfig::JANSSON)
-# The vectors of RFC 9591 are not ours to distribute. They are used if they lie beside the checkout.
-find_file(KV_FROST_VECTORS frost-ed25519-vectors.json PATHS ${PROJECT_SOURCE_DIR}/../shared NO_DEFAULT_PATH)
-if(KV_TESTS AND KV_FROST_VECTORS)
-  set_property(TEST unit.frost APPEND PROPERTY ENVIRONMENT KV_FROST_VECTORS=${KV_FROST_VECTORS})
-endif()
 kv_test(unit bft_pace test_bft_pace.c LIBS kv_bft)
 kv_test(unit bft_restart test_bft_restart.c LIBS kv_bft kv_counter_sodium)
 kv_test(unit bft_store test_bft_store.c LIBS kv_bft_store)
