@@ -240,7 +240,7 @@ enum admit_link { ADMIT_LINK_FREE, ADMIT_LINK_BACKED_UP, ADMIT_LINK_LOST };
 void admit_note_reply(struct admit *admit, const struct net_route *route, kv_instant deadline,
                       kv_instant now);
 
-/* The driver tells the state of each watched reply's connection now and then, the last one first. */
+/* The driver tells the state of each watched reply's connection at each tick, the last first. */
 uint32_t admit_reply_count(const struct admit *admit);
 const struct net_route *admit_reply_route(const struct admit *admit, uint32_t i);
 void admit_note_link(struct admit *admit, uint32_t i, enum admit_link link, kv_instant now);

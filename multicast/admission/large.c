@@ -23,8 +23,8 @@
 #define NEEDED_TIMES 2
 
 /* The target time of a command is a part of its caller's time, within these bounds, and the lower
- * one while callers run out of time. It is at least that of this many commits without load, and this
- * many times that of a command that ran alone. */
+ * one while callers run out of time. It is at least that of this many commits without load, and
+ * this many times that of a command that ran alone. */
 #define TARGET_PART    4
 #define TARGET_US_MIN  500000
 #define TARGET_US_MAX  1000000

@@ -15,11 +15,12 @@
 /* At most this many replies are watched, each on another connection. */
 #define ADMIT_UPLINK_WATCHED_MAX 64
 
-/* The uplink is congested when this many more replies have failed than arrived, and none was prompt. */
+/* The uplink is congested when this many more replies have failed than arrived, and none was
+ * prompt. */
 #define ADMIT_UPLINK_FAILURES 4
 
-/* Then only this many leave at once, for this time. The limit does not prolong itself, because it may
- * be too low. */
+/* Then only this many leave at once, for this time. The limit does not prolong itself, because it
+ * may be too low. */
 #define ADMIT_UPLINK_LEAVING_MAX 4
 #define ADMIT_UPLINK_US          10000000
 

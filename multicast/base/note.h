@@ -2,8 +2,8 @@
 /* note: the names of all notes in a node's status, for their writers and readers. Pure.
  *
  * A note is a line NAME=VALUE, and each comment below gives the value. Names and values are part of
- * the wire, and kv_cluster_status_node_note shows them, so a released one never changes. A name with
- * a conversion is a format for printf. The notes of problems are in problem.h. */
+ * the wire, and kv_cluster_status_node_note shows them, so a released one never changes. A name
+ * with a conversion is a format for printf. The notes of problems are in problem.h. */
 #ifndef MULTICAST_BASE_NOTE_H
 #define MULTICAST_BASE_NOTE_H
 

@@ -6,8 +6,8 @@
  * Answers cannot wait like that: those to a peer that has ANSWERS_MAX unread are lost, as ROUTER
  * has it.
  *
- * A request first passes its window, and then needs room in its lane. It is *parked* while it waits:
- * for the window in its peer's backlog, and for room in the lane. [gate.md, R47, R56, R57] */
+ * A request first passes its window, and then needs room in its lane. It is *parked* while it
+ * waits: for the window in its peer's backlog, and for room in the lane. [gate.md, R47, R56] */
 #include "client/gate/zeromq/zeromq.h"
 
 #include <errno.h>

@@ -4,6 +4,9 @@
 
 #include "multicast/node/serve/serve_internal.h"
 
+/* A check of the watched replies may ask the kernel about each, so it is made only this often. */
+#define UPLINK_TICK_US 4000
+
 void node_admission_open(struct node *node)
 {
     node->serve->admit = admit_new((struct admit_settings){
@@ -204,6 +207,35 @@ struct admit_request *node_admission_add(struct node *node, const struct node_me
 void node_admission_hold(struct node *node, struct admit_request *queued, struct admit_wait wait)
 {
     admit_hold(node->serve->admit, &(struct admit_facts){.now = node->now, .queued = queued}, wait);
+}
+
+/* ---- Large replies ---- */
+
+static enum admit_link link_of(const struct node *node, const struct net_route *route)
+{
+    if (net_server_has_lost(node->net, route)) {
+        return ADMIT_LINK_LOST;
+    }
+    return net_server_is_backed_up(node->net, route) ? ADMIT_LINK_BACKED_UP : ADMIT_LINK_FREE;
+}
+
+void node_admission_watch_reply(struct node *node, const struct net_route *route,
+                                kv_instant deadline)
+{
+    admit_note_reply(node->serve->admit, route, deadline, node->now);
+    node->serve->uplink_at =
+        kv_instant_min(node->serve->uplink_at, kv_instant_add(node->now, UPLINK_TICK_US));
+}
+
+/* [A32] */
+void node_admission_tick_uplink(struct node *node)
+{
+    struct admit *admit = node->serve->admit;
+    for (uint32_t i = admit_reply_count(admit); i-- > 0;) {
+        admit_note_link(admit, i, link_of(node, admit_reply_route(admit, i)), node->now);
+    }
+    node->serve->uplink_at =
+        admit_reply_count(admit) > 0 ? kv_instant_add(node->now, UPLINK_TICK_US) : KV_INSTANT_NEVER;
 }
 
 /* ---- Writes that have been ordered ---- */

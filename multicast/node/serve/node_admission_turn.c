@@ -2,9 +2,6 @@
 /* node_admission_turn: takes requests from the admission core, and begins or refuses them. */
 #include "multicast/node/serve/serve_internal.h"
 
-/* A check of the watched replies may ask the kernel about each, so it is made only this often. */
-#define UPLINK_TICK_US 4000
-
 static bool leads(const struct node_member *member)
 {
     return member != NULL && raft_role(order_raft(member->order)) == RAFT_LEADER;
@@ -232,38 +229,11 @@ static void serve_lines(struct node *node)
     }
 }
 
-static enum admit_link link_of(const struct node *node, const struct net_route *route)
-{
-    if (net_server_has_lost(node->net, route)) {
-        return ADMIT_LINK_LOST;
-    }
-    return net_server_is_backed_up(node->net, route) ? ADMIT_LINK_BACKED_UP : ADMIT_LINK_FREE;
-}
-
-void node_admission_watch_reply(struct node *node, const struct net_route *route,
-                                kv_instant deadline)
-{
-    admit_note_reply(node->serve->admit, route, deadline, node->now);
-    node->serve->uplink_at =
-        kv_instant_min(node->serve->uplink_at, kv_instant_add(node->now, UPLINK_TICK_US));
-}
-
-/* [A32] */
-static void tick_uplink(struct node *node)
-{
-    struct admit *admit = node->serve->admit;
-    for (uint32_t i = admit_reply_count(admit); i-- > 0;) {
-        admit_note_link(admit, i, link_of(node, admit_reply_route(admit, i)), node->now);
-    }
-    node->serve->uplink_at =
-        admit_reply_count(admit) > 0 ? kv_instant_add(node->now, UPLINK_TICK_US) : KV_INSTANT_NEVER;
-}
-
 void node_admission_begin_writes(struct node *node)
 {
     const struct admit_counts *counts = node->serve->queued;
     if (kv_instant_reached(node->serve->uplink_at, node->now)) {
-        tick_uplink(node);
+        node_admission_tick_uplink(node);
     }
     if (counts->bytes == 0) {
         return;
