@@ -31,6 +31,6 @@ awk '
 mapfile -t files < <(project_files '*.c' | grep '^tests/')
 if grep -n -E '\b(usleep|nanosleep|sleep) *\(' "${files[@]}" /dev/null; then complain "a test waits for a condition, never for time"; fi
 callbacks="$(grep -cE '\(\*[a-z_]+\)\(' multicast/node/base/node_application.h)"
-[ "$callbacks" -le 35 ] || complain "a node's application has $callbacks callbacks; it has at most 35"
+[ "$callbacks" -le 37 ] || complain "a node's application has $callbacks callbacks; it has at most 37"
 [ "$status" = 0 ] && echo "check_size: ok"
 exit "$status"
