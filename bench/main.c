@@ -16,6 +16,7 @@
 #include "bench/report/report.h"
 #include "bench/apps/service.h"
 #include "client/endpoints/endpoints.h"
+#include "partition/command/kv_number.h"
 
 /* The clients of all threads look for their key where the cluster was found. */
 static enum status find_cluster(const struct kv_endpoints_options *options,
@@ -118,6 +119,15 @@ static bool may_write(const struct bench_settings *settings, uint64_t number)
                              : number > UINT32_MAX;
 }
 
+/* Transfers keep a balance close to where it began. */
+static bool is_balance(kv_bytes value)
+{
+    const int64_t first = strtoll(BENCH_BALANCE, NULL, 10);
+    int64_t balance;
+    return kv_number_parse(kv_slice_of(value.data, value.size), &balance) &&
+           balance > first - first / 1000 && balance < first + first / 1000;
+}
+
 /* The search ends at a page of kvbench's own records, because there may be very many of those. */
 static void warn_of_foreign_keys(const struct bench_settings *settings, kv_client *client)
 {
@@ -141,8 +151,10 @@ static void warn_of_foreign_keys(const struct bench_settings *settings, kv_clien
 
             if (bench_key_parse(key, naming, &number) && may_write(settings, number)) {
                 goes_on = false;
-                foreign =
-                    bench_value_check(&values, kv_result_value(page, row), number) ? foreign : key;
+                foreign = is_balance(kv_result_value(page, row)) ||
+                                  bench_value_check(&values, kv_result_value(page, row), number)
+                              ? foreign
+                              : key;
             }
         }
     }

@@ -21,9 +21,6 @@
 /* Longest stay in the library before pausing virtual clients and the stop flag are looked at. */
 #define TURN_US 10000
 
-/* An account of the workload `transfer` begins with this, so no run empties it. */
-#define BALANCE "1000000000"
-
 enum player_state {
     PLAYER_WAITING,  /* its operation is in flight */
     PLAYER_PAUSING,  /* begins its next operation in the next turn */
@@ -321,7 +318,7 @@ static kv_bytes make_value(struct bench_worker *worker, uint32_t slot, uint64_t 
     size_t size = 0;
 
     if (worker->settings->workload->transfers) {
-        return kv_bytes_of(BALANCE, sizeof BALANCE - 1);
+        return kv_bytes_of(BENCH_BALANCE, sizeof BENCH_BALANCE - 1);
     }
     if (!joins_fields(worker->settings)) {
         return bench_value_make(&worker->values, slot, hash, &worker->prng);

@@ -69,6 +69,9 @@ struct bench_naming {
     uint32_t digits;
 };
 
+/* An account of the workload `transfer` begins with this, so no run empties it. */
+#define BENCH_BALANCE "1000000000"
+
 struct bench_workload {
     const char *name;
     double share[BENCH_OPS];
