@@ -360,7 +360,7 @@ static const char *client_why_waiting(const struct client *client,
                "once, or allow more time";
     }
     if (operation->list == &client->kept_back) {
-        return "an earlier put of this client, which this operation must follow, got no answer";
+        return "an earlier write of this client, which this operation must follow, got no answer";
     }
     if (operation->list == &client->spanning.line) {
         return CLIENT_WHY_OVERLOADED;

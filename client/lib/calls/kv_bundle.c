@@ -289,13 +289,14 @@ static bool consider(const kv_client *client, const struct client_event *event,
     ret->now = event->now;
     ret->must_wait = false;
     for (uint32_t i = 0; i < command->key_count; i++) {
+        ret->groups.bits |=
+            kv_group_set_of(client_partition_of(client->core, command->keys[i])).bits;
+    }
+    for (uint32_t i = 0; kinds[ret->kind].writes && i < command->key_count; i++) {
         const kv_slice key = command->keys[i];
-        const kv_group_id group = client_partition_of(client->core, key);
-        ret->groups.bits |= kv_group_set_of(group).bits;
-        if (kinds[ret->kind].writes) {
-            ret->hashes[i] = kv_order_hash(key);
-            ret->must_wait |= !kv_order_is_free(client->bundles.order, key, ret->hashes[i], group);
-        }
+        ret->hashes[i] = kv_order_hash(key);
+        ret->must_wait |=
+            !kv_order_is_free(client->bundles.order, key, ret->hashes[i], ret->groups);
     }
     return true;
 }
@@ -392,7 +393,7 @@ static void join_late(kv_client *client, struct kv_call *call)
         .submit = {.command = bundles->late, .policy = CLIENT_POLICY_EXCHANGE, .context = call}};
     const bool joins =
         client_find_kept(client->core, call, bundles->late, &event.submit.deadline) &&
-        consider(client, &event, &candidate);
+        consider(client, &event, &candidate) && !candidate.must_wait;
     if (joins) {
         join(client, &candidate);
     }

@@ -2,7 +2,7 @@
 /* kv_order: see the header.
  *
  * 1. A write that is kept back claims its own keys, with all that it waits for. So a later write of
- *    one of them waits at least as long, and the newest claim of a key speaks for all its claims.
+ *    one of them waits at least as long, if it names all of that write's partitions.
  * 2. Writes are let go in the order of their submission. Only one that no other write follows may
  *    join a bundle then. So none waits for a bundle that was begun after it. */
 #include "client/lib/calls/kv_order.h"
@@ -18,8 +18,7 @@ struct kv_kept {
     TAILQ_ENTRY(kv_kept) link;
     struct kv_call *call;
     struct kv_ahead ahead;
-    kv_group_set groups; /* that it writes to */
-    /* A wide command does not name its keys. It may write any that `range` has in `groups`. */
+    /* A wide command does not name its keys. It may write any of `range` in its partitions. */
     bool is_wide;
     struct wire_range range; /* The range's bytes follow the claims. */
     uint32_t count;
@@ -54,14 +53,30 @@ static const struct kv_key_claim *newest_claim(const struct kv_order *order, uin
     return claim;
 }
 
-static struct kv_ahead ahead_of_key(const struct kv_order *order, kv_slice key, uint64_t hash,
-                                    kv_group_id group)
+static bool is_within(kv_group_set part, kv_group_set whole)
 {
-    const struct kv_key_claim *claim = newest_claim(order, hash);
-    struct kv_ahead ahead = claim != NULL ? *claim->ahead : (struct kv_ahead){0};
+    return (part.bits & ~whole.bits) == 0;
+}
+
+/* A write that spans partitions promises no order, and must not make a later one depend on a
+ * partition that this one does not name. */
+static struct kv_ahead ahead_of_key(const struct kv_order *order, kv_slice key, uint64_t hash,
+                                    kv_group_set groups)
+{
+    struct kv_ahead ahead = {0};
+    bool has_all = false;
+    for (const struct kv_key_claim *claim = newest_claim(order, hash); claim != NULL && !has_all;
+         claim = LIST_NEXT(claim, link)) {
+        const struct kv_ahead *other = claim->ahead;
+        if (claim->hash == hash &&
+            (is_within(other->named, groups) || is_within(other->groups, groups))) {
+            widen(&ahead, *other);
+            has_all = other->named.bits == groups.bits;
+        }
+    }
     for (const struct kv_kept *kept = TAILQ_FIRST(&order->kept);
          order->wide_count > 0 && kept != NULL; kept = TAILQ_NEXT(kept, link)) {
-        if (kept->is_wide && kv_group_set_has(kept->groups, group) &&
+        if (kept->is_wide && (kept->ahead.named.bits & groups.bits) != 0 &&
             wire_range_has(kept->range, key)) {
             widen(&ahead, kept->ahead);
         }
@@ -76,22 +91,23 @@ static struct kv_ahead ahead_of_groups(const struct kv_order *order, kv_group_se
     const struct kv_kept *kept;
     TAILQ_FOREACH(pending, &order->pending, link)
     {
-        if ((pending->self.groups.bits & groups.bits) != 0) {
+        if (is_within(pending->self.groups, groups)) {
             widen(&ahead, pending->self);
         }
     }
     TAILQ_FOREACH(kept, &order->kept, link)
     {
-        if ((kept->groups.bits & groups.bits) != 0) {
+        if (is_within(kept->ahead.named, groups) || is_within(kept->ahead.groups, groups)) {
             widen(&ahead, kept->ahead);
         }
     }
     return ahead;
 }
 
-bool kv_order_is_free(const struct kv_order *order, kv_slice key, uint64_t hash, kv_group_id group)
+bool kv_order_is_free(const struct kv_order *order, kv_slice key, uint64_t hash,
+                      kv_group_set groups)
 {
-    return order == NULL || ahead_of_key(order, key, hash, group).serial == 0;
+    return order == NULL || ahead_of_key(order, key, hash, groups).serial == 0;
 }
 
 static void add_claim(struct kv_order *order, struct kv_key_claim *claim, uint64_t hash,
@@ -119,7 +135,7 @@ void kv_order_begin(struct kv_order **order, struct kv_pending *pending, kv_grou
         TAILQ_INIT(&(*order)->kept);
     }
     (*order)->serial++;
-    pending->self = (struct kv_ahead){groups, (*order)->serial};
+    pending->self = (struct kv_ahead){groups, (*order)->serial, groups};
     TAILQ_INSERT_TAIL(&(*order)->pending, pending, link);
 }
 
@@ -134,7 +150,7 @@ static bool has_pending(const struct kv_order *order, struct kv_ahead ahead)
     for (const struct kv_pending *pending = TAILQ_FIRST(&order->pending);
          pending != NULL && pending->self.serial <= ahead.serial;
          pending = TAILQ_NEXT(pending, link)) {
-        if ((pending->self.groups.bits & ~ahead.groups.bits) == 0) {
+        if (is_within(pending->self.groups, ahead.groups)) {
             return true;
         }
     }
@@ -220,8 +236,7 @@ static void keep(struct kv_order *order, const struct client_submit *submit, str
     uint8_t *room = (uint8_t *)&kept->claims[command->key_count];
     *kept = (struct kv_kept){
         .call = submit->context,
-        .ahead = ahead,
-        .groups = groups,
+        .ahead = {ahead.groups, ahead.serial, groups},
         .is_wide = is_wide(command),
         .range = {copy_to(room, hull.from), copy_to(room + hull.from.size, hull.to)},
         .count = command->key_count};
@@ -250,10 +265,11 @@ enum status kv_order_submit(kv_client *client, const struct client_event *event)
     struct kv_ahead ahead = {0};
     kv_group_set groups = {command->ranges.count > 0 ? UINT64_MAX : 0};
     for (uint32_t i = 0; i < command->key_count; i++) {
+        groups.bits |= kv_group_set_of(client_partition_of(client->core, command->keys[i])).bits;
+    }
+    for (uint32_t i = 0; i < command->key_count; i++) {
         const kv_slice key = command->keys[i];
-        const kv_group_id group = client_partition_of(client->core, key);
-        groups.bits |= kv_group_set_of(group).bits;
-        widen(&ahead, ahead_of_key(order, key, kv_order_hash(key), group));
+        widen(&ahead, ahead_of_key(order, key, kv_order_hash(key), groups));
     }
     if (is_wide(command)) {
         widen(&ahead, ahead_of_groups(order, groups));

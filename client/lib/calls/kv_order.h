@@ -17,6 +17,7 @@
 struct kv_ahead {
     kv_group_set groups;
     uint64_t serial;
+    kv_group_set named; /* the partitions of the bundle or write whose claims point here */
 };
 
 /* A write of the key with this hash must wait for `ahead`. */
@@ -37,8 +38,9 @@ struct kv_order;
 
 uint64_t kv_order_hash(kv_slice key);
 
-/* Return whether a write of this key, which is in this partition, has nothing to wait for. */
-bool kv_order_is_free(const struct kv_order *order, kv_slice key, uint64_t hash, kv_group_id group);
+/* Return whether a write of this key, to these partitions, has nothing to wait for. */
+bool kv_order_is_free(const struct kv_order *order, kv_slice key, uint64_t hash,
+                      kv_group_set groups);
 
 /* The caller owns `pending` and the claims, which must stay in place until kv_order_end. */
 void kv_order_begin(struct kv_order **order, struct kv_pending *pending, kv_group_set groups);

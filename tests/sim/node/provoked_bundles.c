@@ -188,6 +188,14 @@ static void pass_stuck_key(kv_client *other)
         submit(client, &operations[pair]);
     }
     await_all_but(client, 1, "a stuck key");
+    os_sleep(OS_SECOND); /* [BU4] Now the bundle for both partitions gets no answer. */
+    for (uint32_t pair = 1; pair < PAIRS; pair += 2) {
+        operations[pair] = (struct operation){.pair = pair};
+        submit(client, &operations[pair]);
+    }
+    const kv_op near = {KV_OP_INCR, .key = keys[KEYS - 2], .number = 1};
+    provoked_expect_ok(client, kv_submit(client, &near, NULL, NULL));
+    await_all_but(client, 1 + PAIRS / 2, "a key in the failed partition");
     outage_cut_routes(far, /* cut */ false);
     await_all_but(client, 0, "a reason");
     await_all_but(other, 0, "a reason");
