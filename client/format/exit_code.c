@@ -177,7 +177,9 @@ const char *format_hint_after(kv_status status, const char *error)
     if (status == KV_REFUSED) {
         return hint_for_refusal(error);
     }
-    const bool has_advice = (status == KV_NO_SPACE && strstr(error, "for a checkpoint") != NULL) ||
+    const bool has_advice = ((status == KV_SNAPSHOT_TOO_OLD || status == KV_IN_DOUBT) &&
+                             strstr(error, "history") != NULL) ||
+                            (status == KV_NO_SPACE && strstr(error, "for a checkpoint") != NULL) ||
                             (status == KV_LOCK_LOST && strstr(error, "still held") != NULL);
     return has_advice || format_blames_level(error) ? "" : format_hint(status);
 }

@@ -40,13 +40,20 @@ bool format_integer_parse(const char *text, int64_t *ret)
     return true;
 }
 
+static const struct format_unit units[] = {
+    {"d", KVCTL_TIME_MS_MAX}, {"h", 3600 * 1000}, {"m", 60 * 1000}, {"s", 1000}, {"ms", 1}};
+
+struct format_unit format_unit_of(uint64_t ms)
+{
+    const struct format_unit *unit = units;
+    while (ms % unit->ms != 0) {
+        unit++;
+    }
+    return *unit;
+}
+
 static bool time_parse(const char *text, uint64_t max_ms, uint64_t *ret_ms)
 {
-    static const struct {
-        const char *unit;
-        uint64_t ms;
-    } units[] = {
-        {"ms", 1}, {"s", 1000}, {"m", 60 * 1000}, {"h", 3600 * 1000}, {"d", KVCTL_TIME_MS_MAX}};
     if (!isdigit((unsigned char)text[0])) {
         return false;
     }
@@ -57,7 +64,7 @@ static bool time_parse(const char *text, uint64_t max_ms, uint64_t *ret_ms)
         return false;
     }
     for (size_t i = 0; i < sizeof(units) / sizeof(units[0]); i++) {
-        if (strcmp(end, units[i].unit) == 0 && number <= max_ms / units[i].ms) {
+        if (strcmp(end, units[i].name) == 0 && number <= max_ms / units[i].ms) {
             *ret_ms = number * units[i].ms;
             return true;
         }
@@ -73,6 +80,11 @@ bool format_time_parse(const char *text, uint64_t *ret_ms)
 bool format_ttl_parse(const char *text, uint64_t *ret_ms)
 {
     return time_parse(text, KVCTL_TTL_MS_MAX, ret_ms);
+}
+
+bool format_age_parse(const char *text, uint64_t *ret_ms)
+{
+    return time_parse(text, KVCTL_LIFE_MS_MAX, ret_ms);
 }
 
 bool format_life_parse(const char *text, int64_t *ret_ms)

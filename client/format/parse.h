@@ -28,6 +28,15 @@ bool format_time_parse(const char *text, uint64_t *ret_ms);
 /* As format_time_parse, up to KVCTL_TTL_MS_MAX. */
 bool format_ttl_parse(const char *text, uint64_t *ret_ms);
 
+/* As format_time_parse, up to KVCTL_LIFE_MS_MAX. */
+bool format_age_parse(const char *text, uint64_t *ret_ms);
+
+/* Return the largest unit in which this duration is a whole number. */
+struct format_unit {
+    const char *name;
+    uint64_t ms;
+} format_unit_of(uint64_t ms);
+
 /* KVCTL_LIFE_FORM, in milliseconds. */
 bool format_life_parse(const char *text, int64_t *ret_ms);
 

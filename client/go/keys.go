@@ -49,6 +49,11 @@ func IfAbsent() Option { return option("If-None-Match", "*") }
 // Stale lets any replica answer a Get.
 func Stale() Option { return option("stale", "true") }
 
+// At makes a Get read the value of an earlier time. This needs "kvctl keep-history".
+func At(t time.Time) Option { return option("at", moment(t)) }
+
+func moment(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000000Z") }
+
 // A holder's requests have their own connections, because the others may wait for it.
 func laneOf(options []Option) (lane string) {
 	for _, option := range options {

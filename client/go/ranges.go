@@ -93,12 +93,26 @@ func (c *Client) Items(ctx context.Context, prefix string) func(yield func(Entry
 // List iterates over a range in order, all from one snapshot. An error is the last element. From
 // Go 1.23 on, the result can follow "range".
 func (c *Client) List(ctx context.Context, keys Range) func(yield func(Entry, error) bool) {
+	return c.list(ctx, keys, "")
+}
+
+// ListAt is List as of an earlier time. This needs "kvctl keep-history".
+func (c *Client) ListAt(
+	ctx context.Context, keys Range, at time.Time,
+) func(yield func(Entry, error) bool) {
+	return c.list(ctx, keys, moment(at))
+}
+
+func (c *Client) list(ctx context.Context, keys Range, at string) func(func(Entry, error) bool) {
 	return func(yield func(Entry, error) bool) {
 		last := page{Snapshot: "new"}
 		defer func() { c.closeSnapshot(last.Snapshot) }()
 		for left := keys.limit(); left != 0; left -= len(last.Result) {
 			r := keys.pageRequest(shorter(left, pageRows), last.Snapshot)
 			r.query["cursor"] = last.Cursor
+			if last.Cursor == "" {
+				r.query["at"] = at
+			}
 			var p page
 			if _, err := c.send(ctx, r, &p); err != nil {
 				yield(Entry{}, err)

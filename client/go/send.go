@@ -226,7 +226,7 @@ func (s *sending) exchange(ctx context.Context, result any) (*answer, *Error) {
 		if err != nil {
 			return nil, s.networkError(ctx, a, err)
 		}
-		switch lacks := s.client.noteRefusal(formed.query, a); {
+		switch lacks := s.client.noteRefusal(formed, a); {
 		case lacks == "once" && s.inDoubt: // A receipt of the other kind would not find it.
 			return nil, fail(ErrInDoubt, "OLD_GATEWAY",
 				"this gateway cannot look up an earlier attempt")
@@ -291,13 +291,13 @@ func (s *sending) form() request {
 }
 
 // noteRefusal returns the parameter that the gateway lacks, if any.
-func (c *Client) noteRefusal(query params, a *answer) (lacks string) {
+func (c *Client) noteRefusal(r request, a *answer) (lacks string) {
 	says := func(status int, text string) bool {
 		return a.StatusCode == status && bytes.Contains(a.body, []byte(text))
 	}
-	if query["key"] != "" && says(404, `"NO_ROUTE"`) {
+	if strings.HasPrefix(r.path, "/v1/key?") && says(404, `"NO_ROUTE"`) {
 		lacks = "key"
-	} else if query["once"] != "" && says(400, `parameter \"once\"`) {
+	} else if r.query["once"] != "" && says(400, `parameter \"once\"`) {
 		lacks = "once"
 	}
 	if lacks != "" {

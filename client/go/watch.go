@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -37,6 +38,12 @@ type Change struct {
 
 // Type returns the Kind with its type.
 func (c Change) Type() ChangeKind { return ChangeKind(c.Kind) }
+
+// Time returns when the change was made, by its leader's clock.
+func (c Change) Time() time.Time {
+	us, _ := strconv.ParseInt(fmt.Sprintf("%.16s", c.Version), 16, 64)
+	return time.UnixMicro(us)
+}
 
 // EventKind says what an Event reports.
 type EventKind string
@@ -106,11 +113,44 @@ func (m message) event(token string) Event {
 // Watch iterates over the changes after a token, or else from the first event on, and resumes at
 // any gateway. An error is the last element. From Go 1.23 on, the result can follow "range".
 func (c *Client) Watch(ctx context.Context, w Watching) func(yield func(Event, error) bool) {
+	return c.follow(ctx, "/v1/watch", w.query(), w)
+}
+
+// WatchSince is an ordered Watch that begins at an earlier time, unless it has a token.
+func (c *Client) WatchSince(
+	ctx context.Context, w Watching, since time.Time,
+) func(yield func(Event, error) bool) {
+	w.Ordered = true
+	return c.follow(ctx, "/v1/watch", w.query().with("since", moment(since)), w)
+}
+
+// History iterates over the kept changes of a key, oldest first.
+func (c *Client) History(ctx context.Context, key string) func(yield func(Change, error) bool) {
+	events := c.follow(ctx, "/v1/history", params{"key": key}, Watching{})
+	return func(yield func(Change, error) bool) {
+		events(func(event Event, err error) bool {
+			if err != nil {
+				return yield(Change{}, err)
+			} else if len(event.Changes) > 0 { // A transaction changes a key only once.
+				return yield(event.Changes[0], nil)
+			}
+			return event.Type() != EventListed
+		})
+	}
+}
+
+func (w *Watching) query() params {
+	return params{
+		"prefix": w.Prefix, "ordered": flag(w.Ordered), "list": flag(w.Listing),
+		"previous": flag(w.Previous),
+	}
+}
+
+func (c *Client) follow(
+	ctx context.Context, path string, query params, w Watching,
+) func(yield func(Event, error) bool) {
 	return func(yield func(Event, error) bool) {
-		r := request{method: "GET", path: "/v1/watch", stream: true, query: params{
-			"prefix": w.Prefix, "ordered": flag(w.Ordered), "list": flag(w.Listing),
-			"previous": flag(w.Previous),
-		}}
+		r := request{method: "GET", path: path, stream: true, query: query}
 		r.patience = c.config.AttemptTimeout + heartbeat
 		heard := time.Now()
 		hear := func(event Event, err error) bool {

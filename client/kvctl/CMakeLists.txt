@@ -12,6 +12,7 @@ kv_library(kvctl_commands
   health/health_keys.c health/inspect.c health/records.c health/upgrade.c
   data/data.c data/data_commands.c data/held.c data/job.c data/lock.c data/pipe.c data/pipe_requests.c data/range.c data/request.c
   data/delete_all.c data/names.c data/request_report.c data/session.c data/snapshot.c data/trace.c data/txn_command.c data/usage.c data/watch.c
+  history/history.c history/history_commands.c data/keep_history.c history/undo.c
   transfer/export.c transfer/import.c transfer/import_redis.c transfer/rows.c transfer/rows_csv.c transfer/rows_json.c transfer/transfer.c
   transfer/export_walk.c transfer/import_paged.c transfer/key_text.c transfer/redis_link.c transfer/rows_source.c transfer/rows_table.c cli/lines.c
   transfer/rows_ignored.c transfer/rows_settings.c
@@ -22,7 +23,7 @@ kv_library(kvctl_commands
   admin/elastic_rebalance.c admin/elastic_resize.c admin/elastic_zones.c admin/keep_previous.c admin/placement.c admin/procedures.c admin/procedures_new.c
   admin/placed_keys.c admin/placed_tags.c admin/procedures_tags.c admin/status.c admin/users.c admin/workers.c
   backup/backup.c backup/backup_catalog.c backup/backup_prune.c backup/restore_choice.c backup/backup_commands.c backup/backup_copy.c backup/backup_cut.c
-  backup/backup_input.c backup/backup_series.c backup/restore_time.c backup/restore.c backup/salvage.c
+  backup/backup_input.c backup/backup_series.c backup/restore.c backup/salvage.c
   LIBS kv_base kv_command kv_backup kv_endpoints kv_file kv_request kv_keys_make kv_net kv_node_config kv_resources PkgConfig::JANSSON PkgConfig::EDIT PkgConfig::HIREDIS)
 target_link_libraries(kvctl_commands PUBLIC kv_scout kv_survey kv_collections PkgConfig::GNUTLS PkgConfig::ZLIB)
 target_compile_definitions(kvctl_commands PRIVATE KVCTL_VERSION="${PROJECT_VERSION}")

@@ -13,6 +13,7 @@
 #include "client/kvctl/health/health_commands.h"
 #include "client/kvctl/local/local_commands.h"
 #include "client/kvctl/service/service_commands.h"
+#include "client/kvctl/history/history_commands.h"
 
 /* name, arguments, least and most of them, options, detail, function, summary, text */
 static const struct kvctl_command commands[] = {
@@ -40,9 +41,10 @@ static const struct kvctl_command_group own_commands = {"Tracing and help", comm
 const struct kvctl_command_group *kvctl_command_group_at(uint32_t index)
 {
     static const struct kvctl_command_group *const groups[] = {
-        &kvctl_data_commands,  &kvctl_health_commands,  &kvctl_local_commands,
-        &kvctl_admin_commands, &kvctl_service_commands, &kvctl_backup_commands,
-        &own_commands};
+        &kvctl_data_commands,   &kvctl_history_commands,
+        &kvctl_health_commands, &kvctl_local_commands,
+        &kvctl_admin_commands,  &kvctl_service_commands,
+        &kvctl_backup_commands, &own_commands};
     return index < sizeof groups / sizeof groups[0] ? groups[index] : NULL;
 }
 

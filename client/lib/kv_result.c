@@ -215,7 +215,8 @@ void kv_complete(kv_client *client, const struct client_completion *completion)
         } else if (status == KV_TOO_LARGE && call->has_ranges) {
             kv_set_error(client,
                          "a command guards or deletes at most %d keys of one partition, and sends "
-                         "at most %d bytes between partitions; use a smaller range",
+                         "at most %d bytes between partitions; with a history it deletes at most "
+                         "32 MiB; use a smaller range",
                          WIRE_RANGE_ROWS_MAX, KV_SIGNAL_BYTES_MAX);
         } else if (status == KV_TOO_LARGE) {
             kv_set_error(client,

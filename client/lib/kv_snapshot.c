@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_snapshot: opens a snapshot by asking all partitions until nothing has changed between two
  * rounds, and reads its views. [docs/internals/protocol/snapshots.md, SN6 to SN10] */
+#include "client/lib/history/kv_past.h"
 #include "client/lib/kv_internal.h"
 #include "multicast/base/little_endian.h"
 
@@ -33,9 +34,10 @@
 
 /* A name is "s" and, in base64url: u8 flags, each bound with its u16 size, and for each view u16
  * node, u64 id and, for a watch, u64 position. From this bit on, the flags count the partitions
- * before the first view. */
+ * before the first view. With NAME_PAST, a u64 time follows the flags. */
+#define NAME_PAST        2U
 #define NAME_FIRST_SHIFT 2
-#define NAME_BYTES_MAX   (1 + 2 * (2 + KV_KEY_BYTES_MAX) + KV_GROUPS_MAX * 18)
+#define NAME_BYTES_MAX   (1 + 8 + 2 * (2 + KV_KEY_BYTES_MAX) + KV_GROUPS_MAX * 18)
 #define NAME_ENCODING    sodium_base64_VARIANT_URLSAFE_NO_PADDING
 
 struct kv_snapshot {
@@ -43,6 +45,7 @@ struct kv_snapshot {
     unsigned flags;
     struct wire_range range;
     uint64_t opener;
+    struct kv_past past;   /* `at_us` is 0 in a snapshot of the present */
     uint64_t forks;        /* This was kv_forks in the process that opened or attached it. */
     uint64_t touched_us;   /* when every view was last asked */
     uint32_t first, count; /* The partitions from `first` up to `count` have its views. */
@@ -234,6 +237,8 @@ static kv_status find_quiet_moment(kv_snapshot *snapshot, uint64_t deadline_us)
 {
     const bool may_pause = (snapshot->flags & KV_SNAPSHOT_NO_PAUSE) == 0;
     const int64_t bits = (snapshot->flags & KV_SNAPSHOT_FOR_WATCH) != 0 ? WIRE_VIEW_FOR_WATCH : 0;
+    const int64_t past_bits =
+        snapshot->past.at_us != 0 ? WIRE_VIEW_UNDATED | WIRE_VIEW_KEEP_DATE : 0;
     bool asks_oracle = true; /* The oracle only holds back moves, and may be down. */
     for (uint32_t number = 1;; number++) {
         const bool pauses = may_pause && number > ROUNDS_UNPAUSED;
@@ -244,7 +249,7 @@ static kv_status find_quiet_moment(kv_snapshot *snapshot, uint64_t deadline_us)
                 kv_instant_add((kv_instant){began_us}, snapshot->client->timeout_ms * 1000).us);
         for (uint32_t g = pauses && asks_oracle ? 0 : 1; g <= snapshot->count; g++) {
             const int64_t date_bit = snapshot->keeps_date[g] ? WIRE_VIEW_KEEP_DATE : 0;
-            ask_view(snapshot, g, bits | date_bit | (pauses ? WIRE_VIEW_PAUSE : 0),
+            ask_view(snapshot, g, bits | past_bits | date_bit | (pauses ? WIRE_VIEW_PAUSE : 0),
                      g == 0 ? MIN(answer_us, soon_us(snapshot, BRIEF_US)) : answer_us);
         }
         kv_status status = await_replies(snapshot);
@@ -315,6 +320,11 @@ static void make_name(kv_snapshot *snapshot)
     const kv_slice bounds[] = {snapshot->range.from, snapshot->range.to};
     uint8_t bytes[NAME_BYTES_MAX] = {(uint8_t)(snapshot->flags & KV_SNAPSHOT_FOR_WATCH)};
     size_t size = 1;
+    if (snapshot->past.at_us != 0) {
+        bytes[0] |= NAME_PAST;
+        kv_le_put_u64(bytes + size, snapshot->past.at_us);
+        size += sizeof(uint64_t);
+    }
     for (size_t i = 0; i < 2; i++) {
         kv_le_put_u16(bytes + size, (uint16_t)bounds[i].size);
         memcpy(bytes + size + 2, bounds[i].data, bounds[i].size);
@@ -353,6 +363,10 @@ static bool read_name(kv_snapshot *snapshot, const char *name)
     struct kv_le_reader reader = {kv_slice_of(bytes, size), false};
     const unsigned flags = kv_le_read_u8(&reader);
     snapshot->flags = flags % (1U << NAME_FIRST_SHIFT);
+    if (snapshot->flags == (NAME_PAST | KV_SNAPSHOT_FOR_WATCH)) {
+        snapshot->flags = KV_SNAPSHOT_FOR_WATCH;
+        snapshot->past.at_us = kv_le_read_u64(&reader);
+    }
     snapshot->count = flags >> NAME_FIRST_SHIFT;
     snapshot->first = snapshot->count + 1;
     if (!read_bound(&reader, snapshot->from, &snapshot->range.from) ||
@@ -392,8 +406,8 @@ static kv_status begin(kv_client *client, uint64_t until_us, kv_snapshot **ret)
     return KV_OK;
 }
 
-kv_status kv_snapshot_open(kv_client *client, kv_bytes from, kv_bytes to, unsigned flags,
-                           kv_snapshot **ret)
+static kv_status open_snapshot(kv_client *client, kv_bytes from, kv_bytes to, unsigned flags,
+                               uint64_t at_us, kv_snapshot **ret)
 {
     *ret = NULL;
     KV_CLAIM(claim, client);
@@ -417,7 +431,11 @@ kv_status kv_snapshot_open(kv_client *client, kv_bytes from, kv_bytes to, unsign
     snapshot->range.from = keep_bound(snapshot->from, range.from.data, range.from.size);
     snapshot->range.to = keep_bound(snapshot->to, range.to.data, range.to.size);
     snapshot->opener = kv_random();
-    status = open_views(snapshot, until_us);
+    snapshot->past.at_us = at_us;
+    if (at_us != 0) {
+        status = kv_history_seek(client, snapshot->range, at_us, &(struct token){0});
+    }
+    status = status == KV_OK ? open_views(snapshot, until_us) : status;
     if (status != KV_OK) {
         kv_snapshot_close(ret);
         return status;
@@ -425,6 +443,27 @@ kv_status kv_snapshot_open(kv_client *client, kv_bytes from, kv_bytes to, unsign
     snapshot->touched_us = kv_now_us();
     make_name(snapshot);
     return KV_OK;
+}
+
+kv_status kv_snapshot_open(kv_client *client, kv_bytes from, kv_bytes to, unsigned flags,
+                           kv_snapshot **ret)
+{
+    return open_snapshot(client, from, to, flags, /* at_us */ 0, ret);
+}
+
+/* [history.md, H11] The positions of a snapshot for a watch say which changes it shows. */
+kv_status kv_snapshot_open_at(kv_client *client, kv_bytes from, kv_bytes to, uint64_t unix_us,
+                              kv_snapshot **ret)
+{
+    return open_snapshot(client, from, to, KV_SNAPSHOT_FOR_WATCH, MAX(unix_us, 1), ret);
+}
+
+struct kv_past *kv_snapshot_past(kv_snapshot *snapshot)
+{
+    snapshot->past.snapshot = snapshot;
+    snapshot->past.partitions = snapshot->count;
+    snapshot->past.positions = snapshot->positions;
+    return snapshot->past.at_us != 0 ? &snapshot->past : NULL;
 }
 
 kv_status kv_snapshot_attach(kv_client *client, const char *name, kv_snapshot **ret)
@@ -441,8 +480,7 @@ kv_status kv_snapshot_attach(kv_client *client, const char *name, kv_snapshot **
     }
     if (!read_name(*ret, name)) {
         kv_snapshot_detach(ret);
-        kv_set_error(client, "that is not the name of a snapshot; copy the whole name. To read at "
-                             "an earlier time, restore a backup");
+        kv_set_error(client, "that is not the name of a snapshot; copy the whole name");
         return KV_INVALID;
     }
     make_name(*ret);
@@ -461,6 +499,9 @@ const char *kv_snapshot_name(const kv_snapshot *snapshot)
 
 void kv_snapshot_detach(kv_snapshot **snapshot)
 {
+    if (*snapshot != NULL) {
+        kv_past_close(&(*snapshot)->past);
+    }
     kv_free(*snapshot);
     *snapshot = NULL;
 }
@@ -628,21 +669,10 @@ static bool has_lost_a_node(const kv_snapshot *snapshot)
     return lost;
 }
 
-kv_status kv_snapshot_execute(kv_snapshot *snapshot, const kv_op *op, kv_result **ret)
+kv_status kv_snapshot_read_views(kv_snapshot *snapshot, const kv_op *op, kv_result **ret)
 {
-    if (ret != NULL) {
-        *ret = NULL;
-    }
-    KV_CLAIM(claim, snapshot == NULL ? NULL : snapshot->client);
-    if (!claim.is_held || op == NULL || snapshot->client->in_callback) {
-        return KV_INVALID;
-    }
     kv_client *client = snapshot->client;
-    const bool of_keys = op->code == KV_OP_GET || op->code == KV_OP_MGET;
-    if (!of_keys && !kv_reads_range(op->code)) {
-        kv_set_error(client, "a snapshot takes only get, mget, scan, reverse scan, keys and count");
-        return KV_INVALID;
-    }
+    const bool of_keys = !kv_reads_range(op->code);
     kv_status status = kv_check_op(client, op);
     if (status == KV_OK && of_keys) {
         struct lookup *lookup = lookup_new(client, op->code == KV_OP_MGET ? op->count : 1);
@@ -667,6 +697,42 @@ kv_status kv_snapshot_execute(kv_snapshot *snapshot, const kv_op *op, kv_result 
     return status;
 }
 
+/* A read of a range asks every partition. If the snapshot is lost, the next real read says so. */
+void kv_snapshot_touch(kv_snapshot *snapshot)
+{
+    if (kv_now_us() - snapshot->touched_us > TOUCH_US) {
+        (void)kv_snapshot_read_views(snapshot, &(kv_op){.code = KV_OP_KEYS, .limit = 1}, NULL);
+    }
+}
+
+kv_status kv_snapshot_execute(kv_snapshot *snapshot, const kv_op *op, kv_result **ret)
+{
+    if (ret != NULL) {
+        *ret = NULL;
+    }
+    KV_CLAIM(claim, snapshot == NULL ? NULL : snapshot->client);
+    if (!claim.is_held || op == NULL || snapshot->client->in_callback) {
+        return KV_INVALID;
+    }
+    kv_client *client = snapshot->client;
+    const bool of_keys = op->code == KV_OP_GET || op->code == KV_OP_MGET;
+    if (!of_keys && !kv_reads_range(op->code)) {
+        kv_set_error(client, "a snapshot takes only get, mget, scan, reverse scan, keys and count");
+        return KV_INVALID;
+    }
+    struct kv_past *past = kv_snapshot_past(snapshot);
+    if (past == NULL || of_keys) {
+        return past == NULL ? kv_snapshot_read_views(snapshot, op, ret)
+                            : kv_past_read_keys(past, op, ret);
+    }
+    const kv_status status = kv_check_op(client, op);
+    if (status != KV_OK) {
+        return status;
+    }
+    const struct wire_range asked = wire_command_range(client->command);
+    return kv_past_read_range(past, op, wire_range_common(asked, snapshot->range), ret);
+}
+
 kv_status kv_snapshot_watch(kv_snapshot *snapshot, kv_bytes prefix, kv_watch **ret)
 {
     kv_watch_position positions[KV_GROUPS_MAX];
@@ -676,7 +742,7 @@ kv_status kv_snapshot_watch(kv_snapshot *snapshot, kv_bytes prefix, kv_watch **r
     if (!claim.is_held || !kv_fits_key(prefix)) {
         return KV_INVALID;
     }
-    if ((snapshot->flags & KV_SNAPSHOT_FOR_WATCH) == 0 ||
+    if ((snapshot->flags & KV_SNAPSHOT_FOR_WATCH) == 0 || snapshot->past.at_us != 0 ||
         !wire_range_is_within(wire_range_of_prefix(kv_slice_of(prefix.data, prefix.size), room),
                               snapshot->range)) {
         kv_set_error(snapshot->client, "the snapshot must be opened with KV_SNAPSHOT_FOR_WATCH, "

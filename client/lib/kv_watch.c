@@ -529,9 +529,12 @@ static kv_status check_kept(kv_client *client, kv_bytes prefix)
 {
     struct wire_directory *map = kv_try_alloc(client, sizeof *map);
     kv_status status = map != NULL ? kv_directory_get(client, map) : KV_CLOSED;
-    const struct wire_kept_prefix *kept =
-        status == KV_OK ? wire_kept_find(&map->wanted.kept, kv_slice_of(prefix.data, prefix.size))
-                        : NULL;
+    const kv_slice watched = kv_slice_of(prefix.data, prefix.size);
+    const struct wire_kept_prefix *kept = NULL;
+    if (status == KV_OK) {
+        const struct wire_history *history = wire_history_find(&map->wanted.histories, watched);
+        kept = history != NULL ? &history->prefix : wire_kept_find(&map->wanted.kept, watched);
+    }
     if (status == KV_OK && kept == NULL) {
         kv_set_error(client, "previous values are not kept for all keys of this prefix; an admin "
                              "can run 'kvctl watch keep-previous PREFIX'");
@@ -551,6 +554,9 @@ kv_status kv_watch_check(kv_client *client, kv_bytes prefix, unsigned wants)
     }
     if (!kv_find_cluster(client, until_us)) {
         return client_refusal(client->core)[0] != '\0' ? KV_REFUSED : kv_no_answer(client);
+    }
+    if ((wants & WIRE_WATCH_RECORDED) != 0) {
+        return kv_await_level(client, WIRE_LEVEL_HISTORY, "history requires", until_us);
     }
     const kv_status status = kv_await_level(
         client, WIRE_LEVEL_ORDERED,

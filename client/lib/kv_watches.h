@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kv_watches.h: the details of a change, and ordered watches. This is a part of kv.h, which
+/* kv_watches.h: the details of a change, ordered watches and history. This is a part of kv.h, which
  * includes it; the rules for threads, ownership and errors are there. */
 #ifndef KV_WATCHES_H
 #define KV_WATCHES_H
@@ -29,7 +29,8 @@ kv_change_details kv_watch_details(const kv_watch *watch);
 
 /* Have the changes from now on carry their previous values. A change that was recorded without one
  * is a gap. This blocks, for the client's timeout at most. KV_REFUSED: the watch's prefix is not
- * within one of 'kvctl watch keep-previous', or the cluster's feature level is below 26. */
+ * within one of 'kvctl watch keep-previous' or 'kvctl keep-history', or the cluster's feature level
+ * is below 26. */
 kv_status kv_watch_ask_previous(kv_watch *watch);
 
 /* ---- Ordered watches (docs/use/ordered-watches.md) ----
@@ -38,6 +39,9 @@ kv_status kv_watch_ask_previous(kv_watch *watch);
 typedef struct kv_ordered kv_ordered;
 
 #define KV_ORDERED_PREVIOUS 1u /* as kv_watch_ask_previous */
+/* The watch reads only a kept history, which lists each key of a deleted range. It gives one commit
+ * without changes when it has passed all that came before the first kv_ordered_next. */
+#define KV_ORDERED_HISTORY 2u
 
 typedef enum kv_commit_kind {
     KV_COMMIT_PUT = 1,
@@ -78,6 +82,39 @@ const char *kv_ordered_token(kv_ordered *ordered);
 uint64_t kv_ordered_silence_ms(const kv_ordered *ordered, uint32_t partition);
 
 void kv_ordered_close(kv_ordered **ordered);
+
+/* ---- History (docs/use/history.md) ----
+ * Times are Unix microseconds by the leaders' clocks, as versions are. These functions block.
+ * KV_REFUSED: the keys are not within one kept prefix, or the feature level is below 32.
+ * KV_SNAPSHOT_TOO_OLD: the history is incomplete, and kv_client_error names its oldest moment. */
+
+#define KV_HISTORY_FORGET 1u /* discard what has been kept, and begin again */
+#define KV_HISTORY_OFF    2u /* discard it, and keep no more */
+
+/* Keep the prefix's changes for this long, in at most this many bytes of each partition. A limit of
+ * 0 stays as it is; a new prefix needs an age, and has 1 GiB by default. Only an admin may call this.
+ * It returns when every partition follows the setting. KV_NOT_FOUND: the prefix is not kept. */
+kv_status kv_history_keep(kv_client *client, kv_bytes prefix, uint64_t age_ms, uint64_t bytes_max,
+                          unsigned flags);
+
+typedef struct kv_history_facts {
+    uint64_t age_ms, bytes_max;
+    uint64_t bytes;    /* in one replica of each partition, together */
+    uint64_t since_us; /* the oldest moment that is known; 0: a partition records nothing */
+} kv_history_facts;
+
+/* Describe the history that has this prefix. */
+kv_status kv_history_describe(kv_client *client, kv_bytes prefix, kv_history_facts *ret);
+
+/* Open a snapshot of the range as it was at that time, with whole transactions. It is used like any
+ * other, but begins no watch. A read goes through the prefix's changes since then, in steps that
+ * each have the client's timeout. KV_INVALID: the time is in the future. */
+kv_status kv_snapshot_open_at(kv_client *client, kv_bytes from, kv_bytes to, uint64_t unix_us,
+                              kv_snapshot **ret);
+
+/* Begin an ordered watch after that time; with 0, at the oldest moment that is known. */
+kv_status kv_ordered_open_since(kv_client *client, kv_bytes prefix, uint64_t unix_us,
+                                unsigned flags, kv_ordered **ret);
 
 #if defined(__GNUC__)
 #pragma GCC visibility pop

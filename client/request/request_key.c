@@ -2,6 +2,7 @@
 /* request_key: see the header. */
 #include "client/request/request_key.h"
 
+#include "client/format/reserved.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -21,16 +22,40 @@ static void take_stat(const kv_result *result, uint32_t row, struct request_key_
     }
 }
 
+static kv_status open_past(kv_client *client, const kv_op *op, uint64_t at_us, kv_snapshot **ret)
+{
+    kv_slice low = format_slice(op->code == KV_OP_GET ? op->key : op->keys[0]);
+    kv_slice high = low;
+    for (uint32_t i = 1; i < op->count; i++) {
+        const kv_slice key = format_slice(op->keys[i]);
+        low = kv_slice_compare(key, low) < 0 ? key : low;
+        high = kv_slice_compare(key, high) > 0 ? key : high;
+    }
+    uint8_t room[KV_KEY_BYTES_MAX];
+    const kv_slice end = high.size <= KV_KEY_BYTES_MAX ? wire_key_after(high, room) : high;
+    return kv_snapshot_open_at(client, format_bytes(low), format_bytes(end), at_us, ret);
+}
+
+kv_status request_read_at(kv_client *client, const char *name, uint64_t at_us, const kv_op *op,
+                          kv_result **ret)
+{
+    kv_snapshot *snapshot = NULL;
+    kv_status status = at_us != 0 ? open_past(client, op, at_us, &snapshot)
+                                  : kv_snapshot_attach(client, name, &snapshot);
+    status = status == KV_OK ? kv_snapshot_execute(snapshot, op, ret) : status;
+    if (at_us != 0) {
+        kv_snapshot_close(&snapshot);
+    }
+    kv_snapshot_detach(&snapshot);
+    return status;
+}
+
 static kv_status read_snapshot(struct request_caller *caller, const struct request_key *key,
                                kv_result **ret)
 {
-    kv_snapshot *snapshot = NULL;
-    kv_status status = kv_snapshot_attach(caller->client, key->snapshot, &snapshot);
-    if (status == KV_OK) {
-        status = kv_snapshot_execute(snapshot, &(kv_op){.code = KV_OP_GET, .key = key->key}, ret);
-    }
+    const kv_status status = request_read_at(caller->client, key->snapshot, key->at_us,
+                                             &(kv_op){.code = KV_OP_GET, .key = key->key}, ret);
     request_caller_note(caller, caller->client);
-    kv_snapshot_detach(&snapshot);
     return status == KV_NOT_FOUND ? KV_OK : status;
 }
 
@@ -44,10 +69,11 @@ kv_status request_key_read(struct request_caller *caller, const struct request_k
                       .step_count = 2,
                       .stale_ok = key->stale,
                       .token = key->token};
+    const bool in_snapshot = key->snapshot != NULL || key->at_us != 0;
     *ret_row = NULL;
-    const kv_status status = key->snapshot != NULL ? read_snapshot(caller, key, ret_row)
-                                                   : request_execute(caller, &op, ret_row);
-    take_stat(*ret_row, key->snapshot != NULL ? 0 : 1, ret);
+    const kv_status status =
+        in_snapshot ? read_snapshot(caller, key, ret_row) : request_execute(caller, &op, ret_row);
+    take_stat(*ret_row, in_snapshot ? 0 : 1, ret);
     return status;
 }
 

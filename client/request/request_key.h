@@ -35,6 +35,7 @@ struct request_key {
     /* These fields apply to reads. A snapshot needs a client of the caller's own. */
     bool stale;
     const char *snapshot;
+    uint64_t at_us; /* not 0: a snapshot of this Unix time is opened for the read */
 
     /* These fields apply to writes. */
     bool deletes;
@@ -58,5 +59,9 @@ kv_status request_key_read(struct request_caller *caller, const struct request_k
 /* KV_OK, also if the condition does not hold. KV_BUSY: others kept changing the key. */
 kv_status request_key_write(struct request_caller *caller, const struct request_key *key,
                             struct request_key_state *ret);
+
+/* Run a GET or MGET as of this Unix time, or if that is 0, in the named snapshot. Blocks. */
+kv_status request_read_at(kv_client *client, const char *name, uint64_t at_us, const kv_op *op,
+                          kv_result **ret);
 
 #endif

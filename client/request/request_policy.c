@@ -3,6 +3,7 @@
 #include "client/request/request_policy.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "client/lib/kv_inspect.h"
 
@@ -30,6 +31,9 @@ json_t *request_reason_json(const struct request_reason *reason, kv_status statu
     }
     if (reason->is_whole) {
         return json_string(reason->error);
+    }
+    if (status == KV_SNAPSHOT_TOO_OLD && strstr(reason->error, "history") != NULL) {
+        return format_text_json("%s", reason->error); /* A new snapshot would not help. */
     }
     /* The client keeps its last error, and sets none for the other answers. */
     const bool explains = reason->error[0] != '\0' &&

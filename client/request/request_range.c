@@ -368,17 +368,23 @@ static kv_status read_in_snapshot(struct request_caller *caller,
     const char *name = query->snapshot;
     const bool opens = name == NULL || strcmp(name, "new") == 0;
     kv_snapshot *snapshot = NULL;
-    kv_status status = opens ? kv_snapshot_open(caller->client, op->from, op->to, 0, &snapshot)
-                             : kv_snapshot_attach(caller->client, name, &snapshot);
+    kv_status status =
+        !opens ? kv_snapshot_attach(caller->client, name, &snapshot)
+        : query->at_us != 0
+            ? kv_snapshot_open_at(caller->client, op->from, op->to, query->at_us, &snapshot)
+            : kv_snapshot_open(caller->client, op->from, op->to, 0, &snapshot);
     if (status == KV_OK) {
         status = read_listing(query, op, kv_read_snapshot, snapshot, page);
     }
+    /* "10m" would be another moment for the next page. */
+    const bool stays =
+        name != NULL || (query->at_us != 0 && json_is_true(json_object_get(page->json, "more")));
     if (status != KV_OK) {
         request_caller_note(caller, caller->client);
-    } else if (name != NULL) {
+    } else if (stays) {
         json_object_set_new(page->json, "snapshot", json_string(kv_snapshot_name(snapshot)));
     }
-    if (opens && (name == NULL || status != KV_OK)) {
+    if (opens && (!stays || status != KV_OK)) {
         kv_snapshot_close(&snapshot);
     }
     kv_snapshot_detach(&snapshot);
@@ -394,8 +400,8 @@ kv_status request_range_list(struct request_caller *caller, const struct request
     kv_op op = bounds_of(query, &end);
     op.code = query->count ? KV_OP_COUNT : query->reverse ? KV_OP_SCAN_REVERSE : KV_OP_SCAN;
     op.limit = query->count ? 0 : query->limit;
-    const bool in_snapshot =
-        query->snapshot != NULL || query->count || (query->versions && !query->reverse);
+    const bool in_snapshot = query->snapshot != NULL || query->at_us != 0 || query->count ||
+                             (query->versions && !query->reverse);
     const bool plain = !in_snapshot && !query->reverse;
     struct request_range page = request_range_for_json(&op, query->all);
     page.keys_only = query->keys_only;

@@ -96,6 +96,7 @@ struct request_range_query {
     bool reverse, count, versions, keys_only;
     uint32_t limit;
     const char *snapshot; /* a name, "new", or NULL */
+    uint64_t at_us;       /* not 0: without a name, a snapshot of this Unix time is opened */
 };
 
 /* The range borrows from the query and from `end`. */

@@ -7,10 +7,12 @@
 #include "client/format/json.h"
 #include "client/format/operation.h"
 #include "client/format/reserved.h"
+#include "client/lib/history/kv_past.h"
 #include "client/lib/kv_watch.h"
 
 #include <endian.h>
 #include <string.h>
+#include <sys/param.h>
 
 /* A partition that has not answered for so long is reported. An election takes less. */
 #define SILENCE_MS 5000
@@ -18,7 +20,17 @@
 static kv_status open_ordered(struct request_watch *listing,
                               const struct request_watch_query *request)
 {
-    const unsigned flags = request->previous ? KV_ORDERED_PREVIOUS : 0;
+    const bool is_history = request->history.until_us != 0;
+    const bool looks_back = request->token == NULL && (is_history || request->since_us != 0);
+    const unsigned flags =
+        (request->previous ? KV_ORDERED_PREVIOUS : 0) | (is_history ? KV_ORDERED_HISTORY : 0);
+    uint8_t room[KV_KEY_BYTES_MAX];
+    if (is_history && request->history.until_us != UINT64_MAX &&
+        request->prefix.size <= sizeof room &&
+        kv_history_seek(listing->client, wire_range_of_prefix(format_slice(request->prefix), room),
+                        request->history.until_us, &(struct token){0}) == KV_SNAPSHOT_TOO_OLD) {
+        return KV_SNAPSHOT_TOO_OLD; /* An empty listing would claim that nothing had changed. */
+    }
     struct token start = {.count = request->position_count};
     for (uint32_t i = 0; i < start.count; i++) {
         start.of[i].first = request->positions[i].index;
@@ -26,8 +38,10 @@ static kv_status open_ordered(struct request_watch *listing,
     const kv_status status =
         start.count > 0
             ? kv_ordered_open_at(listing->client, request->prefix, &start, flags, &listing->ordered)
-            : kv_ordered_open(listing->client, request->prefix, listing->snapshot, request->token,
-                              flags, &listing->ordered);
+        : looks_back ? kv_ordered_open_since(listing->client, request->prefix, request->since_us,
+                                             flags, &listing->ordered)
+                     : kv_ordered_open(listing->client, request->prefix, listing->snapshot,
+                                       request->token, flags, &listing->ordered);
     listing->watch = status == KV_OK ? kv_ordered_watch(listing->ordered) : NULL;
     return status;
 }
@@ -54,6 +68,8 @@ kv_status request_watch_open(struct request_watch *listing, kv_client *client,
     *listing = (struct request_watch){.client = client,
                                       .skips_reserved = !request->all && prefix.size == 0,
                                       .previous = request->previous,
+                                      .history = request->history,
+                                      .timeout_ms = request->timeout_ms,
                                       .bytes_max = request->buffer_bytes};
     if (request->buffer_bytes == 0) {
         return open_watch(listing, request);
@@ -165,16 +181,40 @@ static enum request_watched next_row(struct request_watch *listing, kv_change *r
     return REQUEST_WATCHED_END;
 }
 
+bool request_watch_shows(const struct request_watch *listing, const kv_commit_change *change)
+{
+    const struct request_history *history = &listing->history;
+    return !format_hides_commit_change(change, !listing->skips_reserved) &&
+           (history->until_us == 0 || listing->commit.version <= history->until_us) &&
+           (history->key_bytes == 0 || change->key.size == history->key_bytes);
+}
+
+static enum request_watched check_silence(struct request_watch *listing)
+{
+    const uint32_t partitions = kv_watch_positions(listing->watch, NULL, 0);
+    for (uint32_t group = 1; group <= partitions; group++) {
+        if (kv_ordered_silence_ms(listing->ordered, group) >=
+            MAX(listing->timeout_ms, SILENCE_MS)) {
+            listing->status = KV_UNAVAILABLE;
+        }
+    }
+    return listing->status == KV_OK ? REQUEST_WATCHED_NONE : REQUEST_WATCHED_FAILED;
+}
+
 static enum request_watched next_commit(struct request_watch *listing, int timeout_ms)
 {
     const kv_commit *commit = &listing->commit;
     if (!kv_ordered_next(listing->ordered, timeout_ms, &listing->commit)) {
-        return REQUEST_WATCHED_NONE;
+        return listing->history.until_us != 0 ? check_silence(listing) : REQUEST_WATCHED_NONE;
+    }
+    if (listing->history.until_us != 0 && commit->count == 0 && !commit->gap) {
+        listing->phase = REQUEST_WATCH_ENDED;
+        return REQUEST_WATCHED_END;
     }
     listing->status = commit->gap ? KV_SNAPSHOT_TOO_OLD : KV_OK;
     bool is_shown = commit->gap;
     for (uint32_t i = 0; i < commit->count && !is_shown; i++) {
-        is_shown = !format_hides_commit_change(&commit->changes[i], !listing->skips_reserved);
+        is_shown = request_watch_shows(listing, &commit->changes[i]);
     }
     return is_shown ? REQUEST_WATCHED_COMMIT : REQUEST_WATCHED_HIDDEN;
 }
@@ -183,6 +223,9 @@ static enum request_watched next_change(struct request_watch *listing, int timeo
                                         kv_change *ret)
 {
     const kv_client *client = listing->client;
+    if (listing->phase == REQUEST_WATCH_ENDED) {
+        return REQUEST_WATCHED_FAILED;
+    }
     if (listing->taken < listing->changes.size) {
         give_change(listing, ret);
         return REQUEST_WATCHED_CHANGE;
@@ -255,8 +298,11 @@ json_t *request_watch_commit_json(const struct request_watch *listing, enum kvct
         return json;
     }
     json_t *json = format_commit_json(commit);
+    if (listing->history.until_us != 0) {
+        json_object_set_new(json, "time", json_string(kv_time_text(commit->version).text));
+    }
     for (uint32_t i = 0; i < commit->count; i++) {
-        if (!format_hides_commit_change(&commit->changes[i], !listing->skips_reserved)) {
+        if (request_watch_shows(listing, &commit->changes[i])) {
             json_array_append_new(
                 json_object_get(json, "changes"),
                 format_commit_change_json(encoding, &commit->changes[i], listing->previous));
@@ -287,7 +333,7 @@ bool request_watch_hand_over(const struct request_watch *listing, struct request
 {
     struct token token;
     if (listing->phase != REQUEST_WATCH_LIVE || listing->commit.gap ||
-        !kv_watch_is_confirmed(listing->watch)) {
+        listing->history.until_us != 0 || !kv_watch_is_confirmed(listing->watch)) {
         return false;
     }
     ret->token = NULL;

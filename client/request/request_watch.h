@@ -16,7 +16,7 @@
 
 enum request_watched {
     REQUEST_WATCHED_ROW,    /* as a put, without group and index */
-    REQUEST_WATCHED_END,    /* once, after the last row */
+    REQUEST_WATCHED_END,    /* once, after the last row, or at the end of a history */
     REQUEST_WATCHED_CHANGE, /* or a gap */
     REQUEST_WATCHED_COMMIT, /* An ordered watch has a transaction in `commit`, or its final gap. */
     REQUEST_WATCHED_HIDDEN, /* a row or change of a reserved key was left out */
@@ -24,11 +24,19 @@ enum request_watched {
     REQUEST_WATCHED_FAILED  /* the watch cannot go on; `status` says why */
 };
 
+/* An ordered watch with a nonzero `until_us` lists a kept history, and ends at the present. */
+struct request_history {
+    uint64_t until_us; /* Changes after this Unix time are left out. */
+    size_t key_bytes;  /* Unless this is 0, so are keys of any other size. */
+};
+
 struct request_watch_query {
     kv_bytes prefix;
     bool all; /* without a prefix, also show the gateway's reserved keys */
     bool ordered, previous;
     const char *token; /* an ordered watch's token, whose positions count commands; or NULL */
+    uint64_t since_us; /* Without a token, an ordered watch begins after this Unix time; or 0. */
+    struct request_history history;
     uint64_t timeout_ms;
     size_t buffer_bytes; /* not 0: list the rows first, and collect so many changes meanwhile */
     uint32_t position_count;
@@ -37,7 +45,12 @@ struct request_watch_query {
 
 /* Zero-initialised, it can be closed. It must not be copied. */
 struct request_watch {
-    enum { REQUEST_WATCH_LIVE, REQUEST_WATCH_ROWS, REQUEST_WATCH_COLLECTED } phase;
+    enum {
+        REQUEST_WATCH_LIVE,
+        REQUEST_WATCH_ROWS,
+        REQUEST_WATCH_COLLECTED,
+        REQUEST_WATCH_ENDED
+    } phase;
     kv_status status;
     kv_client *client;
     kv_watch *watch;
@@ -45,7 +58,9 @@ struct request_watch {
     kv_commit commit;
     kv_change_details details; /* describes the last REQUEST_WATCHED_CHANGE */
     bool skips_reserved, previous;
-    uint64_t silent; /* A bit is set for each partition that has been reported as silent. */
+    struct request_history history;
+    uint64_t timeout_ms; /* A history fails if a partition is silent for this long. */
+    uint64_t silent;     /* A bit is set for each partition that has been reported as silent. */
     kv_snapshot *snapshot;
     kv_cursor rows;
     uint32_t row;
@@ -67,6 +82,9 @@ enum request_watched request_watch_next(struct request_watch *listing, int timeo
 /* Return the positions at which a watcher resumes as a JSON string, or NULL while rows are still to
  * come. */
 json_t *request_watch_positions(const struct request_watch *listing);
+
+/* Return whether the reader has asked for this change of the last commit. */
+bool request_watch_shows(const struct request_watch *listing, const kv_commit_change *change);
 
 /* These describe the last REQUEST_WATCHED_CHANGE and REQUEST_WATCHED_COMMIT. */
 json_t *request_watch_change_json(const struct request_watch *listing, enum kvctl_encoding encoding,

@@ -86,6 +86,9 @@ enum problem_flag {
       "a partition's buckets are large, and splits are not allowed")                               \
     X(BUFFER_FULL, "buffer_full", ADVICE, NODE, PLAIN,                                             \
       "writes wait for a backup, a snapshot or a compaction")                                      \
+    X(HISTORY_DROPPED, "history_dropped", ADVICE, NODE, PLAIN,                                     \
+      "no history is kept, for lack of disk space")                                                \
+    X(HISTORY_SHORT, "history_short", ADVICE, NODE, PLAIN, "a history's size limit cuts it short") \
     X(BAD_LINK, "bad_link", ADVICE, NODE, PLAIN,                                                   \
       "a link between nodes loses packets, or has lately failed")                                  \
     X(ORACLE_RETRIED, "oracle_retried", ADVICE, NODE, ALARM,                                       \

@@ -77,12 +77,27 @@ void wire_directory_found(struct wire_directory *directory, uint32_t founded)
     want_what_is(directory);
 }
 
+static bool has_prefix(kv_slice key, const struct wire_kept_prefix *prefix)
+{
+    return key.size >= prefix->size &&
+           kv_slice_equal(kv_slice_of(key.data, prefix->size), wire_kept_slice(prefix));
+}
+
+const struct wire_history *wire_history_find(const struct wire_histories *all, kv_slice key)
+{
+    for (uint32_t i = 0; i < all->count; i++) {
+        if (has_prefix(key, &all->of[i].prefix)) {
+            return &all->of[i];
+        }
+    }
+    return NULL;
+}
+
 const struct wire_kept_prefix *wire_kept_find(const struct wire_kept_prefixes *kept, kv_slice key)
 {
     for (const struct wire_kept_prefix *prefix = kept->of; prefix < kept->of + kept->count;
          prefix++) {
-        if (key.size >= prefix->size &&
-            kv_slice_equal(kv_slice_of(key.data, prefix->size), wire_kept_slice(prefix))) {
+        if (has_prefix(key, prefix)) {
             return prefix;
         }
     }
@@ -97,13 +112,15 @@ void wire_directory_renew(struct wire_directory *directory)
     const enum wire_splits splits = directory->wanted.splits;
     const struct wire_kept_prefixes kept = directory->wanted.kept;
     const struct wire_placed_tags placed = directory->wanted.placed;
+    const struct wire_histories histories = directory->wanted.histories;
     memset(&directory->wanted, 0, sizeof directory->wanted);
+    directory->wanted.histories = histories;
     directory->wanted.placed = placed;
     directory->wanted.splits = splits;
     directory->wanted.kept = kept;
     directory->wanted.rebalance = rebalances ? WIRE_REBALANCE_ON : WIRE_REBALANCE_OFF;
     /* This makes it newer than the copies from a cluster file. */
-    directory->moves += rebalances || kept.present;
+    directory->moves += rebalances || kept.present || histories.revision != 0;
     directory->wanted.procedures = procedures;
     directory->wanted.preferences = preferences;
     want_what_is(directory);
@@ -140,6 +157,7 @@ static bool merge_facts(struct wire_directory *directory, const struct wire_dire
         directory->wanted.rebalance = other->wanted.rebalance;
         directory->wanted.splits = other->wanted.splits;
         directory->wanted.kept = other->wanted.kept;
+        directory->wanted.histories = other->wanted.histories;
         directory->wanted.preferences = other->wanted.preferences;
     }
     return true;
@@ -298,12 +316,30 @@ static void pack_placed(struct kv_buffer *ret, const struct wire_placed_tags *pl
     }
 }
 
+void wire_pack_history(struct kv_buffer *packer, const struct wire_history *history)
+{
+    wire_pack_bytes(packer, wire_kept_slice(&history->prefix));
+    wire_pack_uint(packer, history->id);
+    wire_pack_uint(packer, history->age_ms);
+    wire_pack_uint(packer, history->bytes_max);
+}
+
+void wire_pack_histories(struct kv_buffer *packer, const struct wire_histories *all)
+{
+    wire_pack_uint(packer, all->revision);
+    wire_pack_uint(packer, all->count);
+    for (uint32_t i = 0; i < all->count; i++) {
+        wire_pack_history(packer, &all->of[i]);
+    }
+}
+
 /* Each part is left out unless it or a later one is in use, so that older programs can read. */
 static void pack_settings(const struct wire_directory *directory, struct kv_buffer *ret)
 {
     const struct wire_wanted *wanted = &directory->wanted;
+    const bool has_placed = wanted->placed.present || wanted->histories.revision != 0;
     const bool has_splits =
-        wanted->splits != WIRE_SPLITS_UNSET || wanted->kept.present || wanted->placed.present;
+        wanted->splits != WIRE_SPLITS_UNSET || wanted->kept.present || has_placed;
     if (directory->homes.tags || wanted->preferences.present || has_splits ||
         wanted->procedures.module_count + wanted->procedures.mode_count > 0) {
         pack_procedures(ret, directory->homes.tags, &wanted->procedures);
@@ -321,11 +357,16 @@ static void pack_settings(const struct wire_directory *directory, struct kv_buff
         for (uint32_t i = 0; i < wanted->kept.count; i++) {
             wire_pack_bytes(ret, wire_kept_slice(&wanted->kept.of[i]));
         }
-    } else if (wanted->placed.present) {
+    } else if (has_placed) {
         wire_pack_nil(ret);
     }
     if (wanted->placed.present) {
         pack_placed(ret, &wanted->placed);
+    } else if (has_placed) {
+        wire_pack_nil(ret);
+    }
+    if (wanted->histories.revision != 0) {
+        wire_pack_histories(ret, &wanted->histories);
     }
 }
 
@@ -415,16 +456,40 @@ static void read_preferences(struct wire_reader *reader, struct wire_preferences
     }
 }
 
+static void read_prefix(struct wire_reader *reader, struct wire_kept_prefix *ret)
+{
+    const kv_slice prefix = wire_read_bytes(reader, WIRE_KEPT_PREFIX_BYTES_MAX);
+    ret->size = (uint8_t)prefix.size;
+    if (prefix.size > 0) {
+        memcpy(ret->bytes, prefix.data, prefix.size);
+    }
+}
+
+void wire_read_history(struct wire_reader *reader, struct wire_history *ret)
+{
+    read_prefix(reader, &ret->prefix);
+    ret->id = wire_read_u64(reader);
+    ret->age_ms = wire_read_uint(reader, WIRE_HISTORY_AGE_MS_MAX);
+    ret->bytes_max = wire_read_u64(reader);
+}
+
+void wire_read_histories(struct wire_reader *reader, struct wire_histories *ret)
+{
+    ret->revision = wire_read_u64(reader);
+    ret->count = (uint32_t)wire_read_uint(reader, WIRE_KEPT_PREFIXES_MAX);
+    wire_reader_require(reader, ret->revision != 0);
+    for (uint32_t i = 0; i < ret->count; i++) {
+        wire_read_history(reader, &ret->of[i]);
+        wire_reader_require(reader, ret->of[i].id != 0);
+    }
+}
+
 static void read_kept(struct wire_reader *reader, struct wire_kept_prefixes *ret)
 {
     ret->present = true;
     ret->count = wire_read_array(reader, WIRE_KEPT_PREFIXES_MAX);
     for (uint32_t i = 0; i < ret->count; i++) {
-        const kv_slice prefix = wire_read_bytes(reader, WIRE_KEPT_PREFIX_BYTES_MAX);
-        ret->of[i].size = (uint8_t)prefix.size;
-        if (prefix.size > 0) {
-            memcpy(ret->of[i].bytes, prefix.data, prefix.size);
-        }
+        read_prefix(reader, &ret->of[i]);
     }
 }
 
@@ -448,8 +513,14 @@ static void read_after_splits(struct wire_reader *reader, struct wire_wanted *re
     if (!wire_read_nil(reader)) {
         read_kept(reader, &ret->kept);
     }
-    if (!ret->kept.present || wire_reader_rest(reader) > 0) {
+    if (ret->kept.present && wire_reader_rest(reader) == 0) {
+        return;
+    }
+    if (!wire_read_nil(reader)) {
         read_placed(reader, &ret->placed);
+    }
+    if (!ret->placed.present || wire_reader_rest(reader) > 0) {
+        wire_read_histories(reader, &ret->histories);
     }
 }
 

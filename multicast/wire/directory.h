@@ -91,6 +91,27 @@ static inline kv_slice wire_kept_slice(const struct wire_kept_prefix *prefix)
 /* Return the first prefix with which the key begins, or NULL. */
 const struct wire_kept_prefix *wire_kept_find(const struct wire_kept_prefixes *kept, kv_slice key);
 
+/* Partitions keep the changes under these prefixes, which do not nest [history.md, H5]. */
+#define WIRE_HISTORY_AGE_MS_MAX (UINT64_C(1000) * UINT32_MAX)
+struct wire_histories {
+    uint64_t revision; /* counts their changes, also across a restore; a map with 0 has none */
+    uint32_t count;
+    struct wire_history {
+        struct wire_kept_prefix prefix;
+        uint64_t id; /* the revision that began it; a new id discards what was kept */
+        uint64_t age_ms, bytes_max; /* for each partition */
+    } of[WIRE_KEPT_PREFIXES_MAX];
+};
+
+/* Return the history with whose prefix the key begins, or NULL. */
+const struct wire_history *wire_history_find(const struct wire_histories *all, kv_slice key);
+
+struct wire_reader;
+void wire_pack_history(struct kv_buffer *packer, const struct wire_history *history);
+void wire_read_history(struct wire_reader *reader, struct wire_history *ret);
+void wire_pack_histories(struct kv_buffer *packer, const struct wire_histories *all);
+void wire_read_histories(struct wire_reader *reader, struct wire_histories *ret);
+
 /* The buckets of these tags stay in the partitions that an admin has chosen [tags.md, TG1]. */
 #define WIRE_PLACED_TAGS_MAX 256
 struct wire_placed_tags {
@@ -129,6 +150,7 @@ struct wire_wanted {
     struct wire_preferences preferences;
     struct wire_kept_prefixes kept;
     struct wire_placed_tags placed;
+    struct wire_histories histories;
 };
 
 struct wire_directory {

@@ -91,11 +91,13 @@ enum {
     WIRE_LEVEL_SLOTS = 30,
     /* Bundles of MPUTs and of TXNs, and the members that a vote names. */
     WIRE_LEVEL_MEMBERS = 31,
+    /* Histories in the cluster map, their rows and commands, and positions in saved commands. */
+    WIRE_LEVEL_HISTORY = 32,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_MEMBERS
+#define WIRE_VERSION     WIRE_LEVEL_HISTORY
 
 /* A level, and the cluster that has it. */
 struct wire_level {

@@ -35,7 +35,9 @@ enum {
      * of request and reply count WIRE_WATCH_WHOLE_PLACES for each position. There are no barriers. */
     WIRE_WATCH_WHOLE = 1,
     /* [OW12] Each change of a key has its previous value. */
-    WIRE_WATCH_PREVIOUS = 2
+    WIRE_WATCH_PREVIOUS = 2,
+    /* From level 32: only a kept history answers, and not the changes in memory [history.md, H4]. */
+    WIRE_WATCH_RECORDED = 4
 };
 
 #define WIRE_WATCH_WHOLE_PLACES 65536

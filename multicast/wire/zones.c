@@ -63,6 +63,9 @@ uint16_t wire_wanted_level(const struct wire_wanted *wanted)
 {
     bool machines = false;
     bool zones = wanted->preferences.present;
+    if (wanted->histories.revision != 0) {
+        return WIRE_LEVEL_HISTORY;
+    }
     if (wanted->placed.present) {
         return WIRE_LEVEL_PLACED;
     }
@@ -87,6 +90,9 @@ uint16_t wire_wanted_level(const struct wire_wanted *wanted)
 
 void wire_wanted_limit(struct wire_wanted *wanted, uint16_t level)
 {
+    if (level < WIRE_LEVEL_HISTORY) {
+        memset(&wanted->histories, 0, sizeof wanted->histories);
+    }
     if (level < WIRE_LEVEL_PLACED) {
         wanted->placed.present = false;
         wanted->placed.count = 0;
@@ -136,6 +142,9 @@ void wire_wanted_inherit(struct wire_wanted *next, const struct wire_wanted *wan
     }
     if (!next->kept.present) {
         next->kept = wanted->kept;
+    }
+    if (next->histories.revision <= wanted->histories.revision) {
+        next->histories = wanted->histories;
     }
     if (!next->placed.present) {
         next->placed = wanted->placed;

@@ -73,7 +73,7 @@ static enum wire_form form_of(uint64_t op, int64_t number)
 static bool key_fits(enum wire_op op, kv_slice key)
 {
     return key.size <= KV_KEY_BYTES_MAX &&
-           (key.size >= 1 || op == WIRE_OP_SCAN || op == WIRE_OP_VIEW);
+           (key.size >= 1 || op == WIRE_OP_SCAN || op == WIRE_OP_VIEW || op == WIRE_OP_PAST);
 }
 
 /* Keys that have a verdict, a place or steps of their own stand for themselves once. */

@@ -223,6 +223,10 @@ static bool fits_oracle(const struct wire_command *command, bool on_keys, kv_gro
     if (command->op == WIRE_OP_TICK) {
         return execution && kv_group_set_count(destinations) == 1;
     }
+    if (wire_op_changes_history(command->op)) {
+        return execution && kv_group_set_count(destinations) == 1 &&
+               !kv_group_set_has(destinations, KV_GROUP_ORACLE);
+    }
     if (command->op == WIRE_OP_SESSION_END_PART) {
         return execution && kv_group_set_has(destinations, KV_GROUP_ORACLE) &&
                kv_group_set_count(destinations) > 1;

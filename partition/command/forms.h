@@ -67,7 +67,8 @@ enum {
     WIRE_VIEW_RESUME = 8,
     WIRE_VIEW_KEEP_DATE = 16,
     WIRE_VIEW_POSITION = 32,
-    WIRE_VIEW_ALONE = 64
+    WIRE_VIEW_ALONE = 64,
+    WIRE_VIEW_UNDATED = 128 /* The view also shows keys that are past their date. */
 };
 /* After a pause a leader grants no other for this many times its length. */
 #define WIRE_VIEW_PAUSE_COST 10

@@ -115,6 +115,12 @@
     X(VIEW, view, 70, 2, 2, 0, OTHER, NONE, READ, READER, FIRST, NO, ANY,                          \
       READS | UNORDERED | WHOLE | COUNTS,                                                          \
       "keys as for SCAN: make or confirm a view of this range; or close it, or end a pause")       \
+    X(PAST, past, 71, 3, 3, 0, OTHER, NONE, READ, READER, HISTORY, NO, ANY,                        \
+      READS | UNORDERED | WHOLE, "the old values of a range's changes since a time (past.h)")      \
+    X(KEEP_HISTORY, keep_history, 72, 1, 1, 1, OTHER, NONE, NONE, NODE, HISTORY, NO, NEVER,        \
+      OWN, "by a partition to itself: record exactly the histories in the value")                  \
+    X(TRIM_HISTORY, trim_history, 73, 1, 1, 1, OTHER, NONE, NONE, NODE, HISTORY, NO, NEVER,        \
+      OWN, "by a partition to itself: delete the oldest records of a history")                     \
     X(BIRTH, birth, 43, 0, 0, 0, PASSAGE, NONE, NONE, NODE, ELASTIC, NO, NEVER,                    \
       OWN | COUNTS, "by a new group alone: it is a partition from now on")
 /* clang-format on */
@@ -124,6 +130,11 @@ enum wire_op {
     WIRE_OP_MAP(X)
 #undef X
 };
+
+static inline bool wire_op_changes_history(enum wire_op op)
+{
+    return op == WIRE_OP_KEEP_HISTORY || op == WIRE_OP_TRIM_HISTORY;
+}
 
 /* The operands of a TXN step, other than its key. */
 enum wire_operands {

@@ -89,7 +89,8 @@ const char *wire_command_forbidden(const struct wire_command *command, const str
     if (command->op == WIRE_OP_VIEW && command->number == WIRE_VIEW_POSITION) {
         return NULL; /* [watches.md, OW2] A position reveals nothing about keys. */
     }
-    const bool ranged = command->op == WIRE_OP_VIEW || wire_command_is_page(command);
+    const bool ranged =
+        command->op == WIRE_OP_VIEW || command->op == WIRE_OP_PAST || wire_command_is_page(command);
     bool reaches = !ranged || wire_user_reaches_range(user, wire_command_range(command));
     for (uint32_t i = 0; i < command->ranges.count; i++) {
         reaches = reaches && wire_user_reaches_range(user, command->ranges.of[i].range);

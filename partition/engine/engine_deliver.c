@@ -83,6 +83,7 @@ static void engine_deliver_run(struct engine *engine, const struct engine_event 
     run->in_order = kv_timestamp_compare(engine->cursor, reply->timestamp) >= 0;
     run->index = reply->index;
     run->position = engine->delivered;
+    run->own_position = engine->footprint.elastic.recorded ? event->position : 0;
     run->time_us = engine->clock.now_us;
     run->destinations = entry->destinations;
     run->refusal = event->vetoed && refusal == WIRE_VERDICT_OK ? WIRE_VERDICT_DEFERRED : refusal;
@@ -138,10 +139,11 @@ static void engine_deliver_opened(struct engine *engine, const struct engine_eve
         engine_deliver_now(engine, session,
                            reply); /* also behind a gate, which may wait for its batch */
         engine_on_settle(engine, *calls);
-    } else if (alone && refusal == WIRE_VERDICT_OK && engine->footprint.token.clock.value == 0 &&
-               !engine->gate.closed && (calls == NULL || calls->kind != MACHINE_CALLS_BATCH) &&
-               !engine_job_may_go_out(engine) && engine_queue_is_free(engine) &&
-               (!engine_slice_is_over(engine) || engine->footprint.count == 0)) {
+    } else if (engine->footprint.elastic.at_once ||
+               (alone && refusal == WIRE_VERDICT_OK && engine->footprint.token.clock.value == 0 &&
+                !engine->gate.closed && (calls == NULL || calls->kind != MACHINE_CALLS_BATCH) &&
+                !engine_job_may_go_out(engine) && engine_queue_is_free(engine) &&
+                (!engine_slice_is_over(engine) || engine->footprint.count == 0))) {
         engine_deliver_now(engine, session, reply);
     } else {
         if (session != NULL && refusal == WIRE_VERDICT_OK) {
@@ -305,6 +307,9 @@ static void engine_deliver(struct engine *engine, const struct engine_event *eve
         .id = entry->id,
         .floor = entry->floor,
         .position = event->position,
+        .own_position = event->position,
+        .serial = engine->serial,
+        .after_birth = !kv_session_is_none(engine->sessions.floor),
         .time_us = engine->clock.now_us,
         .lined = engine->level.number >= WIRE_LEVEL_LINE,
         .in_order = kv_timestamp_compare(engine->cursor, timestamp) >= 0};

@@ -34,7 +34,7 @@ void engine_answer_verdict(struct engine *engine, enum wire_verdict verdict)
 
 /* [placement.md, R8] Runs wait in the order of delivery, and each was above the cursor when it was
  * delivered. So none that waits is at or below the result. */
-static kv_timestamp engine_finished(const struct engine *engine)
+kv_timestamp engine_finished(const struct engine *engine)
 {
     const struct engine_run *first = TAILQ_FIRST(&engine->waiting);
     return first == NULL ? engine->cursor : first->before;
@@ -66,7 +66,8 @@ bool engine_open(struct engine *engine, kv_slice body, const struct machine_cont
         return opened;
     }
     if (engine->footprint.view.kind == MACHINE_VIEW_ROWS && engine->footprint.view.keeps) {
-        told.position = engine_scan_position(engine) + wire_founding_offset(engine->read_epoch);
+        told.own_position = engine_scan_position(engine);
+        told.position = told.own_position + wire_founding_offset(engine->read_epoch);
         engine->sweep_at =
             kv_instant_min(engine->sweep_at, kv_instant_add(engine->now, MACHINE_SWEEP_US));
     } else if (engine->bringing_count == 0) {

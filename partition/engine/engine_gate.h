@@ -86,6 +86,9 @@ kv_timestamp engine_scan_arrived(const struct engine *engine);
 /* [snapshots.md, SN10] The last position that a strict read shows if it is answered now. */
 uint64_t engine_scan_position(const struct engine *engine);
 
+/* Every message up to this timestamp has executed. */
+kv_timestamp engine_finished(const struct engine *engine);
+
 /* Answer the reads of everything that can be answered. May give others their turns. */
 void engine_scan_advance(struct engine *engine);
 

@@ -112,6 +112,7 @@ struct engine_run {
     enum engine_open open; /* as what it is counted (engine_gate.h) */
     uint64_t job;          /* WORKING: its number */
     uint64_t time_us;      /* at its delivery */
+    uint64_t own_position; /* as in machine_context */
     uint64_t position; /* of the delivery, counted by this engine; of a read: of the last before */
     UT_hash_handle hh;
     struct {

@@ -370,7 +370,7 @@ static struct engine_veto engine_load_veto(struct kv_le_reader *reader, uint8_t 
 static bool engine_load_run(struct engine *engine, struct kv_le_reader *reader)
 {
     const uint8_t first = kv_le_read_u8(reader);
-    const unsigned state = first & ~ENGINE_SAVED_LINED;
+    const unsigned state = first & ~(ENGINE_SAVED_LINED | ENGINE_SAVED_RECORDED);
     const uint8_t refusal = kv_le_read_u8(reader);
     const uint8_t verdict = kv_le_read_u8(reader);
     const uint8_t flags = kv_le_read_u8(reader);
@@ -381,6 +381,7 @@ static bool engine_load_run(struct engine *engine, struct kv_le_reader *reader)
         (flags & ENGINE_SAVED_IMPATIENT) != 0 ? kv_le_read_timestamp(reader) : (kv_timestamp){0};
     const uint64_t index = kv_le_read_u64(reader);
     const uint64_t time_us = kv_le_read_u64(reader);
+    const uint64_t position = (first & ENGINE_SAVED_RECORDED) != 0 ? kv_le_read_u64(reader) : 0;
     kv_message_id id;
     id.session.registered = kv_le_read_timestamp(reader);
     id.sequence = kv_le_read_u64(reader);
@@ -411,6 +412,7 @@ static bool engine_load_run(struct engine *engine, struct kv_le_reader *reader)
     run->impatient_from = impatient_from;
     run->index.value = index;
     run->time_us = time_us;
+    run->own_position = position;
     run->destinations.bits = destinations;
     kv_buffer_append(&run->no, no.data, no.size);
     return engine_load_votes(engine, run, reader) &&

@@ -137,6 +137,8 @@ void engine_run_open(struct engine *engine, struct engine_run *run)
         .id = run->id,
         .floor = run->entry == NULL ? 0 : run->entry->floor,
         .position = engine->begun != 0 && run->position >= engine->begun ? run->position : 0,
+        .own_position = run->own_position,
+        .serial = run->serial,
         .time_us = run->time_us,
         .lined = run->lined,
         .in_order = run->in_order,

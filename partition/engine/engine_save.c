@@ -112,7 +112,8 @@ static void engine_save_run(const struct engine_run *run, struct kv_buffer *scra
                             struct kv_buffer *ret)
 {
     const unsigned state = run->state == ENGINE_RUN_WORKING ? ENGINE_RUN_GRANTED : run->state;
-    kv_le_write_u8(ret, (uint8_t)(state | (run->lined ? ENGINE_SAVED_LINED : 0u)));
+    kv_le_write_u8(ret, (uint8_t)(state | (run->lined ? ENGINE_SAVED_LINED : 0u) |
+                                  (run->own_position != 0 ? ENGINE_SAVED_RECORDED : 0u)));
     kv_le_write_u8(ret, (uint8_t)run->refusal);
     kv_le_write_u8(ret, (uint8_t)run->verdict);
     const unsigned flags = engine_run_flags(run);
@@ -129,6 +130,9 @@ static void engine_save_run(const struct engine_run *run, struct kv_buffer *scra
     }
     kv_le_write_u64(ret, run->index.value);
     kv_le_write_u64(ret, run->time_us);
+    if (run->own_position != 0) {
+        kv_le_write_u64(ret, run->own_position);
+    }
     kv_le_write_timestamp(ret, run->id.session.registered);
     kv_le_write_u64(ret, run->id.sequence);
     kv_le_write_u32(ret, run->id.attempt);

@@ -28,6 +28,9 @@
 /* A flag in the byte of a run's state; from WIRE_LEVEL_LINE on. */
 #define ENGINE_SAVED_LINED 128u
 
+/* With this bit in its state, a run has its u64 position after its ordered time. */
+#define ENGINE_SAVED_RECORDED 64u
+
 /* The other flags of a record. From WIRE_LEVEL_BOUNDS on, one that runs has its bits `trimmed`. */
 #define ENGINE_SAVED_COMPLETE 1u
 #define ENGINE_SAVED_TRIMMED  6u

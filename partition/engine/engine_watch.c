@@ -43,6 +43,8 @@ bool engine_changes(const struct engine *engine, uint64_t delivered, struct mach
     watch->last = engine->begun != 0 ? engine->delivered : delivered;
     const struct engine_run *waits = first_obstacle(engine, watch);
     const bool loaded = waits != NULL && (engine->begun == 0 || waits->position < engine->begun);
+    watch->recorded_end = waits != NULL ? waits->own_position : watch->last + 1;
+    watch->finished = engine_finished(engine);
     if (waits != NULL) {
         watch->last = loaded ? watch->first - 1 : waits->position - 1;
     }

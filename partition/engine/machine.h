@@ -19,6 +19,7 @@
 #include <string.h>
 
 #include "multicast/wire/directory.h"
+#include "partition/command/changes.h"
 #include "partition/command/command.h"
 #include "partition/engine/machine_calls.h"
 #include "partition/store/store.h"
@@ -40,17 +41,22 @@ struct machine_context {
     uint64_t floor; /* that the message carries */
     uint64_t
         position; /* in the group's delivered sequence; 0: not known, of what was loaded unfinished. Of a VIEW: the last one that it shows */
-    uint64_t time_us; /* ordered time at its delivery: the same at every member [locks.md, K4] */
-    uint16_t level;   /* the member's, of now: nothing that is replicated may depend on it */
+    /* [history.md, H2] The position without an offset, and also after loading; or 0, unless `open` has
+     * said at its delivery that it is `recorded`. */
+    uint64_t own_position;
+    kv_timestamp serial; /* [isolation.md, I16] */
+    uint64_t time_us;    /* ordered time at its delivery: the same at every member [locks.md, K4] */
+    uint16_t level;      /* the member's, of now: nothing that is replicated may depend on it */
     kv_timestamp arrived;  /* of a read: all rows that messages up to this one bring are here */
     kv_timestamp latest;   /* of a read: no delivered message has a higher timestamp */
     kv_timestamp finished; /* of a read: every message up to this one has been executed here */
     bool read;  /* it is not a message: it runs here, on the state as it is, and changes nothing */
     bool lined; /* it was delivered at WIRE_LEVEL_LINE or later */
-    bool in_order;  /* all commands with lower timestamps were delivered before it [OW3] */
-    bool again;     /* `open` has accepted this command before, and need not check it */
-    bool admitting; /* it is not ordered yet, so `open` may refuse more than at a delivery */
-    bool plain;     /* this replica is known to have voted OK on it, without a payload */
+    bool in_order;    /* all commands with lower timestamps were delivered before it [OW3] */
+    bool after_birth; /* at its delivery, in an added partition: a BIRTH has come before it */
+    bool again;       /* `open` has accepted this command before, and need not check it */
+    bool admitting;   /* it is not ordered yet, so `open` may refuse more than at a delivery */
+    bool plain;       /* this replica is known to have voted OK on it, without a payload */
 };
 
 /* A variable that a command touches here. */
@@ -66,6 +72,8 @@ struct machine_elastic {
     bool brings;     /* rows may come here by it [B10] */
     bool moves;      /* it may change which partition has one of its keys [placement.md, P10] */
     bool bears;      /* it is this group's birth: clients of before are unknown here [B8] */
+    bool recorded;   /* a history may record it, so its position is saved [history.md, H2] */
+    bool at_once;    /* it executes at its delivery, also behind a gate [H5] */
     uint16_t bucket; /* KV_BUCKETS: all that has a tag, and all buckets that change their homes */
 
     kv_group_id receipt; /* is told of its delivery [F2]; 0: nobody */
@@ -173,24 +181,6 @@ struct machine_errand {
     kv_slice body;   /* empty: there is none; borrows until the next one */
     kv_group_set
         destinations; /* the lowest orders it first; none: it is a hint for the oracle's leader */
-};
-
-/* All deliveries from position `first` to `last` have executed since the machine was loaded. */
-struct machine_watch {
-    kv_slice prefix; /* of keys */
-    uint64_t from;   /* index (wire/message_watch.h) */
-    uint64_t first, last;
-    size_t bytes_max;             /* beyond it there is at most one change in the answer */
-    unsigned wants;               /* as in wire_watch_request */
-    const struct wire_user *user; /* deleted ranges are cut to its prefixes; NULL: it has none */
-};
-
-struct machine_changes {
-    bool gap; /* `from` is below `first`: there may have been changes that are not here any more */
-    uint64_t first; /* index from which on nothing is missing */
-    uint64_t next;  /* where to go on */
-    bool more;      /* at once: what is behind it has not been looked at */
-    uint32_t count;
 };
 
 #define MACHINE_STORES_MAX 4

@@ -426,6 +426,10 @@ static bool has_gap(const struct kv_changes *changes, const struct kv_changes_sl
                     const struct machine_watch *watch)
 {
     uint64_t size;
+    if ((watch->wants & WIRE_WATCH_WHOLE) != 0 &&
+        watch->from > slot->position * WIRE_WATCH_WHOLE_PLACES + slot->count) {
+        return true; /* [history.md, H4] A history has begun to list the keys of a deleted range. */
+    }
     const bool may_have = (watch->wants & WIRE_WATCH_PREVIOUS) != 0 ||
                           ((watch->wants & WIRE_WATCH_WHOLE) != 0 ? slot->has_waited : slot->gap);
     for (uint64_t at = slot->begin; may_have && at < slot->end; at += size) {

@@ -83,7 +83,7 @@ static void take_in(struct kv_machine *machine, uint32_t i, kv_slice value, kv_t
     /* [P1] It is not here; another group that votes against the rules could make it come twice, and then the later one is it. */
     if (kv_timestamp_compare(version, machine->context.timestamp) == 0) {
         const bool created = machine->command.op == WIRE_OP_CREATE;
-        kv_note_change(machine, key, &value, created ? NULL : &machine->tally.keys[i]);
+        kv_note_change(machine, key, &value, bond, created ? NULL : &machine->tally.keys[i]);
     }
     store_put(machine->rows, key, value, version);
     kv_bind(machine, key, version, bond);
@@ -204,7 +204,8 @@ static void execute_move(struct kv_machine *machine)
                 take_in(machine, i, state->value, state->version, &state->bond);
             } else if (machine->tally.keys[i].present) {
                 /* It was removed on its way. */
-                kv_note_change(machine, key, /* value */ NULL, &machine->tally.keys[i]);
+                kv_note_change(machine, key, /* value */ NULL, /* bond */ NULL,
+                               &machine->tally.keys[i]);
             }
         } else if ((duties & WIRE_DUTY_OWNER) != 0 && is_target(machine)) {
             kv_branch_apply(machine, i);

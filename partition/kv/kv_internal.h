@@ -12,6 +12,7 @@
 #include "multicast/base/assert.h"
 #include "multicast/wire/level.h"
 #include "partition/command/kv_number.h"
+#include "partition/kv/history/history.h"
 #include "partition/kv/kv_arena.h"
 #include "partition/kv/kv_bonds.h"
 #include "partition/kv/kv_calls.h"
@@ -68,6 +69,7 @@ struct kv_machine {
     const struct wire_kept_prefixes *kept; /* NULL: no previous values are recorded */
     struct kv_views views;                 /* of snapshots; not part of the state */
     struct kv_bonds bonds;
+    struct kv_tracks history;
     struct kv_expires expires; /* what this member wants as a leader; not part of the state */
     kv_group_id group;
     uint32_t partitions; /* that the store was founded with */
@@ -132,7 +134,6 @@ void kv_step_run(struct kv_machine *machine, const struct wire_step *step, struc
                  struct kv_outcome *ret);
 bool kv_guard_holds(const struct kv_machine *machine, const struct wire_step *guard,
                     struct kv_state *stored);
-
 void kv_write_stat(const struct kv_state *state, uint8_t ret[WIRE_STAT_BYTES]);
 
 /* ---- kv_branch.c ---- */
@@ -212,8 +213,9 @@ void kv_put_row(struct kv_machine *machine, kv_slice key, kv_slice value, kv_tim
 bool kv_remove_row(struct kv_machine *machine, kv_slice key);
 
 /* [R6] Every row leaves the partition through this function, so that its key's stamp changes. It
- * does not tell watches. False: the row was not there. */
+ * does not tell watches. False: the row was not there. kv_drop_recorded tells only the history. */
 bool kv_drop_row(struct kv_machine *machine, kv_slice key);
+void kv_drop_recorded(struct kv_machine *machine, kv_slice key);
 
 /* [R6] The command that is open has removed a row, a stub or a bucket. */
 void kv_note_removal(struct kv_machine *machine);
@@ -227,7 +229,7 @@ void kv_bind(struct kv_machine *machine, kv_slice key, kv_timestamp version,
 /* Tell watches of a key's new value, or with NULL of its removal. `lent` is what another partition
  * has sent of the key; NULL: the key is here, and its row has not changed yet. */
 void kv_note_change(struct kv_machine *machine, kv_slice key, const kv_slice *value,
-                    const struct placement_key *lent);
+                    const struct kv_bond *bond, const struct placement_key *lent);
 
 /* [P2] What this partition says of a key: it has it, knows it to be absent, or neither. The value
  * may be unread. */
@@ -244,7 +246,6 @@ void kv_read_value(const struct kv_machine *machine, kv_slice key, struct kv_sta
 
 /* Where a key that is elsewhere probably is: stub, then memory, then home. */
 struct wire_place kv_place_of(const struct kv_machine *machine, kv_slice key);
-
 bool kv_has_stub(const struct kv_machine *machine, kv_slice key);
 void kv_set_stub(struct kv_machine *machine, kv_slice key, kv_group_id group);
 void kv_put_stub(struct kv_machine *machine, kv_slice key,

@@ -7,17 +7,18 @@
 static bool opens_read(struct kv_machine *machine, struct machine_footprint *ret)
 {
     const struct wire_command *command = &machine->command;
-    const bool opens = command->op == WIRE_OP_VIEW;
+    const bool is_past = command->op == WIRE_OP_PAST; /* needs a position, as a view does */
+    const bool opens = command->op == WIRE_OP_VIEW || is_past;
     if (command->op == WIRE_OP_SCAN || opens || command->view.id != 0) {
         ret->count = 0;
         ret->cuts = false;
         ret->everything = opens || command->view.id == 0; /* a view waits for nothing */
-        ret->view =
-            (struct machine_view){.kind = MACHINE_VIEW_ROWS,
-                                  .from = command->keys[0],
-                                  .to = command->keys[1],
-                                  .keeps = opens,
-                                  .strict = opens && (command->number & WIRE_VIEW_FOR_WATCH) != 0};
+        ret->view = (struct machine_view){
+            .kind = MACHINE_VIEW_ROWS,
+            .from = command->keys[0],
+            .to = command->keys[1],
+            .keeps = opens,
+            .strict = is_past || (opens && (command->number & WIRE_VIEW_FOR_WATCH) != 0)};
         return true;
     }
     if (!wire_op_is_access(command->op) || command->exec || command->owner_count > 0 ||
@@ -55,7 +56,9 @@ static bool kv_machine_open(void *state, const struct machine_context *context, 
     machine->changes.may_have_waited = !context->lined;
     machine->changes.in_order = context->in_order;
     if (wire_op_is_of_calls(command->op)) {
-        return kv_calls_open(machine, ret);
+        const bool is_open = kv_calls_open(machine, ret);
+        ret->elastic.recorded = machine->history.count > 0;
+        return is_open;
     }
     const bool ticks = command->op == WIRE_OP_TICK;
     const bool own = wire_command_is_own(command);
@@ -84,8 +87,14 @@ static bool kv_machine_open(void *state, const struct machine_context *context, 
         placement_tags(context, ret);
         return true;
     }
+    if (wire_op_changes_history(command->op)) {
+        machine_footprint_clear(ret);
+        ret->elastic.at_once = true;
+        return true;
+    }
     placement_footprint(command, context, machine->partitions, ret);
     kv_lives_open(machine, ret);
+    ret->elastic.recorded = machine->history.count > 0;
     return true;
 }
 
@@ -158,6 +167,7 @@ static enum machine_outcome kv_machine_execute(void *state, const struct machine
     const enum wire_op op = machine->command.op;
     note_use(machine);
     note_move(machine);
+    machine->history.place = 0;
     if (wire_op_is_of_calls(op)) {
         return kv_calls_execute(machine, votes, count, ret);
     }
@@ -174,6 +184,8 @@ static enum machine_outcome kv_machine_execute(void *state, const struct machine
                count > 0) {
         ret->verdict = votes[0].verdict; /* somebody has it locked */
         kv_expires_done(machine);
+    } else if (wire_op_changes_history(op)) {
+        history_execute(machine);
     } else if (op == WIRE_OP_TICK) {
         ret->verdict = WIRE_VERDICT_OK; /* time has passed at its delivery */
     } else if (kv_group_set_count(machine->context.destinations) == 1) {
@@ -196,7 +208,7 @@ static uint64_t kv_machine_digest(const void *state)
     const struct kv_machine *machine = state;
     /* An odd factor: a stub and a row with the same hash must not look alike. */
     return machine->homes_digest + machine->moves.splits.digest + machine->calls.table.digest +
-           store_digest(machine->rows) +
+           history_digest(&machine->history) + store_digest(machine->rows) +
            store_digest(machine->stubs) * UINT64_C(0x9e3779b97f4a7c15) +
            store_digest(machine->bonds.of_keys) * UINT64_C(0xd6e8feb86659fd93) +
            store_digest(machine->bonds.ends) * UINT64_C(0xa0761d6478bd642f);
@@ -246,6 +258,7 @@ static void kv_machine_clear(struct kv_machine *machine)
     wire_homes_found(&machine->homes, machine->partitions);
     machine->homes_digest = 0;
     machine->removed_unknown = true;
+    history_clear(&machine->history);
     kv_changes_clear(&machine->changes);
 }
 
@@ -258,13 +271,6 @@ static enum status kv_machine_load(void *state, kv_slice bytes, const struct sto
         return STATUS_CORRUPT;
     }
     return STATUS_OK;
-}
-
-static void kv_machine_changes(const void *state, const struct machine_watch *watch,
-                               struct kv_buffer *ret_bytes, struct machine_changes *ret)
-{
-    const struct kv_machine *machine = state;
-    kv_changes_read(&machine->changes, watch, ret_bytes, ret);
 }
 
 static void kv_machine_renew(void *state)
@@ -339,14 +345,14 @@ static const struct machine_ops kv_machine_ops = {
     .sweep = kv_machine_sweep,
     .fetch_key = kv_fetch_key,
     .fetch_range = kv_fetch_range,
-    .drive = kv_drive,
+    .drive = history_drive,
     .receipt = kv_drive_receipt,
     .digest = kv_machine_digest,
     .keys = kv_machine_keys,
     .stores = kv_machine_stores,
     .save = kv_machine_save,
     .load = kv_machine_load,
-    .changes = kv_machine_changes,
+    .changes = history_changes,
     .renew = kv_machine_renew,
     .destroy = kv_machine_destroy,
     .calls = &kv_calls_ops,

@@ -193,7 +193,11 @@ void kv_pages_view(struct kv_machine *machine, struct wire_answer *ret)
     const uint64_t position = htobe64(machine->context.position);
     kv_arena_reset(&machine->arena);
     ret->more = maybe_outdate_view(machine);
-    ret->number = (int64_t)kv_views_open(&machine->views, command, kv_moment_of(machine));
+    struct machine_moment moment = kv_moment_of(machine);
+    if ((command->number & WIRE_VIEW_UNDATED) != 0) {
+        moment.cursor = (kv_timestamp){0};
+    }
+    ret->number = (int64_t)kv_views_open(&machine->views, command, moment);
     ret->rows[ret->row_count++] = (struct wire_row){
         .value = kv_arena_copy(&machine->arena, kv_slice_of(&position, sizeof position)),
         .present = true};

@@ -144,9 +144,9 @@ void kv_bind(struct kv_machine *machine, kv_slice key, kv_timestamp version,
     }
 }
 
-/* [watches.md, OW12] A key that is past its date counts as absent, except for its own expiry. */
-static struct wire_previous previous_of(struct kv_machine *machine, kv_slice key,
-                                        const struct placement_key *lent)
+/* Return what the key is before its change. An absent key has only zeros. */
+static struct kv_state old_state_of(struct kv_machine *machine, kv_slice key,
+                                    const struct placement_key *lent)
 {
     struct kv_state state = {0};
     if (lent != NULL) {
@@ -157,6 +157,13 @@ static struct wire_previous previous_of(struct kv_machine *machine, kv_slice key
     } else if (kv_presence_of(machine, key, &state) == KV_OWNED) {
         state.bond = kv_bond_of(&machine->bonds, key);
     }
+    return state.present ? state : (struct kv_state){0};
+}
+
+/* [watches.md, OW12] A key that is past its date counts as absent, except for its own expiry. */
+static struct wire_previous previous_of(struct kv_machine *machine, kv_slice key,
+                                        struct kv_state state)
+{
     const bool is_hidden = machine->command.op != WIRE_OP_EXPIRE &&
                            kv_bond_hides(&state.bond, machine->context.timestamp);
     if (!state.present || is_hidden) {
@@ -171,44 +178,48 @@ static struct wire_previous previous_of(struct kv_machine *machine, kv_slice key
 
 static inline bool keeps_previous(const struct kv_machine *machine, kv_slice key)
 {
-    return machine->kept != NULL && machine->kept->count > 0 &&
-           wire_kept_find(machine->kept, key) != NULL;
+    return (machine->history.count > 0 && history_covers(machine, key)) ||
+           (machine->kept != NULL && machine->kept->count > 0 &&
+            wire_kept_find(machine->kept, key) != NULL);
 }
 
 __attribute__((noinline)) static void note_with_previous(struct kv_machine *machine, kv_slice key,
                                                          const kv_slice *value,
+                                                         const struct kv_bond *bond,
                                                          const struct placement_key *lent)
 {
-    const struct wire_previous previous =
-        keeps_previous(machine, key) ? previous_of(machine, key, lent) : (struct wire_previous){0};
+    struct kv_state old = old_state_of(machine, key, lent);
+    history_record(machine, key, &old, value, bond);
+    const struct wire_previous previous = previous_of(machine, key, old);
     kv_changes_add_with(&machine->changes, machine->context.position, machine->context.timestamp,
                         key, value, &previous);
 }
 
 static inline void note_change(struct kv_machine *machine, kv_slice key, const kv_slice *value,
-                               const struct placement_key *lent)
+                               const struct kv_bond *bond, const struct placement_key *lent)
 {
     if (value == NULL) {
         machine->changes.expires = machine->command.op == WIRE_OP_EXPIRE;
     }
-    if (machine->kept != NULL && machine->kept->count > 0) {
-        note_with_previous(machine, key, value, lent);
+    if (keeps_previous(machine, key)) {
+        note_with_previous(machine, key, value, bond, lent);
     } else {
         kv_changes_add(&machine->changes, machine->context.position, machine->context.timestamp,
                        key, value);
     }
+    machine->history.place++;
 }
 
 void kv_note_change(struct kv_machine *machine, kv_slice key, const kv_slice *value,
-                    const struct placement_key *lent)
+                    const struct kv_bond *bond, const struct placement_key *lent)
 {
-    note_change(machine, key, value, lent);
+    note_change(machine, key, value, bond, lent);
 }
 
 void kv_put_row(struct kv_machine *machine, kv_slice key, kv_slice value, kv_timestamp version,
                 const struct kv_bond *bond)
 {
-    note_change(machine, key, &value, /* lent */ NULL);
+    note_change(machine, key, &value, bond, /* lent */ NULL);
     store_put(machine->rows, key, value, version);
     kv_bind(machine, key, version, bond);
 }
@@ -230,6 +241,16 @@ bool kv_drop_row(struct kv_machine *machine, kv_slice key)
     return true;
 }
 
+void kv_drop_recorded(struct kv_machine *machine, kv_slice key)
+{
+    if (history_covers(machine, key)) {
+        struct kv_state old = old_state_of(machine, key, /* lent */ NULL);
+        history_record(machine, key, &old, /* value */ NULL, /* bond */ NULL);
+    }
+    machine->history.place++;
+    (void)kv_drop_row(machine, key);
+}
+
 bool kv_remove_row(struct kv_machine *machine, kv_slice key)
 {
     struct kv_map_row row;
@@ -237,7 +258,7 @@ bool kv_remove_row(struct kv_machine *machine, kv_slice key)
     if (!(needs_row ? store_stat(machine->rows, key, &row) : kv_drop_row(machine, key))) {
         return false;
     }
-    note_change(machine, key, /* value */ NULL, /* lent */ NULL);
+    note_change(machine, key, /* value */ NULL, /* bond */ NULL, /* lent */ NULL);
     return !needs_row || kv_drop_row(machine, key);
 }
 

@@ -13,16 +13,33 @@ void kv_digest_row(struct wire_digest *digest, const struct kv_map_row *row)
     wire_digest_add_row(digest, row->key, stat);
 }
 
+/* [history.md, H8] Return the bytes of the values in this range that a history would record. */
+static uint64_t recorded_bytes(const struct kv_machine *machine, struct wire_range range)
+{
+    struct store_walk walk = {.store = machine->rows, .from = range.from, .to = range.to};
+    struct kv_map_row row;
+    uint64_t bytes = 0;
+    store_walk_begin(&walk);
+    for (uint32_t rows = 0; rows < WIRE_RANGE_ROWS_MAX && store_walk_next(&walk, &row); rows++) {
+        bytes += history_covers(machine, row.key) ? row.value.size : 0;
+    }
+    return bytes;
+}
+
 /* [SN16] Replicas may remember different departures, so only the leader may judge this. */
 enum wire_verdict kv_ranges_decide(const struct kv_machine *machine)
 {
     const struct wire_ranges *ranges = &machine->command.ranges;
+    uint64_t bytes = 0;
     for (uint32_t i = 0; i < ranges->count; i++) {
         if (kv_left_span(&machine->left, ranges->of[i].range) > ranges->span) {
             return WIRE_VERDICT_STALE;
         }
+        if (machine->history.count > 0 && ranges->of[i].use != WIRE_RANGE_GUARD) {
+            bytes += recorded_bytes(machine, ranges->of[i].range);
+        }
     }
-    return WIRE_VERDICT_OK;
+    return bytes > HISTORY_OLD_BYTES_MAX ? WIRE_VERDICT_TOO_LARGE : WIRE_VERDICT_OK;
 }
 
 enum wire_verdict kv_ranges_vote(struct kv_machine *machine)
@@ -63,7 +80,7 @@ static void remove_watched(void *machine, kv_slice key)
 
 static void remove_unwatched(void *machine, kv_slice key)
 {
-    (void)kv_drop_row(machine, key);
+    kv_drop_recorded(machine, key);
 }
 
 static void remove_stub(void *machine, kv_slice key)
@@ -81,6 +98,8 @@ void kv_ranges_execute(struct kv_machine *machine)
         if (command->ranges.of[i].use == (enum wire_range_use)branch) {
             kv_changes_add_range(&machine->changes, machine->context.position,
                                  machine->context.timestamp, command->ranges.of[i].range);
+            /* [history.md, H4] The listed keys get places that the changes in memory lack. */
+            machine->history.place += 2;
         }
     }
     placement_delete_ranges(&machine->tally, machine->rows,

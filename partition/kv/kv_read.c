@@ -153,6 +153,10 @@ bool kv_read(struct kv_machine *machine, struct wire_answer *ret)
         kv_pages_view(machine, ret);
         return true;
     }
+    if (machine->command.op == WIRE_OP_PAST) {
+        history_read_past(machine, ret);
+        return true;
+    }
     if (machine->command.view.id != 0) {
         kv_pages_read(machine, ret);
         return true;

@@ -18,7 +18,8 @@
  * Once tags count they are 8 and 9, and behind that stand the calls (calls_table.c).
  *
  * While buckets are split, the form has PLACEMENT_SPLITS_FORM added, and the splits
- * (placement_splits.c) precede the stores.
+ * (placement_splits.c) precede the stores. With HISTORY_SAVED_FORM, the tracks of history
+ * (history_tracks.c) follow those.
  *
  * The engine wraps it in a checksum; the checks here hold against bytes that were made to harm. */
 #include "multicast/base/little_endian.h"
@@ -108,8 +109,9 @@ void kv_save(const struct kv_machine *machine, bool rows, struct kv_buffer *ret)
     kv_timestamp left[KV_GROUPS_MAX];
     const bool elastic = kv_left_last(&machine->left, (kv_slice){0}, (kv_slice){0}, left) ||
                          machine->homes_digest != 0;
+    const int history = history_is_used(&machine->history) ? HISTORY_SAVED_FORM : 0;
     const int splits = machine->moves.splits.count > 0 ? PLACEMENT_SPLITS_FORM : 0;
-    kv_le_write_u8(ret, (uint8_t)((rows ? KV_SAVE_FORM : KV_SAVE_FORM_HEAD) + splits +
+    kv_le_write_u8(ret, (uint8_t)((rows ? KV_SAVE_FORM : KV_SAVE_FORM_HEAD) + splits + history +
                                   (machine->homes.tags ? KV_SAVE_FORM_TAGS
                                    : elastic           ? KV_SAVE_FORM_ELASTIC
                                                        : 0)));
@@ -122,6 +124,7 @@ void kv_save(const struct kv_machine *machine, bool rows, struct kv_buffer *ret)
         calls_table_save(&machine->calls.table, ret);
     }
     placement_splits_save(&machine->moves.splits, ret);
+    history_save(&machine->history, ret);
     if (rows) {
         kv_save_store(machine->rows, ret);
         kv_save_store(machine->stubs, ret);
@@ -170,7 +173,7 @@ static bool kv_load_store(struct kv_machine *machine, struct store *store,
         struct kv_map_row row;
         if (!kv_load_row(reader, &before, &row) ||
             (store == machine->stubs && !kv_is_stub(machine, &row)) ||
-            (store == machine->bonds.ends && !kv_bond_is_end(&row))) {
+            (store == machine->bonds.ends && !kv_bond_is_end(&row) && !history_has_row(&row))) {
             return false;
         }
         store_put(store, row.key, row.value, row.version);
@@ -193,7 +196,7 @@ bool kv_load(struct kv_machine *machine, kv_slice bytes, const struct store_base
     struct kv_le_reader reader = {bytes, false};
     const uint8_t form = bases == NULL ? KV_SAVE_FORM : KV_SAVE_FORM_HEAD;
     const uint8_t first = kv_le_read_u8(&reader);
-    const int found = first & ~PLACEMENT_SPLITS_FORM;
+    const int found = first & ~(PLACEMENT_SPLITS_FORM | HISTORY_SAVED_FORM);
     const bool tags = found == form + KV_SAVE_FORM_TAGS;
     if (tags) {
         kv_tags_begin(machine);
@@ -203,7 +206,8 @@ bool kv_load(struct kv_machine *machine, kv_slice bytes, const struct store_base
         kv_le_read_u32(&reader) != machine->partitions ||
         (elastic && !kv_load_elastic(machine, &reader)) ||
         (tags && !calls_table_load(&machine->calls.table, &reader)) ||
-        (first != found && !kv_load_splits(machine, &reader))) {
+        ((first & PLACEMENT_SPLITS_FORM) != 0 && !kv_load_splits(machine, &reader)) ||
+        ((first & HISTORY_SAVED_FORM) != 0 && !history_load(&machine->history, &reader))) {
         return false;
     }
     const bool loaded = bases == NULL

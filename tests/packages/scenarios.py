@@ -546,6 +546,25 @@ def a_change_has_its_version_and_the_previous_value(stage):
         same(details, [[old, None], [new, {"key": key, "value": '{"version":1}', "version": old, "expires": False}]])
 
 
+def a_history_gives_earlier_values_and_begins_a_watch(stage):
+    client, key = stage.client(), stage.prefix + "k"
+    fails(client.history(key=key), "Denied")
+    kvctl("keep-history", stage.prefix, "--for", "1h")
+    client.mput(keys=[key] + [f"{key}{i}" for i in range(1200)], value="old")
+    client.put(key=key, value="new")
+    kvctl("delete", "--prefix", stage.prefix, "--atomic")
+    changes = client.history(key=key)
+    same([change[:2] for change in changes], [["put", "old"], ["put", "new"], ["deleted", ""]])
+    same([client.get(key=key, at=change[2])["value"] for change in changes[:2]], ["old", "new"])
+    same(client.get(key=key, at=changes[2][2]), None)
+    same([row["value"] for row in client.items(prefix=stage.prefix, at=changes[1][2])], ["new"] + 1200 * ["old"])
+    fails(client.get(key=key, at=1), "Lost", "SNAPSHOT_TOO_OLD")
+    client.watch(prefix=stage.prefix, ordered=True, since=changes[1][2])
+    copy = {}
+    until(lambda: follow(client, copy, stage) == "change")
+    same(copy, {"k": "new"})
+
+
 def follow(client, copy, stage):
     """Apply the next event, and return its kind."""
     event = client.next("event")
@@ -642,6 +661,7 @@ SLOW = [
     those_who_wait_for_a_holder_never_block_it,
     a_lease_outlasts_the_refusals_of_a_proxy_and_its_loss_is_logged,
     a_change_has_its_version_and_the_previous_value,
+    a_history_gives_earlier_values_and_begins_a_watch,
     a_grant_that_is_lost_or_has_expired_is_asked_for_again,
     a_holder_outlasts_its_ttl_while_gateways_fail,
     a_holder_that_is_cut_off_knows_before_another_gets_the_lock,

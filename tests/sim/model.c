@@ -189,6 +189,9 @@ uint32_t model_apply(struct model *model, const struct model_step *step, uint32_
     case WIRE_OP_COPY:
     case WIRE_OP_BIRTH:
     case WIRE_OP_VIEW:
+    case WIRE_OP_PAST:
+    case WIRE_OP_KEEP_HISTORY:
+    case WIRE_OP_TRIM_HISTORY:
     case WIRE_OP_CALL:
     case WIRE_OP_CLOSE:
     case WIRE_OP_SETTLE:

@@ -79,6 +79,9 @@ kv_script(system bundles bundles.sh)
 kv_script(system refusal_cost refusal_cost.sh)
 kv_script(system placed placed.sh)
 kv_script(system tenants tenants.sh)
+kv_script(system undo undo.sh)
+kv_script(system undo_more undo.sh ARGS more)
+kv_script(system undo_full_disk undo_full_disk.sh)
 kv_label(direct system.bundles system.missing_hints)
 
 # Some of the above once more: with libzmq in every process, and with mutual TLS.

@@ -10,6 +10,7 @@
 #include <pthread.h>
 #include <semaphore.h>
 
+#include "client/format/moment.h"
 #include "client/gate/access/caller.h"
 #include "client/gate/http/http.h"
 #include "client/gate/http/http_writer.h"
@@ -177,6 +178,10 @@ bool http_parse(struct http_request *request, const char *op, struct kvctl_opera
 /* A parameter that is true or false. False: it is neither, and the request has its response. */
 bool http_flag(struct http_request *request, const char *name, bool *ret);
 
+/* These read a time, and the parameter `at`, likewise. *ret is zero if there is none. */
+bool http_moment(struct http_request *request, const char *name, struct format_moment *ret);
+bool http_at(struct http_request *request, bool names_snapshot, uint64_t *ret_us);
+
 /* ---- http_locks.c ---- */
 
 /* A parameter that is a lock's token or a lease. False: the request has its response. */
@@ -214,5 +219,6 @@ void http_on_lease(struct http_request *request);
 void http_on_renew_lease(struct http_request *request);
 void http_on_end_lease(struct http_request *request);
 void http_on_watch(struct http_request *request);
+void http_on_history(struct http_request *request);
 
 #endif

@@ -169,11 +169,16 @@ void http_on_get(struct http_request *request)
     if (!read_key(request, &key) || !http_flag(request, "stale", &key.stale)) {
         return;
     }
-    request->caller.pays_for_results = !http_parameter(request, "snapshot", &snapshot);
+    if (!http_at(request, http_parameter(request, "snapshot", &snapshot), &key.at_us)) {
+        kv_buffer_close(&snapshot);
+        return;
+    }
     key.snapshot = (const char *)snapshot.data;
-    if (key.snapshot != NULL && key.token.clock != 0) {
+    const bool in_snapshot = key.snapshot != NULL || key.at_us != 0;
+    request->caller.pays_for_results = !in_snapshot;
+    if (in_snapshot && key.token.clock != 0) {
         http_send_bad(request, "a snapshot cannot be read under a lock; omit lock_token");
-    } else if (key.snapshot == NULL || prepare_for_snapshot(request)) {
+    } else if (!in_snapshot || prepare_for_snapshot(request)) {
         get(request, &key);
     }
     kv_buffer_close(&snapshot);

@@ -2,6 +2,7 @@
 /* http_ranges: /v1/keys as a range, to list, count or delete; and snapshots. A snapshot's name says
  * where its parts are, so any gateway can read it. */
 #include "client/gate/http/http_internal.h"
+#include "client/lib/history/kv_past.h"
 #include "client/request/request_range.h"
 
 #include <string.h>
@@ -25,6 +26,37 @@ bool http_flag(struct http_request *request, const char *name, bool *ret)
         json_decref(why);
         return false;
     }
+    return true;
+}
+
+bool http_moment(struct http_request *request, const char *name, struct format_moment *ret)
+{
+    struct kv_buffer text = {0};
+    *ret = (struct format_moment){0};
+    const bool is_valid =
+        !http_parameter(request, name, &text) || format_moment_parse((const char *)text.data, ret);
+    kv_buffer_close(&text);
+    if (!is_valid) {
+        json_t *why = format_text_json("%s must be a time such as 2026-12-25T22:50:00Z, @SECONDS "
+                                       "since 1970, or 10m for that long ago; write + as %%2B",
+                                       name);
+        http_send_bad(request, json_string_value(why));
+        json_decref(why);
+    }
+    return is_valid;
+}
+
+bool http_at(struct http_request *request, bool names_snapshot, uint64_t *ret_us)
+{
+    struct format_moment at;
+    if (!http_moment(request, "at", &at)) {
+        return false;
+    }
+    if (at.last_us != 0 && names_snapshot) {
+        http_send_bad(request, "a snapshot has its own moment; give either at or snapshot");
+        return false;
+    }
+    *ret_us = at.last_us;
     return true;
 }
 
@@ -152,7 +184,7 @@ static void list(struct http_request *request, struct kv_buffer texts[TEXTS])
         !http_flag(request, "count", &query.count) || !http_flag(request, "all", &query.all) ||
         !http_flag(request, "versions", &query.versions) ||
         !http_flag(request, "keys_only", &query.keys_only) ||
-        !apply_cursor(request, texts, &query)) {
+        !http_at(request, names_snapshot, &query.at_us) || !apply_cursor(request, texts, &query)) {
         return;
     }
     query.delimiter = bytes_of(request, "delimiter", &texts[DELIMITER]);
@@ -161,7 +193,9 @@ static void list(struct http_request *request, struct kv_buffer texts[TEXTS])
         return;
     }
     query.limit = query.count ? 0 : (uint32_t)limit;
-    if (http_reserve(request, gate_scan_bytes(&query.limit))) {
+    const size_t past_bytes =
+        query.at_us != 0 ? gate_capped(request->gate, KV_PAST_WINDOW_BYTES) : 0;
+    if (http_reserve(request, gate_scan_bytes(&query.limit) + past_bytes)) {
         const kv_status status = request_range_list(&request->caller.base, &query, &answer);
         add_next(answer, query.reverse, names_snapshot);
         http_send_answer(request, status, /* wrote */ false, answer);

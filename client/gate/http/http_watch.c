@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* http_watch: GET /v1/watch. A watch begins on its connection's thread, with a private client.
- * There it lists its rows and catches up, at its reader's pace. Then it moves to the hub. */
+/* http_watch: GET /v1/watch and /v1/history. A watch begins on its connection's thread, with a
+ * private client. There it lists its rows and catches up, at its reader's pace. Then it moves to
+ * the hub; a history ends instead. */
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
@@ -160,6 +161,9 @@ static bool more_events(struct http_request *request)
         }
         const bool was_live = listing->phase == REQUEST_WATCH_LIVE;
         listed = request_watch_next(listing, was_live ? GATE_LOOK_MS : 0, &change);
+        if (listed == REQUEST_WATCHED_HIDDEN && listing->history.until_us != 0) {
+            listed = REQUEST_WATCHED_NONE;
+        }
         if (!gate_account_check(request->caller.account, request->caller.base.client) ||
             !charge_held(request)) {
             return false;
@@ -183,7 +187,7 @@ static bool more_events(struct http_request *request)
         add_event(request, /* data */ NULL);
         break;
     case REQUEST_WATCHED_FAILED:
-        request->broken = listing->phase == REQUEST_WATCH_ROWS;
+        request->broken = listing->phase == REQUEST_WATCH_ROWS || listing->status == KV_UNAVAILABLE;
         return false;
     }
     return true;
@@ -191,12 +195,38 @@ static bool more_events(struct http_request *request)
 
 /* ---- Opening. False: the request has its response. ---- */
 
+static bool read_history(struct http_request *request)
+{
+    struct http_watch *watch = request->watch;
+    struct format_moment until;
+    const bool has_prefix = http_parameter(request, "prefix", &watch->prefix);
+    const bool has_key = http_parameter(request, "key", &watch->prefix);
+    if (has_key == has_prefix || (has_key && watch->prefix.size == 0)) {
+        http_send_bad(request, "a history needs either a key or a prefix");
+        return false;
+    }
+    if (!http_moment(request, "until", &until)) {
+        return false;
+    }
+    watch->asked.ordered = true;
+    watch->asked.history = (struct request_history){until.last_us != 0 ? until.last_us : UINT64_MAX,
+                                                    has_key ? watch->prefix.size : 0};
+    return true;
+}
+
+static bool read_watch(struct http_request *request)
+{
+    (void)http_parameter(request, "prefix", &request->watch->prefix);
+    return http_flag(request, "ordered", &request->watch->asked.ordered);
+}
+
 static bool read_request(struct http_request *request)
 {
+    struct format_moment since;
     struct request_watch_query *asked = &request->watch->asked;
     struct kv_buffer from = {0};
     bool lists = false;
-    if (!http_flag(request, "ordered", &asked->ordered) ||
+    if (!http_moment(request, "since", &since) ||
         !http_flag(request, "previous", &asked->previous)) {
         return false;
     }
@@ -220,10 +250,15 @@ static bool read_request(struct http_request *request)
     if (!http_flag(request, "list", &lists) || !http_flag(request, "all", &asked->all)) {
         return false;
     }
-    (void)http_parameter(request, "prefix", &request->watch->prefix);
+    if (since.before_us != 0 && (lists || !asked->ordered)) {
+        http_send_bad(request, "since needs ordered=true, and takes no list");
+        return false;
+    }
+    asked->since_us = since.before_us;
     asked->prefix = gate_bytes(kv_buffer_slice(&request->watch->prefix));
     asked->timeout_ms = request->gate->timeout_ms;
-    if (lists && !resumes) { /* a watcher that resumes has had the rows */
+    /* A watcher that resumes has had the rows. */
+    if (lists && !resumes && asked->history.until_us == 0) {
         asked->buffer_bytes = LISTING_BUFFER_BYTES;
         request->running_bytes = LISTING_BYTES;
     }
@@ -271,14 +306,14 @@ static bool take_place(struct http_request *request, uint64_t number)
     return true;
 }
 
-void http_on_watch(struct http_request *request)
+static void open_stream(struct http_request *request, bool (*read_subject)(struct http_request *))
 {
     struct http_watch *watch = kv_alloc_zero(1, sizeof *watch);
     const uint64_t number = ++request->gate->counters.http_watches;
     request->watch = watch;
     request->http->watching++;
     gate_share_close(&http_connection_of(request->connection)->place);
-    if (!read_request(request)) {
+    if (!read_subject(request) || !read_request(request)) {
         return;
     }
     /* A watch that does not open is closed, or its idle thread would keep scarce memory. */
@@ -298,4 +333,14 @@ void http_on_watch(struct http_request *request)
     add_event(request, /* data */ NULL);
     (void)kv_watch_probe(watch->listing.watch, gate_patience_us(request->caller.base.client));
     http_send_stream(request, "text/event-stream", more_events);
+}
+
+void http_on_watch(struct http_request *request)
+{
+    open_stream(request, read_watch);
+}
+
+void http_on_history(struct http_request *request)
+{
+    open_stream(request, read_history);
 }

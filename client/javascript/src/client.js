@@ -24,6 +24,7 @@ import {
   fromJson,
   hasCode,
   hex,
+  moment,
   parse,
   toBytes,
   toJson,
@@ -32,6 +33,7 @@ import {
 } from './wire.js';
 
 /** @typedef {import('./wire.js').Data} Data */
+/** @typedef {import('./wire.js').Moment} Moment */
 /** The `timeout` of a call replaces the client's, and also ends an attempt that is under way.
  * @typedef {{signal?: AbortSignal, timeout?: number}} Abortable */
 /** A guard or a step, such as `['incr', 'a', 5]`.
@@ -179,10 +181,10 @@ export class Client {
   }
 
   /** Read a key, or give undefined if it does not exist.
-   * @param {Data} key @param {Abortable & {lock?: Hold, stale?: boolean}} options */
+   * @param {Data} key @param {Abortable & {lock?: Hold, stale?: boolean, at?: Moment}} options */
   async get(key, options = {}) {
-    const { lock, stale, call } = begin('get', options);
-    const query = { lock_token: tokenOf(lock), stale: flag(stale) };
+    const { lock, stale, at, call } = begin('get', options);
+    const query = { lock_token: tokenOf(lock), stale: flag(stale), at: moment(at) };
     return readKey(this.http, toBytes(key), query, call);
   }
 
@@ -234,7 +236,8 @@ export class Client {
   }
 
   /** Yield the keys with a prefix in order, all from one snapshot.
-   * @param {Data} prefix @param {Abortable & Range & {keysOnly?: boolean, page?: number}} options
+   * @param {Data} prefix
+   * @param {Abortable & Range & {keysOnly?: boolean, page?: number, at?: Moment}} options
    * @returns {AsyncGenerator<Entry, void>} */
   async *items(prefix = '', options = {}) {
     const { limit = Infinity, page = 1000, call, ...range } = begin('items', options);
@@ -245,8 +248,8 @@ export class Client {
       reverse: flag(range.reverse),
       keys_only: flag(range.keysOnly),
     };
-    /** @type {{snapshot?: string, cursor?: string}} */
-    let last = {};
+    /** @type {{snapshot?: string, cursor?: string, at?: string}} */
+    let last = { at: moment(range.at) };
     try {
       for (let left = limit; left !== 0;) {
         const next = { snapshot: 'new', ...last, limit: String(Math.min(page, left)) };
@@ -411,10 +414,23 @@ export class Client {
    * gap. Otherwise a gap throws Gap.
    * @param {Data} prefix
    * @param {Abortable & {ordered?: boolean, listing?: boolean, after?: string,
-   *   previous?: boolean}} options */
+   *   previous?: boolean, since?: Moment}} options */
   watch(prefix = '', options = {}) {
-    const { ordered, listing, after = '', previous, call } = begin('watch', options);
+    const { ordered, listing, after = '', previous, since, call } = begin('watch', options);
     const query = { prefix, ordered: flag(ordered), list: flag(listing), previous: flag(previous) };
-    return follow(this.http, query, after, call);
+    return follow(this.http, { ...query, since: moment(since) }, after, call);
+  }
+
+  /** Yield the kept changes of a key, oldest first. `time` is in Unix milliseconds, with a fraction.
+   * @param {Data} key @param {Abortable & {since?: Moment, previous?: boolean}} options */
+  async *history(key, options = {}) {
+    const { since, previous, call } = begin('history', options);
+    const query = { key, since: moment(since), previous: flag(previous) };
+    for await (const { kind, changes } of follow(this.http, query, '', call, '/v1/history')) {
+      if (kind === 'listed') return;
+      for (const change of changes) {
+        yield { ...change, time: parseInt(change.version.slice(0, 16), 16) / 1000 };
+      }
+    }
   }
 }

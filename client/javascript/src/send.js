@@ -206,7 +206,8 @@ class Sending {
     }
     if (this.idempotencyKey) headers['Idempotency-Key'] = this.idempotencyKey;
     else if (this.slot) query.once = this.slot.join('.');
-    const path = query.key ? target('/v1/key', '', query) : target(request.path, key, query);
+    const inQuery = request.key && query.key;
+    const path = inQuery ? target('/v1/key', '', query) : target(request.path, key, query);
     return { ...request, path, query, headers };
   }
 
@@ -215,7 +216,7 @@ class Sending {
   fallsBack(query, { status, body }) {
     const { refusedUntil } = this.gateways;
     const until = now() + REFUSED_MS;
-    if (query.key && status === 404 && String(body).includes('"NO_ROUTE"')) {
+    if (this.request.key && query.key && status === 404 && String(body).includes('"NO_ROUTE"')) {
       refusedUntil.key = until;
       return true;
     }

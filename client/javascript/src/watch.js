@@ -67,7 +67,7 @@ async function* messages(chunks) {
 /** @param {import('./http.js').Gateways} gateways @param {import('./wire.js').Query} query
  * @param {string} token @param {import('./waits.js').Call} call
  * @returns {AsyncGenerator<WatchEvent, void>} */
-export async function* follow(gateways, query, token, call) {
+export async function* follow(gateways, query, token, call, path = '/v1/watch') {
   const lists = Boolean(query.list);
   const patience = gateways.patience + HEARTBEAT_MS;
   let heard = now();
@@ -75,7 +75,7 @@ export async function* follow(gateways, query, token, call) {
     const headers = token ? { 'Last-Event-ID': token } : undefined;
     const answer = await send(
       gateways,
-      { method: 'GET', path: '/v1/watch', query, kind: 'stream', patience, headers },
+      { method: 'GET', path, query, kind: 'stream', patience, headers },
       call,
     );
     try {

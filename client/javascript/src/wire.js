@@ -107,3 +107,10 @@ export function unlessMissing(error) {
   if (!hasCode(error, 'NOT_FOUND')) throw error;
   return undefined;
 }
+
+/** A number is in Unix milliseconds, and a text is as for kvctl, such as '10m' for that long ago.
+ * @typedef {Date | number | string} Moment */
+
+/** @param {Moment} [time] */
+export const moment = (time) =>
+  time === undefined || typeof time === 'string' ? time : `@${(Number(time) / 1000).toFixed(6)}`;

@@ -36,9 +36,6 @@ enum kvctl_exit kvctl_backup_newest(const struct kvctl_options *options,
                                     const struct backup_key *key, const char *directory,
                                     struct file_path *ret);
 
-/* restore_time.c: the last microsecond since 1970 that a TIME includes. False: it is none. */
-bool kvctl_restore_time_parse(const char *text, uint64_t *ret_us);
-
 /* ---- backup_input.c ---- */
 
 /* --backup-key; *ret is NULL without it. */

@@ -7,6 +7,7 @@
 
 #include "client/kvctl/backup/backup_catalog.h"
 #include "client/kvctl/cli/report.h"
+#include "client/kvctl/cli/command.h"
 #include "multicast/base/assert.h"
 
 #define SECOND_US 1000000
@@ -171,14 +172,11 @@ enum kvctl_exit kvctl_backup_newest(const struct kvctl_options *options,
                                     const struct backup_key *key, const char *directory,
                                     struct file_path *ret)
 {
-    struct choice choice = {.options = options, .at_us = UINT64_MAX};
-    if (options->at != NULL && !kvctl_restore_time_parse(options->at, &choice.at_us)) {
-        return kvctl_fail(
-            options, KVCTL_EXIT_USAGE,
-            "restore: --at '%s' is not a valid date and time; write 2026-12-25T22:50:00Z, "
-            "'2026-12-25 23:50 +01:00', '2026-12-25 23:50' for local time, or @SECONDS since 1970",
-            options->at);
+    struct format_moment at;
+    if (kvctl_read_moment(options, KVCTL_OPTION_AT, &at) != KVCTL_EXIT_OK) {
+        return KVCTL_EXIT_USAGE;
     }
+    struct choice choice = {.options = options, .at_us = at.last_us != 0 ? at.last_us : UINT64_MAX};
     enum kvctl_exit code = backup_catalog_open(&choice.catalog, options, key, directory);
     code = code == KVCTL_EXIT_OK ? remove_later(&choice) : code;
     code = code == KVCTL_EXIT_OK ? choose(&choice, ret) : code;

@@ -43,3 +43,27 @@ enum kvctl_exit kvctl_command_check(const struct kvctl_command *command,
     }
     return KVCTL_EXIT_OK;
 }
+
+enum kvctl_exit kvctl_read_moment(const struct kvctl_options *options, enum kvctl_option option,
+                                  struct format_moment *ret)
+{
+    *ret = (struct format_moment){0};
+    return !kvctl_given(options, option) || format_moment_parse(options->last[option], ret)
+               ? KVCTL_EXIT_OK
+               : kvctl_fail(
+                     options, KVCTL_EXIT_USAGE,
+                     "%s: --%s '%s' is not a valid date and time; write " FORMAT_MOMENT_FORMS,
+                     options->arguments[0], kvctl_option_text(option)->name, options->last[option]);
+}
+
+enum kvctl_exit kvctl_read_at(const struct kvctl_options *options, uint64_t *ret_us)
+{
+    struct format_moment at = {0};
+    const bool names_snapshot = options->at != NULL && options->at[0] == 's';
+    const enum kvctl_exit code =
+        names_snapshot ? KVCTL_EXIT_OK : kvctl_read_moment(options, KVCTL_OPTION_AT, &at);
+    *ret_us = at.last_us;
+    return at.last_us != 0 && kvctl_given(options, KVCTL_OPTION_STALE)
+               ? kvctl_fail(options, KVCTL_EXIT_USAGE, "give only one of --at and --stale")
+               : code;
+}

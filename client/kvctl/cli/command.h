@@ -4,6 +4,7 @@
 #ifndef KVCTL_COMMAND_H
 #define KVCTL_COMMAND_H
 
+#include "client/format/moment.h"
 #include "client/kvctl/cli/options.h"
 
 struct kvctl_command;
@@ -52,5 +53,12 @@ struct kvctl_arguments {
 };
 struct kvctl_arguments kvctl_arguments_of(const struct kvctl_command *command,
                                           const struct kvctl_options *options);
+
+/* Read --at, --since or --until; *ret is zero if it is not given. A failure has been reported. */
+enum kvctl_exit kvctl_read_moment(const struct kvctl_options *options, enum kvctl_option option,
+                                  struct format_moment *ret);
+
+/* Read --at, which may also name a snapshot; *ret_us is 0 then. */
+enum kvctl_exit kvctl_read_at(const struct kvctl_options *options, uint64_t *ret_us);
 
 #endif

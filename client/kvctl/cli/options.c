@@ -155,6 +155,11 @@ static const struct option abbreviations[] = {
     {"pre", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_PREFIX},
     {"h", no_argument, NULL, OPTION_BASE + KVCTL_OPTION_HELP},
     {"sh", no_argument, NULL, OPTION_BASE + KVCTL_OPTION_SHARED},
+    {"fo", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_FORMAT},
+    {"m", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_MACHINE},
+    {"ma", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_MACHINE},
+    {"u", no_argument, NULL, OPTION_BASE + KVCTL_OPTION_UNIT},
+    {"un", no_argument, NULL, OPTION_BASE + KVCTL_OPTION_UNIT},
     {NULL, 0, NULL, 0},
 };
 
@@ -216,13 +221,17 @@ static const char *guess_option(const char *word)
         }                                                                                          \
     } while (0)
 
+static bool is_command(const struct kvctl_options *options, const char *name)
+{
+    return options->argument_count > 0 && strcmp(options->arguments[0], name) == 0;
+}
+
 /* --lease is another name for --session. Only for import, which binds no key to a lease, it stays
  * the abbreviation of --lease-ttl that released scripts may use. */
 static void set_lease(struct kvctl_options *options, const char *text, bool is_repeated,
                       char *error, size_t error_size)
 {
-    const bool imports =
-        options->argument_count > 0 && strcmp(options->arguments[0], "import") == 0;
+    const bool imports = is_command(options, "import");
     struct value value = {.text = text};
     const enum kvctl_option option = imports ? KVCTL_OPTION_LEASE_TTL : KVCTL_OPTION_SESSION;
     if (!set_option(options, option, &value)) {
@@ -271,6 +280,10 @@ static void parse(struct kvctl_options *options, int argc, char *const *argv, ch
     options->behind = options->argument_count;
     for (int i = optind; i < argc; i++) {
         options->arguments[options->argument_count++] = argv[i];
+    }
+    if (options->age != NULL && (is_command(options, "import") || is_command(options, "export"))) {
+        options->given[KVCTL_OPTION_FOR] = false; /* Released scripts may abbreviate --format so. */
+        (void)set_option(options, KVCTL_OPTION_FORMAT, &(struct value){.text = options->age});
     }
     if (lease != NULL) {
         set_lease(options, lease, repeats_lease, error, error_size);

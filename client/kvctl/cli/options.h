@@ -50,7 +50,7 @@
     X(AFTER, "after", 0, "KEY", TEXT(after), "only keys after KEY, to continue a scan")            \
     X(SNAPSHOT, "snapshot", 0, NULL, SWITCH, "read all rows as they are at one moment")            \
     X(AT, "at", 0, "SNAPSHOT|TIME", TEXT(at),                                                      \
-      "read from this snapshot ('kvctl snapshot open'); restore: the last backup up to this time") \
+      "read from this snapshot, or as of this time; restore: the last backup up to this time")     \
     X(REVERSE, "reverse", 0, NULL, SWITCH, "list the last key first")                              \
     X(COUNT_ONLY, "count-only", 0, NULL, SWITCH, "print only the number of keys")                  \
     X(KEYS_ONLY, "keys-only", 0, NULL, SWITCH, "leave out the values")                             \
@@ -60,7 +60,12 @@
     X(LIST, "list", 0, NULL, SWITCH, "print the existing keys first, then every later change")     \
     X(ORDERED, "ordered", 0, NULL, SWITCH, "print whole transactions, in a serial order")          \
     X(PREVIOUS, "previous", 0, NULL, SWITCH, "also print what each key was before its change")     \
-    X(OFF, "off", 0, NULL, SWITCH, "keep-previous: stop keeping previous values for the prefix")   \
+    X(OFF, "off", 0, NULL, SWITCH, "stop keeping the prefix's history or previous values")         \
+    X(FOR, "for", 0, "TIME", TEXT(age), "keep each change for this long, such as 12h or 7d")       \
+    X(MAX_MIB, "max-mib", 0, "N", NUMBER(max_mib, UINT32_MAX),                                     \
+      "most MiB of this history in each partition; default: 1024")                                 \
+    X(FORGET, "forget", 0, NULL, SWITCH, "discard the prefix's history, and begin it again")       \
+    X(UNTIL, "until", 0, "TIME", TEXT(until), "only changes up to this time")                      \
     X(SHOW, "show", 0, NULL, SWITCH, "keep-previous: only list the prefixes")                      \
     X(ATOMIC, "atomic", 0, NULL, SWITCH, "delete all keys of the prefix at one moment, or none")   \
     X(FORMAT, "format", 0, "NAME", TEXT(format),                                                   \
@@ -93,7 +98,8 @@
       "keep running, and take a backup at this interval")                                          \
     X(KEEP, "keep", 0, "N", NUMBER(keep, UINT32_MAX),                                              \
       "keep only the last N backups and those that they depend on")                                \
-    X(SINCE, "since", 0, "FILE", TEXT(since), "write only what changed since this backup")         \
+    X(SINCE, "since", 0, "TIME|FILE", TEXT(since),                                                 \
+      "only changes from this time on; backup: since this earlier backup")                         \
     X(FULL_EVERY, "full-every", 0, "N", NUMBER(full_every, BACKUP_CHAIN_FILES_MAX),                \
       "make every Nth backup of a series a full one, up to 64; default: 24")                       \
     X(BACKUP_KEY, "backup-key", 0, "FILE", TEXT(backup_key),                                       \
@@ -221,12 +227,12 @@ struct kvctl_options {
     const char *keys, *looks, *separators, *tag;
     const char *at, *format, *key_column, *value_column, *gateway;
     const char *charset, *source_password_file, *gateway_password_file;
-    const char *backup_key, *fill_from;
+    const char *backup_key, *fill_from, *age, *until;
     uint64_t lease_ttl_ms;
     uint64_t wait_ms;
     const char *identity, *role, *machine, *zone, *zones, *delay, *group;
     const char *prefixes[KVCTL_PREFIXES_MAX]; /* `prefix` is the last one */
-    uint32_t prefix_count, days;
+    uint32_t prefix_count, days, max_mib;
     kv_policy policy;
     uint32_t argument_count;
     const char *arguments[KVCTL_ARGUMENTS_MAX]; /* without options, with the words of the command */

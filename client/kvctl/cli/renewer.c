@@ -5,6 +5,7 @@
 #include <signal.h>
 
 #include "client/kvctl/cli/target.h"
+#include "client/lib/history/kv_past.h"
 
 /* Between two looks at whether to stop. */
 #define LOOK_MS 10
@@ -49,12 +50,11 @@ void kvctl_renewer_end(struct kvctl_renewer *renewer)
     }
 }
 
-/* A read of a range asks every partition. If the snapshot is lost, the next real read says so. */
 static void touch_snapshot(kv_client *client, void *snapshot)
 {
     kv_snapshot *own = NULL;
     if (kv_snapshot_attach(client, kv_snapshot_name(snapshot), &own) == KV_OK) {
-        (void)kv_snapshot_execute(own, &(kv_op){.code = KV_OP_KEYS, .limit = 1}, NULL);
+        kv_snapshot_touch(own);
     }
     kv_snapshot_detach(&own);
 }

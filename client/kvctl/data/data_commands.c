@@ -34,6 +34,7 @@ static const struct kvctl_command commands[] = {
      "\n"
      "  kvctl get user:1\n"
      "  kvctl get --raw picture > picture.png      only the bytes, without a newline\n"
+     "  kvctl get app/limit --at 2h                two hours ago; see 'kvctl help keep-history'\n"
      "  kvctl get -o json --encoding base64 user:1\n"},
     {"put", "KEY VALUE", 2, 2, KVCTL_SET(KVCTL_WITH_WRITE, KVCTL_WITH(KEEP_TTL)), KV_OP_PUT,
      kvctl_run_data, "set a key to a value",
@@ -205,7 +206,8 @@ static const struct kvctl_command commands[] = {
      "  printf 'get a\\nput b 1\\ncommit\\n' | kvctl begin\n"},
     {"watch", "[PREFIX]", 0, 1,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(FROM), KVCTL_WITH(COUNT),
-               KVCTL_WITH(LIST), KVCTL_WITH(ALL), KVCTL_WITH(ORDERED), KVCTL_WITH(PREVIOUS)),
+               KVCTL_WITH(LIST), KVCTL_WITH(ALL), KVCTL_WITH(ORDERED), KVCTL_WITH(SINCE),
+               KVCTL_WITH(PREVIOUS)),
      0, kvctl_run_watch, "print changes to keys as they happen",
      "Prints one tab-separated line per change: GROUP:INDEX, 'put' or 'deleted', key, "
      "timestamp and, for put, the value, or for an expiry 'expired'. Each change appears once, in "
@@ -230,13 +232,14 @@ static const struct kvctl_command commands[] = {
      "\n"
      "  kvctl watch user:\n"
      "  kvctl watch account: --ordered --list\n"
+     "  kvctl watch app/ --ordered --since 1d      see 'kvctl help keep-history'\n"
      "  kvctl watch keep-previous account:\n"
      "  kvctl watch user: --list\n"
      "  kvctl watch user: --from 1:2048,2:4096\n"
      "  kvctl watch -o json --count 10 --timeout 5s\n"},
     {"export", "[FILE]", 0, 1,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(PREFIX), KVCTL_WITH(FORMAT),
-               KVCTL_WITH(SKIP_DATABASES)),
+               KVCTL_WITH(SKIP_DATABASES), KVCTL_WITH(AT)),
      0, kvctl_run_export, "write keys and values of one moment as JSON lines or CSV",
      "Writes a snapshot to FILE, or to stdout, with each key's expiry. Any bytes survive the way "
      "back through 'kvctl import'. The format is CSV if FILE ends in .csv, else JSON lines. FILE "

@@ -16,6 +16,9 @@
 enum kvctl_exit kvctl_read_level(const struct kvctl_command *command,
                                  const struct kvctl_options *options, struct kv_buffer *ret);
 
+/* Return the bytes of all histories that meet this prefix, as far as the user may ask for them. */
+uint64_t kvctl_history_bytes(kv_client *client, kv_slice prefix);
+
 extern const struct kvctl_command_group kvctl_data_commands;
 
 kvctl_run kvctl_run_data;
@@ -27,6 +30,7 @@ kvctl_run kvctl_run_usage;
 kvctl_run kvctl_run_snapshot_open;
 kvctl_run kvctl_run_snapshot_close;
 kvctl_run kvctl_run_begin;
+kvctl_run kvctl_run_keep_history;
 kvctl_run kvctl_run_watch;
 kvctl_run kvctl_run_pipe;
 kvctl_run kvctl_run_ttl;

@@ -259,11 +259,14 @@ static bool skips_reserved(const struct kvctl_request *request)
 static enum kvctl_exit scan(struct range *range)
 {
     const struct kvctl_request *request = range->request;
-    const char *at = request->options->at;
+    const char *at = request->at_us == 0 ? request->options->at : NULL;
     const bool counts = kvctl_given(request->options, KVCTL_OPTION_COUNT_ONLY);
     kv_status status = KV_OK;
     range->skips_reserved = skips_reserved(request);
-    if (at != NULL) {
+    if (request->at_us != 0) {
+        status = kv_snapshot_open_at(range->client, request->op.from, request->op.to,
+                                     request->at_us, &range->snapshot);
+    } else if (at != NULL) {
         status = kv_snapshot_attach(range->client, at, &range->snapshot);
     } else if (counts || kvctl_given(request->options, KVCTL_OPTION_SNAPSHOT)) {
         status =

@@ -299,6 +299,16 @@ static enum kvctl_exit build_place(struct kvctl_request *request)
     return KVCTL_EXIT_OK;
 }
 
+enum kvctl_exit kvctl_read_token(const struct kvctl_options *options, kv_token *ret)
+{
+    const char *inherited = getenv("KV_LOCK_TOKEN");
+    *ret = options->token;
+    return ret->clock != 0 || inherited == NULL || format_token_parse(inherited, ret)
+               ? KVCTL_EXIT_OK
+               : kvctl_fail(options, KVCTL_EXIT_USAGE, "$KV_LOCK_TOKEN is not a lock token: '%s'",
+                            inherited);
+}
+
 enum kvctl_exit kvctl_request_build(struct kvctl_request *request)
 {
     const struct kvctl_arguments arguments = kvctl_arguments_of(request->command, request->options);
@@ -317,14 +327,13 @@ enum kvctl_exit kvctl_request_build(struct kvctl_request *request)
         }
         kv_op_set_ttl(op, WIRE_TTL_KEPT);
     }
-    const char *inherited = getenv("KV_LOCK_TOKEN");
-    if (op->token.clock == 0 && inherited != NULL && !op->stale_ok && !op->no_wait &&
+    if (!op->stale_ok && !op->no_wait &&
         kvctl_command_knows(request->command, KVCTL_OPTION_TOKEN) &&
-        !format_token_parse(inherited, &op->token)) {
-        return kvctl_fail(request->options, KVCTL_EXIT_USAGE,
-                          "$KV_LOCK_TOKEN is not a lock token: '%s'", inherited);
+        kvctl_read_token(request->options, &op->token) != KVCTL_EXIT_OK) {
+        return KVCTL_EXIT_USAGE;
     }
-    const enum kvctl_exit code = build_place(request);
+    enum kvctl_exit code = kvctl_read_at(request->options, &request->at_us);
+    code = code == KVCTL_EXIT_OK ? build_place(request) : code;
     if (code != KVCTL_EXIT_OK) {
         return code;
     }

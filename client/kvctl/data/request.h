@@ -18,6 +18,7 @@ struct kvctl_request {
     const struct kvctl_command *command;
     const struct kvctl_options *options;
     kv_op op;
+    uint64_t at_us;                                /* --at, if it is a time */
     kv_bytes prefix;                               /* --prefix, decoded */
     struct kv_buffer buffers[KVCTL_ARGUMENTS_MAX]; /* one for each word, or the end of a prefix */
     uint32_t buffer_count;
@@ -33,6 +34,9 @@ void kvctl_request_destroy(struct kvctl_request **request);
 
 /* Read the arguments. A failure has been reported. */
 enum kvctl_exit kvctl_request_build(struct kvctl_request *request);
+
+/* Read --token, or else $KV_LOCK_TOKEN. A failure has been reported. */
+enum kvctl_exit kvctl_read_token(const struct kvctl_options *options, kv_token *ret);
 
 /* Print the result of an operation that ended well, or that has a verdict for each key. */
 typedef enum kvctl_exit (*kvctl_print_result)(const struct kvctl_request *request, kv_status status,

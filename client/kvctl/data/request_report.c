@@ -9,6 +9,7 @@
 #include "client/kvctl/health/health.h"
 #include "client/format/operation.h"
 #include "client/kvctl/cli/target.h"
+#include "client/request/request_key.h"
 #include "client/format/shown.h"
 
 /* Bytes of a key in a message: the reason must still fit the line behind it. */
@@ -154,23 +155,15 @@ enum kvctl_exit kvctl_request_execute(const struct kvctl_request *request, kv_cl
                                     : kvctl_request_execute_untraced(request, client, print);
 }
 
-static kv_status execute_at(kv_client *client, const char *name, const kv_op *op, kv_result **ret)
-{
-    kv_snapshot *snapshot = NULL;
-    kv_status status = kv_snapshot_attach(client, name, &snapshot);
-    status = status == KV_OK ? kv_snapshot_execute(snapshot, op, ret) : status;
-    kv_snapshot_detach(&snapshot);
-    return status;
-}
-
 enum kvctl_exit kvctl_request_execute_untraced(const struct kvctl_request *request,
                                                kv_client **client, kvctl_print_result print)
 {
     kv_result *result = NULL;
     const uint64_t start_us = kv_now_us();
     const char *at = request->options->at;
-    kv_status status = at != NULL ? execute_at(*client, at, &request->op, &result)
-                                  : kvctl_execute(client, &request->op, &result);
+    kv_status status = at != NULL
+                           ? request_read_at(*client, at, request->at_us, &request->op, &result)
+                           : kvctl_execute(client, &request->op, &result);
     if (status == KV_OK && request->op.code == KV_OP_GET &&
         (kv_result_count(result) == 0 || !kv_result_present(result, 0))) {
         status = KV_NOT_FOUND;

@@ -362,6 +362,13 @@ static enum kvctl_exit measure(struct usage *usage)
         return kvctl_fail_status(usage->options, usage->client, usage->status, "du");
     }
     print_usage(usage);
+    const uint64_t kept = kvctl_given(usage->options, KVCTL_OPTION_STALE)
+                              ? 0
+                              : kvctl_history_bytes(usage->client, usage->prefix);
+    if (kept > 0) {
+        kvctl_note(usage->options, "du: history takes %llu bytes more; see 'kvctl keep-history'",
+                   (unsigned long long)kept);
+    }
     return KVCTL_EXIT_OK;
 }
 

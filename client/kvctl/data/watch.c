@@ -88,7 +88,7 @@ static void print_commit(const struct kvctl_options *options, const struct reque
         return;
     }
     for (uint32_t i = 0; i < commit->count; i++) {
-        if (!format_hides_commit_change(&commit->changes[i], !listing->skips_reserved)) {
+        if (request_watch_shows(listing, &commit->changes[i])) {
             print_commit_change(options, &commit->changes[i]);
         }
     }
@@ -117,7 +117,7 @@ static void print_change(const struct kvctl_options *options, const struct reque
     if (change->kind == KV_CHANGE_GAP) { /* also with -q: it is what a watcher must know */
         fprintf(stderr,
                 "kvctl: watch: gap: group %u: changes from %llu to before %llu are no longer "
-                "retained\n",
+                "retained; only --ordered reads a kept history\n",
                 change->group, (unsigned long long)change->index,
                 (unsigned long long)change->first);
         return;
@@ -251,7 +251,14 @@ static enum kvctl_exit read_query(const struct kvctl_options *options,
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
                           "watch: --list starts from now, so it takes no --from");
     }
-    return KVCTL_EXIT_OK;
+    if (options->since != NULL && (!ret->ordered || lists || options->from != NULL)) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "watch: --since needs --ordered, and takes neither --list nor --from");
+    }
+    struct format_moment since;
+    const enum kvctl_exit code = kvctl_read_moment(options, KVCTL_OPTION_SINCE, &since);
+    ret->since_us = since.before_us;
+    return code;
 }
 
 enum kvctl_exit kvctl_run_watch(const struct kvctl_command *command,

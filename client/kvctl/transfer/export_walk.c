@@ -14,6 +14,7 @@
 #include "client/kvctl/cli/target.h"
 #include "client/collections/paged.h"
 #include "client/kvctl/transfer/key_text.h"
+#include "client/kvctl/cli/command.h"
 #include "client/lib/kv_cursor.h"
 
 /* The ttl of a row that lasts as long as a lease. */
@@ -29,6 +30,7 @@ struct walk {
     const struct kvctl_options *options;
     kv_client *client;
     kv_slice prefix;
+    struct format_moment at; /* zero: the present */
     kvctl_export_sink sink;
     void *context;
     kv_snapshot *snapshot;
@@ -121,7 +123,12 @@ static void fail_unreachable(struct walk *walk, kv_slice key)
 {
     const struct kvctl_key_text name = kvctl_key_text_of(key);
     const kv_op probe = {.code = KV_OP_GET, .key = format_bytes(REDIS_OWN_KEY(""))};
-    if (kv_execute(walk->client, &probe, NULL) == KV_REFUSED) {
+    if (walk->at.last_us != 0) {
+        walk->code = kvctl_fail(walk->options, KVCTL_EXIT_FAILURE,
+                                "export: key %s was a large Redis collection, whose pages are not "
+                                "in the prefix's history; restore it from a backup",
+                                name.text);
+    } else if (kv_execute(walk->client, &probe, NULL) == KV_REFUSED) {
         walk->code = kvctl_fail(walk->options, format_exit_of(KV_REFUSED, /* is_write */ false),
                                 "export: key %s is a large Redis collection, and a user with "
                                 "prefixes cannot take a snapshot of its pages; export as a user "
@@ -263,6 +270,15 @@ static bool finds_record(struct walk *walk)
     return found;
 }
 
+static kv_status open_range(const struct walk *walk, struct wire_range range, kv_snapshot **ret)
+{
+    const kv_bytes from = format_bytes(range.from);
+    const kv_bytes to = format_bytes(range.to);
+    return walk->at.last_us != 0
+               ? kv_snapshot_open_at(walk->client, from, to, walk->at.last_us, ret)
+               : kv_snapshot_open(walk->client, from, to, 0, ret);
+}
+
 /* Replace the snapshot with one that also covers the reserved keys, if the user may open that. */
 static void widen(struct walk *walk, struct wire_range range)
 {
@@ -274,8 +290,7 @@ static void widen(struct walk *walk, struct wire_range range)
     if (range.to.size > 0 && kv_slice_compare(reserved.to, range.to) > 0) {
         range.to = reserved.to;
     }
-    const kv_status status =
-        kv_snapshot_open(walk->client, format_bytes(range.from), format_bytes(range.to), 0, &wide);
+    const kv_status status = open_range(walk, range, &wide);
     if (status == KV_REFUSED) {
         walk->reach = REACH_REFUSED;
         return;
@@ -288,22 +303,23 @@ static void widen(struct walk *walk, struct wire_range range)
 
 static void open_snapshot(struct walk *walk, struct wire_range range)
 {
-    walk->status = kv_snapshot_open(walk->client, format_bytes(range.from), format_bytes(range.to),
-                                    0, &walk->snapshot);
+    walk->status = open_range(walk, range, &walk->snapshot);
     if (walk->status != KV_OK || wire_range_is_within(format_reserved_range(), range)) {
         walk->reach = REACH_GATEWAY;
         return;
     }
     const uint32_t database =
         !skips_databases(walk) && names_user_keys(walk->prefix) ? find_database(walk) : 0;
-    if (database != 0 || redis_is_own_key(walk->prefix) || finds_record(walk)) {
+    if (database != 0 || walk->at.last_us != 0 || redis_is_own_key(walk->prefix) ||
+        finds_record(walk)) {
         widen(walk, range);
     }
     if (database != 0 && walk->reach == REACH_REFUSED) {
         kvctl_warn(walk->options,
-                   "export: Redis database %u also has keys with this prefix, but a user with "
-                   "prefixes can export only database 0; export as a user without prefixes",
-                   database);
+                   "export: Redis database %u also has keys with this prefix, but %s", database,
+                   walk->at.last_us != 0 ? "its history covers only database 0"
+                                         : "a user with prefixes can export only database 0; "
+                                           "export as a user without prefixes");
     }
 }
 
@@ -318,6 +334,9 @@ enum kvctl_exit kvctl_export_walk(const struct kvctl_options *options, kv_client
                         .context = context};
     struct kvctl_renewer renewer = {0};
     struct kv_buffer end = {0};
+    if (kvctl_read_moment(options, KVCTL_OPTION_AT, &walk.at) != KVCTL_EXIT_OK) {
+        return KVCTL_EXIT_USAGE;
+    }
     format_prefix_end(prefix, &end);
     open_snapshot(&walk, (struct wire_range){walk.prefix, kv_buffer_slice(&end)});
     kvctl_snapshot_keep(options, walk.snapshot, &renewer);

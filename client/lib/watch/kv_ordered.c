@@ -5,6 +5,7 @@
 
 #include <sys/param.h>
 
+#include "client/lib/history/kv_past.h"
 #include "client/lib/kv_internal.h"
 #include "client/lib/kv_watch.h"
 #include "client/lib/watch/merge.h"
@@ -30,6 +31,7 @@ struct kv_ordered {
     kv_client *client;
     kv_watch *watch;
     bool has_gap;
+    bool tells_present;        /* The empty commit of KV_ORDERED_HISTORY is still to come. */
     kv_watch_position gap_end; /* zero unless the gap is a partition's */
     uint64_t pause_us;         /* after the last round, if it leaves a cursor behind */
     enum merge_need need;      /* at the last step */
@@ -186,10 +188,15 @@ uint64_t kv_ordered_due_us(const kv_ordered *ordered)
 
 /* ---- Waiting ---- */
 
+static bool is_at_present(const kv_ordered *ordered)
+{
+    return ordered->tells_present && ordered->merge.phase == MERGE_OPEN;
+}
+
 static bool has_event(kv_ordered *ordered)
 {
     ordered->need = merge_step(&ordered->merge);
-    return ordered->has_gap || ordered->need == MERGE_NEEDS_TAKING;
+    return ordered->has_gap || ordered->need == MERGE_NEEDS_TAKING || is_at_present(ordered);
 }
 
 void kv_ordered_collect(kv_ordered *ordered)
@@ -230,17 +237,23 @@ static bool try_to_open(kv_client *client, struct kv_wait *wait)
 
 /* ---- Opening and closing ---- */
 
+static unsigned wants_of(unsigned flags)
+{
+    return WIRE_WATCH_WHOLE | ((flags & KV_ORDERED_PREVIOUS) != 0 ? WIRE_WATCH_PREVIOUS : 0U) |
+           ((flags & KV_ORDERED_HISTORY) != 0 ? WIRE_WATCH_RECORDED : 0U);
+}
+
 static kv_status check_cluster(kv_client *client, kv_bytes prefix, unsigned flags)
 {
-    if (client == NULL || client->in_callback || flags > KV_ORDERED_PREVIOUS) {
+    if (client == NULL || client->in_callback ||
+        flags > (KV_ORDERED_PREVIOUS | KV_ORDERED_HISTORY)) {
         return KV_INVALID;
     }
     if (!kv_fits_key(prefix)) {
         kv_set_error(client, "a prefix has at most %d bytes", KV_KEY_BYTES_MAX);
         return KV_INVALID;
     }
-    return kv_watch_check(client, prefix,
-                          WIRE_WATCH_WHOLE | (flags != 0 ? WIRE_WATCH_PREVIOUS : 0));
+    return kv_watch_check(client, prefix, wants_of(flags));
 }
 
 /* Take over a plain watch that has just been opened. Without `start`, it is at the plain watch's
@@ -260,9 +273,13 @@ static kv_status adopt(kv_client *client, kv_watch *watch, const struct token *s
     }
     (*ret)->client = client;
     (*ret)->watch = watch;
-    kv_watch_want(watch, WIRE_WATCH_WHOLE | (flags != 0 ? WIRE_WATCH_PREVIOUS : 0));
+    kv_watch_want(watch, wants_of(flags));
     merge_init(&(*ret)->merge, start != NULL ? start : &at);
     note_positions(*ret);
+    (*ret)->tells_present = (flags & KV_ORDERED_HISTORY) != 0;
+    if ((*ret)->tells_present) {
+        merge_begin_now(&(*ret)->merge); /* The first round finds the present. */
+    }
     return KV_OK;
 }
 
@@ -354,6 +371,21 @@ kv_status kv_ordered_open(kv_client *client, kv_bytes prefix, kv_snapshot *snaps
         status = adopt(client, watch, /* start */ NULL, flags, ret);
     }
     return status == KV_OK && snapshot == NULL ? skip_divided(ret) : status;
+}
+
+kv_status kv_ordered_open_since(kv_client *client, kv_bytes prefix, uint64_t unix_us,
+                                unsigned flags, kv_ordered **ret)
+{
+    uint8_t room[KV_KEY_BYTES_MAX];
+    struct token start;
+    *ret = NULL;
+    KV_CLAIM(claim, client);
+    kv_status status = claim.is_held ? check_cluster(client, prefix, /* flags */ 0) : KV_INVALID;
+    if (status == KV_OK) {
+        const kv_slice bytes = kv_slice_of(prefix.data, prefix.size);
+        status = kv_history_seek(client, wire_range_of_prefix(bytes, room), unix_us, &start);
+    }
+    return status == KV_OK ? kv_ordered_open_at(client, prefix, &start, flags, ret) : status;
 }
 
 /* Questions that are out end by themselves, so that closing never waits for a dead partition. */
@@ -458,6 +490,11 @@ bool kv_ordered_next(kv_ordered *ordered, int timeout_ms, kv_commit *ret)
     }
     if (ordered->has_gap) {
         *ret = (kv_commit){.gap = true};
+        return true;
+    }
+    if (has_come && is_at_present(ordered)) {
+        ordered->tells_present = false;
+        *ret = (kv_commit){0};
         return true;
     }
     if (!has_come || !kv_try(client, give, ordered)) {

@@ -57,7 +57,7 @@ struct merge_lane {
 
 enum merge_phase {
     MERGE_FIRST_ROUND, /* [OW6] The watch has begun "now", perhaps within a transaction. */
-    MERGE_DROPPING,    /* The driver drops what it takes. */
+    MERGE_DROPPING,    /* The driver takes what came before that round. */
     MERGE_OPEN,
     MERGE_OVERFULL,  /* This phase and the next are final. */
     MERGE_DISORDERED /* A change has come that an earlier round should have found. */

@@ -168,6 +168,7 @@ class AsyncClient:
     lock = awaited(Client.lock, waits=True)
     elect = awaited(Client.elect, waits=True)
     items = iterated(Client.items, BATCH_ROWS)
+    history = iterated(Client.history, BATCH_ROWS)
     watch = iterated(Client.watch, 1)
 
     async def transact(

@@ -27,8 +27,20 @@ from ._reads import (
 from ._send import send
 from ._transact import Plan, Transaction
 from ._waits import Call, pauses
-from ._watch import Event, watch
-from ._wire import Data, Query, Step, flag, from_json, milliseconds, to_bytes, to_json, to_keys
+from ._watch import Change, Event, history, watch
+from ._wire import (
+    Data,
+    Moment,
+    Query,
+    Step,
+    flag,
+    from_json,
+    milliseconds,
+    moment,
+    to_bytes,
+    to_json,
+    to_keys,
+)
 
 T = TypeVar("T")
 H = TypeVar("H", bound=Hold)
@@ -133,10 +145,11 @@ class Client:
         *,
         lock: Lock | None = None,
         stale: bool = False,
+        at: Moment | None = None,
         timeout: float | None = None,
     ) -> Entry | None:
-        """Read a key, or return None if it does not exist."""
-        query = {"lock_token": token_of(lock), "stale": flag(stale)}
+        """Read a key, or return None if it does not exist. `at` needs a kept history."""
+        query = {"lock_token": token_of(lock), "stale": flag(stale), "at": moment(at)}
         return read_key(self._http, to_bytes(key), query, Call(timeout, lane=lane_of(lock)))
 
     def mget(
@@ -230,6 +243,7 @@ class Client:
         reverse: bool = False,
         keys_only: bool = False,
         page: int = 1000,
+        at: Moment | None = None,
         timeout: float | None = None,
     ) -> Generator[Entry, None, None]:
         """Yield the keys with a prefix, from `start` to before `end`, all from one snapshot."""
@@ -245,6 +259,7 @@ class Client:
         try:
             while left:
                 place = {"snapshot": snapshot or "new", "cursor": cursor}
+                place["at"] = None if snapshot else moment(at)
                 rows = read_page(
                     self._http, {**query, **place, "limit": str(min(page, left))}, call
                 )
@@ -445,6 +460,7 @@ class Client:
         ordered: bool = False,
         listing: bool = False,
         after: str = "",
+        since: Moment | None = None,
         previous: bool = False,
         timeout: float | None = None,
         stop: threading.Event | None = None,
@@ -452,15 +468,28 @@ class Client:
         """Yield the changes after the token `after`, or else from the first event on, until `stop`.
 
         With `listing`, a watch without a token begins with a `reset` and the existing keys, and
-        does so again after a gap. Otherwise a gap raises Gap.
+        does so again after a gap. Otherwise a gap raises Gap. `since` needs `ordered`.
         """
         query: Query = {
             "prefix": prefix,
             "ordered": flag(ordered),
             "list": flag(listing),
             "previous": flag(previous),
+            "since": moment(since),
         }
         return watch(self._http, query, after, timeout, stop)
+
+    def history(
+        self,
+        key: Data,
+        *,
+        since: Moment | None = None,
+        previous: bool = False,
+        timeout: float | None = None,
+    ) -> Generator[Change, None, None]:
+        """Yield the kept changes of a key, oldest first."""
+        query = {"key": key, "since": moment(since), "previous": flag(previous)}
+        return history(self._http, query, Call(timeout))
 
     def _write(
         self, key: Data, value: bytes | None, query: Query, headers: dict[str, str], call: Call

@@ -37,6 +37,11 @@ class Change(ChangeTuple):
     version: str = ""
     previous: Entry | None = None
 
+    @property
+    def time(self) -> float:
+        """The Unix time of the change, by its leader's clock."""
+        return int(self.version[:16], 16) / 1e6
+
 
 class Event(NamedTuple):
     """`token` resumes the watch after this event. It is empty until a listing is complete."""
@@ -85,7 +90,7 @@ def watch(
 ) -> Generator[Event, None, None]:
     call = Call(timeout, stop)
     try:
-        with closing(follow(gateways, query, token, call)) as events:
+        with closing(follow(gateways, "/v1/watch", query, token, call)) as events:
             for event in events:
                 call.cause = "the watch was running"
                 call.check()
@@ -95,14 +100,22 @@ def watch(
             raise
 
 
+def history(gateways: Gateways, query: Query, call: Call) -> Generator[Change, None, None]:
+    with closing(follow(gateways, "/v1/history", query, "", call)) as events:
+        for event in events:
+            if event.kind == "listed":
+                return
+            yield from event.changes
+
+
 def follow(
-    gateways: Gateways, query: Query, token: str, call: Call
+    gateways: Gateways, path: str, query: Query, token: str, call: Call
 ) -> Generator[Event, None, None]:
-    waits, lists, heard = pauses(), bool(query["list"]), time.monotonic()
+    waits, lists, heard = pauses(), bool(query.get("list")), time.monotonic()
     while True:
         request = Request(
             "GET",
-            "/v1/watch",
+            path,
             query=query,
             kind="stream",
             patience=gateways.patience + HEARTBEAT_S,

@@ -4,12 +4,15 @@
 import json
 import math
 from collections.abc import Iterable, Mapping, Sequence
+from datetime import datetime
 from urllib.parse import quote, urlencode
 
 from ._errors import Conflict, Denied, Error, InDoubt, Invalid, Lost, Unavailable
 
 Data = str | bytes
 Step = Sequence[Data | int]
+# A number is a Unix time, and a text is as for kvctl, such as "10m" for that long ago.
+Moment = datetime | float | str
 Query = Mapping[str, Data | None]
 
 ERRORS: dict[int | str, type[Error]] = {
@@ -54,6 +57,12 @@ def to_json(fields: Mapping[str, object]) -> bytes:
 
 def milliseconds(seconds: float | None) -> int | None:
     return None if seconds is None else math.ceil(1000 * seconds)
+
+
+def moment(time: Moment | None) -> str | None:
+    if time is None or isinstance(time, str):
+        return time
+    return f"@{time.timestamp() if isinstance(time, datetime) else time:.6f}"
 
 
 def flag(value: bool) -> str | None:

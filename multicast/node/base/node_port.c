@@ -20,6 +20,7 @@ struct node_port node_port_of(struct node *node, struct node_member *member)
         .silent = order_silent_groups(member->order),
         .failed = leads ? member->failed : (kv_group_set){0},
         .leads = leads,
+        .lacks_space = node->lacks_space,
         .slice = &member->slice,
         .answer_bytes_left = &node->slices.answer_bytes_left,
     };

@@ -42,6 +42,7 @@ struct node_port {
     struct node_member *member;
     kv_instant now;
     bool leads;
+    bool lacks_space;                       /* the node will soon refuse writes */
     uint64_t position;                      /* position of the application's last delivery */
     kv_epoch epoch;                         /* the cluster's id, as the node knows it */
     const struct wire_directory *directory; /* the node's copy of the cluster map */

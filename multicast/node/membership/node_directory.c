@@ -42,6 +42,7 @@ static void encode(const struct wire_directory *directory, struct kv_buffer *ret
         told->wanted.splits = directory->wanted.splits;
         told->wanted.kept = directory->wanted.kept;
         told->wanted.placed = directory->wanted.placed;
+        told->wanted.histories = directory->wanted.histories;
     }
     wire_directory_encode(told, ret);
     kv_free(told);

@@ -166,6 +166,10 @@ void node_space_measure(struct node *node, uint64_t kept_bytes)
     node->storage->space.kept_bytes = node->storage->space.starved ? 0 : kept_bytes;
     const int result = settings->free_bytes(settings->directory, &free_bytes);
     node->storage->space.is_unknown = result == -ENOSYS || result == -EOPNOTSUPP;
+    /* [history.md, H7] The two limits are far apart, because each stop costs the whole history. */
+    const uint64_t needed = node->lacks_space ? 2 * settings->reserve_bytes
+                                              : node_space_enough(settings->reserve_bytes);
+    node->lacks_space = result == 0 && free_bytes + kept_bytes < needed;
     if (result != 0 ||
         !node_space_set(&node->storage->space, node->storage->space.starved ? 0 : free_bytes,
                         settings->reserve_bytes)) {

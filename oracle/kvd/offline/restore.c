@@ -159,7 +159,7 @@ static void warn_of_removed_nodes(const struct restore *restore,
 
 /* Where the log of a group begins: as if one entry had been applied. It takes the place of the backup's mark. */
 static enum status renew_mark(const struct restore *restore, kv_group_id group,
-                              struct kv_buffer *mark)
+                              const struct machine *machine, struct kv_buffer *mark)
 {
     struct raft_snapshot_point before;
     kv_slice saved;
@@ -169,6 +169,9 @@ static enum status renew_mark(const struct restore *restore, kv_group_id group,
         return STATUS_CORRUPT;
     }
     delivered += RESTORE_POSITIONS_APART + restore->anew.clock.value % RESTORE_POSITIONS_APART;
+    if (!kv_group_equal(group, KV_GROUP_ORACLE)) {
+        kv_machine_restore_history(machine, delivered, restore->anew);
+    }
     const struct raft_snapshot_point point = {.index = {1},
                                               .term = {1},
                                               .reach = restore->anew.clock,
@@ -228,7 +231,7 @@ static enum status restore_state(struct restore *restore, kv_group_id group, str
         limit_preferences(restore, engine_level(engine).number, &oracle->directory);
     }
     if (status == STATUS_OK) {
-        status = renew_mark(restore, group, &mark);
+        status = renew_mark(restore, group, &machine, &mark);
     }
     if (status == STATUS_OK) {
         state_freeze(state, kv_buffer_slice(&mark));

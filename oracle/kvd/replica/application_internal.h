@@ -26,6 +26,7 @@ struct application {
     struct kv_barriers barriers;
     const struct wire_directory *map; /* the node's; NULL before the first delivery */
     struct kv_pause pause;
+    bool lacks_space;                    /* as the machine was last told */
     uint64_t bundled_puts, bundled_gets; /* as in node_application_status */
     struct fetcher fetcher;
     struct state *checkpoints;

@@ -127,8 +127,15 @@ bool application_changes(const void *state, uint64_t position, const struct node
                                   .wants = watching->wants,
                                   .user = watching->user};
     struct machine_changes changes;
-    if (application->health != STATUS_OK || engine_status(application->engine) != STATUS_OK ||
-        !engine_changes(application->engine, position, &watch, ret_bytes, &changes)) {
+    /* A history is read from the stores, which the threads of procedures use too. */
+    struct calls_queue *calls = &application->hosted[application->group.value]->call_queue;
+    calls_queue_enter(calls);
+    const bool is_sound =
+        application->health == STATUS_OK &&
+        engine_changes(application->engine, position, &watch, ret_bytes, &changes) &&
+        engine_status(application->engine) == STATUS_OK;
+    calls_queue_leave(calls);
+    if (!is_sound) {
         return false; /* the changes that a damaged store has recorded are void */
     }
     const bool vetoes = engine_level(application->engine).number >= WIRE_LEVEL_OFFERS;

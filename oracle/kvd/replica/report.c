@@ -61,6 +61,27 @@ static void note_splits(const struct machine *oracle, struct kv_buffer *ret)
     }
 }
 
+/* [history.md, H7] */
+static void note_history(const struct application *application, struct kv_buffer *ret)
+{
+    const struct machine *partition = &application->partition;
+    if (partition->ops == NULL || application->map == NULL ||
+        application->map->wanted.histories.count == 0) {
+        return;
+    }
+    if (kv_machine_has_dropped_history(partition)) {
+        node_note(ret,
+                  "%s=partition %u has dropped its history and records none, because the disk is "
+                  "almost full; free twice the reserve",
+                  problem_table[PROBLEM_HISTORY_DROPPED].note, (unsigned)application->group.value);
+    } else if (kv_machine_has_short_history(partition)) {
+        node_note(ret,
+                  "%s=partition %u keeps a history for less than its age, because of its size "
+                  "limit; see 'kvctl keep-history', and raise --max-mib",
+                  problem_table[PROBLEM_HISTORY_SHORT].note, (unsigned)application->group.value);
+    }
+}
+
 void application_notes(void *state, const struct order_silence *silence, struct kv_buffer *ret)
 {
     struct application *application = state;
@@ -68,6 +89,7 @@ void application_notes(void *state, const struct order_silence *silence, struct 
         node_note(ret, NOTE_FORMAT "=%u", (unsigned)application->group.value,
                   state_format(application->checkpoints));
     }
+    note_history(application, ret);
     obstacle_note(application->engine, application->group, ret);
     obstacle_note_silence(application->engine, application->group, silence, &application->command,
                           ret);

@@ -19,6 +19,7 @@ import (
 type object = map[string]any
 
 type command struct {
+	At, Since                         float64
 	Op, Key, Value, Prefix, By, After string
 	Lock, Lease, Leader               string
 	IfVersion                         string `json:"if_version"`
@@ -140,11 +141,16 @@ func (c command) options() (options []kv.Option) {
 	if c.IfAbsent {
 		options = append(options, kv.IfAbsent())
 	}
+	if c.At != 0 {
+		options = append(options, kv.At(moment(c.At)))
+	}
 	if c.Stale {
 		options = append(options, kv.Stale())
 	}
 	return options
 }
+
+func moment(unix float64) time.Time { return time.UnixMicro(int64(unix*1e6 + 0.5)) }
 
 func steps(all []kv.Step) []kv.Step {
 	for _, step := range all {
@@ -292,7 +298,11 @@ func (c command) run(ctx context.Context) (result any, err error) {
 		return fmt.Sprint(sum), err
 	case "items":
 		entries := []any{}
-		client.List(ctx, c.keys())(func(e kv.Entry, failed error) bool {
+		list := client.List(ctx, c.keys())
+		if c.At != 0 {
+			list = client.ListAt(ctx, c.keys(), moment(c.At))
+		}
+		list(func(e kv.Entry, failed error) bool {
 			entries, err = append(entries, entry(&e)), failed
 			return true
 		})
@@ -348,7 +358,18 @@ func (c command) run(ctx context.Context) (result any, err error) {
 		return holdOf(c.Lock).Held(), nil
 	case "release":
 		holdOf(c.Lock).Release()
+	case "history":
+		changes := []any{}
+		client.History(ctx, raw(c.Key))(func(each kv.Change, failed error) bool {
+			changes, err = append(changes, []any{each.Kind, string(each.Value), float64(each.Time().UnixMicro()) / 1e6}), failed
+			return true
+		})
+		return changes, err
 	case "watch":
+		if c.Since != 0 {
+			go client.WatchSince(ctx, kv.Watching{Prefix: raw(c.Prefix)}, moment(c.Since))(report)
+			break
+		}
 		go client.Watch(ctx, kv.Watching{Prefix: raw(c.Prefix), After: c.After, Ordered: c.Ordered, Listing: c.Listing, Previous: c.Previous})(report)
 	}
 	return nil, nil

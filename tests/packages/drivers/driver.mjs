@@ -59,6 +59,12 @@ async function items({ prefix }, options) {
   return entries;
 }
 
+async function history({ key }) {
+  const changes = [];
+  for await (const c of client.history(raw(key))) changes.push([c.kind, text(c.value), c.time / 1000]);
+  return changes;
+}
+
 const IN_TRANSACTION = {
   get: (tx, { key }) => tx.get(key).then(text),
   mget: async (tx, { keys }) => (await tx.mget(keys)).map(text),
@@ -91,6 +97,7 @@ const COMMANDS = {
   delete: ({ key }, options) => client.delete(raw(key), options),
   incr: ({ key, by }) => client.incr(raw(key), BigInt(by)).then(String),
   items,
+  history,
   txn,
   add,
   call: ({ value }) => client.call('{tag}', 'procedure', raw(value)).then(text),
@@ -105,7 +112,7 @@ const COMMANDS = {
 function optionsOf(c) {
   const same = ['stale', 'shared', 'ordered', 'listing', 'after', 'previous', 'start', 'end', 'limit', 'reverse'].map((name) => [name, c[name]]);
   return { ...Object.fromEntries(same), ttl: ms(c.ttl), keepTtl: c.keep_ttl, wait: ms(c.wait), timeout: ms(c.timeout), keysOnly: c.keys_only,
-    ifVersion: c.if_version, ifAbsent: c.if_absent, lock: holds.get(c.lock), lease: holds.get(c.lease), leader: holds.get(c.leader) };
+    at: ms(c.at), since: ms(c.since), ifVersion: c.if_version, ifAbsent: c.if_absent, lock: holds.get(c.lock), lease: holds.get(c.lease), leader: holds.get(c.leader) };
 }
 
 async function execute(command) {

@@ -91,6 +91,7 @@ COMMANDS = {
     "delete": lambda **fields: client.delete(**fields),
     "incr": lambda key, by: str(client.incr(key, int(by))),
     "items": lambda **fields: [entry(each) for each in client.items(**fields)],
+    "history": lambda key: [[c.kind, c.value, c.time] for c in client.history(key)],
     "mget": lambda keys: [entry(each) for each in client.mget(keys)],
     "mput": lambda keys, value, **fields: client.mput(dict.fromkeys(keys, value), **fields),
     "create": lambda **fields: client.create(**fields),

@@ -90,6 +90,7 @@ static const struct plan {
     {&LARGE, CIRCUMSTANCE_PLAIN, ONE | HEAVY | WIDE | SAME, leaves_values},
     {&LARGE, CIRCUMSTANCE_LOCKED, ONE, names_keys},
     {&LARGE, CIRCUMSTANCE_SNAPSHOT, ONE, writes_keys},
+    {&LARGE, CIRCUMSTANCE_HISTORY, ONE | WIDE, writes_keys},
     {&LARGE, CIRCUMSTANCE_AWAY, ONE, writes_keys},
     {&LARGE, CIRCUMSTANCE_REPLAY, ONE, writes_keys},
     {&LARGE, CIRCUMSTANCE_PIPELINE, ONE, reads_keys},
@@ -101,6 +102,7 @@ static const struct plan {
     {&MODEST, CIRCUMSTANCE_PLAIN, ONE, is_move},
     {&MEDIUM, CIRCUMSTANCE_PLAIN, ONE, is_reading_step},
     {&MANY, CIRCUMSTANCE_PLAIN, WIDE, is_any},
+    {&MANY, CIRCUMSTANCE_HISTORY, WIDE, writes_keys},
     {&NAMES, CIRCUMSTANCE_PLAIN, WIDE, is_no_transaction},
     {&SHORT, CIRCUMSTANCE_PLAIN, WIDE, is_lock_or_mput},
 };

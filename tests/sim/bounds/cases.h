@@ -23,6 +23,7 @@ struct store {
     X(PLAIN, plain)                                                                                \
     X(LOCKED, locked)     /* the commands wait for a lock, which then ends */                      \
     X(SNAPSHOT, snapshot) /* a snapshot of all keys is open */                                     \
+    X(HISTORY, history)   /* the changes are recorded, and then discarded */                       \
     X(AWAY, away)         /* a follower is paused, and then catches up */                          \
     X(REPLAY, replay)     /* a follower restarts, with all commands in its log only */             \
     X(PIPELINE, pipeline) /* one busy caller sends all; transactions also raise a counter */

@@ -32,7 +32,7 @@ struct row {
     bool adds_partition;
     bool has_distinct_keys; /* a command may name each key only once */
     bool carries_values;    /* moving the stored values is its purpose, so they count as answered */
-    const char *command;    /* DRIVER_TOOL: the arguments of kvctl */
+    const char *command;    /* DRIVER_TOOL: the arguments of kvctl; --at gets the oldest moment */
     const char *setup[2];   /* commands of kvctl that run before the case */
     const char *reason;     /* DRIVER_INDIRECT and DRIVER_NONE: why it has no driver */
 };

@@ -2,6 +2,9 @@
 /* run: see the header. */
 #include "tests/sim/bounds/run.h"
 
+#include <string.h>
+
+#include "client/lib/history/kv_past.h"
 #include "tests/sim/bounds/cluster.h"
 #include "tests/sim/bounds/gauges.h"
 
@@ -118,10 +121,23 @@ static void wait_for_callers(uint64_t until)
     }
 }
 
+static void run_tool(const char *command)
+{
+    char line[100];
+    kv_history_facts facts;
+    if (strstr(command, "--at") != NULL) {
+        cluster_require(kv_history_describe(cluster.client, kv_bytes_of("k", 1), &facts),
+                        "describe the history");
+        (void)snprintf(line, sizeof line, "%s %s", command, kv_time_text(facts.since_us).text);
+        command = line;
+    }
+    cluster_kvctl(command);
+}
+
 static void drive(void)
 {
     if (run.of->row->driver == DRIVER_TOOL) {
-        cluster_kvctl(run.of->row->command);
+        run_tool(run.of->row->command);
         run.commands = run.answered = run.succeeded = 1;
     } else {
         start_callers();
@@ -199,6 +215,11 @@ static void drive_in_circumstance(void)
         break;
     case CIRCUMSTANCE_SNAPSHOT:
         drive_beside_snapshot();
+        break;
+    case CIRCUMSTANCE_HISTORY:
+        cluster_kvctl("keep-history k --for 1d");
+        drive();
+        cluster_kvctl("keep-history k --off");
         break;
     case CIRCUMSTANCE_AWAY:
         drive_without_follower();

@@ -12,6 +12,7 @@ enum count_scope {
     COUNT_IN_CATCH_UP,
     COUNT_IN_SPLITS,
     COUNT_IN_WITH_SPLITS,
+    COUNT_IN_WITH_HISTORY,
     COUNT_IN_ORDERED,
     COUNT_IN_PROVOKED
 };
@@ -72,6 +73,10 @@ enum count_scope {
     X(SPLITS_LOADED, SPLITS, "saved states with a split bucket that were loaded")                  \
     X(HALTED_SPLITS, WITH_SPLITS, "halted splits beside which every command has succeeded")        \
     X(SPLIT_SCANS, WITH_SPLITS, "scans that were begun between two parts")                         \
+    X(PAST_STATES, WITH_HISTORY, "past states that were compared with the model")                  \
+    X(PAST_LISTINGS, WITH_HISTORY, "listings of a history that were compared with the model")      \
+    X(PAST_PASSERS, WITH_HISTORY, "recorded changes that were not in order")                       \
+    X(PAST_FULL, WITH_HISTORY, "reads of a history that has reached its size")                     \
     X(ORDERED_EVENTS, ORDERED, "transactions after which a copy was checked")                      \
     X(ORDERED_RANGES, ORDERED, "deleted ranges that a copy has applied")                           \
     X(ORDERED_EXCEPTIONS, ORDERED, "tokens that cover a command which was delivered later")        \

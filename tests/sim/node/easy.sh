@@ -13,6 +13,7 @@ durable ack_before_sync
 exit bft_counter_sync
 garbage r33_old_pages_stay
 health lone_replica_unseen
+history h5_since_unset
 linear watch_cuts_value
 liveness void_without_leader
 locks lw2_waiter_not_kept

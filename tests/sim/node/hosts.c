@@ -4,6 +4,7 @@
 
 #include "tests/support/node_layers.h"
 #include "oracle/kvd/kvd.h"
+#include "tests/sim/history/historian.h"
 #include "tests/sim/node/bft.h"
 #include "tests/sim/node/network.h"
 #include "tests/sim/node/procedures.h"
@@ -521,4 +522,5 @@ void hosts_forget_cluster(void)
     memset(&newest_map, 0, sizeof newest_map);
     memset(incarnations, 0, sizeof incarnations);
     check_nodes_forget();
+    historian_forget_cluster();
 }

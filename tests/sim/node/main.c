@@ -125,6 +125,11 @@ static const enum world_need needs[PLANTED_COUNT] = {
     [PLANTED_PART_LEAVES_UNNOTED] = WORLD_NEEDS_SPLITS,
     [PLANTED_ORACLE_IGNORES_EDGE] = WORLD_NEEDS_SPLITS,
     [PLANTED_SPLIT_HINT_UNVERSIONED] = WORLD_NEEDS_SPLITS,
+    [PLANTED_H2_POSITION_NOT_LOADED] = WORLD_NEEDS_HISTORY,
+    [PLANTED_H3_MARKS_IGNORED] = WORLD_NEEDS_HISTORY,
+    [PLANTED_H5_SINCE_UNSET] = WORLD_NEEDS_HISTORY,
+    [PLANTED_H6_BELOW_FLOOR] = WORLD_NEEDS_HISTORY,
+    [PLANTED_H6_SINCE_STAYS] = WORLD_NEEDS_HISTORY,
     [PLANTED_OW3_PASSER_COUNTS] = WORLD_NEEDS_APART,
     [PLANTED_OW4_CURSOR_IGNORED] = WORLD_NEEDS_APART,
     [PLANTED_OW4_NOTHING_SKIPPED] = WORLD_NEEDS_APART,
@@ -219,6 +224,7 @@ static void start(struct job *job)
     world.sliced = slices_all ? WORLD_SLICED_EVERYWHERE : WORLD_SLICED_UNDECIDED;
     world.need = need_of(sim_planted);
     world.with_splits = with_splits || world.need == WORLD_NEEDS_SPLITS;
+    world.with_history |= world.need == WORLD_NEEDS_HISTORY;
 #ifndef PLANTED_IN_CORES
     world.needed_task = needed_tasks[sim_planted];
 #endif
@@ -248,10 +254,11 @@ static void add_verdicts(struct sim_report *report, uint64_t seed, struct totals
 
 static void print_violation(const struct job *job, const struct sim_report *report)
 {
-    printf("seed %" PRIu64 ": VIOLATION of %s: %s\n  %s%s%s%s", job->seed, report->checker,
+    printf("seed %" PRIu64 ": VIOLATION of %s: %s\n  %s%s%s%s%s", job->seed, report->checker,
            report->text, sim_command_replay(&options, job->seed).text,
            slices_all ? " --slices" : "", with_splits ? " --with-splits" : "",
-           world.with_bundles ? " --with-bundles" : "");
+           world.with_bundles ? " --with-bundles" : "",
+           world.with_history ? " --with-history" : "");
     if (job->schedule != 0) {
         printf(" --schedule %" PRIu64, job->schedule);
     }
@@ -321,6 +328,9 @@ static bool is_counted(enum count count)
         [PROFILE_BACKUPS] = COUNT_IN_BACKUPS,  [PROFILE_CATCH_UP] = COUNT_IN_CATCH_UP,
         [PROFILE_SPLITS] = COUNT_IN_SPLITS,    [PROFILE_ORDERED] = COUNT_IN_ORDERED,
         [PROFILE_PROVOKED] = COUNT_IN_PROVOKED};
+    if (world.with_history) {
+        return scopes[count] == COUNT_IN_WITH_HISTORY;
+    }
     if (with_splits) {
         return scopes[count] == COUNT_IN_SPLITS || scopes[count] == COUNT_IN_WITH_SPLITS;
     }
@@ -565,6 +575,7 @@ int main(int argc, char **argv)
         {"with-splits", "let buckets move in parts, except in bft and provoked", &with_splits,
          NULL},
         {"with-bundles", "let clients bundle MPUTs and transactions", &world.with_bundles, NULL},
+        {"with-history", "keep a history, and compare it with a model", &world.with_history, NULL},
         {"schedule", "N: run a seed's scenario with other delays; the default is 0", NULL,
          take_schedule},
         {"no-leads", "with --all-planted, search unaided", &ignores_leads, NULL},

@@ -322,9 +322,9 @@ mutate(multicast/bft/replica/replica_image.c
   "PLANTED(BFT_PIECE_TRUNCATES) || @OLD@")
 
 mutate(partition/kv/kv_places.c
-  "note_change(machine, key, &value, /* lent */ NULL);"
+  "note_change(machine, key, &value, bond, /* lent */ NULL);"
   "const kv_slice told = kv_slice_of(value.data, PLANTED(WATCH_CUTS_VALUE) && value.size > 16 ? 16 : value.size);
-   if (!PLANTED(WATCH_MISSES_CREATION) || store_stat(machine->rows, key, &(struct kv_map_row){0})) { note_change(machine, key, &told, NULL); }")
+   if (!PLANTED(WATCH_MISSES_CREATION) || store_stat(machine->rows, key, &(struct kv_map_row){0})) { note_change(machine, key, &told, bond, NULL); }")
 
 # ---- Overload (docs/internals/protocol/admission.md) ----
 
@@ -469,3 +469,21 @@ mutate(client/lib/calls/kv_order.c
 mutate(partition/engine/waits/engine_stuck.c
   "return !TAILQ_EMPTY(&engine->waiting) &&"
   "return !PLANTED(MEMBER_BEHIND_STUCK) && !TAILQ_EMPTY(&engine->waiting) &&")
+mutate(partition/engine/engine_load.c
+  "run->own_position = position;"
+  "run->own_position = PLANTED(H2_POSITION_NOT_LOADED) ? 0 : position;")
+mutate(partition/kv/history/history_read.c
+  "kv_timestamp_compare(record.version, mark.timestamp) <= 0;"
+  "(PLANTED(H3_MARKS_IGNORED) || kv_timestamp_compare(record.version, mark.timestamp) <= 0);")
+mutate(partition/kv/history/history_tracks.c
+  "track->since_us = is_unborn ?"
+  "track->since_us = is_unborn || PLANTED(H5_SINCE_UNSET) ?")
+mutate(partition/kv/history/history_tracks.c
+  "MAX(track->since_us, since_us);"
+  "MAX(track->since_us, PLANTED(H6_SINCE_STAYS) ? 0 : since_us);")
+mutate(partition/kv/history/history_rows.c
+  "position >= track->floor / WIRE_WATCH_WHOLE_PLACES"
+  "(PLANTED(H6_BELOW_FLOOR) || position >= track->floor / WIRE_WATCH_WHOLE_PLACES)")
+mutate(partition/kv/history/history_rows.c
+  "if (index < track->floor) {"
+  "if (!PLANTED(H6_BELOW_FLOOR) && index < track->floor) {")

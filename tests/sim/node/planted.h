@@ -145,6 +145,11 @@
 
 /* These are for the profile of ordered.h. Names begin with the rule that they break. */
 #define PLANTED_ORDERED_MAP(X)                                                                     \
+    X(H2_POSITION_NOT_LOADED, "h2_position_not_loaded", 200)                                       \
+    X(H3_MARKS_IGNORED, "h3_marks_ignored", 200)                                                   \
+    X(H5_SINCE_UNSET, "h5_since_unset", 200)                                                       \
+    X(H6_BELOW_FLOOR, "h6_below_floor", 200)                                                       \
+    X(H6_SINCE_STAYS, "h6_since_stays", 200)                                                       \
     X(OW1_DELIVERY_ORDER, "ow1_delivery_order", 200)                                               \
     X(OW2_UNCONFIRMED, "ow2_unconfirmed", 200)                                                     \
     X(OW3_EARLY_ROUND, "ow3_early_round", 200)                                                     \

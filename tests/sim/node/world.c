@@ -10,6 +10,7 @@
 #include "multicast/net/keys.h"
 #include "multicast/wire/level.h"
 #include "tests/sim/gate/run.h"
+#include "tests/sim/history/historian.h"
 #include "tests/sim/node/bft.h"
 #include "tests/sim/node/network.h"
 #include "tests/sim/node/overload.h"
@@ -166,6 +167,7 @@ static bool meets_need(void)
     case WORLD_NEEDS_NOTHING:
     case WORLD_NEEDS_OVERLOAD:
     case WORLD_NEEDS_SPLITS:
+    case WORLD_NEEDS_HISTORY:
     case WORLD_NEEDS_SLOW_LINKS:
     case WORLD_NEEDS_LONE_REPLICA: /* world_run has seen to it */
         return true;
@@ -208,6 +210,7 @@ static int begin(void *unused)
         world_certify(&world.machines[i], 0, "admin");
     }
     world_identify(os.self);
+    historian_begin();
     return world.bft ? bft_operator_run() : operator_run(unused);
 }
 
@@ -290,7 +293,8 @@ void world_run(void)
     draw_machines();
     overload_draw();
     world.old_waits = !world.bft && !world.splits && !world.with_splits && !world.ordered &&
-                      world.level_held == 0 && os_one_in(world.transactions ? 2 : 4);
+                      !world.with_history && world.level_held == 0 &&
+                      os_one_in(world.transactions ? 2 : 4);
     world.cold_one_in = os_one_in(3) ? (uint32_t)os_between(2, 8) : 0;
     if (world.provoked) {
         provoked_draw_world();

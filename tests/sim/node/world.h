@@ -62,6 +62,7 @@ enum world_need {
     WORLD_NEEDS_OLD_WAITS,
     WORLD_NEEDS_OVERLOAD, /* every world then has it */
     WORLD_NEEDS_SPLITS,   /* every world then has them */
+    WORLD_NEEDS_HISTORY,  /* every world then has one */
     WORLD_NEEDS_SLOW_LINKS,
     WORLD_NEEDS_APART /* a group on nodes of its own */
 };
@@ -106,6 +107,7 @@ extern struct world {
     bool splits;             /* that of splits.h, which includes it too */
     bool with_splits;        /* the option of splits.h, in any profile */
     bool with_bundles;       /* new clients set the option bundle_transactions */
+    bool with_history;       /* the option of ../history/historian.h */
     bool ordered;            /* that of ordered.h, which uses its worlds */
     bool clocks_differ;      /* by so much that a client's writes need not keep their order */
     bool bft;                /* the profile of bft.h */

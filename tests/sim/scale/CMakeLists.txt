@@ -18,7 +18,7 @@ set(patterns multicast/base/* multicast/log/* multicast/node/* multicast/node/ba
   multicast/node/serve/* multicast/node/auth/node_auth multicast/node/membership/node_members multicast/node/membership/node_digests
   multicast/order/* multicast/raft/* multicast/wire/* oracle/kvd/monitor/monitor
   oracle/kvd/replica/application oracle/kvd/replica/admit oracle/kvd/replica/read
-  partition/command/* partition/engine/* partition/engine/waits/* partition/kv/*
+  partition/command/* partition/engine/* partition/engine/waits/* partition/kv/* partition/kv/history/*
   partition/placement/* partition/store/kv_map* partition/store/store)
 list(TRANSFORM patterns REPLACE ".+" "${PROJECT_SOURCE_DIR}/\\0.c")
 file(GLOB counted ${patterns})

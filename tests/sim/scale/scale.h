@@ -24,6 +24,7 @@
     X(calls, 0, 0, 1, "1: call a procedure on one row instead; it takes up to 5 ms")               \
     X(bank, 0, 0, 1, "1: with keys=2, a write is a guarded transfer")                              \
     X(bundle, 0, 0, 1, "1: clients set the option bundle_transactions")                            \
+    X(history, 0, 0, 2, "1: keep the history of other keys; 2: of the keys that are written")      \
     X(get, 0, 0, 1, "1: clients read instead of writing")                                          \
     X(writers, 0, 0, 100, "with get=1: so many of each 100 clients write, and only they span")     \
     X(records, 20000, 1, SCALE_MANY, "keys in the store")                                          \

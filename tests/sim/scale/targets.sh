@@ -53,6 +53,9 @@ budget "ten keys on four partitions" "$ten" 477.0
 budget "two keys on two partitions, bundled" "$(measure user partitions=2 keys=2 span=100 bundle=1)" 27.5
 budget "a transfer, bundled" "$(measure user partitions=2 keys=2 span=100 bank=1 bundle=1)" 66.8
 budget "ten keys on four partitions, bundled" "$(measure user partitions=4 keys=10 bundle=1)" 207.2
+# With ps=10000, each instruction counts ten times.
+budget "ten pipelined puts beside a history" "$(measure user ps=10000 history=1)" 79.4
+budget "ten pipelined puts within one" "$(measure user ps=10000 history=2)" 173.6
 call="$(measure user calls=1 clients=1 records=100 ms=3000)"
 budget "a procedure call" "$call" 140.9
 

@@ -83,7 +83,7 @@ static void add_op(const char *name, enum wire_op op, uint32_t keys_max)
 {
     wire_command_begin(&command, op);
     command.key_count = keys_max < 3 ? keys_max : 3;
-    if (op != WIRE_OP_TXN && op != WIRE_OP_VIEW) { /* see add_step and add_ranges */
+    if (op != WIRE_OP_TXN && op != WIRE_OP_VIEW && op != WIRE_OP_PAST) { /* see below */
         add_command(name, wire_op_lists_keys(op) ? "rows of the answer"
                           : keys_max > 0         ? "keys"
                                                  : "no key");
@@ -153,6 +153,7 @@ static void add_range(const char *name, enum wire_op op, enum wire_range_use use
 static void add_ranges(void)
 {
     add_range("VIEW (a snapshot)", WIRE_OP_VIEW, WIRE_RANGE_GUARD);
+    add_range("PAST", WIRE_OP_PAST, WIRE_RANGE_GUARD);
     add_range("a SCAN with versions", WIRE_OP_SCAN, WIRE_RANGE_GUARD);
     add_range("a TXN's range guard", WIRE_OP_TXN, WIRE_RANGE_GUARD);
     add_range("a TXN's range delete", WIRE_OP_TXN, WIRE_RANGE_DELETE_ELSE);
@@ -161,7 +162,7 @@ static void add_ranges(void)
 static void a_range_must_lie_within_one_prefix(void **state)
 {
     (void)state;
-    static const enum wire_op ops[] = {WIRE_OP_VIEW, WIRE_OP_SCAN, WIRE_OP_TXN};
+    static const enum wire_op ops[] = {WIRE_OP_VIEW, WIRE_OP_PAST, WIRE_OP_SCAN, WIRE_OP_TXN};
     struct wire_user user = {
         .role = WIRE_USER_READER, .prefix_count = 2, .prefixes = {TEXT("a/"), TEXT("c/")}};
     const struct wire_range inside = {TEXT("a/"), TEXT("a0")};

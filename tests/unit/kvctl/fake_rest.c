@@ -7,6 +7,7 @@
 #include "client/lib/kv_watch.h"
 #include "client/lib/watch/kv_ordered.h"
 #include "client/lib/kv_backup.h"
+#include "client/lib/history/kv_past.h"
 #include "client/lib/kv_directory.h"
 #include "client/lib/kv_discovery.h"
 #include "client/lib/kv_inspect.h"
@@ -551,4 +552,77 @@ uint32_t kv_client_home_of(const kv_client *client, kv_bytes key)
 {
     (void)client, (void)key;
     return 1;
+}
+
+/* ---- History: tests/system has it on a real cluster ---- */
+
+kv_status kv_history_keep(kv_client *client, kv_bytes prefix, uint64_t age_ms, uint64_t bytes_max,
+                          unsigned flags)
+{
+    (void)client, (void)prefix, (void)age_ms, (void)bytes_max, (void)flags;
+    return KV_REFUSED;
+}
+
+kv_status kv_history_describe(kv_client *client, kv_bytes prefix, kv_history_facts *ret)
+{
+    (void)client, (void)prefix, (void)ret;
+    return KV_REFUSED;
+}
+
+kv_status kv_snapshot_open_at(kv_client *client, kv_bytes from, kv_bytes to, uint64_t unix_us,
+                              kv_snapshot **ret)
+{
+    (void)unix_us;
+    return kv_snapshot_open(client, from, to, 0, ret);
+}
+
+kv_status kv_ordered_open_since(kv_client *client, kv_bytes prefix, uint64_t unix_us,
+                                unsigned flags, kv_ordered **ret)
+{
+    (void)client, (void)prefix, (void)unix_us, (void)flags, (void)ret;
+    return KV_REFUSED;
+}
+
+struct kv_past *kv_snapshot_past(kv_snapshot *snapshot)
+{
+    (void)snapshot;
+    abort();
+}
+
+void kv_snapshot_touch(kv_snapshot *snapshot)
+{
+    (void)snapshot;
+    abort();
+}
+
+kv_status kv_past_load(struct kv_past *past, struct wire_range range, bool backward)
+{
+    (void)past, (void)range, (void)backward;
+    abort();
+}
+
+bool kv_past_had(const struct kv_past *past, const struct kv_changed *changed)
+{
+    (void)past, (void)changed;
+    abort();
+}
+
+struct kv_time_text kv_time_text(uint64_t unix_us)
+{
+    (void)unix_us;
+    abort();
+}
+
+kv_status kv_past_find(struct kv_past *past, kv_slice key, kv_slice end,
+                       const struct kv_changed **ret)
+{
+    (void)past, (void)key, (void)end, (void)ret;
+    abort();
+}
+
+kv_status kv_history_seek(kv_client *client, struct wire_range range, uint64_t at_us,
+                          struct token *ret)
+{
+    (void)client, (void)range, (void)at_us, (void)ret;
+    abort();
 }

@@ -1,10 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* restore_time: the TIME of `restore --at`, in the forms that kvctl, logs and date(1) print. */
+/* moment: see the header. */
+#include "client/format/moment.h"
+
 #include <ctype.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <time.h>
 
-#include "client/kvctl/backup/backup.h"
+#include "client/format/parse.h"
+#include "multicast/base/clock.h"
 
 #define SECOND_US UINT64_C(1000000)
 
@@ -24,18 +29,17 @@ static const char *parse_date(const char *text, struct tm *ret)
     return rest;
 }
 
-/* Digits that are not given count as nines, so a time that `backup check` shows includes its
- * backup. Returns the rest of the text. */
-static const char *parse_fraction(const char *text, uint64_t *ret_us)
+/* Set *ret_unit_us to the value of the last digit. Returns the rest of the text. */
+static const char *parse_fraction(const char *text, uint64_t *ret_us, uint64_t *ret_unit_us)
 {
-    *ret_us = SECOND_US - 1;
+    *ret_us = 0;
+    *ret_unit_us = SECOND_US;
     if (*text != '.' && *text != ',') {
         return text;
     }
-    text++;
-    for (uint64_t unit_us = SECOND_US / 10; isdigit((unsigned char)*text); unit_us /= 10) {
-        *ret_us -= (uint64_t)('9' - *text) * unit_us;
-        text++;
+    for (text++; isdigit((unsigned char)*text); text++) {
+        *ret_us += (uint64_t)(*text - '0') * (*ret_unit_us / 10);
+        *ret_unit_us = MAX(*ret_unit_us / 10, 1);
     }
     return text;
 }
@@ -52,24 +56,36 @@ static time_t seconds_of(struct tm date, const char *zone)
     return exists && rest != NULL && rest[0] == '\0' ? seconds : -1;
 }
 
-bool kvctl_restore_time_parse(const char *text, uint64_t *ret_us)
+static bool parse_absolute(const char *text, uint64_t *ret_us, uint64_t *ret_unit_us)
 {
-    struct tm date;
-    uint64_t unix_s = 0;
-    uint64_t fraction_us = 0;
-    if (text[0] == '@' && format_number_parse(text + 1, UNIX_SECONDS_MAX, &unix_s)) {
-        *ret_us = (unix_s + 1) * SECOND_US - 1;
-        return true;
+    if (text[0] == '@' && isdigit((unsigned char)text[1])) {
+        char *end;
+        const uint64_t unix_s = strtoull(text + 1, &end, 10);
+        const char *rest = parse_fraction(end, ret_us, ret_unit_us);
+        *ret_us += unix_s * SECOND_US;
+        return rest[0] == '\0' && unix_s <= UNIX_SECONDS_MAX;
     }
+    struct tm date;
     const char *rest = parse_date(text, &date);
     if (rest == NULL) {
         return false;
     }
-    rest = parse_fraction(rest, &fraction_us);
+    rest = parse_fraction(rest, ret_us, ret_unit_us);
     const time_t seconds = seconds_of(date, rest + strspn(rest, " "));
-    if (seconds < 0) {
+    *ret_us += (uint64_t)seconds * SECOND_US;
+    return seconds >= 0;
+}
+
+bool format_moment_parse(const char *text, struct format_moment *ret)
+{
+    uint64_t first_us = kv_unix_us();
+    uint64_t unit_us = 1;
+    uint64_t age_ms;
+    if (format_age_parse(text, &age_ms)) {
+        first_us -= MIN(age_ms * 1000, first_us);
+    } else if (!parse_absolute(text, &first_us, &unit_us)) {
         return false;
     }
-    *ret_us = (uint64_t)seconds * SECOND_US + fraction_us;
+    *ret = (struct format_moment){MAX(first_us, 2) - 1, MAX(first_us + unit_us, 2) - 1};
     return true;
 }

@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* moment: a point in time, in the forms that kvctl, logs and date(1) print. Any thread. */
+#ifndef CLIENT_FORMAT_MOMENT_H
+#define CLIENT_FORMAT_MOMENT_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#define FORMAT_MOMENT_FORMS                                                                        \
+    "2026-12-25T22:50:00Z, '2026-12-25 23:50 +01:00', '2026-12-25 23:50' for local time, "         \
+    "@SECONDS since 1970, or 10m for that long ago"
+
+/* A time stands for its whole second, or for the whole of its last decimal place. Both fields are
+ * Unix microseconds, and at least 1. */
+struct format_moment {
+    uint64_t before_us; /* the last one before it, for "since" */
+    uint64_t last_us;   /* the last one within it, for "at" and "until" */
+};
+
+/* A duration counts back from this machine's clock. False: the text has none of the forms. */
+bool format_moment_parse(const char *text, struct format_moment *ret);
+
+#endif

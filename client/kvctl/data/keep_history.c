@@ -1,0 +1,136 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* keep_history: sets and lists the prefixes whose changes are kept. */
+#include "client/format/reserved.h"
+#include "client/kvctl/cli/target.h"
+#include "client/kvctl/data/data_commands.h"
+#include "client/kvctl/data/request.h"
+#include "client/lib/history/kv_past.h"
+#include "client/lib/kv_directory.h"
+
+#include <sys/param.h>
+
+#define MIB (UINT64_C(1024) * 1024)
+
+struct listing {
+    uint32_t count;
+    struct wire_kept_prefix prefixes[WIRE_KEPT_PREFIXES_MAX];
+    kv_history_facts facts[WIRE_KEPT_PREFIXES_MAX];
+};
+
+/* List the histories that meet the prefix, without those that the user may not read. */
+static kv_status describe(kv_client *client, kv_slice prefix, struct listing *ret)
+{
+    struct wire_directory *map = kv_alloc_zero(1, sizeof *map);
+    kv_status status = kv_directory_get(client, map);
+    ret->count = 0;
+    for (uint32_t i = 0; status == KV_OK && i < map->wanted.histories.count; i++) {
+        ret->prefixes[ret->count] = map->wanted.histories.of[i].prefix;
+        const kv_slice kept = wire_kept_slice(&ret->prefixes[ret->count]);
+        const size_t common = MIN(kept.size, prefix.size);
+        if (kv_slice_equal(kv_slice_of(kept.data, common), kv_slice_of(prefix.data, common))) {
+            status = kv_history_describe(client, format_bytes(kept), &ret->facts[ret->count]);
+            ret->count += status == KV_OK;
+            status = status == KV_REFUSED ? KV_OK : status;
+        }
+    }
+    kv_free(map);
+    return status;
+}
+
+uint64_t kvctl_history_bytes(kv_client *client, kv_slice prefix)
+{
+    struct listing listing;
+    uint64_t bytes = 0;
+    (void)describe(client, prefix, &listing);
+    for (uint32_t i = 0; i < listing.count; i++) {
+        bytes += listing.facts[i].bytes;
+    }
+    return bytes;
+}
+
+static void print_json(const struct kvctl_options *options, const struct listing *listing)
+{
+    json_t *list = json_array();
+    for (uint32_t i = 0; i < listing->count; i++) {
+        const kv_history_facts *facts = &listing->facts[i];
+        const kv_bytes prefix = format_bytes(wire_kept_slice(&listing->prefixes[i]));
+        json_array_append_new(
+            list,
+            json_pack("{so sI sI sI ss?}", "prefix", format_bytes_json(options->encoding, prefix),
+                      "for_ms", (json_int_t)facts->age_ms, "max_bytes",
+                      (json_int_t)facts->bytes_max, "bytes", (json_int_t)facts->bytes, "since",
+                      facts->since_us == 0 ? NULL : kv_time_text(facts->since_us).text));
+    }
+    kvctl_print_json(stdout, json_pack("{ss so}", "status", "ok", "histories", list));
+}
+
+static void print_lines(const struct kvctl_options *options, const struct listing *listing)
+{
+    for (uint32_t i = 0; i < listing->count; i++) {
+        const kv_history_facts *facts = &listing->facts[i];
+        const struct format_unit unit = format_unit_of(facts->age_ms);
+        fputc('\'', stdout);
+        kvctl_print_bytes(options, format_bytes(wire_kept_slice(&listing->prefixes[i])));
+        printf("': kept for %llu%s, up to %llu MiB a partition; %.1f MiB in all, %s %s\n",
+               (unsigned long long)(facts->age_ms / unit.ms), unit.name,
+               (unsigned long long)(facts->bytes_max / MIB), (double)facts->bytes / MIB,
+               facts->since_us == 0 ? "suspended; see" : "complete since",
+               facts->since_us == 0 ? "'kvctl status'" : kv_time_text(facts->since_us).text);
+    }
+    fputs(listing->count == 0 ? "no history is kept\n" : "", stdout);
+}
+
+static enum kvctl_exit change(const struct kvctl_options *options, kv_client *client,
+                              kv_slice prefix)
+{
+    const char *age = options->age;
+    const unsigned flags = kvctl_given(options, KVCTL_OPTION_OFF)      ? KV_HISTORY_OFF
+                           : kvctl_given(options, KVCTL_OPTION_FORGET) ? KV_HISTORY_FORGET
+                                                                       : 0;
+    uint64_t age_ms = 0;
+    if (age != NULL && !format_age_parse(age, &age_ms)) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "keep-history: --for takes a duration such as 12h or 7d, not '%s'", age);
+    }
+    const kv_status status =
+        kv_history_keep(client, format_bytes(prefix), age_ms, options->max_mib * MIB, flags);
+    if (status == KV_OK && age != NULL) {
+        kvctl_note(options, "keep-history: deleted values stay readable for that time; large Redis "
+                            "collections cannot be brought back");
+    }
+    return status == KV_OK ? KVCTL_EXIT_OK
+                           : kvctl_fail_status(options, client, status, "keep-history");
+}
+
+enum kvctl_exit kvctl_run_keep_history(const struct kvctl_command *command,
+                                       const struct kvctl_options *options)
+{
+    const bool sets = kvctl_given(options, KVCTL_OPTION_FOR) || options->max_mib != 0;
+    const bool stops = kvctl_given(options, KVCTL_OPTION_OFF);
+    const bool changes = sets || stops || kvctl_given(options, KVCTL_OPTION_FORGET);
+    if (changes != (kvctl_arguments_of(command, options).count > 0) || (sets && stops)) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "keep-history: give a PREFIX with --for, --max-mib or --forget; a PREFIX "
+                          "with --off; or nothing, to list the prefixes");
+    }
+    struct kv_buffer prefix = {0};
+    struct listing listing;
+    kv_client *client = NULL;
+    enum kvctl_exit code = kvctl_read_level(command, options, &prefix);
+    code = code == KVCTL_EXIT_OK ? kvctl_connect_any(options, &client) : code;
+    code =
+        code == KVCTL_EXIT_OK && changes ? change(options, client, kv_buffer_slice(&prefix)) : code;
+    if (code == KVCTL_EXIT_OK) {
+        const kv_status status = describe(client, (kv_slice){0}, &listing);
+        if (status != KV_OK) {
+            code = kvctl_fail_status(options, client, status, command->name);
+        } else if (options->output == KVCTL_OUTPUT_JSON) {
+            print_json(options, &listing);
+        } else if (!changes || !kvctl_given(options, KVCTL_OPTION_QUIET)) {
+            print_lines(options, &listing);
+        }
+    }
+    kv_client_close(&client);
+    kv_buffer_close(&prefix);
+    return kvctl_flush(options, code);
+}

@@ -1,0 +1,67 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* history_commands: the rows of this folder in the table of commands, and their common options. */
+#include "client/kvctl/history/history_commands.h"
+
+#include "client/kvctl/cli/report.h"
+#include "client/kvctl/data/data_commands.h"
+
+#define WITH_SELECTION                                                                             \
+    KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(PREFIX), KVCTL_WITH(SINCE),                \
+        KVCTL_WITH(UNTIL)
+
+#define TIME_TEXT "A TIME is " FORMAT_MOMENT_FORMS ".\n"
+
+/* name, arguments, least and most of them, options, detail, function, summary, text */
+static const struct kvctl_command commands[] = {
+    {"keep-history", "[PREFIX]", 0, 1,
+     KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(FOR), KVCTL_WITH(MAX_MIB),
+               KVCTL_WITH(OFF), KVCTL_WITH(FORGET)),
+     0, kvctl_run_keep_history, "keep the changes under a prefix",
+     "From now on the partitions record each change under PREFIX, for 'history', 'undo', --at and "
+     "'watch --since'. Deleted values stay readable for that time; --forget discards them at once. "
+     "Without PREFIX, lists the prefixes with their sizes and their oldest moments.\n"
+     "\n"
+     "  kvctl keep-history app/ --for 7d\n"
+     "  kvctl keep-history app/ --max-mib 4096\n"
+     "  kvctl keep-history app/ --off\n"},
+    {"history", "[KEY]", 0, 1, KVCTL_SET(WITH_SELECTION, KVCTL_WITH(PREVIOUS)), 0,
+     kvctl_run_history, "list the changes of a key or a prefix",
+     "Prints one tab-separated line per change, oldest first: the time; 'put', 'deleted' or "
+     "'expired'; the key; and for put the value. With --previous, a line 'previous' before it has "
+     "the value that was replaced. With -o json, each line is a transaction.\n" TIME_TEXT "\n"
+     "  kvctl history app/limit\n"
+     "  kvctl history --prefix app/ --since 2h --until 1h\n"},
+    {"undo", "[KEY]", 0, 1,
+     KVCTL_SET(WITH_SELECTION, KVCTL_WITH(DRY_RUN), KVCTL_WITH(YES), KVCTL_WITH(TOKEN)), 0,
+     kvctl_run_undo, "take back the changes since a time",
+     "Gives each key the value that it had before --since, and deletes keys that are newer. It "
+     "first shows what it would do, and asks; --dry-run lists every key. It skips keys that have "
+     "changed again after --until, had a lease, would have expired, or are large Redis "
+     "collections. A key that changes after the plan was made is never overwritten; the exit code "
+     "is then 4. An interrupted undo can be run again.\n" TIME_TEXT "\n"
+     "  kvctl undo app/limit --since 10m\n"
+     "  kvctl undo --prefix app/ --since '2026-12-25 23:50' --until '2026-12-25 23:55'\n"},
+};
+
+const struct kvctl_command_group kvctl_history_commands = {"History", commands,
+                                                           sizeof commands / sizeof commands[0]};
+
+enum kvctl_exit kvctl_read_selection(const struct kvctl_command *command,
+                                     const struct kvctl_options *options,
+                                     struct kvctl_selection *ret)
+{
+    const struct kvctl_arguments keys = kvctl_arguments_of(command, options);
+    *ret = (struct kvctl_selection){0};
+    if ((keys.count > 0 && keys.words[0][0] != '\0') == (options->prefix != NULL)) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE, "%s: give either a KEY or --prefix",
+                          command->name);
+    }
+    enum kvctl_exit code = kvctl_read_moment(options, KVCTL_OPTION_SINCE, &ret->since);
+    code =
+        code == KVCTL_EXIT_OK ? kvctl_read_moment(options, KVCTL_OPTION_UNTIL, &ret->until) : code;
+    if (ret->until.last_us != 0 && ret->until.last_us < ret->since.before_us) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE, "%s: --until is earlier than --since",
+                          command->name);
+    }
+    return code == KVCTL_EXIT_OK ? kvctl_read_level(command, options, &ret->name) : code;
+}

@@ -1,0 +1,436 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* undo: makes a plan from the history, shows it, and writes exactly that plan. Each write is guarded
+ * by the version that the plan has seen. [docs/internals/protocol/history.md, H12] */
+#include <endian.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "client/collections/paged.h"
+#include "client/format/reserved.h"
+#include "client/kvctl/cli/target.h"
+#include "client/kvctl/data/request.h"
+#include "client/kvctl/history/history_commands.h"
+#include "client/kvctl/transfer/transfer.h"
+#include "client/lib/history/kv_past.h"
+#include "multicast/base/clock.h"
+
+/* A batch is one transaction, which names each key up to three times. */
+#define BATCH_KEYS            4096
+#define BATCH_BYTES           ((size_t)KV_BODY_BYTES_MAX / 4 * 3)
+
+#define COLLECTION_FIRST_BYTE 0xff
+
+/* Without --dry-run, so many keys of each action are listed. */
+#define LISTED_KEYS 10
+
+/* X(NAME, "word", "what follows the number of keys"); the first three write. */
+#define ACTION_MAP(X)                                                                              \
+    X(RESTORE, "restore", "to bring back")                                                         \
+    X(REVERT, "revert", "to give the earlier value")                                               \
+    X(DELETE, "delete", "to delete, which did not exist then")                                     \
+    X(LATER, "skip-later", "skipped: changed again after --until")                                 \
+    X(LEASED, "skip-leased", "skipped: the earlier value had a lease")                             \
+    X(EXPIRED, "skip-expired", "skipped: the earlier value would have expired")                    \
+    X(PAGED, "skip-collection", "skipped: a large Redis collection needs a backup")                \
+    X(UNKNOWN, "skip-unknown", "skipped: its command replaced over 32 MiB, which was not kept")    \
+    X(CONFLICT, "conflict", "not written: changed after the plan was made")
+
+enum action {
+#define X(name, word, text) ACTION_##name,
+    ACTION_MAP(X)
+#undef X
+        ACTION_NONE
+};
+
+static const struct {
+    const char *word, *text;
+} actions[] = {
+#define X(name, word, text) {word, text},
+    ACTION_MAP(X)
+#undef X
+};
+
+struct entry {
+    enum action action;
+    uint32_t at, key_size, value_size; /* in the batch's bytes */
+    uint64_t end_ms;
+    uint8_t version[KV_VERSION_BYTES];
+};
+
+struct batch {
+    size_t count, size, weight;
+    struct entry entries[BATCH_KEYS];
+    uint8_t bytes[BATCH_BYTES];
+};
+
+struct undo {
+    const struct kvctl_options *options;
+    struct kvctl_selection selection;
+    struct wire_range range;
+    uint8_t range_end[KV_KEY_BYTES_MAX];
+    kv_token token;
+    kv_client *client;
+    uint64_t seen_us;      /* the time of the plan's latest change */
+    kv_snapshot *snapshot; /* While the plan is written, this has the changes after that time. */
+    struct kvctl_transfer progress;
+    uint64_t counts[ACTION_NONE], planned, skipped, written, bytes;
+    FILE *spool; /* has all batches, if there are several */
+    int spool_error;
+    struct batch batch;
+    kv_step guards[BATCH_KEYS], steps[2 * BATCH_KEYS];
+};
+
+static bool is_dry(const struct undo *undo)
+{
+    return kvctl_given(undo->options, KVCTL_OPTION_DRY_RUN);
+}
+
+static void list_key(struct undo *undo, enum action action, kv_bytes key)
+{
+    const struct kvctl_options *options = undo->options;
+    undo->counts[action]++;
+    if (undo->counts[action] > LISTED_KEYS && !is_dry(undo) && action != ACTION_CONFLICT) {
+        return;
+    }
+    kvctl_transfer_clear(&undo->progress);
+    if (options->output == KVCTL_OUTPUT_JSON) {
+        kvctl_print_json(stdout, json_pack("{ss so}", "action", actions[action].word, "key",
+                                           format_bytes_json(options->encoding, key)));
+    } else {
+        printf("%s\t", actions[action].word);
+        kvctl_print_bytes(options, key);
+        fputc('\n', stdout);
+    }
+}
+
+/* ---- The spool ---- */
+
+static void spill(struct undo *undo)
+{
+    struct batch *batch = &undo->batch;
+    if (undo->spool == NULL) {
+        char path[PATH_MAX];
+        const char *directory = getenv("TMPDIR");
+        (void)snprintf(path, sizeof path, "%s/kvctl-undo-XXXXXX",
+                       directory != NULL ? directory : "/tmp");
+        undo->spool = fdopen(mkstemp(path), "w+");
+        (void)unlink(path);
+    }
+    if (undo->spool == NULL ||
+        fwrite(batch, offsetof(struct batch, entries), 1, undo->spool) != 1 ||
+        fwrite(batch->entries, sizeof(struct entry), batch->count, undo->spool) != batch->count ||
+        fwrite(batch->bytes, batch->size, 1, undo->spool) != 1 || fflush(undo->spool) != 0) {
+        undo->spool_error = errno;
+    }
+    memset(batch, 0, offsetof(struct batch, entries));
+}
+
+static bool read_batch(struct undo *undo)
+{
+    struct batch *batch = &undo->batch;
+    return fread(batch, offsetof(struct batch, entries), 1, undo->spool) == 1 &&
+           fread(batch->entries, sizeof(struct entry), batch->count, undo->spool) == batch->count &&
+           fread(batch->bytes, batch->size, 1, undo->spool) == 1;
+}
+
+/* ---- Planning ---- */
+
+/* A key that is already as it was needs nothing, so a second run does only the rest. */
+static enum action judge(const struct undo *undo, const struct kv_past *past,
+                         const struct kv_changed *changed)
+{
+    const uint64_t until_us = undo->selection.until.last_us;
+    const struct wire_life life = changed->first.old_life;
+    const bool had = kv_past_had(past, changed);
+    const enum redis_row_kind kind = redis_row_kind_of(changed->key, changed->old);
+    const bool is_internal = redis_is_own_key(changed->key) && redis_database_of(changed->key) == 0;
+    if (is_internal || (until_us != 0 && changed->first.version.clock.value > until_us)) {
+        return ACTION_NONE;
+    }
+    if (had && !changed->has_old) {
+        return ACTION_UNKNOWN;
+    }
+    if (changed->first.hash == (had ? wire_past_hash(changed->old, life) : 0)) {
+        return ACTION_NONE;
+    }
+    if (until_us != 0 && changed->last.clock.value > until_us) {
+        return ACTION_LATER;
+    }
+    return !had                                                     ? ACTION_DELETE
+           : life.kind == WIRE_LIFE_LEASE                           ? ACTION_LEASED
+           : life.end_ms != 0 && life.end_ms <= kv_unix_us() / 1000 ? ACTION_EXPIRED
+           : kind == REDIS_ROW_HEAD                                 ? ACTION_PAGED
+           : changed->first.hash == 0                               ? ACTION_RESTORE
+                                                                    : ACTION_REVERT;
+}
+
+static void add_write(struct undo *undo, enum action action, const struct kv_changed *changed)
+{
+    struct batch *batch = &undo->batch;
+    const size_t weight = 3 * changed->key.size + changed->old.size;
+    if (batch->count == BATCH_KEYS || batch->weight + weight > BATCH_BYTES) {
+        spill(undo);
+    }
+    struct entry *entry = &batch->entries[batch->count++];
+    *entry = (struct entry){action, (uint32_t)batch->size, (uint32_t)changed->key.size,
+                            (uint32_t)changed->old.size, .end_ms = changed->first.old_life.end_ms};
+    memcpy(entry->version, &(uint64_t){htobe64(changed->last.clock.value)}, sizeof(uint64_t));
+    entry->version[KV_VERSION_BYTES - 1] = (uint8_t)changed->last.group.value;
+    memcpy(batch->bytes + entry->at, changed->key.data, changed->key.size);
+    memcpy(batch->bytes + entry->at + entry->key_size, changed->old.data, changed->old.size);
+    batch->size += changed->key.size + changed->old.size;
+    batch->weight += weight;
+}
+
+/* A large collection is not overwritten either, since that could not be undone. */
+static kv_status spare_collection(const struct undo *undo, const struct kv_changed *changed,
+                                  enum action *action)
+{
+    if (*action > ACTION_DELETE || (uint8_t)changed->first.hash != COLLECTION_FIRST_BYTE) {
+        return KV_OK;
+    }
+    kv_result *row = NULL;
+    const kv_op get = {.code = KV_OP_GET, .key = format_bytes(changed->key), .token = undo->token};
+    const kv_status status = kv_execute(undo->client, &get, &row);
+    if (redis_row_kind_of(changed->key, format_slice(kv_result_value(row, 0))) == REDIS_ROW_HEAD) {
+        *action = ACTION_PAGED;
+    }
+    kv_result_free(row);
+    return status == KV_NOT_FOUND ? KV_OK : status;
+}
+
+static kv_status plan_window(struct undo *undo, const struct kv_past *past)
+{
+    for (size_t i = 0; i < past->count && undo->spool_error == 0; i++) {
+        enum action action = judge(undo, past, past->changed[i]);
+        const kv_status status = spare_collection(undo, past->changed[i], &action);
+        if (status != KV_OK) {
+            return status;
+        }
+        undo->seen_us = MAX(undo->seen_us, past->changed[i]->last.clock.value);
+        if (action != ACTION_NONE) {
+            undo->skipped += action > ACTION_DELETE;
+            list_key(undo, action, format_bytes(past->changed[i]->key));
+        }
+        if (action <= ACTION_DELETE && !is_dry(undo)) {
+            add_write(undo, action, past->changed[i]);
+        }
+        undo->planned += action <= ACTION_DELETE;
+        undo->bytes += past->changed[i]->old.size;
+    }
+    kvctl_transfer_tell(&undo->progress, undo->planned, undo->bytes);
+    return KV_OK;
+}
+
+static kv_status open_past(struct undo *undo, uint64_t at_us)
+{
+    return kv_snapshot_open_at(undo->client, format_bytes(undo->range.from),
+                               format_bytes(undo->range.to), at_us, &undo->snapshot);
+}
+
+static enum kvctl_exit plan(struct undo *undo)
+{
+    const kv_slice name = kv_buffer_slice(&undo->selection.name);
+    undo->range = undo->options->prefix != NULL
+                      ? wire_range_of_prefix(name, undo->range_end)
+                      : (struct wire_range){name, wire_key_after(name, undo->range_end)};
+    struct wire_range rest = undo->range;
+    kv_status status = open_past(undo, undo->selection.since.before_us);
+    kvctl_transfer_begin(&undo->progress, undo->options, "undo: planning", /* total_bytes */ 0);
+    for (bool has_more = status == KV_OK; has_more;) {
+        struct kv_past *past = kv_snapshot_past(undo->snapshot);
+        status = kv_past_load(past, rest, /* backward */ false);
+        if (status == KV_OK) {
+            status = plan_window(undo, past);
+        }
+        has_more = status == KV_OK && !kv_slice_equal(past->window.to, rest.to);
+        rest.from = past->window.to;
+    }
+    kvctl_transfer_clear(&undo->progress);
+    const enum kvctl_exit code =
+        status == KV_OK ? KVCTL_EXIT_OK
+                        : kvctl_fail_status(undo->options, undo->client, status, "undo");
+    kv_snapshot_close(&undo->snapshot);
+    if (undo->spool != NULL) {
+        spill(undo);
+        undo->spool_error = fseek(undo->spool, 0, SEEK_SET) != 0 ? errno : undo->spool_error;
+    }
+    return undo->spool_error == 0
+               ? code
+               : kvctl_fail(undo->options, KVCTL_EXIT_FAILURE,
+                            "undo: cannot write the plan to a temporary file: %s; nothing was "
+                            "changed; set TMPDIR to a directory with room for the values",
+                            strerror(undo->spool_error));
+}
+
+static enum kvctl_exit confirm(const struct undo *undo)
+{
+    const struct kvctl_options *options = undo->options;
+    const bool asks = undo->planned > 0 && !is_dry(undo) && !kvctl_given(options, KVCTL_OPTION_YES);
+    const struct kv_time_text since = kv_time_text(undo->selection.since.before_us + 1);
+    const uint64_t until_us = undo->selection.until.last_us;
+    const bool hides_notes =
+        kvctl_given(options, KVCTL_OPTION_QUIET) || options->output == KVCTL_OUTPUT_JSON;
+    char answer[16] = "";
+    (void)fflush(stdout);
+    for (enum action action = 0; action < ACTION_NONE; action++) {
+        const uint64_t count = undo->counts[action];
+        if (count > 0) {
+            (action > ACTION_DELETE || (asks && hides_notes) ? kvctl_warn : kvctl_note)(
+                options, "undo: %" PRIu64 " key%s %s%s", count, count == 1 ? "" : "s",
+                actions[action].text,
+                count > LISTED_KEYS && !is_dry(undo) ? " (--dry-run lists all)" : "");
+        }
+    }
+    if (undo->spool != NULL) {
+        kvctl_warn(options,
+                   "undo: this takes several transactions, so readers may see a part of it; if it "
+                   "is interrupted, run it again with --since %s%s%s",
+                   since.text, until_us != 0 ? " --until " : "",
+                   until_us != 0 ? kv_time_text(until_us).text : "");
+    }
+    if (asks) {
+        fprintf(stderr, "Undo these changes since %s? [y/N] ", since.text);
+    }
+    return !asks || (fgets(answer, sizeof answer, stdin) != NULL &&
+                     (strcasecmp(answer, "y\n") == 0 || strcasecmp(answer, "yes\n") == 0))
+               ? KVCTL_EXIT_OK
+               : kvctl_fail(options, KVCTL_EXIT_FAILURE,
+                            "undo: nothing was changed; answer y, or add --yes");
+}
+
+/* ---- Writing ---- */
+
+/* KV_MISMATCH: one of the keys has changed. */
+static kv_status write_entries(struct undo *undo, const struct entry *entries, size_t count)
+{
+    kv_op op = {
+        .code = KV_OP_TXN, .guards = undo->guards, .steps = undo->steps, .token = undo->token};
+    for (const struct entry *entry = entries; entry < entries + count; entry++) {
+        const uint8_t *bytes = undo->batch.bytes + entry->at;
+        const kv_bytes key = kv_bytes_of(bytes, entry->key_size);
+        const size_t version_size = entry->action == ACTION_RESTORE ? 0 : KV_VERSION_BYTES;
+        undo->guards[op.guard_count++] =
+            kv_step_of(KV_GUARD_VERSION, key, kv_bytes_of(entry->version, version_size));
+        /* No guard tells that an absent key was put and deleted while undo asked. */
+        const struct kv_changed *later;
+        const kv_status status = kv_past_find(kv_snapshot_past(undo->snapshot), format_slice(key),
+                                              undo->range.to, &later);
+        if (status != KV_OK || later != NULL) {
+            return later != NULL ? KV_MISMATCH : status;
+        }
+        if (entry->action == ACTION_DELETE) {
+            undo->steps[op.step_count++] = (kv_step){.code = KV_STEP_DELETE, .key = key};
+            continue;
+        }
+        undo->steps[op.step_count++] =
+            kv_step_of(KV_STEP_PUT, key, kv_bytes_of(bytes + key.size, entry->value_size));
+        if (entry->end_ms != 0) {
+            undo->steps[op.step_count++] = kv_step_number(KV_STEP_END, key, (int64_t)entry->end_ms);
+        }
+    }
+    kv_result *result = NULL;
+    kv_status status = kv_execute(undo->client, &op, &result);
+    status = status == KV_OK && kv_result_number(result) == 0 ? KV_MISMATCH : status;
+    undo->written += status == KV_OK ? count : 0;
+    kv_result_free(result);
+    return status;
+}
+
+/* Smaller and smaller parts find the keys that have changed, so that all others are written. */
+static kv_status write_around_conflicts(struct undo *undo)
+{
+    const struct batch *batch = &undo->batch;
+    for (size_t first = 0, count = batch->count; first < batch->count;) {
+        const kv_status status = write_entries(undo, batch->entries + first, count);
+        if (status != KV_OK && status != KV_MISMATCH) {
+            return status;
+        }
+        if (status == KV_MISMATCH && count > 1) {
+            count /= 2;
+            continue;
+        }
+        if (status == KV_MISMATCH) {
+            list_key(undo, ACTION_CONFLICT, undo->guards[0].key);
+        }
+        first += count;
+        count = MIN(2 * count, batch->count - first);
+    }
+    return KV_OK;
+}
+
+static enum kvctl_exit carry_out(struct undo *undo)
+{
+    const struct kvctl_options *options = undo->options;
+    kv_status status = open_past(undo, undo->seen_us);
+    if (status == KV_OK && undo->spool == NULL) {
+        status = write_entries(undo, undo->batch.entries, undo->batch.count);
+    }
+    kvctl_transfer_begin(&undo->progress, options, "undo", /* total_bytes */ 0);
+    for (uint64_t bytes = 0; undo->spool != NULL && status == KV_OK && read_batch(undo);) {
+        status = write_around_conflicts(undo);
+        bytes += undo->batch.size;
+        kvctl_transfer_tell_of(&undo->progress, undo->written, undo->planned, bytes);
+    }
+    kvctl_transfer_clear(&undo->progress);
+    if (status != KV_OK && status != KV_MISMATCH) {
+        return kvctl_fail_status(options, undo->client, status, "undo");
+    }
+    return undo->written == undo->planned
+               ? KVCTL_EXIT_OK
+               : kvctl_fail(options, KVCTL_EXIT_CONDITION,
+                            "undo: keys have changed after the plan was made; run it again for a "
+                            "new plan, or with --until to skip them");
+}
+
+static void print_outcome(const struct undo *undo)
+{
+    if (undo->options->output == KVCTL_OUTPUT_JSON) {
+        json_t *json = json_pack("{ss sb sI sI}", "op", "undo", "dry_run", is_dry(undo), "planned",
+                                 (json_int_t)undo->planned, "written", (json_int_t)undo->written);
+        for (enum action action = 0; action < ACTION_NONE; action++) {
+            json_object_set_new(json, actions[action].word,
+                                json_integer((json_int_t)undo->counts[action]));
+        }
+        kvctl_print_json(stdout, json);
+    } else if (undo->planned + undo->skipped == 0) {
+        printf("nothing to undo%s\n", undo->options->prefix == NULL ? " for this key" : "");
+    } else if (!is_dry(undo)) {
+        printf("undone: %" PRIu64 " of %" PRIu64 " key%s\n", undo->written,
+               undo->planned + undo->skipped, undo->planned + undo->skipped == 1 ? "" : "s");
+    }
+}
+
+enum kvctl_exit kvctl_run_undo(const struct kvctl_command *command,
+                               const struct kvctl_options *options)
+{
+    if (options->since == NULL) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "undo: give --since, such as 10m or a time that 'kvctl history' shows");
+    }
+    struct undo *undo = kv_alloc_zero(1, sizeof *undo);
+    undo->options = options;
+    kvctl_catch_signals();
+    enum kvctl_exit code = kvctl_read_selection(command, options, &undo->selection);
+    code = code == KVCTL_EXIT_OK ? kvctl_read_token(options, &undo->token) : code;
+    code = code == KVCTL_EXIT_OK ? kvctl_connect_any(options, &undo->client) : code;
+    code = code == KVCTL_EXIT_OK ? plan(undo) : code;
+    code = code == KVCTL_EXIT_OK ? kvctl_flush(options, code) : code; /* The plan must be seen. */
+    code = code == KVCTL_EXIT_OK ? confirm(undo) : code;
+    if (code == KVCTL_EXIT_OK) {
+        code = undo->planned > 0 && !is_dry(undo) ? carry_out(undo) : code;
+        print_outcome(undo);
+    }
+    if (undo->spool != NULL) {
+        (void)fclose(undo->spool);
+    }
+    kv_snapshot_close(&undo->snapshot);
+    kv_client_close(&undo->client);
+    kv_buffer_close(&undo->selection.name);
+    kv_free(undo);
+    return kvctl_flush(options, code);
+}

@@ -1,0 +1,179 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* history_read: answers ordered watches and PAST from a track's rows. [history.md, H3, H4, H9] */
+#include <sys/param.h>
+
+#include "partition/kv/history/history_rows.h"
+
+_Static_assert(HISTORY_STEP_ROWS < KV_COMMAND_KEYS_MAX, "the rows of one step fit an answer");
+
+/* ---- Watches ---- */
+
+/* [watches.md, OW12] A key that is past its date counts as absent, except for its own expiry. */
+static struct wire_previous previous_of(const struct history_record *record)
+{
+    const bool was_hidden = record->kind != WIRE_CHANGE_EXPIRED &&
+                            record->old_life.kind == WIRE_LIFE_DATE &&
+                            record->old_life.end_ms <= kv_unix_ms(record->version);
+    return was_hidden ? (struct wire_previous){.known = true}
+                      : (struct wire_previous){true, record->old_version, record->old};
+}
+
+/* An answer always ends at a record, or after the last one. So only a watcher of the cluster before
+ * a restore asks for the positions that the restore has skipped [H10]. */
+static void read_changes(const struct kv_machine *machine, const struct history_track *track,
+                         const struct machine_watch *watch, struct wire_range range,
+                         struct kv_buffer *ret_bytes, struct machine_changes *ret)
+{
+    const bool wants_previous = (watch->wants & WIRE_WATCH_PREVIOUS) != 0;
+    const uint64_t end = watch->recorded_end * WIRE_WATCH_WHOLE_PLACES;
+    *ret = (struct machine_changes){.first = track->floor, .next = MAX(end, watch->from)};
+    if (watch->from >= end) {
+        return;
+    }
+    struct history_mark mark = history_next_mark(machine, track, watch->from);
+    struct history_walk walk;
+    struct history_record record;
+    history_walk_begin(machine, track, watch->from, end, &walk);
+    history_walk_await(&walk);
+    for (uint32_t seen = 0; history_walk_next(&walk, &record); seen++) {
+        const bool concerns = record.kind != HISTORY_RESTORED && wire_range_has(range, record.key);
+        const bool is_missing = record.kind == HISTORY_RESTORED
+                                    ? seen == 0 && watch->from < record.index
+                                    : concerns && wants_previous && !record.has_old;
+        if (is_missing && ret->count == 0) {
+            const uint64_t after =
+                (record.index / WIRE_WATCH_WHOLE_PLACES + 1) * WIRE_WATCH_WHOLE_PLACES;
+            *ret = (struct machine_changes){.gap = true, .first = after, .next = after};
+            return;
+        }
+        if (is_missing || seen == HISTORY_STEP_ROWS ||
+            (concerns && ret->count > 0 && ret_bytes->size + record.bytes > watch->bytes_max)) {
+            ret->more = true;
+            ret->next = record.index;
+            return;
+        }
+        if (!concerns) {
+            continue;
+        }
+        mark = mark.index < record.index ? history_next_mark(machine, track, record.index) : mark;
+        history_read_values(&walk, &record);
+        const bool in_order = kv_timestamp_compare(record.version, watch->finished) <= 0 &&
+                              kv_timestamp_compare(record.version, mark.timestamp) <= 0; /* [H3] */
+        const struct wire_change change = {
+            record.index,   (enum wire_change_kind)record.kind,
+            record.version, record.key,
+            record.value,   wants_previous ? previous_of(&record) : (struct wire_previous){0},
+            in_order};
+        wire_changes_append(ret_bytes, &change);
+        ret->count++;
+    }
+}
+
+void history_changes(const void *state, const struct machine_watch *watch,
+                     struct kv_buffer *ret_bytes, struct machine_changes *ret)
+{
+    const struct kv_machine *machine = state;
+    const uint64_t end = (watch->last + 1) * wire_watch_places(watch->wants);
+    *ret = (struct machine_changes){.gap = true, .first = end, .next = end};
+    if ((watch->wants & WIRE_WATCH_RECORDED) == 0) {
+        kv_changes_read(&machine->changes, watch, ret_bytes, ret);
+    }
+    if (!ret->gap || (watch->wants & WIRE_WATCH_WHOLE) == 0) {
+        return;
+    }
+    uint8_t room[KV_KEY_BYTES_MAX];
+    const struct wire_range range = wire_range_of_prefix(watch->prefix, room);
+    const struct history_track *track = history_find(&machine->history, range);
+    if (track != NULL && watch->from >= track->floor) {
+        read_changes(machine, track, watch, range, ret_bytes, ret);
+    }
+}
+
+/* ---- PAST ---- */
+
+/* [H9] Return the first position before `end` that has a record with a later serial, or `end`. */
+static uint64_t seek(const struct kv_machine *machine, const struct history_track *track,
+                     uint64_t at_us, uint64_t end)
+{
+    uint64_t found = end;
+    for (uint64_t low = track->floor / WIRE_WATCH_WHOLE_PLACES, high = end; low < high;) {
+        const uint64_t middle = low + (high - low) / 2;
+        struct history_walk walk;
+        struct history_record record;
+        history_walk_begin(machine, track, middle * WIRE_WATCH_WHOLE_PLACES,
+                           high * WIRE_WATCH_WHOLE_PLACES, &walk);
+        const bool has_record = history_walk_next(&walk, &record);
+        if (has_record && record.serial_us <= at_us) {
+            low = record.index / WIRE_WATCH_WHOLE_PLACES + 1;
+        } else {
+            found = has_record ? record.index / WIRE_WATCH_WHOLE_PLACES : found;
+            high = middle;
+        }
+    }
+    return found;
+}
+
+/* Return the index at which the next answer goes on, or 0. */
+static uint64_t add_changes(struct history_walk *walk, struct wire_range range, uint64_t at_us,
+                            struct kv_buffer *ret_entries, struct wire_answer *ret)
+{
+    struct history_record record;
+    uint64_t bytes = 0;
+    history_walk_await(walk);
+    for (uint32_t seen = 0; history_walk_next(walk, &record); seen++) {
+        if (seen == HISTORY_STEP_ROWS || bytes > KV_SCAN_BYTES_MAX) {
+            return record.index;
+        }
+        if (record.kind == HISTORY_RESTORED || record.version.clock.value <= at_us ||
+            !wire_range_has(range, record.key)) {
+            continue;
+        }
+        history_read_values(walk, &record);
+        bytes += record.bytes;
+        const uint64_t hash =
+            record.kind == WIRE_CHANGE_PUT ? wire_past_hash(record.value, record.life) : 0;
+        wire_pack_past_entry(
+            ret_entries,
+            &(struct wire_past_entry){record.version, record.old_version, record.old_life, hash});
+        ret->rows[ret->row_count++] =
+            (struct wire_row){.key = record.key, .value = record.old, .present = record.has_old};
+    }
+    return 0;
+}
+
+void history_read_past(struct kv_machine *machine, struct wire_answer *ret)
+{
+    const struct machine_context *context = &machine->context;
+    const uint64_t offset = context->position - context->own_position; /* [watches.md, OW14] */
+    const struct wire_range range = wire_command_range(&machine->command);
+    const struct history_track *track = history_find(&machine->history, range);
+    struct wire_reader reader = wire_reader_of(machine->command.keys[2]);
+    struct wire_past_question question;
+    struct kv_buffer entries = {0};
+    wire_read_past_question(&reader, &question);
+    struct wire_past_facts facts = {.revision = machine->history.revision,
+                                    .since_us = track != NULL ? track->since_us : UINT64_MAX,
+                                    .bytes = track != NULL ? track->bytes : 0,
+                                    .end = context->position + 1,
+                                    .latest_us = context->latest.clock.value,
+                                    .wall_us = machine->unix_us != NULL ? machine->unix_us() : 0};
+    ret->row_count = 1;
+    const bool is_known = track != NULL && question.at_us >= track->since_us;
+    if (is_known && question.from == 0) {
+        const uint64_t first = seek(machine, track, question.at_us, context->own_position + 1);
+        facts.first = first + offset;
+        question.from = first * WIRE_WATCH_WHOLE_PLACES;
+    }
+    if (is_known && question.last > offset) {
+        struct history_walk walk;
+        history_walk_begin(machine, track, question.from,
+                           (question.last - offset + 1) * WIRE_WATCH_WHOLE_PLACES, &walk);
+        facts.next = add_changes(&walk, range, question.at_us, &entries, ret);
+    }
+    struct kv_buffer *head = &machine->history.scratch;
+    kv_buffer_clear(head);
+    wire_pack_past_facts(head, &facts);
+    kv_buffer_append(head, entries.data, entries.size);
+    kv_buffer_close(&entries);
+    ret->rows[0] = (struct wire_row){.value = kv_buffer_slice(head), .present = true};
+}

@@ -1,0 +1,338 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* history_tracks: the commands that start, stop and trim tracks, and the leader's part in ordering
+ * them. [history.md, H5 to H7] */
+#include <sys/param.h>
+#define XXH_INLINE_ALL
+#include <xxhash.h>
+
+#include "partition/kv/history/history_rows.h"
+
+/* A leader checks its tracks this often, and then also repeats an errand that has not arrived. */
+#define DRIVE_US 250000
+
+/* A trim makes room for this part of a limit, so that trims are few. */
+#define SLACK_PARTS 64
+
+static bool is_recording(const struct history_track *track)
+{
+    return track->end == HISTORY_ENDLESS;
+}
+
+const struct history_track *history_find(const struct kv_tracks *history, struct wire_range range)
+{
+    uint8_t room[KV_KEY_BYTES_MAX];
+    for (uint32_t slot = 0; slot < history->count; slot++) {
+        const struct history_track *track = &history->tracks[slot];
+        const kv_slice prefix = wire_kept_slice(&track->setting.prefix);
+        if (is_recording(track) &&
+            wire_range_is_within(range, wire_range_of_prefix(prefix, room))) {
+            return track;
+        }
+    }
+    return NULL;
+}
+
+/* Return the track that records for this setting, or else a free slot, or else NULL. */
+static struct history_track *slot_for(struct kv_tracks *history, const struct wire_history *setting)
+{
+    struct history_track *unused = NULL;
+    for (uint32_t i = HISTORY_TRACKS_MAX; i-- > 0;) {
+        struct history_track *track = &history->tracks[i];
+        if (track->setting.id == setting->id && is_recording(track)) {
+            return track;
+        }
+        unused = track->setting.id == 0 ? track : unused;
+    }
+    return unused;
+}
+
+static bool must_stop(const struct history_track *track, const struct wire_histories *wanted)
+{
+    bool stops = is_recording(track);
+    for (uint32_t i = 0; i < wanted->count; i++) {
+        stops = stops && wanted->of[i].id != track->setting.id;
+    }
+    return stops;
+}
+
+/* ---- At delivery ---- */
+
+/* [H5] A partition has no keys before its birth, so a track that begins by then misses nothing. */
+static void follow(struct kv_machine *machine, const struct wire_histories *wanted)
+{
+    struct kv_tracks *history = &machine->history;
+    const struct machine_context *context = &machine->context;
+    const uint64_t next = (context->own_position + 1) * WIRE_WATCH_WHOLE_PLACES;
+    const bool is_unborn = machine->group.value > machine->partitions && !context->after_birth;
+    history->revision = wanted->revision;
+    for (uint32_t slot = 0; slot < history->count; slot++) {
+        struct history_track *track = &history->tracks[slot];
+        track->end = must_stop(track, wanted) ? next : track->end;
+    }
+    for (uint32_t i = 0; i < wanted->count; i++) {
+        struct history_track *track = slot_for(history, &wanted->of[i]);
+        if (track == NULL) {
+            continue;
+        }
+        if (!is_recording(track)) {
+            track->setting = wanted->of[i];
+            track->end = HISTORY_ENDLESS;
+            track->floor = is_unborn ? 0 : next;
+            track->since_us = is_unborn ? 0 : context->serial.clock.value; /* HI2 */
+        }
+        track->setting.age_ms = wanted->of[i].age_ms;
+        track->setting.bytes_max = wanted->of[i].bytes_max;
+        history->count = MAX(history->count, (uint32_t)(track - history->tracks) + 1);
+    }
+}
+
+/* [H6] A trim holds only for the settings and the floor by which its leader has judged. */
+static void trim(struct kv_machine *machine, struct wire_reader *reader)
+{
+    struct kv_tracks *history = &machine->history;
+    struct history_track *track = &history->tracks[wire_read_uint(reader, HISTORY_TRACKS_MAX - 1)];
+    wire_reader_require(reader, wire_read_u64(reader) == history->revision);
+    wire_reader_require(reader, wire_read_u64(reader) == track->floor);
+    const uint64_t floor = wire_read_u64(reader);
+    const uint64_t since_us = wire_read_u64(reader);
+    if (reader->status != STATUS_OK || track->setting.id == 0 || floor <= track->floor) {
+        return;
+    }
+    history_raise_floor(machine, track, floor);
+    track->since_us = MAX(track->since_us, since_us);
+    if (floor == HISTORY_ENDLESS) {
+        *track = (struct history_track){0};
+    }
+    while (history->count > 0 && history->tracks[history->count - 1].setting.id == 0) {
+        history->count--;
+    }
+}
+
+void history_execute(struct kv_machine *machine)
+{
+    struct wire_reader reader = wire_reader_of(machine->command.values[0]);
+    struct wire_histories wanted;
+    machine->history.drive_at = (kv_instant){0};
+    if (machine->command.op == WIRE_OP_TRIM_HISTORY) {
+        trim(machine, &reader);
+        return;
+    }
+    wire_read_histories(&reader, &wanted);
+    if (reader.status == STATUS_OK && wanted.revision >= machine->history.revision) {
+        follow(machine, &wanted);
+    }
+}
+
+/* ---- The leader ---- */
+
+/* [H5, H7] The map comes by gossip, so a new leader's copy may be older than what was ordered. */
+static bool plan_settings(struct kv_tracks *history, struct wire_histories wanted)
+{
+    if (wanted.revision == 0 || wanted.revision < history->revision) {
+        return false;
+    }
+    bool differs = wanted.revision != history->revision;
+    wanted.count = history->lacks_space ? 0 : wanted.count;
+    for (uint32_t slot = 0; slot < history->count; slot++) {
+        const struct history_track *track = &history->tracks[slot];
+        differs = differs || must_stop(track, &wanted);
+    }
+    for (uint32_t i = 0; i < wanted.count; i++) {
+        const struct history_track *track = slot_for(history, &wanted.of[i]);
+        differs = differs || (track != NULL && !is_recording(track));
+    }
+    if (differs) {
+        wire_pack_histories(&history->scratch, &wanted);
+    }
+    return differs;
+}
+
+static bool is_older(const struct kv_machine *machine, uint64_t time_us, uint64_t age_ms)
+{
+    return machine->unix_us != NULL && time_us / 1000 + age_ms < machine->unix_us() / 1000;
+}
+
+static bool plan_trim(struct kv_machine *machine, const struct history_track *track)
+{
+    const struct wire_history *limits = &track->setting;
+    const bool is_full = track->bytes > limits->bytes_max;
+    const uint64_t excess =
+        is_full ? track->bytes - limits->bytes_max + limits->bytes_max / SLACK_PARTS : 0;
+    struct history_walk walk;
+    struct history_record record;
+    history_walk_begin(machine, track, track->floor, HISTORY_ENDLESS, &walk);
+    bool has_more = history_walk_next(&walk, &record);
+    const bool is_due =
+        has_more && (is_full || is_older(machine, record.serial_us,
+                                         limits->age_ms + limits->age_ms / SLACK_PARTS));
+    if (is_recording(track) && !is_due) {
+        return false;
+    }
+    uint64_t floor = track->floor;
+    uint64_t since_us = 0;
+    uint64_t freed = 0;
+    history_walk_await(&walk);
+    for (uint32_t rows = 0; has_more && rows < HISTORY_STEP_ROWS && freed < HISTORY_OLD_BYTES_MAX &&
+                            (!is_recording(track) || freed < excess ||
+                             is_older(machine, record.serial_us, limits->age_ms));
+         has_more = history_walk_next(&walk, &record)) {
+        rows += record.is_large ? 3 : 1;
+        freed += record.bytes;
+        floor = record.index + 1;
+        since_us = record.serial_us; /* HI2: serials ascend, and no timestamp exceeds its serial. */
+    }
+    const uint64_t fields[] = {(uint64_t)(track - machine->history.tracks),
+                               machine->history.revision, track->floor,
+                               has_more || is_recording(track) ? floor : HISTORY_ENDLESS, since_us};
+    for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
+        wire_pack_uint(&machine->history.scratch, fields[i]);
+    }
+    return true;
+}
+
+/* The tracks take turns, so that a busy one does not keep the others from being trimmed. */
+static bool plan_errand(struct kv_machine *machine, const struct wire_directory *directory,
+                        struct machine_errand *ret)
+{
+    struct kv_tracks *history = &machine->history;
+    struct wire_command *command = &machine->dispatch;
+    kv_buffer_clear(&history->scratch);
+    const bool sets = plan_settings(history, directory->wanted.histories);
+    bool is_planned = sets;
+    for (uint32_t i = 0; i < history->count && !is_planned; i++) {
+        history->trimmed = (history->trimmed + 1) % history->count;
+        const struct history_track *track = &history->tracks[history->trimmed];
+        is_planned = track->setting.id != 0 && plan_trim(machine, track);
+    }
+    if (is_planned) {
+        wire_command_begin(command, sets ? WIRE_OP_KEEP_HISTORY : WIRE_OP_TRIM_HISTORY);
+        command->keys[command->key_count++] = kv_slice_of_text("history");
+        command->values[command->value_count++] = kv_buffer_slice(&history->scratch);
+        kv_buffer_clear(&machine->drive.body);
+        wire_command_encode(command, &machine->drive.body);
+        ret->body = kv_buffer_slice(&machine->drive.body);
+        ret->destinations = kv_group_set_of(machine->group);
+    }
+    return is_planned;
+}
+
+kv_instant history_drive(void *state, const struct wire_directory *directory, kv_instant now,
+                         struct machine_errand *ret)
+{
+    struct kv_machine *machine = state;
+    struct kv_tracks *history = &machine->history;
+    const bool is_behind =
+        directory != NULL && directory->wanted.histories.revision > history->revision;
+    if (directory == NULL ||
+        (!is_behind && directory->wanted.histories.count + history->count == 0)) {
+        return kv_drive(state, directory, now, ret);
+    }
+    if (kv_instant_reached(history->drive_at, now)) {
+        history->drive_at = kv_instant_add(now, DRIVE_US);
+        if (plan_errand(machine, directory, ret)) {
+            return now;
+        }
+    }
+    /* [H5] A new partition gets the settings before it asks for its birth. */
+    return is_behind ? history->drive_at
+                     : kv_instant_min(history->drive_at, kv_drive(state, directory, now, ret));
+}
+
+/* ---- The driver ---- */
+
+void kv_machine_set_lacks_space(const struct machine *machine, bool lacks)
+{
+    ((struct kv_machine *)machine->state)->history.lacks_space = lacks;
+}
+
+bool kv_machine_has_dropped_history(const struct machine *machine)
+{
+    const struct kv_tracks *history = &((const struct kv_machine *)machine->state)->history;
+    bool has_dropped = history->lacks_space;
+    for (uint32_t slot = 0; slot < history->count; slot++) {
+        has_dropped = has_dropped && !is_recording(&history->tracks[slot]);
+    }
+    return has_dropped;
+}
+
+bool kv_machine_has_short_history(const struct machine *machine)
+{
+    const struct kv_machine *kv = machine->state;
+    bool is_short = false;
+    for (uint32_t slot = 0; slot < kv->history.count; slot++) {
+        const struct history_track *track = &kv->history.tracks[slot];
+        const bool was_trimmed = track->floor % WIRE_WATCH_WHOLE_PLACES != 0;
+        is_short = is_short || (is_recording(track) && was_trimmed &&
+                                track->bytes > track->setting.bytes_max / 2 &&
+                                !is_older(kv, track->since_us, track->setting.age_ms));
+    }
+    return is_short;
+}
+
+/* Settings take effect at their delivery, so a backup may have later ones than its oracle. */
+void kv_machine_restore_history(const struct machine *machine, uint64_t position, kv_timestamp anew)
+{
+    struct kv_machine *kv = machine->state;
+    kv->history.revision = 0;
+    for (uint32_t slot = 0; slot < kv->history.count; slot++) {
+        struct history_track *track = &kv->history.tracks[slot];
+        if (is_recording(track)) {
+            history_put(kv, track,
+                        &(struct history_record){.index = position * WIRE_WATCH_WHOLE_PLACES,
+                                                 .serial_us = anew.clock.value,
+                                                 .kind = HISTORY_RESTORED,
+                                                 .version = anew});
+        }
+    }
+}
+
+/* ---- Saving ---- */
+
+void history_save(const struct kv_tracks *history, struct kv_buffer *ret)
+{
+    if (!history_is_used(history)) {
+        return;
+    }
+    wire_pack_uint(ret, history->revision);
+    wire_pack_uint(ret, history->count);
+    for (uint32_t slot = 0; slot < history->count; slot++) {
+        const struct history_track *track = &history->tracks[slot];
+        wire_pack_history(ret, &track->setting);
+        wire_pack_uint(ret, track->floor);
+        wire_pack_uint(ret, track->end);
+        wire_pack_uint(ret, track->since_us);
+        wire_pack_uint(ret, track->bytes);
+    }
+}
+
+bool history_load(struct kv_tracks *history, struct kv_le_reader *reader)
+{
+    struct wire_reader packed = wire_reader_of(reader->rest);
+    history->revision = wire_read_u64(&packed);
+    history->count = (uint32_t)wire_read_uint(&packed, (uint64_t)HISTORY_TRACKS_MAX);
+    for (uint32_t slot = 0; slot < history->count; slot++) {
+        struct history_track *track = &history->tracks[slot];
+        wire_read_history(&packed, &track->setting);
+        track->floor = wire_read_u64(&packed);
+        track->end = wire_read_u64(&packed);
+        track->since_us = wire_read_u64(&packed);
+        track->bytes = wire_read_u64(&packed);
+    }
+    (void)kv_le_read_bytes(reader, reader->rest.size - wire_reader_rest(&packed));
+    return packed.status == STATUS_OK;
+}
+
+uint64_t history_digest(const struct kv_tracks *history)
+{
+    struct kv_buffer saved = {0};
+    history_save(history, &saved);
+    const uint64_t digest = saved.size == 0 ? 0 : XXH3_64bits(saved.data, saved.size);
+    kv_buffer_close(&saved);
+    return digest;
+}
+
+void history_clear(struct kv_tracks *history)
+{
+    kv_buffer_close(&history->scratch);
+    *history = (struct kv_tracks){.lacks_space = history->lacks_space};
+}
