@@ -69,7 +69,8 @@ static struct kv_ahead ahead_of_key(const struct kv_order *order, kv_slice key, 
          claim = LIST_NEXT(claim, link)) {
         const struct kv_ahead *other = claim->ahead;
         if (claim->hash == hash &&
-            (is_within(other->named, groups) || is_within(other->groups, groups))) {
+            (kv_group_set_count(other->named) == 1 || /* The key may have moved since. */
+             is_within(other->named, groups) || is_within(other->groups, groups))) {
             widen(&ahead, *other);
             has_all = other->named.bits == groups.bits;
         }
