@@ -110,3 +110,20 @@ bool file_stderr_has_room(int wait_ms)
 {
     return poll(&(struct pollfd){.fd = STDERR_FILENO, .events = POLLOUT}, 1, wait_ms) != 0;
 }
+
+static uint64_t identity_of(const struct stat *file)
+{
+    return (uint64_t)file->st_dev << 40 ^ file->st_ino;
+}
+
+uint64_t file_identity(const char *path)
+{
+    struct stat file;
+    return stat(path, &file) == 0 ? identity_of(&file) : 0;
+}
+
+bool file_is_replaced(int fd, const char *path)
+{
+    struct stat file;
+    return fstat(fd, &file) == 0 && file_identity(path) != identity_of(&file);
+}

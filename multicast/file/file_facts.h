@@ -25,4 +25,10 @@ const char *file_own_program(void);
  * `wait_ms` for that. */
 bool file_stderr_has_room(int wait_ms);
 
+/* Return a number that differs for a copy, and stays while the file is open; 0 if there is none. */
+uint64_t file_identity(const char *path);
+
+/* Return whether the path no longer leads to this open file. */
+bool file_is_replaced(int fd, const char *path);
+
 #endif

@@ -196,10 +196,13 @@ uint64_t log_segment_needed(const struct log *log); /* at least log_segment_firs
 /* Which expendable segments log_open has dropped, and why; empty if none. The log owns the text. */
 const char *log_warning(const struct log *log);
 
-/* Return whether the file of a segment up to log_segment_now, or META, has been deleted or visibly
- * truncated. Neither reads the file. */
+/* Return whether the file of a segment up to log_segment_now, or META, has been deleted,
+ * replaced or visibly truncated. Neither reads the file. */
 bool log_segment_is_lost(const struct log *log, uint64_t number);
 bool log_meta_is_lost(const struct log *log);
+
+/* Lock the directory again if the file LOCK has been deleted or replaced. */
+void log_keep_lock(struct log *log);
 
 /* Go on in a new segment. Without room for it this does nothing. Syncs; errors as log_sync. */
 KV_MUST_CHECK enum status log_leave_segment(struct log *log, struct file_error *error);

@@ -86,6 +86,8 @@ struct log_sweep {
     struct file_error error;
 };
 
+#define LOG_SEALED_SIZES 256
+
 struct log {
     struct log_directory directory;
     uint64_t segment_bytes; /* of new segments */
@@ -106,6 +108,9 @@ struct log {
     struct log_spares spares;
     uint64_t
         next_kept; /* room in the next segment, a .new file until it is used; 0: none is made */
+    /* By number, the sizes of the last segments that this process has sealed. One whose file had
+     * been replaced has UINT64_MAX. */
+    uint64_t sealed_bytes[LOG_SEALED_SIZES];
     struct log_sweep sweep;
     struct log_counters counters;
     struct log_syncer *syncer; /* NULL until it is needed */

@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "multicast/file/file_facts.h"
 #include "multicast/log/log_internal.h"
 
 /* Digits of a segment's number in its name. */
@@ -289,7 +290,13 @@ static enum status lock_directory(struct log_directory *directory, bool create,
     if (status != STATUS_OK) {
         return status;
     }
+    struct file_path meta;
     int handle = directory->io->lock(directory->io, path.text, create);
+    if (handle == -ENOENT &&
+        file_path_join(&meta, directory->path.text, "META", NULL) == STATUS_OK &&
+        !log_is_missing(directory->io, meta.text)) {
+        handle = directory->io->lock(directory->io, path.text, /* create */ true);
+    }
     if (handle == -EWOULDBLOCK) {
         return file_fail(error, STATUS_LOCKED, "%s: another process is using this directory",
                          path.text);
@@ -302,6 +309,17 @@ static enum status lock_directory(struct log_directory *directory, bool create,
     }
     directory->lock = handle;
     return STATUS_OK;
+}
+
+void log_keep_lock(struct log *log)
+{
+    struct file_path path;
+    int old = log->directory.lock;
+    if (file_path_join(&path, log->directory.path.text, "LOCK", NULL) == STATUS_OK &&
+        file_is_replaced(old, path.text) && !log_meta_is_lost(log) &&
+        lock_directory(&log->directory, /* create */ true, NULL) == STATUS_OK) {
+        file_close(log->directory.io, &old);
+    }
 }
 
 /* Everything behind the lock. */

@@ -7,6 +7,7 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
+#include "multicast/file/file_facts.h"
 #include "multicast/log/log_internal.h"
 
 static bool is_shorter(const char *path, uint64_t bytes)
@@ -19,10 +20,15 @@ bool log_segment_is_lost(const struct log *log, uint64_t number)
 {
     const struct log_segment *now = &log->segment;
     const uint64_t header_and_seal = UINT64_C(2) * LOG_BLOCK_BYTES;
+    if (number == now->number) {
+        return is_shorter(now->path.text, MAX(now->filled, now->position)) ||
+               file_is_replaced(now->handle, now->path.text);
+    }
+    const uint64_t sealed =
+        now->number - number <= LOG_SEALED_SIZES ? log->sealed_bytes[number % LOG_SEALED_SIZES] : 0;
     struct file_path path;
     return log_segment_path(&log->directory, number, true, &path, NULL) == STATUS_OK &&
-           is_shorter(path.text,
-                      number == now->number ? MAX(now->filled, now->position) : header_and_seal);
+           is_shorter(path.text, MAX(sealed, header_and_seal));
 }
 
 bool log_meta_is_lost(const struct log *log)

@@ -24,6 +24,7 @@
 #include <string.h>
 
 #include "multicast/base/assert.h"
+#include "multicast/file/file_facts.h"
 #include "multicast/log/log_internal.h"
 
 /* Steps in which a segment is filled with zeros: 1 MiB each at LOG_SEGMENT_BYTES. */
@@ -69,6 +70,15 @@ bool log_is_missing(struct file_io *io, const char *path)
     return missing;
 }
 
+/* Return true if the directory of the segments had been deleted, and exists again. */
+static bool make_lost_wal(const struct log_directory *directory)
+{
+    struct file_path wal;
+    return log_wal_path(directory, &wal, NULL) == STATUS_OK && file_identity(wal.text) == 0 &&
+           file_make_directory(directory->io, wal.text, NULL) == STATUS_OK &&
+           file_sync_name(directory->io, wal.text, NULL) == STATUS_OK;
+}
+
 enum status log_segment_create(const struct log_directory *directory,
                                const struct log_segment_header *header, uint64_t spare,
                                struct log_segment *ret, struct file_error *error)
@@ -93,7 +103,8 @@ enum status log_segment_create(const struct log_directory *directory,
     }
     status = file_open(io, segment.path.text, spare != 0 ? FILE_WRITE : FILE_CREATE,
                        &segment.handle, error);
-    if (status != STATUS_OK && spare != 0 && log_is_missing(io, segment.path.text)) {
+    if (status != STATUS_OK && log_is_missing(io, segment.path.text) &&
+        (make_lost_wal(directory) || spare != 0)) {
         status = file_open(io, segment.path.text, FILE_CREATE, &segment.handle, error);
     }
     if (status != STATUS_OK) {
@@ -289,6 +300,9 @@ static enum status segment_switch(struct log *log, uint64_t need, uint32_t flags
         file_close(directory->io, &next.handle);
         return status;
     }
+    log->sealed_bytes[log->segment.number % LOG_SEALED_SIZES] =
+        file_is_replaced(log->segment.handle, log->segment.path.text) ? UINT64_MAX
+                                                                      : log->segment.position;
     file_close(directory->io, &log->segment.handle);
     log->segment = next;
     log->segment.kept = log->next_kept;
@@ -356,12 +370,8 @@ bool log_reserve(struct log *log, uint64_t bytes)
 
 enum status log_leave_segment(struct log *log, struct file_error *error)
 {
-    struct file_io *io = log->directory.io;
-    struct file_path wal;
+    (void)make_lost_wal(&log->directory);
     if (log_sync(log, error) == STATUS_OK &&
-        log_wal_path(&log->directory, &wal, NULL) == STATUS_OK &&
-        file_make_directory(io, wal.text, NULL) == STATUS_OK &&
-        file_sync_name(io, wal.text, NULL) == STATUS_OK &&
         keep_room_in_next(log, LOG_CAPACITY_BYTES_MIN + 2 * log_fill_step(log->segment_bytes))) {
         log->poisoned = segment_switch(log, LOG_BLOCK_BYTES, /* flags */ 0, &log->error);
     }

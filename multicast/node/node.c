@@ -26,6 +26,9 @@
 /* Longest time that a stopping node waits for others to take its leaderships over. */
 #define STOP_US_MAX 3000000
 
+/* A stop waits at most so long while the node has the only copy of deleted files. */
+#define SAVE_US_MAX 10000000
+
 /* The longest sleep: keeps counters and stop requests fresh without load. */
 #define SLEEP_US_MAX 100000
 
@@ -247,6 +250,8 @@ static void announce_stop(struct node *node)
 {
     node->now = node_clock();
     node->loop->stop = WIRE_STOP_WAITS;
+    node->loop->saves_until = kv_instant_add(node->now, SAVE_US_MAX);
+    node_files_tick(node);
     node_pings_announce_stop(node, WIRE_STOP_WAITS);
     /* stop_fd stays readable, and must not end any further sleep. */
     (void)epoll_ctl(node->loop->wake_fd, EPOLL_CTL_DEL, node->settings.stop_fd, NULL);
@@ -258,6 +263,11 @@ static void announce_stop(struct node *node)
 
 static void begin_stop(struct node *node)
 {
+    if (node_files_are_lost(node)) {
+        node_complain(node, NODE_ERROR,
+                      "ALARM: stopping before the lost files were written again; writes that no "
+                      "other replica has may be lost");
+    }
     node->loop->stop = WIRE_STOP_GOES;
     node_pings_announce_stop(node, WIRE_STOP_GOES);
     node->stop_by = kv_instant_add(node->now, STOP_US_MAX);
@@ -345,7 +355,10 @@ enum status node_run(struct node *node, struct node_error *error)
         if (stop) {
             announce_stop(node);
         }
-        if (node->loop->stop == WIRE_STOP_WAITS && node_pings_may_stop(node)) {
+        if (node->loop->stop == WIRE_STOP_WAITS &&
+            (!node_files_are_lost(node) ||
+             kv_instant_reached(node->loop->saves_until, node->now)) &&
+            node_pings_may_stop(node)) {
             begin_stop(node);
         }
     }

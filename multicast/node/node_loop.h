@@ -30,6 +30,7 @@ struct node_loop {
     struct wire_frame_reader relayed;      /* This reads the frame inside a RELAY. */
     struct wire_frame_writer local;        /* This holds messages between the replicas here. */
     enum wire_stop stop;
+    kv_instant saves_until; /* A stop waits until then for lost files to be written again. */
     int wake_fd; /* This is readable when a thread has a result, or the node is told to stop. */
 };
 

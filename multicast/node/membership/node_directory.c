@@ -5,7 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
+#include <sys/stat.h>
 #include <xxhash.h>
 
 #include "multicast/base/note.h"
@@ -128,6 +128,7 @@ bool node_directory_save(struct node *node, kv_group_set hosted)
         return false;
     }
     directory->hosted = hosted;
+    directory->file_bytes = 0;
     directory->unsaved = false;
     return true;
 }
@@ -142,12 +143,18 @@ void node_directory_keep_file(struct node *node)
 {
     struct node_directory *directory = &node->membership->directory;
     struct file_path path;
-    if (directory->copy.wanted.version > 0 && !directory->unsaved &&
-        file_path_join(&path, node->settings.directory, "DIRECTORY", NULL) == STATUS_OK &&
-        access(path.text, F_OK) != 0) {
-        node_complain(node, NODE_ERROR, "ALARM: %s was deleted; writing it again", path.text);
+    struct stat file = {0};
+    if (directory->copy.wanted.version == 0 || directory->unsaved ||
+        file_path_join(&path, node->settings.directory, "DIRECTORY", NULL) != STATUS_OK) {
+        return;
+    }
+    if (stat(path.text, &file) != 0 || file.st_size == 0 ||
+        (uint64_t)file.st_size < directory->file_bytes) {
+        node_complain(node, NODE_ERROR, "ALARM: %s was deleted or truncated; writing it again",
+                      path.text);
         directory->unsaved = true;
     }
+    directory->file_bytes = (uint64_t)file.st_size;
 }
 
 kv_group_set node_directory_hosted(const struct node *node)

@@ -21,6 +21,7 @@ struct node_directory {
     struct node_config config;
     kv_group_set hosted;
     bool unsaved;
+    uint64_t file_bytes;    /* 0: the file has not been checked since it was written */
     struct kv_buffer bytes; /* `copy`, encoded */
     kv_instant homes_at, round_at, change_at;
     uint16_t round; /* the node that the periodic round told last */

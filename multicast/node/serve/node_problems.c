@@ -107,7 +107,8 @@ static void note_member(const struct node *node, const struct node_member *membe
                      "s; check that the other nodes are running and can reach it",
                      group, leaderless_us(node, member) / 1000000);
     }
-    if (node_checkpoint_has_failed(member)) {
+    /* With lost files, the advice to restart would do harm. */
+    if (node_checkpoint_has_failed(member) && !node_files_are_lost(node)) {
         char why[NODE_CHECKPOINT_WHY_BYTES];
         node_checkpoint_explain(member, why);
         node_problem(ret, PROBLEM_CHECKPOINT_FAILS, "%s, because there is %s",

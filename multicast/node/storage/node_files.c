@@ -14,7 +14,8 @@
 #define SEGMENTS_PER_TICK 8
 
 #define PROBLEM_TEXT                                                                               \
-    "files in %.300s were deleted or truncated, so a restart would lose data; the node tries to "  \
+    "files in %.300s were deleted, replaced or truncated, so a restart would lose data; the node " \
+    "tries to "                                                                                    \
     "write them again; if this lasts, do not stop it, free other disk space, and run 'kvctl "      \
     "backup', or 'kvctl export' if that fails"
 
@@ -86,6 +87,7 @@ void node_files_tick(struct node *node)
     if (node->failure != STATUS_OK) {
         return;
     }
+    log_keep_lock(node->log);
     files->are_lost = look_at_log(node);
     for (uint32_t i = 0; i < node->member_count; i++) {
         look_at_checkpoint(node, &node->members[i]);
@@ -98,6 +100,11 @@ void node_files_tick(struct node *node)
     } else if (were_lost) {
         node_report(node, "all data is on the disk again, and a restart is safe");
     }
+}
+
+bool node_files_are_lost(const struct node *node)
+{
+    return node->storage->files.are_lost;
 }
 
 void node_files_notes(const struct node *node, struct kv_buffer *ret)

@@ -82,6 +82,7 @@ void node_storage_check_health(struct node *node);
 
 /* Look for files that have been deleted or truncated, and write their content again. */
 void node_files_tick(struct node *node);
+bool node_files_are_lost(const struct node *node);
 
 /* Append the problem, while a restart would miss such a file. */
 void node_files_notes(const struct node *node, struct kv_buffer *ret);
