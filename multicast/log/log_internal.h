@@ -108,7 +108,7 @@ struct log {
     struct log_spares spares;
     uint64_t
         next_kept; /* room in the next segment, a .new file until it is used; 0: none is made */
-    /* By number, the sizes of the last segments that this process has sealed. One whose file had
+    /* By number, the sizes of the last sealed segments. One whose file had
      * been replaced has UINT64_MAX. */
     uint64_t sealed_bytes[LOG_SEALED_SIZES];
     struct log_sweep sweep;
@@ -209,5 +209,8 @@ void log_scan_close(struct log_scan *scan);
 /* Bring what was recovered to the disk, walk, cut a torn tail, and open the last segment for
  * writing. */
 enum status log_recover(struct log *log, struct file_error *error);
+
+/* log_rescue.c: fill `sealed_bytes` for a log that has just been recovered. */
+void log_note_sealed_sizes(struct log *log);
 
 #endif

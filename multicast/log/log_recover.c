@@ -612,6 +612,7 @@ static enum status adopt(struct log *log, const struct log_scan *scan, struct fi
     log->reader.segment.number = scan->begin - 1;
     log->needed = scan->needed;
     log->warning = scan->warning;
+    log_note_sealed_sizes(log);
     const size_t first = scan->from + (scan->begin - scan->numbers[scan->from]);
     if (scan->begin > 1) {
         log->reader.chain = chain_before(&scan->headers[first]);

@@ -16,6 +16,18 @@ static bool is_shorter(const char *path, uint64_t bytes)
     return stat(path, &file) == 0 ? (uint64_t)file.st_size < bytes : errno == ENOENT;
 }
 
+void log_note_sealed_sizes(struct log *log)
+{
+    for (uint64_t number = log->first; number < log->segment.number; number++) {
+        struct file_path path;
+        struct stat file;
+        const bool exists =
+            log_segment_path(&log->directory, number, true, &path, NULL) == STATUS_OK &&
+            stat(path.text, &file) == 0;
+        log->sealed_bytes[number % LOG_SEALED_SIZES] = exists ? (uint64_t)file.st_size : 0;
+    }
+}
+
 bool log_segment_is_lost(const struct log *log, uint64_t number)
 {
     const struct log_segment *now = &log->segment;

@@ -70,11 +70,11 @@ bool log_is_missing(struct file_io *io, const char *path)
     return missing;
 }
 
-/* Return true if the directory of the segments had been deleted, and exists again. */
-static bool make_lost_wal(const struct log_directory *directory)
+/* Make the directory of the segments again if it was deleted. Return whether it exists. */
+static bool ensure_wal(const struct log_directory *directory)
 {
     struct file_path wal;
-    return log_wal_path(directory, &wal, NULL) == STATUS_OK && file_identity(wal.text) == 0 &&
+    return log_wal_path(directory, &wal, NULL) == STATUS_OK &&
            file_make_directory(directory->io, wal.text, NULL) == STATUS_OK &&
            file_sync_name(directory->io, wal.text, NULL) == STATUS_OK;
 }
@@ -104,7 +104,7 @@ enum status log_segment_create(const struct log_directory *directory,
     status = file_open(io, segment.path.text, spare != 0 ? FILE_WRITE : FILE_CREATE,
                        &segment.handle, error);
     if (status != STATUS_OK && log_is_missing(io, segment.path.text) &&
-        (make_lost_wal(directory) || spare != 0)) {
+        (file_identity(wal.text) == 0 ? ensure_wal(directory) : spare != 0)) {
         status = file_open(io, segment.path.text, FILE_CREATE, &segment.handle, error);
     }
     if (status != STATUS_OK) {
@@ -370,8 +370,7 @@ bool log_reserve(struct log *log, uint64_t bytes)
 
 enum status log_leave_segment(struct log *log, struct file_error *error)
 {
-    (void)make_lost_wal(&log->directory);
-    if (log_sync(log, error) == STATUS_OK &&
+    if (log_sync(log, error) == STATUS_OK && ensure_wal(&log->directory) &&
         keep_room_in_next(log, LOG_CAPACITY_BYTES_MIN + 2 * log_fill_step(log->segment_bytes))) {
         log->poisoned = segment_switch(log, LOG_BLOCK_BYTES, /* flags */ 0, &log->error);
     }

@@ -26,8 +26,9 @@
 /* Longest time that a stopping node waits for others to take its leaderships over. */
 #define STOP_US_MAX 3000000
 
-/* A stop waits at most so long while the node has the only copy of deleted files. */
-#define SAVE_US_MAX 10000000
+/* A stop waits at most so long while the node has the only copy of deleted files. Containers
+ * and kvctl kill it after ten seconds. */
+#define SAVE_US_MAX 6000000
 
 /* The longest sleep: keeps counters and stop requests fresh without load. */
 #define SLEEP_US_MAX 100000
@@ -252,6 +253,8 @@ static void announce_stop(struct node *node)
     node->loop->stop = WIRE_STOP_WAITS;
     node->loop->saves_until = kv_instant_add(node->now, SAVE_US_MAX);
     node_files_tick(node);
+    node_directory_keep_file(node);
+    (void)node_directory_flush(node);
     node_pings_announce_stop(node, WIRE_STOP_WAITS);
     /* stop_fd stays readable, and must not end any further sleep. */
     (void)epoll_ctl(node->loop->wake_fd, EPOLL_CTL_DEL, node->settings.stop_fd, NULL);

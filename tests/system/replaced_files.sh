@@ -20,7 +20,11 @@ outlasts() {
 }
 
 start --nodes 1 --partitions 1
+expect 0 kvctl partition add --yes --timeout 120s
+rm "$data/DIRECTORY"
+outlasts "a stop right after the cluster map was deleted"
 put 15 100000
+outlasts "nothing was harmed"
 truncate -s 300000 "$data/wal/00000001.seg"
 outlasts "a sealed segment was cut short"
 put 5 10
@@ -37,4 +41,11 @@ done
 expect 0 kvctl cluster stop
 rm "$data/LOCK" "$data/IDENTITY"
 expect 0 kvctl salvage "$work/saved" "$data" </dev/null
+
+say "without its directory, the node still serves its copy"
+start
+rm -r "$data"
+await 30 eval '{ kvctl status || true; } | grep "do not stop"'
+kvctl checkpoint --timeout 2s >/dev/null 2>&1
+expect 0 kvctl export "$work/exported"
 done_

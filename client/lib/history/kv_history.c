@@ -130,7 +130,9 @@ static kv_status check_time(kv_client *client, const struct wire_past_facts *all
         return KV_SNAPSHOT_TOO_OLD;
     }
     if (at_us < all->since_us) {
-        kv_set_error(client, "the oldest moment that the history knows completely is %s",
+        kv_set_error(client,
+                     "the oldest moment that the history knows completely is %s; give that time or "
+                     "a later one",
                      kv_time_text(all->since_us + 1).text);
         return KV_SNAPSHOT_TOO_OLD;
     }
