@@ -70,6 +70,11 @@ bool log_is_missing(struct file_io *io, const char *path)
     return missing;
 }
 
+static bool is_wal_lost(const struct log_directory *directory, const struct file_path *wal)
+{
+    return file_identity(wal->text) == 0 && file_identity(directory->path.text) != 0;
+}
+
 /* Make the directory of the segments again if it was deleted. Return whether it exists. */
 static bool ensure_wal(const struct log_directory *directory)
 {
@@ -104,7 +109,7 @@ enum status log_segment_create(const struct log_directory *directory,
     status = file_open(io, segment.path.text, spare != 0 ? FILE_WRITE : FILE_CREATE,
                        &segment.handle, error);
     if (status != STATUS_OK && log_is_missing(io, segment.path.text) &&
-        (file_identity(wal.text) == 0 ? ensure_wal(directory) : spare != 0)) {
+        (is_wal_lost(directory, &wal) ? ensure_wal(directory) : spare != 0)) {
         status = file_open(io, segment.path.text, FILE_CREATE, &segment.handle, error);
     }
     if (status != STATUS_OK) {
