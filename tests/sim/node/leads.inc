@@ -41,6 +41,11 @@
 {"guard_count_only", 5}, /* 3 of 4 */
 {"guard_ends_at_last_row", 6}, /* 3 of 4 */
 {"guard_newest_version", 6}, /* 4 of 4 */
+{"h2_position_not_loaded", 15}, /* 2 of 4 */
+{"h3_marks_ignored", 2}, /* 4 of 4 */
+{"h5_since_unset", 1}, /* 4 of 4 */
+{"h6_below_floor", 4}, /* 1 of 4 */
+{"h6_since_stays", 2}, /* 4 of 4 */
 {"hw1_floor_stays", 1}, /* 2 of 4 */
 {"hw2_last_change_again", 8}, /* 0 of 4 */
 {"lag_ignored", 1}, /* 4 of 4 */

@@ -83,18 +83,18 @@ static void add_steps(const struct wire_command *bundle, const uint32_t *place_o
 }
 
 /* The history has the callers' own operations. But a bundle of MPUTs does not say which keys belong
- * together, so it must be atomic as a whole. */
+ * together, so it must be atomic in the largest parts that the model takes. */
 static void ask_members(const struct wire_command *bundle, struct pending *slot)
 {
     static struct wire_command member;
     static uint32_t place_of[WIRE_BUNDLE_ITEMS_MAX];
     slot->form = bundle->form;
-    slot->members = bundle->form == WIRE_BUNDLE_MPUTS ? 1 : wire_bundle_count(bundle);
+    const uint32_t keys = bundle->form == WIRE_BUNDLE_MPUTS ? MODEL_STEPS_MAX : 1;
+    slot->members = keys > 1 ? (bundle->key_count + keys - 1) / keys : wire_bundle_count(bundle);
     for (uint32_t m = 0; m < slot->members; m++) {
         wire_command_begin(&member, wire_bundle_member_op(bundle->form));
         for (uint32_t i = 0; i < bundle->key_count; i++) {
-            if (member.op == WIRE_OP_MPUT ||
-                m == (member.op == WIRE_OP_TXN ? bundle->members.of_key.data[i] : i)) {
+            if (m == (member.op == WIRE_OP_TXN ? bundle->members.of_key.data[i] : i / keys)) {
                 place_of[i] = member.key_count;
                 member.values[member.key_count] = bundle->values[i];
                 member.keys[member.key_count++] = bundle->keys[i];
