@@ -60,9 +60,13 @@ struct parked {
     uint8_t bytes[]; /* the used part of its envelope, and its line */
 };
 
-/* A peer has a backlog while its first request waits for a window. Only that one has a ticket. */
+/* A peer has a backlog in a lane while its first request there waits for a window. Only that one
+ * has a ticket. */
 struct backlog {
-    uint8_t peer[ENVELOPE_FRAME_BYTES_MAX];
+    struct backlog_name {
+        const struct lane *lane;
+        uint8_t peer[ENVELOPE_FRAME_BYTES_MAX];
+    } name;
     struct parked_list parked;
     UT_hash_handle hh;
 };
@@ -228,7 +232,9 @@ static struct place *place_new(const struct envelope *from, const struct kvctl_o
     *place = (struct place){.lane = &server->lanes[lane],
                             .id = json_incref(operation->id),
                             .due_us = from->arrived_us + 1000 * timeout_ms};
-    if (gate_is_plain_data(&operation->op)) {
+    /* A create or move must not overtake the earlier writes of its key. */
+    if (gate_is_plain_data(&operation->op) || operation->op.code == KV_OP_CREATE ||
+        operation->op.code == KV_OP_MOVE) {
         place->window = gate_window_of(&server->windows, lane, gate_is_write(&operation->op));
     }
     return place;
@@ -238,16 +244,19 @@ static struct place *place_new(const struct envelope *from, const struct kvctl_o
 static struct backlog *enter_window(const struct envelope *from, kv_slice line, struct place *place)
 {
     struct backlog *backlog = NULL;
-    HASH_FIND(hh, from->server->backlogs, from->frames[0], from->sizes[0], backlog);
+    struct backlog_name name = {.lane = place->lane};
+    const unsigned size = (unsigned)offsetof(struct backlog_name, peer) + from->sizes[0];
+    memcpy(name.peer, from->frames[0], from->sizes[0]);
+    HASH_FIND(hh, from->server->backlogs, &name, size, backlog);
     if (backlog != NULL) {
         return backlog;
     }
     window_enter(place->window, &place->ticket, GATE_REQUEST_BYTES + line.size, kv_now_us());
     if (place->ticket.state == WINDOW_WAITS) {
         backlog = kv_alloc_zero(1, sizeof *backlog);
-        memcpy(backlog->peer, from->frames[0], from->sizes[0]);
+        backlog->name = name;
         STAILQ_INIT(&backlog->parked);
-        HASH_ADD(hh, from->server->backlogs, peer, from->sizes[0], backlog);
+        HASH_ADD(hh, from->server->backlogs, name, size, backlog);
     }
     return backlog;
 }
@@ -372,6 +381,11 @@ static void start_parked(struct zeromq_server *server)
         struct lane *lane = &server->lanes[i];
         while (!STAILQ_EMPTY(&lane->parked) && has_room(server, lane)) {
             struct parked *parked = unpark(server, &lane->parked);
+            const struct place *place = parked->place;
+            if (place->window != NULL && place->window->limits && kv_now_us() >= place->due_us) {
+                expire(server, parked); /* It had passed the window before the overload showed. */
+                continue;
+            }
             const struct envelope from = envelope_of(parked);
             on_request(&from, kv_slice_of(parked->bytes + parked->envelope_size, parked->line_size),
                        parked->place);

@@ -65,17 +65,21 @@ static void add_cell(struct kvctl_table *table, const char *field, const json_t 
 
 void kvctl_print_records(json_t *rows)
 {
-    json_t *first = json_array_get(rows, 0);
-    struct kvctl_table table = {.columns = (uint32_t)json_object_size(first)};
+    json_t *widest = NULL; /* The rows of an older node may lack fields. */
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        json_t *row = json_array_get(rows, i);
+        widest = json_object_size(row) > json_object_size(widest) ? row : widest;
+    }
+    struct kvctl_table table = {.columns = (uint32_t)json_object_size(widest)};
     if (table.columns == 0) {
         return;
     }
-    for (void *at = json_object_iter(first); at != NULL; at = json_object_iter_next(first, at)) {
+    for (void *at = json_object_iter(widest); at != NULL; at = json_object_iter_next(widest, at)) {
         add_head(&table, json_object_iter_key(at));
     }
     for (size_t i = 0; i < json_array_size(rows); i++) {
-        for (void *at = json_object_iter(first); at != NULL;
-             at = json_object_iter_next(first, at)) {
+        for (void *at = json_object_iter(widest); at != NULL;
+             at = json_object_iter_next(widest, at)) {
             const char *field = json_object_iter_key(at);
             add_cell(&table, field, json_object_get(json_array_get(rows, i), field));
         }
