@@ -52,6 +52,10 @@ check() {
 }
 
 check kvd "$(kvd --help)" "$kvd_1" "$kvd_2" "$kvd_3" "$kvd_4" "$kvd_6"
-check kvctl "$(kvctl completion bash)" "$kvctl_1" "$kvctl_2" "$kvctl_3" "$kvctl_4" "$kvctl_6" "$kvctl_7"
+# Only keep-history has --for. The commands with --format must still take it for that.
+for command in import export; do
+    same "$command --for" "$(kvctl "$command" - --format odd 2>&1 </dev/null)" "$(kvctl "$command" - --for odd 2>&1 </dev/null)"
+done
+check kvctl "$(kvctl completion bash | sed 's/--for\b//g')" "$kvctl_1" "$kvctl_2" "$kvctl_3" "$kvctl_4" "$kvctl_6" "$kvctl_7"
 check kvgate "$(kvgate --help)" "$kvgate_2" "$kvgate_3" "$kvgate_6"
 done_

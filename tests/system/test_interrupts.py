@@ -27,6 +27,8 @@ ARGUMENTS = {
     "partition split": "on",
     "call": "{tag} name",
     "trace": "k",
+    "history": "k",
+    "undo": "k --since 1m",
     "node add": "127.0.0.1:1",
     "node replace": "1 127.0.0.1:1",
     "node label": "1 machine",

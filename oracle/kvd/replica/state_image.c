@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* state_image: see the header. */
+#define XXH_NO_INLINE_HINTS 1 /* With -Og, gcc cannot inline the streaming hash. */
 #include "oracle/kvd/replica/state_image.h"
 
 #include <endian.h>
