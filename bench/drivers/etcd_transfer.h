@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* etcd_transfer: a transfer as requests to etcd's Txn. Pure.
  *
- * etcd cannot add. So the first request reads both accounts, and the next writes them if neither has
+ * etcd cannot add. So one request reads both accounts, and the next writes them if neither has
  * changed. Otherwise that one reads them again, for another try. */
 #ifndef BENCH_DRIVERS_ETCD_TRANSFER_H
 #define BENCH_DRIVERS_ETCD_TRANSFER_H

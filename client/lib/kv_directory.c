@@ -178,7 +178,7 @@ static kv_status change(kv_client *client, const kv_slice *tag, uint32_t partiti
         kv_run_for(client, CHANGE_PAUSE_US);
         status = try_change(client, map, tag, partition);
     }
-    /* The caller's next read of the map must show its own change, which the nodes learn by gossip. */
+    /* The caller's next read of the map must show its own change, which spreads by gossip. */
     const uint64_t version = status == KV_OK ? map->wanted.version : 0;
     for (uint32_t tries = 0;
          status == KV_OK && tries < CHANGES_MAX && kv_directory_get(client, map) == KV_OK &&

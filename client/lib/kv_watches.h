@@ -92,7 +92,7 @@ void kv_ordered_close(kv_ordered **ordered);
 #define KV_HISTORY_OFF    2u /* discard it, and keep no more */
 
 /* Keep the prefix's changes for this long, in at most this many bytes of each partition. A limit of
- * 0 stays as it is; a new prefix needs an age, and has 1 GiB by default. Only an admin may call this.
+ * 0 stays as it is; a new prefix needs an age, and has 1 GiB by default. This needs an admin.
  * It returns when every partition follows the setting. KV_NOT_FOUND: the prefix is not kept. */
 kv_status kv_history_keep(kv_client *client, kv_bytes prefix, uint64_t age_ms, uint64_t bytes_max,
                           unsigned flags);

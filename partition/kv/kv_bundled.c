@@ -32,7 +32,7 @@ void kv_bundled_vote(struct kv_machine *machine, bool ret_then[WIRE_BUNDLE_ITEMS
               ret_then);
 }
 
-/* [BU5, BU6] A step that a voter could not do rejects the bundle, even if its member takes the other
+/* [BU5, BU6] A step that a voter cannot do rejects the bundle, even if its member takes the other
  * branch. The vote says nothing of the steps after it. */
 static enum wire_verdict verdict_of(const struct placement_tally *tally)
 {

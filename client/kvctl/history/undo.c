@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* undo: makes a plan from the history, shows it, and writes exactly that plan. Each write is guarded
+/* undo: makes a plan from the history, shows it, and writes exactly that. Each write is guarded
  * by the version that the plan has seen. [docs/internals/protocol/history.md, H12] */
 #include <endian.h>
 #include <errno.h>

@@ -163,7 +163,7 @@ kv_status kv_history_seek(kv_client *client, struct wire_range range, uint64_t a
     if (status != KV_OK) {
         return status;
     }
-    /* No command lies between these two times, and a leader's clock may not have reached the first. */
+    /* No command lies between these two times, and a leader's clock may be behind the first. */
     for (uint32_t i = 0; i < ret->count; i++) {
         ret->of[i].given = (kv_timestamp){{MIN(at_us, all.latest_us)}, {KV_GROUPS_MAX - 1}};
     }

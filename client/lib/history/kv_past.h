@@ -5,7 +5,7 @@
  * A key has the old value of its first change after that time, or else its value in the snapshot.
  * Those changes are loaded for one window of keys at a time.
  *
- * Everything here blocks, runs on the client's thread outside of kv_try, and sets the client's error.
+ * All calls block, run on the client's thread outside of kv_try, and set the client's error.
  * KV_SNAPSHOT_TOO_OLD: the history does not reach back that far. KV_REFUSED: none is kept. */
 #ifndef CLIENT_LIB_HISTORY_KV_PAST_H
 #define CLIENT_LIB_HISTORY_KV_PAST_H

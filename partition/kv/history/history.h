@@ -3,14 +3,14 @@
  * made them. [docs/internals/protocol/history.md]
  *
  * A *track* has the changes of one prefix between two positions. Tracks change only when a command
- * is delivered. Changes are recorded when their commands execute, which each replica does in its own
+ * is delivered. Changes are recorded as their commands execute, which each replica does in its own
  * order.
  *
- * Invariants. HI1 A track has a record for exactly those executed changes of its prefix whose indexes
+ * Invariants. HI1 A track has a record for just those executed changes of its prefix whose indexes
  *                 are from its floor to before its end. So the order of execution does not matter.
  *             HI2 Every change with a timestamp after `since_us` has an index from the floor on.
  *             HI3 `bytes` is the sum over the track's records.
- * Pure; threads are as for the machine. An index counts WIRE_WATCH_WHOLE_PLACES for each position. */
+ * Pure; threads: as the machine. An index counts WIRE_WATCH_WHOLE_PLACES for each position. */
 #ifndef PARTITION_KV_HISTORY_HISTORY_H
 #define PARTITION_KV_HISTORY_HISTORY_H
 

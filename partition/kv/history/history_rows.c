@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* history_rows: see the header. A record is this sequence of MessagePack values:
  *
- *   kind  serial - timestamp  key  life  old version  old life  has old  nil, or value and old value */
+ *   kind  serial - timestamp  key  life  old version  old life  has old  nil, or both values */
 #include "partition/kv/history/history_rows.h"
 
 #include <endian.h>

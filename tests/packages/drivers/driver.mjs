@@ -112,7 +112,8 @@ const COMMANDS = {
 function optionsOf(c) {
   const same = ['stale', 'shared', 'ordered', 'listing', 'after', 'previous', 'start', 'end', 'limit', 'reverse'].map((name) => [name, c[name]]);
   return { ...Object.fromEntries(same), ttl: ms(c.ttl), keepTtl: c.keep_ttl, wait: ms(c.wait), timeout: ms(c.timeout), keysOnly: c.keys_only,
-    at: ms(c.at), since: ms(c.since), ifVersion: c.if_version, ifAbsent: c.if_absent, lock: holds.get(c.lock), lease: holds.get(c.lease), leader: holds.get(c.leader) };
+    at: ms(c.at), since: ms(c.since),
+    ifVersion: c.if_version, ifAbsent: c.if_absent, lock: holds.get(c.lock), lease: holds.get(c.lease), leader: holds.get(c.leader) };
 }
 
 async function execute(command) {

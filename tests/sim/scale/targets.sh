@@ -35,7 +35,8 @@ for target in 10:340000 100:170000; do
     expect "bundled commands a second on eight partitions, ${target%:*} % spanning" "$eight" ">= ${target#*:}"
 done
 
-mixed="$(measure rate partitions=2 clients=256 span=1)"
+# In 200 ms, the few spanning commands make this rate vary by 3 % between seeds.
+mixed="$(measure rate partitions=2 clients=256 span=1 ms=1000)"
 expect "puts a second, 1 % of them spanning" "$mixed" ">= 120000"
 
 fast="$(measure rate partitions=4 keys=2 get=1 writers=3 span=100)"
