@@ -383,7 +383,7 @@ static void start_parked(struct zeromq_server *server)
             struct parked *parked = unpark(server, &lane->parked);
             const struct place *place = parked->place;
             if (place->window != NULL && place->window->limits && kv_now_us() >= place->due_us) {
-                expire(server, parked); /* It had passed the window before the overload showed. */
+                expire(server, parked); /* The overload showed only after it had passed. */
                 continue;
             }
             const struct envelope from = envelope_of(parked);

@@ -153,8 +153,8 @@ void history_put(struct kv_machine *machine, struct history_track *track,
     const kv_slice rows[] = {kv_buffer_slice(bytes), record->value, record->old};
     struct history_name room;
     kv_slice name = name_of(machine, track, HISTORY_RECORD, record->index, &room);
-    for (uint8_t part = 0; part < (is_large ? 3 : 1); part++) {
-        room.bytes[NAME_BYTES] = part;
+    for (int part = 0; part < (is_large ? 3 : 1); part++) {
+        room.bytes[NAME_BYTES] = (uint8_t)part;
         name.size = NAME_BYTES + (part > 0);
         store_put(machine->bonds.ends, name, rows[part], record->version);
         track->bytes += ROW_BYTES + rows[part].size;

@@ -220,8 +220,7 @@ static void numbers_belong_to_the_operations_that_use_them(void **state)
     (void)state;
     assert_int_equal(decode_form(WIRE_OP_INCR, 1, 1, 0, 0, INT64_MIN, 0), STATUS_OK);
     assert_int_equal(decode_form(WIRE_OP_INCR, 1, 1, 0, 0, INT64_MAX, 0), STATUS_OK);
-    assert_int_equal(decode_form(WIRE_OP_GET, 1, 1, 0, 0, 4, 0),
-                     STATUS_CORRUPT);
+    assert_int_equal(decode_form(WIRE_OP_GET, 1, 1, 0, 0, 4, 0), STATUS_CORRUPT);
     assert_int_equal(decode_form(WIRE_OP_GET, 1, 1, 0, 0, 0, 1), STATUS_CORRUPT);
     assert_int_equal(decode_form(WIRE_OP_SCAN, 2, 0, 0, 0, 0, 0), STATUS_CORRUPT);
     assert_int_equal(decode_form(WIRE_OP_SCAN, 2, 0, 0, 0, 0, 1), STATUS_OK);
