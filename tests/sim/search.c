@@ -3,6 +3,7 @@
 #include "tests/sim/search.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #define XXH_INLINE_ALL
 #include <xxhash.h>
@@ -12,6 +13,9 @@
 /* Most searches have a few hundred states, and must not pay for clearing a large table. */
 #define CHAINS    8192
 #define WORD_BITS 64
+
+/* Each attempt before the last one visits at most so many states. */
+#define ATTEMPT_STATES 50000
 
 /* ---- Visited states ---- */
 
@@ -75,6 +79,7 @@ struct search {
     struct search_model model;
     const struct search_operation *operations; /* by their ends, so those in doubt are last */
     uint32_t count, answered_count, states_max;
+    uint32_t delay_max; /* An operation in doubt is taken before so many later answers. */
     bool *taken;
     uint32_t furthest;
     struct search_visits visits;
@@ -93,6 +98,12 @@ static bool has_earlier_twin(const struct search *search, uint32_t i)
            search->operations[i - 1].effect == search->operations[i].effect;
 }
 
+static bool is_overdue(const struct search *search, uint32_t due, uint32_t i)
+{
+    return i >= search->answered_count && due >= search->delay_max &&
+           search->operations[i].began < search->operations[due - search->delay_max].ended;
+}
+
 static void toggle(struct search *search, uint32_t i)
 {
     search->taken[i] = !search->taken[i];
@@ -107,7 +118,8 @@ static bool fits(const struct search *search, uint32_t due, uint32_t i, const st
 {
     const struct search_operation *operation = &search->operations[i];
     if (search->taken[i] || operation->began > search->operations[due].ended ||
-        has_earlier_twin(search, i)) {
+        is_overdue(search, due, i) ||
+        (has_earlier_twin(search, i) && !is_overdue(search, due, i - 1))) {
         return false;
     }
     *ret = *point;
@@ -175,13 +187,14 @@ static int by_end(const void *left, const void *right)
     return a->effect != b->effect ? compare(a->effect, b->effect) : compare(a->began, b->began);
 }
 
-struct search_result search_order(struct search_model model, struct search_operation *operations,
-                                  uint32_t count, uint32_t states_max)
+static struct search_result attempt(struct search_model model, struct search_operation *operations,
+                                    uint32_t count, uint32_t states_max, uint32_t delay_max)
 {
     struct search search = {.model = model,
                             .operations = operations,
                             .count = count,
                             .states_max = states_max,
+                            .delay_max = delay_max,
                             .taken = kv_alloc_zero(count + 1, sizeof(bool))};
     qsort(operations, count, sizeof *operations, by_end);
     for (uint32_t i = 0; i < count; i++) {
@@ -197,4 +210,23 @@ struct search_result search_order(struct search_model model, struct search_opera
     search_visits_close(&search.visits);
     kv_free(search.taken);
     return result;
+}
+
+/* After a wrong step, a search tries all sets of the operations in doubt before it goes back. Most
+ * were executed soon or never, so a long search first looks for such an order. */
+struct search_result search_order(struct search_model model, struct search_operation *operations,
+                                  uint32_t count, uint32_t states_max)
+{
+    struct search_result result =
+        attempt(model, operations, count, MIN(states_max, ATTEMPT_STATES), count);
+    if (result.verdict != SEARCH_GAVE_UP || states_max <= ATTEMPT_STATES) {
+        return result;
+    }
+    result.verdict = SEARCH_IMPOSSIBLE;
+    for (uint32_t delay = 2; result.verdict == SEARCH_IMPOSSIBLE && delay < count;
+         delay += delay / 2) {
+        result = attempt(model, operations, count, ATTEMPT_STATES, delay);
+    }
+    return result.verdict == SEARCH_FOUND ? result
+                                          : attempt(model, operations, count, states_max, count);
 }
