@@ -105,10 +105,13 @@ static struct kv_ahead ahead_of_groups(const struct kv_order *order, kv_group_se
     return ahead;
 }
 
+/* A local write does not wait for a spanning bundle, but could get its own bundle refused. */
 bool kv_order_is_free(const struct kv_order *order, kv_slice key, uint64_t hash,
                       kv_group_set groups)
 {
-    return order == NULL || ahead_of_key(order, key, hash, groups).serial == 0;
+    return order == NULL ||
+           ((kv_group_set_count(groups) > 1 || newest_claim(order, hash) == NULL) &&
+            ahead_of_key(order, key, hash, groups).serial == 0);
 }
 
 static void add_claim(struct kv_order *order, struct kv_key_claim *claim, uint64_t hash,
