@@ -256,7 +256,7 @@ class ZeroMQ(unittest.TestCase):
             dealer.close()
         return capacity >= 8 and sum(later) >= 0.9 * len(later)
 
-    def test_a_create_stays_behind_the_writes_that_wait(self) -> None:
+    def test_a_create_and_an_mput_stay_behind_the_writes_that_wait(self) -> None:
         dealer, key, count = self.connect(), PAIRS[0][0], 40
         for number in range(3 * count):
             self.put(dealer, number)
@@ -264,7 +264,8 @@ class ZeroMQ(unittest.TestCase):
                 dealer.recv()
         dealer.send_json({"id": "delete", "op": "delete", "key": key, "timeout_ms": 60000})
         dealer.send_json({"id": "create", "op": "create", "key": key, "value": "", "timeout_ms": 60000})
-        answers = {answer["id"]: answer["status"] for answer in (dealer.recv_json() for _ in range(count + 2))}
+        dealer.send_json({"id": "mput", "op": "mput", "pairs": {name: "" for name, _ in PAIRS}, "timeout_ms": 60000})
+        answers = {answer["id"]: answer["status"] for answer in (dealer.recv_json() for _ in range(count + 3))}
         self.assertEqual((answers["delete"], answers["create"]), ("ok", "ok"))
 
     def test_overload_by_one_socket_ends(self) -> None:

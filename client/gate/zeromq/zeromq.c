@@ -49,6 +49,7 @@ struct place {
     struct lane *lane;
     struct window *window; /* NULL if the request bypasses the windows */
     struct window_ticket ticket;
+    uint64_t arrived_us;
     uint64_t due_us; /* The request waits for its window until then. */
     json_t *id;      /* With this, a refusal need not parse the request again. */
 };
@@ -231,13 +232,34 @@ static struct place *place_new(const struct envelope *from, const struct kvctl_o
     struct place *place = kv_alloc(sizeof *place);
     *place = (struct place){.lane = &server->lanes[lane],
                             .id = json_incref(operation->id),
+                            .arrived_us = from->arrived_us,
                             .due_us = from->arrived_us + 1000 * timeout_ms};
     /* A create or move must not overtake the earlier writes of its key. */
-    if (gate_is_plain_data(&operation->op) || operation->op.code == KV_OP_CREATE ||
-        operation->op.code == KV_OP_MOVE) {
+    const bool places = operation->op.code == KV_OP_CREATE || operation->op.code == KV_OP_MOVE;
+    if (gate_is_plain_data(&operation->op) || (places && operation->op.token.clock == 0)) {
         place->window = gate_window_of(&server->windows, lane, gate_is_write(&operation->op));
     }
     return place;
+}
+
+/* A request that spans partitions must not overtake its peer's earlier ones for one of them. */
+static bool follows_another(const struct zeromq_server *server, const struct backlog_name *name,
+                            unsigned size, const struct place *place)
+{
+    const struct lane *spanning = server->lanes + KV_GROUPS_MAX;
+    if (server->backlogs == NULL || place->lane < spanning) {
+        return false;
+    }
+    struct backlog_name other = *name;
+    for (other.lane = server->lanes; other.lane < spanning; other.lane++) {
+        struct backlog *backlog = NULL;
+        HASH_FIND(hh, server->backlogs, &other, size, backlog);
+        if (backlog != NULL &&
+            STAILQ_FIRST(&backlog->parked)->place->arrived_us <= place->arrived_us) {
+            return true;
+        }
+    }
+    return false;
 }
 
 /* Return the backlog in which a new request has to wait for its window, or NULL. */
@@ -251,8 +273,10 @@ static struct backlog *enter_window(const struct envelope *from, kv_slice line, 
     if (backlog != NULL) {
         return backlog;
     }
-    window_enter(place->window, &place->ticket, GATE_REQUEST_BYTES + line.size, kv_now_us());
-    if (place->ticket.state == WINDOW_WAITS) {
+    if (!follows_another(from->server, &name, size, place)) {
+        window_enter(place->window, &place->ticket, GATE_REQUEST_BYTES + line.size, kv_now_us());
+    }
+    if (place->ticket.state != WINDOW_RUNS) {
         backlog = kv_alloc_zero(1, sizeof *backlog);
         backlog->name = name;
         STAILQ_INIT(&backlog->parked);
@@ -346,6 +370,9 @@ static bool advance(struct zeromq_server *server, struct backlog *backlog)
         return true;
     }
     if (place->ticket.state == WINDOW_OUTSIDE) {
+        if (follows_another(server, &backlog->name, backlog->hh.keylen, place)) {
+            return false;
+        }
         window_enter(place->window, &place->ticket, GATE_REQUEST_BYTES + first->line_size, now_us);
     }
     while (place->ticket.state == WINDOW_WAITS) {

@@ -72,7 +72,6 @@ struct undo {
     struct kvctl_selection selection;
     struct wire_range range;
     uint8_t range_end[KV_KEY_BYTES_MAX];
-    uint32_t partitions;
     kv_token token;
     kv_client *client;
     uint64_t seen_us;      /* the time of the plan's latest change */
@@ -244,7 +243,6 @@ static enum kvctl_exit plan(struct undo *undo)
     kvctl_transfer_begin(&undo->progress, undo->options, "undo: planning", /* total_bytes */ 0);
     for (bool has_more = status == KV_OK; has_more;) {
         struct kv_past *past = kv_snapshot_past(undo->snapshot);
-        undo->partitions = past->partitions;
         status = kv_past_load(past, rest, /* backward */ false);
         if (status == KV_OK) {
             status = plan_window(undo, past);
@@ -274,7 +272,7 @@ static void warn_of_full_history(const struct undo *undo)
 {
     kv_history_facts facts;
     if (kv_history_describe(undo->client, format_bytes(undo->range.from), &facts) == KV_OK &&
-        facts.bytes / undo->partitions > facts.bytes_max / 3) {
+        facts.bytes > facts.bytes_max / 3) {
         kvctl_warn(undo->options,
                    "undo: its own writes may fill the history, and then it cannot be run again; to "
                    "be safe, first raise --max-mib with 'kvctl keep-history'");
