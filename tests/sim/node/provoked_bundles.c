@@ -182,7 +182,8 @@ static void pass_stuck_key(kv_client *other)
     }
     await_all_but(other, PAIRS - 1, "a predecessor");
     outage_cut_routes(far, /* cut */ true);
-    os_sleep(100 * OS_MS);
+    /* The command must be late by BU12, and round trips include syncs. */
+    os_sleep(100 * OS_MS + 16 * world.machines[1].disk->sync_us);
     for (uint32_t pair = 0; pair < PAIRS; pair += 2) {
         operations[pair] = (struct operation){.pair = pair};
         submit(client, &operations[pair]);
