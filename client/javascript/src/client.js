@@ -421,7 +421,7 @@ export class Client {
     return follow(this.http, { ...query, since: moment(since) }, after, call);
   }
 
-  /** Yield the kept changes of a key, oldest first. `time` is in Unix milliseconds, with a fraction.
+  /** Yield the kept changes of a key, oldest first. `time` is in fractional Unix milliseconds.
    * @param {Data} key @param {Abortable & {since?: Moment, previous?: boolean}} options */
   async *history(key, options = {}) {
     const { since, previous, call } = begin('history', options);
