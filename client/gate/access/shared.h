@@ -36,6 +36,11 @@ static inline bool gate_is_plain_data(const kv_op *op)
     return is_data && op->token.clock == 0;
 }
 
+static inline bool gate_is_plain_placement(const kv_op *op)
+{
+    return (op->code == KV_OP_CREATE || op->code == KV_OP_MOVE) && op->token.clock == 0;
+}
+
 /* A request costs the links this much besides its keys and values, as at the nodes' admission. */
 #define GATE_REQUEST_BYTES 256
 

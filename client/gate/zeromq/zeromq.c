@@ -235,8 +235,7 @@ static struct place *place_new(const struct envelope *from, const struct kvctl_o
                             .arrived_us = from->arrived_us,
                             .due_us = from->arrived_us + 1000 * timeout_ms};
     /* A create or move must not overtake the earlier writes of its key. */
-    const bool places = operation->op.code == KV_OP_CREATE || operation->op.code == KV_OP_MOVE;
-    if (gate_is_plain_data(&operation->op) || (places && operation->op.token.clock == 0)) {
+    if (gate_is_plain_data(&operation->op) || gate_is_plain_placement(&operation->op)) {
         place->window = gate_window_of(&server->windows, lane, gate_is_write(&operation->op));
     }
     return place;
