@@ -117,6 +117,14 @@ class Container(Case):
             process.terminate()
             self.assertEqual(process.wait(PATIENCE_S), 0)
 
+    def test_a_busy_port_is_not_reported_as_a_refusal_of_the_options(self):
+        with socket.create_server(("127.0.0.1", 0)) as busy:
+            addresses = (f"127.0.0.1:{port}" for port in (free_port(), busy.getsockname()[1], 0))
+            process, output = self.launch("kvctl", "cluster", "run", "--dir=kv-cluster", *addresses, KVGATE_OPTIONS="--typo --timeout 5s")
+            self.assertEqual(process.wait(PATIENCE_S), 1)
+        self.assertIn("kvgate has exited", output())
+        self.assertNotIn("refuses KVGATE_OPTIONS", output())
+
     def test_a_value_in_those_options_leaves_paging_on_and_its_quotes_get_a_warning(self):
         process, output, *_ = self.start_container(KVGATE_OPTIONS='--allow-origin "http://test--pay.example"')
         self.assertIn("the quotes in KVGATE_OPTIONS", output())

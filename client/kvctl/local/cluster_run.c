@@ -341,9 +341,10 @@ static enum kvctl_exit start_with_fewer_options(struct run *run)
         run->sifts_options = true;
         return start_gateway(run);
     }
+    /* A busy port and an option's missing file give the same exit status. */
     kvctl_warn(run->cluster->options,
-               "cluster run: kvgate refuses " KVCTL_GATE_OPTIONS
-               " (see its message above), so it starts without any of those options");
+               "cluster run: kvgate has failed again (see its message above); it starts "
+               "without " KVCTL_GATE_OPTIONS ", in case those are the cause");
     run->gate_options = "";
     return start_gateway(run);
 }
