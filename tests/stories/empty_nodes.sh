@@ -11,7 +11,12 @@ empty() { for node; do kvctl cluster kill -q "$node" && rm -r "$KV_CLUSTER/node-
 is_waiting() { [[ "$("${first[@]}" status)" == *"node 1: it has no data"* ]]; }
 
 say "an empty node that its peers do not reach leaves the answers to them"
-expect 0 kvctl partition add --yes --timeout 60s
+total="$(status_of '.groups | length')" # With the oracle, that is one more than the partitions.
+expect 2 kvctl partition add 1 --partitions "$total"
+for wanted in "$total" "$total" 1; do
+    expect 0 kvctl partition add --partitions "$wanted" --yes --timeout 60s
+    same "partitions after asking for $wanted" "$total" "$(grep -c serving <<<"$out")"
+done
 empty 1
 printf '%s cut_in cut_out\n' 2 3 >"$work/faults"
 KV_LINK_FAULTS="$work/faults" kvctl cluster restart 1 --timeout 1ms 2>/dev/null

@@ -61,11 +61,14 @@ static const struct kvctl_command commands[] = {
      "partition are not listed.\n"
      "\n"
      "  kvctl partition history --limit 10\n"},
-    {"partition add", "[COUNT]", 0, 1, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(YES)),
+    {"partition add", "[COUNT]", 0, 1,
+     KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(YES), KVCTL_WITH(PARTITIONS)),
      KVCTL_ELASTIC_PARTITION_ADD, kvctl_run_elastic, "add partitions to a running cluster",
      "Reuses retired partitions before creating new ones, then waits until the data has moved.\n"
+     "With --partitions, it adds only those that are missing, so it is safe to repeat.\n"
      "\n"
-     "  kvctl partition add 2\n"},
+     "  kvctl partition add 2\n"
+     "  kvctl partition add --partitions 6\n"},
     {"partition retire", "PARTITION...", 1, KV_GROUPS_MAX, KVCTL_SET(KVCTL_WITH_CLIENT),
      KVCTL_ELASTIC_PARTITION_RETIRE, kvctl_run_elastic,
      "move all keys off partitions and retire them", "\n  kvctl partition retire 3\n"},

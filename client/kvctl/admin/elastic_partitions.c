@@ -423,17 +423,28 @@ static bool is_growing(struct kvctl_elastic *elastic)
     return false;
 }
 
+static uint32_t serving(const struct wire_wanted *wanted)
+{
+    return wanted->group_count - 1 - (uint32_t)kv_group_set_count(wanted->retired);
+}
+
 static enum kvctl_exit edit_add(struct kvctl_elastic *elastic, struct wire_wanted *wanted)
 {
     const struct wire_directory *directory = &elastic->directory;
     enum kvctl_exit code = KVCTL_EXIT_OK;
-    if (elastic->resumes || directory->partitions + 1 < wanted->group_count) {
+    const bool has_total = kvctl_given(elastic->options, KVCTL_OPTION_PARTITIONS);
+    const uint32_t total =
+        has_total ? elastic->options->partitions : serving(wanted) + elastic->subject;
+    if (serving(wanted) >= total) {
+        return code;
+    }
+    if (!has_total && (elastic->resumes || directory->partitions + 1 < wanted->group_count)) {
         kvctl_note(elastic->options,
                    "note: partitions are already being added; waiting for those instead of "
                    "adding more");
         return code;
     }
-    for (uint32_t i = 0; i < elastic->subject && code == KVCTL_EXIT_OK; i++) {
+    while (serving(wanted) < total && code == KVCTL_EXIT_OK) {
         code = add_one(elastic, wanted);
     }
     if (code == KVCTL_EXIT_OK && directory->partitions == directory->founded &&
@@ -449,6 +460,10 @@ static enum kvctl_exit edit_add(struct kvctl_elastic *elastic, struct wire_wante
 
 enum kvctl_exit kvctl_partition_add(struct kvctl_elastic *elastic)
 {
+    if (elastic->arguments.count > 0 && kvctl_given(elastic->options, KVCTL_OPTION_PARTITIONS)) {
+        return kvctl_fail(elastic->options, KVCTL_EXIT_USAGE,
+                          "partition add: give either a count or --partitions");
+    }
     const char *count = elastic->arguments.count > 0 ? elastic->arguments.words[0] : "1";
     const enum kvctl_exit code =
         kvctl_elastic_number(elastic, count, KV_GROUPS_MAX - 1, &elastic->subject);
@@ -569,11 +584,6 @@ enum kvctl_exit kvctl_partition_split(struct kvctl_elastic *elastic)
 
 /* For the feature level of a backup of version 0.1 to rise. Each try waits for --timeout. */
 #define LEVEL_TRIES_MAX 6
-
-static uint32_t serving(const struct wire_wanted *wanted)
-{
-    return wanted->group_count - 1 - (uint32_t)kv_group_set_count(wanted->retired);
-}
 
 static enum kvctl_exit edit_resize(struct kvctl_elastic *elastic, struct wire_wanted *wanted)
 {

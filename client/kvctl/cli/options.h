@@ -151,7 +151,7 @@
     X(NODES, "nodes", 0, "N", NUMBER(nodes, KV_NODES_MAX),                                         \
       "number of nodes in a new cluster; default: 3")                                              \
     X(PARTITIONS, "partitions", 0, "N", NUMBER(partitions, KV_GROUPS_MAX - 1),                     \
-      "number of partitions in a new cluster; default: 2")                                         \
+      "total number of partitions; a new cluster has 2")                                           \
     X(REPLICAS, "replicas", 0, "N", NUMBER(replicas, KV_MEMBERS_MAX),                              \
       "replicas per group; default for a new cluster: 3, or the number of nodes if lower")         \
     X(NAME, "name", 0, "NAME", TEXT(name), "name of a new cluster; default: demo")                 \
