@@ -81,6 +81,24 @@ expect 0 kvctl backup "$work/backup" --timeout 60s
 say "the last ones go together"
 stop 1 3
 
+say "a restore that has failed on a majority is repeated, also after a second failure"
+rm -r "$work"/data-* "$work"/log-*
+more=(--restore "$work/backup")
+launch 1
+more=(--restore "$work/late")
+launch 2 3
+for id in 2 3; do await 30 has_ended $id; done
+launch 2
+await 30 status_is '[.nodes[] | select(.reachable)] | length == 2'
+crash 2
+cp "$work/backup" "$work/late"
+install -D /dev/null "$work/data-3/restoring/META" # as if it had been killed
+launch 2 3
+await 60 kvctl cas second 2 3
+await 60 kvctl status
+same "clocks that are left" "" "$(find "$work" -name RESTORE_CLOCK)"
+stop 1 2 3
+
 say "--restore loads a backup into a new cluster, and only then"
 rm -r "$work"/data-* "$work"/log-*
 more=(--restore "$work/backup")

@@ -67,7 +67,8 @@ struct node_settings {
     uint64_t stop_wait_us;
     const char *zone, *machine; /* valid labels that the node reports; NULL: not known */
     /* If this is not NULL, node_run does not bootstrap. It returns STATUS_EXISTS, and stores the
-     * clock for a restore here (node_bootstrap.h). */
+     * clock for a restore here (node_bootstrap.h). If a clock is there already, a node that is
+     * still empty does so at once. */
     uint64_t *ret_restore_clock;
     bool balances_leaders; /* node_balance.h */
     bool relays;           /* relay clients to the node's peers (net_server_relay) */

@@ -2,8 +2,10 @@
 /* node_bootstrap: see the header. */
 #include "multicast/node/membership/node_bootstrap.h"
 
+#include <endian.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 #include <time.h>
 #include <xxhash.h>
 
@@ -25,6 +27,9 @@
 /* Nodes that have agreed to restore say so for this time, so that all of them learn it. Then they
  * are silent as long, because a node that is restored already would take them for different. */
 #define RESTORE_STEP_US UINT64_C(500000)
+
+/* The agreed clock, as a u64. It needs no checksum, because restored nodes compare their clocks. */
+#define CLOCK_FILE "RESTORE_CLOCK"
 
 static bool will_restore(const struct node *node)
 {
@@ -356,6 +361,38 @@ static void ask_all(struct node *node)
     }
 }
 
+/* A failure only means that an interrupted restore is not repeated. */
+static void save_clock(const char *directory, uint64_t clock_us)
+{
+    struct file_path path;
+    const uint64_t stored = htole64(clock_us);
+    if (file_path_join(&path, directory, CLOCK_FILE, NULL) == STATUS_OK) {
+        (void)!file_replace(NULL, path.text, kv_slice_of(&stored, sizeof stored), NULL);
+    }
+}
+
+uint64_t node_bootstrap_agreed_clock(const char *directory)
+{
+    struct file_path path;
+    struct kv_buffer bytes = {0};
+    uint64_t stored = 0;
+    if (file_path_join(&path, directory, CLOCK_FILE, NULL) == STATUS_OK &&
+        file_load(NULL, path.text, sizeof stored, &bytes, NULL) == STATUS_OK &&
+        bytes.size == sizeof stored) {
+        memcpy(&stored, bytes.data, sizeof stored);
+    }
+    kv_buffer_close(&bytes);
+    return le64toh(stored);
+}
+
+void node_bootstrap_forget_clock(const char *directory)
+{
+    struct file_path path;
+    if (file_path_join(&path, directory, CLOCK_FILE, NULL) == STATUS_OK) {
+        (void)!file_unlink(NULL, path.text, NULL);
+    }
+}
+
 static void agree_to_restore(struct node *node)
 {
     KV_ASSERT(node->settings.ret_restore_clock != NULL);
@@ -365,6 +402,7 @@ static void agree_to_restore(struct node *node)
         clock_us = theirs_us > clock_us ? theirs_us : clock_us;
     }
     *node->settings.ret_restore_clock = clock_us;
+    save_clock(node->settings.directory, clock_us);
     node->membership->bootstrap.restore_at = kv_instant_add(node->now, 2 * RESTORE_STEP_US);
 }
 
@@ -406,8 +444,31 @@ void node_bootstrap_open(struct node *node)
     node->membership->bootstrap.ready = has_history(node);
     if (node->settings.ret_restore_clock != NULL && may_be_new(node) && !has_history(node)) {
         node->membership->bootstrap.proposed_us = node_clock_physical().value;
+        if (*node->settings.ret_restore_clock != 0) {
+            node->membership->bootstrap.restore_at = node->now;
+        }
+    } else if (node->settings.ret_restore_clock != NULL) {
+        *node->settings.ret_restore_clock = 0;
+        node_bootstrap_forget_clock(node->settings.directory);
     }
     decide(node);
+}
+
+/* One forgotten node of an abandoned cluster must not stop its successor, so this takes two. */
+static void on_rival(struct node *node, const struct wire_frame_reader *frame)
+{
+    struct node_rival *last = &node->membership->bootstrap.rival;
+    const bool is_second = last->epoch.value == frame->epoch.value &&
+                           !kv_node_equal(last->node, frame->from) &&
+                           node->now.us - last->at.us < RIVAL_US;
+    if (is_second && node->config->node_count == 1 && !is_restored(node)) {
+        node_fail(node, STATUS_FOREIGN,
+                  "this node has begun a second cluster named %s, but nodes %u and %u of the first "
+                  "treat it as their peer; move its data directory away and start it with --join, "
+                  "or stop those nodes if they are obsolete",
+                  node->config->name, (unsigned)last->node.value, (unsigned)frame->from.value);
+    }
+    *last = (struct node_rival){frame->from, frame->epoch, node->now};
 }
 
 void node_bootstrap_on_frame(struct node *node, const struct wire_frame_reader *frame)
@@ -421,7 +482,7 @@ void node_bootstrap_on_frame(struct node *node, const struct wire_frame_reader *
         peer->early = false;
         peer->has_id = true;
     } else if (has_id(node) && frame->epoch.value != 0) {
-        check->rival = (struct node_rival){frame->from, frame->epoch, node->now};
+        on_rival(node, frame);
     }
 }
 

@@ -16,6 +16,10 @@
  * 5. A node with --restore proposes a clock, as the `cut_us` of a restore without a backup. Such
  *    nodes consent only to each other. Where they would bootstrap, they exit and restore with the
  *    highest clock. A node that has lost its disk later finds no such agreement, and rejoins.
+ *    The clock stays in the data directory until the restore is complete. That disk has promised
+ *    nothing while it is empty, so it may repeat the restore without a new agreement.
+ * 6. The only node of a cluster exits if two nodes of another one treat it as their peer, unless it
+ *    was restored. It is the first node of a grown cluster, and has bootstrapped with its old file.
  *
  * Threads. The node's own. */
 #ifndef MULTICAST_NODE_NODE_BOOTSTRAP_H
@@ -50,6 +54,11 @@ struct node_bootstrap_check {
 
 /* Return a digest of the partitions and of each group's set of replicas. It is never 0. */
 uint64_t node_bootstrap_layout(const struct node_config *config);
+
+/* Return the clock of a restore that was agreed for this data directory and is not complete,
+ * or 0. */
+uint64_t node_bootstrap_agreed_clock(const char *directory);
+void node_bootstrap_forget_clock(const char *directory);
 
 /* Call this after recovery, when the cluster id is known if the data directory has one. */
 void node_bootstrap_open(struct node *node);
