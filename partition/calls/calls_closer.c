@@ -49,7 +49,8 @@ static unsigned modes_of(const struct calls_tag *tag, const struct wire_procedur
            (tag->closing.named ? TURNS_BIT(TURNS_DECLARED) : 0);
 }
 
-static struct wire_plan plan_of(struct calls_closer *closer, const struct calls_tag *tag,
+static struct wire_plan plan_of(struct calls_closer *closer, const struct calls_table *table,
+                                const struct calls_tag *tag,
                                 const struct wire_procedures *procedures)
 {
     const struct turns_setting setting =
@@ -61,7 +62,7 @@ static struct wire_plan plan_of(struct calls_closer *closer, const struct calls_
                              .module_count = procedures->module_count};
     /* [Q9] Only in this mode may a replica act on what the others do not know yet. One call at a
      * time gives the same result at every replica. */
-    if (tag->revoked > 0) {
+    if (calls_table_has_revoked(table, tag)) {
         plan.mode = TURNS_VERIFY;
         plan.width = 1;
     }
@@ -104,7 +105,7 @@ const struct calls_tag *calls_closer_next(struct calls_closer *closer, struct ca
         calls_table_tidy(table, tag);
     }
     if (tag != NULL) {
-        *ret = plan_of(closer, tag, &lead->directory->wanted.procedures);
+        *ret = plan_of(closer, table, tag, &lead->directory->wanted.procedures);
         calls_window_close(tag, ret);
         tag->closing.expected -=
             tag->closing.expected < ret->count ? tag->closing.expected : ret->count;

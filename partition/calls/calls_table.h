@@ -45,6 +45,7 @@ struct calls_tag {
     uint8_t name[];
 };
 
+struct wire_users;
 struct calls_table {
     struct calls_tag *tags; /* uthash */
     uint32_t count, parked;
@@ -53,6 +54,8 @@ struct calls_table {
     struct calls_entries ended;      /* in this step; not yet answered */
     struct calls_entry *answered;    /* the last of those */
     TAILQ_HEAD(, calls_tag) stirred; /* a leader's: tags that may need a CLOSE */
+    const struct wire_users *users;  /* [Q9] borrowed from the node; not replicated */
+    kv_clock users_at;               /* when the node got them; 0: it has none */
 };
 
 void calls_table_init(struct calls_table *table);
@@ -79,9 +82,12 @@ void calls_table_apply(struct calls_table *table, struct calls_tag *tag, struct 
 /* End the parked calls that are past their deadline with TIMED_OUT. */
 void calls_table_time_out(struct calls_table *table, struct calls_tag *tag, uint64_t time_us);
 /* [Q9] Mark the calls that `before` allowed and `now` does not. */
-struct wire_users;
 void calls_table_revoke(struct calls_table *table, const struct wire_users *before,
                         const struct wire_users *now);
+/* [Q9] Return whether a call, or any call of a tag, is marked or is forbidden by `users`. */
+bool calls_table_is_revoked(const struct calls_table *table, const struct calls_tag *tag,
+                            const struct calls_entry *entry);
+bool calls_table_has_revoked(const struct calls_table *table, const struct calls_tag *tag);
 /* The calls of a bucket are STALE, if their tags are below `below` or that is empty. */
 void calls_table_drop_bucket(struct calls_table *table, uint32_t bucket, kv_slice below);
 /* The next one that has ended, valid until the next question; NULL: none. */

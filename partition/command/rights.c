@@ -107,6 +107,17 @@ const char *wire_command_forbidden(const struct wire_command *command, const str
     return NULL;
 }
 
+bool wire_command_needs_gateway(const struct wire_command *command, const struct wire_user *user)
+{
+    for (uint32_t i = 0; i < command->key_count && !wire_op_lists_keys(command->op); i++) {
+        if (is_own_receipt(user, command->keys[i]) &&
+            !wire_prefixes_reach(user->prefixes, user->prefix_count, command->keys[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Return whether a LOCKS asks only for prefixes within the user's. */
 static bool is_narrow(const struct wire_command *command, const struct wire_user *user)
 {

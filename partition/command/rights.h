@@ -14,6 +14,10 @@ enum wire_user_role wire_command_needs(const struct wire_command *command);
 const char *wire_command_forbidden(const struct wire_command *command,
                                    const struct wire_user *user);
 
+/* Return whether the command names one of the user's receipts outside its prefixes. Those may hold
+ * results from a time when the name had other rights, so only a gateway may use them. */
+bool wire_command_needs_gateway(const struct wire_command *command, const struct wire_user *user);
+
 /* The values of a read with WIRE_TRAIT_LISTS are prefixes: with any, it shows only keys that begin
  * so, and counts none. Give such a read the prefixes of the user, from whom it then borrows.
  * False: the user may see everything. */

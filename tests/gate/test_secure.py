@@ -282,6 +282,14 @@ class Closed(Case):
         until(lambda: wire("eval", "redis.call('publish', 'l/news', 1) return redis.call('set', 'l/k', 1)", 0) == b"+OK")
         self.assertEqual(kvctl("get", "l/k"), "1")
 
+    def test_zeromq_hides_receipts_from_a_user_with_prefixes(self):
+        add_user("tenant", "reader", "--prefix", "tenant/")
+        gate = self.another_gate("--anonymous=tenant")
+        with zmq.Context.instance().socket(zmq.REQ) as socket:
+            socket.connect(gate.zeromq)
+            socket.send_json({"op": "get", "key": "\0kvgate\0Itenant\0" + "0" * 32})
+            self.assertIn("a receipt is outside", socket.recv_string())
+
     def test_those_without_a_name_are_served_only_as_the_user_that_is_named_for_them(self):
         for options in (["--zeromq=127.0.0.1:0"], ["--redis=127.0.0.1:0", "--anonymous=nobody"]):
             self.assertIn(b"--anonymous", subprocess.run([program("kvgate"), *options], capture_output=True, timeout=PATIENCE_S).stderr)

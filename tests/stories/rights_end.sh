@@ -85,14 +85,22 @@ expect 3 kvctl user remove eve
 same "audit" "user remove eve (refused: NOT_FOUND),user remove eve,user remove eve (refused: NOT_FOUND)" \
     "$(kvctl audit -o json | jq -r '[.audit[].what | select(contains("remove"))] | join(",")')"
 
-say "a name that is used again gets a warning while it has receipts"
-expect 0 kvctl user add eve --role writer --prefix old/ --password <<<sesame
-same "no warning without receipts" "" "$(grep warning <<<"$err")"
+say "a receipt shows nothing to a name with other prefixes, and still prevents a second write"
 gate="$(sed -n 's/^http //p' "$KV_CLUSTER/gate/addresses")"
-await 20 curl -fsu eve:sesame -H "Idempotency-Key: 1" -X PUT -d 1 "$gate/v1/keys/old/k"
+count() { curl -fsSu eve:sesame -H "Idempotency-Key: 1" --json '{"ops":[["incr","old/k",1]]}' "$gate/v1/txn"; }
+receipt="$(python3 -c 'import hashlib
+print((b"\0kvgate\0Ieve\0" + hashlib.blake2b(b"1", digest_size=16).hexdigest().encode()).hex())')"
+expect 0 kvctl user add eve --role writer --prefix old/ --password <<<sesame
+await 20 count
+expect 0 kvctl get --encoding hex "$receipt"
 expect 0 kvctl user remove eve
-expect 0 kvctl user add eve --role reader --prefix new/
-has "warning" "has left receipts" "$err"
+expect 0 kvctl user add eve --role writer --prefix new/
+expect 0 kvctl keygen user eve
+expect 7 as eve get --encoding hex "$receipt"
+expect 7 as eve delete --encoding hex "$receipt"
+expect 0 kvctl user add eve --role writer --prefix old/ --password <<<sesame
+await 20 count
+same "the counter" 1 "$(kvctl get old/k)"
 
 say "a removed user's waiting call takes no job, and the next waiter gets it"
 expect 0 kvctl user add dan --role writer --prefix '{jobs}'
@@ -106,6 +114,22 @@ expect 0 kvctl user remove dan
 expect 1 exits 0 wait $removed
 expect 0 kvctl call '{jobs}' give first
 await 20 grep -q first "$work/job"
+
+say "nor after a restart, also if the user was added again or has only lost the tag"
+for user in gone back narrow stays; do
+    expect 0 kvctl user add $user --role writer --prefix '{jobs}'
+    expect 0 kvctl keygen user $user
+    as $user call '{jobs}' take --wait 60s --timeout 60s >"$work/$user" 2>&1 &
+    expect 4 as $user call '{jobs}' take --wait 500ms
+    [ $user != back ] || expect 0 kvctl checkpoint # The later calls come from the log.
+done
+for user in gone back; do expect 0 kvctl user remove $user; done
+expect 0 kvctl user add back --role writer --prefix '{jobs}'
+expect 0 kvctl user add narrow --role writer --prefix other/
+kvctl cluster kill 1 2 3 -q
+expect 0 kvctl cluster restart 1 2 3
+expect 0 kvctl call '{jobs}' give second --timeout 60s
+await 20 grep -q second "$work/stays"
 
 say "a removed node's certificate is refused at once, and a node that missed its removal is told"
 expect 0 kvctl cluster add-node
@@ -123,9 +147,28 @@ is_unready() { curl -s "$(grep -o 'http://[0-9.:]*' "$work/removed")/readyz" | g
 await 30 is_unready
 expect 7 kvctl get admin --identity "$keys/node-4.pem"
 
-say "a restore names the removed node, whose certificate it no longer refuses"
+say "it stays refused after a restore, although its id is free again"
 expect 0 kvctl backup "$work/later.kvb" --timeout 60s
+expect 0 kvctl cluster stop
 echo "security: keys" >>"$work/open.yaml"
-expect 0 kvd restore --config "$work/open.yaml" --node 1 --dir "$work/later" --identity "$keys/node-1.pem" "$work/later.kvb"
-same "warnings" "node 4 was removed" "$(grep -o 'node [0-9]* was removed' <<<"$err")"
+node=(--config "$work/open.yaml" --node 1 --dir "$work/later" --identity "$keys/node-1.pem")
+later() { KV_CLUSTER="$work/open.yaml" kvctl --identity "$keys/$1.pem" "${@:2}"; }
+expect 0 kvd restore "${node[@]}" "$work/later.kvb"
+same "warnings" "" "$(grep warning <<<"$err")"
+kvd "${node[@]}" 2>"$work/later.log" &
+await 30 later user-admin get old/k
+port="$(later user-admin status -o json | jq -r '.nodes[0].endpoint | split(":")[-1]')"
+for id in 2 3 4; do expect 0 later user-admin node add "127.0.0.$id:$port"; done
+await 20 later node-3 get old/k
+expect 7 later node-4 get old/k
+has "reason" "removed before a restore" "$err"
+same "traces among the users" "" "$(later user-admin user list | grep node)"
+rm "$keys/node-4.pem"
+expect 0 kvctl keygen node 4
+expect 0 later node-4 get old/k
+
+say "a cluster file that names the removed node gets a warning"
+sed 's/id: 1/id: 4/; s/\[1\]/[4]/' "$work/open.yaml" >"$work/four.yaml"
+expect 0 kvd restore --config "$work/four.yaml" --node 4 --dir "$work/four" "$work/later.kvb"
+has "warning" "node 4 was removed, because the cluster file names it" "$err"
 done_

@@ -318,7 +318,10 @@ static void on_request(const struct envelope *from, kv_slice line, struct place 
     struct kvctl_operation operation = {0};
     struct gate_share share = gate_share_of(from->server->gate, from->server->gate->anonymous);
     const struct gate_line_options options = {
-        .arrived_us = from->arrived_us, .waits = true, .sends_at_once = true};
+        .hides_receipts = gate_account_has_prefixes(from->server->gate->anonymous),
+        .arrived_us = from->arrived_us,
+        .waits = true,
+        .sends_at_once = true};
     share.is_wanted = run_client_cb;
     share.context = client;
     share.runs_client = true;

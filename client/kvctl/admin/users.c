@@ -6,7 +6,6 @@
 #include <unistd.h>
 
 #include "client/format/input.h"
-#include "client/format/reserved.h"
 #include "client/kvctl/admin/admin_commands.h"
 #include "client/kvctl/cli/report.h"
 #include "client/kvctl/cli/target.h"
@@ -14,9 +13,6 @@
 
 /* Longer input on stdin is taken for a wrong file, not for a password. */
 #define PASSWORD_BYTES_MAX 1024
-
-/* A search for receipts needs every partition, but adding a user must not wait for one. */
-#define RECEIPTS_WAIT_US 1000000
 
 /* Never from the command line, which all can see. *ret borrows from *text. */
 static enum kvctl_exit read_password(const struct kvctl_options *options, struct kv_buffer *text,
@@ -47,7 +43,6 @@ struct growth {
     const kv_user *wanted;
     const char *role; /* the former one, if the new one is higher */
     bool keys;
-    bool exists;
 };
 
 static size_t rank_of(const char *role)
@@ -62,7 +57,6 @@ static void find_growth(void *context, const kv_user *user)
     if (strcmp(user->name, wanted->name) != 0) {
         return;
     }
-    growth->exists = true;
     if (rank_of(wanted->role) > rank_of(user->role)) {
         growth->role = rank_of(user->role) == 0 ? "reader" : "writer";
     }
@@ -76,35 +70,6 @@ static void find_growth(void *context, const kv_user *user)
         }
         growth->keys = growth->keys || !had;
     }
-}
-
-/* [gate.md, R54] Receipts belong to a name. They are not deleted with their user, because one who
- * is added again must not have its repeated writes executed twice. */
-static void warn_of_receipts(kv_client *client, const struct kvctl_options *options,
-                             const char *name)
-{
-    const kv_slice prefix = format_hidden_range(/* all */ true).from;
-    struct kv_buffer from = {0}, to = {0};
-    kv_result *result = NULL;
-    kv_buffer_append(&from, prefix.data, prefix.size);
-    kv_buffer_append(&from, name, strlen(name) + 1);
-    kv_buffer_append(&to, from.data, from.size - 1);
-    kv_buffer_append(&to, "\1", 1);
-    const kv_op op = {.code = KV_OP_KEYS,
-                      .from = format_bytes(kv_buffer_slice(&from)),
-                      .to = format_bytes(kv_buffer_slice(&to)),
-                      .limit = 1,
-                      .deadline_us = kv_now_us() + RECEIPTS_WAIT_US};
-    if (kv_execute(client, &op, &result) == KV_OK && kv_result_count(result) > 0) {
-        kvctl_warn(
-            options,
-            "an earlier user '%s' has left receipts with the results of its HTTP writes, which "
-            "this one can read for up to a day; give a different person a different name",
-            name);
-    }
-    kv_result_free(result);
-    kv_buffer_close(&from);
-    kv_buffer_close(&to);
 }
 
 static kv_status add(kv_client *client, const struct kvctl_options *options, const char *name,
@@ -121,9 +86,6 @@ static kv_status add(kv_client *client, const struct kvctl_options *options, con
     struct growth growth = {.wanted = &user};
     kv_status status = user.role == NULL ? KV_OK : kv_user_list(client, find_growth, &growth);
     status = status == KV_OK ? kv_user_set(client, &user, password) : status;
-    if (status == KV_OK && !growth.exists && user.prefix_count > 0) {
-        warn_of_receipts(client, options, name);
-    }
     if (status == KV_OK && growth.role != NULL) {
         kvctl_warn(options, "user '%s' existed as %s, and is now %s", name, growth.role, user.role);
     }

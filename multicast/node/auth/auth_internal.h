@@ -47,6 +47,10 @@ struct node_auth {
     bool unsaved;
     kv_instant fresh_until; /* end of the last confirmation of `users` by the oracle's leader */
     uint64_t swept_map;     /* version of the cluster map at the last sweep */
+    struct node_revocation {
+        uint64_t version;   /* `users` had this version at the last search. */
+        uint64_t before_us; /* The node's certificates from before this time are revoked. */
+    } revocations[KV_NODES_MAX + 1];
     struct node_lease leases[NODE_LEASES_MAX];
     uint64_t lease_count;
 

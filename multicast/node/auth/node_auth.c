@@ -152,6 +152,7 @@ static bool is_unsaid(const struct node_settings *settings)
 void node_auth_open(struct node *node)
 {
     node->auth = kv_alloc_zero(1, sizeof *node->auth);
+    node->users = &node->auth->users;
 }
 
 void node_auth_close(struct node *node)

@@ -32,6 +32,10 @@ KV_MUST_CHECK enum status node_auth_decide(struct node *node, struct node_error 
  * After STATUS_UNSAFE the node must not serve. */
 KV_MUST_CHECK enum status node_auth_start(struct node *node, struct node_error *error);
 
+/* Record in a restored table of users that a node's certificates from before that Unix time are
+ * revoked. Return false if the table has no room for that. */
+bool node_auth_revoke_node(struct wire_users *users, kv_node_id id, uint64_t before_us);
+
 /* A restore creates a cluster too. These functions read only config, self, directory, key_path and
  * security. The first returns STATUS_UNSAFE if the cluster must not be created. The second notes in
  * the new directory whether the node requires certificates, and the third predicts that. */
@@ -78,6 +82,9 @@ enum node_guard_verdict {
 enum node_guard_verdict node_guard_frame(struct node *node, struct net_route *route,
                                          kv_node_id from);
 void node_guard_dismiss_stranger(struct node *node, const struct net_route *route);
+
+/* Return the `user` of the order_submit that registers a session for this sender. */
+uint16_t node_guard_session_user(const struct node *node, const struct net_route *route);
 
 /* Return whether a client may send this message, and tell it if not. This may change route->user
  * and the body of a request. */

@@ -85,6 +85,46 @@ static bool admits_node(const struct node *node, kv_node_id id, bool as_peer)
             (as_peer && (state == WIRE_NODE_NONE || state == WIRE_NODE_PARKED)));
 }
 
+/* A restore frees the ids of removed nodes. Their certificates stay revoked through a removed user
+ * of this name, because that table reaches every node and every later backup. */
+static kv_slice name_of_removed(kv_node_id id, char room[WIRE_USER_NAME_BYTES_MAX])
+{
+    snprintf(room, WIRE_USER_NAME_BYTES_MAX, "removed-node@%u", (unsigned)id.value);
+    return kv_slice_of_text(room);
+}
+
+static bool change_user(struct wire_users *users, enum wire_user_change change,
+                        const struct wire_user *user)
+{
+    struct kv_buffer bytes = {0};
+    wire_user_change_encode(change, user, &bytes);
+    const enum status status = wire_users_change(users, kv_buffer_slice(&bytes));
+    kv_buffer_close(&bytes);
+    return status == STATUS_OK;
+}
+
+bool node_auth_revoke_node(struct wire_users *users, kv_node_id id, uint64_t before_us)
+{
+    char room[WIRE_USER_NAME_BYTES_MAX];
+    const struct wire_user added = {.name = name_of_removed(id, room), .role = WIRE_USER_READER};
+    const struct wire_user removed = {.name = added.name, .since_us = before_us};
+    return change_user(users, WIRE_USER_SET, &added) &&
+           change_user(users, WIRE_USER_REMOVE, &removed);
+}
+
+/* This runs for each frame of a peer, so it searches the table only once for each version. */
+static bool is_revoked_node(struct node_auth *auth, const struct keys_who *who)
+{
+    struct node_revocation *known = &auth->revocations[who->node.value];
+    if (known->version != auth->users.version) {
+        char room[WIRE_USER_NAME_BYTES_MAX];
+        const uint32_t number = wire_users_find(&auth->users, name_of_removed(who->node, room));
+        known->version = auth->users.version;
+        known->before_us = number == 0 ? 0 : wire_users_at(&auth->users, number)->since_us;
+    }
+    return who->made_us < known->before_us;
+}
+
 static enum node_guard_verdict judge(struct node *node, struct net_route *route, kv_node_id from,
                                      bool as_peer)
 {
@@ -102,6 +142,9 @@ static enum node_guard_verdict judge(struct node *node, struct net_route *route,
                   : "the certificate has expired; renew it with 'kvctl keygen'";
     } else if (from.value != 0 && !kv_node_equal(from, who->node)) {
         why = "claims to be a different node";
+    } else if (who->kind == KEYS_NODE && is_revoked_node(node->auth, who)) {
+        why = "this is the certificate of a node that was removed before a restore; issue a new "
+              "one with 'kvctl keygen node'";
     } else if (who->kind == KEYS_NODE && !admits_node(node, who->node, as_peer)) {
         return NODE_GUARD_STRANGER;
     } else {
@@ -182,6 +225,15 @@ static bool guard_lease(struct node *node, const struct net_route *route,
     return false;
 }
 
+/* A connection that has just closed shows no certificate, and must not pass for a gateway's. */
+static bool is_direct(const struct node *node, const struct net_route *route,
+                      const struct wire_user *user)
+{
+    const struct keys_who *who = net_server_who(node->net, route);
+    return who->kind == KEYS_NOBODY ? node->auth->security == NODE_SECURITY_KEYS
+                                    : kv_slice_equal(user->name, kv_slice_of_text(who->name));
+}
+
 static bool guard_request(struct node *node, const struct net_route *route,
                           struct wire_message *message, const struct wire_user *user)
 {
@@ -192,6 +244,7 @@ static bool guard_request(struct node *node, const struct net_route *route,
     if (member == NULL) {
         return true; /* the client will be told that there is no replica here */
     }
+    permit.is_direct = is_direct(node, route, user);
     member->application.auth_ops->permit(member->application.state, &permit);
     if (permit.forbidden != NULL) {
         forbid(node, route, message, user, permit.forbidden);
@@ -277,6 +330,13 @@ bool node_guard_message(struct node *node, struct net_route *route, struct wire_
     }
     maybe_audit(node, message, user);
     return true;
+}
+
+/* A session without a user gets the remainder 0 wherever it could be taken for a user's. */
+uint16_t node_guard_session_user(const struct node *node, const struct net_route *route)
+{
+    const bool has_users = node->auth->keys != NULL || node->auth->users.version > 0;
+    return route->user == 0 && has_users ? WIRE_USER_NUMBERS : route->user;
 }
 
 bool node_guard_sees_all(const struct node *node, const struct net_route *route)

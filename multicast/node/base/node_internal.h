@@ -107,6 +107,10 @@ struct node {
     enum status failure; /* Only node_fail sets these two. */
     struct file_error failure_text;
 
+    /* auth/ maintains these. */
+    const struct wire_users *users;
+    kv_clock users_at; /* The node loaded or received that table at this time. */
+
     /* membership/ maintains these. */
     const struct node_config *config;
     const struct wire_directory *map;

@@ -12,6 +12,7 @@
 struct node_permit {
     const struct wire_user *user;
     uint32_t number; /* the user's number */
+    bool is_direct;  /* The sender has the user's own certificate, and so is no gateway. */
     /* The application may replace the body by one that shows less, valid until the next call. */
     kv_slice body;
     kv_timestamp lease;    /* result: the lease that keys are bound to, which must be the user's */

@@ -16,6 +16,8 @@ struct node_port node_port_of(struct node *node, struct node_member *member)
         .position = member->position,
         .epoch = node_epoch(node),
         .directory = node->map,
+        .users = node->users,
+        .users_at = node->users_at,
         .members = raft_config(order_raft(member->order)),
         .silent = order_silent_groups(member->order),
         .failed = leads ? member->failed : (kv_group_set){0},

@@ -16,6 +16,7 @@
 #include "multicast/base/clock.h"
 #include "multicast/file/file.h"
 #include "multicast/node/storage/node_checkpoint.h"
+#include "multicast/node/membership/node_bootstrap.h"
 #include "multicast/node/membership/node_directory.h"
 #include "multicast/node/auth/node_auth.h"
 #include "multicast/node/membership/node_identity.h"
@@ -141,18 +142,39 @@ static void limit_preferences(const struct restore *restore, uint16_t level,
     kv_free(places);
 }
 
-/* The new cluster map lacks the removed nodes, and only the map refuses their certificates. */
-static void warn_of_removed_nodes(const struct restore *restore,
-                                  const struct oracle_machine *oracle)
+/* Revoke the certificates of a node that the old cluster had removed. Return why not, or NULL. */
+static const char *revoke_node(const struct restore *restore, uint16_t level,
+                               struct wire_users *users, kv_node_id id)
 {
-    for (uint32_t id = 1; id <= KV_NODES_MAX; id++) {
-        if (oracle->directory.wanted.nodes[id].state == WIRE_NODE_OUT &&
-            node_auth_restores_closed(restore->settings->door)) {
+    /* That node may have to start with its old certificate. */
+    if (node_config_find(restore->settings->config, id) != NULL) {
+        return "the cluster file names it";
+    }
+    /* Version 0.7 revokes none, and all nodes must restore the same state. */
+    if (level < WIRE_LEVEL_HISTORY) {
+        return "the backup is from a feature level below 32";
+    }
+    /* The cut may be far ahead of the clock that dates new certificates. */
+    return node_auth_revoke_node(users, id, restore->head.created_us)
+               ? NULL
+               : "the table of users is full";
+}
+
+/* The new cluster map lacks the removed nodes, so it cannot refuse their certificates. */
+static void revoke_removed_nodes(const struct restore *restore, uint16_t level,
+                                 struct oracle_machine *oracle)
+{
+    for (uint16_t id = 1; id <= KV_NODES_MAX; id++) {
+        if (oracle->directory.wanted.nodes[id].state != WIRE_NODE_OUT) {
+            continue;
+        }
+        const char *why = revoke_node(restore, level, &oracle->users, (kv_node_id){id});
+        if (why != NULL && node_auth_restores_closed(restore->settings->door)) {
             erase_progress(restore);
             fprintf(stderr,
-                    "kvd: warning: the restored cluster forgets that node %u was removed; use a "
-                    "new CA if anybody may still have that node's certificate\n",
-                    id);
+                    "kvd: warning: the restored cluster forgets that node %u was removed, because "
+                    "%s; use a new CA if anybody may still have that node's certificate\n",
+                    (unsigned)id, why);
         }
     }
 }
@@ -221,7 +243,7 @@ static enum status restore_state(struct restore *restore, kv_group_id group, str
         status = state_adopt(state, &mark);
     }
     if (status == STATUS_OK && kv_group_equal(group, KV_GROUP_ORACLE)) {
-        warn_of_removed_nodes(restore, machine.state);
+        revoke_removed_nodes(restore, engine_level(engine).number, machine.state);
     }
     if (status == STATUS_OK) {
         status = engine_begin_anew(engine, restore->head.cut, restore->anew);
@@ -374,6 +396,9 @@ static enum status check_directory(struct restore *restore)
     snprintf(path, sizeof restore->target.text, "%s", restore->settings->directory);
     for (size_t size = strlen(path); size > 1 && path[size - 1] == '/'; size--) {
         path[size - 1] = '\0';
+    }
+    if (!restore->settings->is_blank) {
+        node_bootstrap_forget_clock(path); /* A failed --restore leaves only that file. */
     }
     const int result = file_is_empty(path);
     restore->inside = result != -ENOENT;

@@ -59,6 +59,9 @@ void permit_judge(struct node_permit *permit, const struct machine *oracle,
     permit->forbidden = of_another && permit->user->role < WIRE_USER_ADMIN
                             ? "the lock, session or client belongs to another user"
                             : wire_command_forbidden(command, permit->user);
+    if (permit->is_direct && wire_command_needs_gateway(command, permit->user)) {
+        permit->forbidden = "a receipt is outside the user's prefixes";
+    }
     /* Clients from before mutual TLS seem to belong to another user. Their many unlocks get no
      * audit entries. */
     if (wire_command_needs(command) == WIRE_USER_ADMIN ||
