@@ -9,7 +9,7 @@ import textwrap
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from rig import TIMED, Case, Wire, client, kvctl, pack, place, program, until
+from rig import TIMED, Case, Gate, Wire, client, kvctl, pack, place, program, until
 
 MIB = 1024 * 1024
 
@@ -82,6 +82,40 @@ class Redis(Case):
         kvctl("put", "k", 1)
         self.assertEqual([self.wire("multi"), self.wire("set", "other", 1), self.wire("exec")], [b"+OK", b"+QUEUED", b"*-1"])
         self.assertIsNone(self.redis.get("other"))
+
+    def exec_runs(self):
+        return [self.wire("multi"), self.wire("set", "other", 1), self.wire("exec")][2] != b"*-1"
+
+    def test_exec_fails_when_an_absent_watched_key_has_existed_in_between(self):
+        other = Wire(self.gate.redis)
+        for commands in (["set k 1", "del k"], ["mset j 1 k 1", "flushall"], ["incr k", "rename k j"], ["rpush k 1", "lpop k"],
+                         ["set k 1 px 1"], ["multi", "set k 1", "del k", "exec"], ["multi", "sadd k 1", "srem k 1", "exec"],
+                         ["eval redis.call('set','k',1);redis.call('del','k') 0"], ["watch k", "set k 1", "unwatch", "del k"]):
+            self.wire("watch", "k")
+            for command in commands:
+                other(*command.split())
+            until(lambda: not self.redis.exists("k"))
+            self.assertFalse(self.exec_runs(), commands)
+        self.wire("watch", "k")
+        kvctl("put", "k", 1)
+        other("del", "j", "k")
+        self.assertFalse(self.exec_runs())
+
+    def test_exec_runs_when_an_absent_watched_key_has_stayed_absent(self):
+        other = Wire(self.gate.redis)
+        for command in "watch k", "set k 1", "del k":
+            other(*command.split())
+        self.wire("watch", "k")
+        for command in "set j 1", "del j k", "get k", "lpop k", "set k 1 xx", "expire k 9", "select 1", "set k 1":
+            other(*command.split())
+        self.assertTrue(self.exec_runs())
+
+    def test_a_refusal_for_too_many_keys_is_logged(self):
+        gate = Gate(stderr=subprocess.PIPE)
+        reply = Wire(gate.redis)("del", *range(16385))
+        gate.close()
+        self.assertIn(b"too many keys", reply)
+        self.assertIn("too many keys", gate.process.stderr.read())
 
     def test_a_locked_key_holds_up_only_those_who_want_it(self):
         release = self.hold("held")

@@ -49,6 +49,18 @@ static bool must_wait_for_room(const struct gate_batch *batch, size_t reply_byte
            !gate_room_bears(batch->queue->options.room, 4 * reply_bytes);
 }
 
+/* [R10] The call's steps have the rows from `row` on. Deleting an absent key changes nothing. */
+static void note_writes(const struct gate_batch *batch, const struct redis_call *call,
+                        const kv_result *result, uint32_t row)
+{
+    const uint32_t count = redis_command_writes(call->command) ? redis_key_count(call) : 0;
+    for (uint32_t i = 0; i < count; i++) {
+        if (call->command->way != REDIS_WAY_DELETE || kv_result_present(result, row + i)) {
+            gate_watched_note_write(batch->queue->options.watches, redis_key(call, i));
+        }
+    }
+}
+
 static void reply(struct gate_batch *batch, const kv_result *result)
 {
     uint32_t row = 0;
@@ -62,6 +74,7 @@ static void reply(struct gate_batch *batch, const kv_result *result)
                 on_missing_pages(batch);
                 return;
             }
+            note_writes(batch, call, result, row);
             row += gate_direct_steps(call, /* ret */ NULL);
             bytes += call->reply.bytes.size;
             if (bytes > REDIS_REPLY_BYTES_MAX && call->command->way <= REDIS_WAY_BROWSE) {

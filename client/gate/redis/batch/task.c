@@ -105,24 +105,3 @@ void gate_reply_failure(struct redis_reply *reply, kv_status status, const kv_cl
         redis_error(reply, "TRYAGAIN not executed: %s", status > 0 ? kv_status_text(status) : why);
     }
 }
-
-void gate_watched_add(struct gate_watched **list, kv_slice key, kv_slice version)
-{
-    struct gate_watched *watched = kv_alloc(sizeof *watched + key.size + version.size);
-    *watched = (struct gate_watched){
-        *list, {watched->bytes, key.size}, {watched->bytes + key.size, version.size}};
-    memcpy(watched->bytes, key.data, key.size);
-    if (version.size > 0) {
-        memcpy(watched->bytes + key.size, version.data, version.size);
-    }
-    *list = watched;
-}
-
-void gate_watched_destroy(struct gate_watched **list)
-{
-    while (*list != NULL) {
-        struct gate_watched *first = *list;
-        *list = first->next;
-        kv_free(first);
-    }
-}

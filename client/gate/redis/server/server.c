@@ -145,6 +145,8 @@ static kv_status open_queue(struct server_tenant *tenant)
                                                    .scripts = server->scripts,
                                                    .room = &server->room,
                                                    .user = &tenant->room,
+                                                   .watches = &server->watches,
+                                                   .keys_logged_us = &server->keys_logged_us,
                                                    .paging = &server->paging.converts,
                                                    .done = server_session_on_done,
                                                    .context = server,

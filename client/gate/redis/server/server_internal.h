@@ -177,8 +177,9 @@ struct server {
     const struct redis_command *commands[SERVER_COMMAND_SLOTS];
     uint32_t command_count, connection_count, connections_max, blocked_count;
     struct gate_room room;
-    struct gate_share share;                    /* the descriptors of its connections */
-    _Atomic uint64_t logged_us, lost_logged_us; /* state for gate_log_limit */
+    struct gate_watch_table watches;
+    struct gate_share share; /* the descriptors of its connections */
+    _Atomic uint64_t logged_us, lost_logged_us, keys_logged_us; /* state for gate_log_limit */
     int64_t accepted, processed;
     ev_tstamp opened_at;
     int64_t maxmemory; /* CONFIG SET */
