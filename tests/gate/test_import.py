@@ -184,7 +184,7 @@ class Import(Case):
         shell, gateway = self.start_etcd(), client(self.gate.redis)
         lease = shell("etcdctl lease grant 3600").stdout.split()[1]
         shell(f"printf '\\377\\0' | etcdctl put /binary && etcdctl put /empty '' && etcdctl put /leased up --lease {lease}").check_returncode()
-        expected = {b"/binary": (b"\xff\0", False), b"/empty": (b"", False), b"/leased": (b"up", False)}
+        expected = {b"/binary": (b"\xff\0", False), b"/empty": (b"", False), b"/leased": (b"up", True)}
         get = "etcdctl get --prefix '' -w json"
         pages = [kvctl("help", "import"), (pathlib.Path(__file__).parents[2] / "docs/use/import.md").read_text()]
         documented = [line for page in pages for line in page.splitlines() if line.strip().startswith("etcdctl ")]
@@ -194,7 +194,7 @@ class Import(Case):
         for line in documented + filtered:
             gateway.flushall()
             self.assertEqual((shell(line).stdout, contents(gateway)), ("stored 3 rows, 0 failed\n", expected), line)
-            self.assertRegex(kvctl("ttl", "/leased"), r"^\d")  # Redis clients do not see a native TTL.
+            self.assertRegex(kvctl("ttl", "/leased"), r"^\d")
         for line, code, cause in [(get, 1, "--lease-ttl"), (get + " --keys-only", 1, "would empty"), (get + " --keys-only | jq .kvs", 1, "would empty"),
                                   (get + " --limit 1", 1, "--limit"), ("etcdctl member list -w json", 2, "does not list keys")]:
             done = shell(line + " | kvctl import -")

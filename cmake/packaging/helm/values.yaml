@@ -40,7 +40,7 @@ gateway:
   tlsSecret: "" # has tls.crt and tls.key; default: RELEASE-gateway
   plaintext: false # no TLS, as in a service mesh; clients still log in
   options: [] # further options of kvgate
-  resources: {} # with TLS, add 160Mi of memory for every 1000 HTTP watches
+  resources: {} # with TLS, add 200Mi of memory for every 1000 HTTP watches
 
 backup:
   schedule: "" # as in cron; empty: no backups

@@ -136,6 +136,7 @@ void history_put(struct kv_machine *machine, struct history_track *track,
     struct kv_buffer *bytes = &machine->history.scratch;
     const bool is_large = record->value.size + record->old.size > INLINE_BYTES_MAX;
     KV_ASSERT(record->serial_us >= record->version.clock.value);
+    KV_ASSERT(record->index >= track->floor && record->index < track->end); /* HI1 */
     kv_buffer_clear(bytes);
     wire_pack_uint(bytes, record->kind);
     wire_pack_uint(bytes, record->serial_us - record->version.clock.value);
@@ -276,6 +277,7 @@ void history_record(struct kv_machine *machine, kv_slice key, struct kv_state *o
             kv_read_value(machine, key, old);
         }
         if (index < track->floor) { /* HI1 */
+            KV_ASSERT(context->timestamp.clock.value <= track->since_us); /* HI2 */
             continue;
         }
         const unsigned removal =
