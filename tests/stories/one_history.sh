@@ -87,20 +87,17 @@ trap 'kill -9 "$pid" 2>/dev/null; finish' EXIT
 first_is() { KV_CLUSTER="$work/first.yaml" status_is "$1"; }
 wipe 1
 
-say "with an empty disk it begins another cluster while the others are away, says so, and then exits"
+say "with an empty disk it begins another cluster while the others are away, and says so later"
 kvctl cluster pause 2 3 -q
 first
 await 30 first_is ".healthy and .id != null and .id != \"$id\""
-kvctl cluster resume 2 -q
+kvctl cluster resume 2 3 -q
 await 30 first_is 'any(.findings[]; .kind == "other_cluster") and (.healthy | not)'
-kvctl cluster resume 3 -q
-await 30 grep -q "has begun a second cluster" "$work/first.log" || kill "$pid"
-expect 65 wait "$pid"
 same "keys at the others" 100 "$(KV_ENDPOINTS="$(sed -n 's,.*tcp://\([0-9.:]*\).*,\1,p' "$KV_CLUSTER/cluster.yaml" | tail -n 1)" KV_CLUSTER='' keys)"
 
 say "and it returns to its cluster if that reaches it"
 rejoins() { # on a busy machine they may be too late
-    kill -9 "$pid" 2>/dev/null && wait "$pid"
+    kill -9 "$pid" && wait "$pid"
     first
     until first_is '.id != null'; do kill -0 "$pid" || return 1; done
     first_is ".id == \"$id\""

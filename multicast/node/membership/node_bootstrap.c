@@ -454,23 +454,6 @@ void node_bootstrap_open(struct node *node)
     decide(node);
 }
 
-/* One forgotten node of an abandoned cluster must not stop its successor, so this takes two. */
-static void on_rival(struct node *node, const struct wire_frame_reader *frame)
-{
-    struct node_rival *last = &node->membership->bootstrap.rival;
-    const bool is_second = last->epoch.value == frame->epoch.value &&
-                           !kv_node_equal(last->node, frame->from) &&
-                           node->now.us - last->at.us < RIVAL_US;
-    if (is_second && node->config->node_count == 1 && !is_restored(node)) {
-        node_fail(node, STATUS_FOREIGN,
-                  "this node has begun a second cluster named %s, but nodes %u and %u of the first "
-                  "treat it as their peer; move its data directory away and start it with --join, "
-                  "or stop those nodes if they are obsolete",
-                  node->config->name, (unsigned)last->node.value, (unsigned)frame->from.value);
-    }
-    *last = (struct node_rival){frame->from, frame->epoch, node->now};
-}
-
 void node_bootstrap_on_frame(struct node *node, const struct wire_frame_reader *frame)
 {
     struct node_bootstrap_check *check = &node->membership->bootstrap;
@@ -482,7 +465,7 @@ void node_bootstrap_on_frame(struct node *node, const struct wire_frame_reader *
         peer->early = false;
         peer->has_id = true;
     } else if (has_id(node) && frame->epoch.value != 0) {
-        on_rival(node, frame);
+        check->rival = (struct node_rival){frame->from, frame->epoch, node->now};
     }
 }
 
