@@ -206,7 +206,7 @@ class FullDisk(FullCase):
             self.assertEqual(ask(route, status, *request, Idempotency_Key=str(request), **more), first)
 
         routes = {f"{route['method']} {route['path']}" for route in self.expect(200, "GET", "/")["routes"]}
-        kvctl("keep-history", "web0", "--for=1h")
+        kvctl("keep-history", "web0", "--for=1h", "-q")
         kvctl("mput", *(word for i in range(10) for word in (f"web{i}", i)))
         lease = self.expect(201, "POST", "/v1/leases", {"ttl": "10m"})["lease"]
         stored = f"/v1/key?key=web6&once={'2' * 32}.1"
@@ -223,5 +223,72 @@ class FullDisk(FullCase):
         changes = self.watch("prefix=web")
         ask("DELETE /v1/keys/{key}", 200, "/v1/keys/web0")
         self.assertTrue(any(event.get("key") == "web0" for event in events(changes)))
-        routes.remove("GET /v1/history")
-        until(lambda: b"lacks disk space" in self.send("GET", "/v1/history?key=web0").getresponse().read())  # It has made room.
+        routes.remove("GET /v1/history")  # A full partition discards its history, and says so.
+        until(lambda: b"lacks disk space" in self.send("GET", "/v1/history?key=web0").getresponse().read())
+        kvctl("keep-history", "web0", "--off")
+        once("DELETE /v1/keys/{key}", 200, "/v1/keys/web1")
+        once("DELETE /v1/keys/{key}", 404, "/v1/keys/missing")
+        once("DELETE /v1/keys/{key}", 412, "/v1/keys/web2", If_Match='"00", "11"')
+        once("POST /v1/txn", 200, None, {"guards": [["exists", "web2"]], "ops": [["get", "web2"], ["delete", "web2"]]})
+        self.assertEqual(ask("POST /v1/pipe", 200, None, {"op": "delete", "key": "web3"})["status"], "ok")
+        token = ask("POST /v1/locks", 201, None, {"keys": ["web4"], "ttl": "10m"})["lock_token"]
+        once("DELETE /v1/keys/{key}", 200, "/v1/keys/web4?lock_token=" + token)
+        for method in "PUT", "DELETE":
+            ask(method + " /v1/locks/{token}", 200, "/v1/locks/" + token)
+            ask(method + " /v1/leases/{id}", 200, "/v1/leases/" + lease)
+        ask("GET /v1/key", 200, "/v1/key?key=web5")
+        ask("POST /v1/where", 200, None, {"key": "web5"})
+        for _ in range(2):
+            ask("DELETE /v1/key", 200, f"/v1/key?key=web5&once={'1' * 32}.1")
+        ask("PUT /v1/key", 200, stored, 1, gate=self.hasty)  # This is a repeat, and needs no space.
+        once("DELETE /v1/keys", 200, "/v1/keys?prefix=web")
+        for route, *request in ("PUT /v1/keys/{key}", "/v1/keys/web0", 1), ("POST /v1/txn", "/v1/txn", {"ops": [["delete", "web0"], ["put", "web1", "1"]]}):
+            routes.discard(route)
+            until(lambda: json.load(self.send(route.split()[0], *request, gate=self.hasty, Idempotency_Key=route).getresponse()).get("error") == "NO_SPACE")
+        self.assertEqual(kvctl("scan", "--prefix=web"), "")
+        placing = {"POST /v1/create", "POST /v1/move", "PUT /v1/tags/{tag}", "DELETE /v1/tags/{tag}"}
+        self.assertEqual(routes - placing, {"POST /v1/call", "POST /v1/leases"}, "only routes that add or place data are left")
+
+
+# These free many MiB in the background, so each has a disk of its own.
+class LargeRemoval(FullCase):
+    def test_a_removal_that_rewrites_more_pages_than_one_transaction_holds(self):
+        for _ in range(4):
+            self.wire("rpush", "sparse", *[bytes(1000), "gone"] * 1000)
+        self.leave(FULL)
+        self.assertEqual(self.wire("lrem", "sparse", 0, "gone"), b":4000")
+
+
+class Copies(FullCase):
+    cluster = ("--nodes", 1, "--partitions", 1)
+
+    def test_new_expiry_times_of_large_values_leave_room_to_delete_them(self):
+        self.leave(RESERVE_MIB + 90)
+        for i in range(64):
+            self.assertEqual(self.wire("set", i, bytes(1000000)), b"+OK")
+        kvctl("checkpoint", "--timeout=60s")
+        self.leave(FULL)
+        self.assertEqual(self.wire("expire", 0, 5000), b":1")
+        self.wire = self.connect(self.hasty)
+        self.pipeline([("expire", i, 5000) for i in range(64)])
+        kvctl("checkpoint", "--timeout=60s")
+        self.assertGreater(self.node()["disk_free"], RESERVE_MIB * MIB / 4)
+        self.assertEqual(self.connect()("del", 0), b":1")
+
+
+class Reserve(FullCase):
+    def test_removals_leave_half_of_the_reserve_and_deleting_a_list_then_gives_its_space_back(self):
+        self.leave(RESERVE_MIB + 60)
+        for _ in range(48):
+            self.assertFalse(is_error(self.wire("rpush", "queue", *[bytes(100000)] * 10)))
+        self.wire("mset", *(f"filler{i // 2}" for i in range(400)))
+        kvctl("checkpoint", "--timeout=60s")
+        self.wire("rpush", "awaited", 1, 2)
+        self.leave(FULLER)
+        worker = self.connect(self.hasty)
+        worker.send(pack("blpop", "awaited", 0))
+        with ThreadPoolExecutor(3) as pool:
+            list(pool.map(lambda command: self.refuses(*command), [("lpop", "queue"), ("blpop", "queue", 0.1), ("scan", 0)]))
+        self.assertEqual(self.wire("del", "queue"), b":1")
+        until(lambda: not self.node().get("no_space", True))
+        self.assertEqual(worker.read(), [b"*", b"$awaited", b"$1"])

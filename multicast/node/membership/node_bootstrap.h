@@ -18,3 +18,53 @@
  *    highest clock. A node that has lost its disk later finds no such agreement, and rejoins.
  *    The clock stays in the data directory until the restore is complete. That disk has promised
  *    nothing while it is empty, so it may repeat the restore without a new agreement.
+ *
+ * Threads. The node's own. */
+#ifndef MULTICAST_NODE_NODE_BOOTSTRAP_H
+#define MULTICAST_NODE_NODE_BOOTSTRAP_H
+
+#include "multicast/config/node_config.h"
+#include "multicast/wire/codec.h"
+
+struct node;
+
+struct node_bootstrap_check {
+    struct wire_restore restore; /* the restore that this node's data come from; zero: none */
+    bool borrowed;         /* an empty node took `restore` from a peer; it is not in IDENTITY yet */
+    bool ready, agreed;    /* this node is ready; all others are ready too */
+    uint64_t proposed_us;  /* the clock for a restore; 0: the node wants none */
+    kv_instant restore_at; /* time to exit for the restore; NEVER until all have agreed */
+    kv_instant ask_at;
+    kv_instant leave_at; /* time to exit, if most nodes differ from this new one */
+    struct node_bootstrap_peer {
+        bool early;          /* the peer has sent a frame while this node had no cluster id */
+        kv_instant first_at; /* time of the first such frame */
+        bool told;           /* the peer has sent ORIGIN */
+        bool has_id;         /* the peer had a cluster id then, or has got one since */
+        struct wire_origin said;
+    } of[KV_NODES_MAX + 1];
+    struct node_rival { /* the last frame of another cluster with this name */
+        kv_node_id node;
+        kv_epoch epoch;
+        kv_instant at;
+    } rival;
+};
+
+/* Return a digest of the partitions and of each group's set of replicas. It is never 0. */
+uint64_t node_bootstrap_layout(const struct node_config *config);
+
+/* Return the clock of a restore that was agreed for this data directory and is not complete,
+ * or 0. */
+uint64_t node_bootstrap_agreed_clock(const char *directory);
+void node_bootstrap_forget_clock(const char *directory);
+
+/* Call this after recovery, when the cluster id is known if the data directory has one. */
+void node_bootstrap_open(struct node *node);
+
+/* Return whether the frames of a peer that has no cluster id are heard. */
+bool node_bootstrap_hears(const struct node *node, kv_node_id peer);
+
+/* Return whether this node, which has no cluster id, may take that of a peer. */
+bool node_bootstrap_may_follow(const struct node *node, kv_node_id peer);
+
+#endif
