@@ -68,6 +68,7 @@ wipe 3
 sed 's/^partitions: 2/partitions: 1/' "$KV_CLUSTER/cluster.yaml" >"$work/other.yaml"
 expect 65 timeout 30 kvd --config "$work/other.yaml" --node 3 --dir "$work/other"
 has "why" "differ in partitions or groups" "$err"
+same "groups that it has joined" "" "$(grep "follows in term" <<<"$err")"
 expect 0 kvctl cluster destroy -q
 
 say "a cluster has grown from one node, whose file names no other"

@@ -521,7 +521,8 @@ static void settle_borrowed(struct node *node)
 
 /* Exit if the node is outnumbered, because it could serve only what the others contradict. A
  * newcomer's cluster may come from the very restore that peers without its id still name, so only
- * their layout counts against it. */
+ * their layout counts against it. A newcomer exits at once, before it joins a group; its peers have
+ * learned the difference from its query. */
 static void maybe_leave(struct node *node)
 {
     struct node_bootstrap_check *check = &node->membership->bootstrap;
@@ -529,8 +530,9 @@ static void maybe_leave(struct node *node)
     const bool outnumbered =
         (is_newcomer(node) || (!has_id(node) && is_restored(node))) &&
         2 * count_different(node, is_newcomer(node), &other) >= node->config->node_count;
+    const uint64_t stay_us = is_newcomer(node) ? 0 : LEAVE_US;
     check->leave_at = outnumbered
-                          ? kv_instant_min(check->leave_at, kv_instant_add(node->now, LEAVE_US))
+                          ? kv_instant_min(check->leave_at, kv_instant_add(node->now, stay_us))
                           : KV_INSTANT_NEVER;
     if (kv_instant_reached(check->leave_at, node->now)) {
         node_fail(node, STATUS_FOREIGN, "%s", explain(node, other).of);
