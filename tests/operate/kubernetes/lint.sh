@@ -13,7 +13,7 @@ render() { helm template kv "${chart[@]}" "$@"; }
 
 for values in replicas=3 replicas=1,security=none,onePerHost=false image=kv:0.4.0,levelMax=15 \
     replicas=12,certManagerIssuer.name=ca,podMonitor=true,procedures.configMap.name=p \
-    gateway.replicas=2,podMonitor=true gateway.replicas=1,gateway.plaintext=true \
+    gateway.replicas=2,podMonitor=true,ipv6=true gateway.replicas=1,gateway.plaintext=true \
     backup.schedule=@daily,backup.keySecret=key,restore=old/a.kvb 'options={--log-format,json}' \
     backup.schedule=@daily,backup.uploader.image=up,backup.downloader.image=down; do
     helm lint --strict --quiet "${chart[@]}" --set "$values"
@@ -52,6 +52,7 @@ read_as minReadySeconds=0.5m minReadySeconds=30
 read_as podMonitor=false podMonitor=false
 read_as podMonitor.enabled=false podMonitor=false
 read_as podMonitor=yes podMonitor=true
+read_as ipv6=false ipv6=false
 read_as onePerHost=False onePerHost=false
 read_as gateway.replicas=1,gateway.plaintext=false gateway.replicas=1
 read_as gateway.replicas=two gateway.replicas=0

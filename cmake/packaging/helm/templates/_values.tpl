@@ -9,7 +9,7 @@ earlier chart accepted must still install.
 {{- $gateway := .Values.gateway }}
 {{- $backup := .Values.backup }}
 {{- $_ := set .Values "_warnings" list }}
-{{- include "kv.known" (list $ $values "" "image imagePullSecrets replicas partitions security clusterDomain storage storageClass keysSecret certManagerIssuer memory cpu onePerHost nodeSelector tolerations podAnnotations options levelMax procedures podMonitor minReadySeconds stopWaitSeconds gateway backup restore global _warnings") }}
+{{- include "kv.known" (list $ $values "" "image imagePullSecrets replicas partitions security clusterDomain storage storageClass keysSecret certManagerIssuer memory cpu onePerHost nodeSelector tolerations podAnnotations options levelMax procedures ipv6 podMonitor minReadySeconds stopWaitSeconds gateway backup restore global _warnings") }}
 {{- include "kv.known" (list $ $gateway "gateway." "replicas tlsSecret plaintext options resources") }}
 {{- include "kv.known" (list $ $backup "backup." "schedule keep storage storageClass accessMode keySecret uploader downloader") }}
 
@@ -24,6 +24,7 @@ earlier chart accepted must still install.
 {{- include "kv.seconds" (list $ "stopWaitSeconds" 600) }}
 {{- include "kv.switch" (list $ $values "onePerHost") }}
 {{- include "kv.switch" (list $ $values "podMonitor") }}
+{{- include "kv.switch" (list $ $values "ipv6") }}
 {{- include "kv.switch" (list $ $gateway "gateway.plaintext") }}
 {{- include "kv.words" (list $ $values "options") }}
 {{- include "kv.words" (list $ $gateway "gateway.options") }}
