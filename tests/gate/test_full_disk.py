@@ -225,7 +225,6 @@ class FullDisk(FullCase):
         self.assertTrue(any(event.get("key") == "web0" for event in events(changes)))
         routes.remove("GET /v1/history")  # A full partition discards its history, and says so.
         until(lambda: b"lacks disk space" in self.send("GET", "/v1/history?key=web0").getresponse().read())
-        kvctl("keep-history", "web0", "--off")
         once("DELETE /v1/keys/{key}", 200, "/v1/keys/web1")
         once("DELETE /v1/keys/{key}", 404, "/v1/keys/missing")
         once("DELETE /v1/keys/{key}", 412, "/v1/keys/web2", If_Match='"00", "11"')

@@ -111,11 +111,12 @@ class Redis(Case):
         self.assertTrue(self.exec_runs())
 
     def test_a_refusal_for_too_many_keys_is_logged(self):
-        gate = Gate(stderr=subprocess.PIPE)
-        reply = Wire(gate.redis)("del", *range(16385))
-        gate.close()
-        self.assertIn(b"too many keys", reply)
-        self.assertIn("too many keys", gate.process.stderr.read())
+        for command in ("del", *range(16385)), ("eval", "for i = 1, 5500 do redis.call('setex', i, 9, 1) end", 0):
+            gate = Gate("--timeout=30s", stderr=subprocess.PIPE)
+            reply = Wire(gate.redis)(*command)
+            gate.close()
+            self.assertRegex(reply, b"^-ERR .*16384")
+            self.assertIn("too many keys", gate.process.stderr.read())
 
     def test_a_locked_key_holds_up_only_those_who_want_it(self):
         release = self.hold("held")
