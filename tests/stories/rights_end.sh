@@ -155,6 +155,7 @@ node=(--config "$work/open.yaml" --node 1 --dir "$work/later" --identity "$keys/
 later() { KV_CLUSTER="$work/open.yaml" kvctl --identity "$keys/$1.pem" "${@:2}"; }
 expect 0 kvd restore "${node[@]}" "$work/later.kvb"
 same "warnings" "" "$(grep warning <<<"$err")"
+has "note" "a node 4 was once removed" "$err"
 kvd "${node[@]}" 2>"$work/later.log" &
 await 30 later user-admin get old/k
 port="$(later user-admin status -o json | jq -r '.nodes[0].endpoint | split(":")[-1]')"

@@ -81,22 +81,49 @@ expect 0 kvctl backup "$work/backup" --timeout 60s
 say "the last ones go together"
 stop 1 3
 
-say "a restore that has failed on a majority is repeated, also after a second failure"
-rm -r "$work"/data-* "$work"/log-*
-more=(--restore "$work/backup")
-launch 1
-more=(--restore "$work/late")
-launch 2 3
-for id in 2 3; do await 30 has_ended $id; done
-launch 2
-await 30 status_is '[.nodes[] | select(.reachable)] | length == 2'
-crash 2
+interrupt_restore() { # These nodes hang on a pipe and are killed, while the others restore.
+    rm -rf "$work"/data-* "$work"/log-* "$work/late"
+    mkfifo "$work/late"
+    for node in 1 2 3; do
+        more=(--restore "$work/backup")
+        [[ "$*" != *$node* ]] || more=(--restore "$work/late")
+        launch $node
+    done
+    for node; do
+        await 30 grep -q "restoring the backup" "$work/log-$node"
+        crash "$node"
+        install -D /dev/null "$work/data-$node/restoring/META"
+    done
+    rm "$work/late"
+}
+
+say "a restore that was interrupted on a majority is repeated"
+interrupt_restore 2 3
 cp "$work/backup" "$work/late"
-install -D /dev/null "$work/data-3/restoring/META" # as if it had been killed
 launch 2 3
 await 60 kvctl cas second 2 3
 await 60 kvctl status
 same "clocks that are left" "" "$(find "$work" -name RESTORE_CLOCK)"
+stop 1 2 3
+
+say "a node that finds a newer backup then copies its data from the others"
+interrupt_restore 3
+await 60 kvctl cas second 2 3
+expect 0 kvctl backup "$work/late" --timeout 60s
+launch 3
+await 60 kvctl status
+stop 1 2 3
+
+say "after a failure on all nodes, they agree again"
+rm -r "$work"/data-* "$work/late"
+launch 1 2 3
+for id in 1 2 3; do await 30 has_ended $id; done
+launch 2 3
+await 30 status_is '[.nodes[] | select(.reachable)] | length == 2'
+cp "$work/backup" "$work/late"
+launch 1
+await 60 kvctl cas second 2 3
+await 60 kvctl status
 stop 1 2 3
 
 say "--restore loads a backup into a new cluster, and only then"

@@ -36,6 +36,9 @@ KV_MUST_CHECK enum status node_auth_start(struct node *node, struct node_error *
  * revoked. Return false if the table has no room for that. */
 bool node_auth_revoke_node(struct wire_users *users, kv_node_id id, uint64_t before_us);
 
+/* Return that time, or 0 if none of the node's certificates is revoked. */
+uint64_t node_auth_revoked_before_us(const struct wire_users *users, kv_node_id id);
+
 /* A restore creates a cluster too. These functions read only config, self, directory, key_path and
  * security. The first returns STATUS_UNSAFE if the cluster must not be created. The second notes in
  * the new directory whether the node requires certificates, and the third predicts that. */

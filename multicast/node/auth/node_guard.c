@@ -112,15 +112,20 @@ bool node_auth_revoke_node(struct wire_users *users, kv_node_id id, uint64_t bef
            change_user(users, WIRE_USER_REMOVE, &removed);
 }
 
+uint64_t node_auth_revoked_before_us(const struct wire_users *users, kv_node_id id)
+{
+    char room[WIRE_USER_NAME_BYTES_MAX];
+    const uint32_t number = wire_users_find(users, name_of_removed(id, room));
+    return number == 0 ? 0 : wire_users_at(users, number)->since_us;
+}
+
 /* This runs for each frame of a peer, so it searches the table only once for each version. */
 static bool is_revoked_node(struct node_auth *auth, const struct keys_who *who)
 {
     struct node_revocation *known = &auth->revocations[who->node.value];
     if (known->version != auth->users.version) {
-        char room[WIRE_USER_NAME_BYTES_MAX];
-        const uint32_t number = wire_users_find(&auth->users, name_of_removed(who->node, room));
         known->version = auth->users.version;
-        known->before_us = number == 0 ? 0 : wire_users_at(&auth->users, number)->since_us;
+        known->before_us = node_auth_revoked_before_us(&auth->users, who->node);
     }
     return who->made_us < known->before_us;
 }

@@ -164,12 +164,20 @@ static const char *revoke_node(const struct restore *restore, uint16_t level,
 static void revoke_removed_nodes(const struct restore *restore, uint16_t level,
                                  struct oracle_machine *oracle)
 {
+    const bool has_tls = node_auth_restores_closed(restore->settings->door);
     for (uint16_t id = 1; id <= KV_NODES_MAX; id++) {
-        if (oracle->directory.wanted.nodes[id].state != WIRE_NODE_OUT) {
-            continue;
+        const char *why = NULL;
+        if (oracle->directory.wanted.nodes[id].state == WIRE_NODE_OUT) {
+            why = revoke_node(restore, level, &oracle->users, (kv_node_id){id});
         }
-        const char *why = revoke_node(restore, level, &oracle->users, (kv_node_id){id});
-        if (why != NULL && node_auth_restores_closed(restore->settings->door)) {
+        if (has_tls && node_auth_revoked_before_us(&oracle->users, (kv_node_id){id}) != 0) {
+            erase_progress(restore);
+            fprintf(stderr,
+                    "kvd: note: a node %u was once removed, so the older certificates for that id "
+                    "are refused, under any CA; 'kvctl keygen node' issues a new one\n",
+                    (unsigned)id);
+        }
+        if (has_tls && why != NULL) {
             erase_progress(restore);
             fprintf(stderr,
                     "kvd: warning: the restored cluster forgets that node %u was removed, because "
@@ -398,7 +406,7 @@ static enum status check_directory(struct restore *restore)
         path[size - 1] = '\0';
     }
     if (!restore->settings->is_blank) {
-        node_bootstrap_forget_clock(path); /* A failed --restore leaves only that file. */
+        node_bootstrap_forget_clock(path); /* An interrupted --restore leaves that file. */
     }
     const int result = file_is_empty(path);
     restore->inside = result != -ENOENT;
@@ -539,6 +547,11 @@ enum status restore_node(const struct restore_settings *settings, struct node_er
         snprintf(error->text, sizeof error->text,
                  "%s has %u partitions, but the cluster file has %u", settings->file,
                  restore->head.partitions, settings->config->partitions);
+        status = STATUS_INVALID;
+    } else if (settings->repeats && restore->head.created_us > settings->clock) {
+        snprintf(error->text, sizeof error->text,
+                 "%s is newer than the interrupted restore, so this node starts empty",
+                 settings->file);
         status = STATUS_INVALID;
     } else {
         restore->anew = restore->head.cut;

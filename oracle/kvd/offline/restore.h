@@ -17,6 +17,7 @@ struct restore_settings {
     kv_node_id self;
     const char *directory; /* missing or empty, unless `is_blank` */
     bool is_blank; /* a node has run there, but joined no group; files such as procedures stay */
+    bool repeats;  /* A restore with this `clock` was interrupted, so a later file is INVALID. */
     const char *file;
     const char *key_path; /* of an encrypted file; may be NULL */
     uint64_t clock;       /* the new cluster begins behind it, or behind the cut if that is later */
