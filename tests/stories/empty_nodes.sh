@@ -17,6 +17,7 @@ for wanted in "$total" "$total" 1; do
     expect 0 kvctl partition add --partitions "$wanted" --yes --timeout 60s
     same "partitions after asking for $wanted" "$total" "$(grep -c serving <<<"$out")"
 done
+has "a total that is too low" "partition retire" "$err"
 empty 1
 printf '%s cut_in cut_out\n' 2 3 >"$work/faults"
 KV_LINK_FAULTS="$work/faults" kvctl cluster restart 1 --timeout 1ms 2>/dev/null

@@ -435,6 +435,12 @@ static enum kvctl_exit edit_add(struct kvctl_elastic *elastic, struct wire_wante
     const bool has_total = kvctl_given(elastic->options, KVCTL_OPTION_PARTITIONS);
     const uint32_t total =
         has_total ? elastic->options->partitions : serving(wanted) + elastic->subject;
+    if (serving(wanted) > total) {
+        kvctl_note(
+            elastic->options,
+            "note: the cluster has %u partitions already; 'kvctl partition retire' removes some",
+            serving(wanted));
+    }
     if (serving(wanted) >= total) {
         return code;
     }
