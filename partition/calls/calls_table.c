@@ -172,7 +172,7 @@ void calls_table_revoke(struct calls_table *table, const struct wire_users *befo
     }
 }
 
-/* A later call was admitted by this table of users, or by a newer one. */
+/* A later call gets its mark when the table of users changes. */
 static bool predates_users(const struct calls_table *table, const struct calls_entry *entry)
 {
     return entry->call.timestamp.clock.value < table->users_at.value;

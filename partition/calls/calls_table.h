@@ -55,7 +55,7 @@ struct calls_table {
     struct calls_entry *answered;    /* the last of those */
     TAILQ_HEAD(, calls_tag) stirred; /* a leader's: tags that may need a CLOSE */
     const struct wire_users *users;  /* [Q9] borrowed from the node; not replicated */
-    kv_clock users_at;               /* when the node got them; 0: it has none */
+    kv_clock users_at;               /* the node has seen their changes since; 0: never */
 };
 
 void calls_table_init(struct calls_table *table);

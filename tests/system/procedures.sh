@@ -139,4 +139,15 @@ await 30 as auditor get '{bank}ann'
 expect 7 as ann call '{bank}' transfer 'bob ann 1'; has "a part of a tag" prefixes "$err"
 expect 7 as auditor call '{bank}' transfer 'ann bob 1'; has "a reader" "writer role" "$err"
 expect 7 as teller procedures drop examples; has "no admin" "admin role" "$err"
+expect 0 kvctl cluster destroy -q
+
+say "new users do not end the calls that have waited without a user"
+start --nodes 1
+use_procedures examples
+for taker in {1..48}; do call '{jobs}' take --wait 60s >"taken-$taker" & done
+await 60 has_run 48
+for user in {1..64}; do expect 0 kvctl user add "user$user" --role reader; done
+same "given" "48 ok" "$(seq 48 | calls '{jobs}' give)"
+wait
+same "jobs" "$(seq 48)" "$(sort -n taken-*)"
 done_

@@ -17,9 +17,7 @@ void node_users_open(struct node *node)
     struct kv_buffer bytes = {0};
     node->auth->known = node_auth_load(node, USERS_FILE, &bytes) &&
                         wire_users_load(&node->auth->users, kv_buffer_slice(&bytes));
-    if (node->auth->known) {
-        node->users_at = node_clock_physical();
-    }
+    node->users_at = node_clock_physical();
     kv_buffer_close(&bytes);
 }
 
@@ -55,7 +53,6 @@ static const struct node_users_change *learn(struct node *node, uint64_t version
         version > auth->users.version && bytes.size > 0 && wire_users_load(&other, bytes);
     if (newer) {
         replace(auth, &other);
-        node->users_at = node_clock_physical();
     }
     if (current && version == auth->users.version) {
         auth->unsaved = auth->unsaved || !auth->known;

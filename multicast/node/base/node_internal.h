@@ -109,7 +109,7 @@ struct node {
 
     /* auth/ maintains these. */
     const struct wire_users *users;
-    kv_clock users_at; /* The node loaded or received that table at this time. */
+    kv_clock users_at; /* The node has seen the changes of that table since this time. */
 
     /* membership/ maintains these. */
     const struct node_config *config;

@@ -48,7 +48,7 @@ struct node_port {
     kv_epoch epoch;                         /* the cluster's id, as the node knows it */
     const struct wire_directory *directory; /* the node's copy of the cluster map */
     const struct wire_users *users;         /* the node's table of users, which changes in place */
-    kv_clock users_at;                      /* when the node loaded or received it; 0: never */
+    kv_clock users_at;                      /* the node has seen its changes since then */
     const struct wire_config *members;      /* the replicas of the group */
     kv_group_set silent;                    /* node_port_submit refuses messages to these groups */
     kv_group_set failed;    /* groups that seem to be down; empty unless the replica leads */
