@@ -205,7 +205,7 @@ class Sending:
         """Note what the gateway lacks, and return whether to send an older form at once."""
         refused_until, status = self.gateways.refused_until, answer.response.status
         until = time.monotonic() + REFUSED_S
-        if formed.path == "/v1/key" and status == 404 and b'"NO_ROUTE"' in answer.body:
+        if formed.path.startswith("/v1/key?") and status == 404 and b'"NO_ROUTE"' in answer.body:
             refused_until["key"] = until
             return True
         if "once" in formed.query and status == 400 and rb"parameter \"once\"" in answer.body:
