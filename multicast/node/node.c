@@ -15,6 +15,7 @@
 #include <unistd.h>
 #include <time.h>
 
+#include "multicast/file/file_facts.h"
 #include "multicast/file/resources.h"
 #include "multicast/node/auth/node_auth.h"
 #include "multicast/node/membership/node_membership.h"
@@ -264,9 +265,15 @@ static void announce_stop(struct node *node)
     }
 }
 
+/* A node cannot write into a directory that is gone, and need not if that was only renamed. */
+static bool is_saving_files(const struct node *node)
+{
+    return node_files_are_lost(node) && file_identity(node->settings.directory) != 0;
+}
+
 static void begin_stop(struct node *node)
 {
-    if (node_files_are_lost(node)) {
+    if (is_saving_files(node)) {
         node_complain(node, NODE_ERROR,
                       "ALARM: stopping before the lost files were written again; writes that no "
                       "other replica has may be lost");
@@ -359,8 +366,7 @@ enum status node_run(struct node *node, struct node_error *error)
             announce_stop(node);
         }
         if (node->loop->stop == WIRE_STOP_WAITS &&
-            (!node_files_are_lost(node) ||
-             kv_instant_reached(node->loop->saves_until, node->now)) &&
+            (!is_saving_files(node) || kv_instant_reached(node->loop->saves_until, node->now)) &&
             node_pings_may_stop(node)) {
             begin_stop(node);
         }
