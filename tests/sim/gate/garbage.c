@@ -72,6 +72,9 @@ static int64_t count_stored(kv_client *client, kv_slice from, kv_slice to)
 
 void garbage_await_none(void)
 {
+    /* Pages that vanish at random are a fault too. They can hold a long listing for a second
+     * [admission.md, A19], which is more than the timeout of these gateways. */
+    world.cold_one_in = 0;
     kv_client *client = clients_open(TIMEOUT_MS);
     for (const uint64_t until = os.now + SWEEP_US_MAX;; os_sleep(OS_SECOND)) {
         const struct totals reachable = count_reachable(client);
