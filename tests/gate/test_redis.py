@@ -110,6 +110,20 @@ class Redis(Case):
             other(*command.split())
         self.assertTrue(self.exec_runs())
 
+    def test_a_stream_read_that_names_no_key_gets_an_error(self):
+        for command in "xread count 1 s", "xread streams s t 0", "xreadgroup group g a count 1 s >", "xreadgroup grop g a streams s >":
+            self.assertRegex(self.wire(*command.split()), b"^-ERR ", command)
+
+    def test_no_command_with_senseless_arguments_ends_the_gateway(self):
+        gate = self.another_gate()
+        for name in self.wire("command", "list")[1:]:
+            wire = Wire(gate.redis)
+            wire.send(b"".join(pack(name[1:], *[word] * count) for word in "x0" for count in range(8)))
+            wire.socket.shutdown(socket.SHUT_WR)
+            while wire.socket.recv(MIB):
+                pass
+            self.assertEqual(Wire(gate.redis)("ping"), b"+PONG", name)
+
     def test_a_refusal_for_too_many_keys_is_logged(self):
         for command in ("del", *range(16385)), ("eval", "for i = 1, 5500 do redis.call('setex', i, 9, 1) end", 0):
             gate = Gate("--timeout=30s", stderr=subprocess.PIPE)

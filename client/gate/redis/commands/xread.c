@@ -62,9 +62,8 @@ static bool read_option(struct redis_call *call, uint32_t *i, struct reading *re
 static bool read_options(struct redis_call *call, struct reading *ret)
 {
     uint32_t i = 1;
-    *ret = (struct reading){.in_group = call->command->variant == STREAM_IN_GROUP,
-                            .most = SIZE_MAX,
-                            .work_end = call->view->pager.bytes + WORK_BYTES_MAX};
+    *ret =
+        (struct reading){.in_group = call->command->variant == STREAM_IN_GROUP, .most = SIZE_MAX};
     for (; i < call->count && !redis_word_is(call, i, "streams"); i++) {
         if (!read_option(call, &i, ret)) {
             return false;
@@ -78,6 +77,8 @@ static bool read_options(struct redis_call *call, struct reading *ret)
         return refuse(call, "ERR Unbalanced XREAD list of streams: for each stream key an ID or "
                             "'$' must be specified.");
     }
+    /* Only a call with keys has a view. */
+    ret->work_end = call->view->pager.bytes + WORK_BYTES_MAX;
     return !ret->in_group || ret->group_at != 0 ||
            refuse(call, "ERR Missing GROUP option for XREADGROUP");
 }
