@@ -277,6 +277,10 @@ static void begin_stop(struct node *node)
         node_complain(node, NODE_ERROR,
                       "ALARM: stopping before the lost files were written again; writes that no "
                       "other replica has may be lost");
+    } else if (node_files_are_lost(node)) {
+        node_complain(node, NODE_ERROR,
+                      "stopping without the data directory; unless that was only moved, writes "
+                      "that no other replica has are lost");
     }
     node->loop->stop = WIRE_STOP_GOES;
     node_pings_announce_stop(node, WIRE_STOP_GOES);

@@ -71,6 +71,14 @@ has "why" "differ in partitions or groups" "$err"
 same "groups that it has joined" "" "$(grep "follows in term" <<<"$err")"
 expect 0 kvctl cluster destroy -q
 
+say "of two nodes, the one with the data stays"
+start --nodes 2 --partitions 2
+wipe 2
+sed 's/^partitions: 2/partitions: 1/' "$KV_CLUSTER/cluster.yaml" >"$work/other.yaml"
+expect 65 timeout 30 kvd --config "$work/other.yaml" --node 2 --dir "$work/second"
+await 30 status_is '.nodes[0].reachable'
+expect 0 kvctl cluster destroy -q
+
 say "a cluster has grown from one node, whose file names no other"
 start --nodes 1
 fill

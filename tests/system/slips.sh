@@ -93,5 +93,6 @@ same "nodes" "down running" "$(jq -r '.nodes[].state' <<<"$out" | xargs)"
 expect 0 kvctl get last
 # A node that runs while its directory is renamed may miss its files, and rightly says so.
 alarms_expected=1
+expect 0 grep -q "unless that was only moved" cluster/node-1/log
 same "other alarms" "" "$(grep -h ALARM cluster/node-*/log | grep -vE "data were deleted|checkpoint was deleted")"
 done_

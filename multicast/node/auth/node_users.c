@@ -31,8 +31,9 @@ static bool has_changed(const struct wire_user *before, const struct wire_user *
     return !same;
 }
 
-static void replace(struct node_auth *auth, const struct wire_users *newer)
+static void replace(struct node *node, const struct wire_users *newer)
 {
+    struct node_auth *auth = node->auth;
     struct node_users_change *change = &auth->change;
     wire_users_close(&change->before);
     *change = (struct node_users_change){.before = auth->users, .now = &auth->users};
@@ -40,6 +41,9 @@ static void replace(struct node_auth *auth, const struct wire_users *newer)
     for (uint32_t number = 1; wire_users_at(&change->before, number) != NULL; number++) {
         change->changed[number] =
             has_changed(wire_users_at(&change->before, number), wire_users_at(change->now, number));
+        if (change->changed[number]) {
+            node->users_at = node_clock_physical();
+        }
     }
 }
 
@@ -52,7 +56,7 @@ static const struct node_users_change *learn(struct node *node, uint64_t version
     const bool newer =
         version > auth->users.version && bytes.size > 0 && wire_users_load(&other, bytes);
     if (newer) {
-        replace(auth, &other);
+        replace(node, &other);
     }
     if (current && version == auth->users.version) {
         auth->unsaved = auth->unsaved || !auth->known;

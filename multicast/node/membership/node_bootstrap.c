@@ -521,16 +521,18 @@ static void settle_borrowed(struct node *node)
 
 /* Exit if the node is outnumbered, because it could serve only what the others contradict. A
  * newcomer's cluster may come from the very restore that peers without its id still name, so only
- * their layout counts against it. A newcomer exits at once, before it joins a group; its peers have
- * learned the difference from its query. */
+ * their layout counts against it. One that has just started exits at once, because it is about to
+ * join its groups. A node that was ready has had its layout confirmed by all, and stays. */
 static void maybe_leave(struct node *node)
 {
     struct node_bootstrap_check *check = &node->membership->bootstrap;
     kv_node_id other = KV_NODE_NONE;
+    const bool has_joined = is_newcomer(node) && !check->ready;
     const bool outnumbered =
-        (is_newcomer(node) || (!has_id(node) && is_restored(node))) &&
-        2 * count_different(node, is_newcomer(node), &other) >= node->config->node_count;
-    const uint64_t stay_us = is_newcomer(node) ? 0 : LEAVE_US;
+        (has_joined || (!has_id(node) && is_restored(node))) &&
+        2 * count_different(node, has_joined, &other) >= node->config->node_count;
+    const uint64_t stay_us =
+        has_joined && node->now.us - node->started.us < SILENT_US ? 0 : LEAVE_US;
     check->leave_at = outnumbered
                           ? kv_instant_min(check->leave_at, kv_instant_add(node->now, stay_us))
                           : KV_INSTANT_NEVER;

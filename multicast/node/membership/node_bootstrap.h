@@ -16,7 +16,7 @@
  * 5. A node with --restore proposes a clock, as the `cut_us` of a restore without a backup. Such
  *    nodes consent only to each other. Where they would bootstrap, they exit and restore with the
  *    highest clock. A node that has lost its disk later finds no such agreement, and rejoins.
- *    The clock stays in the data directory until the restore is complete. That disk has promised
+ *    The clock stays in the data directory until the restore has ended. That disk has promised
  *    nothing while it is empty, so it may repeat the restore without a new agreement.
  *
  * Threads. The node's own. */
