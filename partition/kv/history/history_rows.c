@@ -276,7 +276,7 @@ void history_record(struct kv_machine *machine, kv_slice key, struct kv_state *o
             track->old_bytes += old->value.size;
             kv_read_value(machine, key, old);
         }
-        if (index < track->floor) { /* HI1 */
+        if (index < track->floor) {                                       /* HI1 */
             KV_ASSERT(context->timestamp.clock.value <= track->since_us); /* HI2 */
             continue;
         }
