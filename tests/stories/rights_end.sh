@@ -158,6 +158,7 @@ same "warnings" "" "$(grep warning <<<"$err")"
 has "note" "a node 4 was once removed" "$err"
 kvd "${node[@]}" 2>"$work/later.log" &
 await 30 later user-admin get old/k
+expect 0 later user-admin backup "$work/second.kvb" --timeout 60s
 port="$(later user-admin status -o json | jq -r '.nodes[0].endpoint | split(":")[-1]')"
 for id in 2 3 4; do expect 0 later user-admin node add "127.0.0.$id:$port"; done
 await 20 later node-3 get old/k
@@ -168,8 +169,11 @@ rm "$keys/node-4.pem"
 expect 0 kvctl keygen node 4
 expect 0 later node-4 get old/k
 
-say "a cluster file that names the removed node gets a warning"
+say "a cluster file that names the removed node gets a warning, also in a later restore"
 sed 's/id: 1/id: 4/; s/\[1\]/[4]/' "$work/open.yaml" >"$work/four.yaml"
-expect 0 kvd restore --config "$work/four.yaml" --node 4 --dir "$work/four" "$work/later.kvb"
-has "warning" "node 4 was removed, because the cluster file names it" "$err"
+for backup in later second; do
+    expect 0 kvd restore --config "$work/four.yaml" --node 4 --dir "$work/four-$backup" "$work/$backup.kvb"
+    has "warning" "node 4 was removed, because the cluster file names it" "$err"
+    same "revocations" "" "$(grep "once removed" <<<"$err")"
+done
 done_

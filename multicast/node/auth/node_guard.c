@@ -108,8 +108,12 @@ bool node_auth_revoke_node(struct wire_users *users, kv_node_id id, uint64_t bef
     char room[WIRE_USER_NAME_BYTES_MAX];
     const struct wire_user added = {.name = name_of_removed(id, room), .role = WIRE_USER_READER};
     const struct wire_user removed = {.name = added.name, .since_us = before_us};
-    return change_user(users, WIRE_USER_SET, &added) &&
-           change_user(users, WIRE_USER_REMOVE, &removed);
+    if (!change_user(users, WIRE_USER_SET, &added)) {
+        return false;
+    }
+    /* A removal can only raise the time, but this may have to lower it. */
+    users->at[wire_users_find(users, added.name) - 1].since_us = 0;
+    return change_user(users, WIRE_USER_REMOVE, &removed);
 }
 
 uint64_t node_auth_revoked_before_us(const struct wire_users *users, kv_node_id id)

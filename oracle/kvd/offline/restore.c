@@ -148,6 +148,9 @@ static const char *revoke_node(const struct restore *restore, uint16_t level,
 {
     /* That node may have to start with its old certificate. */
     if (node_config_find(restore->settings->config, id) != NULL) {
+        if (node_auth_revoked_before_us(users, id) != 0) {
+            (void)node_auth_revoke_node(users, id, 0); /* If it fails, the note below remains. */
+        }
         return "the cluster file names it";
     }
     /* Version 0.7 revokes none, and all nodes must restore the same state. */
@@ -160,6 +163,17 @@ static const char *revoke_node(const struct restore *restore, uint16_t level,
                : "the table of users is full";
 }
 
+/* Return whether the old cluster had removed the node, or the cluster file brings back one that an
+ * earlier restore has revoked. */
+static bool needs_decision(const struct restore *restore, const struct oracle_machine *oracle,
+                           kv_node_id id)
+{
+    const enum wire_node_state state = oracle->directory.wanted.nodes[id.value].state;
+    return state == WIRE_NODE_OUT ||
+           (state == WIRE_NODE_NONE && node_auth_revoked_before_us(&oracle->users, id) != 0 &&
+            node_config_find(restore->settings->config, id) != NULL);
+}
+
 /* The new cluster map lacks the removed nodes, so it cannot refuse their certificates. */
 static void revoke_removed_nodes(const struct restore *restore, uint16_t level,
                                  struct oracle_machine *oracle)
@@ -167,7 +181,7 @@ static void revoke_removed_nodes(const struct restore *restore, uint16_t level,
     const bool has_tls = node_auth_restores_closed(restore->settings->door);
     for (uint16_t id = 1; id <= KV_NODES_MAX; id++) {
         const char *why = NULL;
-        if (oracle->directory.wanted.nodes[id].state == WIRE_NODE_OUT) {
+        if (needs_decision(restore, oracle, (kv_node_id){id})) {
             why = revoke_node(restore, level, &oracle->users, (kv_node_id){id});
         }
         if (has_tls && node_auth_revoked_before_us(&oracle->users, (kv_node_id){id}) != 0) {
