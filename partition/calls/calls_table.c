@@ -179,16 +179,16 @@ static bool predates_users(const struct calls_table *table, const struct calls_e
 }
 
 /* A replica lacks the mark if it got the call after the change, from a log or a checkpoint. */
-bool calls_table_is_revoked(const struct calls_table *table, const struct calls_tag *tag,
-                            const struct calls_entry *entry)
+bool calls_table_is_revoked(const struct calls_table *table, const struct calls_entry *entry)
 {
     if (entry->revoked || entry->until_us == 0 || !predates_users(table, entry)) {
         return entry->revoked;
     }
     const struct wire_user *user =
         wire_users_at(table->users, wire_user_of_session(entry->id.session));
-    return user != NULL &&
-           (!may_call(user, tag) || entry->call.timestamp.clock.value < user->since_us);
+    /* The user's present rights prove nothing: a session from before the first user only seems to
+     * have one. */
+    return user != NULL && entry->call.timestamp.clock.value < user->since_us;
 }
 
 bool calls_table_has_revoked(const struct calls_table *table, const struct calls_tag *tag)
@@ -196,7 +196,7 @@ bool calls_table_has_revoked(const struct calls_table *table, const struct calls
     bool has = tag->revoked > 0;
     for (const struct calls_entry *entry = TAILQ_FIRST(&tag->entries);
          !has && entry != NULL && predates_users(table, entry); entry = TAILQ_NEXT(entry, link)) {
-        has = calls_table_is_revoked(table, tag, entry);
+        has = calls_table_is_revoked(table, entry);
     }
     return has;
 }

@@ -84,9 +84,8 @@ void calls_table_time_out(struct calls_table *table, struct calls_tag *tag, uint
 /* [Q9] Mark the calls that `before` allowed and `now` does not. */
 void calls_table_revoke(struct calls_table *table, const struct wire_users *before,
                         const struct wire_users *now);
-/* [Q9] Return whether a call, or any call of a tag, is marked or is forbidden by `users`. */
-bool calls_table_is_revoked(const struct calls_table *table, const struct calls_tag *tag,
-                            const struct calls_entry *entry);
+/* [Q9] Return whether a call, or any call of a tag, is marked or predates a revocation. */
+bool calls_table_is_revoked(const struct calls_table *table, const struct calls_entry *entry);
 bool calls_table_has_revoked(const struct calls_table *table, const struct calls_tag *tag);
 /* The calls of a bucket are STALE, if their tags are below `below` or that is empty. */
 void calls_table_drop_bucket(struct calls_table *table, uint32_t bucket, kv_slice below);

@@ -115,8 +115,8 @@ expect 1 exits 0 wait $removed
 expect 0 kvctl call '{jobs}' give first
 await 20 grep -q first "$work/job"
 
-say "nor after a restart, also if the user was added again or has only lost the tag"
-for user in gone back narrow stays; do
+say "nor after a restart, also if the user was added again or was only rotated"
+for user in gone back rotated stays; do
     expect 0 kvctl user add $user --role writer --prefix '{jobs}'
     expect 0 kvctl keygen user $user
     as $user call '{jobs}' take --wait 60s --timeout 60s >"$work/$user" 2>&1 &
@@ -125,7 +125,7 @@ for user in gone back narrow stays; do
 done
 for user in gone back; do expect 0 kvctl user remove $user; done
 expect 0 kvctl user add back --role writer --prefix '{jobs}'
-expect 0 kvctl user add narrow --role writer --prefix other/
+expect 0 kvctl user rotate rotated
 kvctl cluster kill 1 2 3 -q
 expect 0 kvctl cluster restart 1 2 3
 expect 0 kvctl call '{jobs}' give second --timeout 60s

@@ -12,21 +12,12 @@
  * time. */
 #define FRESH_US 1000000
 
-/* [Q9] Calls from before now are judged by the table. Without mutual TLS a session may have no
- * user, and an old one could be taken for that of a user with fewer rights. */
-static void note_users_time(struct node *node)
-{
-    if (node->auth->security == NODE_SECURITY_KEYS) {
-        node->users_at = node_clock_physical();
-    }
-}
-
 void node_users_open(struct node *node)
 {
     struct kv_buffer bytes = {0};
     node->auth->known = node_auth_load(node, USERS_FILE, &bytes) &&
                         wire_users_load(&node->auth->users, kv_buffer_slice(&bytes));
-    note_users_time(node);
+    node->users_at = node_clock_physical();
     kv_buffer_close(&bytes);
 }
 
@@ -51,7 +42,7 @@ static void replace(struct node *node, const struct wire_users *newer)
         change->changed[number] =
             has_changed(wire_users_at(&change->before, number), wire_users_at(change->now, number));
         if (change->changed[number]) {
-            note_users_time(node);
+            node->users_at = node_clock_physical();
         }
     }
 }

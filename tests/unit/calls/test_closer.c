@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "multicast/wire/users.h"
 #include "partition/calls/calls_closer.h"
 #include "partition/engine/engine.h"
 #include "partition/kv/kv_machine.h"
@@ -34,10 +35,34 @@ static void a_call_of_a_former_leader_is_closed_and_a_lost_close_is_repeated(voi
     engine_destroy(&engine);
 }
 
+/* [Q9] A session from before the first user may seem to belong to any user. */
+static void only_a_later_revocation_ends_a_call_from_before_a_restart(void **state)
+{
+    struct wire_user user = {.role = WIRE_USER_READER};
+    const struct wire_users users = {.version = 1, .count = 1, .at = &user};
+    const kv_message_id id = {.session.registered.clock.value = 1, .sequence = 1};
+    struct calls_table table;
+    (void)state;
+    calls_table_init(&table);
+    table.users = &users;
+    table.users_at.value = 30;
+    struct calls_tag *tag = calls_table_tag(&table, kv_slice_of_text("{t}"));
+    calls_table_add(&table, tag, id, (struct calls_call){.timestamp.clock.value = 20}, 100);
+
+    assert_false(calls_table_has_revoked(&table, tag));
+    user = (struct wire_user){.role = WIRE_USER_NONE, .since_us = 19};
+    assert_false(calls_table_has_revoked(&table, tag));
+    user.since_us = 21;
+    assert_true(calls_table_has_revoked(&table, tag));
+
+    calls_table_clear(&table);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_call_of_a_former_leader_is_closed_and_a_lost_close_is_repeated),
+        cmocka_unit_test(only_a_later_revocation_ends_a_call_from_before_a_restart),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
