@@ -4,6 +4,7 @@
 # usage: overload.sh BIN PICTURE.svg [ROUNDS [SECONDS]]
 set -euo pipefail
 picture="$2"
+command -v gnuplot >/dev/null || { echo "overload.sh: gnuplot is missing; 'make bench-overload' installs it" >&2; exit 2; }
 work="$(mktemp -d)"
 trap 'rm -rf "$work"' EXIT
 
@@ -38,7 +39,7 @@ set title "puts of 10 kB on three nodes, answered within 1 s"
 set xlabel "offered load, relative to each system's capacity"
 set ylabel "goodput, relative to that capacity"
 set xrange [0:*]
-set yrange [0:1.3]
+set yrange [0:*]
 set grid
 plot for [name in "kv etcd"] name using 1:2:3:4 with yerrorlines linewidth 2 title name
 END
