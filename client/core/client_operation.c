@@ -394,14 +394,15 @@ static const char *client_why_sent(const struct client *client,
     if (overloaded && !client_is_in_doubt(operation)) {
         return CLIENT_WHY_OVERLOADED;
     }
+    /* Only chance decides whether the deadline falls into a pause, so the reasons begin alike. */
     if (operation->leg_count > 1) {
         return sent ? "no answer from the groups that own the keys"
-                    : "none of the groups that own the keys accepted the operation";
+                    : "no answer from the groups that own the keys; none accepted the operation";
     }
     return sent   ? "no answer from the group that owns the key"
            : busy ? "the group that owns the key is busy, or gets no answer from another group "
                     "that the command needs"
-                  : "the group that owns the key has no leader";
+                  : "no answer from the group that owns the key, which has no leader";
 }
 
 /* Why an operation has no answer at its deadline. */
