@@ -396,8 +396,8 @@ static const char *client_why_sent(const struct client *client,
     }
     /* Only chance decides whether the deadline falls into a pause, so the reasons begin alike. */
     if (operation->leg_count > 1) {
-        return sent ? "no answer from the groups that own the keys"
-                    : "no answer from the groups that own the keys; none accepted the operation";
+        return sent || !busy ? "no answer from the groups that own the keys"
+                             : "none of the groups that own the keys accepted the operation";
     }
     return sent   ? "no answer from the group that owns the key"
            : busy ? "the group that owns the key is busy, or gets no answer from another group "
