@@ -243,6 +243,36 @@ static void another_key_does_not_change_the_order_of_writes(void)
     check_overwritten(50);
 }
 
+/* A transaction waits for the put of one of its keys, and a later write of the other follows it. */
+static void each_key_of_a_waiting_transaction_keeps_its_order(void)
+{
+    kv_bytes keys[COUNT];
+    unsigned count = 0;
+    name_keys("a/pair");
+    for (unsigned i = 0; i < COUNT; i++) {
+        keys[count] = text(outcomes[i].key);
+        count += kv_client_partition_of(client, keys[count]) == 1;
+    }
+    for (unsigned i = 0; i + 1 < count; i += 2) {
+        const unsigned side = i / 2 % 2;
+        const kv_step steps[] = {{KV_STEP_PUT, .key = keys[i], .value = text("t")},
+                                 {KV_STEP_PUT, .key = keys[i + 1], .value = text("t")}};
+        const kv_op ops[] = {{KV_OP_PUT, .key = keys[i + side], .value = text("early")},
+                             {KV_OP_TXN, .steps = steps, .step_count = 2},
+                             {KV_OP_APPEND, .key = keys[i + 1 - side], .value = text("+")}};
+        for (unsigned k = 0; k < 3; k++) {
+            CHECK(kv_submit(client, &ops[k], NULL, NULL) == KV_OK);
+        }
+    }
+    run_until(0);
+    for (unsigned i = 0; i < count - count % 2; i++) {
+        kv_result *result = NULL;
+        CHECK(kv_get(client, keys[i], &result) == KV_OK);
+        CHECK(is_text(kv_result_value(result, 0), i % 2 == i / 2 % 2 ? "t" : "t+"));
+        kv_result_free(result);
+    }
+}
+
 static void large_values_arrive(void)
 {
     static const char value[LARGE_BYTES];
@@ -323,6 +353,7 @@ static void lone_gets_have_confirmers(void)
     X(only_the_locked_key_waits)                                                                   \
     X(a_moved_key_is_found)                                                                        \
     X(another_key_does_not_change_the_order_of_writes)                                             \
+    X(each_key_of_a_waiting_transaction_keeps_its_order)                                           \
     X(large_values_arrive)                                                                         \
     X(each_caller_keeps_its_deadline)                                                              \
     X(the_limit_counts_operations)                                                                 \
