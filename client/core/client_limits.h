@@ -132,7 +132,7 @@ static inline bool client_limits_are_large(struct client_limits limits)
 #define CLIENT_WHY_LARGE                                                                           \
     "this cluster allows at most 1024 keys, 1024 guards and steps, and 16 ranges"
 
-#define CLIENT_WHY_SLOTS "this step requires feature level 30; upgrade all nodes"
+#define CLIENT_WHY_STEP "this step requires a higher feature level; upgrade all nodes"
 
 #define CLIENT_WHY_TTL                                                                             \
     "keeping a TTL, and a TTL of over 49 days, require feature level 27; upgrade all nodes"

@@ -206,6 +206,14 @@ static bool client_is_target_known(const struct client *client,
            (chosen || command->target.value <= client->partitions);
 }
 
+/* The steps of receipts have a fallback, so they are refused instead of waiting for their level. */
+static bool client_lacks_step(const struct client *client, const struct wire_command *command)
+{
+    const uint16_t level = wire_command_level(command);
+    return client->level.number < level &&
+           (level == WIRE_LEVEL_SLOTS || level == WIRE_LEVEL_KEPT_RECORDS);
+}
+
 /* Return why this cluster cannot take the command, or NULL. */
 static const char *client_refusal_of(const struct client *client,
                                      const struct client_operation *operation,
@@ -217,9 +225,8 @@ static const char *client_refusal_of(const struct client *client,
     if (operation->sendings > 0) {
         return NULL;
     }
-    if (client->level.number < WIRE_LEVEL_SLOTS &&
-        wire_command_level(command) == WIRE_LEVEL_SLOTS) {
-        return CLIENT_WHY_SLOTS;
+    if (client->level.number < WIRE_LEVEL_KEPT_RECORDS && client_lacks_step(client, command)) {
+        return CLIENT_WHY_STEP;
     }
     if (!client_limits_are_large(client->limits) && wire_command_is_large(command)) {
         return CLIENT_WHY_LARGE;

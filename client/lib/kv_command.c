@@ -199,7 +199,7 @@ static bool kv_is_guard(kv_step_code code)
 static bool kv_is_step(kv_step_code code)
 {
     return (code >= KV_STEP_GET && code <= KV_STEP_REPLACE) || code == KV_STEP_RECORD ||
-           code == KV_STEP_ADVANCE;
+           code == KV_STEP_ADVANCE || code == KV_STEP_RECORD_KEPT;
 }
 
 /* A client may not have heard the level yet. But if the steps so far need a later one, then the

@@ -19,6 +19,9 @@
 /* The step ADVANCE of op.h. Below feature level 30 its TXN fails with KV_UNSUPPORTED. */
 #define KV_STEP_ADVANCE ((kv_step_code)WIRE_STEP_ADVANCE)
 
+/* The step RECORD_KEPT of op.h. Below feature level 33 its TXN fails with KV_UNSUPPORTED. */
+#define KV_STEP_RECORD_KEPT ((kv_step_code)WIRE_STEP_RECORD_KEPT)
+
 /* kv_op has 32 bits for a ttl. The others go where no lease can be: beside this bit in the group of
  * a session without a clock. */
 #define KV_TTL_HIGH UINT32_C(0x80000000)

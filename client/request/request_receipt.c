@@ -8,7 +8,8 @@
  * itself records "rows" (op.h). A second write then replaces them with the whole "answer", which
  * gateways of 0.6 can read too.
  *
- * A slot's receipt begins with "once", its number in 16 hex digits, and gets no second write. */
+ * A slot's receipt begins with "once", its number in 16 hex digits, and gets a second write only if
+ * its transaction could not record the rows. */
 #include "client/request/request_receipt.h"
 
 #include <inttypes.h>
@@ -209,14 +210,14 @@ static enum request_repeat look_up(struct request_caller *caller,
     return kind;
 }
 
-/* In a slot, the receipt of an earlier number counts as absent. */
+/* In a slot, the receipt of an earlier number counts as absent, and that of a later one stays. */
 static void fill_steps(const struct request_receipt *receipt, kv_step_code code,
                        const struct kv_buffer *value, kv_step ret[RECEIPT_STEPS])
 {
     ret[0] = kv_step_of(code, bytes_of(&receipt->key), bytes_of(value));
-    if (code == KV_STEP_PUT_IF_ABSENT && has_slot(receipt)) {
+    if (has_slot(receipt)) {
         ret[0].code = KV_STEP_ADVANCE;
-        ret[0].expect = bytes_of(&receipt->front);
+        ret[0].expect = bytes_of(code == KV_STEP_PUT ? &receipt->next_front : &receipt->front);
     }
     ret[1] = kv_step_number(KV_STEP_LAST, bytes_of(&receipt->key), REQUEST_RECEIPT_MS);
 }
@@ -280,8 +281,13 @@ static kv_step *with_receipt(const struct request_receipt *receipt, const kv_ste
         all[i] = steps[i];
     }
     fill_steps(receipt, KV_STEP_PUT_IF_ABSENT, value, all + count);
-    all[count + RECEIPT_STEPS] = kv_step_of(KV_STEP_RECORD, bytes_of(&receipt->key),
-                                            kv_bytes_of(ROWS_END, strlen(ROWS_END)));
+    kv_step *recording = &all[count + RECEIPT_STEPS];
+    if (receipt->recording == KV_STEP_APPEND) { /* [R65] The receipt's own expiry comes last. */
+        *recording = recording[-1];
+        recording--;
+    }
+    *recording = kv_step_of(receipt->recording, bytes_of(&receipt->key),
+                            kv_bytes_of(ROWS_END, strlen(ROWS_END)));
     return all;
 }
 
@@ -308,21 +314,10 @@ static bool add_nothing(const kv_step *steps, uint32_t count)
     return true;
 }
 
-kv_status request_write(struct request_caller *caller, const kv_op *op,
-                        const struct request_branches *branches, kv_result **ret)
+static kv_status write_with_receipt(struct request_caller *caller, const kv_op *op,
+                                    const struct request_branches *branches, kv_result **ret)
 {
     struct request_receipt *receipt = caller->receipt;
-    if (receipt == NULL) {
-        return request_execute(caller, op, ret);
-    }
-    KV_ASSERT(!receipt->written);
-    receipt->removes = op->code == KV_OP_TXN && add_nothing(op->steps, op->step_count) &&
-                       add_nothing(op->otherwise, op->otherwise_count);
-    /* The other policies would bring the keys to the receipt's partition. */
-    if (op->code != KV_OP_TXN || op->token.clock != 0 || op->policy > KV_POLICY_EXCHANGE) {
-        *ret = NULL;
-        return KV_INVALID;
-    }
     struct kv_buffer then = branch_value(receipt, &branches->then);
     struct kv_buffer otherwise = op->otherwise_count > 0
                                      ? branch_value(receipt, &branches->otherwise)
@@ -351,6 +346,34 @@ kv_status request_write(struct request_caller *caller, const kv_op *op,
     return status;
 }
 
+kv_status request_write(struct request_caller *caller, const kv_op *op,
+                        const struct request_branches *branches, kv_result **ret)
+{
+    struct request_receipt *receipt = caller->receipt;
+    if (receipt == NULL) {
+        return request_execute(caller, op, ret);
+    }
+    KV_ASSERT(!receipt->written);
+    receipt->removes = op->code == KV_OP_TXN && add_nothing(op->steps, op->step_count) &&
+                       add_nothing(op->otherwise, op->otherwise_count);
+    /* The other policies would bring the keys to the receipt's partition. */
+    if (op->code != KV_OP_TXN || op->token.clock != 0 || op->policy > KV_POLICY_EXCHANGE) {
+        *ret = NULL;
+        return KV_INVALID;
+    }
+    /* [R65] A RECORD would give the receipt the TTL or lease of the write. */
+    const uint64_t ttl_ms = kv_op_ttl(op);
+    const bool binds = op->session.clock != 0 || (ttl_ms != 0 && ttl_ms != WIRE_TTL_KEPT);
+    receipt->recording = binds && receipt->replay != NULL ? KV_STEP_RECORD_KEPT : KV_STEP_RECORD;
+    const kv_status status = write_with_receipt(caller, op, branches, ret);
+    if (status != KV_UNSUPPORTED || receipt->recording != KV_STEP_RECORD_KEPT) {
+        return status;
+    }
+    kv_result_free(*ret);
+    receipt->recording = KV_STEP_APPEND;
+    return write_with_receipt(caller, op, branches, ret);
+}
+
 /* This request has executed nothing, and its outcome is replaced by what the receipt says. */
 static enum request_repeat yield(struct request_caller *caller,
                                  const struct request_receipt *receipt, kv_status stored,
@@ -373,7 +396,8 @@ static enum request_repeat conclude(struct request_caller *caller,
                                     const struct request_receipt *receipt,
                                     struct request_outcome *outcome)
 {
-    if (receipt->written && !has_slot(receipt) && has_small_answer(outcome)) {
+    const bool wants_answer = !has_slot(receipt) || receipt->recording == KV_STEP_APPEND;
+    if (receipt->written && wants_answer && has_small_answer(outcome)) {
         complete(caller, receipt, outcome);
     }
     if (receipt->written || !is_final(outcome->status)) {
@@ -544,9 +568,11 @@ enum request_repeat request_once(struct request_caller *caller, struct request_r
     if (has_slot(receipt)) {
         request_slot_place(receipt->slot.names, receipt->slot.key, &receipt->key);
         append_front(receipt->slot.number, &receipt->front);
+        append_front(receipt->slot.number + 1, &receipt->next_front);
     }
     const enum request_repeat kind = run(caller, receipt, action, context, ret);
     kv_buffer_close(&receipt->front);
+    kv_buffer_close(&receipt->next_front);
     kv_buffer_close(&receipt->key);
     return kind;
 }

@@ -73,9 +73,10 @@ struct request_receipt {
     /* Private. */
     void *context;
     struct kv_buffer key;
-    struct kv_buffer
-        front;    /* A slot's receipts of this number begin so; earlier ones sort before. */
-    bool written; /* by the request's own transaction */
+    /* A slot's receipts of this number and of the next begin so; earlier ones sort before. */
+    struct kv_buffer front, next_front;
+    kv_step_code recording; /* the step that ends the receipt's value; an APPEND adds no rows */
+    bool written;           /* by the request's own transaction */
 };
 
 enum request_repeat {

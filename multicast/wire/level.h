@@ -93,11 +93,13 @@ enum {
     WIRE_LEVEL_MEMBERS = 31,
     /* Histories in the cluster map, their rows and commands, and positions in saved commands. */
     WIRE_LEVEL_HISTORY = 32,
+    /* The step RECORD_KEPT, with which a receipt outlives the TTL or lease of its write. */
+    WIRE_LEVEL_KEPT_RECORDS = 33,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_HISTORY
+#define WIRE_VERSION     WIRE_LEVEL_KEPT_RECORDS
 
 /* A level, and the cluster that has it. */
 struct wire_level {

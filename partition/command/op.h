@@ -180,7 +180,9 @@ enum wire_operands {
     X(RECORD, record, 13, VALUE, RECORDS,                                                          \
       "append; as the last step, the rows of the answer are appended first")                       \
     X(ADVANCE, advance, 14, TWO_VALUES, SLOTS,                                                     \
-      "set it; EXISTS if there is a value that does not sort before the expected one")
+      "set it; EXISTS if there is a value that does not sort before the expected one")             \
+    X(RECORD_KEPT, record_kept, 15, VALUE, KEPT_RECORDS,                                           \
+      "as RECORD, but the key does not get the ttl or session of the command")
 
 /* RECORD writes each row in hex, or "-" if it is absent, and then a comma. If that takes more bytes
  * than this, it writes none. */

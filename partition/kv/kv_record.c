@@ -15,7 +15,8 @@ static const struct wire_step *record_of(const struct wire_command *command,
     const uint32_t end = branch == WIRE_BRANCH_THEN
                              ? command->guard_count + command->branch_count[branch]
                              : wire_command_step_count(command);
-    return command->steps[end - 1].kind == WIRE_STEP_RECORD ? &command->steps[end - 1] : NULL;
+    const struct wire_step *last = &command->steps[end - 1];
+    return last->kind == WIRE_STEP_RECORD || last->kind == WIRE_STEP_RECORD_KEPT ? last : NULL;
 }
 
 bool kv_records_at(const struct kv_machine *machine, kv_group_id group)

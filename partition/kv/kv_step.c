@@ -157,6 +157,7 @@ static bool needs_value(const struct kv_machine *machine, const struct wire_step
         return !omits_values(machine);
     case WIRE_STEP_APPEND:
     case WIRE_STEP_RECORD:
+    case WIRE_STEP_RECORD_KEPT:
     case WIRE_STEP_ADVANCE:
     case WIRE_STEP_END:
     case WIRE_STEP_LAST:
@@ -238,6 +239,10 @@ void kv_step_run(struct kv_machine *machine, const struct wire_step *step, struc
     case WIRE_STEP_APPEND:
     case WIRE_STEP_RECORD:
         step_append(machine, step, before, ret);
+        return;
+    case WIRE_STEP_RECORD_KEPT:
+        step_append(machine, step, before, ret);
+        ret->after.bond = before->bond;
         return;
     case WIRE_STEP_STAT:
         step_stat(machine, before, ret);

@@ -21,8 +21,11 @@ kv_compat(0.4 backups_0.4 data_0.4 rolling_0.4 vetoes_0.4 waiting_0.4 splits_0.4
 kv_compat(0.5 backups_0.5 data_0.5 rolling_0.5 quarantine_0.5 set_aside_0.5 waiting_0.5 splits_0.5)
 kv_compat(0.6 backups_0.6 data_0.6 rolling_0.6 waiting_0.6 splits_0.6)
 kv_compat(0.7 backups_0.7 data_0.7 rolling_0.7 waiting_0.7 splits_0.7 tenants_0.7)
+kv_compat(0.8 backups_0.8 data_0.8 rolling_0.8 waiting_0.8 splits_0.8)
 
 # The released packages run their own scenarios against today's gateways.
-set(old_tests ${PROJECT_BINARY_DIR}/released-0.7/released/tests)
-kv_python(compat packages_0.7 test_scenarios.Quick TIMEOUT 600 ENV PYTHONPATH=${old_tests}/packages:${old_tests}/gate)
-set_tests_properties(compat.packages_0.7 PROPERTIES FIXTURES_REQUIRED released_0.7)
+foreach(version 0.7 0.8)
+  set(old_tests ${PROJECT_BINARY_DIR}/released-${version}/released/tests)
+  kv_python(compat packages_${version} test_scenarios.Quick TIMEOUT 600 ENV PYTHONPATH=${old_tests}/packages:${old_tests}/gate)
+  set_tests_properties(compat.packages_${version} PROPERTIES FIXTURES_REQUIRED released_${version})
+endforeach()

@@ -177,6 +177,38 @@ class HeldLevel(SlotCase):
         self.assertEqual(self.incr(1, "n"), (200, True, [["n", "1"]]))
 
 
+class Bound(SlotCase):
+    @classmethod
+    def setUpClass(cls) -> None:
+        os.environ["KV_LEVEL_MAX"] = "32"
+        cls.addClassCleanup(os.environ.pop, "KV_LEVEL_MAX")
+        super().setUpClass()
+
+    def check_repeats(self, seat: str) -> None:
+        steps = [["incr", seat, 5]]
+        for branches in {"ops": steps}, {"guards": [["exists", "never"]], "ops": [["get", seat]], "else": steps}:
+            lease = self.expect(201, "POST", "/v1/leases", {"ttl": 600})["lease"]
+            for binding in {"lease": lease}, {"ttl_ms": 1}:
+                self.slot = uuid.uuid4().hex
+                self.assertEqual(self.incr(1, seat, branches | binding), (200, False, [[seat, "5"]]))
+                self.send("DELETE", f"/v1/leases/{lease}").getresponse()
+                until(lambda: self.send("GET", f"/v1/keys/{seat}").getresponse().status == 404)
+                self.assertEqual(self.incr(1, seat, branches | binding), (200, True, [[seat, "5"]]))
+
+    def cost(self) -> int:
+        self.slot, before = uuid.uuid4().hex, ordered_commands()
+        for number in range(1, 101):
+            self.incr(number, "cost", {"ttl": "60d"})
+        return round((ordered_commands() - before) / 100)
+
+    def test_a_receipt_outlives_the_ttl_or_lease_of_its_write_at_either_level(self) -> None:
+        self.check_repeats("before")
+        self.assertEqual(self.cost(), 2)
+        kvctl("upgrade")
+        until(lambda: self.cost() == 1)
+        self.check_repeats("after")
+
+
 class Users(SlotCase):
     cluster = (*SlotCase.cluster, "--secure")
 

@@ -134,6 +134,7 @@ static enum wire_verdict do_step(struct reference *reference, const struct wire_
     case WIRE_STEP_INCR:
         return do_incr(reference, step, draft, row);
     case WIRE_STEP_RECORD: /* The workloads have none. */
+    case WIRE_STEP_RECORD_KEPT:
     case WIRE_STEP_APPEND: {
         const size_t head = draft->present ? draft->value.size : 0;
         KV_ASSERT(head + step->value.size <= sizeof(whole));

@@ -10,7 +10,7 @@ import schedule
 import tables
 
 # CPU seconds, with a warm cache. Each is what its time on two cores leaves after the build.
-BUDGETS = {("quick",): 300, ("quick", "gate"): 1600}
+BUDGETS = {("quick",): 300, ("quick", "gate"): 2100}
 
 
 def faults(tests, tiers):
