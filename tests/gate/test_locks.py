@@ -2,6 +2,7 @@
 import json
 import pathlib
 import signal
+import socket
 import subprocess
 import sys
 import threading
@@ -55,6 +56,19 @@ class Locks(WebCase):
         for token in tokens:
             self.expect(200, "DELETE", f"/v1/locks/{token}")
         self.assertEqual([json.load(patient.getresponse())["lock_token"]], self.tokens_of("w"))
+
+    def test_a_caller_that_has_closed_holds_nothing_but_one_that_has_half_closed_gets_its_lock(self):
+        gate = self.another_gate("--timeout=30s")
+        gate.process.send_signal(signal.SIGSTOP)
+        listening = self.send("POST", "/v1/locks", {"key": "half", "ttl": "10m"}, gate=gate)
+        listening.sock.shutdown(socket.SHUT_WR)
+        for i in range(10):
+            self.send("POST", "/v1/locks", {"key": f"gone{i}", "ttl": "10m", "wait_ms": i % 2}, gate=gate).close()
+        gate.process.send_signal(signal.SIGCONT)
+        token = json.load(listening.getresponse())["lock_token"]
+        until(lambda: not any(self.tokens_of(f"gone{i}") for i in range(10)))
+        self.assertEqual(self.tokens_of("half"), [token])
+        self.assertIn(token, self.expect(409, "POST", "/v1/locks", {"key": "half", "wait_ms": 1})["text"])
 
     def test_keys_end_with_their_lease(self):
         lease = self.expect(201, "POST", "/v1/leases", {"ttl": 300})["lease"]

@@ -70,6 +70,7 @@ struct http_request {
     bool broken; /* the response is cut short, and the reader must notice */
     size_t output_sent, body_taken;
     struct http_watch *watch; /* NULL: the request is not a watch */
+    kv_token unsent_grant;    /* a lock or lease whose token has not been sent; zero: none */
 };
 
 /* ---- http.c: libmicrohttpd's callbacks for a request. ---- */
@@ -211,6 +212,9 @@ void http_on_list_tags(struct http_request *request);
 void http_on_place_tag(struct http_request *request);
 void http_on_forget_tag(struct http_request *request);
 void http_on_pipe(struct http_request *request);
+/* End the request's unsent_grant, if it has one. */
+void http_grant_close(struct http_request *request);
+
 void http_on_lock(struct http_request *request);
 void http_on_list_locks(struct http_request *request);
 void http_on_renew_lock(struct http_request *request);

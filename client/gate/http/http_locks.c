@@ -1,11 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* http_locks: locks and leases. The oracle has all of their state, so any gateway can renew or end
  * one, and none does so by itself. */
+#include <linux/sockios.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <poll.h>
 #include <string.h>
+#include <sys/ioctl.h>
+#include <sys/param.h>
 
 #include "client/gate/access/withdrawal.h"
 #include "client/gate/http/http_internal.h"
 #include "client/request/request_lock.h"
+
+/* A caller that has neither acknowledged nor refused a response's head by then gets its grant. */
+#define ACKNOWLEDGE_US_MAX  1000000
+#define ACKNOWLEDGE_POLL_MS 2
+
+/* This wait is too short to queue for. It only asks for the withdrawal that a waiter gets. */
+#define NOMINAL_WAIT_MS 1
 
 static bool parse_token(struct http_request *request, const struct kv_buffer *text, kv_token *ret)
 {
@@ -27,6 +40,49 @@ bool http_token(struct http_request *request, const char *name, kv_token *ret)
 
 /* ---- Taking ---- */
 
+/* A closed socket answers data with a reset, whereas a half-closed one acknowledges it. */
+static bool is_reset(int socket)
+{
+    const uint64_t until_us = kv_now_us() + ACKNOWLEDGE_US_MAX;
+    (void)setsockopt(socket, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int)); /* It flushes. */
+    for (int unacknowledged = 1; unacknowledged > 0 && kv_now_us() < until_us;) {
+        if (poll(&(struct pollfd){.fd = socket}, 1, ACKNOWLEDGE_POLL_MS) > 0) {
+            return true;
+        }
+        (void)ioctl(socket, SIOCOUTQ, &unacknowledged);
+    }
+    return false;
+}
+
+/* [gate.md, R66] libmicrohttpd asks for the body after it has written the head. */
+static ssize_t grant_body_cb(void *context, uint64_t position, char *piece, size_t room)
+{
+    struct http_request *request = context;
+    if (request->unsent_grant.clock != 0 && is_reset(http_socket(request))) {
+        return MHD_CONTENT_READER_END_WITH_ERROR;
+    }
+    request->unsent_grant = (kv_token){0};
+    const size_t size = MIN(room, request->output.size - (size_t)position);
+    memcpy(piece, request->output.data + position, size);
+    return (ssize_t)size;
+}
+
+static bool has_not_gone(void *context)
+{
+    (void)context;
+    return false;
+}
+
+void http_grant_close(struct http_request *request)
+{
+    if (request->unsent_grant.clock == 0) {
+        return;
+    }
+    request->caller.has_gone = has_not_gone; /* A busy gateway would abandon the release. */
+    (void)request_unlock(&request->caller.base, request->unsent_grant);
+    request->unsent_grant = (kv_token){0};
+}
+
 static void send_grant(struct http_request *request, const char *field,
                        const struct kvctl_operation *operation, kv_status status, kv_token token)
 {
@@ -36,17 +92,30 @@ static void send_grant(struct http_request *request, const char *field,
         return;
     }
     format_token_text(token, text);
-    http_send(request, MHD_HTTP_CREATED,
-              http_json(json_pack("{ss ss si}", "status", "ok", field, text, "ttl_ms",
-                                  (int)operation->op.ttl_ms)));
+    json_t *answer =
+        json_pack("{ss ss si}", "status", "ok", field, text, "ttl_ms", (int)operation->op.ttl_ms);
+    if (!http_has_caller_gone(request)) {
+        http_send(request, MHD_HTTP_CREATED, http_json(answer));
+        return;
+    }
+    request->unsent_grant = token;
+    format_line_append(&request->output, answer);
+    const size_t size = request->output.size;
+    struct MHD_Response *response =
+        MHD_create_response_from_callback(size, size, grant_body_cb, request, NULL);
+    http_send(request, MHD_HTTP_CREATED, http_with(response, "Content-Type", "application/json"));
 }
 
 /* The first attempt does not wait, which tells a locked key from a cluster that does not answer. */
-static void lock(struct http_request *request, const struct kvctl_operation *operation)
+static void lock(struct http_request *request, struct kvctl_operation *operation)
 {
     struct gate_caller *caller = &request->caller;
     kv_token token;
-    caller->withdraws = operation->timeout_ms > 0;
+    const bool withdraws = operation->timeout_ms > 0;
+    caller->withdraws = withdraws;
+    if (operation->timeout_ms == NOMINAL_WAIT_MS) {
+        operation->timeout_ms = 0;
+    }
     kv_status status = request_grant(&caller->base, operation, /* waits */ false, &token);
     const bool waits = status == KV_LOCKED && operation->timeout_ms > 0 && !caller->abandoned;
     if (waits && gate_caller_begin_wait(caller, /* for_lock */ true) != KV_OK) {
@@ -57,8 +126,9 @@ static void lock(struct http_request *request, const struct kvctl_operation *ope
         status = request_grant(&caller->base, operation, /* waits */ true, &token);
     }
     caller->withdraws = false;
-    if (status == KV_OK && operation->timeout_ms > 0 && http_has_caller_gone(request)) {
-        (void)request_unlock(&caller->base, token);
+    if (status == KV_OK && withdraws && http_has_caller_gone(request)) {
+        request->unsent_grant = token;
+        http_grant_close(request);
         status = KV_UNAVAILABLE;
     }
     send_grant(request, "lock_token", operation, status, token);
