@@ -75,11 +75,31 @@ func (h *Hold) send(ctx context.Context, method string, timeout time.Duration) (
 	defer cancel()
 	patience := shorter(h.client.config.AttemptTimeout, h.ttl/100*renewalPatience)
 	r := request{method: method, path: h.path + "/" + h.Token, lane: "upkeep"}
-	r.patience, r.timeout = patience, Forever
+	r.patience, r.timeout, r.cleansUp = patience, Forever, method == "DELETE"
 	return h.client.send(ctx, r, nil)
 }
 
-func (h *Hold) renew() {
+// start releases a grant that it cannot hand to its caller.
+func (h *Hold) start(ctx context.Context, a *answer) (err error) {
+	h.ctx, h.end = context.WithCancel(context.Background())
+	h.sent.Store(&a.sent)
+	if h.left(renewAfter) <= 0 { // A grant that was waited for has an unknown age.
+		a, err = h.send(ctx, "PUT", h.ttl)
+	}
+	if err == nil {
+		h.sent.Store(&a.sent)
+		if remove := h.client.work.add(h.Release); remove != nil {
+			go h.renew(remove)
+			return nil
+		}
+		err = fail(ErrUnavailable, "ABORTED", "the client was shut down")
+	}
+	cleanUp(func() { _, _ = h.send(context.Background(), "DELETE", h.ttl) })
+	return err
+}
+
+func (h *Hold) renew(done func()) {
+	defer done()
 	var cause error
 	pause(h.ctx, h.left(renewAfter))
 	for failures := 0; h.Held(); {
@@ -115,7 +135,10 @@ func (c *Client) grant(
 	fields["ttl_ms"] = milliseconds(ttl)
 	r.method = "POST"
 	r.makeBody = func() []byte {
-		delete(fields, "wait_ms")
+		// A request with a wait is withdrawn when its connection closes, also through a proxy.
+		if r.path == "/v1/locks" {
+			fields["wait_ms"] = 1
+		}
 		if wait := time.Until(r.waitsUntil); wait > 0 {
 			fields["wait_ms"] = milliseconds(wait)
 		}
@@ -133,14 +156,7 @@ func (c *Client) grant(
 			began = time.Now()
 		}
 		h := &Hold{Token: granted.Lock + granted.Lease, client: c, path: r.path, ttl: ttl}
-		h.sent.Store(&a.sent)
-		if h.left(renewAfter) <= 0 { // A grant that was waited for has an unknown age.
-			a, err = h.send(ctx, "PUT", ttl)
-		}
-		if err == nil {
-			h.sent.Store(&a.sent)
-			h.ctx, h.end = context.WithCancel(context.Background())
-			go h.renew()
+		if err = h.start(ctx, a); err == nil {
 			return h, nil
 		}
 		ended := errors.Is(err, ErrLost) || errors.Is(err, ErrUnavailable)
@@ -212,7 +228,7 @@ func (c *Client) Elect(
 		if err == nil && lease.Held() {
 			return &Leadership{lease, GuardVersion(key, version)}, nil
 		}
-		lease.Release() // This also undoes a write in doubt.
+		cleanUp(lease.Release) // This also undoes a write in doubt.
 		if err != nil && !errors.Is(err, ErrConflict) && !errors.Is(err, ErrLost) &&
 			!errors.Is(err, ErrInDoubt) {
 			return nil, err

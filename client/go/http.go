@@ -25,10 +25,6 @@ import (
 // A request that takes this long is logged, but each cause only once in the second time.
 const warnAfter, warnEvery = 2 * time.Second, 30 * time.Second
 
-// An attempt that takes this long probably waits for a lock or a failed partition. It then looks
-// at each tick whether others need its connection.
-const stall, tick = time.Second, 100 * time.Millisecond
-
 // Config describes a client. Only Gateways is required.
 type Config struct {
 	Gateways       []string // URLs
@@ -47,6 +43,7 @@ type Client struct {
 	transport *http.Transport
 	current   atomic.Int32
 	lanes     lanes
+	work      work
 	// Whether a gateway has answered, and whether the last one was of version 0.8 or later.
 	heard, named atomic.Bool
 
@@ -81,6 +78,11 @@ func New(config Config) (*Client, error) {
 	if config.Logger == nil {
 		config.Logger = log.Default()
 	}
+	config.Gateways = append([]string{}, config.Gateways...)
+	if config.TLS != nil { // net/http adds HTTP/2 to a configuration that it is given.
+		config.TLS = config.TLS.Clone()
+		config.TLS.NextProtos = nil
+	}
 	// A dial can outlive its request, so it needs a limit of its own.
 	dialer := &net.Dialer{Timeout: config.AttemptTimeout}
 	return &Client{
@@ -91,13 +93,15 @@ func New(config Config) (*Client, error) {
 			MaxIdleConnsPerHost: config.Connections,
 			DisableCompression:  true,
 		},
+		lanes:        lanes{used: map[lane]*places{}},
+		work:         work{ends: map[*func()]bool{}},
 		refusedUntil: map[string]time.Time{},
 		warnedAt:     map[string]time.Time{},
 		readyAt:      map[int32]time.Time{},
 	}, nil
 }
 
-// Close closes the idle connections. Locks and leases must be released separately.
+// Close closes the idle connections. Calls, watches, locks and leases go on.
 func (c *Client) Close() { c.transport.CloseIdleConnections() }
 
 // A write is repeated under one receipt, and a call only while it was not executed.
@@ -115,8 +119,8 @@ type request struct {
 	timeout, patience   time.Duration // These replace those of the client, unless they are zero.
 	quiet               time.Duration // A silence of this length is expected, and not logged.
 	waitsUntil          time.Time     // Until then, a gateway that is ready may stay silent.
-	givesWayUntil       time.Time     // Until then, a stalled attempt ends if others are queued.
-	firstKey            string        // A transaction queues with the other requests for this key.
+	keys                string        // A transaction queues with the others for the same keys.
+	cleansUp            bool          // A shutdown does not end it.
 }
 
 // An answer fails its Read when the gateway stays silent for the request's patience.
@@ -126,7 +130,6 @@ type answer struct {
 	sent     time.Time // The successful attempt began then.
 	gateway  int32
 	streams  bool
-	gaveWay  atomic.Bool
 	copies   atomic.Int32 // So many connections got the request, which net/http may resend.
 	patience time.Duration
 	close    context.CancelFunc
@@ -227,14 +230,6 @@ func (c *Client) roundTrip(ctx context.Context, r request, a *answer) error {
 			a.close()
 		}
 	}).Stop()
-	defer time.AfterFunc(stall, func() {
-		for ; waiting.Err() == nil && time.Now().Before(r.givesWayUntil); pause(waiting, tick) {
-			if a.copies.Load() > 0 && c.lanes.hasQueue("") {
-				a.gaveWay.Store(true)
-				a.close()
-			}
-		}
-	}).Stop()
 	a.Response, err = c.transport.RoundTrip(req)
 	return err
 }
@@ -248,7 +243,8 @@ func (c *Client) lastReady(gateway int32) time.Time {
 // A paused gateway looks like a lock that stays taken, so another connection asks it.
 func (c *Client) isReady(ctx context.Context, gateway int32) bool {
 	patience := c.config.AttemptTimeout
-	exit := c.lanes.enter(ctx, fmt.Sprint("probe ", gateway), 1, time.Now().Add(patience))
+	probes := lane{name: fmt.Sprint("probe ", gateway), width: 1}
+	exit := c.lanes.enter(ctx, probes, time.Now().Add(patience))
 	if exit == nil {
 		return false
 	}

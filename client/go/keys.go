@@ -101,7 +101,8 @@ func (c *Client) Get(ctx context.Context, key string, options ...Option) (*Entry
 func (c *Client) Put(
 	ctx context.Context, key string, value []byte, options ...Option,
 ) (string, error) {
-	entry, err := c.onKey(ctx, request{method: "PUT", key: key, body: value}, options)
+	// net/http may go on reading the body after a canceled request has returned.
+	entry, err := c.onKey(ctx, request{method: "PUT", key: key, body: clone(value)}, options)
 	if err != nil {
 		return "", err
 	}

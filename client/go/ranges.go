@@ -9,10 +9,7 @@ import (
 	"time"
 )
 
-const (
-	pageRows     = 1000
-	closeTimeout = time.Second // Closing a snapshot delays its reader at most so long.
-)
+const pageRows = 1000
 
 // Range selects the keys with a prefix, from Start to before End. All fields are optional.
 type Range struct {
@@ -78,10 +75,10 @@ func (c *Client) closeSnapshot(name string) {
 	if name == "" || name == "new" {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), cleanUpTime)
 	defer cancel()
 	r := request{method: "DELETE", path: "/v1/snapshots/" + name, lane: "snapshot"}
-	r.timeout = time.Nanosecond
+	r.timeout, r.cleansUp = time.Nanosecond, true
 	_, _ = c.send(ctx, r, nil)
 }
 

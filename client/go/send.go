@@ -19,8 +19,8 @@ const (
 	repeatMax  = 12 * time.Hour // The gateways forget a receipt after 24 hours.
 	refusedFor = time.Minute    // A parameter that a gateway has refused is then tried again.
 	sideLanes  = 4              // So many of the other lanes are as wide as the main one.
-	// A larger request may be slow for its size alone, so it never gives way to others.
-	smallBytes = 16 << 10
+	// After an attempt of this length, the repeats of an ordinary request have a lane of their own.
+	slow = time.Second
 	// A waiter that gets no connection asks this often whether its lock is free.
 	lockPoll = 2 * time.Second
 )
@@ -60,6 +60,11 @@ func (c *Client) send(ctx context.Context, r request, result any) (*answer, erro
 	if limit := bodyBytesMax[r.method]; len(r.body) > limit {
 		return nil, fail(ErrInvalid, "TOO_LARGE",
 			fmt.Sprint("the request exceeds ", limit, " bytes"))
+	}
+	if !r.cleansUp && !r.stream { // A stream outlives this function, so its reader does the same.
+		var cancel context.CancelFunc
+		ctx, cancel = c.work.bind(ctx)
+		defer cancel()
 	}
 	if r.patience == 0 {
 		r.patience = c.config.AttemptTimeout
@@ -125,9 +130,6 @@ func (s *sending) movesOn(e *Error) bool {
 	if e.Code == "ABORTED" || e.Code == "QUEUED" || s.yieldsToLocks && metLock(e) {
 		return false
 	}
-	if e.Code == "STALLED" {
-		return true
-	}
 	if e.Kind != ErrInDoubt && e.Kind != ErrUnavailable {
 		return s.write && e.Code == "LOCKED"
 	}
@@ -147,22 +149,29 @@ func (s *sending) aborted(ctx context.Context, waiting string) *Error {
 	if s.cause != nil {
 		waiting = s.cause.Error()
 	}
+	if s.client.work.hasEnded() {
+		waiting = "the client was shut down"
+	}
 	return &Error{ErrUnavailable, "ABORTED", ctx.Err().Error() + "; " + waiting, ctx.Err()}
 }
 
-func (s *sending) lanes() []string {
-	key := s.key + s.firstKey // A request has at most one of them.
+func (s *sending) lanes() []lane {
+	main := s.client.config.Connections
+	side := (main + sideLanes - 1) / sideLanes
+	keys := s.key + s.keys // A request has at most one of them.
+	ordinary := lane{s.lane, main, s.lane == ""}
 	switch {
 	case s.stream || s.quiet > 0: // What it waits for may be a request that would queue behind it.
 		return nil
 	case !s.waitsUntil.IsZero():
-		return []string{s.lane, "waiters"}
-	case key == "" || s.query["snapshot"] != "" || s.query["stale"] != "":
-	case s.lane == "" || s.lane == "stalled":
-		// One locked key must not take all connections, nor delay the reads that ignore its lock.
-		return []string{s.lane + " key " + key, s.lane}
+		return []lane{{s.lane, side, false}, {"waiters", main, false}}
+	case s.lane != "" && s.lane != "stalled":
+		return []lane{{s.lane, side, true}}
+	case keys == "" || s.query["snapshot"]+s.query["stale"]+s.query["at"] != "":
+		return []lane{ordinary}
 	}
-	return []string{s.lane}
+	// One locked key must not take all connections, nor delay the reads that ignore its lock.
+	return []lane{{s.lane + " key " + keys, side, false}, ordinary}
 }
 
 func (s *sending) attempt(ctx context.Context, result any) (*answer, *Error) {
@@ -173,15 +182,12 @@ func (s *sending) attempt(ctx context.Context, result any) (*answer, *Error) {
 	if end.IsZero() {
 		end = s.began.Add(s.timeout).Add(s.patience)
 	}
-	for _, name := range s.lanes() {
+	for _, which := range s.lanes() {
 		const waiting = "earlier requests of this client hold all its connections"
-		width := s.client.config.Connections
-		if name == "waiters" {
+		if which.name == "waiters" {
 			end = time.Now().Add(shorter(time.Until(end), lockPoll))
-		} else if name != "" {
-			width = (width + sideLanes - 1) / sideLanes
 		}
-		exit := s.client.lanes.enter(ctx, name, width, end)
+		exit := s.client.lanes.enter(ctx, which, end)
 		if exit == nil && ctx.Err() != nil {
 			return nil, s.aborted(ctx, waiting)
 		} else if exit == nil {
@@ -202,15 +208,9 @@ func (s *sending) attempt(ctx context.Context, result any) (*answer, *Error) {
 }
 
 func (s *sending) noteStall(sent time.Time) {
-	if s.lane == "" && time.Since(sent) >= stall {
+	if s.lane == "" && time.Since(sent) >= slow {
 		s.lane = "stalled"
 	}
-}
-
-// Only these requests are safe and cheap to repeat.
-func (s *sending) givesWay() bool {
-	onKeys := s.path == "/v1/keys/" || s.path == "/v1/txn"
-	return onKeys && s.lane == "" && len(s.body) <= smallBytes
 }
 
 // exchange sends an older form at once if the gateway lacks a parameter.
@@ -218,9 +218,6 @@ func (s *sending) exchange(ctx context.Context, result any) (*answer, *Error) {
 	address := s.client.config.Gateways[s.gateway]
 	for {
 		formed := s.form()
-		if s.givesWay() { // There must be time left for the repeat.
-			formed.givesWayUntil = s.began.Add(s.timeout - pauseMax)
-		}
 		a, err := s.client.attempt(ctx, s.gateway, formed)
 		s.doubt(a.copies.Load() > 1 || a.copies.Load() > 0 && err != nil)
 		if err != nil {
@@ -250,9 +247,6 @@ func (s *sending) networkError(ctx context.Context, a *answer, err error) *Error
 	}
 	if ctx.Err() != nil {
 		return s.aborted(ctx, s.client.silence(a))
-	}
-	if a.gaveWay.Load() {
-		return fail(ErrUnavailable, "STALLED", s.client.silence(a))
 	}
 	address := s.client.config.Gateways[s.gateway]
 	code := "NETWORK"

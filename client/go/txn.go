@@ -6,6 +6,8 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"sort"
+	"strings"
 	"time"
 )
 
@@ -140,6 +142,19 @@ func (t Txn) fields() object {
 	return object{"guards": list(t.Guards), "ops": list(t.Then), "else": list(t.Else)}
 }
 
+func (t Txn) keys() string {
+	var keys []string
+	for _, steps := range [][]Step{t.Guards, t.Then, t.Else} {
+		for _, step := range steps {
+			if len(step) > 1 {
+				keys = append(keys, fmt.Sprintf("%s", step[1]))
+			}
+		}
+	}
+	sort.Strings(keys)
+	return strings.Join(keys, " ")
+}
+
 func (c *Client) txn(ctx context.Context, r request, txn Txn, options []Option) (txnAnswer, error) {
 	var answer, leads txnAnswer
 	var leader *Leadership
@@ -160,9 +175,7 @@ func (c *Client) txn(ctx context.Context, r request, txn Txn, options []Option) 
 	}
 	r.lane = laneOf(options)
 	r.takesSlot = true
-	if len(txn.Then) > 0 && len(txn.Then[0]) > 1 {
-		r.firstKey = fmt.Sprintf("%s", txn.Then[0][1])
-	}
+	r.keys = txn.keys()
 	if err := c.post(ctx, r, fields, &answer); err != nil || answer.Held || leader == nil {
 		return answer, err
 	}
@@ -171,7 +184,7 @@ func (c *Client) txn(ctx context.Context, r request, txn Txn, options []Option) 
 	if err != nil || leads.Held {
 		return answer, err
 	}
-	leader.Release()
+	cleanUp(leader.Release)
 	return answer, fail(ErrLost, "DEPOSED", "this client is no longer the leader; not executed")
 }
 

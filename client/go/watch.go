@@ -150,6 +150,8 @@ func (c *Client) follow(
 	ctx context.Context, path string, query params, w Watching,
 ) func(yield func(Event, error) bool) {
 	return func(yield func(Event, error) bool) {
+		ctx, cancel := c.work.bind(ctx)
+		defer cancel()
 		r := request{method: "GET", path: path, stream: true, query: query}
 		r.patience = c.config.AttemptTimeout + heartbeat
 		heard := time.Now()

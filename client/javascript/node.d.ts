@@ -22,17 +22,10 @@ declare module 'node:util' {
     isGeneratorObject(value: unknown): boolean;
   };
 }
-declare module 'node:timers/promises' {
-  export function setTimeout(
-    ms: number,
-    value?: undefined,
-    options?: { signal?: AbortSignal },
-  ): Promise<void>;
-}
 declare module 'node:http' {
   export class Agent {
     constructor(options: object);
-    destroy(): void;
+    freeSockets: Record<string, { destroy(): void }[]>;
   }
   export interface IncomingMessage extends AsyncIterable<Uint8Array> {
     statusCode: number;
@@ -48,6 +41,7 @@ declare module 'node:http' {
     on(event: 'socket', listener: (socket: Socket) => void): this;
     on(event: 'response', listener: (response: IncomingMessage) => void): this;
     on(event: 'error', listener: (error: Error) => void): this;
+    on(event: 'close', listener: () => void): this;
     end(body?: string | Uint8Array): this;
     destroy(error?: Error): this;
   }

@@ -1,12 +1,14 @@
-"""Runs a scenario with a client in any of the three languages.
+"""Runs a scenario with a client in any of the three languages, or with asyncio.
 
 A driver is a process with one client. It reads commands as JSON lines, and prints their results, its repeats, its losses and the events of
 its watch. A character from 0 to 255 stands for that byte. A relay stands before a real gateway, and causes the faults that a signal cannot time.
 """
 import collections
+import concurrent.futures
 import contextlib
 import http.client
 import http.server
+import importlib
 import json
 import os
 import pathlib
@@ -22,6 +24,8 @@ import urllib.parse
 from rig import PATIENCE_S, Gate, place, until
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
+sys.path.insert(0, str(ROOT / "client/python"))
+kvclient = importlib.import_module("kvclient")
 DRIVERS = ROOT / "tests/packages/drivers"
 FORWARDED = ("ETag", "Idempotent-Replayed", "Kv-End", "Kv-Gate")
 # The rig changes HOME, so the cache is looked up before that.
@@ -33,13 +37,15 @@ def run(*command, cwd, **environment):
     subprocess.run(command, cwd=cwd, check=True, stdout=subprocess.DEVNULL, env={**os.environ, **cache, "GOPROXY": "off", **environment})
 
 
-def drivers_of_checkout(work):
-    """Return the command that starts each language's driver."""
+def drivers_of_checkout(work, root=ROOT):
+    """Return the command that starts each language's driver, with the packages of the source in `root`."""
     work = pathlib.Path(work)
-    (work / "node_modules").mkdir()
-    (work / "node_modules/kvclient").symlink_to(ROOT / "client/javascript")
-    run("go", "build", "-buildvcs=false", "-o", work / "driver", cwd=DRIVERS)
-    return {"python": ["env", f"PYTHONPATH={ROOT}/client/python", sys.executable, "-B", DRIVERS / "driver.py"],
+    (work / "node_modules").mkdir(parents=True)
+    (work / "node_modules/kvclient").symlink_to(f"{root}/client/javascript")
+    (work / "go.mod").write_text((DRIVERS / "go.mod").read_text().replace("../../../client/go", json.dumps(f"{root}/client/go")))
+    run("go", "build", "-buildvcs=false", "-modfile", work / "go.mod", "-o", work / "driver", cwd=DRIVERS)
+    python = ["env", f"PYTHONPATH={root}/client/python", sys.executable, "-B", DRIVERS / "driver.py"]
+    return {"python": python, "asyncio": [*python, "asyncio"],
             "javascript": ["node", shutil.copy(DRIVERS / "driver.mjs", work)],
             "go": [work / "driver"]}
 
@@ -51,14 +57,18 @@ class Driver:
         self.process = subprocess.Popen([*command, json.dumps(config)], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
         self.log = []
         threading.Thread(target=self.read_log, daemon=True).start()
-        self.said = {kind: queue.Queue() for kind in ("result", "retry", "lost", "event", "text", "spawned", "runs")}
+        self.said = {kind: queue.Queue() for kind in ("result", "retry", "lost", "event", "text", "spawned", "runs", "saw")}
+        self.futures, self.mutex = [None], threading.Lock()
         threading.Thread(target=self.listen, daemon=True).start()
 
     def listen(self):
         for line in self.process.stdout:
             fields = json.loads(line)
             kind = next(kind for kind in self.said if kind in fields)
-            self.said[kind].put(fields if kind == "event" else fields[kind])
+            if fields.get("id"):
+                self.futures[fields["id"]].set_result(fields[kind])
+            else:
+                self.said[kind].put(fields if kind == "event" else fields[kind])
 
     def read_log(self):
         for line in self.process.stderr:
@@ -73,10 +83,17 @@ class Driver:
         for descriptor in pathlib.Path(f"/proc/{self.process.pid}/fd").iterdir():
             with contextlib.suppress(FileNotFoundError):
                 links.append(os.readlink(descriptor))
-        return sum(link.startswith("socket:") for link in links)
+        return sum(link.startswith("socket:") for link in links) - 2 * ("asyncio" in self.process.args)  # An event loop has a pair.
 
     def begin(self, op, **fields):
         print(json.dumps({"op": op, **fields}), file=self.process.stdin, flush=True)
+
+    def submit(self, op, **fields):
+        """Run a command beside others, and return its future. Any thread may call this, but then no other command."""
+        with self.mutex:
+            self.futures.append(concurrent.futures.Future())
+            self.begin("spawn", lines=[{"op": op, "id": len(self.futures) - 1, **fields}])
+            return self.futures[-1]
 
     def next(self, kind="result"):
         try:

@@ -1,4 +1,5 @@
 """What every client package must do. A scenario gets a stage, and the tables at the end list them all."""
+import itertools
 import json
 import posixpath
 import re
@@ -285,6 +286,19 @@ def a_transaction_sees_one_moment_and_takes_a_snapshot_only_if_it_must(stage):
     same(client.script(lines=[*gets(a), {"op": "items"}], prefix=stage.prefix), ["10", [[a, "10"], [b, "10"]]])
 
 
+def a_transaction_checks_each_kind_of_read_against_each_kind_before_it(stage):
+    relay, (a, b) = stage.relay(), (stage.prefix + name for name in "ab")
+    client, change = stage.client(relay), before(lambda: stage.txn(["incr", a], ["incr", b]))
+
+    def reads(key):
+        return [*gets(key), {"op": "items", "prefix": key}, {"op": "items", "prefix": key, "reverse": True}]
+
+    for lines in itertools.product(reads(a), reads(b)):
+        relay.on("/v1/", change, change)
+        first, second = (result if isinstance(result, str) else result[0][1] for result in client.script(lines=lines, prefix=stage.prefix))
+        same([first, relay.script], [second, []])
+
+
 def a_transaction_goes_on_in_a_snapshot_only_if_that_agrees_with_its_reads(stage):
     relay, (a, b, locked) = stage.relay(), (stage.prefix + name for name in "abc")
     client, listing = stage.client(relay), {"op": "items", "end": b}
@@ -391,6 +405,39 @@ def a_grant_that_is_lost_or_has_expired_is_asked_for_again(stage):
     assert isinstance(token, str) and token != tokens[0], token
 
 
+def a_grant_whose_caller_leaves_before_it_is_confirmed_is_released(stage):
+    relay = stage.relay()
+    relay.on("POST", before(lambda: time.sleep(TTL_S / 3)))
+    relay.on("PUT", *[refuse(503, "BUSY")] * 1000)
+    fails(stage.client(relay).lock(keys=[stage.prefix], ttl=TTL_S, timeout=TTL_S), "Unavailable", "ABORTED")
+    until(lambda: relay.count("DELETE /v1/locks/"))
+
+
+def work_goes_on_after_a_close_and_ends_with_a_shutdown(stage):
+    client, other, (taken, chair, own) = stage.client(connections=1), stage.client(), (stage.prefix + name for name in ("taken", "chair", "own"))
+    foreign = [other.lock(keys=[taken], ttl=600), other.elect(key=chair, value="other", ttl=600)]
+    holds = [client.lock(keys=[own], ttl=600), client.elect(key=own + "/chair", value="", ttl=600), client.lease(ttl=600)]
+    client.watch(prefix=own)
+    client.next("event")
+    client.spawn(lines=[*gets(taken, taken), {"op": "lock", "keys": [taken], "ttl": 600}, {"op": "elect", "key": chair, "value": "", "ttl": 600}])
+    until(lambda: waiters(stage))
+    client.close()
+    client.put(key=own + "/key", value="", lease=holds[2])
+    until(lambda: client.next("event")["changes"])
+    same([client.held(lock=hold) for hold in holds], [True] * 3)
+    client.shutdown()
+    for result in [client.next("spawned") for _ in range(4)] + [client.put(key=own, value="")]:
+        fails(result, "Unavailable", "ABORTED")
+        assert "shut down" in client.next("text")
+    until(lambda: client.next("event")["event"] == "Unavailable")
+    same([client.held(lock=hold) for hold in holds], [False] * 3)
+    until(lambda: not waiters(stage))
+    for hold in foreign:
+        other.release(lock=hold)
+    until(lambda: not stage.rows() and stage.prefix not in str(stage.read("/v1/locks")))
+    assert "is lost" not in "".join(client.log)
+
+
 def a_holder_outlasts_its_ttl_while_gateways_fail(stage):
     gates, key = [stage.gateway(), stage.gateway(), stage.gate], stage.prefix + "key"
     holder = stage.client(*gates)
@@ -440,7 +487,7 @@ def those_who_wait_for_a_holder_never_block_it(stage):
     for _ in range(5):
         client.watch(prefix=stage.prefix)
     fails(client.lock(keys=keys, ttl=600, wait=TTL_S), "Conflict", "LOCKED")
-    assert client.sockets() <= 4 + 5 + 4, client.sockets()
+    assert client.sockets() <= 8 + 5 + 4, client.sockets()  # Each locked key has one stalled read.
     same([client.add(keys=keys, amounts=[1] * 8, lock=lock, prefix=stage.prefix, timeout=10), client.held(lock=lock)], [None, True])
     client.release(lock=lock)
     assert all("error" not in client.next("spawned") for _ in range(48))
@@ -648,8 +695,11 @@ QUICK = [
     a_lock_fences_its_keys_and_a_lease_takes_its_keys_along,
     a_watch_resumes_after_its_last_whole_event,
     writes_share_a_slot_and_use_the_header_where_that_is_refused,
+    a_transaction_checks_each_kind_of_read_against_each_kind_before_it,
+    work_goes_on_after_a_close_and_ends_with_a_shutdown,
 ]
 SLOW = [
+    a_grant_whose_caller_leaves_before_it_is_confirmed_is_released,
     many_keys_are_read_written_and_listed,
     a_transaction_guards_its_ranges_and_sets_or_keeps_ttls,
     a_key_is_created_and_moved_where_it_is_wanted,

@@ -3,12 +3,14 @@ import asyncio
 import contextlib
 import os
 import pathlib
+import re
 import signal
 import subprocess
 import sys
 import threading
+import time
 
-from rig import PATIENCE_S, Case, kvctl, until
+from rig import PATIENCE_S, TIMED, Case, kvctl, until
 
 CLIENTS = pathlib.Path(__file__).parents[2] / "client"
 sys.path.insert(0, str(CLIENTS / "python"))
@@ -63,7 +65,7 @@ class Languages(Case):
         os.wait()
         self.assertEqual(self.kv.incr("forks"), 3)
 
-    def test_a_forked_child_has_threads_of_its_own_for_asyncio(self):
+    def test_a_forked_child_and_each_new_loop_may_use_an_async_client(self):
         kv = kvclient.AsyncClient(self.started["http"], connections=1)
         asyncio.run(kv.incr("async forks"))
         if os.fork() == 0:
@@ -95,6 +97,8 @@ class Languages(Case):
             const kv = new Client('{self.started["http"]}');""" + """
             const version = await kv.put('js', [49]);
             await kv.put('js', '2', { colour: 'red' });
+            await kv.put('js2', '', { ifVersion: undefined, ifAbsent: true });
+            await kv.delete('js2', { ifVersion: undefined });
             for (const slip of [
                 () => kv.put('js', '', { if_version: version }), () => kv.transact((tx) => tx).then((tx) => tx.put('js', '')),
                 () => kv.get(['users', 'bob']), () => kv.put('js', ['a']), () => kv.put('js', new Uint16Array([256])), () => kv.put('js', '', 60),
@@ -106,6 +110,7 @@ class Languages(Case):
         done = subprocess.run(["node", "--input-type=module", "-e", script], text=True, capture_output=True, timeout=PATIENCE_S)
         self.assertEqual((done.stdout.split(), self.kv.get("js").value), (["Conflict", "Invalid"] + ["TypeError"] * 11, b"2"), done.stderr)
         self.assertIn('put has no option "colour"', done.stderr)
+        self.assertEqual(re.findall(r"the ifVersion of (\w+) is undefined", done.stderr), ["delete"])
 
     def test_another_thread_stops_a_watch_and_an_election(self):
         stop = threading.Event()
@@ -145,3 +150,63 @@ class Languages(Case):
                 self.assertEqual({entry.value for entry in await readers}, {b"6"})
 
         asyncio.run(asyncio.wait_for(main(), PATIENCE_S))
+
+    def test_tasks_that_wait_take_no_thread_block_no_holder_and_keep_their_timeouts(self):
+        async def main(kv):
+            async with await kv.lock("crowded", ttl=600):
+                threads, began = threading.active_count(), time.monotonic()
+                readers = asyncio.gather(*(kv.get("crowded") for _ in range(70)))
+                errors = await asyncio.gather(*(kv.get("crowded", timeout=0.5) for _ in range(640)), return_exceptions=True)
+                self.assertEqual({error.code for error in errors}, {"ABORTED"})
+                self.assertTrue(not TIMED or time.monotonic() < began + 2)
+                self.assertLessEqual(threading.active_count(), threads)
+                self.assertIsNone(await kv.get("another", timeout=PATIENCE_S))
+            self.assertEqual(await readers, [None] * 70)
+
+        asyncio.run(main(kvclient.AsyncClient(self.started["http"])))
+
+    def test_a_watch_outlives_a_timeout_of_its_reader_but_not_its_owner(self):
+        async def follow(kv, following):
+            async with contextlib.aclosing(kv.watch("timed")) as watch:
+                await anext(watch)
+                for _ in range(3):
+                    with contextlib.suppress(TimeoutError):
+                        await asyncio.wait_for(anext(watch), 0.01)
+                await asyncio.to_thread(kvctl, "put", "timed", "seen")
+                while not (await anext(watch)).changes:
+                    pass
+            self.assertIsNone(await anext(watch, None))
+            async for _ in kv.watch("timed"):
+                following.set()
+
+        async def main(following):
+            descriptors = len(os.listdir("/proc/self/fd"))
+            task = asyncio.create_task(follow(kvclient.AsyncClient(self.started["http"]), following))
+            task.add_done_callback(lambda _: following.set())
+            await following.wait()
+            self.assertTrue(task.cancel() or task.result())
+            await asyncio.to_thread(until, lambda: len(os.listdir("/proc/self/fd")) <= descriptors)
+
+        asyncio.run(main(asyncio.Event()))
+
+    def test_the_candidate_of_a_closed_loop_lets_python_exit(self):
+        script = f"""import asyncio, kvclient; loop = asyncio.new_event_loop(); kv = kvclient.AsyncClient("{self.started["http"]}")
+task = loop.create_task(kv.elect("stopped", "late")); loop.call_later(0.3, loop.stop); loop.run_forever(); loop.close()"""
+        with self.kv.elect("stopped", "first", ttl=600):
+            subprocess.run([sys.executable, "-Bc", script], cwd=CLIENTS / "python", check=True, timeout=PATIENCE_S)
+
+    def test_any_exception_of_a_transaction_reaches_its_caller(self):
+        self.assertRaises(StopIteration, self.kv.transact, lambda tx: next(iter(tx.items("nothing/"))))
+
+    def test_a_time_without_a_zone_is_in_the_callers(self):
+        kvctl("keep-history", "zoned", "--for", "1h")
+        seconds, micros = divmod(int(self.kv.put("zoned", "then")[:16], 16), 10**6)
+        self.kv.put("zoned", "now")
+        url = self.started["http"]
+        python = f"import sys, kvclient\nfor at in sys.argv[1:]: print(kvclient.Client('{url}').get('zoned', at=at).value.decode())"
+        node = f"""import {{ Client }} from '{CLIENTS}/javascript/src/index.js';
+            for (const at of process.argv.slice(1)) console.log(String((await new Client('{url}').get('zoned', {{ at }})).value));"""
+        for command, zone, east in (([sys.executable, "-Bc", python], "AAA+9:30", -9.5), (["node", "--input-type=module", "-e", node], "Asia/Kolkata", 5.5)):
+            texts = [time.strftime(f"{form}.{micros:06}", time.gmtime(seconds + 3600 * east)) for form in ("%F %T", "%FT%T", "%Y%m%dT%H%M%S")]
+            texts.append(time.strftime(f"%FT%T.{micros:06}Z", time.gmtime(seconds)))
+            self.assertEqual(subprocess.check_output(command + texts, cwd=CLIENTS / "python", env={**os.environ, "TZ": zone}).split(), [b"then"] * 4)

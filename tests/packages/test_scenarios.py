@@ -1,4 +1,4 @@
-"""Each scenario holds in Python, JavaScript and Go. The three run at the same time, with keys and gateways of their own."""
+"""Each scenario holds in Python, asyncio, JavaScript and Go. The four run at the same time, with keys and gateways of their own."""
 import concurrent.futures
 import os
 import unittest.mock

@@ -17,7 +17,7 @@ import {
 } from './reads.js';
 import { send } from './send.js';
 import { Attempt } from './transact.js';
-import { Call, backoff, now } from './waits.js';
+import { CLEAN_UP_MS, Call, backoff, now } from './waits.js';
 import { follow } from './watch.js';
 import {
   flag,
@@ -61,18 +61,25 @@ const DEFAULT_TTL_MS = 10000;
 /** @type {(hold?: Hold) => string | undefined} */
 const tokenOf = (hold) => (hold ? hold.token : undefined);
 
+/** The caller may change its bytes while a request is still being repeated.
+ * @type {<T>(data: T) => T | Uint8Array} */
+const copied = (data) => (data instanceof Uint8Array ? toBytes(data) : data);
+
 /** The gateway says what is wrong with a malformed step.
  * @param {Step[]} steps */
-function firstKeyOf(steps) {
-  const key = steps && steps[0] && steps[0][1];
-  return typeof key === 'string' || key instanceof Uint8Array ? key : undefined;
+function keysOf(steps) {
+  const keys = steps.map((step) => step && step[1]);
+  const names = keys.map((key) =>
+    typeof key === 'string' || key instanceof Uint8Array ? hex(key) : '',
+  );
+  return String([...new Set(names)]);
 }
 
 /** Give the checked options of an operation, and its call.
- * @template {Abortable} T @param {string} operation @param {T} options */
-function begin(operation, options) {
+ * @template {Abortable} T @param {Gateways} http @param {string} operation @param {T} options */
+function begin(http, operation, options) {
   const taken = checked(operation, options);
-  return { ...taken, call: new Call(taken) };
+  return { ...taken, call: new Call(http.calls, taken) };
 }
 
 /** Without a body, this deletes the key.
@@ -110,11 +117,16 @@ async function runTxn(http, steps, options) {
     lease: tokenOf(lease),
     lock_token: tokenOf(lock),
   });
-  const request = { ...TXN, body, firstKey: firstKeyOf(steps), takesSlot: true };
+  const request = {
+    ...TXN,
+    body,
+    keys: keysOf([guards, steps, otherwise].flat()),
+    takesSlot: true,
+  };
   const answer = await send(http, { ...request, kind: 'write' }, call);
   const { guards_held: held, rows } = parse(answer);
   if (leader && !held && !(await runTxn(http, [], { guards: fence, call })).held) {
-    await leader.release();
+    await call.pause(CLEAN_UP_MS, leader.release());
     throw new Lost('DEPOSED', 'this client is no longer the leader; not executed');
   }
   const values = () => {
@@ -162,7 +174,7 @@ function openLease(http, { ttl = DEFAULT_TTL_MS, call }) {
 async function place(http, operation, fields, options) {
   const request = { method: 'POST', path: `/v1/${operation}`, body: toJson(fields), expects: 'op' };
   const kind = operation === 'where' ? undefined : 'write';
-  return parse(await send(http, { ...request, kind }, begin(operation, options).call));
+  return parse(await send(http, { ...request, kind }, begin(http, operation, options).call));
 }
 
 /** A client of one cluster. Any number of its operations may be in flight. */
@@ -175,15 +187,28 @@ export class Client {
     this.http = new Gateways(urls, checked('Client', options));
   }
 
-  /** Close the connections. Watches, locks and leases keep a program alive until they are ended. */
+  /** Close the idle connections. Calls, watches, locks and leases go on. */
   close() {
-    for (const agent of this.http.agents) agent.destroy();
+    const idle = this.http.agents.flatMap((agent) => Object.values(agent.freeSockets).flat());
+    for (const socket of idle) socket.destroy();
+  }
+
+  /** End all calls and watches, release all locks and leases, and refuse further calls.
+   * @param {Abortable} options */
+  async shutdown(options = {}) {
+    const { calls, cleanUps, holds, patience } = this.http;
+    const { timeout = patience, signal } = checked('shutdown', options);
+    calls.end();
+    const released = Promise.all([...holds].map((hold) => hold.release()));
+    await new Call(cleanUps, { signal }).pause(timeout, released);
+    cleanUps.end();
+    this.close();
   }
 
   /** Read a key, or give undefined if it does not exist.
    * @param {Data} key @param {Abortable & {lock?: Hold, stale?: boolean, at?: Moment}} options */
   async get(key, options = {}) {
-    const { lock, stale, at, call } = begin('get', options);
+    const { lock, stale, at, call } = begin(this.http, 'get', options);
     const query = { lock_token: tokenOf(lock), stale: flag(stale), at: moment(at) };
     return readKey(this.http, toBytes(key), query, call);
   }
@@ -191,18 +216,18 @@ export class Client {
   /** Read several keys at one moment.
    * @param {Iterable<Data>} keys @param {Abortable & {lock?: Hold}} options */
   async mget(keys, options = {}) {
-    const { lock, call } = begin('mget', options);
+    const { lock, call } = begin(this.http, 'mget', options);
     const names = toKeys(keys);
     if (!names.length) return [];
     const body = toJson({ ops: readingSteps(names), lock_token: tokenOf(lock) });
-    const request = { ...TXN, body, firstKey: names[0] };
+    const request = { ...TXN, body, keys: String(names.map(hex)) };
     return entriesOfKeys(names, parse(await send(this.http, request, call)));
   }
 
   /** Write a key, and give its version. A condition that fails throws Conflict.
    * @param {Data} key @param {Data} value @param {Abortable & PutOptions} options */
   async put(key, value, options = {}) {
-    return versionOf(await write(this.http, key, toBytes(value), begin('put', options)));
+    return versionOf(await write(this.http, key, toBytes(value), begin(this.http, 'put', options)));
   }
 
   /** Write all keys or none.
@@ -218,20 +243,24 @@ export class Client {
       'put',
       ...toKeys(row),
     ]);
-    if (steps.length) await runTxn(this.http, steps, begin('mput', options));
+    if (steps.length) await runTxn(this.http, steps, begin(this.http, 'mput', options));
   }
 
   /** Delete a key, and give whether it existed.
    * @param {Data} key @param {Abortable & {lock?: Hold, ifVersion?: string}} options */
   async delete(key, options = {}) {
-    const deletion = write(this.http, key, undefined, begin('delete', options));
+    const deletion = write(this.http, key, undefined, begin(this.http, 'delete', options));
     return Boolean(await deletion.catch(unlessMissing));
   }
 
   /** Add to a number, and give the exact sum. This may throw ResultsLost.
    * @param {Data} key @param {number | bigint} by @param {Abortable & Lifetime & Fence} options */
   async incr(key, by = 1, options = {}) {
-    const { values } = await runTxn(this.http, [['incr', key, by]], begin('incr', options));
+    const { values } = await runTxn(
+      this.http,
+      [['incr', key, by]],
+      begin(this.http, 'incr', options),
+    );
     return BigInt(String(values()[0]));
   }
 
@@ -240,11 +269,11 @@ export class Client {
    * @param {Abortable & Range & {keysOnly?: boolean, page?: number, at?: Moment}} options
    * @returns {AsyncGenerator<Entry, void>} */
   async *items(prefix = '', options = {}) {
-    const { limit = Infinity, page = 1000, call, ...range } = begin('items', options);
+    const { limit = Infinity, page = 1000, call, ...range } = begin(this.http, 'items', options);
     const query = {
-      prefix,
-      from: range.start,
-      to: range.end,
+      prefix: copied(prefix),
+      from: copied(range.start),
+      to: copied(range.end),
       reverse: flag(range.reverse),
       keys_only: flag(range.keysOnly),
     };
@@ -259,7 +288,7 @@ export class Client {
         yield* entriesOfPage(rows);
       }
     } finally {
-      await closeSnapshot(this.http, last.snapshot);
+      await closeSnapshot(this.http, last.snapshot, call);
     }
   }
 
@@ -285,7 +314,7 @@ export class Client {
    * that ran, and may throw ResultsLost.
    * @param {Step[]} steps @param {Abortable & TxnOptions} options */
   async txn(steps, options = {}) {
-    return runTxn(this.http, steps, begin('txn', options));
+    return runTxn(this.http, steps, begin(this.http, 'txn', options));
   }
 
   /** Run a function that reads within `prefix`, and commit its writes; repeat on a conflict.
@@ -293,7 +322,7 @@ export class Client {
    * @param {Abortable & Fence & {prefix?: Data}} options @returns {Promise<T>} */
   async transact(run, options = {}) {
     const { http } = this;
-    const { prefix = '', lock, leader, call } = begin('transact', options);
+    const { prefix = '', lock, leader, call } = begin(this.http, 'transact', options);
     /** @type {import('./transact.js').Plan} */
     const plan = {
       http,
@@ -332,7 +361,7 @@ export class Client {
    * @param {string} tag @param {string} procedure @param {Data} argument
    * @param {Abortable & {wait?: number}} options */
   async call(tag, procedure, argument = '', options = {}) {
-    const { wait = 0, call } = begin('call', options);
+    const { wait = 0, call } = begin(this.http, 'call', options);
     const body = toJson({ tag, procedure, argument, wait_ms: Math.ceil(wait) });
     const request = { method: 'POST', path: '/v1/call', body, expects: 'result', quiet: wait };
     const patience = this.http.patience + wait;
@@ -344,9 +373,15 @@ export class Client {
    * @param {Data | Data[]} keys
    * @param {Abortable & {ttl?: number, wait?: number, shared?: boolean}} options */
   async lock(keys, options = {}) {
-    const { ttl = DEFAULT_TTL_MS, wait = Infinity, shared, call } = begin('lock', options);
-    const fields = { keys: Array.isArray(keys) ? keys : [keys], shared, ttl_ms: Math.ceil(ttl) };
-    const turn = () => Math.ceil(Math.max(0, (request.waitsUntil || 0) - now()));
+    const {
+      ttl = DEFAULT_TTL_MS,
+      wait = Infinity,
+      shared,
+      call,
+    } = begin(this.http, 'lock', options);
+    const fields = { keys: [keys].flat().map(copied), shared, ttl_ms: Math.ceil(ttl) };
+    // A request with a wait is withdrawn when its connection closes, also through a proxy.
+    const turn = () => Math.ceil(Math.max(1, (request.waitsUntil || 0) - now()));
     /** The first request does not wait, so that only waiters need connections of their own.
      * @type {import('./http.js').Request} */
     const request = {
@@ -379,15 +414,16 @@ export class Client {
   /** Open a lease, to which `put` and `txn` can bind keys.
    * @param {Abortable & {ttl?: number}} options */
   async lease(options = {}) {
-    return openLease(this.http, begin('lease', options));
+    return openLease(this.http, begin(this.http, 'lease', options));
   }
 
   /** Wait until this client leads. The key holds `name` for as long as it does.
    * @param {Data} key @param {Data} name @param {Abortable & {ttl?: number}} options
    * @returns {Promise<import('./holds.js').Leadership>} */
   async elect(key, name, options = {}) {
-    const { ttl, call } = begin('elect', options);
+    const { ttl, call } = begin(this.http, 'elect', options);
     const value = toBytes(name);
+    key = copied(key);
     call.lane = 'lease';
     for (; ; await call.pause(ELECTION_POLL_MS)) {
       const present = await readKey(this.http, toBytes(key), {}, call);
@@ -404,7 +440,8 @@ export class Client {
       } catch (error) {
         if (![Conflict, Lost, InDoubt].some((kind) => error instanceof kind)) throw error;
       } finally {
-        if (!won) await lease.release(); // This also undoes a write in doubt.
+        // The release also undoes a write in doubt.
+        if (!won) await call.pause(CLEAN_UP_MS, lease.release());
       }
     }
   }
@@ -416,16 +453,28 @@ export class Client {
    * @param {Abortable & {ordered?: boolean, listing?: boolean, after?: string,
    *   previous?: boolean, since?: Moment}} options */
   watch(prefix = '', options = {}) {
-    const { ordered, listing, after = '', previous, since, call } = begin('watch', options);
-    const query = { prefix, ordered: flag(ordered), list: flag(listing), previous: flag(previous) };
+    const {
+      ordered,
+      listing,
+      after = '',
+      previous,
+      since,
+      call,
+    } = begin(this.http, 'watch', options);
+    const query = {
+      prefix: copied(prefix),
+      ordered: flag(ordered),
+      list: flag(listing),
+      previous: flag(previous),
+    };
     return follow(this.http, { ...query, since: moment(since) }, after, call);
   }
 
   /** Yield the kept changes of a key, oldest first. `time` is in fractional Unix milliseconds.
    * @param {Data} key @param {Abortable & {since?: Moment, previous?: boolean}} options */
   async *history(key, options = {}) {
-    const { since, previous, call } = begin('history', options);
-    const query = { key, since: moment(since), previous: flag(previous) };
+    const { since, previous, call } = begin(this.http, 'history', options);
+    const query = { key: copied(key), since: moment(since), previous: flag(previous) };
     for await (const { kind, changes } of follow(this.http, query, '', call, '/v1/history')) {
       if (kind === 'listed') return;
       for (const change of changes) {

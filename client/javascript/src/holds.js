@@ -2,7 +2,7 @@
 // Locks, leases and leadership, which renew themselves until they are released.
 import { Denied, Lost } from './errors.js';
 import { send } from './send.js';
-import { Call, backoff, now, warn } from './waits.js';
+import { CLEAN_UP_MS, Call, backoff, now, warn } from './waits.js';
 
 // These are fractions of the TTL, counted from the sending of the last successful renewal. The
 // store counts from a later moment, so a holder gives up before anyone else can take its place.
@@ -19,6 +19,9 @@ export class Hold {
     const controller = new AbortController();
     const patience = Math.min(gateways.patience, PATIENCE * ttl);
     this.token = token;
+    /** @private */
+    this.gateways = () => gateways; // A hold that is logged must not show the password.
+    gateways.holds.add(this);
     /** This is aborted when the hold is lost or released. */
     this.signal = controller.signal;
     /** @private */
@@ -35,6 +38,7 @@ export class Hold {
       const name = `${path.replace('/v1/', '')}/${token}`;
       const why = this.cause || 'no renewal succeeded in time';
       warn(`${name} is lost, and so are the keys of a lease; take a new one: ${why}`);
+      gateways.holds.delete(this);
       this.end(why);
     };
     /** @private @type {(method: string, timeout: number, call: Call) => Promise<{sent: number}>} */
@@ -51,21 +55,33 @@ export class Hold {
   /** End it. If no gateway answers, its TTL ends it. */
   async release() {
     this.end('it was released');
-    await this.send('DELETE', this.left(1), new Call()).catch(() => {});
+    const { cleanUps, holds } = this.gateways();
+    await this.send('DELETE', this.left(1), new Call(cleanUps)).catch(() => {});
+    holds.delete(this);
   }
 
   /** Only the client calls this.
    * @param {number} ttl @param {Call} call */
   async start(ttl, call) {
-    // A grant that was waited for has an unknown age.
-    if (this.left(RENEW_AFTER) <= 0) this.sent = (await this.send('PUT', ttl, call)).sent;
+    try {
+      // A grant that was waited for has an unknown age.
+      if (this.left(RENEW_AFTER) <= 0) this.sent = (await this.send('PUT', ttl, call)).sent;
+      call.check();
+    } catch (error) {
+      this.sent = now(); // It may have just been granted or renewed.
+      await call.pause(CLEAN_UP_MS, this.release());
+      throw error;
+    }
     this.renew();
   }
 
   /** @private */
   async renew() {
     for (let failures = 0; this.held;) {
-      const call = new Call({ timeout: this.left(TRUST_FOR), signal: this.signal });
+      const call = new Call(this.gateways().calls, {
+        timeout: this.left(TRUST_FOR),
+        signal: this.signal,
+      });
       call.cause = this.cause;
       await call.pause(failures ? backoff(failures) : this.left(RENEW_AFTER));
       if (!this.held) return;

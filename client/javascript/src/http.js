@@ -4,7 +4,7 @@ import { Buffer } from 'node:buffer';
 import * as http from 'node:http';
 import * as https from 'node:https';
 import { InDoubt, Unavailable } from './errors.js';
-import { Call, Lanes, at, now, warn } from './waits.js';
+import { Call, Lanes, Scope, at, now, warn } from './waits.js';
 
 /** A write is repeated under one receipt, and a call only while it was not executed.
  * @typedef {object} Request
@@ -17,8 +17,7 @@ import { Call, Lanes, at, now, warn } from './waits.js';
  * @property {'write' | 'call' | 'stream'} [kind]
  * @property {string} [expects] A gateway's JSON answer has this field.
  * @property {string} [lane] This replaces the lane of the call.
- * @property {import('./wire.js').Data} [firstKey] A transaction queues with this key's requests.
- * @property {number} [givesWayUntil] Until then, a stalled attempt ends if others are queued.
+ * @property {string} [keys] A transaction queues with the other requests for the same keys.
  * @property {boolean} [takesSlot]
  * @property {boolean} [yieldsToLocks]
  * @property {number} [timeout] This and `patience` replace those of the client.
@@ -33,10 +32,6 @@ import { Call, Lanes, at, now, warn } from './waits.js';
 // A request that takes this long is logged, but each cause only once in the second time.
 const WARN_AFTER_MS = 2000;
 const WARN_EVERY_MS = 30000;
-// An attempt that takes this long probably waits for a lock or a failed partition.
-export const STALL_MS = 1000;
-// It then looks this often whether others need its connection.
-const TICK_MS = 100;
 
 export class Gateways {
   /** @param {string[]} urls @param {import('./client.js').Options} options */
@@ -49,8 +44,13 @@ export class Gateways {
       throw new TypeError('a gateway is https://HOST:PORT, or without TLS http://HOST:PORT');
     }
     if (!(connections >= 1)) throw new TypeError('connections must be at least 1');
-    const pool = { keepAlive: true, maxFreeSockets: connections, ...tls };
-    /** @type {{destroy(): void}[]} */
+    const pool = {
+      keepAlive: true,
+      maxFreeSockets: connections,
+      ...tls,
+      ALPNProtocols: ['http/1.1'],
+    };
+    /** @type {{freeSockets: Record<string, {destroy(): void}[]>}[]} */
     this.agents = this.urls.map(
       (url) => new (url.protocol === 'https:' ? https : http).Agent(pool),
     );
@@ -62,6 +62,11 @@ export class Gateways {
     this.connections = connections;
     this.current = 0;
     this.lanes = new Lanes();
+    /** A shutdown ends the calls first, and the clean-ups after the releases. */
+    this.calls = new Scope();
+    this.cleanUps = new Scope();
+    /** @type {Set<{release(): Promise<void>}>} */
+    this.holds = new Set();
     /** The free slots, with their next numbers.
      * @type {[string, number][]} */
     this.slots = [];
@@ -100,7 +105,7 @@ export class Gateways {
   async mayWait(gateway, { waitsUntil = -Infinity }) {
     if (now() >= waitsUntil + this.patience) return false;
     const probe = async () => {
-      const asked = this.attempt(gateway, { method: 'GET', path: '/readyz' }, new Call());
+      const asked = this.attempt(gateway, { method: 'GET', path: '/readyz' }, new Call(this.calls));
       const ready = await asked.then(({ status }) => status < 500).catch(() => false);
       if (ready) this.readyAt[gateway] = now();
       this.probes[gateway] = undefined;
@@ -132,22 +137,11 @@ export class Gateways {
     });
   }
 
-  /** The result cancels the wait for a stall.
-   * @param {Request} request @param {() => void} giveWay */
-  onStall({ givesWayUntil = 0 }, giveWay) {
-    const look = () => {
-      if (now() >= givesWayUntil) return;
-      if (this.lanes.hasQueue('')) giveWay();
-      else cancel = at(now() + TICK_MS, look);
-    };
-    let cancel = at(now() + STALL_MS, look);
-    return () => cancel();
-  }
-
   /** The request's path has its key and query by now.
    * @param {number} gateway @param {Request} request @param {Call} call
    * @returns {Promise<Answer>} */
   async attempt(gateway, request, call) {
+    call.check();
     const sent = now();
     const url = this.urls[gateway];
     const secure = url.protocol === 'https:';
@@ -159,7 +153,6 @@ export class Gateways {
       method: request.method,
       path: url.pathname.replace(/\/$/, '') + request.path,
       headers: { ...this.headers, ...request.headers },
-      signal: call.signal,
       agent: this.agents[gateway],
     });
     let connected = false;
@@ -173,9 +166,7 @@ export class Gateways {
     const cancelWarning = at(sent + (request.quiet || 0) + WARN_AFTER_MS, () =>
       this.warn(sent, 'WAITING', silenceOf(url, connected)),
     );
-    const cancelStall = this.onStall(request, () => {
-      if (connected) exchange.destroy(new InDoubt('STALLED', silenceOf(url, connected)));
-    });
+    exchange.on('close', call.onAbort(close));
     exchange.on('socket', (socket) => {
       connected = exchange.reusedSocket;
       if (!connected) socket.once(secure ? 'secureConnect' : 'connect', () => (connected = true));
@@ -186,7 +177,7 @@ export class Gateways {
         new Promise((resolve, reject) =>
           exchange.on('response', resolve).on('error', reject).end(body),
         ),
-      ).finally(cancelStall);
+      );
       const chunks = (async function* () {
         const source = response[Symbol.asyncIterator]();
         for (let next; !(next = await timed(source.next())).done;) yield next.value;
@@ -199,7 +190,6 @@ export class Gateways {
       if (!streams) for await (const chunk of chunks) parts.push(chunk);
       return { status, headers, body: Buffer.concat(parts), sent, gateway, streams, chunks, close };
     } catch (error) {
-      if (error instanceof InDoubt) throw error;
       const untrusted = exchange.socket && exchange.socket.authorizationError && !connected;
       const { code, text } = call.failure(silenceOf(url, connected)) || {
         code: untrusted ? 'CERTIFICATE' : 'NETWORK',

@@ -12,8 +12,9 @@ const RANGE = ['start', 'end', 'limit', 'reverse'];
 
 /** The options that an operation takes, and those of the others that it refuses.
  * @type {Record<string, [string[], string[]?]>} */
-const OPERATIONS = {
+export const OPERATIONS = {
   Client: [['user', 'password', 'tls', 'timeout', 'attemptTimeout', 'onRetry', 'connections']],
+  shutdown: [CALL],
   get: [[...CALL, 'lock', 'stale', 'at']],
   mget: [[...CALL, 'lock']],
   put: [[...CALL, ...LIFETIMES, 'lock', 'ifVersion', 'ifAbsent'], WRITE],
@@ -78,6 +79,13 @@ export function checked(operation, options) {
     } else {
       warnOnce(text);
     }
+  }
+  const isNamed = Object.keys(options).some((name) => plain(name) === 'ifversion');
+  if (isNamed && refused.length && taken.ifVersion === undefined && !taken.ifAbsent) {
+    warnOnce(
+      `the ifVersion of ${operation} is undefined, so the write has no condition; ` +
+        'for a missing key use ifAbsent, and otherwise leave the option out',
+    );
   }
   for (const [name, field] of Object.entries(HOLDS)) {
     if (taken[name] && !taken[name][field]) {

@@ -1,15 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads of keys and ranges, which the client and its transactions share.
 import { send } from './send.js';
-import { Call } from './waits.js';
+import { CLEAN_UP_MS, Call } from './waits.js';
 import { fromJson, parse, unlessMissing } from './wire.js';
 
 /** @typedef {import('./client.js').Entry} Entry */
 /** @typedef {import('./http.js').Gateways} Gateways */
 /** @typedef {import('./wire.js').Query} Query */
-
-// Closing a snapshot delays its reader at most so long.
-const CLOSE_MS = 1000;
 
 export const TXN = { method: 'POST', path: '/v1/txn', expects: 'guards_held' };
 
@@ -51,8 +48,9 @@ export const entriesOfPage = ({ result, versions }) =>
   }));
 
 /** An idle snapshot closes by itself, so one attempt is enough.
- * @param {Gateways} http @param {string} [name] */
-export async function closeSnapshot(http, name) {
+ * @param {Gateways} http @param {string | undefined} name @param {Call} call */
+export async function closeSnapshot(http, name, call) {
   const request = { method: 'DELETE', path: `/v1/snapshots/${name}`, timeout: 0, lane: 'snapshot' };
-  if (name) await send(http, request, new Call({ timeout: CLOSE_MS })).catch(() => {});
+  const own = new Call(http.cleanUps, { timeout: CLEAN_UP_MS });
+  if (name) await call.pause(CLEAN_UP_MS, send(http, request, own));
 }

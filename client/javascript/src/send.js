@@ -3,7 +3,6 @@
 import { Buffer } from 'node:buffer';
 import { randomUUID } from 'node:crypto';
 import { InDoubt, Invalid, KvError, Unavailable } from './errors.js';
-import { STALL_MS } from './http.js';
 import { PAUSE_MS_MAX, backoff, now } from './waits.js';
 import { errorOf, hex, metLock, target } from './wire.js';
 
@@ -25,8 +24,8 @@ const UNFIT = ['CERTIFICATE', 'NOT_A_GATEWAY', 'OLD_GATEWAY'];
 const REFUSED_MS = 60000;
 // A lane other than the main one has this fraction of the connections.
 const SIDE_LANE = 1 / 4;
-// A larger request may be slow for its size alone, so it never gives way to others.
-const SMALL_BYTES = 16 * 2 ** 10;
+// After an attempt of this length, the repeats of an ordinary request have a lane of their own.
+const SLOW_MS = 1000;
 // A waiter that gets no connection asks this often whether its lock is free.
 const LOCK_POLL_MS = 2000;
 // A proxy that normalizes paths leaves such a key alone.
@@ -115,7 +114,6 @@ class Sending {
     if (this.call.late) gateways.leave(gateway);
     if (code === 'ABORTED' || code === 'QUEUED') return false;
     if (request.yieldsToLocks && metLock(error)) return false;
-    if (code === 'STALLED') return true;
     if (!(error instanceof InDoubt || error instanceof Unavailable)) {
       return request.kind === 'write' && code === 'LOCKED';
     }
@@ -134,18 +132,15 @@ class Sending {
     const exits = [];
     let sent = Infinity;
     try {
-      for (const [lane, width] of this.lanes()) {
+      for (const [lane, width, elastic] of this.lanes()) {
         const until = lane === 'waiters' ? Math.min(end, now() + LOCK_POLL_MS) : end;
-        exits.push(await gateways.lanes.enter(lane, width, call, until));
+        exits.push(await gateways.lanes.enter(lane, width, call, until, elastic));
       }
       sent = now();
       this.gateway = gateways.current;
       if (request.takesSlot && gateways.named === undefined) await this.greet();
       for (;;) {
-        call.check();
         const formed = this.form();
-        // There must be time left for the repeat.
-        if (this.givesWay()) formed.givesWayUntil = this.began + this.timeout - PAUSE_MS_MAX;
         const answer = await gateways.attempt(this.gateway, formed, call);
         if (this.fallsBack(formed.query, answer)) continue;
         if (answer.status >= 300 || isFromGateway(request, answer)) return answer;
@@ -154,15 +149,8 @@ class Sending {
       }
     } finally {
       for (const exit of exits) exit();
-      if (!this.lane && now() >= sent + STALL_MS) this.lane = 'stalled';
+      if (!this.lane && now() >= sent + SLOW_MS) this.lane = 'stalled';
     }
-  }
-
-  /** Only these requests are safe and cheap to repeat. */
-  givesWay() {
-    const { path, body = '' } = this.request;
-    const large = typeof body !== 'function' && body.length > SMALL_BYTES;
-    return !this.lane && !large && ['/v1/keys/', '/v1/txn'].includes(path);
   }
 
   /** If an old gateway's refusal of a slot were lost, the write would stay in doubt. */
@@ -173,20 +161,26 @@ class Sending {
     });
   }
 
-  /** @returns {[string, number][]} */
+  /** @returns {[string, number, boolean?][]} */
   lanes() {
-    const { kind, quiet, firstKey, key = firstKey, query = {}, waitsUntil } = this.request;
+    const { kind, quiet, key, keys = key && hex(key), query = {}, waitsUntil } = this.request;
     const { lane } = this;
     const main = this.gateways.connections;
     const side = Math.ceil(SIDE_LANE * main);
     // What it waits for may be a request that would queue behind it.
     if (kind === 'stream' || quiet) return [];
-    /** @type {[string, number]} */
-    const own = [lane, lane ? side : main];
-    if (waitsUntil) return [own, ['waiters', main]];
+    if (waitsUntil)
+      return [
+        [lane, side],
+        ['waiters', main],
+      ];
+    if (lane && lane !== 'stalled') return [[lane, side, true]];
     // One locked key must not take all connections, nor delay the reads that ignore its lock.
-    if (!key || !['', 'stalled'].includes(lane) || query.snapshot || query.stale) return [own];
-    return [[`${lane} key ${hex(key)}`, side], own];
+    if (!keys || query.snapshot || query.stale || query.at) return [[lane, main, !lane]];
+    return [
+      [`${lane} key ${keys}`, side],
+      [lane, main, !lane],
+    ];
   }
 
   /** A write takes its slot only now, so that those in the queue need none. */

@@ -166,7 +166,7 @@ export class Attempt {
     } finally {
       this.ended = true;
       await this.turn;
-      await closeSnapshot(this.plan.http, this.snapshot);
+      await closeSnapshot(this.plan.http, this.snapshot, this.plan.call);
     }
     if (this.failure) throw this.failure;
     return value;

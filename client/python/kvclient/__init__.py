@@ -4,8 +4,7 @@
 Keys and values are given as str or bytes, and returned as bytes. Durations are in seconds.
 """
 
-from ._async import AsyncClient, AsyncTransaction
-from ._client import Client, Result
+from ._client import AsyncClient, AsyncTransaction, Client, Transaction
 from ._errors import (
     Conflict,
     Denied,
@@ -19,8 +18,8 @@ from ._errors import (
     Unavailable,
 )
 from ._holds import Leadership, Lease, Lock
+from ._operations import Result
 from ._reads import Entry
-from ._transact import Transaction
 from ._watch import Change, Event
 from ._wire import Step
 

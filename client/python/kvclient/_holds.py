@@ -1,7 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Locks, leases and leadership, each renewed by a thread of its own."""
+"""Locks, leases and leadership, each renewed by a thread of its own.
 
-import asyncio
+That holds for AsyncClient too, so that a busy event loop loses nothing.
+"""
+
+import math
 import os
 import threading
 import time
@@ -11,7 +14,7 @@ from typing import Self
 from ._errors import Denied, Error, Lost
 from ._http import Gateways, Request, log
 from ._send import send
-from ._waits import TICK_S, Call, pauses
+from ._waits import Call, Signal, block, in_thread, pauses
 from ._wire import Data
 
 # These are fractions of the TTL, counted from the sending of the last successful renewal. The
@@ -22,16 +25,26 @@ PATIENCE = 1 / 5
 
 
 class Hold:
-    def __init__(
-        self, gateways: Gateways, path: str, token: str, ttl: float, sent: float, call: Call
-    ) -> None:
+    def __init__(self, gateways: Gateways, path: str, token: str, ttl: float, sent: float) -> None:
         self.token = token
         self._gateways, self._path, self._ttl, self._sent = gateways, path + token, ttl, sent
-        self._ended, self._process = threading.Event(), os.getpid()
+        self._ended, self._process = Signal(), os.getpid()
         self._released = False
+
+    async def _confirm(self, call: Call) -> None:
         if self._left(RENEW_AFTER) <= 0:  # A grant that was waited for has an unknown age.
-            self._sent = self._send("PUT", ttl, call)
+            self._sent = await self._send("PUT", self._ttl, call)
+
+    def _start(self, call: Call) -> None:
+        """Nothing may wait between this and the return to the caller, who could leave meanwhile."""
+        self._gateways.process.releases.add(self.release)
+        call.check("it was granted too late, and is released")
         threading.Thread(target=self._renew, name="kvclient renewal", daemon=True).start()
+
+    def _abandon(self) -> None:
+        """End one that no caller has got, and that may have just been granted or renewed."""
+        self._sent = time.monotonic()
+        self.release()
 
     @property
     def held(self) -> bool:
@@ -55,16 +68,17 @@ class Hold:
             self._released = self._released or self.held
             self._ended.set()
             with suppress(Error):
-                self._send("DELETE", self._left(1), Call.for_cleanup())
+                block(self._send("DELETE", self._left(1), Call()))
+            self._gateways.process.releases.discard(self.release)
 
     async def await_lost(self) -> None:
         """This is `wait_lost` for asyncio."""
         while self.held:
-            await asyncio.sleep(min(TICK_S, self._left(TRUST_FOR)))
+            await Call(blocks=False).wait(self._left(TRUST_FOR), self._ended)
 
     async def arelease(self) -> None:
         """This is `release` for asyncio."""
-        await asyncio.shield(asyncio.to_thread(self.release))
+        await Call(blocks=False).pause(math.inf, in_thread(self.release))
 
     async def __aenter__(self) -> Self:
         return self
@@ -81,17 +95,17 @@ class Hold:
     def _left(self, fraction: float) -> float:
         return self._sent + fraction * self._ttl - time.monotonic()
 
-    def _send(self, method: str, timeout: float, call: Call) -> float:
+    async def _send(self, method: str, timeout: float, call: Call) -> float:
         patience = min(self._gateways.patience, PATIENCE * self._ttl)
         request = Request(method, self._path, timeout=timeout, patience=patience, lane="upkeep")
-        return send(self._gateways, request, call).sent
+        return (await send(self._gateways, request, call)).sent
 
     def _renew(self) -> None:
         cause, waits = "", pauses(PATIENCE * self._ttl)
         while not self.wait_lost(next(waits) if cause else self._left(RENEW_AFTER)):
             try:
                 left = self._left(TRUST_FOR)
-                sent = self._send("PUT", left, Call(left))
+                sent = block(self._send("PUT", left, Call(left, self._ended)))
                 if self.held:
                     self._sent, cause = sent, ""
             except Error as error:
@@ -99,6 +113,7 @@ class Hold:
                 if isinstance(error, (Lost, Denied)):  # Any other error may be a proxy's.
                     self._ended.set()
         if not self._released:
+            self._gateways.process.releases.discard(self.release)
             log.warning(
                 "kvclient: %s is lost, and so are the keys of a lease; take a new one: %s",
                 self._path.removeprefix("/v1/"),

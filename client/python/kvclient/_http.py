@@ -6,22 +6,20 @@ import json
 import logging
 import math
 import os
-import selectors
 import socket
 import ssl
-import threading
 import time
 from collections import defaultdict, deque
-from collections.abc import Callable, Mapping, Sequence
-from concurrent.futures import Future, wait
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
-from http.client import HTTPConnection, HTTPException, HTTPResponse, HTTPSConnection
-from typing import Any, Literal, NamedTuple, cast
+from typing import Any, Literal, NamedTuple
 from urllib.parse import urlsplit
 
+from ._connection import Exchange
 from ._errors import Error, InDoubt, Unavailable
-from ._waits import TICK_S, Call, Lanes, Reader
+from ._lanes import STALL_S, Lanes, Place
+from ._waits import Call, Signal, is_ready
 from ._wire import Query
 
 log = logging.getLogger("kvclient")
@@ -30,10 +28,6 @@ log = logging.getLogger("kvclient")
 REPEAT_S_MAX = 12 * 3600
 # A request that takes this long is logged, but each cause only once in the second time.
 WARN_AFTER_S, WARN_EVERY_S = 2, 30
-# The kernel tests an idle connection after this time, so a waiter notices one that was cut.
-KEEPALIVE_S = 15
-# An attempt that takes this long probably waits for a lock or a failed partition.
-STALL_S = 1
 
 
 @dataclass
@@ -49,8 +43,7 @@ class Request:
     kind: Literal["harmless", "write", "call", "stream"] = "harmless"
     expects: str = ""  # A gateway's JSON answer has this field.
     lane: str | None = None  # This replaces the lane of the call.
-    first_key: bytes = b""  # A transaction queues with the other requests for this key.
-    gives_way_until: float = -math.inf  # Until then, a stalled attempt ends if others are queued.
+    keys: Hashable = None  # A transaction queues with the other requests for the same keys.
     takes_slot: bool = False
     yields_to_locks: bool = False
     timeout: float | None = None  # This and `patience` replace those of the client.
@@ -60,8 +53,7 @@ class Request:
 
 
 class Answer(NamedTuple):
-    connection: HTTPConnection
-    response: HTTPResponse
+    response: Exchange  # Only a stream is still open.
     body: bytes
     sent: float  # The monotonic time at which the successful attempt began.
     gateway: int
@@ -74,9 +66,11 @@ class Process:
     """What a forked child must not share with its parent."""
 
     def __init__(self) -> None:
-        self.idle: dict[int, deque[HTTPConnection]] = defaultdict(deque)
+        self.idle: dict[int, deque[socket.socket]] = defaultdict(deque)
         self.lanes = Lanes()
         self.slots: list[tuple[str, int]] = []  # The free ones, with their next numbers.
+        self.shutdown = Signal()
+        self.releases: set[Callable[[], None]] = set()  # One for each living lock and lease.
 
 
 class Gateways:
@@ -100,9 +94,13 @@ class Gateways:
             raise ValueError("connections must be at least 1")
         self.tls, self.on_retry, self.connections = tls, on_retry, connections
         self.timeout, self.patience = timeout, min(patience, REPEAT_S_MAX)
-        self.headers = {"Content-Type": "application/json"}
+        self.headers = {"Content-Type": "application/json", "Accept-Encoding": "identity"}
         if login:
             self.headers["Authorization"] = "Basic " + base64.b64encode(login.encode()).decode()
+        self._hosts = [
+            u.netloc.encode("idna").decode() if not u.netloc.isascii() else u.netloc
+            for u in self.urls
+        ]
         self.current = 0
         # A parameter that a gateway has refused is not sent before this time.
         self.refused_until = {"once": -math.inf, "key": -math.inf}
@@ -138,126 +136,103 @@ class Gateways:
             self._warned[code] = now
             log.warning("kvclient: still trying: %s: %s", code, text)
 
-    def attempt(self, gateway: int, request: Request, call: Call) -> Answer:
+    async def attempt(
+        self, gateway: int, request: Request, call: Call, place: Place | None = None
+    ) -> Answer:
         """The request's path has its key and query by now."""
         sent, url = time.monotonic(), self.urls[gateway]
         patience = request.patience or self.patience
-        body = request.body() if callable(request.body) else request.body
-        silence = (
-            f"no answer from {url.netloc}; a key may be locked, even by this program, "
-            "or a partition or the gateway may be down"
-        )
+        phase: Literal["connects", "asks", "streams"] = "connects"
 
-        def tick(silent: float) -> None:
-            call.check(silence)
-            if silent >= patience and not self._may_wait(gateway, request, call):
-                raise TimeoutError("no answer in time")
-            if silent >= STALL_S and time.monotonic() < request.gives_way_until:
-                if self.process.lanes.length("") > self.connections:
-                    raise InDoubt("STALLED", silence)
-            if not streams:
-                self.warn(sent + request.quiet, "WAITING", silence)
+        async def on_silence(silent: float) -> float:
+            text = f"no answer from {url.netloc}" + (
+                f" while connecting; check {url.geturl()}"
+                if phase == "connects"
+                else "; a key may be locked, even by this program, "
+                "or a partition or the gateway may be down"
+            )
+            call.check(text)
+            if silent >= patience:
+                if phase == "connects" or not await self._may_wait(gateway, request, call):
+                    raise TimeoutError("no answer in time")
+                return min(patience, WARN_AFTER_S)
+            if phase == "streams":
+                return patience - silent
+            if time.monotonic() >= sent + STALL_S:
+                self.warn(sent + request.quiet, "WAITING", text)
+                if place:
+                    place.note_silence()
+            return min(patience - silent, max(STALL_S, silent))
 
-        def respond(source: socket.socket, **options: Any) -> HTTPResponse:
-            return HTTPResponse(cast(socket.socket, Reader(source, call, tick)), **options)
-
-        streams = False
-        connection = self._reuse(gateway) or self._connect(gateway, patience, call)
+        message, exchange = self._message(gateway, request), Exchange(call, on_silence)
         try:
-            setattr(connection, "response_class", respond)
-            connection.sock.settimeout(call.shorten(patience))
-            path, headers = url.path.rstrip("/") + request.path, {**self.headers, **request.headers}
-            with suppress(ConnectionError, ssl.SSLEOFError):
-                # A refusal may precede the body's end.
-                connection.request(request.method, path, body, headers)
-            response = connection.getresponse()
-            streams = (
-                request.kind == "stream"
-                and response.headers.get_content_type() == "text/event-stream"
-            )
-            answer = Answer(
-                connection, response, b"" if streams else response.read(), sent, gateway
-            )
+            await self._connect(gateway, exchange)
+            phase = "asks"
+            await exchange.ask(message)
+            if exchange.status < 300 or "kv-gate" in exchange.headers:
+                self.named = "kv-gate" in exchange.headers
+            if request.kind == "stream" and has_events(exchange):
+                phase = "streams"
+                return Answer(exchange, b"", sent, gateway)
+            pieces = []
+            while piece := await exchange.read():
+                pieces.append(piece)
         except BaseException as error:
-            connection.close()  # After Ctrl-C too, because closing withdraws a lock request.
+            exchange.close()  # After Ctrl-C too, because closing withdraws a lock request.
+            kind = Unavailable if phase == "connects" else InDoubt
             if isinstance(error, Error):
-                raise InDoubt(error.code, error.text) from None
-            if isinstance(error, (OSError, HTTPException)):
-                raise InDoubt("NETWORK", f"{url.netloc}: {error!r}")
+                raise kind(error.code, error.text) from None
+            if isinstance(error, OSError):
+                untrusted = isinstance(error, ssl.SSLCertVerificationError)
+                raise kind("CERTIFICATE" if untrusted else "NETWORK", f"{url.geturl()}: {error}")
             raise
-        if response.status < 300 or "Kv-Gate" in response.headers:
-            self.named = "Kv-Gate" in response.headers
-        if not streams:
-            self._keep(gateway, connection)
-        return answer
+        idle = self.process.idle[gateway]
+        if exchange.is_reusable() and len(idle) < self.connections:
+            idle.append(exchange.socket)
+        else:
+            exchange.close()
+        return Answer(exchange, b"".join(pieces), sent, gateway)
 
-    def _may_wait(self, gateway: int, request: Request, call: Call) -> bool:
+    def _message(self, gateway: int, request: Request) -> bytes:
+        body = (request.body() if callable(request.body) else request.body) or b""
+        headers = {"Host": self._hosts[gateway], **self.headers, **request.headers}
+        if request.method in ("PUT", "POST"):
+            headers["Content-Length"] = str(len(body))
+        lines = [f"{request.method} {self.urls[gateway].path.rstrip('/')}{request.path} HTTP/1.1"]
+        lines += [f"{name}: {value}" for name, value in headers.items()]
+        if any("\r" in line or "\n" in line for line in lines):
+            raise ValueError("a version or token must not contain a line break")
+        return "\r\n".join([*lines, "", ""]).encode("latin-1") + body
+
+    async def _connect(self, gateway: int, exchange: Exchange) -> None:
+        with suppress(IndexError):
+            while True:
+                exchange.socket = self.process.idle[gateway].pop()
+                if not is_ready(exchange.socket, False, 0):  # It is readable once it is closed.
+                    return
+                exchange.close()
+        url, tls = self.urls[gateway], None
+        if url.scheme == "https":
+            tls = self.tls = self.tls or ssl._create_default_https_context()  # [PEP 476]
+        await exchange.connect(url.hostname or "", url.port or (443 if tls else 80), tls)
+
+    async def _may_wait(self, gateway: int, request: Request, call: Call) -> bool:
         """A paused gateway looks like a lock that stays taken, so another connection asks it."""
         if time.monotonic() >= request.waits_until + self.patience:
             return False
-        with self.process.lanes.enter(
-            ("probe", gateway), 1, call, time.monotonic() + self.patience
-        ):
+        place = Place(self.process.lanes, ("probe", gateway), call)
+        try:
+            await place.enter(1, time.monotonic() + self.patience)
             if time.monotonic() >= self.ready_at[gateway] + self.patience:
-                if self.attempt(gateway, Request("GET", "/readyz"), call).response.status >= 500:
+                answer = await self.attempt(gateway, Request("GET", "/readyz"), call)
+                if answer.response.status >= 500:
                     return False
                 self.ready_at[gateway] = time.monotonic()
+        finally:
+            place.leave()
         return True
 
-    def _keep(self, gateway: int, connection: HTTPConnection) -> None:
-        idle = self.process.idle[gateway]
-        if connection.sock and len(idle) < self.connections:
-            idle.append(connection)
-        else:
-            connection.close()
 
-    def _reuse(self, gateway: int) -> HTTPConnection | None:
-        with suppress(IndexError):
-            while True:
-                connection = self.process.idle[gateway].pop()
-                with selectors.DefaultSelector() as selector:
-                    selector.register(connection.sock, selectors.EVENT_READ)
-                    if not selector.select(0):  # An idle connection is readable once it is closed.
-                        return connection
-                connection.close()
-        return None
-
-    def _connect(self, gateway: int, patience: float, call: Call) -> HTTPConnection:
-        """A thread connects, because nothing can interrupt the lookup of a name or a handshake."""
-        url, began = self.urls[gateway], time.monotonic()
-        connection = (
-            HTTPSConnection(url.netloc, timeout=call.shorten(patience), context=self.tls)
-            if url.scheme == "https"
-            else HTTPConnection(url.netloc, timeout=call.shorten(patience))
-        )
-        outcome: Future[None] = Future()
-
-        def connect() -> None:
-            try:
-                connection.connect()
-                connection.sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-                if hasattr(socket, "TCP_KEEPIDLE"):
-                    connection.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, KEEPALIVE_S)
-                outcome.set_result(None)
-            except Exception as error:
-                outcome.set_exception(error)
-
-        try:
-            threading.Thread(target=connect, name="kvclient connection", daemon=True).start()
-        except RuntimeError:  # No thread can start while the interpreter exits.
-            connect()
-        try:
-            while not wait([outcome], call.shorten(TICK_S)).done:
-                silence = f"no answer from {url.netloc} while connecting; check {url.geturl()}"
-                call.check(silence)
-                self.warn(began, "WAITING", silence)
-            outcome.result()
-        except BaseException as error:
-            outcome.add_done_callback(lambda _: connection.close())
-            if isinstance(error, OSError):
-                untrusted = isinstance(error, ssl.SSLCertVerificationError)
-                raise Unavailable(
-                    "CERTIFICATE" if untrusted else "NETWORK", f"{url.geturl()}: {error}"
-                )
-            raise
-        return connection
+def has_events(response: Exchange) -> bool:
+    kind = response.headers.get("content-type", "").lower()
+    return response.status < 300 and kind.startswith("text/event-stream")

@@ -8,11 +8,8 @@ from typing import Any, NamedTuple
 from ._errors import Conflict, Error
 from ._http import Answer, Gateways, Request
 from ._send import send
-from ._waits import Call
+from ._waits import CLEAN_UP_S, Call, block
 from ._wire import Query, Step, from_json
-
-# Closing a snapshot delays its reader at most so long.
-CLOSE_S = 1
 
 
 class Entry(NamedTuple):
@@ -25,17 +22,17 @@ class Entry(NamedTuple):
 
 
 def version_of(answer: Answer) -> str:
-    return answer.response.getheader("ETag", "").removeprefix("W/").strip('"')
+    return answer.response.headers.get("etag", "").removeprefix("W/").strip('"')
 
 
-def read_key(gateways: Gateways, key: bytes, query: Query, call: Call) -> Entry | None:
+async def read_key(gateways: Gateways, key: bytes, query: Query, call: Call) -> Entry | None:
     try:
-        answer = send(gateways, Request("GET", "/v1/keys/", key, query), call)
+        answer = await send(gateways, Request("GET", "/v1/keys/", key, query), call)
     except Conflict as error:
         if error.code != "NOT_FOUND":
             raise
         return None
-    end = answer.response.getheader("Kv-End")
+    end = answer.response.headers.get("kv-end")
     return Entry(key, answer.body, version_of(answer), int(end) / 1000 if end else None)
 
 
@@ -51,8 +48,9 @@ def entries_of_keys(answer: Any) -> list[Entry | None]:
     ]
 
 
-def read_page(gateways: Gateways, query: Query, call: Call) -> Any:
-    return send(gateways, Request("GET", "/v1/keys", query=query, expects="versions"), call).json()
+async def read_page(gateways: Gateways, query: Query, call: Call) -> Any:
+    request = Request("GET", "/v1/keys", query=query, expects="versions")
+    return (await send(gateways, request, call)).json()
 
 
 def entries_of_page(page: Any) -> list[Entry]:
@@ -62,8 +60,11 @@ def entries_of_page(page: Any) -> list[Entry]:
     ]
 
 
-def close_snapshot(gateways: Gateways, name: str) -> None:
-    if name:
+async def close_snapshot(gateways: Gateways, name: str, call: Call) -> None:
+    def close() -> None:
         with suppress(Error):  # An idle snapshot closes by itself.
             request = Request("DELETE", "/v1/snapshots/" + name, timeout=0, lane="snapshot")
-            send(gateways, request, Call.for_cleanup(CLOSE_S))
+            block(send(gateways, request, Call(CLEAN_UP_S)))
+
+    if name:
+        await call.clean_up(close)

@@ -5,11 +5,13 @@ import math
 import re
 import secrets
 import time
+from collections.abc import Hashable
 from contextlib import ExitStack
 from dataclasses import replace
 
 from ._errors import Error, InDoubt, Invalid, Unavailable
-from ._http import REPEAT_S_MAX, STALL_S, Answer, Gateways, Request
+from ._http import REPEAT_S_MAX, Answer, Gateways, Request, has_events
+from ._lanes import Place
 from ._waits import PAUSE_S_MAX, Call, pauses
 from ._wire import error_of, met_lock, target
 
@@ -21,20 +23,20 @@ STORED_FAILURES = {"EXISTS", "MISMATCH", "NOT_FOUND", "NOT_A_NUMBER", "OVERFLOW"
 REFUSED_S = 60
 # A lane other than the main one has this fraction of the connections.
 SIDE_LANE = 1 / 4
-# A larger request may be slow for its size alone, so it never gives way to others.
-SMALL_BYTES = 16 << 10
+# After an attempt of this length, the repeats of an ordinary request have a lane of their own.
+SLOW_S = 1
 # A waiter that gets no connection asks this often whether its lock is free.
 LOCK_POLL_S = 2
 # A proxy that normalizes paths leaves such a key alone.
 PLAIN_KEY = re.compile(rb"[\w:-][\w:.-]*(/[\w:-][\w:.-]*)*")
 
 
-def send(gateways: Gateways, request: Request, call: Call) -> Answer:
+async def send(gateways: Gateways, request: Request, call: Call) -> Answer:
     if isinstance(request.body, bytes) and len(request.body) > BODY_BYTES_MAX[request.method]:
         raise Invalid("TOO_LARGE", f"the request exceeds {BODY_BYTES_MAX[request.method]} bytes")
     sending = Sending(gateways, request, call)
     try:
-        return sending.run()
+        return await sending.run()
     finally:
         if sending.slot:  # The number rises after every outcome, also a doubtful one.
             name, number = sending.slot
@@ -45,11 +47,11 @@ def is_from_gateway(request: Request, answer: Answer) -> bool:
     """Gateways before version 0.8 do not name themselves, so the form of the answer decides."""
     headers = answer.response.headers
     if request.kind == "stream":
-        return headers.get_content_type() == "text/event-stream"
-    if "Kv-Gate" in headers or request.path.startswith("/v1/snapshots/"):
+        return has_events(answer.response)
+    if "kv-gate" in headers or request.path.startswith("/v1/snapshots/"):
         return True
     if request.key and request.method != "DELETE":
-        return bool(re.match(r'(W/)?"[0-9a-f]{20}\b', headers.get("ETag", "")))
+        return bool(re.match(r'(W/)?"[0-9a-f]{20}\b', headers.get("etag", "")))
     if request.expects:
         return answer.body.startswith(b"{") and f'"{request.expects}":'.encode() in answer.body
     return answer.body == b'{"status":"ok"}\n'
@@ -73,11 +75,11 @@ class Sending:
         self.lane = call.lane if request.lane is None else request.lane
         self.unfit: set[int] = set()  # No repeat at these gateways can succeed.
 
-    def run(self) -> Answer:
+    async def run(self) -> Answer:
         gateways, request, call = self.gateways, self.request, self.call
         for pause in pauses(min(PAUSE_S_MAX, self.patience / 2)):
             try:
-                answer = self.attempt()
+                answer = await self.attempt()
             except Error as failure:
                 error = failure
             else:
@@ -87,7 +89,7 @@ class Sending:
                 if (
                     answer.response.status == 412
                     or error.code in STORED_FAILURES
-                    or "Idempotent-Replayed" in answer.response.headers
+                    or "idempotent-replayed" in answer.response.headers
                 ):
                     raise error
             if isinstance(error, InDoubt) and request.kind in ("harmless", "stream"):
@@ -100,7 +102,7 @@ class Sending:
             gateways.warn(self.began, error.code, error.text)
             if gateways.on_retry:
                 gateways.on_retry(error)
-            call.pause(pause)
+            await call.pause(pause)
         # A refusal of this copy says nothing about an earlier one.
         raise InDoubt(error.code, error.text) if self.in_doubt else error
 
@@ -111,8 +113,6 @@ class Sending:
             self.gateways.leave(self.gateway)
         if error.code in ("ABORTED", "QUEUED") or (request.yields_to_locks and met_lock(error)):
             return False
-        if error.code == "STALLED":
-            return True
         if not isinstance(error, (InDoubt, Unavailable)):
             return request.kind == "write" and error.code == "LOCKED"
         self.gateways.leave(self.gateway)
@@ -125,18 +125,16 @@ class Sending:
             return False
         return len(self.unfit) < len(self.gateways.urls)
 
-    def attempt(self) -> Answer:
+    async def attempt(self) -> Answer:
         self.call.check()
         with ExitStack() as places:
-            self.take_places(places)
+            place = await self.take_places(places)
             places.callback(self.note_stall, time.monotonic())
             self.gateway = self.gateways.current
-            self.greet()
+            await self.greet(place)
             while True:
                 formed = self.form()
-                if self.gives_way():  # There must be time left for the repeat.
-                    formed.gives_way_until = self.began + self.timeout - PAUSE_S_MAX
-                answer = self.gateways.attempt(self.gateway, formed, self.call)
+                answer = await self.gateways.attempt(self.gateway, formed, self.call, place)
                 if not self.falls_back(formed, answer):
                     break
         if answer.response.status < 300 and not is_from_gateway(self.request, answer):
@@ -145,40 +143,45 @@ class Sending:
         return answer
 
     def note_stall(self, sent: float) -> None:
-        if not self.lane and time.monotonic() >= sent + STALL_S:
+        if not self.lane and time.monotonic() >= sent + SLOW_S:
             self.lane = "stalled"
 
-    def gives_way(self) -> bool:
-        """Only these requests are safe and cheap to repeat."""
-        request = self.request
-        large = isinstance(request.body, bytes) and len(request.body) > SMALL_BYTES
-        return not self.lane and not large and request.path in ("/v1/keys/", "/v1/txn")
-
-    def greet(self) -> None:
+    async def greet(self, place: Place | None) -> None:
         """If an old gateway's refusal of a slot were lost, the write would stay in doubt."""
         if self.request.takes_slot and self.gateways.named is None:
             try:
-                self.gateways.attempt(self.gateway, Request("GET", "/livez"), self.call)
+                await self.gateways.attempt(
+                    self.gateway, Request("GET", "/livez"), self.call, place
+                )
             except InDoubt as error:
                 raise Unavailable(error.code, error.text) from None
 
-    def take_places(self, places: ExitStack) -> None:
-        request, call, enter = self.request, self.call, self.process.lanes.enter
+    async def take_places(self, places: ExitStack) -> Place | None:
+        """Return the place that a stall frees."""
+
+        async def enter(name: Hashable, width: int, elastic: bool = False) -> Place:
+            place = Place(self.process.lanes, name, self.call)
+            places.callback(place.leave)
+            await place.enter(width, end, elastic)
+            return place
+
+        request, lane = self.request, self.lane
         if request.kind == "stream" or request.quiet:
-            return  # What it waits for may be a request that would queue behind it.
-        lane, key = self.lane, request.key or request.first_key
+            return None  # What it waits for may be a request that would queue behind it.
         main = self.gateways.connections
         side = math.ceil(SIDE_LANE * main)
-        waits = request.waits_until > -math.inf
-        end = request.waits_until if waits else self.began + self.timeout + self.patience
-        # One locked key must not take all connections, nor delay the reads that ignore its lock.
-        ignores_locks = request.query.get("snapshot") or request.query.get("stale")
-        if key and lane in ("", "stalled") and not ignores_locks:
-            places.enter_context(enter((lane, key), side, call, end))
-        places.enter_context(enter(lane, side if lane else main, call, end))
-        if waits:
+        if request.waits_until > -math.inf:
+            end = request.waits_until
+            await enter(lane, side)
             end = min(end, time.monotonic() + LOCK_POLL_S)
-            places.enter_context(enter("waiters", main, call, end))
+            return await enter("waiters", main)
+        end = self.began + self.timeout + self.patience
+        is_ordinary = lane in ("", "stalled")
+        # One locked key must not take all connections, nor delay the reads that ignore its lock.
+        ignores_locks = any(map(request.query.get, ("snapshot", "stale", "at")))
+        if (keys := request.key or request.keys) and is_ordinary and not ignores_locks:
+            await enter((lane, keys), side)
+        return await enter(lane, main if is_ordinary else side, elastic=lane != "stalled")
 
     def form(self) -> Request:
         """A write takes its slot only now, so that those in the queue need none."""

@@ -7,15 +7,14 @@ transaction. Where that does not work, it goes on in a snapshot that agrees with
 
 import math
 import sys
-import threading
 import time
-from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeVar
 
 from ._errors import Denied, Error, Invalid, Lost, Unavailable
 from ._http import Gateways, Request
+from ._lanes import Place
 from ._reads import (
     Entry,
     close_snapshot,
@@ -28,6 +27,8 @@ from ._reads import (
 from ._send import send
 from ._waits import Call
 from ._wire import Data, Query, Step, flag, met_lock, milliseconds, to_bytes, to_json, to_keys
+
+T = TypeVar("T")
 
 # Beyond so many reads, or so many attempts whose reads were outdated, a snapshot is cheaper.
 CHECKED_READS_MAX, OUTDATED_MAX = 64, 4
@@ -75,35 +76,37 @@ def bounds(prefix: bytes, start: bytes, end: bytes) -> tuple[bytes, bytes]:
     return max(prefix, start), min(after or end, end or after)
 
 
-class Transaction:
+class Attempt:
     """One attempt of `transact`. Its reads see one moment, and its own writes."""
 
     def __init__(self, plan: Plan) -> None:
-        self._plan, self._snapshot, self._checks, self._ended = plan, "", 0, False
-        self._mutex = threading.Lock()
-        self._failure: Error | None = None
-        self._guards: list[Step] = []
+        self.plan, self._snapshot, self._checks, self._ended = plan, "", 0, False
+        self.failure: Error | None = None
+        self.guards: list[Step] = []
         self._values: dict[bytes, bytes | None] = {}
         self._writes: dict[bytes, Write] = {}
 
-    def get(self, key: Data) -> bytes | None:
+    async def get(self, key: Data) -> bytes | None:
         """Read a value, or return None if the key does not exist."""
-        return self.mget([key])[0]
+        return (await self.mget([key]))[0]
 
-    def mget(self, keys: Iterable[Data]) -> list[bytes | None]:
+    async def mget(self, keys: Iterable[Data]) -> list[bytes | None]:
         """Read several values with one request."""
         names = to_keys(keys)
         own = {key: self._writes[key].value for key in names if key in self._writes}
-        with self._reading():
+
+        async def read() -> None:
             new = [
                 key for key in dict.fromkeys(names) if key not in own and key not in self._values
             ]
-            for key, entry in zip(new, self._read(new) if new else []):
-                self._guards.append(("version", key, entry.version if entry else ""))
+            for key, entry in zip(new, await self._read(new) if new else []):
+                self.guards.append(("version", key, entry.version if entry else ""))
                 self._values[key] = entry.value if entry else None
+
+        await self._in_turn(read)
         return [own[key] if key in own else self._values[key] for key in names]
 
-    def items(
+    async def items(
         self,
         prefix: Data = "",
         *,
@@ -113,25 +116,27 @@ class Transaction:
         reverse: bool = False,
     ) -> list[Entry]:
         """List a range within the transaction's prefix. A key that it has put has no version."""
-        name = to_bytes(prefix) or self._plan.prefix
+        name = to_bytes(prefix) or self.plan.prefix
         low, high = bounds(name, to_bytes(start), to_bytes(end))
         own = {k: w.value for k, w in self._writes.items() if low <= k and (k < high or not high)}
-        with self._reading():
+
+        async def scan() -> list[Entry]:
             self._require_inside(name)
-            if self._plan.lock_token:
+            if self.plan.lock_token:
                 raise Invalid(
                     "INVALID",
                     "tx.items cannot run under a lock, which covers no range; list the keys "
                     "beforehand and read them with tx.mget, or leave out the lock",
                 )
-            stored = self._scan(
+            return await self._scan(
                 low, high, sys.maxsize if limit is None else limit + len(own), reverse
             )
-        entries = [entry for entry in stored if entry.key not in own]
+
+        entries = [entry for entry in await self._in_turn(scan) if entry.key not in own]
         entries += [Entry(key, value, "") for key, value in own.items() if value is not None]
         return sorted(entries, reverse=reverse)[:limit]
 
-    def put(
+    async def put(
         self, key: Data, value: Data, *, ttl: float | None = None, keep_ttl: bool = False
     ) -> None:
         """Write a key at the commit. `keep_ttl` keeps its TTL or lease."""
@@ -143,17 +148,26 @@ class Transaction:
             write = self._writes[key]._replace(value=write.value)
         self._writes[key] = write
 
-    def delete(self, key: Data) -> None:
+    async def delete(self, key: Data) -> None:
         """Delete a key at the commit."""
         self._require_running()
         self._writes[to_bytes(key)] = Write(None)
 
-    def _end(self) -> None:
-        self._ended = True
-        with self._mutex:
-            close_snapshot(self._plan.gateways, self._snapshot)
+    async def run(self, function: Callable[["Attempt"], Awaitable[T]]) -> T:
+        try:
+            value = await function(self)
+        except Exception:
+            # The function may have wrapped the error that asks for another attempt.
+            if not (self.failure and self.failure.code == "SNAPSHOT_TOO_OLD"):
+                raise
+        finally:
+            self._ended = True
+            await close_snapshot(self.plan.gateways, self._snapshot, self.plan.call)
+        if self.failure:
+            raise self.failure
+        return value
 
-    def _steps(self) -> tuple[list[Step], bool]:
+    def steps(self) -> tuple[list[Step], bool]:
         """`keep_ttl` covers a whole commit, so the other keys lose their TTLs by a deletion."""
         keeps = any(write.keeps_ttl for write in self._writes.values())
         steps: list[Step] = []
@@ -171,29 +185,34 @@ class Transaction:
             raise Invalid("ENDED", "the transaction's function has returned; use tx only inside it")
 
     def _require_inside(self, key: bytes) -> None:
-        if not key.startswith(self._plan.prefix):
+        if not key.startswith(self.plan.prefix):
             raise Invalid("INVALID", f"{key!r} is outside the transaction's prefix")
 
-    @contextmanager
-    def _reading(self) -> Iterator[None]:
+    async def _in_turn(self, read: Callable[[], Awaitable[T]]) -> T:
         """A failure is kept although the function may catch it, since no guard covers that read."""
-        with self._mutex:
+        self._require_running()
+        place = Place(self.plan.gateways.process.lanes, id(self), self.plan.call)
+        try:
+            await place.enter(1, math.inf)
             self._require_running()
-            if self._failure:
-                raise self._failure
-            try:
-                yield
-            except Error as error:
-                self._failure = error
-                raise
+            if self.failure:
+                raise self.failure
+            return await read()
+        except BaseException as error:
+            if not self._ended and not self.failure:
+                cut = Unavailable("ABORTED", "a read of the transaction was interrupted")
+                self.failure = error if isinstance(error, Error) else cut
+            raise
+        finally:
+            place.leave()
 
-    def _has_snapshot(self) -> bool:
-        wanted = self._plan.wants_snapshot or self._checks >= CHECKED_READS_MAX
-        return bool(self._snapshot) or (wanted and self._open())
+    async def _has_snapshot(self) -> bool:
+        wanted = self.plan.wants_snapshot or self._checks >= CHECKED_READS_MAX
+        return bool(self._snapshot) or (wanted and await self._open())
 
-    def _open(self, insists: bool = False) -> bool:
+    async def _open(self, insists: bool = False) -> bool:
         """Return whether the attempt goes on in a snapshot."""
-        plan = self._plan
+        plan = self.plan
         query: Query = {"prefix": plan.prefix, "snapshot": "new", "limit": "1", "keys_only": "true"}
         request = Request("GET", "/v1/keys", query=query, expects="versions")
         if not insists:
@@ -202,7 +221,7 @@ class Transaction:
             request.timeout = 0
             request.patience = None if plan.snapshot_after else SNAPSHOT_ATTEMPT_S
         try:
-            self._snapshot = send(plan.gateways, request, plan.call).json()["snapshot"]
+            self._snapshot = (await send(plan.gateways, request, plan.call)).json()["snapshot"]
         except Denied:
             plan.snapshot_after = math.inf
             return False
@@ -213,58 +232,59 @@ class Transaction:
             return False
         plan.wants_snapshot = True
         # A check of the present would miss a key that exists only in the snapshot.
-        if not all(map(self._holds_in_snapshot, self._guards)):
-            raise rerun()
+        for guard in self.guards:
+            if not await self._holds_in_snapshot(guard):
+                raise rerun()
         return True
 
-    def _holds_in_snapshot(self, guard: Sequence[Any]) -> bool:
-        plan, query = self._plan, {"snapshot": self._snapshot}
+    async def _holds_in_snapshot(self, guard: Sequence[Any]) -> bool:
+        plan, query = self.plan, {"snapshot": self._snapshot}
         if guard[0] == "version":
-            entry = read_key(plan.gateways, guard[1], query, plan.call)
+            entry = await read_key(plan.gateways, guard[1], query, plan.call)
             return bool(guard[2] == (entry.version if entry else ""))
         rows = {"from": guard[1], "to": guard[2], "limit": str(PAGE_ROWS + 1), "keys_only": "true"}
-        page = read_page(plan.gateways, query | rows, plan.call)
+        page = await read_page(plan.gateways, query | rows, plan.call)
         return "next" not in page and page["digest"] == guard[3]
 
-    def _read(self, keys: Sequence[bytes]) -> list[Entry | None]:
+    async def _read(self, keys: Sequence[bytes]) -> list[Entry | None]:
         for key in keys:
             self._require_inside(key)
-        if not self._has_snapshot() and (entries := self._check(keys)):
+        if not await self._has_snapshot() and (entries := await self._check(keys)):
             return entries
         query = {"snapshot": self._snapshot}
-        return [read_key(self._plan.gateways, key, query, self._plan.call) for key in keys]
+        return [await read_key(self.plan.gateways, key, query, self.plan.call) for key in keys]
 
-    def _check(self, keys: Sequence[bytes]) -> list[Entry | None] | None:
+    async def _check(self, keys: Sequence[bytes]) -> list[Entry | None] | None:
         """Read at a moment at which all earlier reads hold, or open a snapshot and return None."""
-        plan, began = self._plan, time.monotonic()
+        plan, began = self.plan, time.monotonic()
         self._checks += 1
         while True:
             brief = time.monotonic() >= plan.snapshot_after
             try:
-                answer = self._ask(keys, brief)
+                answer = await self._ask(keys, brief)
                 break
             except Error as error:
                 locked = met_lock(error) and error.code != "ABORTED"
                 if plan.snapshot_after == math.inf or isinstance(error, Unavailable) and not locked:
                     raise
                 # Only a snapshot can serve a read beyond the limits of a command or of the lock.
-                if self._open(insists=not locked and not lock_has_ended(error)):
+                if await self._open(insists=not locked and not lock_has_ended(error)):
                     return None
                 late = time.monotonic() >= began + plan.gateways.timeout_of(plan.call)
                 if not locked or (late and not brief):
                     raise
                 plan.call.cause = str(error)
                 plan.gateways.warn(began, error.code, error.text)
-                plan.call.pause(LOCK_NOTICE_MS / 1000)
+                await plan.call.pause(LOCK_NOTICE_MS / 1000)
         if not answer["guards_held"]:
             plan.outdated += 1
             plan.wants_snapshot |= plan.outdated >= OUTDATED_MAX
             raise rerun()
         return entries_of_keys(answer)
 
-    def _ask(self, keys: Sequence[bytes], brief: bool) -> Any:
-        plan = self._plan
-        fields = {"guards": self._guards, "ops": reading_steps(keys), "lock_token": plan.lock_token}
+    async def _ask(self, keys: Sequence[bytes], brief: bool) -> Any:
+        plan = self.plan
+        fields = {"guards": self.guards, "ops": reading_steps(keys), "lock_token": plan.lock_token}
         # Only the first attempt is brief, because a distant or busy cluster needs longer.
         timeouts = iter([LOCK_NOTICE_MS] if brief else [])
         request = Request(
@@ -275,16 +295,16 @@ class Transaction:
             yields_to_locks=plan.snapshot_after < math.inf,
             timeout=max(plan.gateways.timeout_of(plan.call), SECOND_ATTEMPT_S),
         )
-        return send(plan.gateways, request, plan.call).json()
+        return (await send(plan.gateways, request, plan.call)).json()
 
-    def _scan(self, low: bytes, high: bytes, limit: int, reverse: bool) -> list[Entry]:
+    async def _scan(self, low: bytes, high: bytes, limit: int, reverse: bool) -> list[Entry]:
         entries: list[Entry] = []
-        snapshot = self._snapshot if self._has_snapshot() else None
+        snapshot = self._snapshot if await self._has_snapshot() else None
         more = not high or low < high
         while more and len(entries) < limit:
             rows = str(min(limit - len(entries), PAGE_ROWS))
-            page = read_page(
-                self._plan.gateways,
+            page = await read_page(
+                self.plan.gateways,
                 {
                     "from": low,
                     "to": high,
@@ -293,7 +313,7 @@ class Transaction:
                     "versions": "true",
                     "snapshot": snapshot,
                 },
-                self._plan.call,
+                self.plan.call,
             )
             entries += entries_of_page(page)
             more, covered = "next" in page, (low, high)
@@ -302,9 +322,9 @@ class Transaction:
                 covered = (edge, high) if reverse else (low, edge)
                 low, high = (low, edge) if reverse else (edge, high)
             guard = ("range", *covered, page["digest"])
-            if guard not in self._guards:
-                self._guards.append(guard)
+            if guard not in self.guards:
+                self.guards.append(guard)
         # A single page in ascending order comes from a snapshot of its own.
-        if not snapshot and len(self._guards) > (0 if reverse else 1):
-            self._check([])
+        if not snapshot and len(self.guards) > (0 if reverse else 1):
+            await self._check([])
         return entries

@@ -2,15 +2,14 @@
 """Reads server-sent events, and resumes after the last whole one at any gateway."""
 
 import json
-import threading
 import time
-from collections.abc import Generator, Iterator
-from contextlib import closing, suppress
-from http.client import HTTPException, HTTPResponse
+from collections import deque
+from contextlib import suppress
 from typing import Any, Literal, NamedTuple
 
-from ._errors import Gap, Unavailable
-from ._http import Gateways, Request
+from ._connection import Exchange
+from ._errors import Gap
+from ._http import Answer, Gateways, Request
 from ._reads import Entry
 from ._send import send
 from ._waits import Call, pauses
@@ -68,84 +67,76 @@ def change_of(data: Any, version: str) -> Change:
     return change
 
 
-def messages(response: HTTPResponse) -> Iterator[dict[str, str]]:
-    """Yield the fields of each event once its blank line has arrived."""
-    fields: dict[str, str] = {}
-    with suppress(OSError, HTTPException):
-        for line in response:
-            if line in (b"\n", b"\r\n"):
-                yield fields
-                fields = {}
-            elif line.endswith(b"\n"):
-                name, _, value = line.decode().partition(":")
+class Messages:
+    """Gives the fields of each event once its blank line has arrived."""
+
+    def __init__(self, response: Exchange) -> None:
+        self._response = response
+        self._lines: deque[bytearray] = deque([bytearray()])  # The last one is incomplete.
+
+    async def read(self) -> dict[str, str] | None:
+        """Return None if the connection has ended."""
+        fields: dict[str, str] = {}
+        while await self._has_line():
+            if line := self._lines.popleft().decode().strip("\r"):
+                name, _, value = line.partition(":")
                 fields[name] = value.strip()
+            elif "id" in fields or "data" in fields:
+                return fields
+        return None
+
+    async def _has_line(self) -> bool:
+        with suppress(OSError):
+            while len(self._lines) == 1 and (piece := await self._response.read()):
+                first, *others = bytearray(piece).split(b"\n")
+                self._lines[0] += first
+                self._lines += others
+        return len(self._lines) > 1
 
 
-def watch(
-    gateways: Gateways,
-    query: Query,
-    token: str,
-    timeout: float | None,
-    stop: threading.Event | None,
-) -> Generator[Event, None, None]:
-    call = Call(timeout, stop)
-    try:
-        with closing(follow(gateways, "/v1/watch", query, token, call)) as events:
-            for event in events:
-                call.cause = "the watch was running"
-                call.check()
-                yield event
-    except Unavailable:
-        if not (stop and stop.is_set()):
-            raise
+class Watch:
+    def __init__(self, gateways: Gateways, path: str, query: Query, token: str, call: Call) -> None:
+        self._gateways, self._token, self._call = gateways, token, call
+        self._request = Request("GET", path, query=query, kind="stream")
+        self._request.patience = gateways.patience + HEARTBEAT_S
+        self._lists = bool(query.get("list"))
+        self._waits, self._heard = pauses(), time.monotonic()
+        self._answer: Answer | None = None
 
+    def close(self) -> None:
+        if self._answer:
+            self._answer.response.close()
+            self._answer = None
 
-def history(gateways: Gateways, query: Query, call: Call) -> Generator[Change, None, None]:
-    with closing(follow(gateways, "/v1/history", query, "", call)) as events:
-        for event in events:
-            if event.kind == "listed":
-                return
-            yield from event.changes
+    async def read(self) -> Event:
+        while True:
+            if not self._answer:
+                self._request.headers = {"Last-Event-ID": self._token} if self._token else {}
+                self._answer = await send(self._gateways, self._request, self._call)
+                self._messages = Messages(self._answer.response)
+                if self._lists and not self._token:
+                    return Event("reset", [], "")
+            if not (fields := await self._messages.read()):
+                self._gateways.leave(self._answer.gateway)
+                text = "no event arrives; a proxy may buffer them"
+                self._gateways.warn(self._heard + HEARTBEAT_S, "WATCH", text)
+            elif event := self._take(fields):
+                return event
+            self.close()
+            await self._call.pause(next(self._waits))
 
-
-def follow(
-    gateways: Gateways, path: str, query: Query, token: str, call: Call
-) -> Generator[Event, None, None]:
-    waits, lists, heard = pauses(), bool(query.get("list")), time.monotonic()
-    while True:
-        request = Request(
-            "GET",
-            path,
-            query=query,
-            kind="stream",
-            patience=gateways.patience + HEARTBEAT_S,
-            headers={"Last-Event-ID": token} if token else {},
-        )
-        answer = send(gateways, request, call)
-        with closing(answer.connection), answer.response:
-            if lists and not token:
-                yield Event("reset", [], "")
-            for fields in messages(answer.response):
-                if "id" not in fields and "data" not in fields:
-                    continue
-                data = json.loads(fields.get("data", '{"event": "progress"}'))
-                kind, token, waits = data["event"], fields.get("id", token), pauses()
-                heard = time.monotonic()
-                if kind == "gap" and not lists:
-                    raise Gap(
-                        "GAP", data.get("message", "changes were missed; read the keys again")
-                    )
-                if kind == "gap":
-                    token = ""
-                    break
-                changes = [data] if kind in ("row", "put", "deleted") else data.get("changes", [])
-                kind = "change" if kind in ("put", "deleted", "transaction") else kind
-                yield Event(
-                    kind, [change_of(change, version_of(data)) for change in changes], token
-                )
-            else:
-                gateways.leave(answer.gateway)
-                gateways.warn(
-                    heard + HEARTBEAT_S, "WATCH", "no event arrives; a proxy may buffer them"
-                )
-        call.pause(next(waits))
+    def _take(self, fields: dict[str, str]) -> Event | None:
+        """Return None if the keys must be listed again."""
+        self._call.cause = "the watch was running"
+        self._call.check()
+        data = json.loads(fields.get("data", '{"event": "progress"}'))
+        kind, self._token = data["event"], fields.get("id", self._token)
+        self._waits, self._heard = pauses(), time.monotonic()
+        if kind == "gap" and not self._lists:
+            raise Gap("GAP", data.get("message", "changes were missed; read the keys again"))
+        if kind == "gap":
+            self._token = ""
+            return None
+        changes = [data] if kind in ("row", "put", "deleted") else data.get("changes", [])
+        kind = "change" if kind in ("put", "deleted", "transaction") else kind
+        return Event(kind, [change_of(change, version_of(data)) for change in changes], self._token)

@@ -3,6 +3,7 @@
 
 import json
 import math
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from urllib.parse import quote, urlencode
@@ -31,6 +32,11 @@ ERRORS: dict[int | str, type[Error]] = {
 }
 # With these statuses, a proxy asks for a repeat of a request that it has not forwarded.
 PROXY_REFUSALS = (408, 425, 429)
+# The groups of these times without a zone are the year, month, day, hour and minute.
+LOCAL_TIMES = (
+    re.compile(r"(?=\d)(?:(\d{4})-(\d\d?)-(\d\d?))?(?:T?\s*(\d\d?):(\d\d?)[:.,\d]*)?"),
+    re.compile(r"(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)[.,\d]+"),
+)
 
 
 def to_bytes(data: Data) -> bytes:
@@ -59,9 +65,23 @@ def milliseconds(seconds: float | None) -> int | None:
     return None if seconds is None else math.ceil(1000 * seconds)
 
 
+def with_zone(text: str) -> str:
+    """A gateway would read a time without a zone in its own."""
+    if not (
+        found := next(filter(None, (form.fullmatch(text.strip()) for form in LOCAL_TIMES)), None)
+    ):
+        return text
+    defaults = (*datetime.now().timetuple()[:3], 0, 0)
+    year, month, day, hour, minute = (int(a or b) for a, b in zip(found.groups(), defaults))
+    try:
+        return f"{found[0]} {datetime(year, month, day, hour, minute).astimezone():%z}"
+    except (ValueError, OverflowError, OSError):  # The gateway says what is wrong.
+        return text
+
+
 def moment(time: Moment | None) -> str | None:
     if time is None or isinstance(time, str):
-        return time
+        return time and with_zone(time)
     return f"@{time.timestamp() if isinstance(time, datetime) else time:.6f}"
 
 

@@ -32,10 +32,10 @@ type command struct {
 	Amounts                           []int
 	Then, Guards, Otherwise           []kv.Step
 	Start, End                        string
-	Limit, Partition                  int
+	Limit, Partition, ID              int
 	Reverse, Previous                 bool
 	KeysOnly                          bool `json:"keys_only"`
-	Timeout                           float64
+	Timeout, Cancel                   float64
 	Lines                             []command
 }
 
@@ -49,7 +49,7 @@ var (
 	client  *kv.Client
 	output  sync.Mutex
 	holds   sync.Map
-	leaders = map[string]*kv.Leadership{}
+	leaders sync.Map
 	names   = map[error]string{
 		kv.ErrInDoubt: "InDoubt", kv.ErrResultsLost: "ResultsLost", kv.ErrGap: "Gap", kv.ErrUnavailable: "Unavailable",
 		kv.ErrConflict: "Conflict", kv.ErrLost: "Lost", kv.ErrDenied: "Denied", kv.ErrInvalid: "Invalid",
@@ -107,6 +107,12 @@ func holdOf(token string) *kv.Hold {
 	return hold
 }
 
+func leaderOf(token string) *kv.Leadership {
+	stored, _ := leaders.Load(token)
+	leader, _ := stored.(*kv.Leadership)
+	return leader
+}
+
 func keep(hold *kv.Hold, err error) (any, error) {
 	if err != nil {
 		return nil, err
@@ -130,7 +136,7 @@ func (c command) options() (options []kv.Option) {
 		options = append(options, kv.WithLease(holdOf(c.Lease)))
 	}
 	if c.Leader != "" {
-		options = append(options, kv.WithLeader(leaders[c.Leader]))
+		options = append(options, kv.WithLeader(leaderOf(c.Leader)))
 	}
 	if c.IfVersion != "" {
 		options = append(options, kv.IfVersion(c.IfVersion))
@@ -204,6 +210,8 @@ func (c command) runIn(tx *kv.Tx) any {
 			rows = append(rows, texts([]byte(e.Key), e.Value))
 		}
 		return rows
+	case c.Op == "add":
+		_ = c.add(tx)
 	case c.Op == "delete":
 		tx.Delete(c.Key)
 	case c.KeepTTL:
@@ -220,11 +228,14 @@ func (c command) script(ctx context.Context) (any, error) {
 	var last *kv.Tx
 	runs := 0
 	results := make([]any, len(c.Lines))
-	err := client.Transact(ctx, kv.Scope{Prefix: c.Prefix, Lock: holdOf(c.Lock)}, func(tx *kv.Tx) error {
+	err := client.Transact(ctx, kv.Scope{Prefix: c.Prefix, Lock: holdOf(c.Lock), Leader: leaderOf(c.Leader)}, func(tx *kv.Tx) error {
 		last = tx
 		runs++
 		for i, line := range c.Lines {
 			results[i] = line.runIn(tx)
+		}
+		if _, err := tx.MGet(nil); err == nil {
+			say(object{"saw": results})
 		}
 		return nil
 	})
@@ -246,6 +257,11 @@ func (c command) execute() any {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, seconds(c.Timeout))
 		defer cancel()
+	}
+	if c.Cancel != 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithCancel(ctx)
+		time.AfterFunc(seconds(c.Cancel), cancel)
 	}
 	result, err := c.run(ctx)
 	if err != nil {
@@ -283,6 +299,29 @@ func report(event kv.Event, err error) bool {
 	return true
 }
 
+func (c command) watch(ctx context.Context) func(func(kv.Event, error) bool) {
+	w := kv.Watching{Prefix: raw(c.Prefix), After: c.After, Ordered: c.Ordered, Listing: c.Listing, Previous: c.Previous}
+	if c.Since != 0 {
+		w.Ordered = false // WatchSince must set it.
+		return client.WatchSince(ctx, w, moment(c.Since))
+	}
+	return client.Watch(ctx, w)
+}
+
+func (c command) peek(ctx context.Context) (changes []any, err error) {
+	c.watch(ctx)(func(event kv.Event, failed error) bool {
+		if event.Type() == kv.EventReset {
+			changes = nil
+		}
+		for _, change := range event.Changes {
+			changes = append(changes, []any{text(change.Value), entry(change.Previous)})
+		}
+		err = failed
+		return len(changes) < c.Limit
+	})
+	return changes, err
+}
+
 func (c command) run(ctx context.Context) (result any, err error) {
 	switch c.Op {
 	case "get":
@@ -311,7 +350,7 @@ func (c command) run(ctx context.Context) (result any, err error) {
 		return c.txn(ctx)
 	case "mget":
 		entries := []any{}
-		found, err := client.MGet(ctx, c.Keys)
+		found, err := client.MGet(ctx, c.Keys, c.options()...)
 		for _, e := range found {
 			entries = append(entries, entry(e))
 		}
@@ -332,10 +371,10 @@ func (c command) run(ctx context.Context) (result any, err error) {
 		return c.script(ctx)
 	case "spawn":
 		for _, line := range c.Lines {
-			go func(line command) { say(object{"spawned": line.execute()}) }(line)
+			go func(line command) { say(object{"spawned": line.execute(), "id": line.ID}) }(line)
 		}
 	case "add":
-		return nil, client.Transact(ctx, kv.Scope{Prefix: c.Prefix, Lock: holdOf(c.Lock), Leader: leaders[c.Leader]}, c.add)
+		return nil, client.Transact(ctx, kv.Scope{Prefix: c.Prefix, Lock: holdOf(c.Lock), Leader: leaderOf(c.Leader)}, c.add)
 	case "call":
 		answer, err := client.Call(ctx, "{tag}", "procedure", []byte(raw(c.Value)), 0)
 		return text(answer), err
@@ -352,7 +391,7 @@ func (c command) run(ctx context.Context) (result any, err error) {
 		if err != nil {
 			return nil, err
 		}
-		leaders[leader.Token] = leader
+		leaders.Store(leader.Token, leader)
 		return keep(leader.Hold, nil)
 	case "held":
 		return holdOf(c.Lock).Held(), nil
@@ -366,11 +405,13 @@ func (c command) run(ctx context.Context) (result any, err error) {
 		})
 		return changes, err
 	case "watch":
-		if c.Since != 0 {
-			go client.WatchSince(ctx, kv.Watching{Prefix: raw(c.Prefix)}, moment(c.Since))(report)
-			break
-		}
-		go client.Watch(ctx, kv.Watching{Prefix: raw(c.Prefix), After: c.After, Ordered: c.Ordered, Listing: c.Listing, Previous: c.Previous})(report)
+		go c.watch(ctx)(report)
+	case "peek":
+		return c.peek(ctx)
+	case "close":
+		client.Close()
+	case "shutdown": // This also compiles with releases that lack it.
+		any(client).(interface{ Shutdown(context.Context) }).Shutdown(ctx)
 	}
 	return nil, nil
 }
@@ -396,6 +437,9 @@ func main() {
 	var err error
 	client, err = kv.New(config)
 	check(err)
+	if config.TLS != nil { // These objects stay the program's own.
+		config.TLS.RootCAs, config.Gateways[1] = nil, "changed"
+	}
 	for input := json.NewDecoder(os.Stdin); input.More(); {
 		var c command
 		check(input.Decode(&c))

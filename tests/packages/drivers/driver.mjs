@@ -33,14 +33,22 @@ async function txn({ then, guards, otherwise }, options) {
   }
 }
 
-const add = ({ keys, amounts, prefix }, options) => client.transact(async (tx) => {
+async function add(tx, { keys, amounts }) {
   for (const key of keys) tx.get(key); // Nobody awaits these, and they may fail.
   for (const [i, key] of keys.entries()) {
     const total = Number(await tx.get(key) || 0) + amounts[i];
     if (total) tx.put(key, String(total));
     else tx.delete(key);
   }
-}, { ...options, prefix });
+}
+
+async function peek({ prefix }, { limit, ...options }) {
+  let all = [];
+  for await (const { kind, changes } of client.watch(prefix, options)) {
+    all = kind === 'reset' ? [] : [...all, ...changes.map((c) => [text(c.value), entry(c.previous)])];
+    if (all.length >= limit) return all;
+  }
+}
 
 async function follow(prefix, options) {
   try {
@@ -59,13 +67,14 @@ async function items({ prefix }, options) {
   return entries;
 }
 
-async function history({ key }) {
+async function history({ key }, options) {
   const changes = [];
-  for await (const c of client.history(raw(key))) changes.push([c.kind, text(c.value), c.time / 1000]);
+  for await (const c of client.history(raw(key), options)) changes.push([c.kind, text(c.value), c.time / 1000]);
   return changes;
 }
 
 const IN_TRANSACTION = {
+  add,
   get: (tx, { key }) => tx.get(key).then(text),
   mget: async (tx, { keys }) => (await tx.mget(keys)).map(text),
   put: (tx, line) => tx.put(line.key, line.value, optionsOf(line)),
@@ -76,9 +85,11 @@ const IN_TRANSACTION = {
 // All lines begin at once, and must still act in their order.
 async function script({ lines, prefix }, options) {
   let runs = 0;
-  const results = await client.transact((tx) => {
+  const results = await client.transact(async (tx) => {
     runs++;
-    return Promise.all(lines.map((c) => IN_TRANSACTION[c.op](tx, c)));
+    const saw = await Promise.all(lines.map((c) => IN_TRANSACTION[c.op](tx, c)));
+    say({ saw });
+    return saw;
   }, { ...options, prefix });
   say({ runs });
   return results;
@@ -86,20 +97,23 @@ async function script({ lines, prefix }, options) {
 
 const COMMANDS = {
   script,
-  spawn: ({ lines }) => lines.forEach(async (line) => say({ spawned: await execute(line) })),
-  mget: async ({ keys }) => (await client.mget(keys)).map(entry),
+  spawn: ({ lines }) => lines.forEach(async (line) => say({ spawned: await execute(line), id: line.id })),
+  mget: async ({ keys }, options) => (await client.mget(keys, options)).map(entry),
   mput: ({ keys, value }, options) => client.mput(keys.map((key) => [key, raw(value)]), options),
-  create: ({ key, value, partition }) => client.create(raw(key), raw(value), partition),
-  move: ({ key, partition }) => client.move(raw(key), partition),
-  where: ({ key }) => client.where(raw(key)),
+  create: ({ key, value, partition }, options) => client.create(raw(key), raw(value), partition, options),
+  move: ({ key, partition }, options) => client.move(raw(key), partition, options),
+  where: ({ key }, options) => client.where(raw(key), options),
   get: ({ key }, options) => client.get(raw(key), options).then(entry),
   put: ({ key, value }, options) => client.put(raw(key), raw(value), options),
   delete: ({ key }, options) => client.delete(raw(key), options),
-  incr: ({ key, by }) => client.incr(raw(key), BigInt(by)).then(String),
+  incr: ({ key, by }, options) => client.incr(raw(key), BigInt(by), options).then(String),
   items,
   history,
   txn,
-  add,
+  peek,
+  add: (line, options) => client.transact((tx) => add(tx, line), { ...options, prefix: line.prefix }),
+  close: () => client.close(),
+  shutdown: (_, options) => client.shutdown(options),
   call: ({ value }) => client.call('{tag}', 'procedure', raw(value)).then(text),
   lock: ({ keys }, options) => client.lock(keys, options).then(keep),
   lease: (_, options) => client.lease(options).then(keep),
@@ -109,11 +123,17 @@ const COMMANDS = {
   watch: ({ prefix }, options) => { follow(raw(prefix), options); },
 };
 
+function abortedAfter(seconds) {
+  const controller = new AbortController();
+  setTimeout(() => controller.abort(), ms(seconds));
+  return controller.signal;
+}
+
 function optionsOf(c) {
-  const same = ['stale', 'shared', 'ordered', 'listing', 'after', 'previous', 'start', 'end', 'limit', 'reverse'].map((name) => [name, c[name]]);
+  const same = ['stale', 'shared', 'ordered', 'listing', 'after', 'previous', 'start', 'end', 'limit', 'reverse', 'page'].map((name) => [name, c[name]]);
   return { ...Object.fromEntries(same), ttl: ms(c.ttl), keepTtl: c.keep_ttl, wait: ms(c.wait), timeout: ms(c.timeout), keysOnly: c.keys_only,
-    at: ms(c.at), since: ms(c.since),
-    ifVersion: c.if_version, ifAbsent: c.if_absent, lock: holds.get(c.lock), lease: holds.get(c.lease), leader: holds.get(c.leader) };
+    at: ms(c.at), since: ms(c.since), signal: c.cancel && abortedAfter(c.cancel), ...(c.if_version && { ifVersion: c.if_version }),
+    ifAbsent: c.if_absent, lock: holds.get(c.lock), lease: holds.get(c.lease), leader: holds.get(c.leader) };
 }
 
 async function execute(command) {

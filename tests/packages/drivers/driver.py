@@ -1,13 +1,22 @@
-"""Runs the commands of harness.py with the Python package."""
+"""Runs the commands of harness.py with the Python package: with Client, or after the argument "asyncio" with AsyncClient.
+
+The commands are coroutines. With Client they never suspend, and threads run them.
+"""
+import asyncio
+import contextlib
+import inspect
 import json
+import os
 import ssl
 import sys
 import threading
+import traceback
 
 import kvclient
 
+ASYNC = sys.argv[1] == "asyncio"
 output = threading.Lock()
-holds = {}
+holds, tasks = {}, set()
 
 
 def say(**fields):
@@ -15,22 +24,57 @@ def say(**fields):
         print(json.dumps(fields, default=lambda data: data.decode("latin-1")), flush=True)
 
 
+async def got(result):
+    return await result if inspect.isawaitable(result) else result
+
+
+async def elements(source):
+    if ASYNC:
+        async for element in source:
+            yield element
+    else:
+        for element in source:
+            yield element
+
+
+def finish(coroutine):
+    try:
+        coroutine.send(None)
+    except StopIteration as end:
+        return end.value
+
+
+def start(coroutine):
+    async def guarded():
+        try:
+            await coroutine
+        except Exception:
+            traceback.print_exc()
+            os._exit(1)
+
+    if ASYNC:
+        tasks.add(task := asyncio.create_task(guarded()))
+        task.add_done_callback(tasks.discard)
+    else:
+        threading.Thread(target=finish, args=[guarded()], daemon=True).start()
+
+
 def raw(word):
     return word.encode("latin-1") if isinstance(word, str) else word
-
-
-def failure(error):
-    say(text=error.text)
-    return {"error": type(error).__name__, "code": error.code, "not_executed": isinstance(error, kvclient.NotExecuted)}
 
 
 def steps(words):
     return [[word if str(word).isascii() else raw(word) for word in step] for step in words]
 
 
-def keep(hold):
+async def keep(granted):
+    async def report():
+        await got(hold.await_lost() if ASYNC else hold.wait_lost())
+        say(lost=hold.token)
+
+    hold = await got(granted)
     holds[hold.token] = hold
-    threading.Thread(target=lambda: hold.wait_lost() and say(lost=hold.token), daemon=True).start()
+    start(report())
     return hold.token
 
 
@@ -38,82 +82,130 @@ def entry(found):
     return found and {"key": found.key, "value": found.value, "version": found.version, "expires": found.expires is not None}
 
 
-def txn(then, guards=(), otherwise=(), **options):
-    result = client.txn(steps(then), guards=steps(guards), otherwise=steps(otherwise), **options)
+async def shown(show, result):
+    return show(await got(result))
+
+
+async def listed(show, source):
+    return [show(each) async for each in elements(source)]
+
+
+async def txn(then, guards=(), otherwise=(), **options):
+    result = await got(client.txn(steps(then), guards=steps(guards), otherwise=steps(otherwise), **options))
     try:
         return {"held": result.held, "values": result.values}
     except kvclient.ResultsLost:
         return {"held": result.held, "values": "lost"}
 
 
-def add(keys, amounts, **options):
-    def attempt(tx):
-        for key, amount in zip(keys, amounts):
-            total = int(tx.get(key) or 0) + amount
-            tx.put(key, str(total)) if total else tx.delete(key)
-    client.transact(attempt, **options)
+def transact(function, **options):
+    return got(client.transact(function if ASYNC else lambda tx: finish(function(tx)), **options))
 
 
-def script(lines, **options):
-    def run(tx, op, **fields):
-        result = getattr(tx, op)(**fields)
+async def add(tx, keys, amounts):
+    for key, amount in zip(keys, amounts):
+        total = int(await got(tx.get(key)) or 0) + amount
+        tx.put(key, str(total)) if total else tx.delete(key)
+
+
+async def script(lines, **options):
+    async def step(tx, op, **fields):
+        result = await got(add(tx, **fields) if op == "add" else getattr(tx, op)(**fields))
         return [[each.key, each.value] for each in result] if op == "items" else result
+
+    async def run(tx):
+        runs.append(tx)
+        results = [await step(tx, **line) for line in lines]
+        say(saw=results)
+        return results
+
     runs = []
-    results = client.transact(lambda tx: runs.append(tx) or [run(tx, **line) for line in lines], **options)
+    results = await transact(run, **options)
     say(runs=len(runs))
     return results
 
 
-def execute(line):
-    command = {name: READERS.get(name, lambda same: same)(value) for name, value in line.items()}
+async def follow(**options):
     try:
-        return COMMANDS[command.pop("op")](**command)
-    except kvclient.Error as error:
-        return failure(error)
-
-
-def spawn(lines):
-    for line in lines:
-        threading.Thread(target=lambda line=line: say(spawned=execute(line)), daemon=True).start()
-
-
-def follow(**options):
-    try:
-        for event in client.watch(**options):
+        async for event in elements(client.watch(**options)):
             say(event=event.kind, token=event.token, changes=event.changes, details=[[c.version, entry(c.previous)] for c in event.changes])
     except kvclient.Error as error:
         say(event=type(error).__name__, token="", changes=[])
 
 
+async def peek(limit, **options):
+    changes = []
+    async with contextlib.aclosing(elements(client.watch(**options))) as events:
+        async for event in events:
+            changes = [] if event.kind == "reset" else changes + [[c.value, entry(c.previous)] for c in event.changes]
+            if len(changes) >= limit:
+                break
+    return changes
+
+
+async def give_up(seconds, op, command):
+    if ASYNC:
+        timer = asyncio.get_running_loop().call_later(seconds, asyncio.current_task().cancel)
+    elif op in ("lock", "elect", "peek"):
+        timer = threading.Timer(seconds, command.setdefault("stop", threading.Event()).set)
+        timer.start()
+    else:
+        return await got(COMMANDS[op](**{**command, "timeout": seconds}))
+    try:
+        return await got(COMMANDS[op](**command))
+    except asyncio.CancelledError:
+        raise kvclient.InDoubt("ABORTED", "the task was cancelled") from None
+    finally:
+        timer.cancel()
+
+
+async def execute(op, cancel=None, id=None, **line):
+    command = {name: READERS.get(name, lambda same: same)(value) for name, value in line.items()}
+    try:
+        return await got(give_up(cancel, op, command) if cancel else COMMANDS[op](**command))
+    except kvclient.Error as error:
+        say(text=error.text)
+        return {"error": type(error).__name__, "code": error.code, "not_executed": isinstance(error, kvclient.NotExecuted)}
+
+
+def spawn(lines):
+    async def run(line):
+        say(spawned=await execute(**line), id=line.get("id"))
+
+    for line in lines:
+        start(run(line))
+
+
+async def main():
+    while line := await got(asyncio.to_thread(sys.stdin.readline) if ASYNC else sys.stdin.readline()):
+        say(result=await execute(**json.loads(line)))
+
+
 COMMANDS = {
-    "get": lambda **fields: entry(client.get(**fields)),
-    "put": lambda **fields: client.put(**fields),
-    "delete": lambda **fields: client.delete(**fields),
-    "incr": lambda key, by: str(client.incr(key, int(by))),
-    "items": lambda **fields: [entry(each) for each in client.items(**fields)],
-    "history": lambda key: [[c.kind, c.value, c.time] for c in client.history(key)],
-    "mget": lambda keys: [entry(each) for each in client.mget(keys)],
+    **{op: lambda op=op, **fields: getattr(client, op)(**fields) for op in ("put", "delete", "create", "move", "where", "close", "shutdown")},
+    "get": lambda **fields: shown(entry, client.get(**fields)),
+    "incr": lambda key, by, **fields: shown(str, client.incr(key, int(by), **fields)),
+    "items": lambda **fields: listed(entry, client.items(**fields)),
+    "history": lambda **fields: listed(lambda c: [c.kind, c.value, c.time], client.history(**fields)),
+    "mget": lambda **fields: shown(lambda found: list(map(entry, found)), client.mget(**fields)),
     "mput": lambda keys, value, **fields: client.mput(dict.fromkeys(keys, value), **fields),
-    "create": lambda **fields: client.create(**fields),
-    "move": lambda **fields: client.move(**fields),
-    "where": lambda key: client.where(key),
     "script": script,
     "spawn": spawn,
     "txn": txn,
-    "add": add,
+    "add": lambda keys, amounts, **fields: transact(lambda tx: add(tx, keys, amounts), **fields),
     "call": lambda value: client.call("{tag}", "procedure", value),
     "lock": lambda keys, **fields: keep(client.lock(*keys, **fields)),
-    "lease": lambda ttl: keep(client.lease(ttl)),
+    "lease": lambda **fields: keep(client.lease(**fields)),
     "elect": lambda key, value, **fields: keep(client.elect(key, value, **fields)),
     "held": lambda lock: lock.held,
-    "release": lambda lock: lock.release(),
-    "watch": lambda **fields: threading.Thread(target=follow, kwargs=fields, daemon=True).start(),
+    "release": lambda lock: lock.arelease() if ASYNC else lock.release(),
+    "watch": lambda **fields: start(follow(**fields)),
+    "peek": peek,
 }
 READERS = {"key": raw, "value": raw, "prefix": raw, "lock": holds.get, "lease": holds.get, "leader": holds.get}
 
-config = json.loads(sys.argv[1])
+config = json.loads(sys.argv[-1])
 if "ca" in config:
     config["tls"] = ssl.create_default_context(cafile=config.pop("ca"))
-client = kvclient.Client(**config, on_retry=lambda error: say(retry=error.code))
-for line in sys.stdin:
-    say(result=execute(json.loads(line)))
+client = (kvclient.AsyncClient if ASYNC else kvclient.Client)(**config, on_retry=lambda error: say(retry=error.code))
+(asyncio.run if ASYNC else finish)(main())

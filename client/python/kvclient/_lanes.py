@@ -1,0 +1,85 @@
+# SPDX-License-Identifier: Apache-2.0
+"""In each lane, the first `width` requests run, and the others wait in their order.
+
+In an elastic lane, a stalled request frees its place and keeps its connection.
+"""
+
+import asyncio
+import math
+import threading
+import time
+from collections import OrderedDict
+from collections.abc import Hashable
+
+from ._errors import Unavailable
+from ._waits import Call, Signal
+
+# A request that takes this long probably waits for a lock or a failed partition.
+STALL_S = 0.25
+# Beside such a request, so does one that has taken this many times as long as the last to end.
+STALL_FACTOR = 2
+
+
+class Lane:
+    def __init__(self, width: int, elastic: bool) -> None:
+        self.width, self.elastic = width, elastic
+        self.queued: OrderedDict[Place, Signal] = OrderedDict()
+        # These two have the times at which their requests began, oldest first.
+        self.running: OrderedDict[Place, float] = OrderedDict()
+        self.stalled: OrderedDict[Place, float] = OrderedDict()
+
+    def advance(self, ended_began: float = -math.inf) -> None:
+        now = time.monotonic()
+        limit = now - STALL_S
+        if next(iter(self.stalled.values()), now) <= limit:
+            limit = max(limit, now - STALL_FACTOR * (now - ended_began))
+        while self.elastic and next(iter(self.running.values()), math.inf) <= limit:
+            place, began = self.running.popitem(last=False)
+            self.stalled[place] = began
+        while self.queued and len(self.running) < self.width:
+            place, turn = self.queued.popitem(last=False)
+            self.running[place] = now
+            turn.set()
+
+
+class Lanes:
+    def __init__(self) -> None:
+        # A signal handler or a finalizer may send a request while its thread holds this.
+        self.mutex = threading.RLock()
+        self.by_name: dict[Hashable, Lane] = {}
+
+
+class Place:
+    """One request's place in a lane. It must be left, also if `enter` fails."""
+
+    def __init__(self, lanes: Lanes, name: Hashable, call: Call) -> None:
+        self._lanes, self._call = lanes, call
+        # The tasks of a stopped loop never leave their places, so each loop has its own lanes.
+        self._name = name, call.blocks or id(asyncio.get_running_loop())
+
+    async def enter(self, width: int, end: float, elastic: bool = False) -> None:
+        with self._lanes.mutex:
+            lane = self._lanes.by_name.setdefault(self._name, Lane(width, elastic))
+            if len(lane.running) < width:
+                lane.running[self] = time.monotonic()
+                return
+            turn = lane.queued[self] = Signal()
+        await self._call.pause(end - time.monotonic(), turn)
+        waiting = "earlier requests of this client hold all its connections"
+        self._call.check(waiting)
+        if not turn.is_set():
+            raise Unavailable("QUEUED", waiting)
+
+    def note_silence(self) -> None:
+        with self._lanes.mutex:
+            if lane := self._lanes.by_name.get(self._name):
+                lane.advance()
+
+    def leave(self) -> None:
+        with self._lanes.mutex:
+            if lane := self._lanes.by_name.get(self._name):
+                lane.queued.pop(self, None)
+                lane.stalled.pop(self, None)
+                lane.advance(lane.running.pop(self, -math.inf))
+                if not lane.running and not lane.stalled:
+                    self._lanes.by_name.pop(self._name, None)

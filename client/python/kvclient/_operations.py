@@ -1,0 +1,543 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The operations of both clients. Those that iterate yield lists, which the clients take apart."""
+
+import math
+import sys
+import threading
+import time
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mapping, Sequence
+from contextlib import closing, suppress
+from typing import Any, TypeVar
+
+from ._errors import Conflict, Error, InDoubt, Invalid, Lost, ResultsLost, Unavailable
+from ._holds import Hold, Leadership, Lease, Lock, lane_of, token_of
+from ._http import Gateways, Request
+from ._reads import (
+    Entry,
+    close_snapshot,
+    entries_of_keys,
+    entries_of_page,
+    read_key,
+    read_page,
+    reading_steps,
+    version_of,
+)
+from ._send import send
+from ._transact import Attempt, Plan
+from ._waits import Call, in_thread, pauses
+from ._watch import Change, Event, Watch
+from ._wire import (
+    Data,
+    Moment,
+    Query,
+    Step,
+    flag,
+    from_json,
+    milliseconds,
+    moment,
+    to_bytes,
+    to_json,
+    to_keys,
+)
+
+T = TypeVar("T")
+H = TypeVar("H", bound=Hold)
+Pairs = Mapping[str, Data] | Mapping[bytes, Data] | Iterable[tuple[Data, Data]]
+
+# A candidate looks this often whether the leader has gone.
+ELECTION_POLL_S = 0.25
+# A gateway lets one request wait so long for a lock.
+LOCK_WAIT_S_MAX = 3600
+
+
+class Result:
+    """The outcome of `txn`. `held` says whether the guards held."""
+
+    def __init__(self, answer: Any) -> None:
+        self.held: bool = answer["guards_held"]
+        self._rows = answer.get("rows")
+
+    @property
+    def values(self) -> list[bytes | None]:
+        """The result of each step of the branch that ran. This may raise ResultsLost."""
+        if self._rows is None:
+            raise ResultsLost(
+                "RESULTS_LOST", "executed once, but the results are lost; read the keys"
+            )
+        return [None if value is None else from_json(value) for _, value in self._rows]
+
+
+def conditions(version: str | None, absent: bool = False) -> dict[str, str]:
+    headers = {} if version is None else {"If-Match": f'"{version}"'}
+    return headers | {"If-None-Match": "*"} if absent else headers
+
+
+def keys_of(*lists: Sequence[Step] | None) -> frozenset[Data]:
+    """The gateway says what is wrong with a malformed step."""
+    keys = set()
+    for step in (step for steps in lists for step in steps or ()):
+        match step:
+            case [_, str() | bytes() as key, *_]:
+                keys.add(key)
+    return frozenset(keys)
+
+
+class Operations:
+    def __init__(self, http: Gateways, blocks: bool) -> None:
+        self._http, self._blocks = http, blocks
+
+    async def close(self) -> None:
+        """Close the idle connections. Calls, watches, locks and leases go on."""
+        self._http.close()
+
+    async def shutdown(self, *, timeout: float | None = None) -> None:
+        """End all calls and watches, release all locks and leases, and refuse further calls."""
+        process = self._http.process
+        process.shutdown.set()
+        call = Call(self._http.patience if timeout is None else timeout, blocks=self._blocks)
+        for done in [in_thread(release) for release in list(process.releases)]:
+            await call.pause(math.inf, done)
+        self._http.close()
+
+    async def get(
+        self,
+        key: Data,
+        *,
+        lock: Lock | None = None,
+        stale: bool = False,
+        at: Moment | None = None,
+        timeout: float | None = None,
+    ) -> Entry | None:
+        """Read a key, or return None if it does not exist. `at` needs a kept history."""
+        query = {"lock_token": token_of(lock), "stale": flag(stale), "at": moment(at)}
+        return await read_key(
+            self._http, to_bytes(key), query, self._call(timeout, lane=lane_of(lock))
+        )
+
+    async def mget(
+        self, keys: Iterable[Data], *, lock: Lock | None = None, timeout: float | None = None
+    ) -> list[Entry | None]:
+        """Read several keys at one moment."""
+        steps = reading_steps(to_keys(keys))
+        body = to_json({"ops": steps, "lock_token": token_of(lock)})
+        request = Request("POST", "/v1/txn", body=body, expects="guards_held")
+        request.keys = keys_of(steps)
+        call = self._call(timeout, lane=lane_of(lock))
+        return entries_of_keys((await send(self._http, request, call)).json()) if steps else []
+
+    async def put(
+        self,
+        key: Data,
+        value: Data,
+        *,
+        ttl: float | None = None,
+        lease: Lease | None = None,
+        lock: Lock | None = None,
+        if_version: str | None = None,
+        if_absent: bool = False,
+        keep_ttl: bool = False,
+        timeout: float | None = None,
+    ) -> str:
+        """Write a key, and return its version. A condition that fails raises Conflict."""
+        query = {
+            "ttl": None if ttl is None else f"{milliseconds(ttl)}ms",
+            "lease": token_of(lease),
+            "lock_token": token_of(lock),
+            "keep_ttl": flag(keep_ttl),
+        }
+        call = self._call(timeout, lane=lane_of(lock, lease))
+        return await self._write(
+            key, to_bytes(value), query, conditions(if_version, if_absent), call
+        )
+
+    async def mput(
+        self,
+        pairs: Pairs,
+        *,
+        ttl: float | None = None,
+        keep_ttl: bool = False,
+        lease: Lease | None = None,
+        lock: Lock | None = None,
+        leader: Leadership | None = None,
+        timeout: float | None = None,
+    ) -> None:
+        """Write all keys or none."""
+        rows = pairs.items() if isinstance(pairs, Mapping) else pairs
+        steps: list[Step] = [("put", key, value) for key, value in map(to_keys, rows)]
+        if steps:
+            await self.txn(
+                steps,
+                ttl=ttl,
+                keep_ttl=keep_ttl,
+                lease=lease,
+                lock=lock,
+                leader=leader,
+                timeout=timeout,
+            )
+
+    async def delete(
+        self,
+        key: Data,
+        *,
+        lock: Lock | None = None,
+        if_version: str | None = None,
+        timeout: float | None = None,
+    ) -> bool:
+        """Delete a key, and return whether it existed."""
+        call = self._call(timeout, lane=lane_of(lock))
+        try:
+            await self._write(
+                key, None, {"lock_token": token_of(lock)}, conditions(if_version), call
+            )
+        except Conflict as error:
+            if error.code != "NOT_FOUND":
+                raise
+            return False
+        return True
+
+    async def incr(self, key: Data, by: int = 1, *, timeout: float | None = None) -> int:
+        """Add to a number, and return the sum. This may raise ResultsLost."""
+        return int((await self.txn([("incr", key, by)], timeout=timeout)).values[0] or b"")
+
+    async def items(
+        self,
+        prefix: Data = "",
+        *,
+        start: Data = "",
+        end: Data = "",
+        limit: int | None = None,
+        reverse: bool = False,
+        keys_only: bool = False,
+        page: int = 1000,
+        at: Moment | None = None,
+        timeout: float | None = None,
+    ) -> AsyncGenerator[list[Entry], None]:
+        """Yield the keys with a prefix, from `start` to before `end`, all from one snapshot."""
+        query: Query = {
+            "prefix": prefix,
+            "from": start or None,
+            "to": end or None,
+            "reverse": flag(reverse),
+            "keys_only": flag(keys_only),
+        }
+        call, snapshot, cursor = self._call(timeout), "", None
+        left = sys.maxsize if limit is None else limit
+        try:
+            while left:
+                place = {"snapshot": snapshot or "new", "cursor": cursor}
+                place["at"] = None if snapshot else moment(at)
+                rows = await read_page(
+                    self._http, {**query, **place, "limit": str(min(page, left))}, call
+                )
+                snapshot, cursor = rows["snapshot"], rows.get("cursor")
+                left = left - len(rows["result"]) if cursor else 0
+                yield entries_of_page(rows)
+        finally:
+            await close_snapshot(self._http, snapshot, call)
+
+    async def create(
+        self, key: Data, value: Data, partition: int, *, timeout: float | None = None
+    ) -> None:
+        """Write a new key in this partition. A key that exists raises Conflict."""
+        body = to_json({"key": key, "value": value, "on": partition})
+        await send(
+            self._http,
+            Request("POST", "/v1/create", body=body, kind="write", expects="op"),
+            self._call(timeout),
+        )
+
+    async def move(self, key: Data, partition: int, *, timeout: float | None = None) -> None:
+        """Move a key to this partition. A missing key raises Conflict."""
+        body = to_json({"key": key, "to": partition})
+        await send(
+            self._http,
+            Request("POST", "/v1/move", body=body, kind="write", expects="op"),
+            self._call(timeout),
+        )
+
+    async def where(self, key: Data, *, timeout: float | None = None) -> int:
+        """Return the partition that has the key, or that a put would give it."""
+        request = Request("POST", "/v1/where", body=to_json({"key": key}), expects="partition")
+        return int(
+            (await send(self._http, request, self._call(timeout))).json()["result"][0]["partition"]
+        )
+
+    async def txn(
+        self,
+        then: Sequence[Step],
+        *,
+        guards: Sequence[Step] = (),
+        otherwise: Sequence[Step] = (),
+        ttl: float | None = None,
+        keep_ttl: bool = False,
+        lease: Lease | None = None,
+        lock: Lock | None = None,
+        leader: Leadership | None = None,
+        timeout: float | None = None,
+    ) -> Result:
+        """Run `then` if all guards hold, or else `otherwise`. A step is like ("incr", "a", 5)."""
+        if leader and otherwise:
+            raise Invalid("INVALID", "a deposed leader would run `otherwise`; use transact instead")
+        fields = {
+            "ops": then,
+            "else": otherwise,
+            "ttl_ms": milliseconds(ttl),
+            "keep_ttl": keep_ttl or None,
+            "lease": token_of(lease),
+        }
+        return await self._txn(
+            guards, fields, lock, leader, self._call(timeout, lane=lane_of(lock, lease or leader))
+        )
+
+    async def transact(
+        self,
+        function: Callable[[Attempt], Awaitable[T]],
+        prefix: Data,
+        lock: Lock | None,
+        leader: Leadership | None,
+        timeout: float | None,
+    ) -> T:
+        call, began = self._call(timeout, lane=lane_of(lock, leader)), time.monotonic()
+        plan = Plan(self._http, call, to_bytes(prefix), token_of(lock))
+        conflict = Conflict("CONFLICT", "other clients kept changing what was read; not executed")
+        waits = pauses()
+        while True:
+            tx, has_fallback = Attempt(plan), not plan.wants_snapshot
+            try:
+                value = await tx.run(function)
+                steps, keeps = tx.steps()
+                fields = {"ops": steps, "keep_ttl": keeps or None}
+                if (
+                    not (steps or leader)
+                    or (await self._txn(tx.guards, fields, lock, leader, call)).held
+                ):
+                    return value
+            except Lost as error:
+                if error.code != "SNAPSHOT_TOO_OLD":
+                    raise
+                if has_fallback and tx.failure:  # A function that only reads never conflicts.
+                    continue
+            pause = next(waits)
+            if time.monotonic() + pause >= began + self._http.timeout_of(call):
+                raise conflict
+            call.cause = str(conflict)
+            self._http.warn(began, conflict.code, conflict.text)
+            await call.pause(pause)
+
+    async def call(
+        self,
+        tag: str,
+        procedure: str,
+        argument: Data = "",
+        *,
+        wait: float = 0,
+        timeout: float | None = None,
+    ) -> bytes:
+        """Call a procedure. A call that may have been executed is not repeated."""
+        body = to_json(
+            {
+                "tag": tag,
+                "procedure": procedure,
+                "argument": argument,
+                "wait_ms": milliseconds(wait),
+            }
+        )
+        request = Request(
+            "POST",
+            "/v1/call",
+            body=body,
+            kind="call",
+            expects="result",
+            patience=self._http.patience + wait,
+            quiet=wait,
+        )
+        return from_json(
+            (await send(self._http, request, self._call(timeout))).json()["result"] or ""
+        )
+
+    async def lock(
+        self,
+        *keys: Data,
+        ttl: float = 10,
+        wait: float = math.inf,
+        shared: bool = False,
+        timeout: float | None = None,
+        stop: threading.Event | None = None,
+    ) -> Lock:
+        """Lock all keys. Raise Conflict if another holder keeps one for longer than `wait`."""
+        call, end = self._call(timeout, stop), time.monotonic() + wait
+        fields = {"keys": keys, "shared": shared, "ttl_ms": milliseconds(ttl)}
+
+        def body() -> bytes:
+            # A request with a wait is withdrawn when its connection closes, also through a proxy.
+            turn = max(0.001, request.waits_until - time.monotonic())
+            return to_json({**fields, "wait_ms": milliseconds(turn)})
+
+        # The first request does not wait, so that only waiters need connections of their own.
+        request = Request("POST", "/v1/locks", body=body, expects="lock_token", lane="grant")
+        while True:
+            try:
+                return await self._grant(Lock, request, ttl, call)
+            except Error as error:
+                if error.code == "QUEUED" and request.waits_until > -math.inf:
+                    # Its lock may be free, and those who have the connections may wait for it.
+                    request.lane, request.waits_until = "poll", -math.inf
+                    continue
+                waited = error.code == "QUEUED" and request.lane != "grant"
+                if error.code != "LOCKED" and not waited:
+                    raise
+                if time.monotonic() >= end:
+                    raise Conflict("LOCKED", error.text) from None
+                call.cause = str(error)
+            request.lane = f"wait {keys}"
+            request.waits_until = min(end, time.monotonic() + LOCK_WAIT_S_MAX)
+
+    async def lease(self, ttl: float = 10, *, timeout: float | None = None) -> Lease:
+        """Open a lease, to which `put` and `txn` can bind keys."""
+        return await self._lease(Lease, ttl, self._call(timeout))
+
+    async def elect(
+        self,
+        key: Data,
+        name: Data,
+        *,
+        ttl: float = 10,
+        timeout: float | None = None,
+        stop: threading.Event | None = None,
+    ) -> Leadership:
+        """Wait until this client leads. The key holds `name` for as long as it does."""
+
+        async def stand(leader: Leadership) -> None:
+            query, absent = {"lease": leader.token}, conditions(None, absent=True)
+            leader.guard = ("version", key, await self._write(key, value, query, absent, call))
+
+        call, value = self._call(timeout, stop, "lease"), to_bytes(name)
+        while True:
+            if present := await read_key(self._http, to_bytes(key), {}, call):
+                call.cause = f"the leader is {present.value[:100]!r}"
+            else:
+                with suppress(Conflict, Lost, InDoubt):  # The release undoes a write in doubt.
+                    return await self._lease(Leadership, ttl, call, stand)
+            await call.pause(ELECTION_POLL_S)
+
+    async def watch(
+        self,
+        prefix: Data = "",
+        *,
+        ordered: bool = False,
+        listing: bool = False,
+        after: str = "",
+        since: Moment | None = None,
+        previous: bool = False,
+        timeout: float | None = None,
+        stop: threading.Event | None = None,
+    ) -> AsyncGenerator[list[Event], None]:
+        """Yield the changes after the token `after`, or else from the first event on, until `stop`.
+
+        With `listing`, a watch without a token begins with a `reset` and the existing keys, and
+        does so again after a gap. Otherwise a gap raises Gap. `since` needs `ordered`.
+        """
+        query: Query = {
+            "prefix": prefix,
+            "ordered": flag(ordered),
+            "list": flag(listing),
+            "previous": flag(previous),
+            "since": moment(since),
+        }
+        with closing(
+            Watch(self._http, "/v1/watch", query, after, self._call(timeout, stop))
+        ) as watch:
+            try:
+                while True:
+                    yield [await watch.read()]
+            except Unavailable:
+                if not (stop and stop.is_set()):
+                    raise
+
+    async def history(
+        self,
+        key: Data,
+        *,
+        since: Moment | None = None,
+        previous: bool = False,
+        timeout: float | None = None,
+    ) -> AsyncGenerator[list[Change], None]:
+        """Yield the kept changes of a key, oldest first."""
+        query = {"key": key, "since": moment(since), "previous": flag(previous)}
+        with closing(Watch(self._http, "/v1/history", query, "", self._call(timeout))) as watch:
+            while (event := await watch.read()).kind != "listed":
+                yield event.changes
+
+    def _call(
+        self, timeout: float | None, stop: threading.Event | None = None, lane: str = ""
+    ) -> Call:
+        return Call(timeout, stop, lane, blocks=self._blocks, shutdown=self._http.process.shutdown)
+
+    async def _write(
+        self, key: Data, value: bytes | None, query: Query, headers: dict[str, str], call: Call
+    ) -> str:
+        method = "DELETE" if value is None else "PUT"
+        request = Request(method, "/v1/keys/", to_bytes(key), query, value, headers, kind="write")
+        request.takes_slot = True
+        return version_of(await send(self._http, request, call))
+
+    async def _txn(
+        self,
+        guards: Sequence[Step],
+        fields: Mapping[str, Any],
+        lock: Lock | None,
+        leader: Leadership | None,
+        call: Call,
+    ) -> Result:
+        fence = [leader.guard] if leader else []
+        body = to_json(
+            {"guards": [*(guards or ()), *fence], **fields, "lock_token": token_of(lock)}
+        )
+        request = Request(
+            "POST", "/v1/txn", body=body, kind="write", expects="guards_held", takes_slot=True
+        )
+        request.keys = keys_of(guards, fields.get("ops"), fields.get("else"))
+        result = Result((await send(self._http, request, call)).json())
+        if leader and not result.held and not (await self._txn(fence, {}, None, None, call)).held:
+            await call.clean_up(leader.release)
+            raise Lost("DEPOSED", "this client is no longer the leader; not executed")
+        return result
+
+    async def _lease(
+        self,
+        kind: type[H],
+        ttl: float,
+        call: Call,
+        use: Callable[[H], Awaitable[None]] | None = None,
+    ) -> H:
+        body = to_json({"ttl_ms": milliseconds(ttl)})
+        request = Request("POST", "/v1/leases", body=body, expects="lease", lane="grant")
+        return await self._grant(kind, request, ttl, call, use)
+
+    async def _grant(
+        self,
+        kind: type[H],
+        request: Request,
+        ttl: float,
+        call: Call,
+        use: Callable[[H], Awaitable[None]] | None = None,
+    ) -> H:
+        """A repeat is harmless: nobody renews a grant whose answer was lost, so its TTL ends it."""
+        end = math.inf
+        while True:
+            answer = await send(self._http, request, call)
+            end = min(end, time.monotonic() + self._http.timeout_of(call))
+            token = answer.json()[request.expects]
+            hold = kind(self._http, request.path + "/", token, ttl, answer.sent)
+            try:
+                await hold._confirm(call)
+                if use:
+                    await use(hold)
+                    await hold._confirm(call)
+                hold._start(call)
+                return hold
+            except BaseException as error:
+                await call.clean_up(hold._abandon)
+                # The grant may have ended before it could be confirmed.
+                if not isinstance(error, (Lost, Unavailable)) or time.monotonic() >= end:
+                    raise
