@@ -21,12 +21,12 @@ def program(name):
     return os.path.join(os.environ["KV_BIN"], name)
 
 
-def until(condition):
+def until(condition, pause_s=0.01):
     end = time.monotonic() + PATIENCE_S
     while not condition():
         if time.monotonic() >= end:
             raise TimeoutError("the condition did not come true")
-        time.sleep(0.01)
+        time.sleep(pause_s)
 
 
 def place(address):

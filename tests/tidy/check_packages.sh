@@ -12,11 +12,13 @@ export GOCACHE GOPROXY=off
 tsc --project client/javascript --outDir "$work"
 # Only Debian's own build of Node.js looks for ESLint's modules there by itself.
 NODE_PATH=/usr/share/nodejs eslint --no-eslintrc --config tests/tidy/eslint.json --format unix \
-    --ext .js,.mjs client/javascript tests/packages
-for module in client/go tests/packages/drivers; do
+    --ext .js,.mjs client/javascript tests/packages bench/scripts/packages
+for module in client/go tests/packages/drivers bench/scripts/packages; do
     gofmt -d "$module" | diff /dev/null -
     (cd "$module" && go vet .)
 done
+# go vet rightly warns of literals without names, but released programs have them.
+(cd tests/packages/drivers && go vet -composites=false ./released)
 # A tab of Go counts as four columns.
 if expand -t4 client/go/*.go client/javascript/src/* client/python/kvclient/*.py |
     LC_ALL=C.UTF-8 grep -E '.{101}'; then

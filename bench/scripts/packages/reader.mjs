@@ -1,0 +1,23 @@
+// The reader of packages.py, in JavaScript.
+/* global AbortSignal */
+import { readFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Client } from 'kvclient';
+
+const { url, pairs, rate, deadline } = JSON.parse(readFileSync(0));
+const kv = new Client(url);
+const get = (key) => kv.get(key, { signal: AbortSignal.timeout(1000 * deadline) });
+
+async function main() {
+  const start = performance.now();
+  for (const [i, [healthy, stuck]] of pairs.entries()) {
+    const due = start + (1000 * i) / rate;
+    if (due > performance.now()) await sleep(due - performance.now());
+    get(stuck).catch(() => {});
+    get(healthy).then(() => console.log(performance.now() - due), () => {});
+  }
+  await sleep(3000);
+  process.exit();
+}
+
+main();

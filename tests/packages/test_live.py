@@ -1,0 +1,54 @@
+"""The live application finds no broken rule under faults, and finds those that release 0.8 broke."""
+import os
+import unittest.mock
+
+from harness import ROOT, drivers_of_checkout
+from live import faults, proxy, table
+from live.application import Application
+from rig import Case
+
+
+class Table(unittest.TestCase):
+    def test_every_public_call_and_option_has_a_row_or_an_exemption(self):
+        for names in map(list, (table.names_in_python(), table.names_in_javascript(), table.names_in_go())):
+            self.assertGreater(len(names), 60)
+            self.assertEqual([name for name in names if not table.has_row(name)], [])
+        self.assertFalse(any(map(table.has_row, ["rename", "put colour", "tx.put lease", "client colour", "hold.extend"])))
+
+
+class Live(Case):
+    cluster, listeners, maxDiff = (), ("http",), None
+
+    def violations(self, source):
+        # The Python package of 0.8 takes an answer that ends within its head for an empty one, which kills its driver.
+        proxy_faults = [fault for fault in proxy.ODDS if source == ROOT or fault != "cut answer"]
+        with Application(drivers_of_checkout(self.work, source), self.gate, workers=8, rest_s=0.3) as app:
+            faults.disturb(app, proxy_faults, int(os.environ.get("KV_DECKS", 1)))
+            app.stop()
+            faults.desert(app)
+            faults.stall(app)
+        self.assertCountEqual(app.proxies[0].counts + app.proxies[1].counts, proxy_faults)
+        self.assertLessEqual(set(table.CALLS), {call for _, call in app.successes})
+        return {rule: cases[:10] for rule, cases in app.violations.items()}
+
+
+class Default(Live):
+    def test_no_rule_is_broken(self):
+        self.assertEqual(self.violations(os.environ.get("KV_PACKAGES", ROOT)), {})
+
+
+class Apart(Default):
+    cluster = ("--replicas", 1)
+
+
+class Released(Live):
+    @classmethod
+    def setUpClass(cls):
+        if not os.path.exists(os.environ["KV_RELEASED"] + "/built"):
+            raise unittest.SkipTest("the release is not built; that needs a clone with history")
+        cls.enterClassContext(unittest.mock.patch.dict(os.environ, KV_BIN=os.environ["KV_RELEASED"] + "/bin"))
+        super().setUpClass()
+
+    def test_its_known_faults_are_found(self):
+        found = self.violations(os.environ["KV_RELEASED"] + "/released")
+        self.assertCountEqual(found, ["a write takes effect once", "a caller that has gone holds nothing", "a healthy partition's calls finish"], found)
