@@ -4,6 +4,7 @@ package kv
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -59,6 +60,8 @@ func (h *Hold) Held() bool {
 
 // Release ends it. If no gateway answers, its TTL ends it.
 func (h *Hold) Release() {
+	h.client.work.busy.Add(1)
+	defer h.client.work.busy.Add(-1)
 	if h.Held() {
 		h.released.Store(true)
 	}
@@ -79,6 +82,9 @@ func (h *Hold) send(ctx context.Context, method string, timeout time.Duration) (
 	return h.client.send(ctx, r, nil)
 }
 
+// abandon ends one that no caller has got, and that may have just been granted or renewed.
+func (h *Hold) abandon() { _, _ = h.send(context.Background(), "DELETE", h.ttl) }
+
 // start releases a grant that it cannot hand to its caller.
 func (h *Hold) start(ctx context.Context, a *answer) (err error) {
 	h.ctx, h.end = context.WithCancel(context.Background())
@@ -94,7 +100,7 @@ func (h *Hold) start(ctx context.Context, a *answer) (err error) {
 		}
 		err = fail(ErrUnavailable, "ABORTED", "the client was shut down")
 	}
-	cleanUp(func() { _, _ = h.send(context.Background(), "DELETE", h.ttl) })
+	cleanUp(h.abandon)
 	return err
 }
 
@@ -125,6 +131,11 @@ func (h *Hold) renew(done func()) {
 	}
 }
 
+type grant struct {
+	Lock  string `json:"lock_token"`
+	Lease string
+}
+
 // A repeat is harmless: nobody renews a grant whose answer was lost, so its TTL ends it.
 func (c *Client) grant(
 	ctx context.Context, r request, ttl time.Duration, fields object,
@@ -134,6 +145,16 @@ func (c *Client) grant(
 	}
 	fields["ttl_ms"] = milliseconds(ttl)
 	r.method = "POST"
+	c.work.busy.Add(1)
+	defer c.work.busy.Add(-1)
+	if r.path == "/v1/locks" {
+		r.unlock = func(body []byte) {
+			var late grant
+			if json.Unmarshal(body, &late) == nil && late.Lock != "" {
+				(&Hold{Token: late.Lock, client: c, path: r.path, ttl: ttl}).abandon()
+			}
+		}
+	}
 	r.makeBody = func() []byte {
 		// A request with a wait is withdrawn when its connection closes, also through a proxy.
 		if r.path == "/v1/locks" {
@@ -145,10 +166,7 @@ func (c *Client) grant(
 		return fields.text()
 	}
 	for began := (time.Time{}); ; {
-		var granted struct {
-			Lock  string `json:"lock_token"`
-			Lease string
-		}
+		var granted grant
 		a, err := c.send(ctx, r, &granted)
 		if err != nil {
 			return nil, err

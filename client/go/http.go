@@ -93,7 +93,7 @@ func New(config Config) (*Client, error) {
 			MaxIdleConnsPerHost: config.Connections,
 			DisableCompression:  true,
 		},
-		lanes:        lanes{used: map[lane]*places{}},
+		lanes:        lanes{used: map[lane]*places{}, stalledMax: stalledMax()},
 		work:         work{ends: map[*func()]bool{}},
 		refusedUntil: map[string]time.Time{},
 		warnedAt:     map[string]time.Time{},
@@ -120,6 +120,7 @@ type request struct {
 	quiet               time.Duration // A silence of this length is expected, and not logged.
 	waitsUntil          time.Time     // Until then, a gateway that is ready may stay silent.
 	keys                string        // A transaction queues with the others for the same keys.
+	unlock              func([]byte)  // This gets the body of a grant that arrives too late.
 	cleansUp            bool          // A shutdown does not end it.
 }
 

@@ -155,9 +155,11 @@ func (s *sending) aborted(ctx context.Context, waiting string) *Error {
 	return &Error{ErrUnavailable, "ABORTED", ctx.Err().Error() + "; " + waiting, ctx.Err()}
 }
 
+func (c *Client) sideWidth() int { return (c.config.Connections + sideLanes - 1) / sideLanes }
+
 func (s *sending) lanes() []lane {
 	main := s.client.config.Connections
-	side := (main + sideLanes - 1) / sideLanes
+	side := s.client.sideWidth()
 	keys := s.key + s.keys // A request has at most one of them.
 	ordinary := lane{s.lane, main, s.lane == ""}
 	switch {
@@ -218,7 +220,11 @@ func (s *sending) exchange(ctx context.Context, result any) (*answer, *Error) {
 	address := s.client.config.Gateways[s.gateway]
 	for {
 		formed := s.form()
-		a, err := s.client.attempt(ctx, s.gateway, formed)
+		attempt := s.client.attempt
+		if s.unlock != nil {
+			attempt = s.client.attemptLock
+		}
+		a, err := attempt(ctx, s.gateway, formed)
 		s.doubt(a.copies.Load() > 1 || a.copies.Load() > 0 && err != nil)
 		if err != nil {
 			return nil, s.networkError(ctx, a, err)

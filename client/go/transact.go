@@ -89,10 +89,7 @@ func (c *Client) Transact(ctx context.Context, scope Scope, function func(*Tx) e
 		hasFallback := !p.wantsSnapshot
 		tx := &Tx{plan: p, ranges: map[[3]string]bool{}, values: map[string][]byte{},
 			writes: map[string]write{}}
-		done, err := false, tx.run(function)
-		if err == nil {
-			done, err = tx.commit()
-		}
+		done, err := tx.attempt(function, tries > 0)
 		if done || err != nil && !hasCode(err, errRerun.Code) {
 			return err
 		}
@@ -109,6 +106,21 @@ func (c *Client) Transact(ctx context.Context, scope Scope, function func(*Tx) e
 		pause(ctx, backoff(tries))
 		tries++
 	}
+}
+
+// With more reruns at once, each commit would queue until its reads were outdated. If the
+// context ends in the lane, the first request reports that.
+func (tx *Tx) attempt(function func(*Tx) error, isRerun bool) (bool, error) {
+	if isRerun {
+		reruns := lane{"transact " + laneOf(tx.fences), tx.client.sideWidth(), true}
+		if leave := tx.client.lanes.enter(tx.ctx, reruns, time.Now().Add(repeatMax)); leave != nil {
+			defer leave()
+		}
+	}
+	if err := tx.run(function); err != nil {
+		return false, err
+	}
+	return tx.commit()
 }
 
 func (tx *Tx) run(function func(*Tx) error) error {

@@ -6,7 +6,10 @@ import (
 	"container/list"
 	"context"
 	"crypto/rand"
+	"fmt"
 	"math"
+	"os"
+	"strings"
 	"sync"
 	"time"
 )
@@ -25,8 +28,18 @@ const (
 // In each lane, the first requests run, and the others wait in their order. In an elastic lane, a
 // stalled request frees its place and keeps its connection.
 type lanes struct {
-	mutex sync.Mutex
-	used  map[lane]*places
+	mutex      sync.Mutex
+	used       map[lane]*places
+	stalledMax int
+}
+
+// The program needs its other files, and renewals need connections.
+func stalledMax() int {
+	files := math.MaxInt
+	limits, _ := os.ReadFile("/proc/self/limits")
+	_, rest, _ := strings.Cut(string(limits), "open files")
+	_, _ = fmt.Sscan(rest, &files)
+	return files / 2
 }
 
 type lane struct {
@@ -62,7 +75,8 @@ func (l *lanes) advance(which lane, endedBegan time.Time) {
 	if took := time.Since(endedBegan); hasStall && took < stall/stallFactor {
 		limit = time.Now().Add(-stallFactor * took)
 	}
-	for which.elastic && all.running.Len() > 0 && !oldest(&all.running).began.After(limit) {
+	for which.elastic && all.running.Len() > 0 && all.stalled.Len() < l.stalledMax &&
+		!oldest(&all.running).began.After(limit) {
 		oldest(&all.running).moveTo(&all.stalled)
 	}
 	for all.queued.Len() > 0 && all.running.Len() < which.width {

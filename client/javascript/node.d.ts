@@ -13,6 +13,9 @@ declare module 'node:buffer' {
 declare module 'node:crypto' {
   export function randomUUID(): string;
 }
+declare module 'node:fs' {
+  export function readFileSync(path: string, encoding: string): string;
+}
 declare module 'node:process' {
   export function emitWarning(text: string, type: string): void;
 }
@@ -33,6 +36,7 @@ declare module 'node:http' {
   }
   export interface Socket {
     authorizationError?: unknown;
+    end(): void;
     once(event: 'connect' | 'secureConnect', listener: () => void): this;
   }
   export interface ClientRequest {

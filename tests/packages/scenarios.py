@@ -5,6 +5,7 @@ import posixpath
 import re
 import subprocess
 import tempfile
+import threading
 import time
 import types
 import urllib.parse
@@ -413,6 +414,49 @@ def a_grant_whose_caller_leaves_before_it_is_confirmed_is_released(stage):
     until(lambda: relay.count("DELETE /v1/locks/"))
 
 
+def a_grant_that_is_on_its_way_when_its_caller_leaves_is_released(stage):
+    relay, gone = stage.relay(), threading.Semaphore(0)
+
+    def until_gone(forward):
+        answer = forward()
+        gone.acquire()
+        return answer
+
+    client = stage.client(relay)
+    for reason in ({"cancel": 3}, {"timeout": 3}, {}):
+        relay.on("POST", until_gone)
+        client.spawn(lines=[{"op": "lock", "keys": [stage.prefix], "ttl": 600, **reason}])
+        until(lambda: stage.prefix in str(stage.read("/v1/locks")))
+        if not reason:
+            client.begin("shutdown")
+        same(client.next("spawned")["code"], "ABORTED")
+        gone.release()
+        if not reason:
+            client.next()
+            kill(client)
+        until(lambda: stage.prefix not in str(stage.read("/v1/locks")))
+
+
+def stalled_calls_leave_files_for_the_program_and_its_renewals(stage):
+    keys, holder = [f"{stage.prefix}{i}" for i in range(150)], stage.client()
+    lock = holder.lock(keys=keys, ttl=600)
+    stage.command = ["prlimit", "--nofile=128", *stage.command]
+    client = stage.client(connections=16)
+    lease = client.lease(ttl=TTL_S)
+    client.spawn(lines=gets(*keys))
+    fails(client.lock(keys=keys[:1], ttl=600, wait=TTL_S), "Conflict", "LOCKED")
+    same([client.held(lock=lease), 64 < client.sockets() < 90], [True, True])
+    holder.release(lock=lock)
+
+
+def a_crowd_of_transactions_on_one_key_gets_through(stage):
+    client = stage.client(connections=2)
+    client.spawn(lines=[{"op": "script", "lines": [{"op": "add", "keys": [stage.prefix], "amounts": [1]}]}] * 100)
+    runs = sum(client.next("runs") for _ in range(100))
+    same(stage.rows(), {"": "100"})
+    assert runs < 500, runs
+
+
 def work_goes_on_after_a_close_and_ends_with_a_shutdown(stage):
     client, other, (taken, chair, own) = stage.client(connections=1), stage.client(), (stage.prefix + name for name in ("taken", "chair", "own"))
     foreign = [other.lock(keys=[taken], ttl=600), other.elect(key=chair, value="other", ttl=600)]
@@ -699,6 +743,9 @@ QUICK = [
     work_goes_on_after_a_close_and_ends_with_a_shutdown,
 ]
 SLOW = [
+    a_grant_that_is_on_its_way_when_its_caller_leaves_is_released,
+    stalled_calls_leave_files_for_the_program_and_its_renewals,
+    a_crowd_of_transactions_on_one_key_gets_through,
     a_grant_whose_caller_leaves_before_it_is_confirmed_is_released,
     many_keys_are_read_written_and_listed,
     a_transaction_guards_its_ranges_and_sets_or_keeps_ttls,

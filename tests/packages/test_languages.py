@@ -176,7 +176,8 @@ class Languages(Case):
                 while not (await anext(watch)).changes:
                     pass
             self.assertIsNone(await anext(watch, None))
-            async for _ in kv.watch("timed"):
+            watch = kv.watch("timed")
+            async for _ in watch:
                 following.set()
 
         async def main(following):
@@ -195,6 +196,22 @@ task = loop.create_task(kv.elect("stopped", "late")); loop.call_later(0.3, loop.
         with self.kv.elect("stopped", "first", ttl=600):
             subprocess.run([sys.executable, "-Bc", script], cwd=CLIENTS / "python", check=True, timeout=PATIENCE_S)
 
+    def test_a_subclass_sees_the_transactions_of_other_methods(self):
+        class Prefixed(kvclient.Client):
+            def txn(self, then, **options):
+                return super().txn([(word, "sub/" + key, value) for word, key, value in then], **options)
+
+        self.assertEqual([Prefixed(self.started["http"]).incr("n"), self.kv.get("sub/n").value], [1, b"1"])
+
+    def test_a_transaction_goes_on_after_a_read_that_it_has_cancelled(self):
+        async def impatient(tx):
+            read = asyncio.create_task(tx.get("slow"))
+            await asyncio.sleep(0)
+            read.cancel()
+            return await tx.mget(["other"])
+
+        self.assertEqual(asyncio.run(kvclient.AsyncClient(self.started["http"]).transact(impatient)), [None])
+
     def test_any_exception_of_a_transaction_reaches_its_caller(self):
         self.assertRaises(StopIteration, self.kv.transact, lambda tx: next(iter(tx.items("nothing/"))))
 
@@ -202,6 +219,7 @@ task = loop.create_task(kv.elect("stopped", "late")); loop.call_later(0.3, loop.
         kvctl("keep-history", "zoned", "--for", "1h")
         seconds, micros = divmod(int(self.kv.put("zoned", "then")[:16], 16), 10**6)
         self.kv.put("zoned", "now")
+        self.assertRaisesRegex(kvclient.Invalid, "no zone", self.kv.get, "zoned", at="Jul 14 12:34:56")
         url = self.started["http"]
         python = f"import sys, kvclient\nfor at in sys.argv[1:]: print(kvclient.Client('{url}').get('zoned', at=at).value.decode())"
         node = f"""import {{ Client }} from '{CLIENTS}/javascript/src/index.js';

@@ -26,6 +26,7 @@ class Live(Case):
             faults.disturb(app, proxy_faults, int(os.environ.get("KV_DECKS", 1)))
             app.stop()
             faults.desert(app)
+            faults.hurry(app)
             faults.stall(app)
         self.assertCountEqual(app.proxies[0].counts + app.proxies[1].counts, proxy_faults)
         self.assertLessEqual(set(table.CALLS), {call for _, call in app.successes})

@@ -1,5 +1,4 @@
 // The reader of packages.py, in JavaScript.
-/* global AbortSignal */
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Client } from 'kvclient';

@@ -44,7 +44,8 @@ bool http_token(struct http_request *request, const char *name, kv_token *ret)
 static bool is_reset(int socket)
 {
     const uint64_t until_us = kv_now_us() + ACKNOWLEDGE_US_MAX;
-    (void)setsockopt(socket, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int)); /* It flushes. */
+    /* Setting this option sends the head, which libmicrohttpd may have corked. */
+    (void)setsockopt(socket, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
     for (int unacknowledged = 1; unacknowledged > 0 && kv_now_us() < until_us;) {
         if (poll(&(struct pollfd){.fd = socket}, 1, ACKNOWLEDGE_POLL_MS) > 0) {
             return true;

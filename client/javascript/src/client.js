@@ -15,7 +15,7 @@ import {
   readingSteps,
   versionOf,
 } from './reads.js';
-import { send } from './send.js';
+import { SIDE_LANE, send } from './send.js';
 import { Attempt } from './transact.js';
 import { CLEAN_UP_MS, Call, backoff, now } from './waits.js';
 import { follow } from './watch.js';
@@ -199,8 +199,9 @@ export class Client {
     const { calls, cleanUps, holds, patience } = this.http;
     const { timeout = patience, signal } = checked('shutdown', options);
     calls.end();
-    const released = Promise.all([...holds].map((hold) => hold.release()));
-    await new Call(cleanUps, { signal }).pause(timeout, released);
+    for (const hold of holds) hold.release();
+    const call = new Call(cleanUps, { timeout, signal });
+    while ((holds.size || this.http.granting) && !call.failure()) await call.pause(backoff(0));
     cleanUps.end();
     this.close();
   }
@@ -338,6 +339,10 @@ export class Client {
     for (let tries = 0; ;) {
       const attempt = new Attempt(plan);
       const hasFallback = !plan.wantsSnapshot;
+      // With more reruns at once, each commit would queue until its reads were outdated.
+      const lane = `transact ${call.lane}`;
+      const width = Math.ceil(SIDE_LANE * http.connections);
+      const leave = tries && (await http.lanes.enter(lane, width, call, Infinity, true));
       try {
         const value = await attempt.run(run);
         const { steps, ...fields } = attempt.commit();
@@ -349,6 +354,8 @@ export class Client {
       } catch (error) {
         if (!hasCode(error, 'SNAPSHOT_TOO_OLD')) throw error;
         if (hasFallback && attempt.failure) continue; // A function that only reads never conflicts.
+      } finally {
+        if (leave) leave();
       }
       if (now() >= began + http.timeoutOf(call)) throw new Conflict('CONFLICT', conflict);
       call.cause = `CONFLICT: ${conflict}`;
@@ -390,6 +397,10 @@ export class Client {
       body: () => toJson({ ...fields, wait_ms: turn() }),
       expects: 'lock_token',
       lane: 'grant',
+      unlock: async (answer) => {
+        const token = parse(answer).lock_token;
+        if (token) await new Hold(this.http, request.path, token, ttl, now()).release();
+      },
     };
     for (const end = now() + wait; ;) {
       try {

@@ -4,7 +4,7 @@ import { Buffer } from 'node:buffer';
 import * as http from 'node:http';
 import * as https from 'node:https';
 import { InDoubt, Unavailable } from './errors.js';
-import { Call, Lanes, Scope, at, now, warn } from './waits.js';
+import { CLEAN_UP_MS, Call, Lanes, Scope, at, now, warn } from './waits.js';
 
 /** A write is repeated under one receipt, and a call only while it was not executed.
  * @typedef {object} Request
@@ -18,6 +18,7 @@ import { Call, Lanes, Scope, at, now, warn } from './waits.js';
  * @property {string} [expects] A gateway's JSON answer has this field.
  * @property {string} [lane] This replaces the lane of the call.
  * @property {string} [keys] A transaction queues with the other requests for the same keys.
+ * @property {(answer: Answer) => Promise<void>} [unlock] This gets a grant that arrives too late.
  * @property {boolean} [takesSlot]
  * @property {boolean} [yieldsToLocks]
  * @property {number} [timeout] This and `patience` replace those of the client.
@@ -67,6 +68,8 @@ export class Gateways {
     this.cleanUps = new Scope();
     /** @type {Set<{release(): Promise<void>}>} */
     this.holds = new Set();
+    /** This many requests may still bring a lock. */
+    this.granting = 0;
     /** The free slots, with their next numbers.
      * @type {[string, number][]} */
     this.slots = [];
@@ -137,10 +140,26 @@ export class Gateways {
     });
   }
 
+  /** A half-close withdraws a lock request, but its grant may already be on the way.
+   * @param {number} gateway @param {Request} request @param {Call} call */
+  async attemptLock(gateway, request, call) {
+    call.check();
+    const control = { withdraw() {} };
+    const answer = this.attempt(gateway, request, new Call(this.cleanUps), control);
+    const done = () => this.granting--;
+    this.granting++;
+    await call.pause(Infinity, answer);
+    const failure = call.failure(silenceOf(this.urls[gateway], true));
+    if (!failure) return answer.finally(done);
+    control.withdraw();
+    answer.then(request.unlock).then(done, done);
+    throw failure;
+  }
+
   /** The request's path has its key and query by now.
    * @param {number} gateway @param {Request} request @param {Call} call
    * @returns {Promise<Answer>} */
-  async attempt(gateway, request, call) {
+  async attempt(gateway, request, call, control = { withdraw() {} }) {
     call.check();
     const sent = now();
     const url = this.urls[gateway];
@@ -167,6 +186,12 @@ export class Gateways {
       this.warn(sent, 'WAITING', silenceOf(url, connected)),
     );
     exchange.on('close', call.onAbort(close));
+    control.withdraw = () => {
+      if (!connected || !exchange.socket) return close();
+      exchange.socket.end();
+      exchange.on('close', at(now() + CLEAN_UP_MS, close));
+    };
+    exchange.on('response', () => (control.withdraw = () => {}));
     exchange.on('socket', (socket) => {
       connected = exchange.reusedSocket;
       if (!connected) socket.once(secure ? 'secureConnect' : 'connect', () => (connected = true));

@@ -84,7 +84,7 @@ export function checked(operation, options) {
   if (isNamed && refused.length && taken.ifVersion === undefined && !taken.ifAbsent) {
     warnOnce(
       `the ifVersion of ${operation} is undefined, so the write has no condition; ` +
-        'for a missing key use ifAbsent, and otherwise leave the option out',
+        `${operation === 'put' ? 'use ifAbsent' : 'skip it'} if the key was missing`,
     );
   }
   for (const [name, field] of Object.entries(HOLDS)) {

@@ -23,7 +23,7 @@ const UNFIT = ['CERTIFICATE', 'NOT_A_GATEWAY', 'OLD_GATEWAY'];
 // A parameter that a gateway has refused is tried again after this time.
 const REFUSED_MS = 60000;
 // A lane other than the main one has this fraction of the connections.
-const SIDE_LANE = 1 / 4;
+export const SIDE_LANE = 1 / 4;
 // After an attempt of this length, the repeats of an ordinary request have a lane of their own.
 const SLOW_MS = 1000;
 // A waiter that gets no connection asks this often whether its lock is free.
@@ -141,7 +141,9 @@ class Sending {
       if (request.takesSlot && gateways.named === undefined) await this.greet();
       for (;;) {
         const formed = this.form();
-        const answer = await gateways.attempt(this.gateway, formed, call);
+        const answer = await (request.unlock
+          ? gateways.attemptLock(this.gateway, formed, call)
+          : gateways.attempt(this.gateway, formed, call));
         if (this.fallsBack(formed.query, answer)) continue;
         if (answer.status >= 300 || isFromGateway(request, answer)) return answer;
         const url = gateways.urls[this.gateway];

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Waits for time and for a connection, which a deadline or a signal can end.
+import { readFileSync } from 'node:fs';
 import { emitWarning } from 'node:process';
 import { Unavailable } from './errors.js';
 
@@ -13,6 +14,16 @@ export const CLEAN_UP_MS = 1000;
 const STALL_MS = 250;
 // Beside such a request, so does one that has taken this many times as long as the last to end.
 const STALL_FACTOR = 2;
+// The program needs its other files, and renewals need connections.
+const STALLED_MAX = filesMax() / 2;
+
+function filesMax() {
+  try {
+    return parseInt(readFileSync('/proc/self/limits', 'utf8').split('open files')[1]) || Infinity;
+  } catch {
+    return Infinity;
+  }
+}
 
 export const now = () => performance.now();
 /** @type {(text: string) => void} */
@@ -137,7 +148,7 @@ class Lane {
       limit = Math.max(limit, now() - STALL_FACTOR * (now() - endedBegan));
     }
     for (const place of running) {
-      if (place.began > limit) break;
+      if (place.began > limit || stalled.size >= STALLED_MAX) break;
       running.delete(place);
       stalled.add(place);
     }
@@ -149,7 +160,7 @@ class Lane {
       if (place.admit) place.admit();
     }
     this.cancelTimer();
-    if (this.elastic && queued.size) {
+    if (this.elastic && queued.size && stalled.size < STALLED_MAX) {
       const [oldest] = running;
       this.cancelTimer = at(oldest.began + STALL_MS, () => this.advance());
     }

@@ -4,7 +4,7 @@
 Keys and values are given as str or bytes, and returned as bytes. Durations are in seconds.
 """
 
-from ._client import AsyncClient, AsyncTransaction, Client, Transaction
+from ._client import AsyncClient, AsyncTransaction, Client
 from ._errors import (
     Conflict,
     Denied,
@@ -20,6 +20,7 @@ from ._errors import (
 from ._holds import Leadership, Lease, Lock
 from ._operations import Result
 from ._reads import Entry
+from ._transact import Transaction
 from ._watch import Change, Event
 from ._wire import Step
 

@@ -14,8 +14,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, TypeVar
 
-from ._lanes import STALL_S
-from ._waits import Call, in_thread, is_ready
+from ._waits import CLEAN_UP_S, Call, in_thread, is_ready
 
 T = TypeVar("T")
 
@@ -42,6 +41,20 @@ class Exchange:
     def close(self) -> None:
         if self.socket:
             self.socket.close()
+
+    def shut(self, how: int) -> None:
+        """Any thread may call this. TLS can still be read afterwards."""
+        with suppress(OSError):
+            socket.socket.shutdown(self.socket, how)
+
+    def drain(self) -> bytearray:
+        """Close the sending side, block for what still arrives, and close."""
+        with suppress(OSError), self.socket:
+            self.shut(socket.SHUT_WR)
+            self.socket.settimeout(CLEAN_UP_S)
+            while len(self._buffer) < HEAD_BYTES_MAX and (data := self.socket.recv(READ_BYTES)):
+                self._buffer += data
+        return self._buffer
 
     def is_reusable(self) -> bool:
         return self._persists and self._left == 0 and not self._buffer
@@ -99,7 +112,7 @@ class Exchange:
 
     async def _retry(self, step: Callable[[], T], writes: bool = False) -> T:
         """A read waits first, so that a busy connection lets other tasks run."""
-        began, seconds = time.monotonic(), min(STALL_S, await self._on_silence(0))
+        began, seconds = time.monotonic(), await self._on_silence(0)
         waits = not writes
         while True:
             if waits:

@@ -30,6 +30,7 @@ class Hold:
         self._gateways, self._path, self._ttl, self._sent = gateways, path + token, ttl, sent
         self._ended, self._process = Signal(), os.getpid()
         self._released = False
+        gateways.process.releases.add(self.release)
 
     async def _confirm(self, call: Call) -> None:
         if self._left(RENEW_AFTER) <= 0:  # A grant that was waited for has an unknown age.
@@ -37,7 +38,6 @@ class Hold:
 
     def _start(self, call: Call) -> None:
         """Nothing may wait between this and the return to the caller, who could leave meanwhile."""
-        self._gateways.process.releases.add(self.release)
         call.check("it was granted too late, and is released")
         threading.Thread(target=self._renew, name="kvclient renewal", daemon=True).start()
 

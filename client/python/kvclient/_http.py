@@ -6,6 +6,7 @@ import json
 import logging
 import math
 import os
+import re
 import socket
 import ssl
 import time
@@ -18,8 +19,8 @@ from urllib.parse import urlsplit
 
 from ._connection import Exchange
 from ._errors import Error, InDoubt, Unavailable
-from ._lanes import STALL_S, Lanes, Place
-from ._waits import Call, Signal, is_ready
+from ._lanes import Lanes, Place
+from ._waits import Call, Signal, in_thread, is_ready
 from ._wire import Query
 
 log = logging.getLogger("kvclient")
@@ -50,6 +51,7 @@ class Request:
     patience: float | None = None
     quiet: float = 0  # A silence of this length is expected, and not logged.
     waits_until: float = -math.inf  # Until then, a gateway that is ready may stay silent.
+    unlock: Callable[[str], None] | None = None  # This gets a token that arrives too late.
 
 
 class Answer(NamedTuple):
@@ -71,6 +73,8 @@ class Process:
         self.slots: list[tuple[str, int]] = []  # The free ones, with their next numbers.
         self.shutdown = Signal()
         self.releases: set[Callable[[], None]] = set()  # One for each living lock and lease.
+        self.granting: set[Exchange] = set()  # These may still bring a lock.
+        self.streams: set[Exchange] = set()
 
 
 class Gateways:
@@ -136,9 +140,7 @@ class Gateways:
             self._warned[code] = now
             log.warning("kvclient: still trying: %s: %s", code, text)
 
-    async def attempt(
-        self, gateway: int, request: Request, call: Call, place: Place | None = None
-    ) -> Answer:
+    async def attempt(self, gateway: int, request: Request, call: Call) -> Answer:
         """The request's path has its key and query by now."""
         sent, url = time.monotonic(), self.urls[gateway]
         patience = request.patience or self.patience
@@ -158,16 +160,16 @@ class Gateways:
                 return min(patience, WARN_AFTER_S)
             if phase == "streams":
                 return patience - silent
-            if time.monotonic() >= sent + STALL_S:
-                self.warn(sent + request.quiet, "WAITING", text)
-                if place:
-                    place.note_silence()
-            return min(patience - silent, max(STALL_S, silent))
+            self.warn(sent + request.quiet, "WAITING", text)
+            return min(patience - silent, WARN_AFTER_S)
 
+        owner = self.process
         message, exchange = self._message(gateway, request), Exchange(call, on_silence)
         try:
             await self._connect(gateway, exchange)
             phase = "asks"
+            if request.unlock:
+                owner.granting.add(exchange)
             await exchange.ask(message)
             if exchange.status < 300 or "kv-gate" in exchange.headers:
                 self.named = "kv-gate" in exchange.headers
@@ -178,7 +180,10 @@ class Gateways:
             while piece := await exchange.read():
                 pieces.append(piece)
         except BaseException as error:
-            exchange.close()  # After Ctrl-C too, because closing withdraws a lock request.
+            if request.unlock and phase == "asks":
+                in_thread(self._withdraw, exchange, request.unlock, owner)
+            else:
+                exchange.close()
             kind = Unavailable if phase == "connects" else InDoubt
             if isinstance(error, Error):
                 raise kind(error.code, error.text) from None
@@ -186,12 +191,20 @@ class Gateways:
                 untrusted = isinstance(error, ssl.SSLCertVerificationError)
                 raise kind("CERTIFICATE" if untrusted else "NETWORK", f"{url.geturl()}: {error}")
             raise
-        idle = self.process.idle[gateway]
+        owner.granting.discard(exchange)
+        idle = owner.idle[gateway]
         if exchange.is_reusable() and len(idle) < self.connections:
             idle.append(exchange.socket)
         else:
             exchange.close()
         return Answer(exchange, b"".join(pieces), sent, gateway)
+
+    def _withdraw(self, exchange: Exchange, unlock: Callable[[str], None], owner: Process) -> None:
+        """A half-close withdraws a lock request, but its grant may already be on the way."""
+        if owner is self.process:  # A forked child may destroy its parent's tasks.
+            if found := re.search(rb'"lock_token":"([\d.]+)"', exchange.drain()):
+                unlock(found[1].decode())
+            owner.granting.discard(exchange)
 
     def _message(self, gateway: int, request: Request) -> bytes:
         body = (request.body() if callable(request.body) else request.body) or b""

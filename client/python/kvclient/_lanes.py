@@ -6,6 +6,7 @@ In an elastic lane, a stalled request frees its place and keeps its connection.
 
 import asyncio
 import math
+import os
 import threading
 import time
 from collections import OrderedDict
@@ -20,10 +21,17 @@ STALL_S = 0.25
 STALL_FACTOR = 2
 
 
+def stalled_max() -> float:
+    """The program needs its other files, and renewals need connections."""
+    files = os.sysconf("SC_OPEN_MAX") if hasattr(os, "sysconf") else -1
+    return files / 2 if files > 0 else math.inf
+
+
 class Lane:
     def __init__(self, width: int, elastic: bool) -> None:
         self.width, self.elastic = width, elastic
         self.queued: OrderedDict[Place, Signal] = OrderedDict()
+        self.timekeeper: Place | None = None  # This queued request wakes up for each stall.
         # These two have the times at which their requests began, oldest first.
         self.running: OrderedDict[Place, float] = OrderedDict()
         self.stalled: OrderedDict[Place, float] = OrderedDict()
@@ -34,12 +42,27 @@ class Lane:
         if next(iter(self.stalled.values()), now) <= limit:
             limit = max(limit, now - STALL_FACTOR * (now - ended_began))
         while self.elastic and next(iter(self.running.values()), math.inf) <= limit:
+            if len(self.stalled) >= stalled_max():
+                break
             place, began = self.running.popitem(last=False)
             self.stalled[place] = began
         while self.queued and len(self.running) < self.width:
             place, turn = self.queued.popitem(last=False)
             self.running[place] = now
             turn.set()
+        if self.elastic and self.queued and self.timekeeper not in self.queued:
+            self.timekeeper = next(reversed(self.queued))
+            self.queued[self.timekeeper].set()
+
+    def advance_for(self, place: "Place") -> float:
+        """Return how long this request may sleep."""
+        self.advance()
+        if place not in self.queued:
+            return 0
+        if place is not self.timekeeper:
+            return math.inf
+        left = next(iter(self.running.values())) + STALL_S - time.monotonic()
+        return left if left > 0 else STALL_S
 
 
 class Lanes:
@@ -64,16 +87,15 @@ class Place:
                 lane.running[self] = time.monotonic()
                 return
             turn = lane.queued[self] = Signal()
-        await self._call.pause(end - time.monotonic(), turn)
+        while self in lane.queued and self._call.left() > 0 and time.monotonic() < end:
+            with self._lanes.mutex:
+                turn.clear()
+                seconds = lane.advance_for(self)
+            await self._call.pause(min(seconds, end - time.monotonic()), turn)
         waiting = "earlier requests of this client hold all its connections"
         self._call.check(waiting)
-        if not turn.is_set():
+        if self in lane.queued:
             raise Unavailable("QUEUED", waiting)
-
-    def note_silence(self) -> None:
-        with self._lanes.mutex:
-            if lane := self._lanes.by_name.get(self._name):
-                lane.advance()
 
     def leave(self) -> None:
         with self._lanes.mutex:

@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The operations of both clients. Those that iterate yield lists, which the clients take apart."""
+"""The operations of both clients."""
 
 import math
+import socket
+import ssl
 import sys
 import threading
 import time
@@ -10,8 +12,10 @@ from contextlib import closing, suppress
 from typing import Any, TypeVar
 
 from ._errors import Conflict, Error, InDoubt, Invalid, Lost, ResultsLost, Unavailable
+from ._forms import blocking, generated, result_of
 from ._holds import Hold, Leadership, Lease, Lock, lane_of, token_of
 from ._http import Gateways, Request
+from ._lanes import Place
 from ._reads import (
     Entry,
     close_snapshot,
@@ -22,9 +26,9 @@ from ._reads import (
     reading_steps,
     version_of,
 )
-from ._send import send
-from ._transact import Attempt, Plan
-from ._waits import Call, in_thread, pauses
+from ._send import SIDE_LANE, send
+from ._transact import Transaction, Plan
+from ._waits import CLEAN_UP_S, PAUSE_S_MIN, Call, in_thread, pauses
 from ._watch import Change, Event, Watch
 from ._wire import (
     Data,
@@ -83,22 +87,45 @@ def keys_of(*lists: Sequence[Step] | None) -> frozenset[Data]:
 
 
 class Operations:
-    def __init__(self, http: Gateways, blocks: bool) -> None:
-        self._http, self._blocks = http, blocks
+    _blocks = True
 
+    def __init__(
+        self,
+        gateways: str | Sequence[str],
+        *,
+        user: str | None = None,
+        password: str = "",
+        tls: ssl.SSLContext | None = None,
+        timeout: float = math.inf,
+        attempt_timeout: float = 7,
+        on_retry: Callable[[Error], object] | None = None,
+        connections: int = 64,
+    ) -> None:
+        urls = gateways.split(",") if isinstance(gateways, str) else gateways
+        login = user and f"{user}:{password}"
+        self._http = Gateways(urls, login, tls, timeout, attempt_timeout, on_retry, connections)
+
+    @blocking
     async def close(self) -> None:
         """Close the idle connections. Calls, watches, locks and leases go on."""
         self._http.close()
 
+    @blocking
     async def shutdown(self, *, timeout: float | None = None) -> None:
         """End all calls and watches, release all locks and leases, and refuse further calls."""
         process = self._http.process
         process.shutdown.set()
+        for stream in list(process.streams):  # Its reader may never ask for another event.
+            stream.shut(socket.SHUT_RDWR)
         call = Call(self._http.patience if timeout is None else timeout, blocks=self._blocks)
         for done in [in_thread(release) for release in list(process.releases)]:
             await call.pause(math.inf, done)
+        end = time.monotonic() + CLEAN_UP_S
+        while (process.granting or process.releases) and call.left() > 0 and time.monotonic() < end:
+            await call.pause(PAUSE_S_MIN)
         self._http.close()
 
+    @blocking
     async def get(
         self,
         key: Data,
@@ -111,9 +138,10 @@ class Operations:
         """Read a key, or return None if it does not exist. `at` needs a kept history."""
         query = {"lock_token": token_of(lock), "stale": flag(stale), "at": moment(at)}
         return await read_key(
-            self._http, to_bytes(key), query, self._call(timeout, lane=lane_of(lock))
+            self._http, to_bytes(key), query, self._new_call(timeout, lane=lane_of(lock))
         )
 
+    @blocking
     async def mget(
         self, keys: Iterable[Data], *, lock: Lock | None = None, timeout: float | None = None
     ) -> list[Entry | None]:
@@ -122,9 +150,10 @@ class Operations:
         body = to_json({"ops": steps, "lock_token": token_of(lock)})
         request = Request("POST", "/v1/txn", body=body, expects="guards_held")
         request.keys = keys_of(steps)
-        call = self._call(timeout, lane=lane_of(lock))
+        call = self._new_call(timeout, lane=lane_of(lock))
         return entries_of_keys((await send(self._http, request, call)).json()) if steps else []
 
+    @blocking
     async def put(
         self,
         key: Data,
@@ -145,11 +174,12 @@ class Operations:
             "lock_token": token_of(lock),
             "keep_ttl": flag(keep_ttl),
         }
-        call = self._call(timeout, lane=lane_of(lock, lease))
+        call = self._new_call(timeout, lane=lane_of(lock, lease))
         return await self._write(
             key, to_bytes(value), query, conditions(if_version, if_absent), call
         )
 
+    @blocking
     async def mput(
         self,
         pairs: Pairs,
@@ -165,7 +195,7 @@ class Operations:
         rows = pairs.items() if isinstance(pairs, Mapping) else pairs
         steps: list[Step] = [("put", key, value) for key, value in map(to_keys, rows)]
         if steps:
-            await self.txn(
+            outcome = self.txn(
                 steps,
                 ttl=ttl,
                 keep_ttl=keep_ttl,
@@ -174,7 +204,9 @@ class Operations:
                 leader=leader,
                 timeout=timeout,
             )
+            await result_of(outcome)
 
+    @blocking
     async def delete(
         self,
         key: Data,
@@ -184,7 +216,7 @@ class Operations:
         timeout: float | None = None,
     ) -> bool:
         """Delete a key, and return whether it existed."""
-        call = self._call(timeout, lane=lane_of(lock))
+        call = self._new_call(timeout, lane=lane_of(lock))
         try:
             await self._write(
                 key, None, {"lock_token": token_of(lock)}, conditions(if_version), call
@@ -195,10 +227,13 @@ class Operations:
             return False
         return True
 
+    @blocking
     async def incr(self, key: Data, by: int = 1, *, timeout: float | None = None) -> int:
         """Add to a number, and return the sum. This may raise ResultsLost."""
-        return int((await self.txn([("incr", key, by)], timeout=timeout)).values[0] or b"")
+        result = await result_of(self.txn([("incr", key, by)], timeout=timeout))
+        return int(result.values[0] or b"")
 
+    @generated
     async def items(
         self,
         prefix: Data = "",
@@ -220,7 +255,7 @@ class Operations:
             "reverse": flag(reverse),
             "keys_only": flag(keys_only),
         }
-        call, snapshot, cursor = self._call(timeout), "", None
+        call, snapshot, cursor = self._new_call(timeout), "", None
         left = sys.maxsize if limit is None else limit
         try:
             while left:
@@ -235,6 +270,7 @@ class Operations:
         finally:
             await close_snapshot(self._http, snapshot, call)
 
+    @blocking
     async def create(
         self, key: Data, value: Data, partition: int, *, timeout: float | None = None
     ) -> None:
@@ -243,25 +279,30 @@ class Operations:
         await send(
             self._http,
             Request("POST", "/v1/create", body=body, kind="write", expects="op"),
-            self._call(timeout),
+            self._new_call(timeout),
         )
 
+    @blocking
     async def move(self, key: Data, partition: int, *, timeout: float | None = None) -> None:
         """Move a key to this partition. A missing key raises Conflict."""
         body = to_json({"key": key, "to": partition})
         await send(
             self._http,
             Request("POST", "/v1/move", body=body, kind="write", expects="op"),
-            self._call(timeout),
+            self._new_call(timeout),
         )
 
+    @blocking
     async def where(self, key: Data, *, timeout: float | None = None) -> int:
         """Return the partition that has the key, or that a put would give it."""
         request = Request("POST", "/v1/where", body=to_json({"key": key}), expects="partition")
         return int(
-            (await send(self._http, request, self._call(timeout))).json()["result"][0]["partition"]
+            (await send(self._http, request, self._new_call(timeout))).json()["result"][0][
+                "partition"
+            ]
         )
 
+    @blocking
     async def txn(
         self,
         then: Sequence[Step],
@@ -286,37 +327,48 @@ class Operations:
             "lease": token_of(lease),
         }
         return await self._txn(
-            guards, fields, lock, leader, self._call(timeout, lane=lane_of(lock, lease or leader))
+            guards,
+            fields,
+            lock,
+            leader,
+            self._new_call(timeout, lane=lane_of(lock, lease or leader)),
         )
 
-    async def transact(
+    async def _transact(
         self,
-        function: Callable[[Attempt], Awaitable[T]],
+        function: Callable[[Transaction], Awaitable[T]],
         prefix: Data,
         lock: Lock | None,
         leader: Leadership | None,
         timeout: float | None,
     ) -> T:
-        call, began = self._call(timeout, lane=lane_of(lock, leader)), time.monotonic()
+        call, began = self._new_call(timeout, lane=lane_of(lock, leader)), time.monotonic()
         plan = Plan(self._http, call, to_bytes(prefix), token_of(lock))
         conflict = Conflict("CONFLICT", "other clients kept changing what was read; not executed")
-        waits = pauses()
+        waits, pause = pauses(), 0.0
+        width = math.ceil(SIDE_LANE * self._http.connections)
         while True:
-            tx, has_fallback = Attempt(plan), not plan.wants_snapshot
+            tx, has_fallback = Transaction(plan), not plan.wants_snapshot
+            place = Place(self._http.process.lanes, ("transact", call.lane), call)
             try:
-                value = await tx.run(function)
-                steps, keeps = tx.steps()
+                # With more reruns at once, each commit would queue until its reads were outdated.
+                if pause:
+                    await place.enter(width, math.inf, elastic=True)
+                value = await tx._run(function)
+                steps, keeps = tx._steps()
                 fields = {"ops": steps, "keep_ttl": keeps or None}
                 if (
                     not (steps or leader)
-                    or (await self._txn(tx.guards, fields, lock, leader, call)).held
+                    or (await self._txn(tx._guards, fields, lock, leader, call)).held
                 ):
                     return value
             except Lost as error:
                 if error.code != "SNAPSHOT_TOO_OLD":
                     raise
-                if has_fallback and tx.failure:  # A function that only reads never conflicts.
+                if has_fallback and tx._failure:  # A function that only reads never conflicts.
                     continue
+            finally:
+                place.leave()
             pause = next(waits)
             if time.monotonic() + pause >= began + self._http.timeout_of(call):
                 raise conflict
@@ -324,6 +376,7 @@ class Operations:
             self._http.warn(began, conflict.code, conflict.text)
             await call.pause(pause)
 
+    @blocking
     async def call(
         self,
         tag: str,
@@ -352,9 +405,10 @@ class Operations:
             quiet=wait,
         )
         return from_json(
-            (await send(self._http, request, self._call(timeout))).json()["result"] or ""
+            (await send(self._http, request, self._new_call(timeout))).json()["result"] or ""
         )
 
+    @blocking
     async def lock(
         self,
         *keys: Data,
@@ -365,7 +419,7 @@ class Operations:
         stop: threading.Event | None = None,
     ) -> Lock:
         """Lock all keys. Raise Conflict if another holder keeps one for longer than `wait`."""
-        call, end = self._call(timeout, stop), time.monotonic() + wait
+        call, end = self._new_call(timeout, stop), time.monotonic() + wait
         fields = {"keys": keys, "shared": shared, "ttl_ms": milliseconds(ttl)}
 
         def body() -> bytes:
@@ -375,6 +429,7 @@ class Operations:
 
         # The first request does not wait, so that only waiters need connections of their own.
         request = Request("POST", "/v1/locks", body=body, expects="lock_token", lane="grant")
+        request.unlock = lambda token: Lock(self._http, "/v1/locks/", token, ttl, 0)._abandon()
         while True:
             try:
                 return await self._grant(Lock, request, ttl, call)
@@ -392,10 +447,12 @@ class Operations:
             request.lane = f"wait {keys}"
             request.waits_until = min(end, time.monotonic() + LOCK_WAIT_S_MAX)
 
+    @blocking
     async def lease(self, ttl: float = 10, *, timeout: float | None = None) -> Lease:
         """Open a lease, to which `put` and `txn` can bind keys."""
-        return await self._lease(Lease, ttl, self._call(timeout))
+        return await self._lease(Lease, ttl, self._new_call(timeout))
 
+    @blocking
     async def elect(
         self,
         key: Data,
@@ -411,7 +468,7 @@ class Operations:
             query, absent = {"lease": leader.token}, conditions(None, absent=True)
             leader.guard = ("version", key, await self._write(key, value, query, absent, call))
 
-        call, value = self._call(timeout, stop, "lease"), to_bytes(name)
+        call, value = self._new_call(timeout, stop, "lease"), to_bytes(name)
         while True:
             if present := await read_key(self._http, to_bytes(key), {}, call):
                 call.cause = f"the leader is {present.value[:100]!r}"
@@ -420,6 +477,7 @@ class Operations:
                     return await self._lease(Leadership, ttl, call, stand)
             await call.pause(ELECTION_POLL_S)
 
+    @generated
     async def watch(
         self,
         prefix: Data = "",
@@ -445,7 +503,7 @@ class Operations:
             "since": moment(since),
         }
         with closing(
-            Watch(self._http, "/v1/watch", query, after, self._call(timeout, stop))
+            Watch(self._http, "/v1/watch", query, after, self._new_call(timeout, stop))
         ) as watch:
             try:
                 while True:
@@ -454,6 +512,7 @@ class Operations:
                 if not (stop and stop.is_set()):
                     raise
 
+    @generated
     async def history(
         self,
         key: Data,
@@ -464,11 +523,11 @@ class Operations:
     ) -> AsyncGenerator[list[Change], None]:
         """Yield the kept changes of a key, oldest first."""
         query = {"key": key, "since": moment(since), "previous": flag(previous)}
-        with closing(Watch(self._http, "/v1/history", query, "", self._call(timeout))) as watch:
+        with closing(Watch(self._http, "/v1/history", query, "", self._new_call(timeout))) as watch:
             while (event := await watch.read()).kind != "listed":
                 yield event.changes
 
-    def _call(
+    def _new_call(
         self, timeout: float | None, stop: threading.Event | None = None, lane: str = ""
     ) -> Call:
         return Call(timeout, stop, lane, blocks=self._blocks, shutdown=self._http.process.shutdown)

@@ -128,13 +128,13 @@ class Sending:
     async def attempt(self) -> Answer:
         self.call.check()
         with ExitStack() as places:
-            place = await self.take_places(places)
+            await self.take_places(places)
             places.callback(self.note_stall, time.monotonic())
             self.gateway = self.gateways.current
-            await self.greet(place)
+            await self.greet()
             while True:
                 formed = self.form()
-                answer = await self.gateways.attempt(self.gateway, formed, self.call, place)
+                answer = await self.gateways.attempt(self.gateway, formed, self.call)
                 if not self.falls_back(formed, answer):
                     break
         if answer.response.status < 300 and not is_from_gateway(self.request, answer):
@@ -146,42 +146,38 @@ class Sending:
         if not self.lane and time.monotonic() >= sent + SLOW_S:
             self.lane = "stalled"
 
-    async def greet(self, place: Place | None) -> None:
+    async def greet(self) -> None:
         """If an old gateway's refusal of a slot were lost, the write would stay in doubt."""
         if self.request.takes_slot and self.gateways.named is None:
             try:
-                await self.gateways.attempt(
-                    self.gateway, Request("GET", "/livez"), self.call, place
-                )
+                await self.gateways.attempt(self.gateway, Request("GET", "/livez"), self.call)
             except InDoubt as error:
                 raise Unavailable(error.code, error.text) from None
 
-    async def take_places(self, places: ExitStack) -> Place | None:
-        """Return the place that a stall frees."""
-
-        async def enter(name: Hashable, width: int, elastic: bool = False) -> Place:
+    async def take_places(self, places: ExitStack) -> None:
+        async def enter(name: Hashable, width: int, elastic: bool = False) -> None:
             place = Place(self.process.lanes, name, self.call)
             places.callback(place.leave)
             await place.enter(width, end, elastic)
-            return place
 
         request, lane = self.request, self.lane
         if request.kind == "stream" or request.quiet:
-            return None  # What it waits for may be a request that would queue behind it.
+            return  # What it waits for may be a request that would queue behind it.
         main = self.gateways.connections
         side = math.ceil(SIDE_LANE * main)
         if request.waits_until > -math.inf:
             end = request.waits_until
             await enter(lane, side)
             end = min(end, time.monotonic() + LOCK_POLL_S)
-            return await enter("waiters", main)
+            await enter("waiters", main)
+            return
         end = self.began + self.timeout + self.patience
         is_ordinary = lane in ("", "stalled")
         # One locked key must not take all connections, nor delay the reads that ignore its lock.
         ignores_locks = any(map(request.query.get, ("snapshot", "stale", "at")))
         if (keys := request.key or request.keys) and is_ordinary and not ignores_locks:
             await enter((lane, keys), side)
-        return await enter(lane, main if is_ordinary else side, elastic=lane != "stalled")
+        await enter(lane, main if is_ordinary else side, elastic=lane != "stalled")
 
     def form(self) -> Request:
         """A write takes its slot only now, so that those in the queue need none."""

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple, TypeVar
 
 from ._errors import Denied, Error, Invalid, Lost, Unavailable
+from ._forms import blocking, result_of
 from ._http import Gateways, Request
 from ._lanes import Place
 from ._reads import (
@@ -76,20 +77,23 @@ def bounds(prefix: bytes, start: bytes, end: bytes) -> tuple[bytes, bytes]:
     return max(prefix, start), min(after or end, end or after)
 
 
-class Attempt:
+class Transaction:
     """One attempt of `transact`. Its reads see one moment, and its own writes."""
 
     def __init__(self, plan: Plan) -> None:
-        self.plan, self._snapshot, self._checks, self._ended = plan, "", 0, False
-        self.failure: Error | None = None
-        self.guards: list[Step] = []
+        self._plan, self._snapshot, self._checks, self._ended = plan, "", 0, False
+        self._blocks = plan.call.blocks
+        self._failure: Error | None = None
+        self._guards: list[Step] = []
         self._values: dict[bytes, bytes | None] = {}
         self._writes: dict[bytes, Write] = {}
 
+    @blocking
     async def get(self, key: Data) -> bytes | None:
         """Read a value, or return None if the key does not exist."""
-        return (await self.mget([key]))[0]
+        return (await result_of(self.mget([key])))[0]
 
+    @blocking
     async def mget(self, keys: Iterable[Data]) -> list[bytes | None]:
         """Read several values with one request."""
         names = to_keys(keys)
@@ -100,12 +104,13 @@ class Attempt:
                 key for key in dict.fromkeys(names) if key not in own and key not in self._values
             ]
             for key, entry in zip(new, await self._read(new) if new else []):
-                self.guards.append(("version", key, entry.version if entry else ""))
+                self._guards.append(("version", key, entry.version if entry else ""))
                 self._values[key] = entry.value if entry else None
 
         await self._in_turn(read)
         return [own[key] if key in own else self._values[key] for key in names]
 
+    @blocking
     async def items(
         self,
         prefix: Data = "",
@@ -116,13 +121,13 @@ class Attempt:
         reverse: bool = False,
     ) -> list[Entry]:
         """List a range within the transaction's prefix. A key that it has put has no version."""
-        name = to_bytes(prefix) or self.plan.prefix
+        name = to_bytes(prefix) or self._plan.prefix
         low, high = bounds(name, to_bytes(start), to_bytes(end))
         own = {k: w.value for k, w in self._writes.items() if low <= k and (k < high or not high)}
 
         async def scan() -> list[Entry]:
             self._require_inside(name)
-            if self.plan.lock_token:
+            if self._plan.lock_token:
                 raise Invalid(
                     "INVALID",
                     "tx.items cannot run under a lock, which covers no range; list the keys "
@@ -136,7 +141,7 @@ class Attempt:
         entries += [Entry(key, value, "") for key, value in own.items() if value is not None]
         return sorted(entries, reverse=reverse)[:limit]
 
-    async def put(
+    def put(
         self, key: Data, value: Data, *, ttl: float | None = None, keep_ttl: bool = False
     ) -> None:
         """Write a key at the commit. `keep_ttl` keeps its TTL or lease."""
@@ -148,26 +153,26 @@ class Attempt:
             write = self._writes[key]._replace(value=write.value)
         self._writes[key] = write
 
-    async def delete(self, key: Data) -> None:
+    def delete(self, key: Data) -> None:
         """Delete a key at the commit."""
         self._require_running()
         self._writes[to_bytes(key)] = Write(None)
 
-    async def run(self, function: Callable[["Attempt"], Awaitable[T]]) -> T:
+    async def _run(self, function: Callable[["Transaction"], Awaitable[T]]) -> T:
         try:
             value = await function(self)
         except Exception:
             # The function may have wrapped the error that asks for another attempt.
-            if not (self.failure and self.failure.code == "SNAPSHOT_TOO_OLD"):
+            if not (self._failure and self._failure.code == "SNAPSHOT_TOO_OLD"):
                 raise
         finally:
             self._ended = True
-            await close_snapshot(self.plan.gateways, self._snapshot, self.plan.call)
-        if self.failure:
-            raise self.failure
+            await close_snapshot(self._plan.gateways, self._snapshot, self._plan.call)
+        if self._failure:
+            raise self._failure
         return value
 
-    def steps(self) -> tuple[list[Step], bool]:
+    def _steps(self) -> tuple[list[Step], bool]:
         """`keep_ttl` covers a whole commit, so the other keys lose their TTLs by a deletion."""
         keeps = any(write.keeps_ttl for write in self._writes.values())
         steps: list[Step] = []
@@ -185,34 +190,33 @@ class Attempt:
             raise Invalid("ENDED", "the transaction's function has returned; use tx only inside it")
 
     def _require_inside(self, key: bytes) -> None:
-        if not key.startswith(self.plan.prefix):
+        if not key.startswith(self._plan.prefix):
             raise Invalid("INVALID", f"{key!r} is outside the transaction's prefix")
 
     async def _in_turn(self, read: Callable[[], Awaitable[T]]) -> T:
         """A failure is kept although the function may catch it, since no guard covers that read."""
         self._require_running()
-        place = Place(self.plan.gateways.process.lanes, id(self), self.plan.call)
+        place = Place(self._plan.gateways.process.lanes, id(self), self._plan.call)
         try:
             await place.enter(1, math.inf)
             self._require_running()
-            if self.failure:
-                raise self.failure
+            if self._failure:
+                raise self._failure
             return await read()
-        except BaseException as error:
-            if not self._ended and not self.failure:
-                cut = Unavailable("ABORTED", "a read of the transaction was interrupted")
-                self.failure = error if isinstance(error, Error) else cut
+        except Error as error:
+            if not self._ended:
+                self._failure = error
             raise
         finally:
             place.leave()
 
     async def _has_snapshot(self) -> bool:
-        wanted = self.plan.wants_snapshot or self._checks >= CHECKED_READS_MAX
+        wanted = self._plan.wants_snapshot or self._checks >= CHECKED_READS_MAX
         return bool(self._snapshot) or (wanted and await self._open())
 
     async def _open(self, insists: bool = False) -> bool:
         """Return whether the attempt goes on in a snapshot."""
-        plan = self.plan
+        plan = self._plan
         query: Query = {"prefix": plan.prefix, "snapshot": "new", "limit": "1", "keys_only": "true"}
         request = Request("GET", "/v1/keys", query=query, expects="versions")
         if not insists:
@@ -232,13 +236,15 @@ class Attempt:
             return False
         plan.wants_snapshot = True
         # A check of the present would miss a key that exists only in the snapshot.
-        for guard in self.guards:
+        self._failure = rerun()  # This stays if the check is cancelled.
+        for guard in self._guards:
             if not await self._holds_in_snapshot(guard):
                 raise rerun()
+        self._failure = None
         return True
 
     async def _holds_in_snapshot(self, guard: Sequence[Any]) -> bool:
-        plan, query = self.plan, {"snapshot": self._snapshot}
+        plan, query = self._plan, {"snapshot": self._snapshot}
         if guard[0] == "version":
             entry = await read_key(plan.gateways, guard[1], query, plan.call)
             return bool(guard[2] == (entry.version if entry else ""))
@@ -252,11 +258,11 @@ class Attempt:
         if not await self._has_snapshot() and (entries := await self._check(keys)):
             return entries
         query = {"snapshot": self._snapshot}
-        return [await read_key(self.plan.gateways, key, query, self.plan.call) for key in keys]
+        return [await read_key(self._plan.gateways, key, query, self._plan.call) for key in keys]
 
     async def _check(self, keys: Sequence[bytes]) -> list[Entry | None] | None:
         """Read at a moment at which all earlier reads hold, or open a snapshot and return None."""
-        plan, began = self.plan, time.monotonic()
+        plan, began = self._plan, time.monotonic()
         self._checks += 1
         while True:
             brief = time.monotonic() >= plan.snapshot_after
@@ -283,8 +289,8 @@ class Attempt:
         return entries_of_keys(answer)
 
     async def _ask(self, keys: Sequence[bytes], brief: bool) -> Any:
-        plan = self.plan
-        fields = {"guards": self.guards, "ops": reading_steps(keys), "lock_token": plan.lock_token}
+        plan = self._plan
+        fields = {"guards": self._guards, "ops": reading_steps(keys), "lock_token": plan.lock_token}
         # Only the first attempt is brief, because a distant or busy cluster needs longer.
         timeouts = iter([LOCK_NOTICE_MS] if brief else [])
         request = Request(
@@ -304,7 +310,7 @@ class Attempt:
         while more and len(entries) < limit:
             rows = str(min(limit - len(entries), PAGE_ROWS))
             page = await read_page(
-                self.plan.gateways,
+                self._plan.gateways,
                 {
                     "from": low,
                     "to": high,
@@ -313,7 +319,7 @@ class Attempt:
                     "versions": "true",
                     "snapshot": snapshot,
                 },
-                self.plan.call,
+                self._plan.call,
             )
             entries += entries_of_page(page)
             more, covered = "next" in page, (low, high)
@@ -322,9 +328,9 @@ class Attempt:
                 covered = (edge, high) if reverse else (low, edge)
                 low, high = (low, edge) if reverse else (edge, high)
             guard = ("range", *covered, page["digest"])
-            if guard not in self.guards:
-                self.guards.append(guard)
+            if guard not in self._guards:
+                self._guards.append(guard)
         # A single page in ascending order comes from a snapshot of its own.
-        if not snapshot and len(self.guards) > (0 if reverse else 1):
+        if not snapshot and len(self._guards) > (0 if reverse else 1):
             await self._check([])
         return entries

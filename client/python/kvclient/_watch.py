@@ -105,6 +105,7 @@ class Watch:
 
     def close(self) -> None:
         if self._answer:
+            self._gateways.process.streams.discard(self._answer.response)
             self._answer.response.close()
             self._answer = None
 
@@ -113,6 +114,7 @@ class Watch:
             if not self._answer:
                 self._request.headers = {"Last-Event-ID": self._token} if self._token else {}
                 self._answer = await send(self._gateways, self._request, self._call)
+                self._gateways.process.streams.add(self._answer.response)
                 self._messages = Messages(self._answer.response)
                 if self._lists and not self._token:
                     return Event("reset", [], "")

@@ -411,7 +411,7 @@ func (c command) run(ctx context.Context) (result any, err error) {
 	case "close":
 		client.Close()
 	case "shutdown": // This also compiles with releases that lack it.
-		any(client).(interface{ Shutdown(context.Context) }).Shutdown(ctx)
+		return nil, any(client).(interface{ Shutdown(context.Context) error }).Shutdown(ctx)
 	}
 	return nil, nil
 }

@@ -53,6 +53,19 @@ def desert(app):
     app.store.lock(*app.accounts).release()
 
 
+def hurry(app):
+    """Callers give up at about the moment of their grant. No proxy is in the way, so the final check must find none of these locks."""
+    random = app.random("hurry")
+    for language, stage in app.stages.items():
+        client = stage.client()
+        for batch in range(8):
+            calls = [client.submit("lock", keys=[f"{app.prefix}hurried/{language}/{batch}/{i}"], ttl=3600, cancel=10 ** random.uniform(-2.5, -1))
+                     for i in range(5)]
+            for result in (call.result(PATIENCE_S) for call in calls):
+                if isinstance(result, str):
+                    client.submit("release", lock=result).result(PATIENCE_S)
+
+
 def stall(app):
     """Many calls wait for the keys of partition 2. Its node pauses if it has one of its own, and otherwise the keys are locked."""
     random, keys = app.random("stall"), {"1": [], "2": []}

@@ -1,0 +1,141 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Gives a method that is written as a coroutine its blocking form, and its form for asyncio.
+
+The blocking form of an object whose `_blocks` is false returns the coroutine instead of running it.
+A method that iterates yields lists, which both forms take apart.
+"""
+
+import asyncio
+import functools
+import inspect
+import sys
+import weakref
+from collections import deque
+from collections.abc import AsyncGenerator, Callable, Coroutine, Generator
+from contextlib import suppress
+from typing import Any, Concatenate, Literal, ParamSpec, TypeVar, cast
+
+from ._errors import Unavailable
+from ._waits import block
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+
+def driven(method: Callable[..., Any], drive: Callable[[Any], Any]) -> Callable[..., Any]:
+    @functools.wraps(method)
+    def run(self: Any, /, *args: Any, **kwargs: Any) -> Any:
+        work = method(self, *args, **kwargs)
+        return drive(work) if self._blocks else work
+
+    return run
+
+
+def blocking(method: Callable[P, Coroutine[Any, Any, T]]) -> Callable[P, T]:
+    return driven(method, block)
+
+
+def generated(
+    method: Callable[P, AsyncGenerator[list[T], None]],
+) -> Callable[P, Generator[T, None, None]]:
+    return driven(method, unbatched)
+
+
+async def result_of(outcome: T) -> T:
+    """Take what a blocking form has returned."""
+    return cast(T, await outcome) if inspect.iscoroutine(outcome) else outcome
+
+
+def awaited(
+    method: Callable[Concatenate[Any, P], T],
+) -> Callable[Concatenate[Any, P], Coroutine[Any, Any, T]]:
+    async def run(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> T:
+        return await result_of(method(self._inner, *args, **kwargs))
+
+    functools.update_wrapper(run, method)
+    return run
+
+
+def streamed(
+    method: Callable[Concatenate[Any, P], Generator[T, None, None]],
+) -> Callable[Concatenate[Any, P], AsyncGenerator[T, None]]:
+    def run(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> AsyncGenerator[T, None]:
+        return Stream(cast(Any, method(self._inner, *args, **kwargs)))
+
+    functools.update_wrapper(run, method)
+    return run
+
+
+def unbatched(batches: AsyncGenerator[list[T], None]) -> Generator[T, None, None]:
+    hooks = sys.get_asyncgen_hooks()
+    sys.set_asyncgen_hooks(None, None)  # Or an event loop of this thread would close it.
+    step = batches.asend(None)
+    sys.set_asyncgen_hooks(*hooks)
+    try:
+        with suppress(StopAsyncIteration):
+            while True:
+                yield from block(step)
+                step = batches.asend(None)
+    finally:
+        block(batches.aclose())
+
+
+class Stream(AsyncGenerator[T, None]):
+    """Unlike a plain generator, this goes on after a wait for its next element was cancelled.
+
+    It ends only if the task that has made it turns out to be the one that was cancelled.
+    """
+
+    def __init__(self, batches: AsyncGenerator[list[T], None]) -> None:
+        self._batches = batches
+        self._ready: deque[T] = deque()
+        self._step: asyncio.Future[list[T]] | None = None
+        self._phase: Literal["read", "left", "ended"] = "read"
+        self._closing: asyncio.Future[None] | None = None
+        self._disown: Callable[[], object] = lambda: None
+        with suppress(RuntimeError):  # No loop may be running.
+            if owner := asyncio.current_task():
+                callback = functools.partial(Stream._on_owner_done, weakref.ref(self))
+                owner.add_done_callback(callback)
+                self._disown = functools.partial(owner.remove_done_callback, callback)
+
+    @staticmethod
+    def _on_owner_done(reference: "weakref.ref[Stream[Any]]", owner: asyncio.Task[Any]) -> None:
+        if (self := reference()) and self._phase == "left" and owner.cancelled():
+            self._phase = "ended"
+            self._closing = asyncio.ensure_future(self.aclose())
+
+    def __anext__(self) -> Coroutine[Any, Any, T]:
+        return self.asend(None)
+
+    async def asend(self, value: None) -> T:
+        if self._phase == "ended":
+            raise Unavailable("ABORTED", "the task that began this iteration was cancelled")
+        self._phase = "read"
+        while not self._ready:
+            step = self._step = self._step or asyncio.ensure_future(anext(self._batches))
+            try:
+                await asyncio.wait([step])
+            except asyncio.CancelledError:
+                self._phase = "left"
+                del self  # The traceback must not keep an abandoned stream open.
+                raise
+            if step is self._step:
+                self._step = None
+                self._ready += step.result()
+        return self._ready.popleft()
+
+    async def athrow(self, kind: Any, value: Any = None, traceback: Any = None) -> T:
+        self._ready.clear()
+        if step := self._step:
+            self._step = None
+            step.cancel()
+            await asyncio.gather(step, return_exceptions=True)
+        await self._batches.aclose()
+        raise value or kind
+
+    def __del__(self) -> None:
+        self._disown()
+        if self._step:
+            with suppress(RuntimeError):  # The loop may be closed.
+                self._step.get_loop().call_soon_threadsafe(self._step.cancel)
