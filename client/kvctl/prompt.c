@@ -155,7 +155,7 @@ static void offer_keys(struct prompt *prompt)
         op.from = kv_bytes_of(" ", 1);
     }
     if (kvctl_connect_any(&silent, &client) == KVCTL_EXIT_OK) {
-        (void)kvctl_execute(&client, &op, &page);
+        (void)kvctl_execute(client, &op, &page);
     }
     for (uint32_t row = 0; row < kv_result_count(page); row++) {
         const kv_bytes key = kv_result_key(page, row);

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "client/kvctl/admin/elastic.h"
+#include "client/kvctl/cli/confirm.h"
 #include "client/kvctl/cli/progress.h"
 #include "client/survey/health.h"
 #include "client/survey/survey.h"
@@ -104,9 +105,7 @@ static uint32_t buckets_to_move(const struct wire_directory *directory,
 static kv_result *ask(struct kvctl_elastic *elastic, const kv_op *op)
 {
     kv_result *result = NULL;
-    if (elastic->client != NULL) { /* An interrupt closes the client. */
-        (void)kvctl_execute(&elastic->client, op, &result);
-    }
+    (void)kvctl_execute(elastic->client, op, &result);
     return result;
 }
 
@@ -345,12 +344,7 @@ static enum kvctl_exit change_and_watch(struct kvctl_elastic *elastic, kvctl_edi
 enum kvctl_exit kvctl_elastic_confirm(const struct kvctl_elastic *elastic)
 {
     const struct kvctl_options *options = elastic->options;
-    char answer[16] = "";
-    if (isatty(STDIN_FILENO) != 1 || kvctl_given(options, KVCTL_OPTION_YES)) {
-        return KVCTL_EXIT_OK;
-    }
-    (void)fputs("Continue? [y/N] ", stderr);
-    return fgets(answer, sizeof answer, stdin) != NULL && (answer[0] == 'y' || answer[0] == 'Y')
+    return isatty(STDIN_FILENO) != 1 || kvctl_agrees(options, STDIN_FILENO, "Continue?")
                ? KVCTL_EXIT_OK
                : kvctl_fail(options, KVCTL_EXIT_INTERRUPTED, "%s: nothing was changed",
                             elastic->command->name);

@@ -12,8 +12,7 @@ static const struct kvctl_command command = {
     .name = "watch keep-previous",
     .arguments = "[PREFIX]",
     .arguments_max = 1,
-    .options =
-        KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(OFF), KVCTL_WITH(SHOW)),
+    KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(OFF), KVCTL_WITH(SHOW)),
     .detail = KVCTL_ELASTIC_KEEP_PREVIOUS,
     .run = kvctl_run_elastic,
     .summary = "have the nodes keep previous values for watches",

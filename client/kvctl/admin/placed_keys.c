@@ -47,7 +47,7 @@ static bool has(const struct job *job, enum kvctl_option option)
 
 static kv_status execute(void *job, const kv_op *op, kv_result **ret)
 {
-    return kvctl_execute(&((struct job *)job)->client, op, ret);
+    return kvctl_execute(((struct job *)job)->client, op, ret);
 }
 
 /* A question is never in doubt, so a failure must not be reported as one of a move. */

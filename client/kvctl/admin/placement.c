@@ -103,23 +103,23 @@ static void print_partitions(const struct kvctl_request *request, const kv_clust
 
 /* The oracle tells how many keys are placed, the members how many there are. */
 static enum kvctl_exit list_partitions(const struct kvctl_request *request,
-                                       const struct kvctl_target *target, kv_client **client)
+                                       const struct kvctl_target *target, kv_client *client)
 {
     kv_result *result = NULL;
     kv_cluster_status *cluster = NULL;
     kv_status status = kvctl_execute(client, &request->op, &result);
     if (status == KV_OK) {
-        status = survey_status(*client, /* all */ 0, /* the default */ 0, &cluster);
+        status = survey_status(client, /* all */ 0, /* the default */ 0, &cluster);
     }
     enum kvctl_exit code = KVCTL_EXIT_OK;
     if (status != KV_OK) {
-        code = kvctl_request_fail(request, *client, status, NULL);
+        code = kvctl_request_fail(request, client, status, NULL);
     } else {
         struct health health;
         health_of(cluster, target->config, &health);
         struct wire_directory *directory = kv_alloc(sizeof *directory);
         print_partitions(request, cluster, &health, result,
-                         kv_directory_get(*client, directory) == KV_OK ? directory : NULL);
+                         kv_directory_get(client, directory) == KV_OK ? directory : NULL);
         kv_free(directory);
         health_close(&health);
     }
@@ -140,7 +140,7 @@ enum kvctl_exit kvctl_run_partition_list(const struct kvctl_command *command,
         code = kvctl_connect(options, &target, &client);
     }
     if (code == KVCTL_EXIT_OK) {
-        code = kvctl_flush(options, list_partitions(request, &target, &client));
+        code = kvctl_flush(options, list_partitions(request, &target, client));
     }
     kv_client_close(&client);
     kvctl_target_close(&target);

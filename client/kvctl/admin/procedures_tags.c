@@ -7,6 +7,7 @@
 #include "client/kvctl/admin/elastic.h"
 #include "client/format/operation.h"
 #include "client/format/shown.h"
+#include "client/kvctl/cli/confirm.h"
 #include "client/lib/kv_directory.h"
 #include "client/lib/kv_cursor.h"
 #include "multicast/wire/level.h"
@@ -39,7 +40,7 @@ static kv_status bring_home(struct kvctl_elastic *elastic, const kv_bytes *keys,
                 moved[move.count++] = keys[i];
             }
         }
-        status = move.count == 0 ? KV_OK : kv_execute(elastic->client, &move, NULL);
+        status = move.count == 0 ? KV_OK : kvctl_execute(elastic->client, &move, NULL);
         status = status == KV_NOT_FOUND ? KV_OK : status;
     }
     return status;
@@ -87,16 +88,12 @@ static kv_status look_at_all(struct kvctl_elastic *elastic, struct strays *stray
 
 static enum kvctl_exit offer(const struct kvctl_elastic *elastic, struct strays *strays)
 {
-    char answer[16] = "";
     kv_buffer_append(&strays->named, "", 1);
-    if (isatty(STDIN_FILENO) == 1) {
-        fprintf(stderr,
-                "%llu keys are not in their tag's partition, such as%s\n"
-                "Move them there? [y/N] ",
-                (unsigned long long)strays->count, (const char *)strays->named.data);
-        strays->moves =
-            fgets(answer, sizeof answer, stdin) != NULL && (answer[0] == 'y' || answer[0] == 'Y');
-    }
+    strays->moves =
+        isatty(STDIN_FILENO) == 1 &&
+        kvctl_agrees(elastic->options, STDIN_FILENO,
+                     "%llu keys are not in their tag's partition, such as%s\nMove them there?",
+                     (unsigned long long)strays->count, (const char *)strays->named.data);
     return strays->moves
                ? KVCTL_EXIT_OK
                : kvctl_fail(elastic->options, KVCTL_EXIT_CONDITION,

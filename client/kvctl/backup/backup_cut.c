@@ -123,7 +123,7 @@ static void maybe_blame_lock(struct backup *backup, uint32_t group)
     kv_result *locks = NULL;
     uint64_t oldest = UINT64_MAX;
     bool awaited = false;
-    (void)kvctl_execute(&backup->client, &op, &locks);
+    (void)kvctl_execute(backup->client, &op, &locks);
     for (uint32_t i = 0; i < kv_result_count(locks) && !awaited; i++) {
         char text[KVCTL_LOCK_TEXT_BYTES];
         char *fields[KVCTL_LOCK_FIELDS];
@@ -177,7 +177,7 @@ kv_status backup_cut(struct backup *backup, bool is_last_attempt)
     struct backup_head *head = &backup->head;
     const kv_op op = {.code = KV_OP_MARK, .deadline_us = kv_now_us() + MARK_MS * 1000};
     kv_result *result = NULL;
-    kv_status status = kvctl_execute(&backup->client, &op, &result);
+    kv_status status = kvctl_execute(backup->client, &op, &result);
     if (status != KV_OK) {
         kv_result_free(result);
         return backup_explain(backup, status, "the backup marker could not be committed");

@@ -14,6 +14,21 @@ struct kvctl_command;
 typedef enum kvctl_exit kvctl_run(const struct kvctl_command *command,
                                   const struct kvctl_options *options);
 
+/* What a command does with keys. Each but the first needs an example in
+ * tests/system/command_rules.py. */
+enum kvctl_keys { KVCTL_KEYS_UNUSED, KVCTL_KEYS_LISTED, KVCTL_KEYS_READ, KVCTL_KEYS_WRITTEN };
+
+/* What an option means for one command. A NULL `argument` keeps the common one. */
+struct kvctl_own_text {
+    enum kvctl_option option;
+    const char *argument, *help;
+};
+
+/* In a row: KVCTL_TEXTS({KVCTL_OPTION_AT, "TIME", "the last backup up to this time"}, ...) */
+/* clang-format off */
+#define KVCTL_TEXTS(...) .texts = (const struct kvctl_own_text[]){__VA_ARGS__, {0}}
+/* clang-format on */
+
 struct kvctl_command {
     const char *name;      /* one or two words: "get", "cluster start" */
     const char *arguments; /* for the synopsis: "KEY VALUE" */
@@ -23,6 +38,10 @@ struct kvctl_command {
     kvctl_run *run;
     const char *summary; /* one line */
     const char *text;    /* paragraphs and examples */
+    /* A row sets the rest by name, if at all. */
+    enum kvctl_keys keys;
+    bool has_table; /* -o table prints a table; otherwise it gets a warning */
+    const struct kvctl_own_text *texts;
 };
 
 /* The commands of one folder, under one heading of `kvctl help --all`. */

@@ -180,10 +180,10 @@ enum kvctl_option {
         KVCTL_OPTIONS
 };
 
-/* The initializer of a set of options, which is a bool[KVCTL_OPTIONS], and one of its members:
+/* The options of a command's row, and a member of any bool[KVCTL_OPTIONS]:
  * KVCTL_SET(KVCTL_WITH(RAW), KVCTL_WITH(STALE)). KVCTL_SET(0) is empty. */
 /* clang-format off */
-#define KVCTL_SET(...) {__VA_ARGS__}
+#define KVCTL_SET(...) .options = {__VA_ARGS__}
 /* clang-format on */
 #define KVCTL_WITH(name) [KVCTL_OPTION_##name] = true
 

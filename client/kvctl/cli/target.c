@@ -210,9 +210,6 @@ static kv_status execute_once(struct request_caller *caller, const kv_op *op,
             kv_client_run(caller->client, INTERRUPT_POLL_MS);
         }
         kvctl_set_grace_ms(0);
-        if (kvctl_interrupted() && completion.status < 0) {
-            kv_client_close(&caller->client);
-        }
         status = completion.status;
     }
     *ret_result = completion.result;
@@ -237,17 +234,22 @@ struct request_caller kvctl_caller_of(kv_client *client)
                                    .client = client};
 }
 
-kv_status kvctl_execute(kv_client **client, const kv_op *op, kv_result **ret_result)
+kv_status kvctl_execute(kv_client *client, const kv_op *op, kv_result **ret_result)
 {
-    struct request_caller caller = kvctl_caller_of(*client);
-    kv_status status = request_execute(&caller, op, ret_result);
+    struct request_caller caller = kvctl_caller_of(client);
+    kv_result *result = NULL;
+    kv_status status = request_execute(&caller, op, &result);
     /* A client that has not heard yet how many partitions there are cannot say what is wrong. Now it
      * has, and a partition that does not exist is not valid. Nothing was executed. */
-    if (status == KV_REFUSED && op->partition != 0 && caller.client != NULL) {
-        kv_result_free(*ret_result);
-        status = execute_once(&caller, op, ret_result);
+    if (status == KV_REFUSED && op->partition != 0) {
+        kv_result_free(result);
+        status = execute_once(&caller, op, &result);
     }
-    *client = caller.client;
+    if (ret_result != NULL) {
+        *ret_result = result;
+    } else {
+        kv_result_free(result);
+    }
     last_reason = caller.reason;
     return status;
 }
@@ -279,9 +281,8 @@ enum kvctl_exit kvctl_fail_status(const struct kvctl_options *options, const kv_
                           "%s: IN_DOUBT: interrupted; it may have been executed, or may still be",
                           what);
     }
-    const char *specific = status == KV_LOCKED ? kvctl_locked_text(status)
-                           : client == NULL    ? ""
-                                               : kv_client_error(client);
+    const char *locked = kvctl_locked_text(status);
+    const char *specific = locked[0] != '\0' || client == NULL ? locked : kv_client_error(client);
     const char *hint = format_hint_after(status, specific);
     const bool has_hint = hint[0] != '\0';
     /* Only what changes something is in doubt; an answer that cannot be understood says nothing of that. */

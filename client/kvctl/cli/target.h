@@ -41,12 +41,13 @@ void kvctl_follow_end(void);
 /* Both in one, for commands that do not need the target any more. */
 enum kvctl_exit kvctl_connect_any(const struct kvctl_options *options, kv_client **ret);
 
-/* Submit and wait, like kv_execute, but end when the user interrupts: the client is then closed
- * and NULL, and the status tells whether the operation is in doubt. *ret_result may be NULL;
- * free it. */
-kv_status kvctl_execute(kv_client **client, const kv_op *op, kv_result **ret_result);
+/* Submit and wait, like kv_execute. Every blocking write goes this way: it obeys the job's lock
+ * (fence.h), retries while a key is locked, and notes the holder for kvctl_fail_status. After an
+ * interrupt, the status tells whether the operation is in doubt; the client stays open.
+ * Free *ret_result, which may be NULL. `ret_result` may be NULL too. */
+kv_status kvctl_execute(kv_client *client, const kv_op *op, kv_result **ret_result);
 
-/* The same way to the cluster, for client/request. Its `client` is NULL after an interrupt. */
+/* The same way to the cluster, for client/request. */
 struct request_caller kvctl_caller_of(kv_client *client);
 
 /* After kvctl_execute has returned this status: which key is locked, and since when; and a clause

@@ -245,7 +245,7 @@ enum kvctl_exit kvctl_ask(const struct kvctl_options *options, const kv_op *op, 
     kv_result *result = NULL;
     enum kvctl_exit code = kvctl_connect_any(options, &client);
     if (code == KVCTL_EXIT_OK) {
-        const kv_status status = kvctl_execute(&client, op, &result);
+        const kv_status status = kvctl_execute(client, op, &result);
         if (status == KV_OK) {
             print(options, result);
             if (kv_result_more(result)) {

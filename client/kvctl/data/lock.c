@@ -30,8 +30,7 @@ static enum kvctl_exit read_keys(const struct kvctl_options *options,
     return KVCTL_EXIT_OK;
 }
 
-/* Take the lock; the client is NULL afterwards if that was interrupted. */
-static kv_status take(const struct kvctl_options *options, kv_client **client, const kv_bytes *keys,
+static kv_status take(const struct kvctl_options *options, kv_client *client, const kv_bytes *keys,
                       uint32_t count, kv_token *ret)
 {
     const kv_op op = {
@@ -47,10 +46,10 @@ static kv_status take(const struct kvctl_options *options, kv_client **client, c
     kv_status status = kvctl_execute(client, &op, &result);
     *ret = kv_result_token(result);
     kv_result_free(result);
-    return status == KV_OK ? kv_lock_keep(*client, *ret, keys[0], op.ttl_ms) : status;
+    return status == KV_OK ? kv_lock_keep(client, *ret, keys[0], op.ttl_ms) : status;
 }
 
-static enum kvctl_exit hold(const struct kvctl_options *options, kv_client **client,
+static enum kvctl_exit hold(const struct kvctl_options *options, kv_client *client,
                             const kv_bytes *keys, uint32_t count, const char *const *words)
 {
     const struct kvctl_kind kind = {"lock", "KV_LOCK_TOKEN"};
@@ -65,14 +64,14 @@ static enum kvctl_exit hold(const struct kvctl_options *options, kv_client **cli
             "lock: LOCK_LOST: it expired before it could be renewed; give a longer --ttl");
     }
     if (status != KV_OK) {
-        return kvctl_fail_status(options, *client, status, "lock");
+        return kvctl_fail_status(options, client, status, "lock");
     }
     if (words == NULL) {
         return kvctl_print_token(options, kind, token);
     }
     bool lost = false;
-    const int code = kvctl_run_held(options, *client, kind, token, words, &lost);
-    if (kv_unlock(*client, token) == KV_LOCK_LOST && !lost) {
+    const int code = kvctl_run_held(options, client, kind, token, words, &lost);
+    if (kv_unlock(client, token) == KV_LOCK_LOST && !lost) {
         return kvctl_fail(options, KVCTL_EXIT_CONDITION,
                           "lock: the lock ended before the command finished");
     }
@@ -122,7 +121,7 @@ enum kvctl_exit kvctl_run_lock(const struct kvctl_command *command,
         code = kvctl_connect_any(options, &client);
     }
     if (code == KVCTL_EXIT_OK) {
-        code = hold(options, &client, keys, count, runs ? words : NULL);
+        code = hold(options, client, keys, count, runs ? words : NULL);
     }
     kv_client_close(&client);
     for (uint32_t i = 0; i < count; i++) {
@@ -145,12 +144,11 @@ enum kvctl_exit kvctl_run_unlock(const struct kvctl_command *command,
     enum kvctl_exit code = kvctl_connect_any(options, &client);
     if (code == KVCTL_EXIT_OK) {
         kv_result *result = NULL;
-        const kv_status status = kvctl_execute(&client, &op, &result);
+        const kv_status status = kvctl_execute(client, &op, &result);
         kv_result_free(result);
         if (status == KV_OK) {
             struct request_caller caller = kvctl_caller_of(client);
             request_await_release(&caller, op.token, UINT64_MAX);
-            client = caller.client;
         }
         code =
             status == KV_OK ? KVCTL_EXIT_OK : kvctl_fail_status(options, client, status, "unlock");

@@ -16,7 +16,7 @@ static kv_status read_page(void *context, const kv_op *op, kv_result **ret)
     struct listing *listing = context;
     kv_op own = *op;
     own.stale_ok = kvctl_given(listing->options, KVCTL_OPTION_STALE);
-    return kvctl_execute(&listing->client, &own, ret);
+    return kvctl_execute(listing->client, &own, ret);
 }
 
 static enum kvctl_exit list(struct listing *listing, kv_bytes prefix)

@@ -29,7 +29,7 @@ typedef enum kvctl_exit (*take_page)(struct range *range, const kv_result *page)
 static kv_status read_page(void *context, const kv_op *op, kv_result **ret)
 {
     struct range *range = context;
-    return range->snapshot == NULL ? kvctl_execute(&range->client, op, ret)
+    return range->snapshot == NULL ? kvctl_execute(range->client, op, ret)
            : kvctl_interrupted()   ? KV_CLOSED
                                    : kv_snapshot_execute(range->snapshot, op, ret);
 }
@@ -316,7 +316,7 @@ static enum kvctl_exit delete_page(struct range *range, const kv_result *page)
     for (uint32_t i = 0; i < op.count; i++) {
         request->keys[i] = kv_result_key(page, i);
     }
-    kv_status status = kvctl_execute(&range->client, &op, &result);
+    kv_status status = kvctl_execute(range->client, &op, &result);
     status = status == KV_NOT_FOUND ? KV_OK : status; /* somebody else was faster */
     for (uint32_t i = 0; i < kv_result_places(result); i++) {
         const kv_status of_key = kv_result_place(result, i).status;
@@ -342,7 +342,7 @@ static enum kvctl_exit delete_atomically(struct range *range)
                               .step_count = count,
                               .token = op.token,
                               .no_wait = op.no_wait};
-    const kv_status status = kvctl_execute(&range->client, &op, &result);
+    const kv_status status = kvctl_execute(range->client, &op, &result);
     range->deleted = (uint64_t)(status != KV_OK ? 0
                                 : count == 1    ? kv_result_number(result)
                                                 : request_deleted_count(result, 0, count));

@@ -299,16 +299,6 @@ static enum kvctl_exit build_place(struct kvctl_request *request)
     return KVCTL_EXIT_OK;
 }
 
-enum kvctl_exit kvctl_read_token(const struct kvctl_options *options, kv_token *ret)
-{
-    const char *inherited = getenv("KV_LOCK_TOKEN");
-    *ret = options->token;
-    return ret->clock != 0 || inherited == NULL || format_token_parse(inherited, ret)
-               ? KVCTL_EXIT_OK
-               : kvctl_fail(options, KVCTL_EXIT_USAGE, "$KV_LOCK_TOKEN is not a lock token: '%s'",
-                            inherited);
-}
-
 enum kvctl_exit kvctl_request_build(struct kvctl_request *request)
 {
     const struct kvctl_arguments arguments = kvctl_arguments_of(request->command, request->options);

@@ -10,6 +10,7 @@
 #define KVCTL_REQUEST_H
 
 #include "client/kvctl/cli/command.h"
+#include "client/kvctl/cli/fence.h"
 #include "client/kvctl/cli/report.h"
 #include "client/format/txn.h"
 #include "multicast/base/limits.h"
@@ -35,15 +36,12 @@ void kvctl_request_destroy(struct kvctl_request **request);
 /* Read the arguments. A failure has been reported. */
 enum kvctl_exit kvctl_request_build(struct kvctl_request *request);
 
-/* Read --token, or else $KV_LOCK_TOKEN. A failure has been reported. */
-enum kvctl_exit kvctl_read_token(const struct kvctl_options *options, kv_token *ret);
-
 /* Print the result of an operation that ended well, or that has a verdict for each key. */
 typedef enum kvctl_exit (*kvctl_print_result)(const struct kvctl_request *request, kv_status status,
                                               const kv_result *result);
 
-/* Submit, wait, and print or report. The client is NULL afterwards if it was interrupted. */
-enum kvctl_exit kvctl_request_execute(const struct kvctl_request *request, kv_client **client,
+/* Submit, wait, and print or report. */
+enum kvctl_exit kvctl_request_execute(const struct kvctl_request *request, kv_client *client,
                                       kvctl_print_result print);
 
 /* Build, connect, execute. */
@@ -80,8 +78,8 @@ void kvctl_request_tell(const struct kvctl_request *request, const kv_result *re
 
 /* The two ways of kvctl_request_execute; the second is in trace.c. */
 enum kvctl_exit kvctl_request_execute_untraced(const struct kvctl_request *request,
-                                               kv_client **client, kvctl_print_result print);
-enum kvctl_exit kvctl_request_trace(const struct kvctl_request *request, kv_client **client,
+                                               kv_client *client, kvctl_print_result print);
+enum kvctl_exit kvctl_request_trace(const struct kvctl_request *request, kv_client *client,
                                     kvctl_print_result print);
 
 /* trace.c: wait for any client's command on the key `word`, and print its way through the nodes. */

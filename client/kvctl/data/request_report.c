@@ -148,7 +148,7 @@ static bool has_verdicts(const kv_op *op, const kv_result *result)
     return each && op->count > 0 && result != NULL && kv_result_places(result) == op->count;
 }
 
-enum kvctl_exit kvctl_request_execute(const struct kvctl_request *request, kv_client **client,
+enum kvctl_exit kvctl_request_execute(const struct kvctl_request *request, kv_client *client,
                                       kvctl_print_result print)
 {
     return request->options->traced ? kvctl_request_trace(request, client, print)
@@ -156,13 +156,13 @@ enum kvctl_exit kvctl_request_execute(const struct kvctl_request *request, kv_cl
 }
 
 enum kvctl_exit kvctl_request_execute_untraced(const struct kvctl_request *request,
-                                               kv_client **client, kvctl_print_result print)
+                                               kv_client *client, kvctl_print_result print)
 {
     kv_result *result = NULL;
     const uint64_t start_us = kv_now_us();
     const char *at = request->options->at;
     kv_status status = at != NULL
-                           ? request_read_at(*client, at, request->at_us, &request->op, &result)
+                           ? request_read_at(client, at, request->at_us, &request->op, &result)
                            : kvctl_execute(client, &request->op, &result);
     if (status == KV_OK && request->op.code == KV_OP_GET &&
         (kv_result_count(result) == 0 || !kv_result_present(result, 0))) {
@@ -170,7 +170,7 @@ enum kvctl_exit kvctl_request_execute_untraced(const struct kvctl_request *reque
     }
     const enum kvctl_exit code = status == KV_OK || has_verdicts(&request->op, result)
                                      ? print(request, status, result)
-                                     : kvctl_request_fail(request, *client, status, result);
+                                     : kvctl_request_fail(request, client, status, result);
     kvctl_request_tell(request, result, start_us);
     kv_result_free(result);
     return code;
@@ -186,7 +186,7 @@ enum kvctl_exit kvctl_run_request(const struct kvctl_command *command,
         code = kvctl_connect_any(options, &client);
     }
     if (code == KVCTL_EXIT_OK) {
-        code = kvctl_request_execute(request, &client, print);
+        code = kvctl_request_execute(request, client, print);
         code = kvctl_flush(options, code);
     }
     kv_client_close(&client);

@@ -52,7 +52,7 @@ enum kvctl_exit kvctl_run_session_open(const struct kvctl_command *command,
 }
 
 /* A session ends as a lock does; what is no session is perhaps a client. */
-static kv_status end(kv_client **client, kv_token token)
+static kv_status end(kv_client *client, kv_token token)
 {
     kv_op op = {.code = KV_OP_UNLOCK, .token = token};
     kv_result *result = NULL;
@@ -78,7 +78,7 @@ enum kvctl_exit kvctl_run_session_end(const struct kvctl_command *command,
     }
     enum kvctl_exit code = kvctl_connect_any(options, &client);
     if (code == KVCTL_EXIT_OK) {
-        const kv_status status = end(&client, token);
+        const kv_status status = end(client, token);
         code = status == KV_OK ? KVCTL_EXIT_OK
                                : kvctl_fail_status(options, client, status, "session end");
     }

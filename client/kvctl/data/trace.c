@@ -188,14 +188,14 @@ static kv_bytes first_key(const kv_op *op)
                                      : op->key;
 }
 
-enum kvctl_exit kvctl_request_trace(const struct kvctl_request *request, kv_client **client,
+enum kvctl_exit kvctl_request_trace(const struct kvctl_request *request, kv_client *client,
                                     kvctl_print_result print)
 {
     struct tracing trace = {.options = request->options, .events = json_array()};
-    enum kvctl_exit code = begin(&trace, *client, first_key(&request->op));
+    enum kvctl_exit code = begin(&trace, client, first_key(&request->op));
     if (code == KVCTL_EXIT_OK) {
         code = kvctl_request_execute_untraced(request, client, print);
-        if (*client != NULL && look(&trace, *client) == KVCTL_EXIT_OK) {
+        if (!kvctl_interrupted() && look(&trace, client) == KVCTL_EXIT_OK) {
             print_way(&trace, own_command(&trace));
         }
         if (own_command(&trace) == NULL) {
@@ -204,6 +204,6 @@ enum kvctl_exit kvctl_request_trace(const struct kvctl_request *request, kv_clie
                 "note: no node recorded the command; for a very busy key, try 'kvctl trace KEY'");
         }
     }
-    end(&trace, *client);
+    end(&trace, client);
     return code;
 }

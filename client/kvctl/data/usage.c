@@ -127,7 +127,7 @@ static kv_status read_page(void *context, const kv_op *op, kv_result **ret)
     kv_op own = *op;
     own.stale_ok = kvctl_given(usage->options, KVCTL_OPTION_STALE);
     if (usage->status == KV_OK) {
-        usage->status = kvctl_execute(&usage->client, &own, ret);
+        usage->status = kvctl_execute(usage->client, &own, ret);
     }
     return usage->status;
 }
@@ -216,7 +216,7 @@ static void count_range(struct usage *usage, struct wire_range range)
         .code = KV_OP_COUNT, .from = format_bytes(range.from), .to = format_bytes(range.to)};
     kv_result *result = NULL;
     if (usage->status == KV_OK && !wire_range_is_empty(range)) {
-        usage->status = kvctl_execute(&usage->client, &op, &result);
+        usage->status = kvctl_execute(usage->client, &op, &result);
         usage->keys_expected += usage->status == KV_OK ? (uint64_t)kv_result_number(result) : 0;
     }
     kv_result_free(result);

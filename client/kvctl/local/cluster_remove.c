@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "client/kvctl/cli/confirm.h"
 #include "client/kvctl/local/cluster.h"
 #include "client/kvctl/local/cluster_file.h"
 #include "client/kvctl/cli/target.h"
@@ -104,18 +105,9 @@ enum kvctl_exit kvctl_cluster_remove(const struct kvctl_cluster *cluster)
 enum kvctl_exit kvctl_cluster_confirm(const struct kvctl_cluster *cluster)
 {
     const struct kvctl_options *options = cluster->options;
-    char answer[16] = "";
-    /* A script has the terminal, too, and must not be held up. Only a command that was typed leads
-     * the job in the foreground. */
-    const bool typed = tcgetpgrp(STDIN_FILENO) == getpid() && isatty(STDERR_FILENO) == 1;
-    if (!typed || options->output == KVCTL_OUTPUT_JSON || kvctl_given(options, KVCTL_OPTION_YES) ||
-        kvctl_given(options, KVCTL_OPTION_QUIET)) {
-        return KVCTL_EXIT_OK;
-    }
-    fprintf(stderr, "Destroy the cluster in %s, with all its data? [y/N] ",
-            cluster->local.directory);
-    if (fgets(answer, sizeof(answer), stdin) != NULL &&
-        (strcasecmp(answer, "y\n") == 0 || strcasecmp(answer, "yes\n") == 0)) {
+    if (!kvctl_is_typed(options) ||
+        kvctl_agrees(options, STDIN_FILENO, "Destroy the cluster in %s, with all its data?",
+                     cluster->local.directory)) {
         return KVCTL_EXIT_OK;
     }
     return kvctl_fail(options, kvctl_interrupted() ? KVCTL_EXIT_INTERRUPTED : KVCTL_EXIT_FAILURE,

@@ -145,11 +145,12 @@ static bool try_it(struct service *service)
                           .key = key,
                           .deadline_us = service_deadline(service, SERVICE_START_MS)};
         kv_result *result = NULL;
-        const kv_status status = kvctl_execute(&client, &op, &result);
+        const kv_status status = kvctl_execute(client, &op, &result);
         kv_result_free(result);
         if (status != KV_OK) {
             good = service_fail(service, KVCTL_EXIT_UNAVAILABLE, "the test command failed: %s",
-                                client != NULL ? kv_client_error(client) : kv_status_text(status));
+                                !kvctl_interrupted() ? kv_client_error(client)
+                                                     : kv_status_text(status));
         }
     }
     kv_client_close(&client);

@@ -79,7 +79,7 @@ static kv_status read_page(void *context, const kv_op *op, kv_result **ret)
     const struct source *source = context;
     kv_op timed = *op;
     timed.deadline_us = kv_now_us() + 1000 * source->timeout_ms;
-    return kvctl_execute(source->client, &timed, ret);
+    return kvctl_execute(*source->client, &timed, ret);
 }
 
 static const char *compare_all(struct bft_image image, kv_client **client, uint64_t timeout_ms)
