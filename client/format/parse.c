@@ -52,24 +52,53 @@ struct format_unit format_unit_of(uint64_t ms)
     return *unit;
 }
 
-static bool time_parse(const char *text, uint64_t max_ms, uint64_t *ret_ms)
+/* Read the unit at *text, and move past it. Only a word may follow a space. 0: there is none. */
+static uint64_t take_unit(const char **text)
 {
-    if (!isdigit((unsigned char)text[0])) {
-        return false;
-    }
-    char *end;
-    errno = 0;
-    const unsigned long long number = strtoull(text, &end, 10);
-    if (errno != 0 || number == 0 || number > max_ms) {
-        return false;
-    }
-    for (size_t i = 0; i < sizeof(units) / sizeof(units[0]); i++) {
-        if (strcmp(end, units[i].name) == 0 && number <= max_ms / units[i].ms) {
-            *ret_ms = number * units[i].ms;
-            return true;
+    enum { MINUTE = 60 * 1000, HOUR = 60 * MINUTE, DAY = 24 * HOUR, WEEK = 7 * DAY };
+    static const struct format_unit names[] = {
+        {"ms", 1},       {"s", 1000},        {"sec", 1000}, {"second", 1000}, {"m", MINUTE},
+        {"min", MINUTE}, {"minute", MINUTE}, {"h", HOUR},   {"hour", HOUR},   {"d", DAY},
+        {"day", DAY},    {"w", WEEK},        {"week", WEEK}};
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        const size_t size = strlen(names[i].name);
+        const bool is_word = size > strlen("ms");
+        const char *at = *text + (is_word && **text == ' ');
+        if (strncmp(at, names[i].name, size) != 0) {
+            continue;
+        }
+        at += size + (is_word && at[size] == 's');
+        if (!isalpha((unsigned char)*at)) {
+            *text = at;
+            return names[i].ms;
         }
     }
-    return false;
+    return 0;
+}
+
+/* The units must descend, so that a slip such as 1m30m is refused. */
+static bool time_parse(const char *text, uint64_t max_ms, uint64_t *ret_ms)
+{
+    uint64_t sum_ms = 0;
+    uint64_t last_unit_ms = UINT64_MAX;
+    text += strspn(text, FORMAT_SPACES);
+    while (isdigit((unsigned char)*text)) {
+        char *end;
+        const uint64_t number = strtoull(text, &end, 10);
+        text = end;
+        const uint64_t unit_ms = take_unit(&text);
+        if (unit_ms == 0 || unit_ms >= last_unit_ms || number > (max_ms - sum_ms) / unit_ms) {
+            return false;
+        }
+        sum_ms += number * unit_ms;
+        last_unit_ms = unit_ms;
+        text += strspn(text, FORMAT_SPACES);
+    }
+    if (*text != '\0' || sum_ms == 0) {
+        return false;
+    }
+    *ret_ms = sum_ms;
+    return true;
 }
 
 bool format_time_parse(const char *text, uint64_t *ret_ms)

@@ -136,10 +136,13 @@ void http_send(struct http_request *request, unsigned code, struct MHD_Response 
     if (request->is_repeat) {
         http_with(response, "Idempotent-Replayed", "true");
     }
+    if (request->warning != NULL) {
+        http_with(response, "Kv-Warning", request->warning);
+    }
     if (request->origin != NULL) {
         http_with(response, "Access-Control-Allow-Origin", request->origin);
         http_with(response, "Access-Control-Expose-Headers",
-                  "ETag, Idempotent-Replayed, Kv-End, Kv-Gate");
+                  "ETag, Idempotent-Replayed, Kv-End, Kv-Gate, Kv-Warning");
         http_with(response, "Vary", "Origin");
     }
     if (response != NULL) {

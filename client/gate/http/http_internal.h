@@ -58,10 +58,11 @@ struct http_request {
     bool head;             /* the method is HEAD */
     bool chunked;          /* the request's HTTP version streams in chunks */
     bool answered;
-    bool is_repeat;     /* the outcome comes from an earlier request with this Idempotency-Key */
-    bool closes;        /* the connection is closed after the response */
-    bool wants_events;  /* the request is a watch whose client gives up at any status but 200 */
-    const char *origin; /* for Access-Control-Allow-Origin; NULL: none */
+    bool is_repeat;      /* the outcome comes from an earlier request with this Idempotency-Key */
+    bool closes;         /* the connection is closed after the response */
+    bool wants_events;   /* the request is a watch whose client gives up at any status but 200 */
+    const char *origin;  /* for Access-Control-Allow-Origin; NULL: none */
+    const char *warning; /* static text for the header Kv-Warning; NULL: none */
 
     /* The state of a response that is made while it is sent. */
     bool (*more)(struct http_request *request); /* false: there is no more; may be NULL */

@@ -36,10 +36,14 @@ bool http_moment(struct http_request *request, const char *name, struct format_m
     const bool is_valid =
         !http_parameter(request, name, &text) || format_moment_parse((const char *)text.data, ret);
     kv_buffer_close(&text);
+    if (is_valid && ret->problem != NULL) {
+        request->warning = ret->problem;
+    }
     if (!is_valid) {
-        json_t *why = format_text_json("%s must be a time such as 2026-12-25T22:50:00Z, @SECONDS "
-                                       "since 1970, or 10m for that long ago; write + as %%2B",
-                                       name);
+        json_t *why =
+            format_text_json("%s must be a time such as 2026-12-25T22:50:00Z, @SECONDS "
+                             "since 1970, or 10m for that long ago; %s",
+                             name, ret->problem != NULL ? ret->problem : "write + as %2B");
         http_send_bad(request, json_string_value(why));
         json_decref(why);
     }

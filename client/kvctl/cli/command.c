@@ -48,12 +48,21 @@ enum kvctl_exit kvctl_read_moment(const struct kvctl_options *options, enum kvct
                                   struct format_moment *ret)
 {
     *ret = (struct format_moment){0};
-    return !kvctl_given(options, option) || format_moment_parse(options->last[option], ret)
-               ? KVCTL_EXIT_OK
-               : kvctl_fail(
-                     options, KVCTL_EXIT_USAGE,
-                     "%s: --%s '%s' is not a valid date and time; write " FORMAT_MOMENT_FORMS,
-                     options->arguments[0], kvctl_option_text(option)->name, options->last[option]);
+    if (!kvctl_given(options, option)) {
+        return KVCTL_EXIT_OK;
+    }
+    const char *name = kvctl_option_text(option)->name;
+    const char *text = options->last[option];
+    if (!format_moment_parse(text, ret)) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "%s: --%s '%s' is not a valid date and time; %s", options->arguments[0],
+                          name, text,
+                          ret->problem != NULL ? ret->problem : "write " FORMAT_MOMENT_FORMS);
+    }
+    if (ret->problem != NULL) {
+        kvctl_warn(options, "%s: --%s '%s': %s", options->arguments[0], name, text, ret->problem);
+    }
+    return KVCTL_EXIT_OK;
 }
 
 enum kvctl_exit kvctl_read_at(const struct kvctl_options *options, uint64_t *ret_us)
