@@ -130,9 +130,11 @@ expect 7 as_ann kvctl get app/b --at "$then"
 expect 7 as_ann kvctl history app/b
 expect 7 as_ann kvctl keep-history app/ --forget
 
-say "salvage begins a new history"
+say "a salvage that may lose writes begins a new history"
+expect 0 kvctl checkpoint --timeout 60s
 expect 0 kvctl cluster stop
-expect 0 kvctl salvage "$work/salvaged" "$KV_CLUSTER/node-1/data" </dev/null
+rm "$KV_CLUSTER"/node-1/data/wal/*.seg
+expect 0 kvctl salvage "$work/salvaged" "$KV_CLUSTER/node-1/data" <<<"lose data of group 0 1 2 3"
 has "its report" "dropped its history" "$out"
 expect 0 kvctl cluster destroy --yes
 expect 0 kvctl restore "$work/salvaged" --dir "$KV_CLUSTER" --nodes 1 --secure --timeout 60s

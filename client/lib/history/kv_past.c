@@ -38,6 +38,7 @@ static struct kv_changed *copy_changed(struct kv_changed *room, const struct kv_
 
 static void drop(struct kv_past *past, struct kv_changed *changed)
 {
+    KV_ASSERT(past->bytes >= size_of(changed));
     past->bytes -= size_of(changed);
     kv_free(changed);
 }
@@ -47,6 +48,7 @@ void kv_past_close(struct kv_past *past)
     while (past->count > 0) {
         drop(past, past->changed[--past->count]);
     }
+    KV_ASSERT(past->bytes == 0);
     kv_free(past->changed);
     past->changed = NULL;
     past->capacity = 0;
@@ -97,6 +99,7 @@ static void narrow(struct kv_past *past)
             drop(past, past->changed[past->count]);
         }
     }
+    KV_ASSERT(first < past->count); /* Each window gets the reader further. */
     past->count -= first;
     memmove(past->changed, past->changed + first, past->count * sizeof(struct kv_changed *));
 }
@@ -174,6 +177,7 @@ kv_status kv_past_load(struct kv_past *past, struct wire_range range, bool backw
 static size_t rank_of(const struct kv_past *past, kv_slice key)
 {
     size_t low = 0;
+    KV_ASSERT(past->is_loaded);
     for (size_t high = past->count; low < high;) {
         const size_t middle = low + (high - low) / 2;
         if (kv_slice_compare(past->changed[middle]->key, key) < 0) {

@@ -163,7 +163,8 @@ static void turn(struct settling *settling, uint32_t g)
                                           .entry = delivery->entry,
                                           .timestamp = delivery->timestamp,
                                           .cursor = delivery->cursor,
-                                          .vetoed = delivery->vetoed});
+                                          .vetoed = delivery->vetoed,
+                                          .position = delivery->position});
     }
     for (uint32_t i = 0; i < effects.resolution_count; i++) {
         const struct order_resolution *resolution = &effects.resolutions[i];

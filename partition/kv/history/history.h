@@ -10,6 +10,7 @@
  *                 are from its floor to before its end. So the order of execution does not matter.
  *             HI2 Every change with a timestamp after `since_us` has an index from the floor on.
  *             HI3 `bytes` is the sum over the track's records.
+ *             HI4 At most one track records for a setting.
  * Pure; threads: as the machine. An index counts WIRE_WATCH_WHOLE_PLACES for each position. */
 #ifndef PARTITION_KV_HISTORY_HISTORY_H
 #define PARTITION_KV_HISTORY_HISTORY_H

@@ -21,6 +21,8 @@ static kv_slice name_of(const struct kv_machine *machine, const struct history_t
                         enum history_row_kind kind, uint64_t index, struct history_name *ret)
 {
     const uint64_t ordered = htobe64(index);
+    KV_ASSERT(track >= machine->history.tracks &&
+              track < machine->history.tracks + machine->history.count);
     ret->bytes[0] = (uint8_t)kind;
     ret->bytes[1] = (uint8_t)(track - machine->history.tracks);
     memcpy(ret->bytes + 2, &ordered, sizeof ordered);
@@ -199,10 +201,13 @@ void history_raise_floor(struct kv_machine *machine, struct history_track *track
         set_bounds(machine, track, kind, track->floor, floor, &walk);
         history_walk_await(&walk);
         while (first_row(&walk, &row) && !kv_is_damaged(machine)) {
-            track->bytes -= kind == HISTORY_RECORD ? ROW_BYTES + row.value.size : 0;
+            const uint64_t bytes = kind == HISTORY_RECORD ? ROW_BYTES + row.value.size : 0;
+            KV_ASSERT(bytes <= track->bytes); /* HI3 */
+            track->bytes -= bytes;
             remove_row(machine->bonds.ends, &row, &walk.from);
         }
     }
+    KV_ASSERT(floor != HISTORY_ENDLESS || track->bytes == 0 || kv_is_damaged(machine)); /* HI3 */
     track->floor = floor;
 }
 

@@ -108,6 +108,21 @@ static void trim(struct kv_machine *machine, struct wire_reader *reader)
     }
 }
 
+static void check_tracks(const struct kv_tracks *history)
+{
+    KV_ASSERT(history->count <= HISTORY_TRACKS_MAX);
+    for (uint32_t slot = 0; slot < HISTORY_TRACKS_MAX; slot++) {
+        const struct history_track *track = &history->tracks[slot];
+        const bool is_free = track->setting.id == 0;
+        KV_ASSERT(is_free || slot < history->count);
+        KV_ASSERT(!is_free || (track->end == 0 && track->bytes == 0)); /* HI1, HI3 */
+        for (uint32_t other = 0; other < slot && is_recording(track); other++) {
+            KV_ASSERT(!is_recording(&history->tracks[other]) ||
+                      history->tracks[other].setting.id != track->setting.id); /* HI4 */
+        }
+    }
+}
+
 void history_execute(struct kv_machine *machine)
 {
     struct wire_reader reader = wire_reader_of(machine->command.values[0]);
@@ -115,11 +130,13 @@ void history_execute(struct kv_machine *machine)
     machine->history.drive_at = (kv_instant){0};
     if (machine->command.op == WIRE_OP_TRIM_HISTORY) {
         trim(machine, &reader);
+        check_tracks(&machine->history);
         return;
     }
     wire_read_histories(&reader, &wanted);
     if (reader.status == STATUS_OK && wanted.revision >= machine->history.revision) {
         follow(machine, &wanted);
+        check_tracks(&machine->history);
     }
 }
 
@@ -176,6 +193,7 @@ static bool plan_trim(struct kv_machine *machine, const struct history_track *tr
                             (!is_recording(track) || freed < excess ||
                              is_older(machine, record.serial_us, limits->age_ms));
          has_more = history_walk_next(&walk, &record)) {
+        KV_ASSERT(record.index >= floor && record.index < track->end); /* HI1 */
         rows += record.is_large ? 3 : 1;
         freed += record.bytes;
         floor = record.index + 1;
