@@ -1,14 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* restore_choice: which backup of a directory a restore takes. It never passes over a file that may
  * be newer without saying so. */
+#include <dirent.h>
 #include <inttypes.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <time.h>
 
 #include "client/kvctl/backup/backup_catalog.h"
 #include "client/kvctl/cli/report.h"
 #include "client/kvctl/cli/command.h"
 #include "multicast/base/assert.h"
+#include "multicast/file/file_facts.h"
 
 #define SECOND_US 1000000
 
@@ -36,6 +39,35 @@ static uint64_t time_us_of(const struct backup_entry *entry)
     return entry->status == STATUS_OK ? entry->head.created_us : named_time_us(entry);
 }
 
+/* The catalog lacks compressed files, whose heads it cannot read. Name those that were written
+ * after this time, and return whether there are any. */
+static bool tell_compressed(const struct choice *choice, uint64_t after_us)
+{
+    DIR *directory = opendir(choice->catalog.directory);
+    bool has_any = false;
+    if (directory == NULL) {
+        return false;
+    }
+    for (const struct dirent *file; (file = readdir(directory)) != NULL;) {
+        struct file_path path;
+        struct stat about;
+        if (file_path_join(&path, choice->catalog.directory, file->d_name, NULL) != STATUS_OK ||
+            stat(path.text, &about) != 0 || (uint64_t)about.st_mtime < after_us / SECOND_US) {
+            continue;
+        }
+        const char *program = file_compressor(path.text);
+        if (program != NULL) {
+            kvctl_warn(choice->options,
+                       "%s may be the backup that you want, but is compressed; to include it, "
+                       "unpack it with '%s -d'",
+                       path.text, program);
+            has_any = true;
+        }
+    }
+    (void)closedir(directory);
+    return has_any;
+}
+
 static enum kvctl_exit remove_later(struct choice *choice)
 {
     struct backup_catalog *catalog = &choice->catalog;
@@ -46,6 +78,9 @@ static enum kvctl_exit remove_later(struct choice *choice)
         if (entry->has_suffix && (oldest == NULL || time_us_of(entry) < time_us_of(oldest))) {
             oldest = entry;
         }
+    }
+    if (oldest == NULL || time_us_of(oldest) > choice->at_us) {
+        (void)tell_compressed(choice, /* after_us */ 0);
     }
     if (oldest == NULL) {
         return kvctl_fail(choice->options, KVCTL_EXIT_FAILURE,
@@ -157,11 +192,12 @@ static enum kvctl_exit choose(struct choice *choice, struct file_path *ret)
         return code;
     }
     *ret = backup_catalog_path(catalog, chosen);
+    const char *kind = tell_compressed(choice, chosen->head.created_us) ? "uncompressed " : "";
     if (choice->at_us == UINT64_MAX) {
-        kvctl_note(choice->options, "restore: the newest backup is %s", ret->text);
+        kvctl_note(choice->options, "restore: the newest %sbackup is %s", kind, ret->text);
     } else {
-        kvctl_note(choice->options, "restore: the newest backup up to %s is %s, taken at %s",
-                   backup_time_text(choice->at_us).text, ret->text,
+        kvctl_note(choice->options, "restore: the newest %sbackup up to %s is %s, taken at %s",
+                   kind, backup_time_text(choice->at_us).text, ret->text,
                    backup_time_text(chosen->head.created_us).text);
     }
     tell_others(choice, chosen);
