@@ -65,6 +65,7 @@
     X(MAX_MIB, "max-mib", 0, "N", NUMBER(max_mib, UINT32_MAX),                                     \
       "most MiB of this history in each partition; default: 1024")                                 \
     X(FORGET, "forget", 0, NULL, SWITCH, "discard the prefix's history, and begin it again")       \
+    X(WHOLE, "whole", 0, NULL, SWITCH, "write nothing if that would cut a transaction")            \
     X(UNTIL, "until", 0, "TIME", TEXT(until), "only changes up to this time")                      \
     X(SHOW, "show", 0, NULL, SWITCH, "keep-previous: only list the prefixes")                      \
     X(ATOMIC, "atomic", 0, NULL, SWITCH, "delete all keys of the prefix at one moment, or none")   \

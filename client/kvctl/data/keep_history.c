@@ -1,13 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* keep_history: sets and lists the prefixes whose changes are kept. */
 #include "client/format/reserved.h"
+#include "client/kvctl/cli/confirm.h"
 #include "client/kvctl/cli/target.h"
 #include "client/kvctl/data/data_commands.h"
+#include "client/kvctl/data/prefix_slips.h"
 #include "client/kvctl/data/request.h"
 #include "client/lib/history/kv_past.h"
 #include "client/lib/kv_directory.h"
 
 #include <sys/param.h>
+#include <unistd.h>
 
 #define MIB (UINT64_C(1024) * 1024)
 
@@ -15,9 +18,11 @@ struct listing {
     uint32_t count;
     struct wire_kept_prefix prefixes[WIRE_KEPT_PREFIXES_MAX];
     kv_history_facts facts[WIRE_KEPT_PREFIXES_MAX];
+    bool
+        is_shared[WIRE_KEPT_PREFIXES_MAX]; /* The user has only a part, and sees only the limits. */
 };
 
-/* List the histories that meet the prefix, without those that the user may not read. */
+/* List the histories that meet the prefix. A user's map has only those that meet its keys. */
 static kv_status describe(kv_client *client, kv_slice prefix, struct listing *ret)
 {
     struct wire_directory *map = kv_alloc_zero(1, sizeof *map);
@@ -29,8 +34,14 @@ static kv_status describe(kv_client *client, kv_slice prefix, struct listing *re
         const size_t common = MIN(kept.size, prefix.size);
         if (kv_slice_equal(kv_slice_of(kept.data, common), kv_slice_of(prefix.data, common))) {
             status = kv_history_describe(client, format_bytes(kept), &ret->facts[ret->count]);
+            ret->is_shared[ret->count] = status == KV_REFUSED;
+            if (status == KV_REFUSED) {
+                const struct wire_history *setting = &map->wanted.histories.of[i];
+                ret->facts[ret->count] =
+                    (kv_history_facts){.age_ms = setting->age_ms, .bytes_max = setting->bytes_max};
+                status = KV_OK;
+            }
             ret->count += status == KV_OK;
-            status = status == KV_REFUSED ? KV_OK : status;
         }
     }
     kv_free(map);
@@ -55,11 +66,12 @@ static void print_json(const struct kvctl_options *options, const struct listing
         const kv_history_facts *facts = &listing->facts[i];
         const kv_bytes prefix = format_bytes(wire_kept_slice(&listing->prefixes[i]));
         json_array_append_new(
-            list,
-            json_pack("{so sI sI sI ss?}", "prefix", format_bytes_json(options->encoding, prefix),
-                      "for_ms", (json_int_t)facts->age_ms, "max_bytes",
-                      (json_int_t)facts->bytes_max, "bytes", (json_int_t)facts->bytes, "since",
-                      facts->since_us == 0 ? NULL : kv_time_text(facts->since_us).text));
+            list, json_pack("{so sI sI sI ss? sb}", "prefix",
+                            format_bytes_json(options->encoding, prefix), "for_ms",
+                            (json_int_t)facts->age_ms, "max_bytes", (json_int_t)facts->bytes_max,
+                            "bytes", (json_int_t)facts->bytes, "since",
+                            facts->since_us == 0 ? NULL : kv_time_text(facts->since_us).text,
+                            "shared", listing->is_shared[i]));
     }
     kvctl_print_json(stdout, json_pack("{ss so}", "status", "ok", "histories", list));
 }
@@ -71,13 +83,55 @@ static void print_lines(const struct kvctl_options *options, const struct listin
         const struct format_unit unit = format_unit_of(facts->age_ms);
         fputc('\'', stdout);
         kvctl_print_bytes(options, format_bytes(wire_kept_slice(&listing->prefixes[i])));
-        printf("': kept for %llu%s, up to %llu MiB a partition; %.1f MiB in all, %s %s\n",
+        printf("': kept for %llu%s, up to %llu MiB a partition; ",
                (unsigned long long)(facts->age_ms / unit.ms), unit.name,
-               (unsigned long long)(facts->bytes_max / MIB), (double)facts->bytes / MIB,
+               (unsigned long long)(facts->bytes_max / MIB));
+        if (listing->is_shared[i]) {
+            puts("you may read the history of your own keys in it");
+            continue;
+        }
+        printf("%.1f MiB in all, %s %s\n", (double)facts->bytes / MIB,
                facts->since_us == 0 ? "suspended; see" : "complete since",
                facts->since_us == 0 ? "'kvctl status'" : kv_time_text(facts->since_us).text);
     }
     fputs(listing->count == 0 ? "no history is kept\n" : "", stdout);
+}
+
+/* Ask a person before recorded changes are discarded. A script is warned of a lower limit, which
+ * may be a slip. Only the map is read, because a setting can change while a partition is down. */
+static enum kvctl_exit confirm(const struct kvctl_options *options, kv_client *client,
+                               kv_slice prefix, uint64_t age_ms, unsigned flags)
+{
+    struct wire_directory *map = kv_alloc_zero(1, sizeof *map);
+    const kv_status status = kv_directory_get(client, map);
+    const struct wire_history *kept =
+        status == KV_OK ? wire_history_find(&map->wanted.histories, prefix) : NULL;
+    const struct wire_history old =
+        kept != NULL && kept->prefix.size == prefix.size ? *kept : (struct wire_history){0};
+    kv_free(map);
+    if (status != KV_OK && status != KV_REFUSED) { /* The change itself explains a refusal. */
+        return kvctl_fail_status(options, client, status, "keep-history");
+    }
+    const bool lowers = (age_ms != 0 && age_ms < old.age_ms) ||
+                        (options->max_mib != 0 && options->max_mib * MIB < old.bytes_max);
+    if (old.id == 0 || (!lowers && flags == 0)) {
+        return KVCTL_EXIT_OK;
+    }
+    if (lowers) {
+        const struct format_unit unit = format_unit_of(old.age_ms);
+        kvctl_warn(options,
+                   "keep-history: the limits were %llu%s and %llu MiB; a lower one discards "
+                   "the changes beyond it at once",
+                   (unsigned long long)(old.age_ms / unit.ms), unit.name,
+                   (unsigned long long)(old.bytes_max / MIB));
+    }
+    if (kvctl_is_typed(options) &&
+        !kvctl_agrees(options, STDIN_FILENO, "Discard %s for good?",
+                      flags != 0 ? "this prefix's history" : "those changes")) {
+        return kvctl_fail(options, KVCTL_EXIT_FAILURE,
+                          "keep-history: nothing was changed; answer y, or add --yes");
+    }
+    return KVCTL_EXIT_OK;
 }
 
 static enum kvctl_exit change(const struct kvctl_options *options, kv_client *client,
@@ -91,6 +145,13 @@ static enum kvctl_exit change(const struct kvctl_options *options, kv_client *cl
     if (age != NULL && !format_age_parse(age, &age_ms)) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
                           "keep-history: --for takes a duration such as 12h or 7d, not '%s'", age);
+    }
+    if (age != NULL) {
+        kvctl_warn_of_pattern(options, prefix);
+    }
+    const enum kvctl_exit code = confirm(options, client, prefix, age_ms, flags);
+    if (code != KVCTL_EXIT_OK) {
+        return code;
     }
     const kv_status status =
         kv_history_keep(client, format_bytes(prefix), age_ms, options->max_mib * MIB, flags);

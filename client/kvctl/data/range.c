@@ -6,6 +6,7 @@
 
 #include "client/format/operation.h"
 #include "client/kvctl/data/data_commands.h"
+#include "client/kvctl/data/prefix_slips.h"
 #include "client/kvctl/data/request.h"
 #include "client/request/request_range.h"
 #include "client/format/shown.h"
@@ -371,6 +372,11 @@ static enum kvctl_exit delete_all(struct range *range)
                                 "delete the rest",
                                 count);
     }
+    const kv_slice prefix = format_slice(range->request->prefix);
+    if (count == 0) {
+        kvctl_warn_of_pattern(options, prefix);
+    }
+    kvctl_warn_of_databases(options, range->client, prefix, /* known */ 0);
     if (options->output == KVCTL_OUTPUT_JSON) {
         kvctl_print_json(stdout, json_pack("{ss ss sI sb}", "op", "delete", "status", "ok",
                                            "deleted", count, "dry_run", dry));

@@ -12,6 +12,7 @@
 #include "client/kvctl/cli/target.h"
 #include "client/kvctl/data/data_commands.h"
 #include "client/kvctl/data/request.h"
+#include "client/kvctl/transfer/key_text.h"
 #include "client/kvctl/transfer/rows.h"
 #include "client/kvctl/transfer/transfer.h"
 #include "client/request/request_level.h"
@@ -40,6 +41,7 @@ struct usage {
     struct sum total;
     uint64_t names;
     uint64_t keys_expected; /* 0: not known */
+    kv_result *fetched;     /* the last page of a collection that was read by its name */
     struct kvctl_transfer progress;
 };
 
@@ -167,6 +169,46 @@ static bool fetch_nothing(void *context, kv_slice name, kv_slice *ret)
     return false;
 }
 
+static bool fetch_page(void *context, kv_slice name, kv_slice *ret)
+{
+    struct usage *usage = context;
+    const kv_bytes key = format_bytes(name);
+    kv_result_free(usage->fetched);
+    usage->fetched = NULL;
+    if (read_page(usage, &(kv_op){.code = KV_OP_MGET, .keys = &key, .count = 1}, &usage->fetched) !=
+        KV_OK) {
+        return false;
+    }
+    *ret = format_slice(kv_result_value(usage->fetched, 0));
+    return kv_result_present(usage->fetched, 0);
+}
+
+/* A scan shows no pages to a user with prefixes, who may only read them by their names. */
+static void add_named_pages(struct usage *usage, kv_slice key, kv_slice head)
+{
+    struct redis_paged paged;
+    bool is_whole = redis_paged_list(key, head, fetch_page, usage, &paged);
+    for (size_t at = 0; at < paged.ids.size; at += REDIS_PAGE_ID_BYTES) {
+        struct redis_name room;
+        const kv_slice id = kv_slice_of(paged.ids.data + at, REDIS_PAGE_ID_BYTES);
+        const kv_slice name = redis_page_name(key, paged.generation, id, &room);
+        kv_slice value;
+        if (fetch_page(usage, name, &value)) {
+            add_bytes(usage, name, value);
+        } else {
+            is_whole = false;
+        }
+    }
+    kv_buffer_close(&paged.ids);
+    if (!is_whole && usage->status == KV_OK) {
+        kvctl_transfer_clear(&usage->progress);
+        kvctl_warn(usage->options,
+                   "du: the collection %s has changed meanwhile or lacks pages, so "
+                   "only a part of it is counted",
+                   kvctl_key_text_of(key).text);
+    }
+}
+
 /* The pages of a large Redis collection sort by its generation, which the head alone tells. */
 static void add_pages(struct usage *usage, kv_slice key, kv_slice head)
 {
@@ -178,8 +220,12 @@ static void add_pages(struct usage *usage, kv_slice key, kv_slice head)
     kv_buffer_close(&paged.ids);
     const kv_slice page =
         redis_page_name(key, paged.generation, kv_slice_of(any_id, sizeof any_id), &room);
+    const uint64_t bytes = usage->total.bytes;
     read_range(usage, wire_range_of_prefix(kv_slice_of(page.data, REDIS_RECORD_FRONT), end),
                add_bytes);
+    if (usage->total.bytes == bytes) {
+        add_named_pages(usage, key, head);
+    }
 }
 
 static void add_key(struct usage *usage, kv_slice stored, kv_slice value)
@@ -409,6 +455,7 @@ enum kvctl_exit kvctl_run_usage(const struct kvctl_command *command,
     usage.prefix = kv_buffer_slice(&prefix);
     code = code == KVCTL_EXIT_OK ? kvctl_connect_any(options, &usage.client) : code;
     code = code == KVCTL_EXIT_OK ? measure(&usage) : code;
+    kv_result_free(usage.fetched);
     kv_client_close(&usage.client);
     kv_buffer_close(&usage.largest);
     kv_buffer_close(&prefix);

@@ -4,6 +4,7 @@
 
 #include "client/kvctl/cli/report.h"
 #include "client/kvctl/data/data_commands.h"
+#include "client/kvctl/data/prefix_slips.h"
 
 #define WITH_SELECTION                                                                             \
     KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(PREFIX), KVCTL_WITH(SINCE),                \
@@ -15,10 +16,11 @@
 static const struct kvctl_command commands[] = {
     {"keep-history", "[PREFIX]", 0, 1,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(FOR), KVCTL_WITH(MAX_MIB),
-               KVCTL_WITH(OFF), KVCTL_WITH(FORGET)),
+               KVCTL_WITH(OFF), KVCTL_WITH(FORGET), KVCTL_WITH(YES)),
      0, kvctl_run_keep_history, "keep the changes under a prefix",
      "From now on the partitions record each change under PREFIX, for 'history', 'undo', --at and "
      "'watch --since'. Deleted values stay readable for that time; --forget discards them at once. "
+     "A typed command asks before it discards anything. "
      "Without PREFIX, lists the prefixes with their sizes and their oldest moments.\n"
      "\n"
      "  kvctl keep-history app/ --for 7d\n"
@@ -32,15 +34,22 @@ static const struct kvctl_command commands[] = {
      "  kvctl history app/limit\n"
      "  kvctl history --prefix app/ --since 2h --until 1h\n"},
     {"undo", "[KEY]", 0, 1,
-     KVCTL_SET(WITH_SELECTION, KVCTL_WITH(DRY_RUN), KVCTL_WITH(YES), KVCTL_WITH(TOKEN)), 0,
-     kvctl_run_undo, "take back the changes since a time",
-     "Gives each key the value that it had before --since, and deletes keys that are newer. It "
-     "first shows what it would do, and asks; --dry-run lists every key. It skips keys that have "
-     "changed again after --until, had a lease, would have expired, or are large Redis "
-     "collections. A key that changes after the plan was made is never overwritten; the exit code "
-     "is then 4. An interrupted undo can be run again.\n" TIME_TEXT "\n"
-     "  kvctl undo app/limit --since 10m\n"
-     "  kvctl undo --prefix app/ --since '2026-12-25 23:50' --until '2026-12-25 23:55'\n"},
+     KVCTL_SET(WITH_SELECTION, KVCTL_WITH(DRY_RUN), KVCTL_WITH(YES), KVCTL_WITH(TOKEN),
+               KVCTL_WITH(WHOLE)),
+     0, kvctl_run_undo, "take back the changes since a time",
+     "Gives each key the value that it had before --since, and deletes keys that are newer. "
+     "Without "
+     "--since, it takes back the last change of KEY. It first shows what it would do, and asks; "
+     "--dry-run lists every key. It skips keys that have changed again after --until, have or had "
+     "a lease, would have expired, or are large Redis collections. A key that changes after the "
+     "plan was made is never overwritten; the exit code is then 4. An interrupted undo can be run "
+     "again with the same --since.\n"
+     "The plan names each transaction that it would cut, because one of its keys is skipped or not "
+     "selected. With --whole, undo then writes nothing and exits with 4. It sees only keys with a "
+     "history that you may read.\n" TIME_TEXT "\n"
+     "  kvctl undo app/limit --whole\n"
+     "  kvctl undo --prefix app/ --since 10m --whole\n"
+     "  kvctl undo --prefix app/ --since '2026-12-25 23:50' --until '2026-12-25 23:55' --whole\n"},
 };
 
 const struct kvctl_command_group kvctl_history_commands = {"History", commands,
@@ -55,6 +64,9 @@ enum kvctl_exit kvctl_read_selection(const struct kvctl_command *command,
     if ((keys.count > 0 && keys.words[0][0] != '\0') == (options->prefix != NULL)) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE, "%s: give either a KEY or --prefix",
                           command->name);
+    }
+    if (options->prefix != NULL) {
+        kvctl_warn_of_pattern(options, kv_slice_of_text(options->prefix));
     }
     enum kvctl_exit code = kvctl_read_moment(options, KVCTL_OPTION_SINCE, &ret->since);
     code =

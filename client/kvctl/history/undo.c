@@ -11,12 +11,18 @@
 
 #include "client/collections/paged.h"
 #include "client/format/reserved.h"
+#include "client/kvctl/cli/advice.h"
+#include "client/kvctl/cli/confirm.h"
 #include "client/kvctl/cli/target.h"
+#include "client/kvctl/data/prefix_slips.h"
 #include "client/kvctl/data/request.h"
 #include "client/kvctl/history/history_commands.h"
+#include "client/kvctl/history/undo_cuts.h"
 #include "client/kvctl/transfer/transfer.h"
 #include "client/lib/history/kv_past.h"
+#include "multicast/base/assert.h"
 #include "multicast/base/clock.h"
+#include "partition/command/forms.h"
 
 /* A batch is one transaction, which names each key up to three times. */
 #define BATCH_KEYS            4096
@@ -24,7 +30,7 @@
 
 #define COLLECTION_FIRST_BYTE 0xff
 
-/* Without --dry-run, so many keys of each action are listed. */
+/* Without --dry-run, this many keys of each action are listed, and as many cut transactions. */
 #define LISTED_KEYS 10
 
 /* X(NAME, "word", "what follows the number of keys"); the first three write. */
@@ -33,7 +39,7 @@
     X(REVERT, "revert", "to give the earlier value")                                               \
     X(DELETE, "delete", "to delete, which did not exist then")                                     \
     X(LATER, "skip-later", "skipped: changed again after --until")                                 \
-    X(LEASED, "skip-leased", "skipped: the earlier value had a lease")                             \
+    X(LEASED, "skip-leased", "skipped: the present or the earlier value has a lease")              \
     X(EXPIRED, "skip-expired", "skipped: the earlier value would have expired")                    \
     X(PAGED, "skip-collection", "skipped: a large Redis collection needs a backup")                \
     X(UNKNOWN, "skip-unknown", "skipped: its command replaced over 32 MiB, which was not kept")    \
@@ -76,6 +82,10 @@ struct undo {
     kv_client *client;
     uint64_t seen_us;      /* the time of the plan's latest change */
     kv_snapshot *snapshot; /* While the plan is written, this has the changes after that time. */
+    kv_result *present;    /* While the plan is made, this is a page of the keys as they are now. */
+    uint32_t present_row;
+    uint32_t databases; /* a bit for each other Redis database with a change under the prefix */
+    struct undo_cuts cuts;
     struct kvctl_transfer progress;
     uint64_t counts[ACTION_NONE], planned, skipped, written, bytes;
     FILE *spool; /* has all batches, if there are several */
@@ -87,6 +97,11 @@ struct undo {
 static bool is_dry(const struct undo *undo)
 {
     return kvctl_given(undo->options, KVCTL_OPTION_DRY_RUN);
+}
+
+static bool is_whole(const struct undo *undo)
+{
+    return kvctl_given(undo->options, KVCTL_OPTION_WHOLE);
 }
 
 static void list_key(struct undo *undo, enum action action, kv_bytes key)
@@ -139,6 +154,13 @@ static bool read_batch(struct undo *undo)
 
 /* ---- Planning ---- */
 
+static bool is_selected(const struct undo *undo, const struct kv_changed *changed)
+{
+    const uint64_t until_us = undo->selection.until.last_us;
+    return !undo_is_internal(changed->key) &&
+           (until_us == 0 || changed->first.version.clock.value <= until_us);
+}
+
 /* A key that is already as it was needs nothing, so a second run does only the rest. */
 static enum action judge(const struct undo *undo, const struct kv_past *past,
                          const struct kv_changed *changed)
@@ -147,10 +169,6 @@ static enum action judge(const struct undo *undo, const struct kv_past *past,
     const struct wire_life life = changed->first.old_life;
     const bool had = kv_past_had(past, changed);
     const enum redis_row_kind kind = redis_row_kind_of(changed->key, changed->old);
-    const bool is_internal = redis_is_own_key(changed->key) && redis_database_of(changed->key) == 0;
-    if (is_internal || (until_us != 0 && changed->first.version.clock.value > until_us)) {
-        return ACTION_NONE;
-    }
     if (had && !changed->has_old) {
         return ACTION_UNKNOWN;
     }
@@ -172,6 +190,7 @@ static void add_write(struct undo *undo, enum action action, const struct kv_cha
 {
     struct batch *batch = &undo->batch;
     const size_t weight = 3 * changed->key.size + changed->old.size;
+    KV_ASSERT(action <= ACTION_DELETE);
     if (batch->count == BATCH_KEYS || batch->weight + weight > BATCH_BYTES) {
         spill(undo);
     }
@@ -195,7 +214,7 @@ static kv_status spare_collection(const struct undo *undo, const struct kv_chang
     }
     kv_result *row = NULL;
     const kv_op get = {.code = KV_OP_GET, .key = format_bytes(changed->key), .token = undo->token};
-    const kv_status status = kv_execute(undo->client, &get, &row);
+    const kv_status status = kvctl_execute(undo->client, &get, &row);
     if (redis_row_kind_of(changed->key, format_slice(kv_result_value(row, 0))) == REDIS_ROW_HEAD) {
         *action = ACTION_PAGED;
     }
@@ -203,24 +222,78 @@ static kv_status spare_collection(const struct undo *undo, const struct kv_chang
     return status == KV_NOT_FOUND ? KV_OK : status;
 }
 
+/* Keys are sought in ascending order, so one page serves many. */
+static bool find_present(struct undo *undo, kv_slice key)
+{
+    for (; undo->present != NULL && undo->present_row < kv_result_count(undo->present);
+         undo->present_row++) {
+        if (kv_slice_equal(format_slice(kv_result_key(undo->present, undo->present_row)), key)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A lease's holder relies on its key until the lease ends, as an elected leader does. */
+static kv_status spare_leased(struct undo *undo, kv_slice key, enum action *action)
+{
+    kv_status status = KV_OK;
+    if (*action != ACTION_REVERT && *action != ACTION_DELETE) {
+        return KV_OK;
+    }
+    if (!find_present(undo, key)) {
+        const kv_op op = {
+            .code = KV_OP_KEYS, .from = format_bytes(key), .to = format_bytes(undo->range.to)};
+        kv_result_free(undo->present);
+        undo->present = NULL;
+        undo->present_row = 0;
+        status = kv_snapshot_read_views(undo->snapshot, &op, &undo->present);
+    }
+    if (find_present(undo, key) &&
+        kv_result_ttl(undo->present, undo->present_row) == WIRE_TTL_SESSION) {
+        *action = ACTION_LEASED;
+    }
+    return status;
+}
+
+static kv_status plan_key(struct undo *undo, const struct kv_past *past,
+                          const struct kv_changed *changed)
+{
+    enum action action = judge(undo, past, changed);
+    kv_status status = spare_leased(undo, changed->key, &action);
+    if (status == KV_OK) {
+        status = spare_collection(undo, changed, &action);
+    }
+    if (status != KV_OK) {
+        return status;
+    }
+    const bool writes = action <= ACTION_DELETE;
+    const bool is_gone_anyway = action == ACTION_EXPIRED && changed->first.hash == 0;
+    if (writes || action == ACTION_NONE || is_gone_anyway) {
+        undo_cuts_add_back(&undo->cuts, changed->key);
+    }
+    if (action != ACTION_NONE) {
+        undo->skipped += !writes;
+        list_key(undo, action, format_bytes(changed->key));
+    }
+    if (writes && !is_dry(undo)) {
+        add_write(undo, action, changed);
+    }
+    undo->planned += writes;
+    return KV_OK;
+}
+
 static kv_status plan_window(struct undo *undo, const struct kv_past *past)
 {
     for (size_t i = 0; i < past->count && undo->spool_error == 0; i++) {
-        enum action action = judge(undo, past, past->changed[i]);
-        const kv_status status = spare_collection(undo, past->changed[i], &action);
+        const struct kv_changed *changed = past->changed[i];
+        kv_snapshot_touch(undo->snapshot);
+        const kv_status status = is_selected(undo, changed) ? plan_key(undo, past, changed) : KV_OK;
         if (status != KV_OK) {
             return status;
         }
-        undo->seen_us = MAX(undo->seen_us, past->changed[i]->last.clock.value);
-        if (action != ACTION_NONE) {
-            undo->skipped += action > ACTION_DELETE;
-            list_key(undo, action, format_bytes(past->changed[i]->key));
-        }
-        if (action <= ACTION_DELETE && !is_dry(undo)) {
-            add_write(undo, action, past->changed[i]);
-        }
-        undo->planned += action <= ACTION_DELETE;
-        undo->bytes += past->changed[i]->old.size;
+        undo->seen_us = MAX(undo->seen_us, changed->last.clock.value);
+        undo->bytes += changed->old.size;
     }
     kvctl_transfer_tell(&undo->progress, undo->planned, undo->bytes);
     return KV_OK;
@@ -232,6 +305,77 @@ static kv_status open_past(struct undo *undo, uint64_t at_us)
                                format_bytes(undo->range.to), at_us, &undo->snapshot);
 }
 
+static void note_last_cb(void *context, kv_slice key, kv_timestamp version)
+{
+    struct kvctl_selection *selection = context;
+    (void)key;
+    selection->until.last_us = MAX(selection->until.last_us, version.clock.value);
+    selection->since.before_us = selection->until.last_us - 1;
+}
+
+/* Without --since, the times are those of the key's last change, or zero if there is none. */
+static kv_status settle_times(struct undo *undo)
+{
+    const uint64_t until_us = undo->selection.until.last_us;
+    if (undo->options->since == NULL) {
+        return kv_history_visit(undo->client, undo->range, /* past */ NULL, note_last_cb,
+                                &undo->selection);
+    }
+    const kv_status status =
+        until_us == 0 ? KV_OK
+                      : kv_history_seek(undo->client, undo->range, until_us, &(struct token){0});
+    return status == KV_INVALID ? KV_OK : status; /* --until may be in the future. */
+}
+
+static void note_database_cb(void *context, kv_slice stored, kv_timestamp version)
+{
+    struct undo *undo = context;
+    (void)version;
+    if (redis_database_of(stored) < REDIS_DATABASES &&
+        wire_range_has(undo->range, redis_user_key(stored))) {
+        undo->databases |= 1U << redis_database_of(stored);
+    }
+}
+
+/* Only a history of all keys knows of those that were deleted in another database. */
+static kv_status warn_of_omissions(struct undo *undo)
+{
+    const struct kv_past *past = kv_snapshot_past(undo->snapshot);
+    const struct wire_range others = {REDIS_OWN_KEY("D"), REDIS_OWN_KEY("E")};
+    (void)fflush(stdout);
+    if (undo->options->prefix != NULL && undo->range.from.size > 0) {
+        (void)kv_history_visit(undo->client, others, past, note_database_cb, undo);
+        kvctl_warn_of_databases(undo->options, undo->client, undo->range.from, undo->databases);
+    }
+    return undo->planned > 0 ? undo_cuts_find(&undo->cuts, undo->client, past, undo->range) : KV_OK;
+}
+
+/* If --since is before the history's beginning, print the command that begins there. */
+static enum kvctl_exit fail_plan(const struct undo *undo, kv_status status)
+{
+    const struct kvctl_options *options = undo->options;
+    const enum kvctl_exit code = kvctl_fail_status(options, undo->client, status, "undo");
+    const uint64_t until_us = undo->selection.until.last_us;
+    kv_history_facts facts;
+    if (status != KV_SNAPSHOT_TOO_OLD || options->output == KVCTL_OUTPUT_JSON ||
+        kvctl_given(options, KVCTL_OPTION_QUIET) ||
+        kv_history_describe(undo->client, format_bytes(undo->range.from), &facts) != KV_OK ||
+        facts.since_us <= undo->selection.since.before_us + 1 ||
+        (until_us != 0 && until_us < facts.since_us)) {
+        return code;
+    }
+    fprintf(stderr,
+            "kvctl: undo: to take back all recorded changes, run: kvctl undo --since %s --whole",
+            kv_time_text(facts.since_us).text);
+    static const bool replaced[KVCTL_OPTIONS] = {KVCTL_WITH(SINCE), KVCTL_WITH(WHOLE)};
+    kvctl_advise_given(options, replaced);
+    if (options->prefix == NULL) {
+        kvctl_advise_word(" --", options->encoding, format_bytes(undo->range.from));
+    }
+    fputc('\n', stderr);
+    return code;
+}
+
 static enum kvctl_exit plan(struct undo *undo)
 {
     const kv_slice name = kv_buffer_slice(&undo->selection.name);
@@ -239,7 +383,14 @@ static enum kvctl_exit plan(struct undo *undo)
                       ? wire_range_of_prefix(name, undo->range_end)
                       : (struct wire_range){name, wire_key_after(name, undo->range_end)};
     struct wire_range rest = undo->range;
-    kv_status status = open_past(undo, undo->selection.since.before_us);
+    kv_status status = settle_times(undo);
+    if (status != KV_OK) {
+        return fail_plan(undo, status);
+    }
+    if (undo->selection.since.before_us == 0) {
+        return KVCTL_EXIT_OK;
+    }
+    status = open_past(undo, undo->selection.since.before_us);
     kvctl_transfer_begin(&undo->progress, undo->options, "undo: planning", /* total_bytes */ 0);
     for (bool has_more = status == KV_OK; has_more;) {
         struct kv_past *past = kv_snapshot_past(undo->snapshot);
@@ -251,9 +402,10 @@ static enum kvctl_exit plan(struct undo *undo)
         rest.from = past->window.to;
     }
     kvctl_transfer_clear(&undo->progress);
-    const enum kvctl_exit code =
-        status == KV_OK ? KVCTL_EXIT_OK
-                        : kvctl_fail_status(undo->options, undo->client, status, "undo");
+    if (status == KV_OK && undo->spool_error == 0) {
+        status = warn_of_omissions(undo);
+    }
+    const enum kvctl_exit code = status == KV_OK ? KVCTL_EXIT_OK : fail_plan(undo, status);
     kv_snapshot_close(&undo->snapshot);
     if (undo->spool != NULL) {
         spill(undo);
@@ -287,8 +439,10 @@ static enum kvctl_exit confirm(const struct undo *undo)
     const uint64_t until_us = undo->selection.until.last_us;
     const bool hides_notes =
         kvctl_given(options, KVCTL_OPTION_QUIET) || options->output == KVCTL_OUTPUT_JSON;
-    char answer[16] = "";
-    (void)fflush(stdout);
+    if (undo->selection.since.before_us != 0) {
+        kvctl_note(options, "undo: the plan covers the changes from %s to %s", since.text,
+                   until_us != 0 ? kv_time_text(until_us).text : "now");
+    }
     for (enum action action = 0; action < ACTION_NONE; action++) {
         const uint64_t count = undo->counts[action];
         if (count > 0) {
@@ -298,19 +452,27 @@ static enum kvctl_exit confirm(const struct undo *undo)
                 count > LISTED_KEYS && !is_dry(undo) ? " (--dry-run lists all)" : "");
         }
     }
+    if (undo->cuts.count > 0) {
+        kvctl_warn(options, "undo: %" PRIu64 " transaction%s would be taken back only in part%s%s",
+                   undo->cuts.count, undo->cuts.count == 1 ? "" : "s",
+                   undo->cuts.count > undo->cuts.named_max ? " (--dry-run names all)" : "",
+                   is_whole(undo) ? "" : "; --whole refuses that");
+    }
+    if (undo->cuts.count > 0 && is_whole(undo)) {
+        return kvctl_fail(options, KVCTL_EXIT_CONDITION,
+                          "undo: nothing was changed; include the keys that stay with a wider "
+                          "--prefix or a later --until, or leave out --whole if they may stay");
+    }
     if (undo->spool != NULL) {
         kvctl_warn(options,
                    "undo: this takes several transactions, so readers may see a part of it; if it "
-                   "is interrupted, run it again with --since %s%s%s",
-                   since.text, until_us != 0 ? " --until " : "",
+                   "is interrupted, run it again with %s--since %s%s%s",
+                   undo->cuts.count == 0 ? "--whole " : "", since.text,
+                   until_us != 0 ? " --until " : "",
                    until_us != 0 ? kv_time_text(until_us).text : "");
         warn_of_full_history(undo);
     }
-    if (asks) {
-        fprintf(stderr, "Undo these changes since %s? [y/N] ", since.text);
-    }
-    return !asks || (fgets(answer, sizeof answer, stdin) != NULL &&
-                     (strcasecmp(answer, "y\n") == 0 || strcasecmp(answer, "yes\n") == 0))
+    return !asks || kvctl_agrees(options, STDIN_FILENO, "Undo these changes since %s?", since.text)
                ? KVCTL_EXIT_OK
                : kvctl_fail(options, KVCTL_EXIT_FAILURE,
                             "undo: nothing was changed; answer y, or add --yes");
@@ -318,9 +480,40 @@ static enum kvctl_exit confirm(const struct undo *undo)
 
 /* ---- Writing ---- */
 
+/* KV_MISMATCH: one of the keys has changed while undo asked. No guard would tell that of an absent
+ * key that was put and deleted again. */
+static kv_status check_entries(struct undo *undo, const struct entry *entries, size_t count)
+{
+    for (const struct entry *entry = entries; entry < entries + count; entry++) {
+        const kv_slice key = kv_slice_of(undo->batch.bytes + entry->at, entry->key_size);
+        const struct kv_changed *later;
+        const kv_status status =
+            kv_past_find(kv_snapshot_past(undo->snapshot), key, undo->range.to, &later);
+        if (status != KV_OK || later != NULL) {
+            return later != NULL ? KV_MISMATCH : status;
+        }
+    }
+    return KV_OK;
+}
+
+static kv_status check_spool(struct undo *undo)
+{
+    kv_status status = KV_OK;
+    while (status == KV_OK && read_batch(undo)) {
+        status = check_entries(undo, undo->batch.entries, undo->batch.count);
+    }
+    rewind(undo->spool);
+    return status;
+}
+
 /* KV_MISMATCH: one of the keys has changed. */
 static kv_status write_entries(struct undo *undo, const struct entry *entries, size_t count)
 {
+    KV_ASSERT(count > 0 && count <= BATCH_KEYS);
+    kv_status status = check_entries(undo, entries, count);
+    if (status != KV_OK) {
+        return status;
+    }
     kv_op op = {
         .code = KV_OP_TXN, .guards = undo->guards, .steps = undo->steps, .token = undo->token};
     for (const struct entry *entry = entries; entry < entries + count; entry++) {
@@ -329,13 +522,6 @@ static kv_status write_entries(struct undo *undo, const struct entry *entries, s
         const size_t version_size = entry->action == ACTION_RESTORE ? 0 : KV_VERSION_BYTES;
         undo->guards[op.guard_count++] =
             kv_step_of(KV_GUARD_VERSION, key, kv_bytes_of(entry->version, version_size));
-        /* No guard tells that an absent key was put and deleted while undo asked. */
-        const struct kv_changed *later;
-        const kv_status status = kv_past_find(kv_snapshot_past(undo->snapshot), format_slice(key),
-                                              undo->range.to, &later);
-        if (status != KV_OK || later != NULL) {
-            return later != NULL ? KV_MISMATCH : status;
-        }
         if (entry->action == ACTION_DELETE) {
             undo->steps[op.step_count++] = (kv_step){.code = KV_STEP_DELETE, .key = key};
             continue;
@@ -347,7 +533,7 @@ static kv_status write_entries(struct undo *undo, const struct entry *entries, s
         }
     }
     kv_result *result = NULL;
-    kv_status status = kv_execute(undo->client, &op, &result);
+    status = kvctl_execute(undo->client, &op, &result);
     status = status == KV_OK && kv_result_number(result) == 0 ? KV_MISMATCH : status;
     undo->written += status == KV_OK ? count : 0;
     kv_result_free(result);
@@ -368,7 +554,8 @@ static kv_status write_around_conflicts(struct undo *undo)
             continue;
         }
         if (status == KV_MISMATCH) {
-            list_key(undo, ACTION_CONFLICT, undo->guards[0].key);
+            const struct entry *entry = &batch->entries[first];
+            list_key(undo, ACTION_CONFLICT, kv_bytes_of(batch->bytes + entry->at, entry->key_size));
         }
         first += count;
         count = MIN(2 * count, batch->count - first);
@@ -382,6 +569,8 @@ static enum kvctl_exit carry_out(struct undo *undo)
     kv_status status = open_past(undo, undo->seen_us);
     if (status == KV_OK && undo->spool == NULL) {
         status = write_entries(undo, undo->batch.entries, undo->batch.count);
+    } else if (status == KV_OK && is_whole(undo)) {
+        status = check_spool(undo);
     }
     kvctl_transfer_begin(&undo->progress, options, "undo", /* total_bytes */ 0);
     for (uint64_t bytes = 0; undo->spool != NULL && status == KV_OK && read_batch(undo);) {
@@ -396,8 +585,10 @@ static enum kvctl_exit carry_out(struct undo *undo)
     return undo->written == undo->planned
                ? KVCTL_EXIT_OK
                : kvctl_fail(options, KVCTL_EXIT_CONDITION,
-                            "undo: keys have changed after the plan was made; run it again for a "
-                            "new plan, or with --until to skip them");
+                            "undo: keys have changed after the plan was made%s; run it again with "
+                            "--whole --since %s for a new plan, and with --until to skip them",
+                            undo->written > 0 ? ", so their transactions may be cut" : "",
+                            kv_time_text(undo->selection.since.before_us + 1).text);
 }
 
 static void print_outcome(const struct undo *undo)
@@ -409,6 +600,12 @@ static void print_outcome(const struct undo *undo)
             json_object_set_new(json, actions[action].word,
                                 json_integer((json_int_t)undo->counts[action]));
         }
+        const uint64_t before_us = undo->selection.since.before_us;
+        const uint64_t until_us = undo->selection.until.last_us;
+        json_object_update_new(
+            json, json_pack("{sI ss? ss?}", "cut", (json_int_t)undo->cuts.count, "since",
+                            before_us != 0 ? kv_time_text(before_us + 1).text : NULL, "until",
+                            until_us != 0 ? kv_time_text(until_us).text : NULL));
         kvctl_print_json(stdout, json);
     } else if (undo->planned + undo->skipped == 0) {
         printf("nothing to undo%s\n", undo->options->prefix == NULL ? " for this key" : "");
@@ -418,26 +615,55 @@ static void print_outcome(const struct undo *undo)
     }
 }
 
+static enum kvctl_exit prepare(struct undo *undo, const struct kvctl_command *command)
+{
+    const struct kvctl_options *options = undo->options;
+    enum kvctl_exit code = kvctl_read_selection(command, options, &undo->selection);
+    if (code != KVCTL_EXIT_OK) {
+        return code;
+    }
+    if (undo->selection.name.size == 0) { /* as a variable that is not set makes it */
+        kvctl_warn(options, "undo: an empty --prefix matches all keys");
+    }
+    code = kvctl_read_token(options, &undo->token);
+    return code == KVCTL_EXIT_OK ? kvctl_connect_any(options, &undo->client) : code;
+}
+
+static enum kvctl_exit plan_and_write(struct undo *undo)
+{
+    enum kvctl_exit code = kvctl_flush(undo->options, plan(undo)); /* The plan must be seen. */
+    if (code != KVCTL_EXIT_OK) {
+        return code;
+    }
+    code = confirm(undo);
+    if (code != KVCTL_EXIT_OK) {
+        return code;
+    }
+    if (undo->planned > 0 && !is_dry(undo)) {
+        code = carry_out(undo);
+    }
+    print_outcome(undo);
+    return code;
+}
+
 enum kvctl_exit kvctl_run_undo(const struct kvctl_command *command,
                                const struct kvctl_options *options)
 {
-    if (options->since == NULL) {
+    if (options->since == NULL && (options->prefix != NULL || options->until != NULL)) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
                           "undo: give --since, such as 10m or a time that 'kvctl history' shows");
     }
     struct undo *undo = kv_alloc_zero(1, sizeof *undo);
     undo->options = options;
+    undo->cuts.options = options;
+    undo->cuts.named_max = is_dry(undo) ? UINT64_MAX : LISTED_KEYS;
     kvctl_catch_signals();
-    enum kvctl_exit code = kvctl_read_selection(command, options, &undo->selection);
-    code = code == KVCTL_EXIT_OK ? kvctl_read_token(options, &undo->token) : code;
-    code = code == KVCTL_EXIT_OK ? kvctl_connect_any(options, &undo->client) : code;
-    code = code == KVCTL_EXIT_OK ? plan(undo) : code;
-    code = code == KVCTL_EXIT_OK ? kvctl_flush(options, code) : code; /* The plan must be seen. */
-    code = code == KVCTL_EXIT_OK ? confirm(undo) : code;
+    enum kvctl_exit code = prepare(undo, command);
     if (code == KVCTL_EXIT_OK) {
-        code = undo->planned > 0 && !is_dry(undo) ? carry_out(undo) : code;
-        print_outcome(undo);
+        code = plan_and_write(undo);
     }
+    undo_cuts_close(&undo->cuts);
+    kv_result_free(undo->present);
     if (undo->spool != NULL) {
         (void)fclose(undo->spool);
     }

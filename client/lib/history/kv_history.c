@@ -8,11 +8,16 @@
 #include "client/lib/history/kv_past.h"
 #include "client/lib/kv_directory.h"
 #include "client/lib/kv_internal.h"
+#include "multicast/base/clock.h"
 
 #define BYTES_DEFAULT (UINT64_C(1024) * 1024 * 1024)
 
 /* A time this far ahead of the leaders' clocks still counts as the present. */
 #define SKEW_US 1000000
+
+/* [H15] Timestamps are far ahead if they lead by this much, and by this part of a time's age. */
+#define LEAD_US_MIN    2000000
+#define LEAD_AGE_PARTS 100
 
 /* A change of the settings is tried again, or checked again, after this time. */
 #define PAUSE_US 20000
@@ -58,6 +63,38 @@ kv_status kv_history_ask(kv_client *client, uint32_t partition, struct wire_rang
     ret->entries = wire_reader_of(kv_slice_of(head.data, head.size));
     wire_read_past_facts(&ret->entries, &ret->facts);
     return status == KV_OK && ret->entries.status != STATUS_OK ? KV_PROTOCOL : status;
+}
+
+struct walk {
+    struct wire_range range;
+    kv_history_visitor *visit;
+    void *context;
+    struct wire_past_question question;
+    struct wire_past_facts facts; /* from the last answer */
+    bool is_done;
+};
+
+/* Visit the next changes. If the time is too old, the walk goes on from the oldest one. */
+static kv_status walk_on(kv_client *client, uint32_t partition, struct walk *walk)
+{
+    struct kv_past_answer answer;
+    KV_ASSERT(!walk->is_done);
+    const kv_status status =
+        kv_history_ask(client, partition, walk->range, walk->question, &answer);
+    for (uint32_t i = 1; status == KV_OK && i < answer.result->count; i++) {
+        struct wire_past_entry entry;
+        wire_read_past_entry(&answer.entries, &entry);
+        walk->visit(walk->context, answer.result->rows[i].key, entry.version);
+    }
+    kv_result_free(answer.result);
+    walk->facts = answer.facts;
+    if (answer.facts.since_us > walk->question.at_us && answer.facts.since_us != UINT64_MAX) {
+        walk->question.at_us = answer.facts.since_us;
+    } else {
+        walk->question.from = answer.facts.next;
+        walk->is_done = answer.facts.next == 0;
+    }
+    return status;
 }
 
 /* *ret gets the lowest revision, the sum of the bytes, and the highest of each time. */
@@ -144,6 +181,60 @@ static kv_status check_time(kv_client *client, const struct wire_past_facts *all
     return KV_OK;
 }
 
+struct placing {
+    uint64_t at_us;
+    uint64_t next_us; /* the lowest later timestamp of one partition, or UINT64_MAX */
+    bool is_exact;    /* The time is a change's own, as "at" or as "since". */
+};
+
+static void place_cb(void *context, kv_slice key, kv_timestamp version)
+{
+    struct placing *placing = context;
+    (void)key;
+    placing->is_exact = placing->is_exact || version.clock.value <= placing->at_us + 1;
+    placing->next_us = MIN(placing->next_us, version.clock.value);
+}
+
+/* [H15] Refuse a time if a change with a later timestamp may have been made before it. */
+static kv_status check_lead(kv_client *client, struct wire_range range,
+                            const struct wire_past_facts *all, const struct token *token,
+                            uint64_t at_us)
+{
+    const uint64_t now_us = MIN(kv_unix_us(), all->wall_us);
+    const uint64_t far_us =
+        now_us + MAX(LEAD_US_MIN, (now_us - MIN(at_us, now_us)) / LEAD_AGE_PARTS);
+    if (all->latest_us <= far_us || at_us > far_us || at_us <= all->since_us + 1) {
+        return KV_OK;
+    }
+    struct placing placing = {.at_us = at_us};
+    uint64_t next_us = UINT64_MAX;
+    bool is_doubtful = false;
+    for (uint32_t i = 0; i < token->count; i++) {
+        struct walk walk = {range, place_cb, &placing,
+                            .question = {at_us - 1, token->of[i].given_end - 1, 0}};
+        for (placing.next_us = UINT64_MAX; placing.next_us == UINT64_MAX && !walk.is_done;) {
+            const kv_status status = walk_on(client, i + 1, &walk);
+            if (status != KV_OK) {
+                return status;
+            }
+        }
+        if (placing.next_us != UINT64_MAX && walk.facts.latest_us > far_us) {
+            is_doubtful = is_doubtful || placing.next_us > now_us ||
+                          placing.next_us <= at_us + (walk.facts.latest_us - now_us);
+        }
+        next_us = MIN(next_us, placing.next_us);
+    }
+    if (!is_doubtful || placing.is_exact) {
+        return KV_OK;
+    }
+    kv_set_error(client,
+                 "the cluster's timestamps are %llu s ahead of the clock, so that time cannot be "
+                 "placed among the changes; give one that 'kvctl history' shows: the next is %s",
+                 (unsigned long long)((all->latest_us - now_us) / 1000000),
+                 kv_time_text(next_us).text);
+    return KV_SNAPSHOT_TOO_OLD;
+}
+
 kv_status kv_history_seek(kv_client *client, struct wire_range range, uint64_t at_us,
                           struct token *ret)
 {
@@ -167,7 +258,25 @@ kv_status kv_history_seek(kv_client *client, struct wire_range range, uint64_t a
     for (uint32_t i = 0; i < ret->count; i++) {
         ret->of[i].given = (kv_timestamp){{MIN(at_us, all.latest_us)}, {KV_GROUPS_MAX - 1}};
     }
-    return check_time(client, &all, at_us);
+    status = check_time(client, &all, at_us);
+    return status == KV_OK ? check_lead(client, range, &all, ret, at_us) : status;
+}
+
+kv_status kv_history_visit(kv_client *client, struct wire_range range, const struct kv_past *past,
+                           kv_history_visitor *visit, void *context)
+{
+    struct token present = {0};
+    kv_status status = past == NULL ? kv_history_seek(client, range, 0, &present) : KV_OK;
+    const uint32_t partitions = past == NULL ? present.count : past->partitions;
+    for (uint32_t i = 0; i < partitions; i++) {
+        struct walk walk = {range, visit, context,
+                            .question.at_us = past == NULL ? 0 : past->at_us};
+        walk.question.last = past == NULL ? present.of[i].given_end - 1 : past->positions[i + 1];
+        while (status == KV_OK && !walk.is_done) {
+            status = walk_on(client, i + 1, &walk);
+        }
+    }
+    return status;
 }
 
 kv_status kv_history_describe(kv_client *client, kv_bytes prefix, kv_history_facts *ret)

@@ -83,9 +83,15 @@ kv_status kv_history_ask(kv_client *client, uint32_t partition, struct wire_rang
                          struct wire_past_question question, struct kv_past_answer *ret);
 
 /* Check that all changes of the range after this time are known, and make the token before them.
- * With 0, the time is the oldest such one. */
+ * With 0, the time is the oldest such one. KV_SNAPSHOT_TOO_OLD also if it cannot be placed [H15]. */
 kv_status kv_history_seek(kv_client *client, struct wire_range range, uint64_t at_us,
                           struct token *ret);
+
+/* Call `visit` for each change of the range that is still recorded, one partition after another.
+ * Unless `past` is NULL, only the changes between its time and its snapshot count. */
+typedef void kv_history_visitor(void *context, kv_slice key, kv_timestamp version);
+kv_status kv_history_visit(kv_client *client, struct wire_range range, const struct kv_past *past,
+                           kv_history_visitor *visit, void *context);
 
 /* Unix microseconds as text, such as 2026-01-31T12:00:00.000000Z. */
 struct kv_time_text {

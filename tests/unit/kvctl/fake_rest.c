@@ -626,3 +626,16 @@ kv_status kv_history_seek(kv_client *client, struct wire_range range, uint64_t a
     (void)client, (void)range, (void)at_us, (void)ret;
     abort();
 }
+
+kv_status kv_history_visit(kv_client *client, struct wire_range range, const struct kv_past *past,
+                           kv_history_visitor *visit, void *context)
+{
+    (void)client, (void)range, (void)past, (void)visit, (void)context;
+    abort();
+}
+
+kv_status kv_snapshot_read_views(kv_snapshot *snapshot, const kv_op *op, kv_result **ret)
+{
+    (void)snapshot, (void)op, (void)ret;
+    abort();
+}

@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* advice: quotes words and options for a command that the user can paste. */
+#include "client/kvctl/cli/advice.h"
+
+#include <stdio.h>
+#include <string.h>
+
+void kvctl_advise_word(const char *front, enum kvctl_encoding encoding, kv_bytes bytes)
+{
+    struct kv_buffer text = {0};
+    format_encode(encoding, bytes, &text);
+    fprintf(stderr, "%s '", front);
+    for (size_t i = 0; i < text.size; i++) {
+        if (text.data[i] == '\'') {
+            fputs("'\\'", stderr);
+        }
+        fputc(text.data[i], stderr);
+    }
+    fputc('\'', stderr);
+    kv_buffer_close(&text);
+}
+
+void kvctl_advise_option(enum kvctl_option option, const char *argument)
+{
+    const struct kvctl_option_text *text = kvctl_option_text(option);
+    fprintf(stderr, " --%s", text->name);
+    if (text->argument == NULL) {
+        return;
+    }
+    if (argument[0] != '\0' && argument[strspn(argument, "0123456789")] == '\0') {
+        fprintf(stderr, " %s", argument);
+    } else {
+        kvctl_advise_word("", KVCTL_ENCODING_UTF8, kv_bytes_of(argument, strlen(argument)));
+    }
+}
+
+void kvctl_advise_given(const struct kvctl_options *options, const bool replaced[KVCTL_OPTIONS])
+{
+    for (enum kvctl_option option = 0; option < KVCTL_OPTIONS; option++) {
+        if (kvctl_given(options, option) && !replaced[option]) {
+            kvctl_advise_option(option, options->last[option]);
+        }
+    }
+}

@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* advice: prints the parts of a suggested command on stderr, quoted for a shell. */
+#ifndef KVCTL_ADVICE_H
+#define KVCTL_ADVICE_H
+
+#include "client/kvctl/cli/options.h"
+
+/* Print `front`, a space and the word. */
+void kvctl_advise_word(const char *front, enum kvctl_encoding encoding, kv_bytes bytes);
+void kvctl_advise_option(enum kvctl_option option, const char *argument);
+
+/* Repeat the options that were given, except the replaced ones. */
+void kvctl_advise_given(const struct kvctl_options *options, const bool replaced[KVCTL_OPTIONS]);
+
+#endif

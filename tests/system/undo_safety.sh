@@ -1,0 +1,108 @@
+#!/usr/bin/env bash
+# Undo harms no running application: it spares leases, names the transactions that it cuts,
+# overwrites no later change, and refuses a time that it cannot place.
+# shellcheck source=tests/system/lib.sh
+. "$(dirname "$0")/lib.sh"
+
+last_change() { kvctl history "$1" | tail -1 | cut -f1; }
+values() { kvctl mget "$@" | cut -f2 | xargs; }
+state() { kvctl scan --prefix app/many/ --limit 100000 --timeout 60s "$@"; }
+
+make_clock
+LD_PRELOAD="$shim" ASAN_OPTIONS="${ASAN_OPTIONS:-}:verify_asan_link_order=0" start --nodes 1 --partitions 2
+expect 0 kvctl keep-history app/ --for 1w
+expect 0 kvctl keep-history log/ --for 1w
+
+say "a time before the history gets a command that works"
+expect 0 kvctl put "app/it's" 1
+expect 8 kvctl undo "app/it's" --since '10 minutes ago' --yes --cluster "$KV_CLUSTER"
+expect 0 env -u KV_CLUSTER bash -c "${err##*run: }"
+expect 3 kvctl get "app/it's"
+
+say "without a time, undo takes back a key's last change"
+for value in 1 2 3; do expect 0 kvctl put app/limit "$value"; done
+since="$(last_change app/limit)"
+expect 0 kvctl undo app/limit --whole --yes
+has "the moment" "$since" "$err"
+same "the value" 2 "$(kvctl get app/limit)"
+expect 0 kvctl undo app/never
+expect 2 kvctl undo --prefix app/
+
+say "the keys of a living lease stay"
+lease="$(kvctl session open --ttl 1h)"
+expect 0 kvctl put app/leader me --lease "$lease"
+expect 0 kvctl put app/lift 1
+expect 0 kvctl put app/limit mine --lease "$lease"
+expect 0 kvctl undo --prefix app/ --since "$(last_change app/leader)" --yes
+same "the plan" "skip-leased delete skip-leased undone:" "$(awk '{ print $1 }' <<<"$out" | xargs)"
+same "the values" "me mine" "$(values app/leader app/limit)"
+
+say "no transaction is cut in silence"
+expect 0 kvctl mput app/ann 50 app/bob 30 app/eve 20
+for paid in 1 30; do # The second amount leaves Bob with what he had at first.
+    expect 0 kvctl mput app/ann 20 app/bob 60
+    since="$(last_change app/ann)"
+    expect 0 kvctl mput app/bob $((60 - paid)) app/eve $((20 + paid))
+    expect 0 kvctl undo --prefix app/ --since "$since" --until "$since" --dry-run
+    has "the warning" "1 transaction would" "$err"
+    expect 4 kvctl undo --prefix app/ --since "$since" --until "$since" --whole --yes
+    expect 4 kvctl undo app/ann --whole --yes
+    has "the transaction" "$since, whose change of 'app/bob' stays" "$err"
+    same "nothing is written" 20 "$(kvctl get app/ann)"
+    expect 0 kvctl undo --prefix app/ --since "$since" --whole --yes
+    same "the accounts" "50 30 20" "$(values app/ann app/bob app/eve)"
+done
+expect 0 kvctl mput app/ann 0 log/1 paid
+expect 0 kvctl undo --prefix app/ --since "$(last_change app/ann)" --yes -o json
+has "a key of another history" '"cut":1' "$out"
+
+say "a past state of several windows has every key"
+seq 5000 | jq -c '{key: "app/many/\(.)", value: ("\(.)" + "x" * 600)}' >"$work/rows"
+expect 0 kvctl import "$work/rows" --timeout 60s
+expect 0 kvctl mput app/z1 old app/z2 old
+expect 0 kvctl put app/mark ''
+since="$(last_change app/mark)" before="$(state | cksum)"
+expect 0 kvctl delete --prefix app/many/ --timeout 60s
+same "the state" "$before" "$(state --at "$since" | cksum)"
+same "in reverse" "$before" "$(state --at "$since" --reverse | tac | cksum)"
+
+say "a large undo with --whole writes nothing if a key changes while it asks"
+expect 0 kvctl delete app/z1
+expect 0 kvctl mput app/z2 wrong app/z3 wrong
+: >"$work/asked"
+# shellcheck disable=SC2094
+{ await 60 grep -q y/N "$work/asked" && kvctl put -q app/z3 again && echo y; } |
+    kvctl undo --prefix app/ --since "$since" --whole --timeout 60s >/dev/null 2>>"$work/asked"
+same "the exit code" 4 $?
+expect 3 kvctl get app/many/1
+
+say "a key that changes while undo writes is not overwritten"
+token="$(kvctl lock app/z1 app/z2 app/z3 --ttl 1h -q)" # This holds up undo's second transaction.
+kvctl undo --prefix app/ --since "$since" --yes --timeout 120s >"$work/undone" 2>&1 &
+undo=$!
+await 60 kvctl get app/many/1
+expect 0 kvctl mput app/z1 mine app/z2 mine app/z3 mine --token "$token"
+expect 0 kvctl unlock "$token"
+expect 4 wait "$undo"
+same "the later values" "mine mine mine" "$(values app/z1 app/z2 app/z3)"
+same "the conflicts" "app/z1 app/z2 app/z3" "$(grep ^conflict "$work/undone" | cut -f2 | xargs)"
+same "all other keys" "$before" "$(state | cksum)"
+
+say "while timestamps are far ahead, only the history's own times are placed"
+[ -n "$shim" ] || skip "the clock shim is not built"
+expect 0 kvctl put app/early 1
+write_clock 3600
+expect 0 kvctl put app/older 1
+write_clock 0
+since="@$(date +%s.%N)"
+expect 0 kvctl put app/older 2
+expect 8 kvctl undo --prefix app/ --since "$since" --yes
+has "the cause" "ahead of the clock" "$err"
+expect 8 kvctl get app/older --at "$since"
+expect 8 kvctl undo --prefix app/ --since "$(last_change app/early)" --until "$since" --yes
+same "a key without later changes" mine "$(kvctl get app/z1 --at now)"
+expect 0 kvctl undo app/older --yes
+same "the older value" 1 "$(kvctl get app/older)"
+expect 0 kvctl undo --prefix app/ --since "$(last_change app/early)" --yes
+expect 3 kvctl get app/older
+done_
