@@ -107,7 +107,8 @@ const char *format_hint(kv_status status)
     case KV_IN_DOUBT:
     case KV_PROTOCOL:
     case KV_UNVERIFIED:
-        return "read the key before you send the write again";
+        return "reading the old value does not prove that it failed, so repeat only a write that "
+               "is safe to run twice; see docs/use/retries.md";
     case KV_BUSY:
         return "try again in a moment";
     case KV_NO_SPACE:

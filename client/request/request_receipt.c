@@ -178,8 +178,8 @@ static enum request_repeat repeat(struct request_caller *caller,
     }
     if (kind == REQUEST_REPEATED && ret->status == KV_IN_DOUBT) {
         caller->reason = (struct request_reason){
-            "the first request with this key has left no outcome; it may have been executed, so "
-            "read its keys",
+            "the first request with this key has left no outcome; it may have been executed, or "
+            "may still be, so a repeat with another key may run twice",
             .is_whole = true};
     }
     json_decref(request);
