@@ -8,6 +8,7 @@
 
 #include "client/kvctl/admin/admin_commands.h"
 #include "client/kvctl/backup/backup_commands.h"
+#include "client/kvctl/cli/fence.h"
 #include "client/kvctl/cli/report.h"
 #include "client/kvctl/data/data_commands.h"
 #include "client/kvctl/health/health_commands.h"
@@ -25,10 +26,12 @@ static const struct kvctl_command commands[] = {
      "\n"
      "  kvctl trace user:1\n"
      "  kvctl trace mput a 1 b 2\n"
-     "  kvctl trace txn - <transfer\n"},
+     "  kvctl trace txn - <transfer\n",
+     .has_table = true},
     {"version", "", 0, 0, KVCTL_SET(0), 0, kvctl_run_version, "print the version", ""},
     {"help", "[COMMAND]", 0, 2, KVCTL_SET(KVCTL_WITH(ALL)), 0, kvctl_run_help,
-     "list the commands, or describe one", ""},
+     "list the commands, or describe one", "",
+     KVCTL_TEXTS({KVCTL_OPTION_ALL, NULL, "list all commands, options and exit codes"})},
     {"completion", "bash|zsh|fish", 1, 1, KVCTL_SET(0), 0, kvctl_run_completion,
      "print a completion script",
      "\n"
@@ -105,16 +108,22 @@ enum kvctl_exit kvctl_command_run(const struct kvctl_command *command,
                                   const struct kvctl_options *options)
 {
     command = kvctl_maybe_keep_previous(command, options);
-    const enum kvctl_exit code = kvctl_command_check(command, options);
+    enum kvctl_exit code = kvctl_command_check(command, options);
     if (code != KVCTL_EXIT_OK) {
         return code;
     }
     if (!options->traced) {
         warn_of_repeats(command, options);
     }
+    if (options->output == KVCTL_OUTPUT_TABLE && !command->has_table && !options->traced) {
+        kvctl_warn(options, "%s has no table, so -o table prints the plain output", command->name);
+    }
+    kvctl_fence_begin(command, options);
     /* Only `get` knows --receipt, and only a service signs its answers. */
-    return kvctl_given(options, KVCTL_OPTION_RECEIPT) ? kvctl_run_service(command, options)
+    code = kvctl_given(options, KVCTL_OPTION_RECEIPT) ? kvctl_run_service(command, options)
                                                       : command->run(command, options);
+    kvctl_fence_end();
+    return code;
 }
 
 static bool names_only_cluster(const struct kvctl_options *options)

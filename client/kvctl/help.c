@@ -39,23 +39,36 @@ static void print_text(const char *text, FILE *file)
     }
 }
 
+static struct kvctl_option_text text_for(const struct kvctl_command *command,
+                                         enum kvctl_option option)
+{
+    struct kvctl_option_text text = *kvctl_option_text(option);
+    for (const struct kvctl_own_text *own = command == NULL ? NULL : command->texts;
+         own != NULL && own->help != NULL; own++) {
+        if (own->option == option) {
+            text.argument = own->argument != NULL ? own->argument : text.argument;
+            text.help = own->help;
+        }
+    }
+    return text;
+}
+
 /* Those of one command, or all if it is NULL. */
 static void print_options(const struct kvctl_command *command, FILE *file)
 {
     struct kvctl_table table = {.columns = 2};
     for (int i = 0; i < KVCTL_OPTIONS; i++) {
-        const struct kvctl_option_text *text = kvctl_option_text((enum kvctl_option)i);
+        const struct kvctl_option_text text = text_for(command, (enum kvctl_option)i);
         if (command != NULL && !kvctl_command_knows(command, (enum kvctl_option)i)) {
             continue;
         }
         char letter[8] = "    ";
-        if (text->letter != 0) {
-            snprintf(letter, sizeof(letter), "-%c, ", text->letter);
+        if (text.letter != 0) {
+            snprintf(letter, sizeof(letter), "-%c, ", text.letter);
         }
-        kvctl_table_add(&table, "  %s--%s%s%s", letter, text->name,
-                        text->argument == NULL ? "" : " ",
-                        text->argument == NULL ? "" : text->argument);
-        kvctl_table_add(&table, "%s", text->help);
+        kvctl_table_add(&table, "  %s--%s%s%s", letter, text.name, text.argument == NULL ? "" : " ",
+                        text.argument == NULL ? "" : text.argument);
+        kvctl_table_add(&table, "%s", text.help);
     }
     kvctl_table_print(&table, file);
 }

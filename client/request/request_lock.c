@@ -93,6 +93,12 @@ static bool is_on_each_key(const kv_op *op)
            (op->code == KV_OP_DELETE || op->code == KV_OP_CREATE || op->code == KV_OP_MOVE);
 }
 
+bool request_uses_values(const kv_op *op)
+{
+    return op->code != KV_OP_MOVE && op->code != KV_OP_LOCK && op->code != KV_OP_SCAN &&
+           (is_write_on_keys(op) || is_read_on_keys(op) || is_on_each_key(op));
+}
+
 /* A TXN of guards alone is ordered, but never in doubt. After a refusal for load, a question would
  * only add to that load. */
 bool request_may_be_locked(const kv_op *op, kv_status status, const char *error)
@@ -267,8 +273,7 @@ void request_search_submit(struct request_search *search, kv_client *client)
     }
 }
 
-/* Search like request_search_submit, but wait for the result. Return the holder, or none. */
-static kv_token find_holder(struct request_caller *caller, const kv_op *op)
+kv_token request_find_holder(struct request_caller *caller, const kv_op *op)
 {
     struct request_reason reason = caller->reason; /* a failed question must not replace it */
     struct request_search search = {.op = op, .reason = &reason};
@@ -374,7 +379,7 @@ static kv_status write_behind_locks(struct request_caller *caller, kv_op *op, kv
         const kv_status status = execute_once(caller, op, ret);
         op->no_wait = false; /* below feature level 21, it still waits behind a waiting lock */
         if (request_may_be_locked(op, status, caller->reason.error)) {
-            holders += is_another(find_holder(caller, op), &seen);
+            holders += is_another(request_find_holder(caller, op), &seen);
         }
         if (status != KV_LOCKED || is_too_late(caller, op, pause_ms)) {
             return status;
@@ -393,7 +398,7 @@ static kv_status await_free_keys(struct request_caller *caller, const kv_op *op)
     kv_token seen = {0, 0};
     request_caller_note(caller, caller->client);
     for (uint32_t holders = 0; holders < HOLDERS_MAX;) {
-        const kv_token holder = find_holder(caller, op);
+        const kv_token holder = request_find_holder(caller, op);
         holders += is_another(holder, &seen);
         if (holder.clock == 0) {
             break;
@@ -433,7 +438,7 @@ kv_status request_execute(struct request_caller *caller, const kv_op *op, kv_res
     }
     const bool queued = status == KV_IN_DOUBT && op->code != KV_OP_LOCK;
     const bool held = request_may_be_locked(&sent, status, caller->reason.error) &&
-                      find_holder(caller, op).clock != 0;
+                      request_find_holder(caller, op).clock != 0;
     return held && !queued && policy.read_is_locked ? KV_LOCKED : status;
 }
 
@@ -453,7 +458,7 @@ kv_status request_grant(struct request_caller *caller, const struct kvctl_operat
         status = KV_LOCKED;
     }
     if (status == KV_LOCKED && (waits || operation->timeout_ms == 0)) {
-        (void)find_holder(caller, &op);
+        (void)request_find_holder(caller, &op);
     }
     return kv_status_in_doubt(status) ? KV_UNAVAILABLE : status;
 }

@@ -14,6 +14,12 @@
 /* As kv_execute, by the policy of the caller's front end. A failure sets caller->reason. */
 kv_status request_execute(struct request_caller *caller, const kv_op *op, kv_result **ret);
 
+/* Return true if the operation reads or writes the values of keys that it names. */
+bool request_uses_values(const kv_op *op);
+
+/* Ask which lock excludes the operation, and put it in caller->reason. Return its token, or none. */
+kv_token request_find_holder(struct request_caller *caller, const kv_op *op);
+
 /* ---- The same question, for those that do not block ---- */
 
 /* Return true if a lock could explain this status and error of the operation. */

@@ -14,7 +14,8 @@ static const struct kvctl_command commands[] = {
      "\n"
      "  kvctl status\n"
      "  kvctl status -w --interval 500ms\n"
-     "  kvctl status -o json\n"},
+     "  kvctl status -o json\n",
+     .has_table = true},
     {"where", "KEY...", 0, KVCTL_ARGUMENTS_MAX,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(PREFIX), KVCTL_WITH(PLACED),
                KVCTL_WITH(AFTER), KVCTL_WITH(LIMIT), KVCTL_WITH(TAGS)),
@@ -29,7 +30,8 @@ static const struct kvctl_command commands[] = {
      "  kvctl where user:1\n"
      "  kvctl where -o table user:1 user:2\n"
      "  kvctl where --prefix shop/ --placed\n"
-     "  kvctl where --tags\n"},
+     "  kvctl where --tags\n",
+     .keys = KVCTL_KEYS_LISTED, .has_table = true},
     {"move", "KEY... --to PARTITION", 0, KVCTL_ARGUMENTS_MAX,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(TO), KVCTL_WITH(DRY_RUN),
                KVCTL_WITH(HOME), KVCTL_WITH(PREFIX), KVCTL_WITH(TAG), KVCTL_WITH(YES)),
@@ -42,17 +44,22 @@ static const struct kvctl_command commands[] = {
      "--tag is for admins. It places all present and future keys that begin with the tag, and "
      "waits until they have arrived. The first use enables hash tags for good, and asks before. "
      "With --home the tag stays where it is, until the buckets are spread again.\n"
+     "Unlike in Redis, a tag counts only at the start of a key: {acme}:user:1 follows it, and "
+     "user:{acme}:1 does not.\n"
      "\n"
      "  kvctl move user:1 user:2 --to 3\n"
      "  kvctl move --tag '{acme}' --to 3\n"
      "  kvctl move --prefix shop/ --to 2 --dry-run\n"
-     "  kvctl move --prefix shop/ --home\n"},
+     "  kvctl move --prefix shop/ --home\n",
+     .keys = KVCTL_KEYS_LISTED, .has_table = true,
+     KVCTL_TEXTS(KVCTL_TIMEOUT_TEXT("5s, or no limit for a tag"))},
     {"partition list", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT), KV_OP_PARTITIONS,
      kvctl_run_partition_list, "list the partitions with their key counts and leaders",
      "KEYS is reported by the leader, or by the most up-to-date replica. PLACED is the "
      "oracle's count of those keys whose home is another partition.\n"
      "\n"
-     "  kvctl partition list\n"},
+     "  kvctl partition list\n",
+     .has_table = true},
     {"partition history", "", 0, 0,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(LIMIT)), KV_OP_HISTORY,
      kvctl_run_partition_history, "list recent placement changes, newest first",
@@ -60,7 +67,8 @@ static const struct kvctl_command commands[] = {
      "2'), timestamp. The oracle keeps the last 1000. Keys created or deleted in their home "
      "partition are not listed.\n"
      "\n"
-     "  kvctl partition history --limit 10\n"},
+     "  kvctl partition history --limit 10\n",
+     .keys = KVCTL_KEYS_LISTED, .has_table = true},
     {"partition add", "[COUNT]", 0, 1,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(YES), KVCTL_WITH(PARTITIONS)),
      KVCTL_ELASTIC_PARTITION_ADD, kvctl_run_elastic, "add partitions to a running cluster",
@@ -68,13 +76,15 @@ static const struct kvctl_command commands[] = {
      "With --partitions, it adds only those that are missing, so it is safe to repeat.\n"
      "\n"
      "  kvctl partition add 2\n"
-     "  kvctl partition add --partitions 6\n"},
+     "  kvctl partition add --partitions 6\n",
+     KVCTL_TEXTS(KVCTL_TIMEOUT_TEXT("no limit"))},
     {"partition retire", "PARTITION...", 1, KV_GROUPS_MAX, KVCTL_SET(KVCTL_WITH_CLIENT),
      KVCTL_ELASTIC_PARTITION_RETIRE, kvctl_run_elastic,
-     "move all keys off partitions and retire them", "\n  kvctl partition retire 3\n"},
+     "move all keys off partitions and retire them", "\n  kvctl partition retire 3\n",
+     KVCTL_TEXTS(KVCTL_TIMEOUT_TEXT("no limit"))},
     {"partition even", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT), KVCTL_ELASTIC_PARTITION_RETIRE,
      kvctl_run_elastic, "spread the buckets evenly, and wait until they have moved",
-     "\n  kvctl partition even\n"},
+     "\n  kvctl partition even\n", KVCTL_TEXTS(KVCTL_TIMEOUT_TEXT("no limit"))},
     {"partition split", "[on|off]", 0, 1, KVCTL_SET(KVCTL_WITH_CLIENT),
      KVCTL_ELASTIC_PARTITION_SPLIT, kvctl_run_elastic,
      "let buckets that are too large move in parts",
@@ -93,24 +103,27 @@ static const struct kvctl_command commands[] = {
      "move a node's replicas to other nodes and remove it",
      "The node may be down. Its id is never reused.\n"
      "\n"
-     "  kvctl node remove 3\n"},
+     "  kvctl node remove 3\n",
+     KVCTL_TEXTS(KVCTL_TIMEOUT_TEXT("no limit"))},
     {"node replace", "NODE HOST:PORT", 2, 2,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(MACHINE), KVCTL_WITH(ZONE)), KVCTL_ELASTIC_NODE_REMOVE,
      kvctl_run_elastic, "add a node, move another node's replicas to it, and remove that one",
-     "\n  kvctl node replace 2 10.0.0.5:7400\n"},
+     "\n  kvctl node replace 2 10.0.0.5:7400\n", KVCTL_TEXTS(KVCTL_TIMEOUT_TEXT("no limit"))},
     {"node even", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(REPLICAS)),
      KVCTL_ELASTIC_NODE_EVEN, kvctl_run_elastic,
-     "spread the replicas evenly over the running nodes", "\n  kvctl node even --replicas 3\n"},
+     "spread the replicas evenly over the running nodes", "\n  kvctl node even --replicas 3\n",
+     .has_table = true, KVCTL_TEXTS(KVCTL_TIMEOUT_TEXT("no limit"))},
     {"node resize", "N [PATTERN]", 1, 2, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(REPLICAS)),
      KVCTL_ELASTIC_NODE_RESIZE, kvctl_run_elastic, "spread the replicas over the nodes 1 to N",
      "Missing nodes are added at PATTERN, a HOST:PORT with %d for the id, and are waited for. "
      "Nodes above N are parked: they lose their replicas, but keep their ids and can return. The "
      "command may be repeated.\n"
      "\n"
-     "  kvctl node resize 5 'kv-%d.kv:7400'\n"},
+     "  kvctl node resize 5 'kv-%d.kv:7400'\n",
+     .has_table = true, KVCTL_TEXTS(KVCTL_TIMEOUT_TEXT("no limit"))},
     {"node shrink", "N", 1, 1, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(REPLICAS)),
      KVCTL_ELASTIC_NODE_SHRINK, kvctl_run_elastic, "park the nodes above N, and add none",
-     "\n  kvctl node shrink 3\n"},
+     "\n  kvctl node shrink 3\n", .has_table = true, KVCTL_TEXTS(KVCTL_TIMEOUT_TEXT("no limit"))},
     {"node label", "NODE [MACHINE]", 1, 2,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(MACHINE), KVCTL_WITH(ZONE)), KVCTL_ELASTIC_NODE_LABEL,
      kvctl_run_elastic, "record the machine and zone of a node",
@@ -120,7 +133,8 @@ static const struct kvctl_command commands[] = {
      "  kvctl node label 1 db1\n"
      "  kvctl node label 1 --zone eu-a\n"},
     {"node list", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT), KVCTL_ELASTIC_NODE_LIST,
-     kvctl_run_elastic, "list the nodes with their replica counts", "\n  kvctl node list\n"},
+     kvctl_run_elastic, "list the nodes with their replica counts", "\n  kvctl node list\n",
+     .has_table = true},
     {"rebalance plan", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT), KVCTL_ELASTIC_REBALANCE,
      kvctl_run_elastic, "estimate the gain from moving keys that are used together",
      "Samples commands for ten seconds. Moves nothing.\n"
@@ -146,17 +160,20 @@ static const struct kvctl_command commands[] = {
      KVCTL_ELASTIC_PROCEDURES_USE, kvctl_run_elastic, "activate the procedures in NAME.so",
      "The file must be in every node's --procedures directory. The first use enables hash tags.\n"
      "\n"
-     "  kvctl procedures use bank\n"},
+     "  kvctl procedures use bank\n",
+     .has_table = true},
     {"procedures drop", "NAME", 1, 1, KVCTL_SET(KVCTL_WITH_CLIENT), KVCTL_ELASTIC_PROCEDURES_DROP,
      kvctl_run_elastic, "deactivate the procedures in NAME.so",
      "Waiting calls of these procedures fail when they wake up.\n"
      "\n"
-     "  kvctl procedures drop bank\n"},
+     "  kvctl procedures drop bank\n",
+     .has_table = true},
     {"procedures list", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT), KVCTL_ELASTIC_PROCEDURES_LIST,
      kvctl_run_elastic, "list the active procedure files and the modes of tags",
      "Shows each file's hash and procedures.\n"
      "\n"
-     "  kvctl procedures list\n"},
+     "  kvctl procedures list\n",
+     .has_table = true},
     {"procedures tags", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(YES)),
      KVCTL_ELASTIC_PROCEDURES_TAGS, kvctl_run_elastic, "keep keys with the same {tag} together",
      "Enables hash tags; this cannot be undone. Lists the keys that must move first; --yes "
@@ -168,7 +185,8 @@ static const struct kvctl_command commands[] = {
      "MODE is auto, order, declared, turns or verify (a majority must compute the same "
      "result). See docs/use/procedures.md.\n"
      "\n"
-     "  kvctl procedures mode '{bank}' verify\n"},
+     "  kvctl procedures mode '{bank}' verify\n",
+     .has_table = true},
     {"procedures skip", "TAG", 1, 1, KVCTL_SET(KVCTL_WITH_CLIENT), KVCTL_ELASTIC_PROCEDURES_SKIP,
      kvctl_run_elastic, "fail a batch of calls that has crashed every replica",
      "Drop or replace its file first.\n\n"
@@ -178,7 +196,8 @@ static const struct kvctl_command commands[] = {
      "GROUP is a partition number, or 0 or 'oracle'. Waits until another node is the leader.\n"
      "\n"
      "  kvctl leader transfer 1\n"
-     "  kvctl leader transfer oracle --to 2\n"},
+     "  kvctl leader transfer oracle --to 2\n",
+     KVCTL_TEXTS({KVCTL_OPTION_TO, "NODE", "the node to make leader"})},
     {"leader prefer", "[ZONE|NODE...]", 0, KV_NODES_MAX,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(GROUP)), KVCTL_ELASTIC_LEADER_PREFER,
      kvctl_run_elastic, "show or choose where the leaders should be",
@@ -188,7 +207,8 @@ static const struct kvctl_command commands[] = {
      "\n"
      "  kvctl leader prefer eu-a,eu-b us\n"
      "  kvctl leader prefer 3 --group 2\n"
-     "  kvctl leader prefer any\n"},
+     "  kvctl leader prefer any\n",
+     .has_table = true},
     {"checkpoint", "[NODE]", 0, 1, KVCTL_SET(KVCTL_WITH_CLIENT), 0, kvctl_run_checkpoint,
      "write checkpoints now",
      "Nodes write checkpoints automatically. Use this before a planned restart, or to shrink "
@@ -196,7 +216,8 @@ static const struct kvctl_command commands[] = {
      "replica has a current checkpoint.\n"
      "\n"
      "  kvctl checkpoint\n"
-     "  kvctl checkpoint 2\n"},
+     "  kvctl checkpoint 2\n",
+     KVCTL_TEXTS(KVCTL_TIMEOUT_TEXT("60s"))},
     {"workers", "[N|auto [NODE]]", 0, 2, KVCTL_SET(KVCTL_WITH_CLIENT), 0, kvctl_run_workers,
      "show or set the size of the thread pool",
      "Applies to all nodes, or to NODE. With auto, a node chooses between 0 and its number of "
@@ -206,7 +227,8 @@ static const struct kvctl_command commands[] = {
      "\n"
      "  kvctl workers\n"
      "  kvctl workers 2\n"
-     "  kvctl workers auto 3\n"},
+     "  kvctl workers auto 3\n",
+     .has_table = true},
     {"user add", "NAME", 1, 1,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(PREFIX), KVCTL_WITH(ROLE), KVCTL_WITH(PASSWORD)),
      KVCTL_USER_ADD, kvctl_run_user, "add a user, or change its role and prefixes",
@@ -216,9 +238,10 @@ static const struct kvctl_command commands[] = {
      "is for logging in at the gateway; a different one ends the user's logins.\n"
      "\n"
      "  kvctl user add ann --role writer --prefix shop/\n"
-     "  kvctl keygen user ann\n"},
+     "  kvctl keygen user ann\n",
+     KVCTL_TEXTS({KVCTL_OPTION_PREFIX, NULL, "allow keys that begin with TEXT; may be repeated"})},
     {"user list", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT), 0, kvctl_run_user_list, "list the users",
-     "\n  kvctl user list\n"},
+     "\n  kvctl user list\n", .has_table = true},
     {"user remove", "NAME", 1, 1, KVCTL_SET(KVCTL_WITH_CLIENT), KVCTL_USER_REMOVE, kvctl_run_user,
      "remove a user and close its connections",
      "Its certificates stay revoked even if the user is added again. Exit code 4 for the last "
@@ -233,7 +256,8 @@ static const struct kvctl_command commands[] = {
      "Each node records the requests that it received. Exit code 5 if a node's records are "
      "missing.\n"
      "\n"
-     "  kvctl audit\n"},
+     "  kvctl audit\n",
+     .has_table = true},
     {"cluster add-node", "", 0, 0,
      KVCTL_SET(KVCTL_WITH_LOCAL, KVCTL_WITH(KVD), KVCTL_WITH(MACHINE), KVCTL_WITH(ZONE)),
      KVCTL_ELASTIC_ADD_NODE, kvctl_run_elastic, "add a node to a local cluster, and start it",

@@ -142,7 +142,8 @@ static const struct kvctl_command commands[] = {
      "missing. The FILE '-' is stdin. A pipe or gzip file is first copied to $TMPDIR or /var/tmp.\n"
      "\n"
      "  kvctl backup check backups/*.kvb\n"
-     "  zcat monday.kvb.gz | kvctl backup check -\n"},
+     "  zcat monday.kvb.gz | kvctl backup check -\n",
+     .has_table = true},
     {"backup", "FILE|DIR|-", 1, 1,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(EVERY), KVCTL_WITH(KEEP), KVCTL_WITH(SINCE),
                KVCTL_WITH(FULL_EVERY), KVCTL_WITH(BACKUP_KEY)),
@@ -160,7 +161,9 @@ static const struct kvctl_command commands[] = {
      "  kvctl backup --keep 24 backups                 the next of that series, for a timer\n"
      "  kvctl backup --every 5m --full-every 48 --keep 288 backups\n"
      "  kvctl backup --backup-key backup.key monday.kvb\n"
-     "  kvctl backup -o json monday.kvb\n"},
+     "  kvctl backup -o json monday.kvb\n",
+     KVCTL_TEXTS({KVCTL_OPTION_SINCE, "FILE", "only the changes since this earlier backup"},
+                 KVCTL_TIMEOUT_TEXT("30s"))},
     {"salvage", "FILE DIR...", 2, KVCTL_ARGUMENTS_MAX,
      KVCTL_SET(KVCTL_WITH(KVD), KVCTL_WITH(FILL_FROM), KVCTL_WITH(BACKUP_KEY)), 0,
      kvctl_run_salvage, "build a backup from surviving disks after a majority is lost",
@@ -185,7 +188,10 @@ static const struct kvctl_command commands[] = {
      "  kvctl restore backups --dir /tmp/kv-latest\n"
      "  kvctl restore backups --at 2026-12-25T22:50:00Z --dir /tmp/kv-before\n"
      "  kvctl restore monday.kvb.gz --dir /tmp/kv-monday\n"
-     "  kvctl restore monday.kvb --dir /tmp/kv-monday --nodes 5 --name monday\n"},
+     "  kvctl restore monday.kvb --dir /tmp/kv-monday --nodes 5 --name monday\n",
+     .has_table = true,
+     KVCTL_TEXTS({KVCTL_OPTION_AT, "TIME", "use the last backup up to this time"},
+                 KVCTL_TIMEOUT_TEXT("15s, or 60s for a service"))},
 };
 
 const struct kvctl_command_group kvctl_backup_commands = {"Backup and recovery", commands,

@@ -14,8 +14,8 @@ struct kvctl_command;
 typedef enum kvctl_exit kvctl_run(const struct kvctl_command *command,
                                   const struct kvctl_options *options);
 
-/* What a command does with keys. Each but the first needs an example in
- * tests/system/command_rules.py. */
+/* What a command does with keys. LISTED ones print keys, and ignore a job's lock. All but UNUSED
+ * need an example in tests/system/test_command_rules.py. */
 enum kvctl_keys { KVCTL_KEYS_UNUSED, KVCTL_KEYS_LISTED, KVCTL_KEYS_READ, KVCTL_KEYS_WRITTEN };
 
 /* What an option means for one command. A NULL `argument` keeps the common one. */
@@ -27,6 +27,12 @@ struct kvctl_own_text {
 /* In a row: KVCTL_TEXTS({KVCTL_OPTION_AT, "TIME", "the last backup up to this time"}, ...) */
 /* clang-format off */
 #define KVCTL_TEXTS(...) .texts = (const struct kvctl_own_text[]){__VA_ARGS__, {0}}
+/* clang-format on */
+
+/* The text of --timeout for a command with its own default. */
+/* clang-format off */
+#define KVCTL_TIMEOUT_TEXT(time) \
+    {KVCTL_OPTION_TIMEOUT, NULL, "maximum wait, such as 30s or 2m; default: " time}
 /* clang-format on */
 
 struct kvctl_command {

@@ -2,16 +2,71 @@
 /* fence: finds the job's lock in the environment. */
 #include "client/kvctl/cli/fence.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 
 #include "client/kvctl/cli/report.h"
+#include "client/lib/kv_inspect.h"
+
+#define CLUSTER_VARIABLE "KV_LOCK_CLUSTER"
+
+static struct request_fence fence;
+static bool command_writes;
 
 enum kvctl_exit kvctl_read_token(const struct kvctl_options *options, kv_token *ret)
 {
-    const char *inherited = getenv("KV_LOCK_TOKEN");
+    const char *inherited = getenv(KVCTL_TOKEN_VARIABLE);
     *ret = options->token;
     return ret->clock != 0 || inherited == NULL || format_token_parse(inherited, ret)
                ? KVCTL_EXIT_OK
                : kvctl_fail(options, KVCTL_EXIT_USAGE, "$KV_LOCK_TOKEN is not a lock token: '%s'",
                             inherited);
+}
+
+void kvctl_fence_export(const kv_client *client)
+{
+    char id[sizeof "18446744073709551615"];
+    (void)snprintf(id, sizeof id, "%" PRIu64, kv_client_cluster_id(client));
+    (void)setenv(CLUSTER_VARIABLE, id, /* overwrite */ 1);
+}
+
+void kvctl_fence_begin(const struct kvctl_command *command, const struct kvctl_options *options)
+{
+    const char *text = getenv(KVCTL_TOKEN_VARIABLE);
+    const bool sends_token = kvctl_given(options, KVCTL_OPTION_TOKEN) ||
+                             (kvctl_command_knows(command, KVCTL_OPTION_TOKEN) &&
+                              !kvctl_given(options, KVCTL_OPTION_NO_WAIT));
+    command_writes =
+        command->keys == KVCTL_KEYS_WRITTEN && !kvctl_given(options, KVCTL_OPTION_DRY_RUN);
+    const bool reads =
+        command->keys == KVCTL_KEYS_READ && !kvctl_given(options, KVCTL_OPTION_STALE);
+    if (text != NULL && text[0] != '\0' && !sends_token && (command_writes || reads) &&
+        !format_token_parse(text, &fence.token)) {
+        kvctl_warn(options, "$KV_LOCK_TOKEN is not a lock token, and is ignored: '%s'", text);
+        kvctl_fence_end();
+    }
+}
+
+void kvctl_fence_end(void)
+{
+    request_fence_close(&fence);
+    fence = (struct request_fence){0};
+}
+
+kv_status kvctl_fence_check(struct request_caller *caller)
+{
+    if (fence.token.clock == 0) {
+        return KV_OK;
+    }
+    const kv_status status = request_fence_open(&fence, caller);
+    const char *text = getenv(CLUSTER_VARIABLE);
+    const uint64_t cluster = text == NULL ? 0 : strtoull(text, NULL, 10);
+    const uint64_t own = kv_client_cluster_id(caller->client);
+    const bool is_elsewhere = cluster != 0 && own != 0 && cluster != own;
+    return command_writes && !is_elsewhere ? status : KV_OK;
+}
+
+const struct request_fence *kvctl_fence(void)
+{
+    return &fence;
 }

@@ -49,14 +49,13 @@
     X(PREFIX, "prefix", 0, "TEXT", OWN(prefix), "only keys that begin with TEXT")                  \
     X(AFTER, "after", 0, "KEY", TEXT(after), "only keys after KEY, to continue a scan")            \
     X(SNAPSHOT, "snapshot", 0, NULL, SWITCH, "read all rows as they are at one moment")            \
-    X(AT, "at", 0, "SNAPSHOT|TIME", TEXT(at),                                                      \
-      "read from this snapshot, or as of this time; restore: the last backup up to this time")     \
+    X(AT, "at", 0, "SNAPSHOT|TIME", TEXT(at), "read from this snapshot, or as of this time")       \
     X(REVERSE, "reverse", 0, NULL, SWITCH, "list the last key first")                              \
     X(COUNT_ONLY, "count-only", 0, NULL, SWITCH, "print only the number of keys")                  \
     X(KEYS_ONLY, "keys-only", 0, NULL, SWITCH, "leave out the values")                             \
     X(SEPARATORS, "separators", 0, "CHARACTERS", TEXT(separators),                                 \
       "each of these ends a level of names; default: ':/'")                                        \
-    X(ALL, "all", 0, NULL, SWITCH, "also show the gateway's reserved keys; help: list everything") \
+    X(ALL, "all", 0, NULL, SWITCH, "also show the gateway's reserved keys")                        \
     X(LIST, "list", 0, NULL, SWITCH, "print the existing keys first, then every later change")     \
     X(ORDERED, "ordered", 0, NULL, SWITCH, "print whole transactions, in a serial order")          \
     X(PREVIOUS, "previous", 0, NULL, SWITCH, "also print what each key was before its change")     \
@@ -69,8 +68,7 @@
     X(UNTIL, "until", 0, "TIME", TEXT(until), "only changes up to this time")                      \
     X(SHOW, "show", 0, NULL, SWITCH, "keep-previous: only list the prefixes")                      \
     X(ATOMIC, "atomic", 0, NULL, SWITCH, "delete all keys of the prefix at one moment, or none")   \
-    X(FORMAT, "format", 0, "NAME", TEXT(format),                                                   \
-      "format of the file: json or csv; 'kvctl help import' has more")                             \
+    X(FORMAT, "format", 0, "NAME", TEXT(format), "format of the file: json or csv")                \
     X(SKIP_DATABASES, "skip-databases", 0, NULL, SWITCH, "leave out Redis databases 1 to 15")      \
     X(IF_ABSENT, "if-absent", 0, NULL, SWITCH, "leave keys that exist as they are")                \
     X(KEY_COLUMN, "key-column", 0, "NAME|N", TEXT(key_column),                                     \
@@ -88,9 +86,7 @@
       "file with the password of the Redis; default: $KV_SOURCE_PASSWORD")                         \
     X(GATEWAY_PASSWORD_FILE, "gateway-password-file", 0, "FILE", TEXT(gateway_password_file),      \
       "file with the password for the gateway; default: $KV_GATEWAY_PASSWORD")                     \
-    X(STRICT, "strict", 0, NULL, SWITCH,                                                           \
-      "pipe: reject unknown fields, and exit with 1 if a line fails; lock, session open: end "     \
-      "the command before its token can expire")                                                   \
+    X(STRICT, "strict", 0, NULL, SWITCH, "end the command before its token can expire")            \
     X(YES, "yes", 'y', NULL, SWITCH, "do not ask for confirmation")                                \
     X(WATCH, "watch", 'w', NULL, SWITCH, "repeat until interrupted")                               \
     X(INTERVAL, "interval", 0, "TIME", TIME(interval_ms), "time between repetitions; default: 1s") \
@@ -99,34 +95,29 @@
       "keep running, and take a backup at this interval")                                          \
     X(KEEP, "keep", 0, "N", NUMBER(keep, UINT32_MAX),                                              \
       "keep only the last N backups and those that they depend on")                                \
-    X(SINCE, "since", 0, "TIME|FILE", TEXT(since),                                                 \
-      "only changes from this time on; backup: since this earlier backup")                         \
+    X(SINCE, "since", 0, "TIME", TEXT(since), "only changes from this time on")                    \
     X(FULL_EVERY, "full-every", 0, "N", NUMBER(full_every, BACKUP_CHAIN_FILES_MAX),                \
       "make every Nth backup of a series a full one, up to 64; default: 24")                       \
     X(BACKUP_KEY, "backup-key", 0, "FILE", TEXT(backup_key),                                       \
       "encrypt and decrypt backups with this key; see 'kvctl keygen backup'")                      \
     X(FILL_FROM, "fill-from", 0, "BACKUP", TEXT(fill_from),                                        \
       "take the data of groups that have no replica left from this backup")                        \
-    X(FROM, "from", 0, "GROUP:INDEX,...|FILE", TEXT(from),                                         \
-      "resume a watch from these positions (default: now), or deploy from this backup")            \
-    X(COUNT, "count", 0, "N", NUMBER(count, UINT32_MAX),                                           \
-      "exit after N events (watch) or refreshes (top)")                                            \
+    X(FROM, "from", 0, "GROUP:INDEX,...", TEXT(from), "resume from these positions; default: now") \
+    X(COUNT, "count", 0, "N", NUMBER(count, UINT32_MAX), "exit after N changes")                   \
     X(POLICY, "policy", 0, "NAME",                                                                 \
       PARSED(format_policy_parse, policy, "exchange, move or borrow"),                             \
       "how to run a multi-partition command: exchange (default), move or borrow")                  \
     X(ON, "on", 0, "PARTITION", NUMBER(on, KV_GROUPS_MAX - 1),                                     \
-      "the partition to create the key in, or the target of move and borrow")                      \
+      "the target partition of --policy move or borrow")                                           \
     X(LEAST_LOADED, "least-loaded", 0, NULL, SWITCH,                                               \
       "create in the partition with the fewest placed keys")                                       \
-    X(TO, "to", 0, "PARTITION|NODE", NUMBER(to, KV_NODES_MAX),                                     \
-      "the partition to move to, or the node to make leader")                                      \
+    X(TO, "to", 0, "PARTITION", NUMBER(to, KV_NODES_MAX), "the partition to move to")              \
     X(HOME, "home", 0, NULL, SWITCH, "move keys back to their homes, or forget a tag's partition") \
     X(TAG, "tag", 0, "TAG", TEXT(tag), "all present and future keys of a tag, such as '{acme}'")   \
     X(TAGS, "tags", 0, NULL, SWITCH, "list the placed tags")                                       \
     X(PLACED, "placed", 0, NULL, SWITCH, "only keys that are not at their homes")                  \
     X(TTL, "ttl", 0, "TIME", PARSED(format_ttl_parse, ttl_ms, TIME_FORM "49 days"),                \
-      "time to live of a key (default: unlimited), or of a lock or lease that is not renewed "     \
-      "(default: 10s); such as 500ms, 10s, 5m, 12h or 7d")                                         \
+      "time to live of the key (default: unlimited), such as 500ms, 10s, 5m, 12h or 7d")           \
     X(KEEP_TTL, "keep-ttl", 0, NULL, SWITCH, "a key that exists keeps its TTL or lease")           \
     X(SESSION, "session", 0, "TOKEN",                                                              \
       PARSED(format_token_parse, session, "a lease id, such as 1732700000000.1"),                  \

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "client/endpoints/scout.h"
+#include "client/kvctl/cli/fence.h"
 #include "client/lib/kv_read.h"
 #include "client/lib/service_client_file.h"
 #include "multicast/file/file_facts.h"
@@ -163,7 +164,27 @@ enum kvctl_exit kvctl_connect(const struct kvctl_options *options,
     if (status == KV_OK && scout != NULL) {
         kv_scout_guide(scout, *ret);
     }
-    return status == KV_OK ? KVCTL_EXIT_OK : kvctl_fail_status(options, NULL, status, "connect");
+    const enum kvctl_exit code = status == KV_OK
+                                     ? kvctl_check_lock(options, *ret)
+                                     : kvctl_fail_status(options, NULL, status, "connect");
+    if (code != KVCTL_EXIT_OK) {
+        kv_client_close(ret);
+    }
+    return code;
+}
+
+enum kvctl_exit kvctl_check_lock(const struct kvctl_options *options, kv_client *client)
+{
+    struct request_caller caller = kvctl_caller_of(client);
+    const kv_status status = kvctl_fence_check(&caller);
+    if (status == KV_LOCK_LOST) {
+        return kvctl_fail(options, KVCTL_EXIT_CONDITION,
+                          "%s: LOCK_LOST: the lock in $KV_LOCK_TOKEN has ended, so nothing was "
+                          "written; take the lock again",
+                          options->arguments[0]);
+    }
+    return status == KV_OK ? KVCTL_EXIT_OK
+                           : kvctl_fail_status(options, client, status, options->arguments[0]);
 }
 
 enum kvctl_exit kvctl_connect_any(const struct kvctl_options *options, kv_client **ret)
@@ -238,7 +259,7 @@ kv_status kvctl_execute(kv_client *client, const kv_op *op, kv_result **ret_resu
 {
     struct request_caller caller = kvctl_caller_of(client);
     kv_result *result = NULL;
-    kv_status status = request_execute(&caller, op, &result);
+    kv_status status = request_fence_execute(kvctl_fence(), &caller, op, &result);
     /* A client that has not heard yet how many partitions there are cannot say what is wrong. Now it
      * has, and a partition that does not exist is not valid. Nothing was executed. */
     if (status == KV_REFUSED && op->partition != 0) {
@@ -254,13 +275,24 @@ kv_status kvctl_execute(kv_client *client, const kv_op *op, kv_result **ret_resu
     return status;
 }
 
+void kvctl_find_holder(kv_client *client, const kv_op *op, kv_status status)
+{
+    struct request_caller caller = kvctl_caller_of(client);
+    request_caller_note(&caller, client);
+    if (request_may_be_locked(op, status, caller.reason.error)) {
+        (void)request_find_holder(&caller, op);
+    }
+    last_reason = caller.reason;
+}
+
 const char *kvctl_locked_text(kv_status status)
 {
     static char text[2 * REQUEST_LOCK_BYTES];
-    if (status == KV_LOCK_LOST && last_reason.is_whole) {
+    if ((status == KV_LOCK_LOST || status == KV_LOCKED) && last_reason.is_whole) {
         return last_reason.error;
     }
-    if (last_reason.held[0] == '\0' || (status != KV_LOCKED && status != KV_IN_DOUBT)) {
+    if (last_reason.held[0] == '\0' ||
+        (status != KV_LOCKED && status != KV_IN_DOUBT && status != KV_UNAVAILABLE)) {
         return "";
     }
     snprintf(text, sizeof text, "%s; %s", last_reason.held,

@@ -29,7 +29,10 @@ enum kvctl_exit kvctl_target_of_path(const struct kvctl_options *options, const 
                                      struct kvctl_target *target);
 void kvctl_target_close(struct kvctl_target *target);
 
-/* Open a client. A failure has been reported. */
+/* Fail if the command writes keys, and its job's lock has ended. A failure has been reported. */
+enum kvctl_exit kvctl_check_lock(const struct kvctl_options *options, kv_client *client);
+
+/* Open a client, and call kvctl_check_lock. A failure has been reported. */
 enum kvctl_exit kvctl_connect(const struct kvctl_options *options,
                               const struct kvctl_target *target, kv_client **ret);
 
@@ -49,6 +52,9 @@ kv_status kvctl_execute(kv_client *client, const kv_op *op, kv_result **ret_resu
 
 /* The same way to the cluster, for client/request. */
 struct request_caller kvctl_caller_of(kv_client *client);
+
+/* Note the lock that explains the status of an operation that did not use kvctl_execute. */
+void kvctl_find_holder(kv_client *client, const kv_op *op, kv_status status);
 
 /* After kvctl_execute has returned this status: which key is locked, and since when; and a clause
  * to append if a lock that is not granted yet was in the way. "" if there is none. Valid until the

@@ -114,7 +114,9 @@ enum kvctl_exit kvctl_run_data(const struct kvctl_command *command,
 static enum kvctl_exit print_ttl(const struct kvctl_request *request, kv_status status,
                                  const kv_result *result)
 {
-    const long long ms = kv_result_number(result);
+    const long long ms = request_fence_stops(kvctl_fence(), &request->op)
+                             ? kv_result_ttl(result, 0)
+                             : kv_result_number(result);
     if (request->options->output == KVCTL_OUTPUT_JSON) {
         json_t *json = kvctl_request_json(request, status, result);
         json_object_set_new(json, "op", json_string("ttl"));

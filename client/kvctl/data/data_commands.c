@@ -35,7 +35,8 @@ static const struct kvctl_command commands[] = {
      "  kvctl get user:1\n"
      "  kvctl get --raw picture > picture.png      only the bytes, without a newline\n"
      "  kvctl get app/limit --at 2h                two hours ago; see 'kvctl help keep-history'\n"
-     "  kvctl get -o json --encoding base64 user:1\n"},
+     "  kvctl get -o json --encoding base64 user:1\n",
+     .keys = KVCTL_KEYS_READ, .has_table = true},
     {"put", "KEY VALUE", 2, 2, KVCTL_SET(KVCTL_WITH_WRITE, KVCTL_WITH(KEEP_TTL)), KV_OP_PUT,
      kvctl_run_data, "set a key to a value",
      "VALUE is stored as given. '-' reads it from stdin and '@FILE' from a file, byte for "
@@ -48,12 +49,14 @@ static const struct kvctl_command commands[] = {
      "  kvctl put -- -key -value                   both begin with '-'\n"
      "  kvctl put --encoding hex 00ff 0a           key and value in hex\n"
      "  kvctl put code:7 3141 --ttl 5m             expires in five minutes\n"
-     "  kvctl put node:7 here --lease $KV_SESSION      expires with its lease\n"},
+     "  kvctl put node:7 here --lease $KV_SESSION      expires with its lease\n",
+     .keys = KVCTL_KEYS_WRITTEN},
     {"put-if-absent", "KEY VALUE", 2, 2, KVCTL_SET(KVCTL_WITH_WRITE), KV_OP_PUT_IF_ABSENT,
      kvctl_run_data, "set a key only if it does not exist",
      "Exit code 4 if the key exists; its current value is shown if it is small.\n"
      "\n"
-     "  kvctl put-if-absent lock:7 me\n"},
+     "  kvctl put-if-absent lock:7 me\n",
+     .keys = KVCTL_KEYS_WRITTEN},
     {"create", "KEY [VALUE]", 1, 2,
      KVCTL_SET(KVCTL_WITH_CLIENT, WITH_LIFE, KVCTL_WITH(ENCODING), KVCTL_WITH(LITERAL),
                KVCTL_WITH(ON), KVCTL_WITH(LEAST_LOADED), KVCTL_WITH(NO_WAIT)),
@@ -63,7 +66,9 @@ static const struct kvctl_command commands[] = {
      "exists.\n"
      "\n"
      "  kvctl create user:1 Ada --on 2\n"
-     "  kvctl create user:2 Bob --least-loaded\n"},
+     "  kvctl create user:2 Bob --least-loaded\n",
+     .keys = KVCTL_KEYS_WRITTEN,
+     KVCTL_TEXTS({KVCTL_OPTION_ON, NULL, "the partition to create the key in"})},
     {"delete", "KEY...", 0, KVCTL_ARGUMENTS_MAX,
      KVCTL_SET(KVCTL_WITH_CLIENT, WITH_LOCK, KVCTL_WITH(ENCODING), KVCTL_WITH(PREFIX),
                KVCTL_WITH(DRY_RUN), KVCTL_WITH(ATOMIC)),
@@ -78,13 +83,15 @@ static const struct kvctl_command commands[] = {
      "  kvctl delete user:1\n"
      "  kvctl delete user:1 user:2\n"
      "  kvctl delete --prefix user: --dry-run\n"
-     "  kvctl delete --prefix cart:7: --atomic\n"},
+     "  kvctl delete --prefix cart:7: --atomic\n",
+     .keys = KVCTL_KEYS_WRITTEN},
     {"cas", "KEY EXPECT VALUE", 3, 3, KVCTL_SET(KVCTL_WITH_WRITE, KVCTL_WITH(KEEP_TTL)), KV_OP_CAS,
      kvctl_run_data, "set a key to VALUE if its value is EXPECT",
      "Compare and set. Exit code 4 if the current value differs (it is shown if it is small), "
      "3 if the key does not exist.\n"
      "\n"
-     "  kvctl cas state idle busy\n"},
+     "  kvctl cas state idle busy\n",
+     .keys = KVCTL_KEYS_WRITTEN},
     {"incr", "KEY [BY]", 1, 2,
      KVCTL_SET(KVCTL_WITH_CLIENT, WITH_LOCK, WITH_LIFE, KVCTL_WITH(ENCODING)), KV_OP_INCR,
      kvctl_run_data, "add to a decimal 64-bit integer and print the sum",
@@ -92,23 +99,27 @@ static const struct kvctl_command commands[] = {
      "value is not a number, 8 if the sum overflows.\n"
      "\n"
      "  kvctl incr visits\n"
-     "  kvctl incr stock -3\n"},
+     "  kvctl incr stock -3\n",
+     .keys = KVCTL_KEYS_WRITTEN},
     {"append", "KEY VALUE", 2, 2, KVCTL_SET(KVCTL_WITH_WRITE), KV_OP_APPEND, kvctl_run_data,
      "append to the value of a key",
      "A missing key counts as empty.\n"
      "\n"
-     "  kvctl append log 'one more line'\n"},
+     "  kvctl append log 'one more line'\n",
+     .keys = KVCTL_KEYS_WRITTEN},
     {"mget", "KEY...", 1, KVCTL_ARGUMENTS_MAX,
      KVCTL_SET(KVCTL_WITH_CLIENT, WITH_LOCK, WITH_POLICY, KVCTL_WITH(ENCODING), KVCTL_WITH(STALE),
                KVCTL_WITH(AT)),
      KV_OP_MGET, kvctl_run_data, "read several keys atomically",
      "Prints one line per existing key: key, tab, value. Exit code 3 if a key does not exist; "
-     "the others are still printed.\n" POLICY_TEXT "\n  kvctl mget user:1 user:1:mail\n"},
+     "the others are still printed.\n" POLICY_TEXT "\n  kvctl mget user:1 user:1:mail\n",
+     .keys = KVCTL_KEYS_READ, .has_table = true},
     {"mput", "KEY VALUE...", 2, KVCTL_ARGUMENTS_MAX,
      KVCTL_SET(KVCTL_WITH_WRITE, KVCTL_WITH(KEEP_TTL), WITH_POLICY), KV_OP_MPUT, kvctl_run_data,
      "set several keys atomically",
      "Either all keys are set, or none.\n" POLICY_TEXT "\n  kvctl mput a 1 b 2\n"
-     "  kvctl mput a 1 b 2 --policy move --on 3\n"},
+     "  kvctl mput a 1 b 2 --policy move --on 3\n",
+     .keys = KVCTL_KEYS_WRITTEN},
     {"txn", "[FILE|-]", 0, 1,
      KVCTL_SET(KVCTL_WITH_CLIENT, WITH_LOCK, WITH_LIFE, KVCTL_WITH(KEEP_TTL), WITH_POLICY,
                KVCTL_WITH(ENCODING), KVCTL_WITH(YES)),
@@ -136,7 +147,8 @@ static const struct kvctl_command commands[] = {
      "Exit code 0 if a branch was executed; 4 if the guards do not hold and "
      "there is no 'else', or if put-if-absent, cas or incr failed; 3 if cas "
      "found no key; 2, with the line number, if the text is invalid. With 2, 3 "
-     "and 4 nothing was changed.\n" POLICY_TEXT},
+     "and 4 nothing was changed.\n" POLICY_TEXT,
+     .keys = KVCTL_KEYS_WRITTEN, .has_table = true},
     {"scan", "[FROM [TO]]", 0, 2,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(STALE), KVCTL_WITH(LIMIT),
                KVCTL_WITH(PREFIX), KVCTL_WITH(AFTER), KVCTL_WITH(SNAPSHOT), KVCTL_WITH(AT),
@@ -157,7 +169,8 @@ static const struct kvctl_command commands[] = {
      "  kvctl scan --prefix user: -o table\n"
      "  kvctl scan --snapshot --prefix acct:\n"
      "  kvctl scan --prefix user: --keys-only\n"
-     "  kvctl scan --prefix log: --reverse --limit 10\n"},
+     "  kvctl scan --prefix log: --reverse --limit 10\n",
+     .keys = KVCTL_KEYS_LISTED, .has_table = true},
     {"ls", "[PREFIX]", 0, 1,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(STALE), KVCTL_WITH(LIMIT),
                KVCTL_WITH(PREFIX), KVCTL_WITH(SEPARATORS)),
@@ -166,7 +179,9 @@ static const struct kvctl_command commands[] = {
      "is a whole key. The keys below a name are not read. The list is not of one moment.\n"
      "\n"
      "  kvctl ls\n"
-     "  kvctl ls app/ --separators /\n"},
+     "  kvctl ls app/ --separators /\n",
+     .keys = KVCTL_KEYS_LISTED,
+     KVCTL_TEXTS({KVCTL_OPTION_LIMIT, NULL, "maximum number of names; default: all"})},
     {"du", "[PREFIX]", 0, 1,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(STALE), KVCTL_WITH(LIMIT),
                KVCTL_WITH(PREFIX), KVCTL_WITH(SEPARATORS)),
@@ -181,7 +196,8 @@ static const struct kvctl_command commands[] = {
      "\n"
      "  kvctl du\n"
      "  kvctl du user: --limit 10 -o table\n"
-     "  kvctl du --separators .\n"},
+     "  kvctl du --separators .\n",
+     .keys = KVCTL_KEYS_LISTED, .has_table = true},
     {"snapshot open", "[FROM [TO]]", 0, 2,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(PREFIX)), KV_OP_SCAN,
      kvctl_run_snapshot_open, "keep a range of keys as it is now, for several reads",
@@ -203,7 +219,8 @@ static const struct kvctl_command commands[] = {
      "does until the line 'commit'; 'abort' discards them. A get of a missing key prints an empty "
      "line. Exit code 4, with nothing written, if another client has changed what was "
      "read.\n" DELETE_ALL_TEXT "\n"
-     "  printf 'get a\\nput b 1\\ncommit\\n' | kvctl begin\n"},
+     "  printf 'get a\\nput b 1\\ncommit\\n' | kvctl begin\n",
+     .keys = KVCTL_KEYS_WRITTEN},
     {"watch", "[PREFIX]", 0, 1,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(FROM), KVCTL_WITH(COUNT),
                KVCTL_WITH(LIST), KVCTL_WITH(ALL), KVCTL_WITH(ORDERED), KVCTL_WITH(SINCE),
@@ -236,7 +253,10 @@ static const struct kvctl_command commands[] = {
      "  kvctl watch keep-previous account:\n"
      "  kvctl watch user: --list\n"
      "  kvctl watch user: --from 1:2048,2:4096\n"
-     "  kvctl watch -o json --count 10 --timeout 5s\n"},
+     "  kvctl watch -o json --count 10 --timeout 5s\n",
+     .keys = KVCTL_KEYS_LISTED,
+     KVCTL_TEXTS(
+         {KVCTL_OPTION_TIMEOUT, NULL, "exit after this time without a change; default: no limit"})},
     {"export", "[FILE]", 0, 1,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(PREFIX), KVCTL_WITH(FORMAT),
                KVCTL_WITH(SKIP_DATABASES), KVCTL_WITH(AT)),
@@ -246,7 +266,8 @@ static const struct kvctl_command commands[] = {
      "appears only when it is complete, and only its owner can read it.\n"
      "\n"
      "  kvctl export all.jsonl\n"
-     "  kvctl export --prefix user: --format csv\n"},
+     "  kvctl export --prefix user: --format csv\n",
+     .keys = KVCTL_KEYS_LISTED},
     {"import", "FILE|-|redis://HOST", 1, 1,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(FORMAT), KVCTL_WITH(DRY_RUN), KVCTL_WITH(IF_ABSENT),
                KVCTL_WITH(KEY_COLUMN), KVCTL_WITH(VALUE_COLUMN), KVCTL_WITH(CHARSET),
@@ -270,7 +291,10 @@ static const struct kvctl_command commands[] = {
      "  kvctl import app.properties\n"
      "  kvctl import people.csv --key-column id --value-column name --dry-run\n"
      "  etcdctl get --prefix '' -w json | kvctl import - --lease-ttl 10m\n"
-     "  kvctl import redis://old.example.org --gateway redis://127.0.0.1:6379\n"},
+     "  kvctl import redis://old.example.org --gateway redis://127.0.0.1:6379\n",
+     .keys = KVCTL_KEYS_WRITTEN,
+     KVCTL_TEXTS({KVCTL_OPTION_FORMAT, NULL, "format of the file; default: detected"},
+                 KVCTL_TIMEOUT_TEXT("5s, or 60s for a Redis"))},
     {"pipe", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(STRICT)), 0, kvctl_run_pipe,
      "run JSON operations from stdin concurrently, one per line",
      "Each line of stdin is one operation, each line of stdout one answer, in the order in which "
@@ -310,22 +334,29 @@ static const struct kvctl_command commands[] = {
      "fields are named in the answer, as \"ignored\"; with --strict such a line is refused.\n"
      "Lines that were invalid or not executed are counted on stderr, with their first line "
      "numbers; with --strict the exit code is then 1. EXISTS, MISMATCH and NOT_FOUND are answers, "
-     "not failures.\n"},
+     "not failures.\n",
+     .keys = KVCTL_KEYS_WRITTEN,
+     KVCTL_TEXTS(
+         {KVCTL_OPTION_STRICT, NULL, "reject unknown fields, and exit with 1 if a line fails"})},
     {"ttl", "KEY", 1, 1, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING)), KV_OP_TTL,
      kvctl_run_ttl, "show the time until a key expires",
      "Prints a duration in the format of --ttl, 'none' if the key does not expire, or "
      "'session' if it is bound to a lease. Exit code 3 if the key does not exist.\n"
      "\n"
-     "  kvctl ttl code:7\n"},
+     "  kvctl ttl code:7\n",
+     .keys = KVCTL_KEYS_READ},
     {"lock", "KEY... [-- COMMAND...]", 1, KVCTL_ARGUMENTS_MAX,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(TTL), KVCTL_WITH(SHARED),
                KVCTL_WITH(NO_WAIT), KVCTL_WITH(STRICT)),
      KV_OP_LOCK, kvctl_run_lock, "lock keys while a command runs",
      "Waits for the keys in first-come order (up to --timeout; by default without limit), runs "
      "COMMAND while renewing the lock, then unlocks. Other commands on these keys wait, "
-     "whether or not they use locks. COMMAND gets the fencing token in $KV_LOCK_TOKEN. With "
-     "it, kvctl commands take effect only on the locked keys and while the lock is held; "
-     "otherwise they exit with 4. Signals are forwarded to COMMAND, and kvctl exits with its "
+     "whether or not they use locks.\n"
+     "COMMAND gets the fencing token in $KV_LOCK_TOKEN. Once the lock has ended, a kvctl command "
+     "that writes keys exits with 4. Commands that have --token can use only the locked keys. "
+     "import, pipe and commands with --no-wait can use others too, and begin, create and call "
+     "only others. Writes of other keys are not fenced: the lock is only checked at the start.\n"
+     "COMMAND gets each signal once, and kvctl exits with its "
      "exit code. If the lock is lost, COMMAND and the processes that it started are terminated, "
      "and the exit code is 4. --strict does that before an unrenewed lock can expire. Without "
      "COMMAND, prints the token; the lock then lasts until --ttl passes or you run 'kvctl "
@@ -333,7 +364,9 @@ static const struct kvctl_command commands[] = {
      "\n"
      "  kvctl lock account:1 account:2 --ttl 10s --strict -- ./transfer\n"
      "  kvctl lock report --shared -- kvctl get report\n"
-     "  kvctl lock job --no-wait --strict -- ./job     exit code 4 if it is locked\n"},
+     "  kvctl lock job --no-wait --strict -- ./job     exit code 4 if it is locked\n",
+     KVCTL_TEXTS({KVCTL_OPTION_TTL, NULL, "expire after this time without a renewal; default: 10s"},
+                 KVCTL_TIMEOUT_TEXT("no limit"))},
     {"unlock", "TOKEN", 1, 1, KVCTL_SET(KVCTL_WITH_CLIENT), KV_OP_UNLOCK, kvctl_run_unlock,
      "release a lock",
      "Exit code 4 if the lock was already released or has expired.\n"
@@ -347,7 +380,8 @@ static const struct kvctl_command commands[] = {
      "exist.\n"
      "\n"
      "  kvctl locks\n"
-     "  kvctl locks -o json\n"},
+     "  kvctl locks -o json\n",
+     .keys = KVCTL_KEYS_LISTED, .has_table = true},
     {"session open", "[-- COMMAND...]", 0, KVCTL_ARGUMENTS_MAX,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(TTL), KVCTL_WITH(STRICT)), 0, kvctl_run_session_open,
      "hold a lease while a command runs",
@@ -357,7 +391,9 @@ static const struct kvctl_command commands[] = {
      "run 'kvctl session end'.\n"
      "\n"
      "  kvctl session open --strict -- sh -c 'kvctl put node:7 up --lease $KV_SESSION; "
-     "./serve'\n"},
+     "./serve'\n",
+     KVCTL_TEXTS(
+         {KVCTL_OPTION_TTL, NULL, "expire after this time without a renewal; default: 10s"})},
     {"session list", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(LIMIT)), KV_OP_SESSIONS,
      kvctl_run_session_list, "list leases and client sessions",
      "Lists the leases first, with owner, age and remaining time, then the client sessions, "
@@ -365,7 +401,8 @@ static const struct kvctl_command commands[] = {
      "newer clients have registered.\n"
      "\n"
      "  kvctl session list\n"
-     "  kvctl session list -o json\n"},
+     "  kvctl session list -o json\n",
+     .has_table = true},
     {"session end", "ID", 1, 1, KVCTL_SET(KVCTL_WITH_CLIENT), 0, kvctl_run_session_end,
      "end a lease or a client session",
      "Ending a lease deletes its keys immediately. After a client session ends, no partition "
@@ -379,7 +416,8 @@ static const struct kvctl_command commands[] = {
      "Prints the procedure's answer. Exit code 4 if it rejects the call, or its wait times out.\n"
      "\n"
      "  kvctl call '{bank}' transfer 'ann bob 5'\n"
-     "  kvctl call '{jobs}' take --wait 30s\n"},
+     "  kvctl call '{jobs}' take --wait 30s\n",
+     .keys = KVCTL_KEYS_WRITTEN},
 };
 #undef X
 

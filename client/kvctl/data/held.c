@@ -24,7 +24,7 @@
  * of that. A renewal is due when two thirds are left. */
 #define STRICT_TTL_PARTS 4
 
-#define MARK_BYTES       (sizeof "KV_LOCK_TOKEN=" + KVCTL_TOKEN_BYTES_MAX)
+#define MARK_BYTES       (sizeof KVCTL_TOKEN_VARIABLE "=" + KVCTL_TOKEN_BYTES_MAX)
 
 /* After SIGINT or SIGTERM, the release is awaited this long. Closing the client waits 2 s more. */
 #define RELEASE_GRACE_MS 500
@@ -37,7 +37,8 @@
 static const int passed_on[] = {SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2};
 #define PASSED_ON (sizeof(passed_on) / sizeof(passed_on[0]))
 
-static volatile sig_atomic_t arrived[PASSED_ON];
+static struct kvctl_signals arrived;
+static volatile sig_atomic_t leads_session;
 static volatile sig_atomic_t is_told_to_end, has_child_ended, is_signalled;
 
 /* While the command runs, waits must not end, because the client would renew nothing. */
@@ -56,21 +57,11 @@ static void on_signal(int number, siginfo_t *info, void *context)
         is_told_to_end = 1;
         maybe_stop_waiting();
     }
-    for (size_t i = 0; i < PASSED_ON; i++) {
-        /* What comes from the terminal has come to the command as well. */
-        if (passed_on[i] == number && info->si_code != SI_KERNEL) {
-            arrived[i] = 1;
-        }
-    }
-}
-
-static void pass_signals_on(pid_t child)
-{
-    for (size_t i = 0; i < PASSED_ON; i++) {
-        if (arrived[i] != 0) {
-            arrived[i] = 0;
-            (void)kill(child, passed_on[i]);
-        }
+    /* A terminal signals the whole group, but tells only the session's leader that it has closed. */
+    if (info->si_code == SI_KERNEL && (number != SIGHUP || leads_session == 0)) {
+        arrived.to_group |= KVCTL_SIGNAL_BIT(number);
+    } else {
+        arrived.others |= KVCTL_SIGNAL_BIT(number);
     }
 }
 
@@ -114,6 +105,7 @@ static pid_t start(const char *const *words, struct kvctl_job *job)
     is_told_to_end = 0;
     has_child_ended = 0;
     is_signalled = 0;
+    leads_session = getsid(0) == getpid();
     kvctl_job_prepare(job);
     const pid_t parent = getpid();
     /* An interrupted client renews nothing, so the command must not run under it. */
@@ -155,11 +147,10 @@ static bool supervise(const struct kvctl_options *options, kv_client *client, co
     while (job->command != 0 || remains) {
         (void)kv_client_run(client, KVCTL_JOB_LOOK_MS);
         kvctl_job_reap(job);
-        if (job->command != 0) {
-            pass_signals_on(job->command);
-        }
+        kvctl_job_forward(job, &arrived);
         const char *why = lost ? NULL : why_lost(client, token, margin_us);
         lost = lost || why != NULL;
+        job->group_had_sigterm &= !lost; /* The loss is a new reason to end. */
         if (lost || was_cut_short(job)) {
             remains = kvctl_job_terminate(job);
         }

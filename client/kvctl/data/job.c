@@ -69,7 +69,7 @@ static bool is_root(const struct kvctl_job *job, struct process process)
         return getsid(process.pid) == getsid(0) && has_mark(process.pid, job->mark);
     }
     return process.parent == getpid() && process.pid != job->guard &&
-           !has_pid(&job->spared, process.pid);
+           process.pid != job->bystander && !has_pid(&job->spared, process.pid);
 }
 
 /* Parents come first, so that a shell is signalled before it can start its next command. */
@@ -119,7 +119,7 @@ static bool terminate(struct kvctl_job *job, pid_t told)
     bool remains = is_first; /* A second look finds what was forked during the first. */
     for (size_t i = 0; i < count_of(&pids); i++) {
         const pid_t pid = pid_at(&pids, i);
-        if (is_first && pid != told) {
+        if (is_first && pid != told && !(job->group_had_sigterm && getpgid(pid) == getpgrp())) {
             (void)kill(pid, SIGTERM);
         }
         if (kill(pid, is_first ? SIGCONT : later) == 0) {
@@ -173,9 +173,39 @@ void kvctl_job_begin(struct kvctl_job *job, pid_t command)
 {
     const pid_t parent = getpid();
     job->command = command;
+    job->bystander = kvctl_bystander_start();
     job->guard = fork();
     if (job->guard == 0) {
         guard(job, parent);
+    }
+}
+
+static void end_child(pid_t child)
+{
+    if (child > 0) {
+        (void)kill(child, SIGKILL);
+        (void)TEMP_FAILURE_RETRY(waitpid(child, NULL, 0));
+    }
+}
+
+void kvctl_job_forward(struct kvctl_job *job, struct kvctl_signals *arrived)
+{
+    const pid_t used = job->bystander;
+    if ((arrived->to_group | arrived->others | kvctl_bystander_signals(used)) == 0) {
+        return;
+    }
+    (void)poll(NULL, 0, KVCTL_JOB_LOOK_MS); /* systemd and timeout signal kvctl before the rest. */
+    job->bystander = kvctl_bystander_start(); /* The old one's signals stay pending. */
+    uint64_t to_group = atomic_exchange(&arrived->to_group, 0);
+    const uint64_t all = to_group | atomic_exchange(&arrived->others, 0);
+    to_group |= all & kvctl_bystander_signals(used);
+    end_child(used);
+    job->group_had_sigterm |= (to_group & KVCTL_SIGNAL_BIT(SIGTERM)) != 0;
+    const uint64_t missed = getpgid(job->command) == getpgrp() ? all & ~to_group : all;
+    for (int number = 1; number < SIGRTMIN && job->command != 0; number++) {
+        if ((missed & KVCTL_SIGNAL_BIT(number)) != 0) {
+            (void)kill(job->command, number);
+        }
     }
 }
 
@@ -188,16 +218,16 @@ void kvctl_job_reap(struct kvctl_job *job)
             job->status = status;
         } else if (pid == job->guard) {
             job->guard = 0;
+        } else if (pid == job->bystander) {
+            job->bystander = 0;
         }
     }
 }
 
 void kvctl_job_close(struct kvctl_job *job)
 {
-    if (job->guard > 0) {
-        (void)kill(job->guard, SIGKILL);
-        (void)TEMP_FAILURE_RETRY(waitpid(job->guard, NULL, 0));
-    }
+    end_child(job->guard);
+    end_child(job->bystander);
     (void)prctl(PR_SET_CHILD_SUBREAPER, 0);
     kv_buffer_close(&job->spared);
 }

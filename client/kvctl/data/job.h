@@ -10,9 +10,11 @@
 #ifndef KVCTL_JOB_H
 #define KVCTL_JOB_H
 
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <sys/types.h>
 
+#include "client/kvctl/data/bystander.h"
 #include "multicast/base/bytes.h"
 
 /* The time between two looks at a job is short, because others wait for its lock. */
@@ -24,7 +26,8 @@ struct kvctl_job {
     uint64_t grace_us; /* SIGKILL follows SIGTERM after this time. */
     pid_t command;     /* This is 0 once it has been reaped. */
     int status;        /* This is then its wait status. */
-    pid_t guard;
+    pid_t guard, bystander;
+    bool group_had_sigterm;  /* The group then gets no second one. */
     bool adopts;             /* This process is the subreaper. */
     uint64_t told_us;        /* SIGTERM was sent then, or it is 0. */
     struct kv_buffer spared; /* These pid_t were descendants before the job began. */
@@ -34,6 +37,15 @@ struct kvctl_job {
 void kvctl_job_prepare(struct kvctl_job *job);
 void kvctl_job_begin(struct kvctl_job *job, pid_t command);
 
+/* A handler adds each signal to one of these sets. */
+struct kvctl_signals {
+    _Atomic uint64_t to_group; /* These are known to have reached the whole process group. */
+    _Atomic uint64_t others;
+};
+
+/* Empty the sets, and send the command those signals that it has not got itself. */
+void kvctl_job_forward(struct kvctl_job *job, struct kvctl_signals *arrived);
+
 /* Reap the children that have exited, without waiting. */
 void kvctl_job_reap(struct kvctl_job *job);
 
@@ -41,7 +53,7 @@ void kvctl_job_reap(struct kvctl_job *job);
  * that this user may signal. */
 bool kvctl_job_terminate(struct kvctl_job *job);
 
-/* End the guard. What is left of the job keeps running. */
+/* End the guard and the bystander. What is left of the job keeps running. */
 void kvctl_job_close(struct kvctl_job *job);
 
 #endif

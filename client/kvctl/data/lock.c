@@ -52,7 +52,7 @@ static kv_status take(const struct kvctl_options *options, kv_client *client, co
 static enum kvctl_exit hold(const struct kvctl_options *options, kv_client *client,
                             const kv_bytes *keys, uint32_t count, const char *const *words)
 {
-    const struct kvctl_kind kind = {"lock", "KV_LOCK_TOKEN"};
+    const struct kvctl_kind kind = {"lock", KVCTL_TOKEN_VARIABLE};
     kv_token token;
     const kv_status status = take(options, client, keys, count, &token);
     if (kvctl_interrupted()) {
@@ -69,6 +69,7 @@ static enum kvctl_exit hold(const struct kvctl_options *options, kv_client *clie
     if (words == NULL) {
         return kvctl_print_token(options, kind, token);
     }
+    kvctl_fence_export(client);
     bool lost = false;
     const int code = kvctl_run_held(options, client, kind, token, words, &lost);
     if (kv_unlock(client, token) == KV_LOCK_LOST && !lost) {

@@ -4,6 +4,7 @@
 
 #include <string.h>
 
+#include "client/kvctl/cli/fence.h"
 #include "client/kvctl/cli/report.h"
 
 /* Line numbers that are told of each kind of failure. */
@@ -115,6 +116,15 @@ static void on_done(void *context, kv_status status, bool in_doubt, json_t *answ
 bool pipe_requests_start(struct pipe_requests *requests, struct kvctl_operation *operation,
                          uint64_t line)
 {
+    const char *why = request_fence_apply(kvctl_fence(), &operation->op);
+    if (why != NULL) {
+        json_t *answer = request_failure_json(operation, KV_LOCKED, &(struct request_reason){0});
+        json_object_set_new(answer, "text", json_string(why));
+        answer_line(requests, answer, line);
+        format_operation_close(operation);
+        *operation = (struct kvctl_operation){0};
+        return true;
+    }
     struct pipe_request *request = kv_alloc(sizeof *request);
     *request = (struct pipe_request){.requests = requests, .line = line};
     if (!request_submit(requests->client, REQUEST_KVCTL_PIPE, operation, on_done, request)) {

@@ -139,7 +139,7 @@ static void advise_word(const char *front, enum kvctl_encoding encoding, kv_byte
 {
     struct kv_buffer text = {0};
     format_encode(encoding, bytes, &text);
-    fprintf(stderr, " %s '", front);
+    fprintf(stderr, "%s '", front);
     for (size_t i = 0; i < text.size; i++) {
         if (text.data[i] == '\'') {
             fputs("'\\'", stderr);
@@ -150,10 +150,31 @@ static void advise_word(const char *front, enum kvctl_encoding encoding, kv_byte
     kv_buffer_close(&text);
 }
 
-static void advise_text(const char *front, const char *text)
+static void advise_option(enum kvctl_option option, const char *argument)
 {
-    if (text != NULL) {
-        advise_word(front, KVCTL_ENCODING_UTF8, kv_bytes_of(text, strlen(text)));
+    const struct kvctl_option_text *text = kvctl_option_text(option);
+    fprintf(stderr, " --%s", text->name);
+    if (text->argument == NULL) {
+        return;
+    }
+    if (argument[0] != '\0' && argument[strspn(argument, "0123456789")] == '\0') {
+        fprintf(stderr, " %s", argument);
+    } else {
+        advise_word("", KVCTL_ENCODING_UTF8, kv_bytes_of(argument, strlen(argument)));
+    }
+}
+
+/* Repeat the given switches, or the other options, except those that the next page replaces. */
+static void advise_given(const struct kvctl_options *options, bool switches)
+{
+    static const bool replaced[KVCTL_OPTIONS] = {KVCTL_WITH(AT), KVCTL_WITH(SNAPSHOT),
+                                                 KVCTL_WITH(AFTER), KVCTL_WITH(PREFIX),
+                                                 KVCTL_WITH(ENCODING)};
+    for (enum kvctl_option option = 0; option < KVCTL_OPTIONS; option++) {
+        if (kvctl_given(options, option) && !replaced[option] &&
+            (kvctl_option_text(option)->argument == NULL) == switches) {
+            advise_option(option, options->last[option]);
+        }
     }
 }
 
@@ -177,31 +198,21 @@ void kvctl_advise_next_page(const struct kvctl_request *request, kv_bytes last,
         options->encoding != KVCTL_ENCODING_UTF8 || (can_be_typed(last) && can_be_typed(bound));
     const enum kvctl_encoding encoding = keeps ? options->encoding : KVCTL_ENCODING_ESCAPE;
     fflush(stdout);
-    fprintf(stderr, "kvctl: %s: there are more rows; go on with: kvctl %s%s%s",
-            request->command->name, request->command->name,
-            options->output == KVCTL_OUTPUT_TABLE ? " -o table" : "",
-            request->op.stale_ok ? " --stale" : "");
-    fputs(kvctl_given(options, KVCTL_OPTION_REVERSE) ? " --reverse" : "", stderr);
-    fputs(kvctl_given(options, KVCTL_OPTION_KEYS_ONLY) ? " --keys-only" : "", stderr);
-    fputs(kvctl_given(options, KVCTL_OPTION_ALL) ? " --all" : "", stderr);
-    fputs(kvctl_given(options, KVCTL_OPTION_PLACED) ? " --placed" : "", stderr);
-    advise_text("--at", snapshot == NULL ? NULL : kv_snapshot_name(snapshot));
-    advise_text("--cluster", options->cluster);
-    advise_text("--endpoints", options->endpoints);
-    if (options->timeout_ms != 0) {
-        fprintf(stderr, " --timeout %llums", (unsigned long long)options->timeout_ms);
+    fprintf(stderr, "kvctl: %s: there are more rows; go on with: kvctl %s", request->command->name,
+            request->command->name);
+    advise_given(options, /* switches */ true);
+    advise_given(options, /* switches */ false);
+    if (snapshot != NULL) {
+        advise_option(KVCTL_OPTION_AT, kv_snapshot_name(snapshot));
     }
     if (encoding != KVCTL_ENCODING_UTF8) {
         fprintf(stderr, " --encoding %s", format_encoding_name(encoding));
     }
-    if (options->limit != 0) {
-        fprintf(stderr, " --limit %u", options->limit);
-    }
-    advise_word("--after", encoding, last);
+    advise_word(" --after", encoding, last);
     if (options->prefix == NULL && kvctl_given(options, KVCTL_OPTION_REVERSE)) {
-        advise_word("--", encoding, bound);
+        advise_word(" --", encoding, bound);
     } else if (bound.size > 0) {
-        advise_word(options->prefix != NULL ? "--prefix" : "-- ''", encoding, bound);
+        advise_word(options->prefix != NULL ? " --prefix" : " -- ''", encoding, bound);
     }
     fputc('\n', stderr);
 }

@@ -14,6 +14,7 @@
 #include <histedit.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 enum kvctl_exit kvctl_run_snapshot_open(const struct kvctl_command *command,
@@ -79,7 +80,36 @@ struct conversation {
     bool terminal;
     uint32_t line;
     struct kv_buffer arguments[2];
+    struct kv_buffer steps; /* a kv_step for each line, to find a lock that is in the way */
 };
+
+static kv_bytes keep(struct kvctl_request *request, kv_bytes bytes)
+{
+    struct kv_buffer *copy = &request->buffers[request->buffer_count++];
+    kv_buffer_append(copy, bytes.data, MIN(bytes.size, KV_KEY_BYTES_MAX));
+    return kv_bytes_of(copy->data, copy->size);
+}
+
+static void remember_line(struct conversation *talk)
+{
+    struct kvctl_request *request = talk->request;
+    if (request->buffer_count + 2 <= KVCTL_ARGUMENTS_MAX) {
+        kv_step step = {.code = KV_STEP_DELETE, .key = keep(request, request->op.key)};
+        if (!request_uses_values(&request->op)) {
+            step = kv_step_of(KV_STEP_DELETE_RANGE, step.key, keep(request, request->op.to));
+        }
+        kv_buffer_append(&talk->steps, &step, sizeof step);
+    }
+}
+
+/* Each line checks the earlier reads again, so any key of the transaction may be the locked one. */
+static void find_holder(const struct conversation *talk, kv_status status)
+{
+    const kv_op op = {.code = KV_OP_TXN,
+                      .steps = (const void *)talk->steps.data,
+                      .step_count = (uint32_t)(talk->steps.size / sizeof(kv_step))};
+    kvctl_find_holder(talk->client, &op, status);
+}
 
 /* A mistake ends a script, so that it commits no part of what it meant. */
 static enum kvctl_exit refuse(const struct conversation *talk, const char *why)
@@ -198,7 +228,15 @@ static enum kvctl_exit run_words(struct conversation *talk, const char **words, 
     }
     talk->request->op = (kv_op){
         .code = form->code, .key = given[0], .value = given[1], .from = given[0], .to = given[1]};
+    if (request_fence_stops(kvctl_fence(), &talk->request->op)) {
+        return kvctl_fail(options, KVCTL_EXIT_CONDITION,
+                          "begin: line %u: LOCKED: this job has locked the key, and begin takes no "
+                          "token; nothing was written, use 'kvctl txn'",
+                          talk->line);
+    }
+    remember_line(talk);
     const kv_status status = execute(talk);
+    find_holder(talk, status);
     return status == KV_OK || status == KV_NOT_FOUND
                ? KVCTL_EXIT_OK
                : kvctl_fail_status(options, talk->client, status, "begin");
@@ -207,7 +245,12 @@ static enum kvctl_exit run_words(struct conversation *talk, const char **words, 
 static enum kvctl_exit commit(struct conversation *talk)
 {
     const struct kvctl_options *options = talk->request->options;
+    const enum kvctl_exit code = kvctl_check_lock(options, talk->client); /* Input can be slow. */
+    if (code != KVCTL_EXIT_OK) {
+        return code;
+    }
     const kv_status status = kv_tx_commit(talk->tx);
+    find_holder(talk, status);
     talk->request->op = (kv_op){.code = KV_OP_TXN};
     if (status != KV_OK) {
         return kvctl_request_fail(talk->request, talk->client, status, NULL);
@@ -301,6 +344,7 @@ enum kvctl_exit kvctl_run_begin(const struct kvctl_command *command,
     }
     kv_tx_free(&talk.tx);
     kv_client_close(&talk.client);
+    kv_buffer_close(&talk.steps);
     kv_buffer_close(&talk.arguments[0]);
     kv_buffer_close(&talk.arguments[1]);
     kvctl_request_destroy(&talk.request);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "client/kvctl/cli/fence.h"
 #include "client/kvctl/local/cluster_gate.h"
 #include "client/kvctl/local/local_commands.h"
 
@@ -78,7 +79,7 @@ enum kvctl_exit kvctl_run_demo(const struct kvctl_command *command,
         return kvctl_fail(options, KVCTL_EXIT_FAILURE, "demo: cannot create %s", local.directory);
     }
     unsetenv("KV_ENDPOINTS"); /* nothing of the tour may reach a cluster of the user's */
-    unsetenv("KV_LOCK_TOKEN");
+    unsetenv(KVCTL_TOKEN_VARIABLE);
     unsetenv("KV_IDENTITY");
     unsetenv("KVGATE_OPTIONS");
     setenv("KV_CLUSTER", local.directory, 1);

@@ -27,7 +27,8 @@ static const struct kvctl_command commands[] = {
      "  kvctl cluster start --dir /tmp/kv --nodes 5 --partitions 4\n"
      "  kvctl cluster start --dir /tmp/far --zones eu,us,asia --delay 70ms\n"
      "  KVGATE_OPTIONS='--redis 127.0.0.1:6379' kvctl cluster start --dir /tmp/app\n"
-     "  eval \"$(kvctl cluster start -q)\"\n"},
+     "  eval \"$(kvctl cluster start -q)\"\n",
+     .has_table = true, KVCTL_TEXTS(KVCTL_TIMEOUT_TEXT("15s"))},
     {"cluster run", "[NODE REDIS HTTP]", 0, 3, KVCTL_SET(KVCTL_WITH(DIR), KVCTL_WITH(KVD)), 0,
      kvctl_run_cluster_run, "run one node and a gateway in the foreground",
      "This is the command of the container image. The arguments are the addresses to listen on; "
@@ -64,17 +65,20 @@ static const struct kvctl_command commands[] = {
      "Creates the certificates and enables TLS without a restart. Your own commands and "
      "programs, including running ones, find the admin's identity file automatically.\n"
      "\n"
-     "  kvctl cluster secure\n"},
+     "  kvctl cluster secure\n",
+     KVCTL_TEXTS(KVCTL_TIMEOUT_TEXT("15s"))},
     {"cluster stop", "", 0, 0, KVCTL_SET(KVCTL_WITH_LOCAL), 0, kvctl_run_cluster_stop,
      "stop all nodes of a local cluster",
      "Sends SIGTERM, then SIGKILL to nodes still running after --timeout (10s). The data is "
      "kept.\n"
      "\n"
-     "  kvctl cluster stop\n"},
+     "  kvctl cluster stop\n",
+     .has_table = true, KVCTL_TEXTS(KVCTL_TIMEOUT_TEXT("10s"))},
     {"cluster status", "", 0, 0, KVCTL_SET(KVCTL_WITH_LOCAL), 0, kvctl_run_cluster_status,
      "show a local cluster's processes and status",
      "Exit code 9 as with 'kvctl status'.\n\n"
-     "  kvctl cluster status -o json\n"},
+     "  kvctl cluster status -o json\n",
+     .has_table = true},
     {"cluster kill", "NODE...", 1, KV_NODES_MAX, KVCTL_SET(KVCTL_WITH(DIR)), SIGKILL,
      kvctl_run_cluster_signal, "kill nodes without a shutdown (SIGKILL)",
      "\n  kvctl cluster kill 2\n"},
@@ -82,7 +86,8 @@ static const struct kvctl_command commands[] = {
      kvctl_run_cluster_restart, "restart nodes, or start stopped ones",
      "Waits until all replicas on the nodes answer and know a leader.\n"
      "\n"
-     "  kvctl cluster restart 2\n"},
+     "  kvctl cluster restart 2\n",
+     KVCTL_TEXTS(KVCTL_TIMEOUT_TEXT("15s"))},
     {"cluster pause", "NODE...", 1, KV_NODES_MAX, KVCTL_SET(KVCTL_WITH(DIR)), SIGSTOP,
      kvctl_run_cluster_signal, "freeze nodes (SIGSTOP)", "\n  kvctl cluster pause 1\n"},
     {"cluster resume", "NODE...", 1, KV_NODES_MAX, KVCTL_SET(KVCTL_WITH(DIR)), SIGCONT,

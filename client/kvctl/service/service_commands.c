@@ -268,35 +268,43 @@ static const struct kvctl_command commands[] = {
      "\n"
      "  kvctl service deploy vault.yaml\n"
      "  kvctl --cluster vault.kvs put a 1\n"
-     "  kvctl service deploy vault2.yaml --from monday.kvb --cluster vault.kvs\n"},
+     "  kvctl service deploy vault2.yaml --from monday.kvb --cluster vault.kvs\n",
+     KVCTL_TEXTS({KVCTL_OPTION_FROM, "FILE", "deploy from this backup"},
+                 KVCTL_TIMEOUT_TEXT("60s"))},
     {"service status", "FILE", 1, 1, KVCTL_SET(0), KVCTL_SERVICE_STATUS, kvctl_run_service,
      "show the state of a service's replicas",
      "Exit code 9 if the service currently tolerates fewer faults than configured.\n"
      "\n"
-     "  kvctl service status vault.yaml\n"},
+     "  kvctl service status vault.yaml\n",
+     .has_table = true},
     {"service replace", "FILE PLACE", 2, 2, KVCTL_SET(WITH_CHANGE), KVCTL_SERVICE_REPLACE,
      kvctl_run_service, "move a replica from its host to a spare",
      "The new replica has --timeout (1h) to catch up.\n"
      "\n"
-     "  kvctl service replace vault.yaml rome\n"},
+     "  kvctl service replace vault.yaml rome\n",
+     KVCTL_TEXTS(KVCTL_TIMEOUT_TEXT("1h"))},
     {"service renew", "FILE [PLACE]", 1, 2, KVCTL_SET(WITH_CHANGE), KVCTL_SERVICE_RENEW,
      kvctl_run_service, "rebuild a replica with fresh programs, data and keys",
      "Without PLACE, renews all replicas one by one, which also upgrades them.\n"
      "\n"
-     "  kvctl service renew vault.yaml\n"},
+     "  kvctl service renew vault.yaml\n",
+     KVCTL_TEXTS(KVCTL_TIMEOUT_TEXT("depends on the step"))},
     {"service tend", "FILE", 1, 1, KVCTL_SET(WITH_CHANGE, KVCTL_WITH(INTERVAL), KVCTL_WITH(UNIT)),
      KVCTL_SERVICE_TEND, kvctl_run_service,
      "supervise a service: restart, replace and renew its replicas",
      "Checks every 5s, and is safe to stop at any time. Run it on a machine that hosts no "
      "replica.\n"
      "\n"
-     "  kvctl service tend vault.yaml --unit >/etc/systemd/system/tend-vault.service\n"},
+     "  kvctl service tend vault.yaml --unit >/etc/systemd/system/tend-vault.service\n",
+     KVCTL_TEXTS({KVCTL_OPTION_INTERVAL, NULL, "time between checks; default: 5s"},
+                 KVCTL_TIMEOUT_TEXT("depends on the step"))},
     {"service backup", "FILE BACKUP", 2, 2, KVCTL_SET(KVCTL_WITH(TIMEOUT)), KVCTL_SERVICE_BACKUP,
      kvctl_run_service, "write a verified backup of a BFT service",
      "The data is checked against the signatures of the replicas, and the file is signed with the "
      "service's key. 'service deploy --from' and 'restore' read it.\n"
      "\n"
-     "  kvctl service backup vault.yaml monday.kvb\n"},
+     "  kvctl service backup vault.yaml monday.kvb\n",
+     KVCTL_TEXTS(KVCTL_TIMEOUT_TEXT("depends on the step"))},
     {"service skip", "FILE", 1, 1, KVCTL_SET(KVCTL_WITH(TIMEOUT), KVCTL_WITH(ANYWAY)),
      KVCTL_SERVICE_SKIP, kvctl_run_service,
      "resume a BFT service that a crashing procedure has stopped",
@@ -304,7 +312,8 @@ static const struct kvctl_command commands[] = {
      "put in force. All replicas must have stopped at the same entry; with --anyway a quorum is "
      "enough, which may undo an answered call.\n"
      "\n"
-     "  kvctl service skip vault.yaml\n"},
+     "  kvctl service skip vault.yaml\n",
+     KVCTL_TEXTS(KVCTL_TIMEOUT_TEXT("depends on the step"))},
     {"service stop", "FILE", 1, 1, KVCTL_SET(0), KVCTL_SERVICE_STOP, kvctl_run_service,
      "stop all replicas of a service",
      "The data is kept; 'deploy' starts them again.\n"

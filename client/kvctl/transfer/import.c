@@ -6,6 +6,7 @@
  * Rows without expiry go as one MPUT for each partition. If that is refused they are tried singly,
  * so that only the rows at fault fail. Paged Redis collections are stored last (import_paged.h). */
 #include "client/kvctl/cli/command.h"
+#include "client/kvctl/cli/fence.h"
 #include "client/kvctl/cli/target.h"
 #include "client/kvctl/transfer/import_paged.h"
 #include "client/kvctl/transfer/import_redis.h"
@@ -62,6 +63,7 @@ struct import {
     const char *name;
     kv_client *client; /* NULL: a dry run */
     bool if_absent;
+    bool has_named_holder;
     struct rows rows;
     struct paged_import collections;
     struct kvctl_transfer progress;
@@ -138,6 +140,10 @@ static void submit(struct import *import, struct entry *first, uint32_t count, k
     op.policy = KV_POLICY_EXCHANGE;
     first->batched = count;
     first->import = import;
+    if (request_fence_apply(kvctl_fence(), &op) != NULL) {
+        on_done(first, KV_LOCKED, NULL); /* The rows are then sent one by one. */
+        return;
+    }
     while ((status = kv_submit(import->client, &op, on_done, first)) == KV_BUSY) {
         (void)kv_client_run(import->client, -1);
     }
@@ -276,8 +282,23 @@ static uint32_t retry(struct import *import, struct window *window, bool first)
     return count;
 }
 
+/* A collection's entry has no key, but kvctl_execute has noted its holder. */
+static void name_holder(struct import *import, kv_bytes key)
+{
+    if (key.size > 0) {
+        kvctl_find_holder(import->client, &(kv_op){.code = KV_OP_PUT, .key = key}, KV_LOCKED);
+    }
+    if (kvctl_locked_text(KV_LOCKED)[0] != '\0') {
+        warn(import, kvctl_locked_text(KV_LOCKED));
+    }
+    import->has_named_holder = true;
+}
+
 static void count_entry(struct import *import, const struct entry *entry)
 {
+    if (entry->status == KV_LOCKED && !import->has_named_holder) {
+        name_holder(import, entry->key);
+    }
     if (entry->status == KV_EXISTS && entry->spares_value) {
         fail_row(import, entry->line, entry->item,
                  "it has no value, as with etcdctl --keys-only, and would empty a key that has "
@@ -483,11 +504,13 @@ static enum kvctl_exit run(struct import *import)
             "import: interrupted at line %" PRIu64 "; the same command can be run again", line);
     }
     if (import->stop != KV_OK) {
+        const bool is_lost = import->stop == KV_LOCK_LOST;
         return kvctl_fail(options, format_exit_of(import->stop, /* is_write */ true),
                           "import: %s; nothing was sent from line %" PRIu64
-                          " on%s; see 'kvctl status', then run the same command again",
-                          kv_client_error(import->client), line,
-                          collections_left ? ", and large Redis collections are missing" : "");
+                          " on%s; %s, then run the same command again",
+                          is_lost ? "the job's lock has ended" : kv_client_error(import->client),
+                          line, collections_left ? ", and large Redis collections are missing" : "",
+                          is_lost ? "take the lock" : "see 'kvctl status'");
     }
     if (found == ROWS_BAD_FILE) {
         return began ? kvctl_fail(options, KVCTL_EXIT_FAILURE,
@@ -522,6 +545,22 @@ static enum kvctl_exit connect_to(struct import *import)
                            : kvctl_fail_status(import->options, import->client, status, "import");
 }
 
+/* A Redis is copied through a gateway, so this command may not know any cluster to ask. */
+static enum kvctl_exit check_lock(const struct kvctl_options *options)
+{
+    const struct kv_endpoints_options given = {.list = options->endpoints,
+                                               .path = options->cluster};
+    struct kvctl_target target = {0};
+    struct kv_endpoints_error error;
+    kv_client *client = NULL;
+    const bool asks = kvctl_fence()->token.clock != 0 &&
+                      kv_endpoints_find(&given, &target.endpoints, &error) == STATUS_OK;
+    const enum kvctl_exit code = asks ? kvctl_connect(options, &target, &client) : KVCTL_EXIT_OK;
+    kv_client_close(&client);
+    kvctl_target_close(&target);
+    return code;
+}
+
 /* The path may be a mistyped address, whose password must not be shown. */
 static enum kvctl_exit fail_to_open(const struct kvctl_options *options, const char *path)
 {
@@ -544,7 +583,8 @@ enum kvctl_exit kvctl_run_import(const struct kvctl_command *command,
 {
     const char *path = kvctl_arguments_of(command, options).words[0];
     if (kvctl_is_redis_url(path)) {
-        return kvctl_import_redis(options, path);
+        const enum kvctl_exit code = check_lock(options);
+        return code == KVCTL_EXIT_OK ? kvctl_import_redis(options, path) : code;
     }
     if (options->gateway != NULL || options->source_password_file != NULL ||
         options->gateway_password_file != NULL) {
@@ -578,9 +618,7 @@ enum kvctl_exit kvctl_run_import(const struct kvctl_command *command,
     enum kvctl_exit code =
         kvctl_given(options, KVCTL_OPTION_DRY_RUN) ? KVCTL_EXIT_OK : connect_to(&import);
     import.collections =
-        (struct paged_import){.client = import.client,
-                              .if_absent = import.if_absent,
-                              .timeout_ms = kvctl_timeout_ms(options, KVCTL_TIMEOUT_MS_DEFAULT)};
+        (struct paged_import){.client = import.client, .if_absent = import.if_absent};
     code = code == KVCTL_EXIT_OK ? run(&import) : code;
     paged_import_close(&import.collections);
     kv_client_close(&import.client);

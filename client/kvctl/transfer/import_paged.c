@@ -32,9 +32,6 @@
 /* A sweeper revokes a generation whose writer has stalled for a minute. The import starts over. */
 #define ATTEMPTS_MAX 3
 
-/* Between two tries of a key that is locked. */
-#define LOCKED_PAUSE_MS 100
-
 struct spooled {
     uint64_t offset;
     uint32_t size;
@@ -425,17 +422,9 @@ static kv_status commit(struct writing *writing, enum gate_record_state state, u
                       .guard_count = writing->staged ? 1 : 0,
                       .steps = writing->steps,
                       .step_count = writing->step_count,
-                      .policy = KV_POLICY_EXCHANGE,
-                      .no_wait = true};
-    const uint64_t until_us = kv_now_us() + collection->import->timeout_ms * 1000;
+                      .policy = KV_POLICY_EXCHANGE};
     kv_result *result = NULL;
-    kv_status status = kv_execute(collection->import->client, &op, &result);
-    while (status == KV_LOCKED && kv_now_us() < until_us && !kvctl_interrupted()) {
-        kvctl_pause(LOCKED_PAUSE_MS);
-        kv_result_free(result);
-        result = NULL;
-        status = kv_execute(collection->import->client, &op, &result);
-    }
+    kv_status status = kvctl_execute(collection->import->client, &op, &result);
     if (status == KV_OK && kv_result_number(result) != 1) {
         status = KV_CONFLICT;
     }
@@ -500,7 +489,7 @@ static bool is_stored(const struct collection *collection)
     const kv_op get = {.code = KV_OP_GET, .key = format_bytes(collection->key)};
     kv_client *client = collection->import->client;
     kv_result *result = NULL;
-    bool stored = client != NULL && kv_execute(client, &get, &result) == KV_OK;
+    bool stored = client != NULL && kvctl_execute(client, &get, &result) == KV_OK;
     if (stored && !collection->import->if_absent) {
         const kv_bytes value = kv_result_value(result, 0);
         stored = kv_slice_equal(kv_slice_of(value.data, value.size),

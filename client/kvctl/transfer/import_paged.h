@@ -19,7 +19,6 @@
 struct paged_import {
     kv_client *client; /* NULL: collections are only checked */
     bool if_absent;
-    uint64_t timeout_ms; /* for a key that is locked */
 
     uint64_t replaced; /* rows that lost to another row of their key */
     uint64_t unused;   /* transient rows, and the records and pages that no head has used so far */

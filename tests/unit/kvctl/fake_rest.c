@@ -23,6 +23,12 @@ kv_status kv_submit_read(kv_client *client, const kv_op *op, bool shared, kv_don
     return kv_submit(client, op, done, context);
 }
 
+uint64_t kv_client_cluster_id(const kv_client *client)
+{
+    (void)client;
+    return 0;
+}
+
 bool kv_is_welcome(const kv_client *client)
 {
     (void)client;
