@@ -17,7 +17,7 @@ kv_status request_execute(struct request_caller *caller, const kv_op *op, kv_res
 /* Return true if the operation reads or writes the values of keys that it names. */
 bool request_uses_values(const kv_op *op);
 
-/* Ask which lock excludes the operation, and put it in caller->reason. Return its token, or none. */
+/* Find the lock that excludes the operation, for caller->reason. Return its token, or none. */
 kv_token request_find_holder(struct request_caller *caller, const kv_op *op);
 
 /* ---- The same question, for those that do not block ---- */

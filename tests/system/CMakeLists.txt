@@ -46,6 +46,9 @@ kv_script(system replaced_files replaced_files.sh)
 kv_script(system slow_scrub slow_scrub.sh)
 kv_script(system unread_log unread_log.sh)
 kv_python(system interrupts test_interrupts)
+kv_program(command_table command_table.c LIBS kvctl_commands kv_scout kv_survey kv_client)
+kv_python(system command_rules test_command_rules)
+kv_python(system job_signals test_job_signals)
 
 if(NOT KV_SANITIZE) # which reserve terabytes
   kv_script(system address_space address_space.sh)

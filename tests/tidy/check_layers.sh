@@ -81,6 +81,18 @@ forbid client/format '\bkv_(client|submit|execute|cursor|reader|snapshot|tx|watc
     "uses a client; that belongs in client/request"
 forbid 'client/gate/(http|zeromq)' '\b(kv_op|kv_step|kv_step_of|kv_submit\w*|kv_execute|KV_(OP|STEP|GUARD)_\w+)\b' \
     "builds an operation; that belongs in client/request"
+
+# only_in FILE PATTERN: one file has this rule for all of kvctl's commands.
+only_in() {
+    local file
+    while read -r file; do
+        [ "$file" = "$1" ] || complain "$file has $2; that belongs in $1"
+    done < <(grep -lE "$2" "${files[@]}")
+}
+only_in client/kvctl/cli/confirm.c 'y/N'
+only_in client/kvctl/cli/fence.h '"KV_LOCK_TOKEN'
+only_in client/kvctl/cli/fence.c 'getenv\(KVCTL_TOKEN_VARIABLE'
+
 while read -r file; do
     complain "$file spells out the name of a status note; take it from multicast/base/note.h"
 done < <(grep -lE '(node_note|elastic_note)\([^"()]*, "[a-z]' "${files[@]}")

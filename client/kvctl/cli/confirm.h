@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* confirm: the one question before a step that cannot be undone. Each command reports a "no" itself,
- * with its own exit code. */
+/* confirm: the one question before a step that cannot be undone. Each command reports a "no"
+ * itself, with its own exit code. */
 #ifndef KVCTL_CONFIRM_H
 #define KVCTL_CONFIRM_H
 

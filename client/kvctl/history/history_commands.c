@@ -25,14 +25,16 @@ static const struct kvctl_command commands[] = {
      "\n"
      "  kvctl keep-history app/ --for 7d\n"
      "  kvctl keep-history app/ --max-mib 4096\n"
-     "  kvctl keep-history app/ --off\n"},
+     "  kvctl keep-history app/ --off\n",
+     .keys = KVCTL_KEYS_LISTED},
     {"history", "[KEY]", 0, 1, KVCTL_SET(WITH_SELECTION, KVCTL_WITH(PREVIOUS)), 0,
      kvctl_run_history, "list the changes of a key or a prefix",
      "Prints one tab-separated line per change, oldest first: the time; 'put', 'deleted' or "
      "'expired'; the key; and for put the value. With --previous, a line 'previous' before it has "
      "the value that was replaced. With -o json, each line is a transaction.\n" TIME_TEXT "\n"
      "  kvctl history app/limit\n"
-     "  kvctl history --prefix app/ --since 2h --until 1h\n"},
+     "  kvctl history --prefix app/ --since 2h --until 1h\n",
+     .keys = KVCTL_KEYS_LISTED},
     {"undo", "[KEY]", 0, 1,
      KVCTL_SET(WITH_SELECTION, KVCTL_WITH(DRY_RUN), KVCTL_WITH(YES), KVCTL_WITH(TOKEN),
                KVCTL_WITH(WHOLE)),
@@ -49,7 +51,8 @@ static const struct kvctl_command commands[] = {
      "history that you may read.\n" TIME_TEXT "\n"
      "  kvctl undo app/limit --whole\n"
      "  kvctl undo --prefix app/ --since 10m --whole\n"
-     "  kvctl undo --prefix app/ --since '2026-12-25 23:50' --until '2026-12-25 23:55' --whole\n"},
+     "  kvctl undo --prefix app/ --since '2026-12-25 23:50' --until '2026-12-25 23:55' --whole\n",
+     .keys = KVCTL_KEYS_WRITTEN},
 };
 
 const struct kvctl_command_group kvctl_history_commands = {"History", commands,
