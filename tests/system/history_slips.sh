@@ -8,8 +8,9 @@ as_ann() { KV_IDENTITY="$KV_CLUSTER/keys/user-ann.pem" "$@"; }
 redis() { REDISCLI_AUTH="$(cat "$KV_CLUSTER/gate/password")" redis-cli -p "$redis_port" --user gate "$@"; }
 
 rest_needs_tls
-start --secure --nodes 1 --partitions 2
+TZ=Europe/Berln start --secure --nodes 1 --partitions 2
 redis_port="$(sed -n 's/^redis .*://p' "$work/out")"
+http="$(sed -n 's/^http //p' "$work/out")"
 
 say "a pattern, a lower limit and an unknown zone get a warning"
 expect 0 kvctl keep-history 'cfg/*' --for 7d
@@ -21,6 +22,8 @@ expect 0 kvctl keep-history '' --for 7d
 oldest="${out##* }"
 TZ=Europe/Berln expect 0 kvctl history app/a --since "${oldest%Z}"
 has "the zone" "TZ names no zone" "$err"
+expect 0 curl -si --noproxy '*' -u "gate:$(cat "$KV_CLUSTER/gate/password")" "$http/v1/history?key=a&since=${oldest%Z}"
+has "the gateway's zone" "Kv-Warning: TZ" "$out"
 
 say "a tenant sees its pages, its history and the transactions that it cuts"
 expect 0 kvctl keygen user ann

@@ -104,5 +104,6 @@ same "a key without later changes" mine "$(kvctl get app/z1 --at now)"
 expect 0 kvctl undo app/older --yes
 same "the older value" 1 "$(kvctl get app/older)"
 expect 0 kvctl undo --prefix app/ --since "$(last_change app/early)" --yes
+has "the warning" "out of order" "$err"
 expect 3 kvctl get app/older
 done_

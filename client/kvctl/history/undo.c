@@ -431,6 +431,18 @@ static void warn_of_full_history(const struct undo *undo)
     }
 }
 
+/* [H15] Even a change's own time does not order it against another partition that is ahead. */
+static void warn_of_wrong_dates(const struct undo *undo)
+{
+    const uint64_t far_us = kv_unix_us() + KV_PAST_LEAD_US;
+    if (undo->options->prefix != NULL && undo->seen_us > far_us) {
+        kvctl_warn(undo->options,
+                   "undo: changes are dated up to %s, which is ahead of the clock, so the dates of "
+                   "different keys may be out of order; check the plan",
+                   kv_time_text(undo->seen_us).text);
+    }
+}
+
 static enum kvctl_exit confirm(const struct undo *undo)
 {
     const struct kvctl_options *options = undo->options;
@@ -452,6 +464,7 @@ static enum kvctl_exit confirm(const struct undo *undo)
                 count > LISTED_KEYS && !is_dry(undo) ? " (--dry-run lists all)" : "");
         }
     }
+    warn_of_wrong_dates(undo);
     if (undo->cuts.count > 0) {
         kvctl_warn(options, "undo: %" PRIu64 " transaction%s would be taken back only in part%s%s",
                    undo->cuts.count, undo->cuts.count == 1 ? "" : "s",

@@ -15,8 +15,7 @@
 /* A time this far ahead of the leaders' clocks still counts as the present. */
 #define SKEW_US 1000000
 
-/* [H15] Timestamps are far ahead if they lead by this much, and by this part of a time's age. */
-#define LEAD_US_MIN    2000000
+/* [H15] A lead below this part of a time's age does not count. */
 #define LEAD_AGE_PARTS 100
 
 /* A change of the settings is tried again, or checked again, after this time. */
@@ -202,7 +201,7 @@ static kv_status check_lead(kv_client *client, struct wire_range range,
 {
     const uint64_t now_us = MIN(kv_unix_us(), all->wall_us);
     const uint64_t far_us =
-        now_us + MAX(LEAD_US_MIN, (now_us - MIN(at_us, now_us)) / LEAD_AGE_PARTS);
+        now_us + MAX(KV_PAST_LEAD_US, (now_us - MIN(at_us, now_us)) / LEAD_AGE_PARTS);
     if (all->latest_us <= far_us || at_us > far_us || at_us <= all->since_us + 1) {
         return KV_OK;
     }

@@ -17,6 +17,9 @@
 
 #define KV_PAST_WINDOW_BYTES ((size_t)64 * 1024 * 1024)
 
+/* [H15] Timestamps are far ahead if they lead the clock by more than this. */
+#define KV_PAST_LEAD_US 2000000
+
 /* A key that has changed since the time. Its bytes follow the struct. */
 struct kv_changed {
     struct wire_past_entry first; /* but `hash` is that of the last change */
