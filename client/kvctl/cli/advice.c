@@ -34,11 +34,18 @@ void kvctl_advise_option(enum kvctl_option option, const char *argument)
     }
 }
 
-void kvctl_advise_given(const struct kvctl_options *options, const bool replaced[KVCTL_OPTIONS])
+static void advise_kind(const struct kvctl_options *options, const bool *replaced, bool switches)
 {
     for (enum kvctl_option option = 0; option < KVCTL_OPTIONS; option++) {
-        if (kvctl_given(options, option) && !replaced[option]) {
+        if (kvctl_given(options, option) && !replaced[option] &&
+            (kvctl_option_text(option)->argument == NULL) == switches) {
             kvctl_advise_option(option, options->last[option]);
         }
     }
+}
+
+void kvctl_advise_given(const struct kvctl_options *options, const bool replaced[KVCTL_OPTIONS])
+{
+    advise_kind(options, replaced, /* switches */ true);
+    advise_kind(options, replaced, /* switches */ false);
 }

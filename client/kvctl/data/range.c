@@ -10,6 +10,7 @@
 #include "client/kvctl/data/request.h"
 #include "client/request/request_range.h"
 #include "client/format/shown.h"
+#include "client/kvctl/cli/advice.h"
 #include "client/kvctl/cli/renewer.h"
 #include "client/kvctl/cli/target.h"
 
@@ -134,50 +135,6 @@ static enum kvctl_exit print_page(struct range *range, const kv_result *page)
     return KVCTL_EXIT_OK;
 }
 
-/* A word for a shell, behind `front`. */
-static void advise_word(const char *front, enum kvctl_encoding encoding, kv_bytes bytes)
-{
-    struct kv_buffer text = {0};
-    format_encode(encoding, bytes, &text);
-    fprintf(stderr, "%s '", front);
-    for (size_t i = 0; i < text.size; i++) {
-        if (text.data[i] == '\'') {
-            fputs("'\\'", stderr);
-        }
-        fputc(text.data[i], stderr);
-    }
-    fputc('\'', stderr);
-    kv_buffer_close(&text);
-}
-
-static void advise_option(enum kvctl_option option, const char *argument)
-{
-    const struct kvctl_option_text *text = kvctl_option_text(option);
-    fprintf(stderr, " --%s", text->name);
-    if (text->argument == NULL) {
-        return;
-    }
-    if (argument[0] != '\0' && argument[strspn(argument, "0123456789")] == '\0') {
-        fprintf(stderr, " %s", argument);
-    } else {
-        advise_word("", KVCTL_ENCODING_UTF8, kv_bytes_of(argument, strlen(argument)));
-    }
-}
-
-/* Repeat the given switches, or the other options, except those that the next page replaces. */
-static void advise_given(const struct kvctl_options *options, bool switches)
-{
-    static const bool replaced[KVCTL_OPTIONS] = {KVCTL_WITH(AT), KVCTL_WITH(SNAPSHOT),
-                                                 KVCTL_WITH(AFTER), KVCTL_WITH(PREFIX),
-                                                 KVCTL_WITH(ENCODING)};
-    for (enum kvctl_option option = 0; option < KVCTL_OPTIONS; option++) {
-        if (kvctl_given(options, option) && !replaced[option] &&
-            (kvctl_option_text(option)->argument == NULL) == switches) {
-            advise_option(option, options->last[option]);
-        }
-    }
-}
-
 static bool can_be_typed(kv_bytes bytes)
 {
     struct kv_buffer text = {0};
@@ -190,6 +147,9 @@ static bool can_be_typed(kv_bytes bytes)
 void kvctl_advise_next_page(const struct kvctl_request *request, kv_bytes last,
                             const kv_snapshot *snapshot)
 {
+    static const bool replaced[KVCTL_OPTIONS] = {KVCTL_WITH(AT), KVCTL_WITH(SNAPSHOT),
+                                                 KVCTL_WITH(AFTER), KVCTL_WITH(PREFIX),
+                                                 KVCTL_WITH(ENCODING)};
     const struct kvctl_options *options = request->options;
     const kv_bytes bound = options->prefix != NULL                      ? request->prefix
                            : kvctl_given(options, KVCTL_OPTION_REVERSE) ? request->op.from
@@ -200,19 +160,18 @@ void kvctl_advise_next_page(const struct kvctl_request *request, kv_bytes last,
     fflush(stdout);
     fprintf(stderr, "kvctl: %s: there are more rows; go on with: kvctl %s", request->command->name,
             request->command->name);
-    advise_given(options, /* switches */ true);
-    advise_given(options, /* switches */ false);
+    kvctl_advise_given(options, replaced);
     if (snapshot != NULL) {
-        advise_option(KVCTL_OPTION_AT, kv_snapshot_name(snapshot));
+        kvctl_advise_option(KVCTL_OPTION_AT, kv_snapshot_name(snapshot));
     }
     if (encoding != KVCTL_ENCODING_UTF8) {
         fprintf(stderr, " --encoding %s", format_encoding_name(encoding));
     }
-    advise_word(" --after", encoding, last);
+    kvctl_advise_word(" --after", encoding, last);
     if (options->prefix == NULL && kvctl_given(options, KVCTL_OPTION_REVERSE)) {
-        advise_word(" --", encoding, bound);
+        kvctl_advise_word(" --", encoding, bound);
     } else if (bound.size > 0) {
-        advise_word(options->prefix != NULL ? " --prefix" : " -- ''", encoding, bound);
+        kvctl_advise_word(options->prefix != NULL ? " --prefix" : " -- ''", encoding, bound);
     }
     fputc('\n', stderr);
 }
