@@ -13,7 +13,8 @@ delete_under_lock() {
     KV_LOCK_TOKEN="$token" expect 7 kvctl delete "$1"
     has "the reason" "outside its home partition" "$err"
     KV_LOCK_TOKEN="$token" expect 7 kvctl txn <<<"delete $1"
-    has "one of several keys" REFUSED "$(kvctl pipe <<<"{\"op\":\"delete\",\"keys\":[\"other\",\"$1\"],\"lock_token\":\"$token\"}")"
+    has "one of several keys" REFUSED "$(kvctl pipe <<<"{\"op\":\"delete\",\"keys\":[\"other\",\"$1\"],\"lock_token\":\"$token\"}" 2>"$work/warned")"
+    expect 1 grep "REFUSED.*no such key" "$work/warned"
     KV_LOCK_TOKEN="$token" expect 0 kvctl cas "$1" value other
     expect 0 kvctl unlock "$token"
     KV_LOCK_TOKEN="$token" expect 4 kvctl delete "$1"

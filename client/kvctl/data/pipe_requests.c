@@ -37,6 +37,15 @@ static const char *failure_of(const json_t *answer)
     return NULL;
 }
 
+/* The answer's own text may be about another of its keys. */
+static const char *text_of(const json_t *answer, const char *error)
+{
+    const char *own = json_string_value(json_object_get(answer, "error"));
+    return own != NULL && strcmp(own, error) == 0
+               ? json_string_value(json_object_get(answer, "text"))
+               : "the answer's \"verdicts\" show for which keys";
+}
+
 static void count_failure(json_t *failures, const char *error, const json_t *answer, uint64_t line)
 {
     if (json_object_get(failures, error) == NULL) {
@@ -53,7 +62,7 @@ static void count_failure(json_t *failures, const char *error, const json_t *ans
     json_array_insert_new(lines, at, json_integer((json_int_t)line));
     (void)json_array_remove(lines, LINES_TOLD_MAX);
     if (at == 0) {
-        json_object_set(failure, "text", json_object_get(answer, "text"));
+        json_object_set_new(failure, "text", json_string(text_of(answer, error)));
     }
 }
 
