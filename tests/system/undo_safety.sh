@@ -93,6 +93,8 @@ say "while timestamps are far ahead, only the history's own times are placed"
 expect 0 kvctl put app/early 1
 write_clock 3600
 expect 0 kvctl put app/older 1
+expect 8 kvctl get app/older --at now
+has "either clock may be wrong" "check both clocks" "$err"
 write_clock 0
 since="@$(date +%s.%N)"
 expect 0 kvctl put app/older 2

@@ -227,9 +227,10 @@ static kv_status check_lead(kv_client *client, struct wire_range range,
         return KV_OK;
     }
     kv_set_error(client,
-                 "the cluster's timestamps are %llu s ahead of the clock, so that time cannot be "
+                 "the cluster's timestamps are %llu s ahead of the clock%s, so that time cannot be "
                  "placed among the changes; give one that 'kvctl history' shows: the next is %s",
                  (unsigned long long)((all->latest_us - now_us) / 1000000),
+                 all->wall_us > far_us ? " of this machine (check both clocks)" : "",
                  kv_time_text(next_us).text);
     return KV_SNAPSHOT_TOO_OLD;
 }
