@@ -22,8 +22,7 @@ static int report(const kv_client *client, const char *what, kv_status status)
         printf("%s: %s\n", what, kv_status_text(status));
         return 0;
     }
-    if (kv_status_in_doubt(
-            status)) { /* read the key, or use an operation that may safely be repeated */
+    if (kv_status_in_doubt(status)) { /* repeat only a write that is safe to run twice */
         printf("%s: it may or may not have happened: %s\n", what, kv_client_error(client));
     } else { /* it has not happened and never will: just try again */
         printf("%s: it has not happened: %s\n", what, kv_client_error(client));
