@@ -8,7 +8,10 @@ import json
 import pathlib
 import re
 import select
+import signal
 import subprocess
+import time
+import timeit
 import unittest
 
 from local_kvctl import PATIENCE_S, at_terminal, must, run, set_up, start
@@ -194,6 +197,30 @@ class Rules(unittest.TestCase):
                 terminal.write(b"n\n")
                 self.assertEqual(process.wait(PATIENCE_S), code)
         must("echo y | kvctl undo h/k && kvctl keep-history h/ --off", KV_CLUSTER="other")
+
+    def test_a_question_takes_one_line_and_only_yes_agrees(self):
+        must("kvctl put {asked} 1")
+        pathlib.Path("answers").write_text("yellow\ny\nn\nYes\n")
+        codes = must("for _ in 1 2 3 4; do kvctl undo {asked} >&2; echo $?; done <answers")
+        self.assertEqual(codes.split(), ["1", "0", "1", "0"])
+
+    def test_an_undo_behind_a_lock_says_that_it_was_interrupted(self):
+        must("kvctl put {stopped} 1")
+        lock("{stopped}")
+        with subprocess.Popen("kvctl undo {stopped} --yes --timeout 1m".split(), text=True,
+                              stdout=subprocess.PIPE, stderr=subprocess.PIPE) as undo:
+            undo.stdout.readline()
+            time.sleep(0.2)  # It then most likely pauses between two tries.
+            undo.send_signal(signal.SIGTERM)
+            self.assertIn("interrupted", undo.communicate(timeout=PATIENCE_S)[1])
+
+    def test_a_delete_searches_all_redis_databases_in_one_round_trip(self):
+        def seconds(line):
+            return min(timeit.repeat(lambda: must(line, KV_CLUSTER="far"), number=1, repeat=3))
+
+        start("far", "--nodes 3 --partitions 2 --zones a,b,c --delay 50ms")
+        self.assertLess(seconds("kvctl delete --prefix a"), 5 * seconds("kvctl scan --prefix a"))
+        must("kvctl cluster stop --dir far")
 
     def test_the_command_for_the_next_page_works(self):
         must("kvctl mput ann/1 1 ann/2 2")

@@ -10,7 +10,7 @@
  * only then, because a script has the terminal too, and must not be held up. */
 bool kvctl_is_typed(const struct kvctl_options *options);
 
-/* Ask on stderr, and read one line from the descriptor `input`. Return true if it begins with y.
+/* Ask on stderr, and read one line from the descriptor `input`. Return true if it is y or yes.
  * --yes agrees without the question. */
 bool kvctl_agrees(const struct kvctl_options *options, int input, const char *format, ...)
     __attribute__((format(printf, 3, 4)));

@@ -178,10 +178,11 @@ enum kvctl_exit kvctl_check_lock(const struct kvctl_options *options, kv_client 
     struct request_caller caller = kvctl_caller_of(client);
     const kv_status status = kvctl_fence_check(&caller);
     if (status == KV_LOCK_LOST) {
-        return kvctl_fail(options, KVCTL_EXIT_CONDITION,
-                          "%s: LOCK_LOST: the lock in $KV_LOCK_TOKEN has ended, so nothing was "
-                          "written; take the lock again",
-                          options->arguments[0]);
+        return kvctl_fail(
+            options, KVCTL_EXIT_CONDITION,
+            "%s: LOCK_LOST: the lock in $KV_LOCK_TOKEN has ended, so nothing was "
+            "written; take the lock again, or unset that variable if this command needs no lock",
+            options->arguments[0]);
     }
     return status == KV_OK ? KVCTL_EXIT_OK
                            : kvctl_fail_status(options, client, status, options->arguments[0]);
@@ -311,6 +312,10 @@ enum kvctl_exit kvctl_fail_status(const struct kvctl_options *options, const kv_
     if (status == KV_IN_DOUBT && kvctl_interrupted()) {
         return kvctl_fail(options, KVCTL_EXIT_INTERRUPTED,
                           "%s: IN_DOUBT: interrupted; it may have been executed, or may still be",
+                          what);
+    }
+    if (status == KV_CLOSED && kvctl_interrupted()) {
+        return kvctl_fail(options, KVCTL_EXIT_INTERRUPTED, "%s: CLOSED: interrupted; not executed",
                           what);
     }
     const char *locked = kvctl_locked_text(status);

@@ -22,8 +22,19 @@ void kvctl_warn_of_pattern(const struct kvctl_options *options, kv_slice prefix)
     }
 }
 
-/* KV_NOT_FOUND: no key of the database has the prefix. */
-static kv_status search(kv_client *client, uint32_t database, kv_slice prefix)
+struct search {
+    bool is_pending;
+    kv_status status; /* KV_NOT_FOUND: no key of the database has the prefix. */
+};
+
+static void on_page(void *context, kv_status status, kv_result *page)
+{
+    struct search *search = context;
+    search->is_pending = false;
+    search->status = status == KV_OK && kv_result_count(page) == 0 ? KV_NOT_FOUND : status;
+}
+
+static void submit(kv_client *client, uint32_t database, kv_slice prefix, struct search *search)
 {
     struct redis_name room;
     uint8_t end[KV_KEY_BYTES_MAX];
@@ -34,11 +45,21 @@ static kv_status search(kv_client *client, uint32_t database, kv_slice prefix)
                       .to = format_bytes(range.to),
                       .limit = 1,
                       .deadline_us = kv_now_us() + SEARCH_US};
-    kv_result *page = NULL;
-    const kv_status status = kv_execute(client, &op, &page);
-    const bool is_empty = status == KV_OK && kv_result_count(page) == 0;
-    kv_result_free(page);
-    return is_empty ? KV_NOT_FOUND : status;
+    search->status = kv_submit(client, &op, on_page, search);
+    search->is_pending = search->status == KV_OK;
+}
+
+/* The searches run together, because each takes a round trip to the most distant partition. */
+static void search_all(kv_client *client, kv_slice prefix, struct search ret[REDIS_DATABASES])
+{
+    for (uint32_t database = 1; database < REDIS_DATABASES; database++) {
+        submit(client, database, prefix, &ret[database]);
+    }
+    for (uint32_t database = 1; database < REDIS_DATABASES; database++) {
+        while (ret[database].is_pending) {
+            (void)kv_client_run(client, -1);
+        }
+    }
 }
 
 void kvctl_warn_of_databases(const struct kvctl_options *options, kv_client *client,
@@ -49,9 +70,10 @@ void kvctl_warn_of_databases(const struct kvctl_options *options, kv_client *cli
         REDIS_DATABASE_FRONT + prefix.size > KV_KEY_BYTES_MAX) {
         return;
     }
+    struct search searches[REDIS_DATABASES];
+    search_all(client, prefix, searches);
     for (uint32_t database = 1; database < REDIS_DATABASES; database++) {
-        const kv_status status =
-            (known >> database & 1) != 0 ? KV_OK : search(client, database, prefix);
+        const kv_status status = (known >> database & 1) != 0 ? KV_OK : searches[database].status;
         if (status == KV_UNAVAILABLE) {
             kvctl_warn(options,
                        "%s: this leaves out Redis databases 1 to 15, which could not be "
