@@ -1,13 +1,11 @@
 // The reader of packages.py, in JavaScript.
-import { readFileSync } from 'node:fs';
+import { json } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Client } from 'kvclient';
 
-const { url, pairs, rate, deadline } = JSON.parse(readFileSync(0));
-const kv = new Client(url);
-const get = (key) => kv.get(key, { signal: AbortSignal.timeout(1000 * deadline) });
-
-async function main() {
+async function main({ url, pairs, rate, deadline }) {
+  const kv = new Client(url);
+  const get = (key) => kv.get(key, { signal: AbortSignal.timeout(1000 * deadline) });
   const start = performance.now();
   for (const [i, [healthy, stuck]] of pairs.entries()) {
     const due = start + (1000 * i) / rate;
@@ -19,4 +17,4 @@ async function main() {
   process.exit();
 }
 
-main();
+json(process.stdin).then(main);
