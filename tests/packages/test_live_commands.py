@@ -1,0 +1,71 @@
+"""Each command of kvctl that changes data, placement or settings finishes beside the live application, and breaks none of its rules."""
+import contextlib
+import os
+import signal
+import subprocess
+import time
+
+from harness import drivers_of_checkout
+from live import commands
+from live.application import Application
+from rig import PATIENCE_S, Case
+
+
+def end_group(process):
+    with contextlib.suppress(ProcessLookupError):
+        os.killpg(process.pid, signal.SIGKILL)
+
+
+class Beside(Case):
+    cluster, listeners, maxDiff = (), ("http",), None
+
+    def run_row(self, row, **variables):
+        began = time.monotonic()
+        environment = {**os.environ, "PATH": os.environ["KV_BIN"] + ":" + os.environ["PATH"], **variables}
+        shell = subprocess.Popen(["bash", "-c", commands.PRELUDE + row], cwd=self.work, env=environment, stdin=subprocess.DEVNULL, process_group=0)
+        if "join " in row:
+            self.addCleanup(end_group, shell)
+        try:
+            self.assertEqual(shell.wait(4 * PATIENCE_S), 0, row)
+        except subprocess.TimeoutExpired:
+            end_group(shell)
+            raise
+        print(f"{time.monotonic() - began:.1f} s: {row}", flush=True)
+
+    def test_each_row_finishes_and_no_rule_is_broken(self):
+        group = type(self).__name__
+        self.run_row(commands.BEFORE.get(group, ""))
+        with Application(drivers_of_checkout(self.work), self.gate, workers=2, rest_s=0.2) as app:
+            for row in commands.GROUPS[group]:
+                app.await_progress()
+                with self.subTest(row):
+                    self.run_row(row, BEGAN=f"@{app.began + 1e-6:.6f}")
+            app.await_progress()
+        self.assertEqual({rule: cases[:10] for rule, cases in app.violations.items()}, {})
+
+
+class Few(Beside):
+    def test_every_command_has_a_row_or_an_exemption(self):
+        self.assertGreater(len(commands.names()), 100)
+        self.assertEqual([name for name in commands.names() if not commands.has_row(name)], [])
+        self.assertFalse(any(map(commands.has_row, ["freeze", "node drain", "service grow"])))
+
+
+class Data(Beside):
+    pass
+
+
+class Settings(Beside):
+    @classmethod
+    def setUpClass(cls):
+        os.environ["KV_LEVEL_MAX"] = "32"  # A row raises it.
+        super().setUpClass()
+        del os.environ["KV_LEVEL_MAX"]
+
+
+class Partitions(Beside):
+    pass
+
+
+class Nodes(Beside):
+    pass
