@@ -151,6 +151,13 @@ class Rules(unittest.TestCase):
                 self.exits(4, case.run(token=token))
                 self.assertFalse(case.has_written())
 
+    def test_a_pipe_still_reads_after_its_lock_has_ended(self):
+        must("kvctl put outlived seen")
+        token = lock("outlived")
+        must(f"kvctl unlock {token}")
+        lines = '{"op": "get", "key": "outlived"}\n{"op": "txn", "ops": [["get", "outlived"]]}'
+        self.assertEqual(must(f"echo '{lines}' | kvctl pipe", KV_LOCK_TOKEN=token).count("seen"), 2)
+
     def test_a_holder_can_use_its_keys_or_is_told_how(self):
         for row, case in cases("written", "read", "listed", without=NAMES_NO_KEY):
             with self.subTest(case.line):

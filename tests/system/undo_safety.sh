@@ -91,6 +91,9 @@ same "all other keys" "$before" "$(state | cksum)"
 say "while timestamps are far ahead, only the history's own times are placed"
 [ -n "$shim" ] || skip "the clock shim is not built"
 expect 0 kvctl put app/early 1
+write_clock 10 # The same as a client whose clock is a little slow.
+expect 0 kvctl put app/skewed 1
+expect 3 kvctl get app/skewed --at now
 write_clock 3600
 expect 0 kvctl put app/older 1
 expect 8 kvctl get app/older --at now

@@ -46,7 +46,8 @@ struct kvctl_command {
     const char *text;    /* paragraphs and examples */
     /* A row sets the rest by name, if at all. */
     enum kvctl_keys keys;
-    bool has_table; /* -o table prints a table; otherwise it gets a warning */
+    bool writes_by_line; /* F1 of fence.h stops only the lines that write */
+    bool has_table;      /* -o table prints a table; otherwise it gets a warning */
     const struct kvctl_own_text *texts;
 };
 

@@ -11,7 +11,8 @@
 #define CLUSTER_VARIABLE "KV_LOCK_CLUSTER"
 
 static struct request_fence fence;
-static bool command_writes;
+static bool command_writes, writes_by_line;
+static kv_status last_check;
 
 enum kvctl_exit kvctl_read_token(const struct kvctl_options *options, kv_token *ret)
 {
@@ -38,6 +39,8 @@ void kvctl_fence_begin(const struct kvctl_command *command, const struct kvctl_o
                               !kvctl_given(options, KVCTL_OPTION_NO_WAIT));
     command_writes =
         command->keys == KVCTL_KEYS_WRITTEN && !kvctl_given(options, KVCTL_OPTION_DRY_RUN);
+    writes_by_line = command->writes_by_line;
+    last_check = KV_OK;
     const bool reads =
         command->keys == KVCTL_KEYS_READ && !kvctl_given(options, KVCTL_OPTION_STALE);
     if (text != NULL && text[0] != '\0' && !sends_token && (command_writes || reads) &&
@@ -63,7 +66,13 @@ kv_status kvctl_fence_check(struct request_caller *caller)
     const uint64_t cluster = text == NULL ? 0 : strtoull(text, NULL, 10);
     const uint64_t own = kv_client_cluster_id(caller->client);
     const bool is_elsewhere = cluster != 0 && own != 0 && cluster != own;
-    return command_writes && !is_elsewhere ? status : KV_OK;
+    last_check = command_writes && !is_elsewhere ? status : KV_OK;
+    return writes_by_line ? KV_OK : last_check;
+}
+
+kv_status kvctl_fence_status(void)
+{
+    return last_check;
 }
 
 const struct request_fence *kvctl_fence(void)

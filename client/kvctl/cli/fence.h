@@ -29,6 +29,9 @@ void kvctl_fence_end(void);
 /* Apply F1. With any status but KV_OK, the command must write nothing. */
 kv_status kvctl_fence_check(struct request_caller *caller);
 
+/* A command that `writes_by_line` passes that check, and gets its result here. */
+kv_status kvctl_fence_status(void);
+
 /* Return the running command's fence. Its token is zero if F1 to F3 do not apply. */
 const struct request_fence *kvctl_fence(void);
 

@@ -335,7 +335,7 @@ static const struct kvctl_command commands[] = {
      "Lines that were invalid or not executed are counted on stderr, with their first line "
      "numbers; with --strict the exit code is then 1. EXISTS, MISMATCH and NOT_FOUND are answers, "
      "not failures.\n",
-     .keys = KVCTL_KEYS_WRITTEN,
+     .keys = KVCTL_KEYS_WRITTEN, .writes_by_line = true,
      KVCTL_TEXTS(
          {KVCTL_OPTION_STRICT, NULL, "reject unknown fields, and exit with 1 if a line fails"})},
     {"ttl", "KEY", 1, 1, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING)), KV_OP_TTL,

@@ -18,6 +18,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "client/kvctl/cli/fence.h"
 #include "client/kvctl/cli/command.h"
 #include "client/kvctl/cli/target.h"
 #include "client/format/input.h"
@@ -312,6 +313,9 @@ static enum kvctl_exit run_pipeline(struct pipeline *pipeline, const struct kvct
     }
     if (kvctl_interrupted()) {
         return KVCTL_EXIT_INTERRUPTED;
+    }
+    if (pipeline->requests.any_fenced) {
+        return kvctl_fail_status(options, NULL, kvctl_fence_status(), "pipe");
     }
     const bool failed = pipeline->input_broken || ((any_failed || pipeline->read_error != 0) &&
                                                    kvctl_given(options, KVCTL_OPTION_STRICT));

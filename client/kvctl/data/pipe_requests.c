@@ -7,6 +7,9 @@
 #include "client/kvctl/cli/fence.h"
 #include "client/kvctl/cli/report.h"
 
+#define FENCED_TEXT                                                                                \
+    "the lock in $KV_LOCK_TOKEN has ended or could not be checked; not executed, take it again"
+
 /* Line numbers that are told of each kind of failure. */
 #define LINES_TOLD_MAX 5
 
@@ -122,12 +125,21 @@ static void on_done(void *context, kv_status status, bool in_doubt, json_t *answ
     kv_free(request);
 }
 
+static bool writes(const struct kvctl_operation *operation)
+{
+    return operation->op.code == KV_OP_TXN ? format_txn_writes(&operation->txn)
+                                           : format_is_write(operation->op.code);
+}
+
 bool pipe_requests_start(struct pipe_requests *requests, struct kvctl_operation *operation,
                          uint64_t line)
 {
-    const char *why = request_fence_apply(kvctl_fence(), &operation->op);
+    const bool is_fenced = kvctl_fence_status() != KV_OK && writes(operation);
+    const kv_status status = is_fenced ? kvctl_fence_status() : KV_LOCKED;
+    const char *why = is_fenced ? FENCED_TEXT : request_fence_apply(kvctl_fence(), &operation->op);
+    requests->any_fenced |= is_fenced;
     if (why != NULL) {
-        json_t *answer = request_failure_json(operation, KV_LOCKED, &(struct request_reason){0});
+        json_t *answer = request_failure_json(operation, status, &(struct request_reason){0});
         json_object_set_new(answer, "text", json_string(why));
         answer_line(requests, answer, line);
         format_operation_close(operation);

@@ -18,6 +18,9 @@
 /* [H15] A lead below this part of a time's age does not count. */
 #define LEAD_AGE_PARTS 100
 
+/* [H15] Up to this difference, this machine's clock is taken to be slow, and not a leader's fast. */
+#define OWN_SKEW_US 60000000
+
 /* A change of the settings is tried again, or checked again, after this time. */
 #define PAUSE_US 20000
 
@@ -199,7 +202,8 @@ static kv_status check_lead(kv_client *client, struct wire_range range,
                             const struct wire_past_facts *all, const struct token *token,
                             uint64_t at_us)
 {
-    const uint64_t now_us = MIN(kv_unix_us(), all->wall_us);
+    const uint64_t own_us = kv_unix_us();
+    const uint64_t now_us = own_us + OWN_SKEW_US < all->wall_us ? own_us : all->wall_us;
     const uint64_t far_us =
         now_us + MAX(KV_PAST_LEAD_US, (now_us - MIN(at_us, now_us)) / LEAD_AGE_PARTS);
     if (all->latest_us <= far_us || at_us > far_us || at_us <= all->since_us + 1) {
