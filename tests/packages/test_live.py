@@ -22,8 +22,8 @@ class Live(Case):
     def violations(self, source):
         # The Python package of 0.8 takes an answer that ends within its head for an empty one, which kills its driver.
         proxy_faults = [fault for fault in proxy.ODDS if source == ROOT or fault != "cut answer"]
-        with Application(drivers_of_checkout(self.work, source), self.gate, workers=8, rest_s=0.3) as app:
-            faults.disturb(app, proxy_faults, int(os.environ.get("KV_DECKS", 1)))
+        with Application(drivers_of_checkout(self.work, source), self.gate, workers=8, rest_s=0.3, decks=int(os.environ.get("KV_DECKS", 1))) as app:
+            faults.disturb(app, proxy_faults)
             app.stop()
             faults.desert(app)
             faults.hurry(app)

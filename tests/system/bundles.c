@@ -254,15 +254,16 @@ static void each_key_of_a_waiting_transaction_keeps_its_order(void)
         count += kv_client_partition_of(client, keys[count]) == 1;
     }
     for (unsigned i = 0; i + 1 < count; i += 2) {
-        const unsigned side = i / 2 % 2;
+        const kv_op put = {KV_OP_PUT, .key = keys[i + i / 2 % 2], .value = text("early")};
+        CHECK(kv_submit(client, &put, NULL, NULL) == KV_OK);
+    }
+    for (unsigned i = 0; i + 1 < count; i += 2) {
         const kv_step steps[] = {{KV_STEP_PUT, .key = keys[i], .value = text("t")},
                                  {KV_STEP_PUT, .key = keys[i + 1], .value = text("t")}};
-        const kv_op ops[] = {{KV_OP_PUT, .key = keys[i + side], .value = text("early")},
-                             {KV_OP_TXN, .steps = steps, .step_count = 2},
-                             {KV_OP_APPEND, .key = keys[i + 1 - side], .value = text("+")}};
-        for (unsigned k = 0; k < 3; k++) {
-            CHECK(kv_submit(client, &ops[k], NULL, NULL) == KV_OK);
-        }
+        const kv_op txn = {KV_OP_TXN, .steps = steps, .step_count = 2};
+        const kv_op append = {KV_OP_APPEND, .key = keys[i + 1 - i / 2 % 2], .value = text("+")};
+        CHECK(kv_submit(client, &txn, NULL, NULL) == KV_OK);
+        CHECK(kv_submit(client, &append, NULL, NULL) == KV_OK);
     }
     run_until(0);
     for (unsigned i = 0; i < count - count % 2; i++) {

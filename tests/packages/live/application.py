@@ -30,9 +30,13 @@ def amount_of(result):
 
 
 class Application:
-    """The checks use `gate`, which must not be disturbed. Each language has `workers` threads, which rest for `rest_s` after each card."""
+    """The checks use `gate`, which must not be disturbed. Each language has `workers` threads, which rest for `rest_s` after each card.
 
-    def __init__(self, drivers, gate, prefix="live/", workers=4, rest_s=0.05):
+    Under faults, give it a number of `decks`. Endless rivals could starve an optimistic transaction whose requests are delayed.
+    """
+
+    def __init__(self, drivers, gate, prefix="live/", workers=4, rest_s=0.05, decks=None):
+        self.decks = decks
         self.stages = {language: Stage(command, gate, prefix) for language, command in drivers.items()}
         self.stage, self.store = Stage(None, gate, prefix), kvclient.Client(gate.http, timeout=PATIENCE_S)
         self.prefix, self.bank, self.workers, self.rest_s = prefix, prefix + "bank/", workers, rest_s
@@ -41,7 +45,7 @@ class Application:
         self.elections = [f"{prefix}leaders/{i}" for i in range(8)]
         self.writes, self.violations = {}, collections.defaultdict(list)
         self.played, self.successes = collections.Counter(), collections.Counter()
-        self.stopping, self.jobs = threading.Event(), []
+        self.stopping, self.jobs, self.services = threading.Event(), [], []
 
     def random(self, *purpose):
         return random.Random(str((SEED, self.prefix, *purpose)))
@@ -61,7 +65,7 @@ class Application:
         for language, client in self.clients.items():
             client.submit("watch", prefix=self.bank, ordered=True, listing=True)
             self.jobs += [threads.submit(self.work, language, worker) for worker in range(self.workers)]
-            self.jobs.append(threads.submit(self.serve, language))
+            self.services.append(threads.submit(self.serve, language))
         return self
 
     def __exit__(self, failure, *_):
@@ -78,7 +82,7 @@ class Application:
                 print("cards:", self.played.total(), "writes by their possible runs:", dict(collections.Counter(write.runs for write in self.writes.values())))
 
     def work(self, language, worker):
-        decks = (table.deck(self.random(language, number), language) for number in itertools.count())
+        decks = (table.deck(self.random(language, number), language) for number in itertools.islice(itertools.count(), self.decks))
         for number, (call, options) in itertools.islice(enumerate(itertools.chain.from_iterable(decks)), worker, None, self.workers):
             if self.stopping.wait(self.rest_s):
                 return
@@ -92,13 +96,13 @@ class Application:
 
     def cards(self):
         """Return how many cards the slowest worker has played. Raise the exception of one that has failed."""
-        for job in self.jobs:
+        for job in self.jobs + self.services:
             if job.done():
                 job.result()
         return min(self.played[each] for each in itertools.product(self.clients, range(self.workers)))
 
-    def has_played(self, decks):
-        return self.cards() * self.workers >= decks * len(table.deck(self.random(), "javascript"))
+    def has_played_all(self):
+        return all(job.done() for job in self.jobs)
 
     def await_progress(self):
         before = self.cards()
@@ -109,7 +113,7 @@ class Application:
         self.stopping.set()
         for proxy in self.proxies:
             proxy.faults = ()
-        for job in self.jobs:
+        for job in self.jobs + self.services:
             job.result()
         until(lambda: not any(proxy.unsettled for proxy in self.proxies))
 

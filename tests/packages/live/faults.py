@@ -27,14 +27,14 @@ def gateway_down(verb, app, proxy):
         proxy.gate = app.stage.gateway()
 
 
-def disturb(app, proxy_faults, decks):
-    """Cause each kind of fault, and go on until every language has played this many decks."""
+def disturb(app, proxy_faults):
+    """Cause each kind of fault, and go on until every language has played its decks."""
     random = app.random("faults")
     kinds = random.sample(list(itertools.product(("pause", "kill"), ("node", "gateway"))), 4)
     for proxy in app.proxies:
         proxy.faults = proxy_faults
     for number, (verb, victim) in enumerate(itertools.cycle(kinds)):
-        if number >= len(kinds) and app.has_played(decks):
+        if number >= len(kinds) and app.has_played_all():
             return
         time.sleep(random.uniform(2, 5))
         with nodes_down(verb, random.randint(1, 3)) if victim == "node" else gateway_down(verb, app, random.choice(app.proxies)):
