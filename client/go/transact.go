@@ -89,7 +89,7 @@ func (c *Client) Transact(ctx context.Context, scope Scope, function func(*Tx) e
 		hasFallback := !p.wantsSnapshot
 		tx := &Tx{plan: p, ranges: map[[3]string]bool{}, values: map[string][]byte{},
 			writes: map[string]write{}}
-		done, err := tx.attempt(function, tries > 0)
+		done, err := tx.attempt(function, tries > 1)
 		if done || err != nil && !hasCode(err, errRerun.Code) {
 			return err
 		}
@@ -110,8 +110,8 @@ func (c *Client) Transact(ctx context.Context, scope Scope, function func(*Tx) e
 
 // With more reruns at once, each commit would queue until its reads were outdated. If the
 // context ends in the lane, the first request reports that.
-func (tx *Tx) attempt(function func(*Tx) error, isRerun bool) (bool, error) {
-	if isRerun {
+func (tx *Tx) attempt(function func(*Tx) error, queues bool) (bool, error) {
+	if queues {
 		reruns := lane{"transact " + laneOf(tx.fences), tx.client.sideWidth(), true}
 		if leave := tx.client.lanes.enter(tx.ctx, reruns, time.Now().Add(repeatMax)); leave != nil {
 			defer leave()

@@ -11,6 +11,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -32,6 +33,9 @@ type lanes struct {
 	used       map[lane]*places
 	stalledMax int
 }
+
+// All lanes of all clients share the open files of the process.
+var allStalled atomic.Int32
 
 // The program needs its other files, and renewals need connections.
 func stalledMax() int {
@@ -75,9 +79,10 @@ func (l *lanes) advance(which lane, endedBegan time.Time) {
 	if took := time.Since(endedBegan); hasStall && took < stall/stallFactor {
 		limit = time.Now().Add(-stallFactor * took)
 	}
-	for which.elastic && all.running.Len() > 0 && all.stalled.Len() < l.stalledMax &&
+	for which.elastic && all.running.Len() > 0 && int(allStalled.Load()) < l.stalledMax &&
 		!oldest(&all.running).began.After(limit) {
 		oldest(&all.running).moveTo(&all.stalled)
+		allStalled.Add(1)
 	}
 	for all.queued.Len() > 0 && all.running.Len() < which.width {
 		p := oldest(&all.queued)
@@ -105,6 +110,9 @@ func (l *lanes) join(which lane) *place {
 func (l *lanes) leave(which lane, p *place) {
 	l.mutex.Lock()
 	defer l.mutex.Unlock()
+	if p.list == &l.used[which].stalled {
+		allStalled.Add(-1)
+	}
 	p.list.Remove(p.element)
 	l.advance(which, p.began)
 }

@@ -443,7 +443,7 @@ def stalled_calls_leave_files_for_the_program_and_its_renewals(stage):
     stage.command = ["prlimit", "--nofile=128", *stage.command]
     client = stage.client(connections=16)
     lease = client.lease(ttl=TTL_S)
-    client.spawn(lines=gets(*keys))
+    client.spawn(lines=gets(*keys) + [{"op": "txn", "then": [["incr", key]], "lease": lease} for key in keys])
     fails(client.lock(keys=keys[:1], ttl=600, wait=TTL_S), "Conflict", "LOCKED")
     same([client.held(lock=lease), 64 < client.sockets() < 90], [True, True])
     holder.release(lock=lock)

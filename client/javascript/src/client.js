@@ -342,7 +342,7 @@ export class Client {
       // With more reruns at once, each commit would queue until its reads were outdated.
       const lane = `transact ${call.lane}`;
       const width = Math.ceil(SIDE_LANE * http.connections);
-      const leave = tries && (await http.lanes.enter(lane, width, call, Infinity, true));
+      const leave = tries > 1 && (await http.lanes.enter(lane, width, call, Infinity, true));
       try {
         const value = await attempt.run(run);
         const { steps, ...fields } = attempt.commit();

@@ -144,12 +144,12 @@ export class Gateways {
    * @param {number} gateway @param {Request} request @param {Call} call */
   async attemptLock(gateway, request, call) {
     call.check();
-    const control = { withdraw() {} };
+    const control = { withdraw() {}, isConnected: () => false };
     const answer = this.attempt(gateway, request, new Call(this.cleanUps), control);
     const done = () => this.granting--;
     this.granting++;
     await call.pause(Infinity, answer);
-    const failure = call.failure(silenceOf(this.urls[gateway], true));
+    const failure = call.failure(silenceOf(this.urls[gateway], control.isConnected()));
     if (!failure) return answer.finally(done);
     control.withdraw();
     answer.then(request.unlock).then(done, done);
@@ -159,7 +159,7 @@ export class Gateways {
   /** The request's path has its key and query by now.
    * @param {number} gateway @param {Request} request @param {Call} call
    * @returns {Promise<Answer>} */
-  async attempt(gateway, request, call, control = { withdraw() {} }) {
+  async attempt(gateway, request, call, control = { withdraw() {}, isConnected: () => false }) {
     call.check();
     const sent = now();
     const url = this.urls[gateway];
@@ -186,6 +186,7 @@ export class Gateways {
       this.warn(sent, 'WAITING', silenceOf(url, connected)),
     );
     exchange.on('close', call.onAbort(close));
+    control.isConnected = () => connected;
     control.withdraw = () => {
       if (!connected || !exchange.socket) return close();
       exchange.socket.end();

@@ -16,6 +16,8 @@ const STALL_MS = 250;
 const STALL_FACTOR = 2;
 // The program needs its other files, and renewals need connections.
 const STALLED_MAX = filesMax() / 2;
+// All lanes of all clients share those files.
+let allStalled = 0;
 
 function filesMax() {
   try {
@@ -148,9 +150,10 @@ class Lane {
       limit = Math.max(limit, now() - STALL_FACTOR * (now() - endedBegan));
     }
     for (const place of running) {
-      if (place.began > limit || stalled.size >= STALLED_MAX) break;
+      if (place.began > limit || allStalled >= STALLED_MAX) break;
       running.delete(place);
       stalled.add(place);
+      allStalled++;
     }
     for (const place of queued) {
       if (running.size >= this.width) break;
@@ -160,7 +163,7 @@ class Lane {
       if (place.admit) place.admit();
     }
     this.cancelTimer();
-    if (this.elastic && queued.size && stalled.size < STALLED_MAX) {
+    if (this.elastic && queued.size && allStalled < STALLED_MAX) {
       const [oldest] = running;
       this.cancelTimer = at(oldest.began + STALL_MS, () => this.advance());
     }
@@ -181,6 +184,7 @@ export class Lanes {
     /** @type {Place} */
     const place = { began: -Infinity };
     const leave = () => {
+      if (lane.stalled.has(place)) allStalled--;
       for (const places of [lane.queued, lane.running, lane.stalled]) places.delete(place);
       lane.advance(place.began);
       if (!lane.running.size && !lane.stalled.size) this.lanes.delete(name);

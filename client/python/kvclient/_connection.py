@@ -34,6 +34,7 @@ class Exchange:
         self.socket: Any = None
         self.status = 0
         self.headers: dict[str, str] = {}  # The names are in lower case.
+        self.body = bytearray()  # The caller collects it here, unless it is a stream.
         self._buffer = bytearray()
         self._left: int | None = None  # The rest of the body or chunk; None is up to the close.
         self._chunked = self._persists = False
@@ -54,7 +55,7 @@ class Exchange:
             self.socket.settimeout(CLEAN_UP_S)
             while len(self._buffer) < HEAD_BYTES_MAX and (data := self.socket.recv(READ_BYTES)):
                 self._buffer += data
-        return self._buffer
+        return self.body + self._buffer
 
     def is_reusable(self) -> bool:
         return self._persists and self._left == 0 and not self._buffer

@@ -176,9 +176,8 @@ class Gateways:
             if request.kind == "stream" and has_events(exchange):
                 phase = "streams"
                 return Answer(exchange, b"", sent, gateway)
-            pieces = []
             while piece := await exchange.read():
-                pieces.append(piece)
+                exchange.body += piece
         except BaseException as error:
             if request.unlock and phase == "asks":
                 in_thread(self._withdraw, exchange, request.unlock, owner)
@@ -197,7 +196,7 @@ class Gateways:
             idle.append(exchange.socket)
         else:
             exchange.close()
-        return Answer(exchange, b"".join(pieces), sent, gateway)
+        return Answer(exchange, bytes(exchange.body), sent, gateway)
 
     def _withdraw(self, exchange: Exchange, unlock: Callable[[str], None], owner: Process) -> None:
         """A half-close withdraws a lock request, but its grant may already be on the way."""

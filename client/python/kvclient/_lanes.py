@@ -20,6 +20,9 @@ STALL_S = 0.25
 # Beside such a request, so does one that has taken this many times as long as the last to end.
 STALL_FACTOR = 2
 
+# All lanes of all clients share the open files of the process.
+all_stalled: set["Place"] = set()
+
 
 def stalled_max() -> float:
     """The program needs its other files, and renewals need connections."""
@@ -42,10 +45,11 @@ class Lane:
         if next(iter(self.stalled.values()), now) <= limit:
             limit = max(limit, now - STALL_FACTOR * (now - ended_began))
         while self.elastic and next(iter(self.running.values()), math.inf) <= limit:
-            if len(self.stalled) >= stalled_max():
+            if len(all_stalled) >= stalled_max():
                 break
             place, began = self.running.popitem(last=False)
             self.stalled[place] = began
+            all_stalled.add(place)
         while self.queued and len(self.running) < self.width:
             place, turn = self.queued.popitem(last=False)
             self.running[place] = now
@@ -99,6 +103,7 @@ class Place:
 
     def leave(self) -> None:
         with self._lanes.mutex:
+            all_stalled.discard(self)
             if lane := self._lanes.by_name.get(self._name):
                 lane.queued.pop(self, None)
                 lane.stalled.pop(self, None)

@@ -345,14 +345,14 @@ class Operations:
         call, began = self._new_call(timeout, lane=lane_of(lock, leader)), time.monotonic()
         plan = Plan(self._http, call, to_bytes(prefix), token_of(lock))
         conflict = Conflict("CONFLICT", "other clients kept changing what was read; not executed")
-        waits, pause = pauses(), 0.0
+        waits, conflicts = pauses(), 0
         width = math.ceil(SIDE_LANE * self._http.connections)
         while True:
             tx, has_fallback = Transaction(plan), not plan.wants_snapshot
             place = Place(self._http.process.lanes, ("transact", call.lane), call)
             try:
                 # With more reruns at once, each commit would queue until its reads were outdated.
-                if pause:
+                if conflicts > 1:
                     await place.enter(width, math.inf, elastic=True)
                 value = await tx._run(function)
                 steps, keeps = tx._steps()
@@ -369,6 +369,7 @@ class Operations:
                     continue
             finally:
                 place.leave()
+            conflicts += 1
             pause = next(waits)
             if time.monotonic() + pause >= began + self._http.timeout_of(call):
                 raise conflict
