@@ -77,9 +77,11 @@ def outage(command: list[str], rate: int, deadline: int, seconds: int) -> list[f
 def print_outages(readers: Readers, options: argparse.Namespace) -> None:
     print("package | reads a second | deadline | source | median ms | 99 % ms | % failed")
     for row in itertools.product(options.languages, options.rates, options.deadlines):
+        language, rate, deadline = row
         figures = collections.defaultdict(list)
         for _, source in itertools.product(range(options.rounds), readers):
-            figures[source].append(outage(readers[source][row[0]], *row[1:], options.seconds))
+            reader = readers[source][language]
+            figures[source].append(outage(reader, rate, deadline, options.seconds))
         for source, rounds in figures.items():
             print(*row, source, *map(summary, zip(*rounds)), sep=" | ", flush=True)
 
@@ -111,8 +113,9 @@ def main() -> None:
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
     with tempfile.TemporaryDirectory() as work:
         os.environ.update(PATH=f"{options.bin.resolve()}:{os.environ['PATH']}",
-                          KV_CLUSTER=f"{work}/cluster", KV_ENDPOINTS="")
-        os.environ.pop("KV_IDENTITY", None)
+                          KV_CLUSTER=f"{work}/cluster")
+        for name in "KV_ENDPOINTS", "KV_IDENTITY", "KV_LOCK_TOKEN", "KVGATE_OPTIONS":
+            os.environ.pop(name, None)
         tables[options.table]({source: build_readers(source.resolve(), Path(work, str(i)))
                                for i, source in enumerate(options.sources)}, options)
 

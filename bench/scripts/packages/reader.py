@@ -41,7 +41,7 @@ async def cost_us(get: Callable[[str], Awaitable[object]]) -> float:
 
 
 async def costs(url: str, redis: str) -> None:
-    from redis.asyncio import Redis
+    from redis.asyncio import Redis  # type: ignore[import]
 
     async def blocking_get(key: str) -> None:
         blocking.get(key)
@@ -61,4 +61,4 @@ async def costs(url: str, redis: str) -> None:
 
 
 job = json.load(sys.stdin)
-asyncio.run((costs if "redis" in job else read)(**job))
+asyncio.run(costs(**job) if "redis" in job else read(**job))
