@@ -8,7 +8,8 @@
 #include "client/kvctl/cli/report.h"
 
 #define FENCED_TEXT                                                                                \
-    "the lock in $KV_LOCK_TOKEN has ended or could not be checked; not executed, take it again"
+    "the lock in $KV_LOCK_TOKEN has ended or could not be checked; not executed, run the job "     \
+    "again"
 
 /* Line numbers that are told of each kind of failure. */
 #define LINES_TOLD_MAX 5

@@ -434,12 +434,14 @@ static void warn_of_full_history(const struct undo *undo)
 /* [H15] Even a change's own time does not order it against another partition that is ahead. */
 static void warn_of_wrong_dates(const struct undo *undo)
 {
-    const uint64_t far_us = kv_unix_us() + KV_PAST_LEAD_US;
-    if (undo->options->prefix != NULL && undo->seen_us > far_us) {
+    const uint64_t now_us = kv_unix_us();
+    if (kvctl_given(undo->options, KVCTL_OPTION_SINCE) &&
+        undo->seen_us > now_us + KV_PAST_LEAD_US) {
         kvctl_warn(undo->options,
-                   "undo: changes are dated up to %s, which is ahead of the clock, so the dates of "
-                   "different keys may be out of order; check the plan",
-                   kv_time_text(undo->seen_us).text);
+                   "undo: changes are dated up to %" PRIu64 " s ahead of this machine's clock, so "
+                   "the plan may take back changes from that long before --since, and the dates of "
+                   "different keys may be out of order; check the plan and the clocks",
+                   (undo->seen_us - now_us) / 1000000);
     }
 }
 

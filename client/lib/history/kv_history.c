@@ -18,7 +18,7 @@
 /* [H15] A lead below this part of a time's age does not count. */
 #define LEAD_AGE_PARTS 100
 
-/* [H15] Up to this difference, this machine's clock is taken to be slow, and not a leader's fast. */
+/* [H15] Up to this difference, this machine's clock counts as slow, and no leader's as fast. */
 #define OWN_SKEW_US 60000000
 
 /* A change of the settings is tried again, or checked again, after this time. */

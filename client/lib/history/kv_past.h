@@ -86,7 +86,8 @@ kv_status kv_history_ask(kv_client *client, uint32_t partition, struct wire_rang
                          struct wire_past_question question, struct kv_past_answer *ret);
 
 /* Check that all changes of the range after this time are known, and make the token before them.
- * With 0, the time is the oldest such one. KV_SNAPSHOT_TOO_OLD also if it cannot be placed [H15]. */
+ * With 0, the time is the oldest such one. KV_SNAPSHOT_TOO_OLD also if it cannot be placed
+ * [H15]. */
 kv_status kv_history_seek(kv_client *client, struct wire_range range, uint64_t at_us,
                           struct token *ret);
 
