@@ -63,10 +63,11 @@ def options_of(call, language):
 
 
 def deck(random, language):
-    """Return each call with each of its options, in a random order and with random further options."""
+    """Return each call alone and with each of its options, in a random order and with random further options."""
     cards = []
     for call in CALLS:
         options = options_of(call, language)
+        cards.append((call, set()))
         for first in options + GIVING_UP:
             drawn = {first}
             for option in options + GIVING_UP:
