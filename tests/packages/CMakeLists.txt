@@ -2,6 +2,8 @@
 set(rig PYTHONPATH=${PROJECT_SOURCE_DIR}/tests/gate)
 kv_python(system packages test_scenarios.Quick TIMEOUT 600 ENV ${rig})
 kv_python(system packages_faults test_scenarios.Slow TIMEOUT 600 ENV ${rig})
+kv_python(system packages_calm test_scenarios.Calm ENV ${rig})
+kv_heavy(system.packages_calm)
 kv_python(system packages_secure test_scenarios.Secure TIMEOUT 600 ENV ${rig})
 kv_python(system packages_install test_install TIMEOUT 900 ENV ${rig})
 kv_python(system packages_languages test_languages ENV ${rig})

@@ -752,7 +752,6 @@ SLOW = [
     a_key_is_created_and_moved_where_it_is_wanted,
     a_proxy_changes_no_key_and_its_answers_are_no_success,
     a_wait_is_logged_and_a_deadline_keeps_its_cause,
-    a_burst_shares_few_connections_and_slots,
     a_transaction_sees_one_moment_and_takes_a_snapshot_only_if_it_must,
     a_waiter_keeps_its_place_and_leaves_only_a_gateway_that_has_failed,
     those_who_wait_for_a_holder_never_block_it,
@@ -774,6 +773,10 @@ RELEASED = [each for each in QUICK if each is not writes_share_a_slot_and_use_th
     many_keys_are_read_written_and_listed,
     a_transaction_guards_its_ranges_and_sets_or_keeps_ttls,
     a_transaction_sees_one_moment_and_takes_a_snapshot_only_if_it_must,
+]
+# On a machine so busy that requests take 250 ms, they are stalled and rightly get more connections.
+CALM = [
+    a_burst_shares_few_connections_and_slots,
 ]
 SECURE = [
     only_a_trusted_gateway_gets_the_password_and_only_the_right_one_works,

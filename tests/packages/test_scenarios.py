@@ -39,6 +39,10 @@ class Slow(Languages, table=scenarios.SLOW):
     pass
 
 
+class Calm(Languages, table=scenarios.CALM):
+    pass
+
+
 class Released(Languages, table=scenarios.RELEASED):
     @classmethod
     def setUpClass(cls):
