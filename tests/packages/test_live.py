@@ -25,6 +25,7 @@ class Live(Case):
         with Application(drivers_of_checkout(self.work, source), self.gate, workers=8, rest_s=0.3, decks=int(os.environ.get("KV_DECKS", 1))) as app:
             faults.disturb(app, proxy_faults)
             app.stop()
+            faults.replay(app)
             faults.desert(app)
             faults.hurry(app)
             faults.stall(app)

@@ -2,10 +2,11 @@
 import contextlib
 import itertools
 import json
+import socket
 import time
 
 from harness import kill, pause, resume
-from rig import PATIENCE_S, kvctl, until
+from rig import PATIENCE_S, kvctl, place, until
 
 
 @contextlib.contextmanager
@@ -39,6 +40,16 @@ def disturb(app, proxy_faults):
         time.sleep(random.uniform(2, 5))
         with nodes_down(verb, random.randint(1, 3)) if victim == "node" else gateway_down(verb, app, random.choice(app.proxies)):
             time.sleep(random.uniform(0.2, 4))
+
+
+def replay(app):
+    """Every acknowledged write arrives once more, when nearly all TTLs and leases have passed."""
+    for proxy in app.proxies:
+        for request in proxy.acknowledged:
+            if b"once=" in request or b"Idempotency-Key" in request:
+                with socket.create_connection(place(proxy.gate.http), PATIENCE_S) as gate:
+                    gate.sendall(request)
+                    assert gate.recv(1 << 16)
 
 
 def desert(app):

@@ -19,6 +19,7 @@ class Proxy:
         self.gate, self.random, self.faults = gate, random, ()
         self.counts, self.tasks = collections.Counter(), set()
         self.unsettled = set()  # This has the tasks with a delayed copy, or with a lock request that is still open.
+        self.acknowledged = []  # These requests have changed something.
         self.loop = asyncio.new_event_loop()
         self.server = self.loop.run_until_complete(asyncio.start_server(lambda *ends: self.start(self.serve(*ends)), "127.0.0.1", 0, backlog=1024))
         self.http = f"http://127.0.0.1:{self.server.sockets[0].getsockname()[1]}"
@@ -74,6 +75,7 @@ class Proxy:
                     request = unanswered.pop()
                     # A proxy that passed on a refusal and then sent the request again would be the one that lied.
                     if data.startswith(b"HTTP/1.1 2") and not request.startswith(b"GET"):
+                        self.acknowledged.append(request)
                         self.unsettled.add(self.start(self.repeat(request)))
                 if await self.strikes("lost answer"):
                     return
