@@ -53,4 +53,7 @@ class Released(Live):
 
     def test_its_known_faults_are_found(self):
         found = self.violations(os.environ["KV_RELEASED"] + "/released")
+        # If a receipt ends with its write while a repeat has just met it, that repeat gets the receipt's own EXISTS.
+        for _, options, _, result in found.pop("a correct call fails only for a fault", []):
+            self.assertTrue(result["code"] == "EXISTS" and {"ttl", "lease"} & set(options), (options, result))
         self.assertCountEqual(found, ["a write takes effect once", "a caller that has gone holds nothing", "a healthy partition's calls finish"], found)
