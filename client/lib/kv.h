@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kv.h: the C client library of the store. The only public header; C99, C11 and C++.
+/* kv.h: the C client library of the store. Programs include only this header; C99, C11 and C++.
  *
  * A kv_client is one conversation with a cluster: connections, a session (exactly-once context), a
  * cache of who leads which group. Every operation is linearizable. A write takes effect exactly
@@ -581,9 +581,8 @@ void kv_watch_close(kv_watch **watch);
  * of single nodes, so any read may return KV_SNAPSHOT_TOO_OLD. Close or detach it before its client. */
 typedef struct kv_snapshot kv_snapshot;
 
-#define KV_SNAPSHOT_FOR_WATCH                                                                      \
-    1u /* for kv_snapshot_watch; also waits for writes that wait for a lock */
-#define KV_SNAPSHOT_NO_PAUSE 2u /* KV_UNAVAILABLE rather than pause any writer */
+#define KV_SNAPSHOT_FOR_WATCH 1u /* required for kv_snapshot_watch */
+#define KV_SNAPSHOT_NO_PAUSE  2u /* KV_UNAVAILABLE rather than pause any writer */
 
 /* from and to are as for SCAN. *ret is NULL after a failure. */
 kv_status kv_snapshot_open(kv_client *client, kv_bytes from, kv_bytes to, unsigned flags,
