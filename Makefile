@@ -1,4 +1,4 @@
-# The short way to everything; CMake does the work. `make help` lists the targets.
+# The short way to everything; CMake does the work. `make help` lists the main targets.
 
 BUILD := build
 JOBS  ?= $(shell nproc 2>/dev/null)
@@ -7,7 +7,7 @@ FUZZ_SECONDS ?= 60
 BANK_SECONDS ?= 600
 
 ##@ Build and install
-.PHONY: all demo install deb clients image everything clean help deps deps-checks deps-ci deps-all
+.PHONY: all demo install deb clients image everything clean help help-all deps deps-checks deps-ci deps-all
 
 all: ## build the programs into build/bin, and the library
 	@cmake/install-dependencies.sh --demo
@@ -59,7 +59,13 @@ everything: deps ## also build the tests, simulators and microbenchmarks
 clean: ## remove build/
 	@rm -rf $(BUILD)
 
-help: ## list the targets
+MAIN_TARGETS := all demo install deb clients image clean test format bench help-all
+
+help: ## list the main targets
+	@for target in $(MAIN_TARGETS); do \
+		awk -F ':.*## ' -v target=$$target '$$1 == target {printf "  make %-9s %s\n", $$1, $$2}' Makefile; done
+
+help-all: ## list all targets: more tests, simulators, sanitizers and benchmarks
 	@awk -F ':.*## ' '/^##@ /{printf "%s%s\n", groups++ ? "\n" : "", substr($$0, 5)} \
 		/^[a-z0-9-]+:.*## /{printf "  make %-21s %s\n", $$1, $$2}' Makefile
 
@@ -241,9 +247,12 @@ durations: ## copy the CPU seconds of each test's last run to tests/tiers.txt; o
 .PHONY: bench-calls bench-elastic bench-backup bench-catch-up bench-regions bench-services
 .PHONY: bench-service-pace bench-size bench-ycsb
 
-bench: everything ## gets, puts and wide commands on 3 nodes, interleaved with version 0.2 and a bare program
-	@bash tests/compat/build_released.sh 0.2 $(BUILD)/released "-O2 -g" || [ $$? = 77 ]
-	@bench/scripts/run.sh $(BUILD)/bin
+LAST_RELEASE := 0.8
+RELEASE_BUILD = $(BUILD)/optimized-$(LAST_RELEASE)
+
+bench: everything ## gets, puts and wide commands on 3 nodes, interleaved with the last release and a bare program
+	@bash tests/compat/build_released.sh $(LAST_RELEASE) $(RELEASE_BUILD) "-O2 -g" || [ $$? = 77 ]
+	@OTHER="$${OTHER:-$$(ls -d $(RELEASE_BUILD)/bin 2>/dev/null)}" bench/scripts/run.sh $(BUILD)/bin
 	@bench/scripts/cross.sh $(BUILD)/bin
 	@bench/scripts/partitions.sh $(BUILD)/bin
 

@@ -2,14 +2,12 @@
 # This build beside another one, and beside a bare program with the same hops and syncs: three nodes with sync on, two partitions led by
 # two of them, in interleaved rounds. One JSON object per case, of this build, on stdout; the table of medians and ranges on stderr.
 # usage: run.sh [BIN [ROUNDS [SECONDS]]]
-#   OTHER=BIN    the other build; default: the released one, if it is built; else this one again, which shows the noise
+#   OTHER=BIN    the other build; default: this one again, which shows the noise
 #   CASES="..."  of WORKLOAD:CLIENTS[:VALUE_BYTES]
 #   START="..."  further options of kvctl cluster start for this build
 set -euo pipefail
 bin="$(realpath "${1:-build/bin}")" rounds="${2:-5}" seconds="${3:-2}"
-released="$bin/../released/bin"
-[ -x "$released/kvd" ] || released="$bin"
-declare -A programs=([this]="$bin" [other]="$(realpath "${OTHER:-$released}")") options=([this]="${START:-}" [other]="")
+declare -A programs=([this]="$bin" [other]="$(realpath "${OTHER:-$bin}")") options=([this]="${START:-}" [other]="")
 work="$(mktemp -d "${TMPDIR:-/tmp}/kv-bench-XXXXXX")"
 unset KV_ENDPOINTS KV_IDENTITY KV_LOCK_TOKEN KVGATE_OPTIONS
 

@@ -1,15 +1,21 @@
 #!/usr/bin/env bash
-# `make help` lists every described target under a heading, benchmarks are named bench-*, and the
-# names of earlier releases run the same commands as the present ones.
+# `make help` is short, `make help-all` lists every described target under a heading, benchmarks are
+# named bench-*, and the names of earlier releases run the same commands as the present ones.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 unset MAKEFLAGS MAKELEVEL
 status=0
 complain() { echo "check_makefile: $*"; status=1; }
 
-help="$(make help)"
-[[ "$help" != " "* ]] || complain "make help begins without a heading"
-[ "$(grep -c '^  make ' <<<"$help")" = "$(grep -c '^[^#[:space:]].*: .*## ' Makefile)" ] || complain "make help omits a target"
+short="$(make help)"
+[ "$(wc -l <<<"$short")" -le 12 ] || complain "make help has more than 12 lines"
+for target in demo test install help-all; do
+    grep -q "^  make $target " <<<"$short" || complain "make help omits $target"
+done
+
+help="$(make help-all)"
+[[ "$help" != " "* ]] || complain "make help-all begins without a heading"
+[ "$(grep -c '^  make ' <<<"$help")" = "$(grep -c '^[^#[:space:]].*: .*## ' Makefile)" ] || complain "make help-all omits a target"
 
 while read -r _ target _; do
     [[ "$target" = bench || "$target" = bench-* ]] || complain "the benchmark $target is not named bench-*"
