@@ -10,6 +10,3 @@ project_files() {
 
 # later_files PATTERN...: those of them that were added after the first release.
 later_files() { project_files "$@" | grep -vxFf tests/tidy/released_files.txt; }
-
-# is_short_page FILE: whether it only says where a page of the manual has moved.
-is_short_page() { grep -q '^This page is now ' "$1"; }
