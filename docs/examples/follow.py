@@ -4,6 +4,10 @@ transaction that applies an event, so it may be killed at any moment.
 
 usage: follow.py GATEWAY PREFIX sqlite FILE    keep a copy of the keys in the table `rows`
        follow.py GATEWAY PREFIX history        write each change to history/KEY/VERSION
+
+In the mode `history`, `kvctl scan --prefix history/KEY/` lists a key's changes, the oldest first. A
+deleted range is recorded under its first key. That history is complete unless the follower reports
+a gap. Keys and values must leave room for the additions within the store's limits.
 """
 import json
 import sqlite3

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # The examples of the README, the task pages and kvctl's page print what those pages show. Each page
-# begins with an empty store of four partitions, and its blocks run in their order.
+# begins with an empty store, on the quickstart's cluster, and its blocks run in their order.
 #
 # In a block of the language "console", "$ " begins a command and "> " continues it. Other lines are
 # its output, which may end with a comment such as "# exit code 4". At "^C" it is interrupted.
@@ -14,7 +14,8 @@ source "$(dirname "$0")/lib.sh"
 root="$(realpath "$(dirname "$0")/../..")"
 KV_BIN="$(realpath "$KV_BIN")" PATH="$KV_BIN:$PATH" KV_CLUSTER="$work/kv-cluster"
 cd "$work" || exit 1
-start --nodes 3 --partitions 4
+# shellcheck disable=SC2119 # no options: the default cluster
+start
 
 GATE="$(sed -n 's/^http //p' "$work/out")"
 endpoints="$(status_of '[.nodes[].endpoint] | join(",")')"

@@ -1,9 +1,8 @@
 #!/usr/bin/env bash
 # The manual stays short and ordered, and describes this version. Each link to a heading finds it,
-# each version in the changelog has highlights, and the table of docs/limits.md says what the
+# each version in the changelog has highlights, and the tables of docs/limits.md say what the
 # compiler makes of the sources.
 set -euo pipefail
-. "$(dirname "$0")/files.sh"
 cd "$(dirname "$0")/../../docs"
 status=0
 complain() { echo "check_manual: $*"; status=1; }
@@ -13,20 +12,20 @@ for page in ../{README,CONTRIBUTING}.md ./*.md {use,clients,operations,reference
     [ "$words" -le 2500 ] || complain "$page has $words words; a page for users has at most 2500"
 done
 
-loose=() pages=()
-for page in *.md; do is_short_page "$page" || loose+=("$page"); done
+loose=(*.md) pages=()
 [ "${#loose[@]}" -le 10 ] || complain "docs/ has ${#loose[@]} loose pages; put some into its folders"
 
+index="$(sed '/^## Old names$/,$d' README.md)"
 # The pages that tell a user what to do, so not the glossary or the benchmarks.
 for page in "${loose[@]}" {use,clients,operations,reference}/*.md; do
     [ "$page" = glossary.md ] || pages+=("$page")
-    [ "$page" = README.md ] || grep -qF "]($page)" README.md || complain "the index has no link to $page"
+    [ "$page" = README.md ] || grep -qF "]($page)" <<<"$index" || complain "the index has no link to $page"
 done
 
-# A numbered feature level, or an earlier release. The text of a link may stand before the number.
+# A numbered feature level, or any release. The text of a link may stand before the number.
 mentions="$(for page in ../README.md "${pages[@]}"; do
     [ "$page" = reference/compatibility.md ] || tr '\n' ' ' <"$page" | sed 's/]([^)]*)//g' |
-        grep -oiP '\blevels? +(is +)?(below +)?\d+|\b(versions?|releases?|libkv|kvctl`?|of|before) +0\.[1-5]\b(?![.\d]*\d| *(s|ms|%|MiB)\b)' |
+        grep -oiP '\blevels? +(is +)?(below +)?\d+|\b(versions?|releases?|libkv|kvctl`?|of|before|from|since|until|in) +0\.[1-9]\d?\b(?![.\d]*\d| *(s|ms|%|MiB)\b)' |
         sed "s,^,$page: ," || true
 done)"
 [ "$(grep -c . <<<"$mentions")" -le 10 ] ||
@@ -52,7 +51,7 @@ while IFS='|' read -r _ what limit source _; do
     read -r number unit <<<"$limit"
     [[ "$source" =~ \[(.*)\]\((.*)\) ]] || complain "limits.md:$what has no source"
     claims[${BASH_REMATCH[2]}]+="_Static_assert((${BASH_REMATCH[1]}) / ${units[${unit:-bytes}]} == $number, \"$what\");"
-done < <(grep '^| ' limits.md | tail -n +2)
+done < <(grep '^| ' limits.md | grep -v '^| item |')
 [ "${#claims[@]}" -gt 0 ] || complain "limits.md has no table"
 for file in "${!claims[@]}"; do
     # Of a C file only the numbers: it may include what the build makes.
