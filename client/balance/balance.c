@@ -158,7 +158,7 @@ static uint32_t set_stays(const struct wire_weights *weights, enum balance_by by
     const bool is_asked = by != BALANCE_BY_DEFAULT;
     /* The planner and the gateway put keys without a tag beside others, and would do so again. */
     const bool moves_untagged = spread->fills || (is_asked && next->rebalance != WIRE_REBALANCE_ON);
-    const bool moves_large = is_asked && next->splits == WIRE_SPLITS_ON;
+    const bool moves_large = (is_asked || spread->fills) && next->splits == WIRE_SPLITS_ON;
     uint32_t large_tags = 0;
     for (uint32_t i = 0; i < next->placed.count; i++) {
         spread->stays[next->placed.of[i].bucket] = true; /* [BA4] */
@@ -175,10 +175,10 @@ static uint32_t set_stays(const struct wire_weights *weights, enum balance_by by
 
 /* [BA7] */
 static void set_room(const struct balance_facts *facts, const struct wire_directory *map,
-                     const struct wire_homes *homes, struct spread *spread)
+                     const struct wire_wanted *next, struct spread *spread)
 {
     double bytes[KV_GROUPS_MAX];
-    balance_project(facts, &map->homes, homes, spread->stored_bytes, bytes);
+    balance_project(facts, &map->homes, next, spread->stored_bytes, bytes);
     for (uint32_t group = 0; group < KV_GROUPS_MAX; group++) {
         const uint64_t limit = balance_limit(facts->sizes, group);
         spread->room_bytes[group] =
@@ -246,13 +246,15 @@ struct balance_outcome balance_plan(const struct balance_facts *facts, enum bala
     (void)wire_wanted_follow_tags(next);
     spread->serving = balance_serving(next);
     set_weights(facts, by, map, spread);
-    set_room(facts, map, &next->homes, spread);
+    set_room(facts, map, next, spread);
     outcome.has_load = spread->counts[SPREAD_LOAD];
     outcome.has_zones = set_targets(by, before, next, spread);
     outcome.large_tags = set_stays(&facts->weights, by, next, spread);
+    /* [BA6] With little data, one hot key would cost its partition the share of all future keys. */
+    const bool needs_size = by == BALANCE_BY_DEFAULT && spread->serving.bits != before.bits;
     if (by == BALANCE_BY_DEFAULT && !balance_has_tenants(&facts->weights)) {
         outcome.verdict = BALANCE_UNTAGGED;
-    } else if (!spread->counts[SPREAD_SIZE] && !spread->counts[SPREAD_LOAD]) {
+    } else if (!spread->counts[SPREAD_SIZE] && (needs_size || !spread->counts[SPREAD_LOAD])) {
         outcome.verdict = BALANCE_LIGHT;
     } else if (spread->serving.bits == before.bits) {
         outcome.verdict = even_out(facts, map, spread, &next->homes);
@@ -277,11 +279,18 @@ void balance_forecast(const struct balance_facts *facts, enum spread_measure mea
     } else if (has_load(facts, map)) {
         weigh_work(facts, &facts->trial, &map->homes, weights);
     }
-    const double mean = spread_mean(weights, serving);
     *ret = (struct balance_forecast){
-        .peak_now = spread_peak(weights, balance_serving(&map->wanted), &map->homes),
-        .peak_planned = spread_peak(weights, serving, &next->homes)};
+        .peak_now = spread_peak(weights, balance_serving(&map->wanted), &map->homes)};
     spread_sums(weights, &map->homes, ret->now);
+    if (measure == SPREAD_SIZE) { /* A retired partition's other work is scans, and stays. */
+        for (kv_group_set left = next->retired; left.bits != 0;) {
+            const kv_group_id group = kv_group_set_take(&left);
+            ret->leaving[group.value] = weights[KV_BUCKETS + group.value];
+        }
+        balance_send_home(next, &weights[KV_BUCKETS]);
+    }
+    const double mean = spread_mean(weights, serving);
+    ret->peak_planned = spread_peak(weights, serving, &next->homes);
     spread_sums(weights, &next->homes, ret->planned);
     for (uint32_t group = 0; group < KV_GROUPS_MAX; group++) {
         ret->total += ret->now[group];

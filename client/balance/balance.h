@@ -6,8 +6,8 @@
  * BA4  A placed tag stays, unless its partition retires.
  * BA5  With the same partitions, data moves only if a peak is above BALANCE_PEAK_EVEN, and the plan
  *      also pays in a period of load that it has not seen. With fixed weights no layout returns.
- * BA6  By default, `even` moves no bucket that has only untagged keys, and no plan adds a move that
- *      needs splits or changes a bucket's zones.
+ * BA6  By default, `even` moves no bucket that has only untagged keys or needs splits, no plan
+ *      changes a bucket's zones, and load alone does not decide what new partitions get.
  * BA7  No plan fills a partition beyond BALANCE_FULL_SHARE of its limit, unless it must. */
 #ifndef CLIENT_BALANCE_BALANCE_H
 #define CLIENT_BALANCE_BALANCE_H
@@ -81,10 +81,14 @@ void balance_forecast(const struct balance_facts *facts, enum spread_measure mea
 
 /* ---- balance_room.c ---- */
 
-/* Estimate what each bucket takes of a checkpoint, and what each group's will take once the homes
- * are `next`. */
+/* The placed keys of a retired partition go to their homes, which are unknown. So this shares each
+ * retired partition's entry of `placed` evenly among the serving ones. */
+void balance_send_home(const struct wire_wanted *next, double placed[KV_GROUPS_MAX]);
+
+/* Estimate what each bucket takes of a checkpoint, and what each group's will take once `next` is
+ * reached. */
 void balance_project(const struct balance_facts *facts, const struct wire_homes *homes,
-                     const struct wire_homes *next, double ret_buckets[KV_BUCKETS],
+                     const struct wire_wanted *next, double ret_buckets[KV_BUCKETS],
                      double ret_groups[KV_GROUPS_MAX]);
 
 /* Return a group's limit. A new one is taken to have the lowest of all. 0: none is known. */
@@ -102,6 +106,6 @@ struct balance_fill {
 };
 struct balance_fill balance_fullest(const struct balance_facts *facts,
                                     const struct wire_directory *map,
-                                    const struct wire_homes *next);
+                                    const struct wire_wanted *next);
 
 #endif

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # `partition even`, `add` and `retire` spread tenants by their size. With the argument "load", they
-# also follow the load, and `--every` comes to rest.
+# also follow the load, and `--every` comes to rest. With "beside", `add` runs during a plan.
 # shellcheck source=tests/system/lib.sh
 . "$(dirname "$0")/lib.sh"
 
@@ -50,6 +50,19 @@ follows_the_load() {
     done_
 }
 
+adds_beside_a_plan() {
+    seq 1000 | awk -v value="$(printf '%10000s' '')" '{
+        for (i = 1; i <= 1 + 300 / $1; i++)
+            printf "{\"op\":\"put\",\"key\":\"{u%d}/%d\",\"value\":\"%s\"}\n", $1, i, value }' >"$work/rows"
+    expect 0 kvctl pipe <"$work/rows"
+    kvctl partition even --timeout 240s >"$work/even" 2>&1 &
+    await 120 grep -q "the plan moves" "$work/even"
+    expect 0 kvctl partition add --yes --timeout 240s
+    has "its result" "partition 4: serving" "$out"
+    expect 0 wait $!
+    done_
+}
+
 rest_needs_tls
 start --secure --nodes 1 --partitions 3
 expect 0 kvctl procedures tags --yes
@@ -59,6 +72,7 @@ expect 0 kvctl partition even --timeout 60s
 same "its notes" "" "$err"
 fill
 [ "${1:-}" != load ] || follows_the_load
+[ "${1:-}" != beside ] || adds_beside_a_plan
 
 say "a dry run shows the plan, and moves nothing"
 before="$(homes)"

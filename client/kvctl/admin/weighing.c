@@ -301,7 +301,7 @@ enum kvctl_exit kvctl_check_room(struct kvctl_elastic *elastic, const struct wir
         weighing->phase == KVCTL_WEIGHED ? KV_OK : weigh_bytes(elastic, until_us);
     if (status == KV_OK) {
         weighing->phase = KVCTL_WEIGHED;
-        return judge_room(elastic, balance_fullest(facts, &elastic->directory, &wanted->homes));
+        return judge_room(elastic, balance_fullest(facts, &elastic->directory, wanted));
     }
     if (!kvctl_interrupted()) {
         kvctl_warn(elastic->options,

@@ -47,8 +47,11 @@ static void tell_limits(const struct kvctl_elastic *elastic)
     if (outcome->large_tags > 0) {
         kvctl_note(elastic->options,
                    "note: tags that would have to move in parts stay where they are (%u); to "
-                   "include them, run 'kvctl partition split on' and give --by",
-                   outcome->large_tags);
+                   "include them, %sgive --by",
+                   outcome->large_tags,
+                   elastic->directory.wanted.splits == WIRE_SPLITS_ON
+                       ? ""
+                       : "run 'kvctl partition split on' and ");
     }
     if (outcome->has_zones) {
         kvctl_note(elastic->options, "note: tags stay in their zones; --by lifts that");
@@ -73,7 +76,8 @@ static void tell_verdict(const struct kvctl_elastic *elastic, const struct balan
                    BALANCE_PEAK_EVEN);
         return;
     case BALANCE_NO_GAIN:
-        kvctl_note(options, "%s, because no plan lowers the peaks enough", instead);
+        kvctl_note(options, "%s, because no plan lowers the peaks enough%s", instead,
+                   kvctl_given(options, KVCTL_OPTION_BY) ? "" : "; --by also moves untagged keys");
         return;
     case BALANCE_UNTAGGED:
         kvctl_note(options, "%s, because no keys stay together by a hash tag; --by weighs any keys",

@@ -405,7 +405,7 @@ static void a_plan_fills_no_partition_beyond_its_room(void **state)
             facts.sizes[group].limit_bytes = (uint64_t)(before.now[group] * 1.2);
         }
         (void)plan(BALANCE_BY_DEFAULT);
-        const double share = balance_fullest(&facts, &map, &next.homes).share;
+        const double share = balance_fullest(&facts, &map, &next).share;
         check(share <= BALANCE_FULL_SHARE, "filled", seed, share);
     }
 }
@@ -422,11 +422,62 @@ static void a_bucket_takes_its_share_of_the_checkpoint_to_its_target(void **stat
     assert_false(balance_may_fill(facts.sizes, &map, &next.homes));
     next.homes.of[0] = 2;
     assert_true(balance_may_fill(facts.sizes, &map, &next.homes));
-    const struct balance_fill fill = balance_fullest(&facts, &map, &next.homes);
+    const struct balance_fill fill = balance_fullest(&facts, &map, &next);
     assert_int_equal(fill.partition, 2);
     assert_int_equal((uint64_t)fill.bytes, 1100 * MIB);
     facts.sizes[1].limit_bytes = facts.sizes[2].limit_bytes = 10000 * MIB;
     assert_false(balance_may_fill(facts.sizes, &map, &next.homes));
+}
+
+static void the_placed_keys_of_a_retiring_partition_count_at_the_others(void **state)
+{
+    (void)state;
+    begin(0, 3);
+    memset(&facts.weights, 0, sizeof facts.weights);
+    add_tenant(0, 400 * MIB); /* in partition 1 */
+    facts.weights.of[KV_BUCKETS + 3].bytes = 1400 * MIB;
+    facts.sizes[1].limit_bytes = 1000 * MIB;
+    next.retired = kv_group_set_of((kv_group_id){3});
+    assert_int_equal(plan(BALANCE_BY_DEFAULT), BALANCE_PLANNED);
+    const struct balance_forecast size = sizes();
+    assert_int_equal((uint64_t)size.planned[3], 0);
+    assert_int_equal((uint64_t)size.leaving[3], 1400 * MIB);
+    assert_int_equal((uint64_t)size.planned[2], 700 * MIB);
+    assert_int_equal((uint64_t)balance_fullest(&facts, &map, &next).bytes, 1100 * MIB);
+}
+
+static void with_little_data_a_hot_key_does_not_decide_where_future_keys_go(void **state)
+{
+    (void)state;
+    for (uint32_t retires = 0; retires < 2; retires++) {
+        begin(0, 4);
+        memset(&facts.weights, 0, sizeof facts.weights);
+        add_untagged(100);
+        add_tenant(0, 100);
+        demand[0] = 1;
+        watch();
+        next.group_count += !retires;
+        next.retired.bits = retires << 4;
+        assert_int_equal(plan(BALANCE_BY_DEFAULT), BALANCE_LIGHT);
+        assert_int_equal(plan(BALANCE_BY_LOAD), BALANCE_PLANNED);
+    }
+}
+
+static void a_new_partition_gets_large_tags_if_splits_are_on(void **state)
+{
+    (void)state;
+    for (uint32_t has_splits = 0; has_splits < 2; has_splits++) {
+        begin(0, 2);
+        memset(&facts.weights, 0, sizeof facts.weights);
+        for (uint32_t bucket = 0; bucket < 6; bucket++) {
+            add_tenant(bucket, 10 * MIB);
+            facts.weights.of[bucket].name_bytes = KV_SIGNAL_BYTES_MAX;
+        }
+        next.splits = has_splits ? WIRE_SPLITS_ON : WIRE_SPLITS_UNSET;
+        next.group_count++;
+        assert_int_equal(plan(BALANCE_BY_DEFAULT), BALANCE_PLANNED);
+        assert_int_equal((uint64_t)sizes().planned[3], has_splits ? 20 * MIB : 0);
+    }
 }
 
 int main(void)
@@ -446,6 +497,9 @@ int main(void)
         cmocka_unit_test(the_scans_of_a_resting_partition_hide_no_peak),
         cmocka_unit_test(a_plan_fills_no_partition_beyond_its_room),
         cmocka_unit_test(a_bucket_takes_its_share_of_the_checkpoint_to_its_target),
+        cmocka_unit_test(the_placed_keys_of_a_retiring_partition_count_at_the_others),
+        cmocka_unit_test(with_little_data_a_hot_key_does_not_decide_where_future_keys_go),
+        cmocka_unit_test(a_new_partition_gets_large_tags_if_splits_are_on),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
