@@ -104,4 +104,8 @@ kv_status mirror_check_promotion(struct mirror *mirror, struct mirror_facts *ret
 /* End the mirror, and let clients write. It needs no source, and may be repeated. */
 kv_status mirror_promote(struct mirror *mirror, struct mirror_facts *ret);
 
+/* [MR3] Call this after ending a mirror's freeze. After KV_OK, no batch that is on its way takes
+ * effect. With another status, kv_client_error says why. */
+kv_status mirror_fence(kv_client *target, kv_slice prefix);
+
 #endif

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* position: a mirror's keys, and the key that says how far it is. [mirror.md, MI2, MI6]
  *
- * The value is one line, and a second one once the copy is promoted:
+ * The value is one line, and a second one once the copy is promoted or thawed:
  *
  *   STATE SOURCE-ID COMPLETE-US CLOCK-US RUN SERIAL IS-RUNNING TOKEN SOURCE
- *   promoted
+ *   promoted | thawed
  *
  * It is stored data, so later versions must read this form. Pure. */
 #ifndef CLIENT_MIRROR_POSITION_H
@@ -14,6 +14,7 @@
 #include "client/mirror/mirror.h"
 
 #define MIRROR_PROMOTED_LINE "\npromoted"
+#define MIRROR_THAWED_LINE   "\nthawed"
 
 /* The values of a whole copy sort between these two. */
 #define MIRROR_WHOLE_FROM "whole "

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* promote: marks the position, waits for the target's clock, and thaws. [mirror.md, MI8] */
+/* promote: marks the position, waits for the target's clock, and thaws. It also fences the
+ * mirror of a prefix that was thawed without that. [mirror.md, MI8] */
 #include <stdio.h>
 
 #include "client/mirror/mirror_internal.h"
@@ -124,4 +125,19 @@ kv_status mirror_promote(struct mirror *mirror, struct mirror_facts *ret)
     }
     *ret = mirror->position.facts;
     return mirror->status;
+}
+
+/* A batch guards the whole value of the position. */
+kv_status mirror_fence(kv_client *target, kv_slice prefix)
+{
+    struct mirror *mirror = mirror_new(&(struct mirror_options){.prefix = prefix});
+    const kv_bytes key = mirror_bytes(kv_buffer_slice(&mirror->key));
+    const kv_step guard = kv_step_of(KV_GUARD_EXISTS, key, (kv_bytes){0});
+    const kv_step step =
+        kv_step_of(KV_STEP_APPEND, key, mirror_bytes(kv_slice_of_text(MIRROR_THAWED_LINE)));
+    kv_result *result = NULL;
+    const kv_status status = kv_txn(target, &guard, 1, &step, 1, NULL, 0, &result);
+    kv_result_free(result);
+    mirror_destroy(&mirror);
+    return status;
 }

@@ -376,6 +376,15 @@ class Switches(Case):
         target(f"unlock {token}")
         self.assertEqual(target("get key"), "own")
 
+    def test_a_thaw_changes_the_position_that_every_batch_guards(self) -> None:
+        source, target = self.pair()
+        target(f"mirror {source} --once")
+        get_position = "get --encoding hex " + b"\0kvgate\0M".hex()
+        before = target(get_position)
+        target("freeze '' --off")
+        self.assertNotEqual(target(get_position), before)
+        self.assertEqual(target.state(), "thawed")
+
     def test_a_promotion_tells_of_keys_that_stay_frozen(self) -> None:
         source, target = self.pair()
         target("freeze b/")

@@ -7,6 +7,7 @@
 #include "client/kvctl/data/data_commands.h"
 #include "client/kvctl/data/prefix_slips.h"
 #include "client/kvctl/data/request.h"
+#include "client/mirror/mirror.h"
 
 #include <unistd.h>
 
@@ -122,6 +123,12 @@ static enum kvctl_exit change(const struct kvctl_options *options, kv_client *cl
                           kv_client_error(client));
     } else if (status != KV_OK) {
         return kvctl_fail_status(options, client, status, "freeze");
+    }
+    if (around.own == KV_MIRRORED && kind == KV_THAWED && mirror_fence(client, prefix) != KV_OK) {
+        kvctl_warn(options,
+                   "freeze: a running mirror could not be fenced, and may write one more batch; "
+                   "stop it before clients write: %s",
+                   kv_client_error(client));
     }
     if (kind != KV_FROZEN && around.others > 0) {
         kvctl_warn(options, "freeze: a shorter or longer prefix is frozen too, and still applies; "
