@@ -75,8 +75,7 @@ export function markKey(pane, key) {
  */
 export async function showNames(pane, place, signal, reload) {
   const body = stack(faint('Loading…'));
-  const actions = row(element('a', {class: 'button', href: linkTo({key: new Uint8Array()})},
-    'New key'));
+  const actions = row();
   const focused = pane.contains(document.activeElement) ? document.activeElement : null;
   pane.replaceChildren(crumbs(place), search(place, reload), body, actions);
   const control = focused && document.getElementById(focused.id);
@@ -99,5 +98,9 @@ export async function showNames(pane, place, signal, reload) {
   } catch (error) {
     body.replaceChildren(errorLine(textOfError(error)), row(button('Try again', reload)));
     return false;
+  } finally {
+    // An earlier button would be pushed down by the names, so that a click could hit one of them.
+    actions.prepend(element('a', {class: 'button', href: linkTo({key: new Uint8Array()})},
+      'New key'));
   }
 }
