@@ -244,6 +244,7 @@ struct balance_outcome balance_plan(const struct balance_facts *facts, enum bala
     struct spread *spread = kv_alloc_zero(1, sizeof *spread);
     struct balance_outcome outcome = {.verdict = BALANCE_PLANNED};
     (void)wire_wanted_follow_tags(next);
+    const struct wire_homes first = next->homes;
     spread->serving = balance_serving(next);
     set_weights(facts, by, map, spread);
     set_room(facts, map, next, spread);
@@ -262,6 +263,10 @@ struct balance_outcome balance_plan(const struct balance_facts *facts, enum bala
         outcome.verdict = BALANCE_ZONES;
     } else {
         spread_plan(spread, &next->homes);
+    }
+    for (uint32_t i = 0; i < next->placed.count; i++) { /* [BA4] */
+        const uint16_t bucket = next->placed.of[i].bucket;
+        KV_ASSERT(next->homes.of[bucket] == first.of[bucket]);
     }
     kv_free(spread);
     return outcome;
