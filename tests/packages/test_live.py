@@ -43,7 +43,17 @@ class Apart(Default):
     cluster = ("--replicas", 1)
 
 
-class Released(Live):
+# Release 0.8 breaks these rules, in its gateway, in both, and in its packages.
+ONCE, GONE, HEALTHY = "a write takes effect once", "a caller that has gone holds nothing", "a healthy partition's calls finish"
+
+
+class ReleasedPackages(Live):
+    def test_only_their_known_faults_show(self):
+        found = self.violations(os.environ["KV_RELEASED"] + "/released")
+        self.assertLessEqual(set(found), {GONE, HEALTHY}, found)
+
+
+class ReleasedPrograms(Live):
     @classmethod
     def setUpClass(cls):
         if not os.path.exists(os.environ["KV_RELEASED"] + "/built"):
@@ -51,9 +61,21 @@ class Released(Live):
         cls.enterClassContext(unittest.mock.patch.dict(os.environ, KV_BIN=os.environ["KV_RELEASED"] + "/bin"))
         super().setUpClass()
 
-    def test_its_known_faults_are_found(self):
-        found = self.violations(os.environ["KV_RELEASED"] + "/released")
+    def violations(self, source):
+        found = super().violations(source)
         # If a receipt ends with its write while a repeat has just met it, that repeat gets the receipt's own EXISTS.
         for _, options, _, result in found.pop("a correct call fails only for a fault", []):
             self.assertTrue(result["code"] == "EXISTS" and {"ttl", "lease"} & set(options), (options, result))
-        self.assertCountEqual(found, ["a write takes effect once", "a caller that has gone holds nothing", "a healthy partition's calls finish"], found)
+        return found
+
+
+class ReleasedCluster(ReleasedPrograms):
+    def test_only_its_known_faults_show(self):
+        found = self.violations(ROOT)
+        self.assertLessEqual(set(found), {ONCE, GONE}, found)
+
+
+class Released(ReleasedPrograms):
+    def test_its_known_faults_are_found(self):
+        found = self.violations(os.environ["KV_RELEASED"] + "/released")
+        self.assertCountEqual(found, [ONCE, GONE, HEALTHY], found)
