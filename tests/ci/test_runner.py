@@ -139,6 +139,18 @@ class Runner(unittest.TestCase):
         self.append("tests/source.c", "a fix")
         self.says(0, program="check_tiers.py")
 
+    def test_a_release_needs_the_final_pieces_again_after_a_change_of_the_product(self):
+        for name in "ci.tsan", "system.live_long", "compat.data_0.8", "system.lives":
+            self.script(name, "", tier="soak")
+        self.says(0, "--soak", "--release")
+        self.append("tests/source.c", "a test")
+        self.says(0, program="check_tiers.py")
+        (self.top / "oracle").mkdir()
+        self.append("oracle/source.c", "a fix")
+        self.assertIn("3 pieces", self.says(1, program="check_tiers.py"))
+        self.assertIn("3 passed", self.says(0, "--soak", "--release"))
+        self.says(0, program="check_tiers.py")
+
     def test_ci_has_a_budget_and_no_seed_from_the_clock(self):
         self.append("CHANGELOG.md", "## 1.0.0 (not released)")
         self.declare("explores", "true --seeds 1", tier="soak", cost=9999)

@@ -87,6 +87,7 @@ def run_once(tests, options):
 
 def run_soak(pieces, options, source):
     logs, report = options.build / "logs", Report(len(pieces))
+    product = tables.product_hash()
     ledger, fresh = tables.Ledger(), os.environ.get("KV_SEED") or str(random.randrange(1, 2**30))
     print(f"The soak has {len(pieces)} pieces to run, {'without a limit' if options.minutes == math.inf else f'for {options.minutes:g} minutes'}.")
     for piece in pieces:
@@ -96,7 +97,7 @@ def run_soak(pieces, options, source):
         if tables.wants_seed(piece):
             piece.command = [*piece.command, "--first", seed]
     for piece, result in schedule.run(pieces, logs, time.monotonic() + 60 * options.minutes):
-        tables.Ledger().record(piece, result, source)
+        tables.Ledger().record(piece, result, source, product)
         report.add(piece, result, logs)
     if left := len(pieces) - len(report.results):
         report.notes.append(f"{left} pieces are left; the same command continues with them.")

@@ -7,7 +7,11 @@ import time
 from pathlib import Path
 
 TOP = Path(__file__).resolve().parents[2]
-Run = collections.namedtuple("Run", "result date source seconds seed", defaults=[""] * 5)
+Run = collections.namedtuple("Run", "result date source seconds seed product", defaults=[""] * 6)
+PRODUCT_FOLDERS = "bench", "client", "cmake", "multicast", "oracle", "partition"
+# A release needs these pieces after the last change to its product: the sanitizers, the live
+# application, the upgrades with their rollbacks, and the data of all releases.
+FINAL = re.compile(r"ci\.(asan|tsan)|system\.live(_[\w.]+)?|compat\.(live|rolling|upgrade|data|backups)[\w.]*")
 
 
 class Table(dict):
@@ -55,14 +59,22 @@ def version():
     return re.search(r"project\(kv VERSION (\S+)", (TOP / "CMakeLists.txt").read_text())[1]
 
 
-def source_hash():
-    """The hash covers the build and all folders of the project, except for the tables that a run changes."""
+def hash_of(folders):
+    """The hash covers the build and these folders, except for the tables that a run changes."""
     digest = hashlib.sha256(b"".join(file.read_bytes() for file in sorted(TOP.glob("*Make*")) if file.is_file()))
-    for folder in "bench", "client", "cmake", "docs", "multicast", "oracle", "partition", "tests":
+    for folder in folders:
         for file in sorted((TOP / folder).rglob("*")):
             if file.is_file() and file.name not in ("ledger.txt", "tiers.txt") and file.suffix != ".pyc":
                 digest.update(bytes(file.relative_to(TOP)) + file.read_bytes())
     return digest.hexdigest()[:10]
+
+
+def source_hash():
+    return hash_of([*PRODUCT_FOLDERS, "docs", "tests"])
+
+
+def product_hash():
+    return hash_of(PRODUCT_FOLDERS)
 
 
 def now():
@@ -76,13 +88,13 @@ class Ledger(Table):
     def last(self, piece):
         return Run(*self.get(piece.name, []))
 
-    def record(self, piece, result, source):
+    def record(self, piece, result, source, product):
         verdict, last = {"late": "failed"}.get(result.verdict, result.verdict), self.last(piece)
         if last.result == "failed" and (verdict == "skipped" or last.source == source):
             verdict = "failed"  # Only a repair ends a failure, and not luck.
         if verdict == "skipped" and may_skip(piece, result.reasons):
             verdict = "excused"
-        self[piece.name] = Run(verdict, now(), source, f"{result.seconds:.0f}", piece.environment["KV_SEED"])
+        self[piece.name] = Run(verdict, now(), source, f"{result.seconds:.0f}", piece.environment["KV_SEED"], product)
         self.save()
 
     def by_urgency(self, pieces, source):
@@ -98,6 +110,11 @@ class Ledger(Table):
             self.save()
 
     def owed(self, pieces):
-        """Those that have not passed since this version's last feature."""
-        frozen, since = self.get("FROZEN", ["", ""])
-        return [piece for piece in pieces if frozen != version() or self.last(piece).result not in ("passed", "excused") or self.last(piece).date < since]
+        """Those that have not passed since this version's last feature, and the final ones that have not passed on this product."""
+        (frozen, since), product = self.get("FROZEN", ["", ""]), product_hash()
+
+        def counts(piece):
+            last = self.last(piece)
+            return last.result in ("passed", "excused") and last.date >= since and (last.product == product or not FINAL.fullmatch(piece.name))
+
+        return [piece for piece in pieces if frozen != version() or not counts(piece)]
