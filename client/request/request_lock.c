@@ -340,9 +340,11 @@ static void find_uncovered(struct request_caller *caller, const kv_op *op)
         (void)snprintf(
             reason.error, sizeof reason.error,
             "the lock is still held, but it does not cover the key '%.*s'; not executed, "
-            "lock that key too, or write it without the token",
+            "lock that key too, or use it without the token%s",
             (int)MIN(escaped.size, sizeof((struct obstacle *)NULL)->key),
-            (const char *)escaped.data);
+            (const char *)escaped.data,
+            caller->front == REQUEST_KVCTL ? ": in a job, run 'env -u KV_LOCK_TOKEN kvctl ...'"
+                                           : "");
         reason.is_whole = true;
         kv_buffer_close(&escaped);
     }
@@ -433,7 +435,8 @@ kv_status request_execute(struct request_caller *caller, const kv_op *op, kv_res
     }
     sent.no_wait = op->no_wait || (writes && policy.write == REQUEST_REFUSES);
     const kv_status status = execute_once(caller, &sent, ret);
-    if (status == KV_LOCK_LOST && (is_write_on_keys(op) || is_read_on_keys(op))) {
+    if (status == KV_LOCK_LOST &&
+        (is_write_on_keys(op) || is_read_on_keys(op) || is_on_each_key(op))) {
         find_uncovered(caller, op);
     }
     const bool queued = status == KV_IN_DOUBT && op->code != KV_OP_LOCK;

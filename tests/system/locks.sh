@@ -50,6 +50,13 @@ expect 0 kvctl lock a b --ttl 60s -- sh -c 'kvctl put a 1 && kvctl mput a 2 b 3 
 has "the command's output" 3 "$out"
 expect 4 kvctl lock a -- kvctl put c 1
 has "a key that is not held" LOCK_LOST "$err"
+for words in "get b" "delete a b" "delete --prefix b"; do
+    # shellcheck disable=SC2086 # words are wanted
+    expect 4 kvctl lock a -- kvctl $words
+    has "the way out of $words" "not cover the key 'b'" "$err"
+    has "the way out of $words" "env -u KV_LOCK_TOKEN kvctl" "$err"
+done
+expect 0 kvctl lock a -- env -u KV_LOCK_TOKEN kvctl get b
 expect 7 kvctl lock a -- sh -c 'exit 7'
 expect 127 kvctl lock a -- "$work/nothing"
 expect 2 kvctl lock -- true

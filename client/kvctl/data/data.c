@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "client/format/operation.h"
+#include "client/kvctl/cli/target.h"
 #include "client/kvctl/data/data_commands.h"
 #include "client/kvctl/data/request.h"
 #include "client/format/shown.h"
@@ -90,6 +91,9 @@ static enum kvctl_exit note_rows(const struct kvctl_request *request, kv_status 
         if (kv_result_place(result, i).status != KV_OK) {
             note_key(request, i, kv_status_text(kv_result_place(result, i).status));
         }
+    }
+    if (status == KV_LOCK_LOST && kvctl_locked_text(status)[0] != '\0') {
+        kvctl_note(request->options, "%s: %s", request->command->name, kvctl_locked_text(status));
     }
     return code;
 }
