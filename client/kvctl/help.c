@@ -292,13 +292,25 @@ static const char *guess_command(const char *first, const char *both)
 {
     static const char *const elsewhere[][2] = {
         {"set", "put"}, {"mset", "mput"}, {"del", "delete"}, {"rm", "delete"},
-        {"ls", "scan"}, {"list", "scan"}, {"keys", "scan"}};
+        {"ls", "scan"}, {"list", "scan"}, {"keys", "scan"},  {"leases", "session list"}};
+    /* The manual and HTTP say lease, and etcdctl has these subcommands. */
+    static const char *const leases[][2] = {{"lease list", "session list"},
+                                            {"lease open", "session open"},
+                                            {"lease grant", "session open"},
+                                            {"lease end", "session end"},
+                                            {"lease revoke", "session end"}};
     struct kvctl_guess guess = {0};
     const struct kvctl_command *command;
     for (size_t i = 0; i < sizeof(elsewhere) / sizeof(elsewhere[0]); i++) {
         if (strcasecmp(first, elsewhere[i][0]) == 0) {
             return elsewhere[i][1];
         }
+    }
+    if (strcasecmp(first, "lease") == 0) {
+        for (size_t i = 0; i < sizeof(leases) / sizeof(leases[0]); i++) {
+            kvctl_guess_try(&guess, both, leases[i][0], leases[i][1]);
+        }
+        return guess.meant != NULL ? guess.meant : "session";
     }
     for (uint32_t i = 0; (command = kvctl_command_at(i)) != NULL; i++) {
         if (kvctl_command_words(command) == 1) { /* first, so that these win a tie */

@@ -48,7 +48,8 @@ expect 2 kvctl lock k --ttl 2d; has "lock" "one day" "$err"
 say "slips get a hint"
 expect 2 kvctl cluster; has "a family" "kvctl cluster start" "$err"
 expect 0 kvctl session --help; has "its help" "kvctl session open" "$out"
-for pair in "stauts=status" "set a 1=put" "cluster strat=cluster start" "destroy=cluster destroy"; do
+for pair in "stauts=status" "set a 1=put" "cluster strat=cluster start" "destroy=cluster destroy" \
+    "lease list=session list" "lease revoke 1.1=session end" "lease=session" "leases=session list"; do
     # shellcheck disable=SC2086 # words are wanted
     expect 2 kvctl ${pair%=*}; has "$pair" "did you mean '${pair#*=}'" "$err"
 done
