@@ -139,6 +139,15 @@ class Forms(WebCase):
         self.expect(400, "GET", "/v1/keys?delimiter=/&reverse=true")
 
 
+class FirstTag(WebCase):
+    def test_the_refusal_names_the_command_that_enables_tags(self) -> None:
+        path = "/v1/tags/%7Bacme%7D?to=2"
+        text = self.expect(403, "PUT", path)["text"]
+        self.assertNotIn("kv_", text)
+        kvctl(*text.split("'")[1].split()[1:], "--timeout=60s")
+        until(lambda: self.send("PUT", path).getresponse().status == 200)
+
+
 class ManyReceipts(WebCase):
     def test_receipts_are_accounted_for_and_cost_others_nothing(self):
         fill({f"{RECEIPTS}\0{i:032x}": "r" * 59 for i in range(45000)})

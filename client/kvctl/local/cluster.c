@@ -406,7 +406,7 @@ static enum kvctl_exit enable_tags(const struct kvctl_cluster *cluster)
     if (status == KV_EXISTS || status == KV_LOCKED) {
         code = kvctl_fail(options, KVCTL_EXIT_CONDITION,
                           "cluster start: the nodes run without hash tags, because keys with a tag "
-                          "exist or are locked; run 'kvctl procedures tags'");
+                          "exist or are locked; run 'kvctl tags enable'");
     } else if (status != KV_OK) {
         code = kvctl_fail_status(options, client, status, "cluster start --tags");
     }

@@ -163,7 +163,7 @@ static kv_status try_change(kv_client *client, struct wire_directory *map, const
     }
     if (status == KV_OK && partition != 0 && !map->homes.tags) {
         kv_set_error(client,
-                     "hash tags are not enabled; see kv_tags_enable, or 'kvctl procedures tags'");
+                     "hash tags are not enabled; an admin enables them with 'kvctl tags enable'");
         status = KV_REFUSED;
     }
     map->wanted.version++;

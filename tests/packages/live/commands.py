@@ -67,7 +67,7 @@ GROUPS = {
         "kvctl partition split on; kvctl partition add 2 --yes",
         "kvctl move --tag '{acme}' --to 3 --yes; kvctl put '{acme}a' 1; kvctl move --tag '{acme}' --to 1; is 1 kvctl get '{acme}a'",
         "kvctl partition retire 3 4",
-        "kvctl partition even; kvctl procedures tags --yes",
+        "kvctl partition even; kvctl tags enable --yes; kvctl procedures tags --yes",
         "kvctl partition list --bytes; kvctl partition even --by load --interval 2s",
         """kvctl procedures new bank; cc -shared -fPIC -o bank.so bank.c; install -D -t "$KV_CLUSTER/procedures" bank.so
            kvctl procedures use bank; kvctl procedures mode '{demo}' verify; is 5 kvctl call '{demo}' bank 5; kvctl procedures drop bank""",
