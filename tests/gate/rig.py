@@ -1,6 +1,7 @@
 """What the tests of kvgate share: a cluster with its gate, more gates, and the Redis protocol byte by byte. KV_BIN has the programs."""
 import json
 import os
+import pathlib
 import shutil
 import socket
 import subprocess
@@ -125,6 +126,11 @@ class Case(unittest.TestCase):
         gate = Gate(*options, **where)
         self.addCleanup(gate.close)
         return gate
+
+    def logging_gate(self, *options, **where):
+        """Start another gateway. Return it, and a function that reads its log."""
+        file = self.enterContext(tempfile.NamedTemporaryFile())
+        return self.another_gate(*options, stderr=file, **where), pathlib.Path(file.name).read_text
 
     def original_redis(self):
         """Start Debian's Redis, and return its address."""

@@ -139,6 +139,18 @@ class Forms(WebCase):
         self.expect(400, "GET", "/v1/keys?delimiter=/&reverse=true")
 
 
+class Warnings(WebCase):
+    def test_deleting_all_keys_is_not_silent(self) -> None:
+        for path in "/v1/txn", "/v1/pipe":
+            gate, log = self.logging_gate()
+            for end in "a", "":
+                kvctl("put", "k", 1)
+                response = self.send("POST", path, {"op": "txn", "ops": [["delete-range", "", end]]}, gate=gate).getresponse()
+                self.assertEqual(json.loads(response.read())["rows"][0][1], "0" if end else "1")
+                self.assertEqual("deletes all keys" in log(), not end)
+                self.assertEqual("deletes all keys" in response.getheader("Kv-Warning", ""), not end and path == "/v1/txn")
+
+
 class FirstTag(WebCase):
     def test_the_refusal_names_the_command_that_enables_tags(self) -> None:
         path = "/v1/tags/%7Bacme%7D?to=2"

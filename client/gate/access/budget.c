@@ -113,6 +113,7 @@ static const struct {
 
 struct gate_budget {
     _Atomic uint64_t used[ADMISSION_POOLS], logged_us[ADMISSION_POOLS], files;
+    _Atomic uint64_t deletes_all_logged_us;
     pthread_mutex_t mutex; /* protects the core, all users and the waiting tickets */
     struct admission core;
 };
@@ -247,14 +248,24 @@ static void await_verdict(struct gate_share *share)
     pthread_cond_destroy(&decided);
 }
 
-void gate_log_limit(_Atomic uint64_t *logged_us, const char *text)
+static void log_seldom(_Atomic uint64_t *logged_us, const char *kind, const char *text)
 {
     const uint64_t now_us = kv_now_us();
     uint64_t last_us = *logged_us;
     if ((last_us == 0 || last_us + LOG_PAUSE_US < now_us) &&
         atomic_compare_exchange_strong(logged_us, &last_us, now_us)) {
-        (void)fprintf(stderr, "kvgate: at a limit: %s\n", text);
+        (void)fprintf(stderr, "kvgate: %s: %s\n", kind, text);
     }
+}
+
+void gate_log_limit(_Atomic uint64_t *logged_us, const char *text)
+{
+    log_seldom(logged_us, "at a limit", text);
+}
+
+void gate_log_warning(_Atomic uint64_t *logged_us, const char *text)
+{
+    log_seldom(logged_us, "warning", text);
 }
 
 static bool take(struct gate_share *share, struct admission_claim claim)
@@ -510,6 +521,9 @@ enum gate_line gate_line_parse(struct gate_share *share, kv_slice line,
         share->refusal = TIME_IS_UP;
         gate_share_set(share, before);
         return GATE_LINE_BUSY;
+    }
+    if (ret->txn.deletes_all) {
+        gate_log_warning(&share->gate->budget->deletes_all_logged_us, GATE_DELETES_ALL_TEXT);
     }
     if (options.sends_at_once && ret->op.code != KV_OP_SCAN) {
         return GATE_LINE_READY;

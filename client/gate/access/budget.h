@@ -38,6 +38,9 @@ uint64_t gate_budget_limit(const struct gate *gate, enum admission_pool pool);
 /* Log that a limit has been met, unless *logged_us says that this was done within a minute. */
 void gate_log_limit(_Atomic uint64_t *logged_us, const char *text);
 
+/* Log a warning in the same way. */
+void gate_log_warning(_Atomic uint64_t *logged_us, const char *text);
+
 /* Scale a cache, or a budget at which work waits, to the memory limit. Return `full` if there is no
  * limit. */
 size_t gate_scaled(const struct gate *gate, size_t full);
@@ -131,6 +134,9 @@ struct gate_line_options {
  * begins as zero, in any case. */
 enum gate_line gate_line_parse(struct gate_share *share, kv_slice line,
                                struct gate_line_options options, struct kvctl_operation *ret);
+
+/* gate_line_parse logs this for a transaction that `deletes_all`. */
+#define GATE_DELETES_ALL_TEXT "delete-range with two empty bounds deletes all keys of the cluster"
 
 /* The answer for GATE_LINE_BUSY. The operation has its id, if the line could be parsed. */
 json_t *gate_busy_json(const struct gate_share *share, const struct kvctl_operation *operation);

@@ -77,6 +77,9 @@ static void run(struct http_request *request, const struct kvctl_operation *oper
     const bool creates = strcmp(format_op_name(operation->op.code), "create") == 0;
     const struct gate_reach keys = {.key = gate_slice(operation->op.key),
                                     .txn = creates ? NULL : &operation->txn};
+    if (operation->txn.deletes_all) {
+        request->warning = GATE_DELETES_ALL_TEXT;
+    }
     if (!creates && !format_txn_writes(&operation->txn)) {
         run_cb(&run, &outcome);
     } else if (!http_once(request, (struct http_write){run_cb, &run, keys, replay_cb}, &outcome)) {
