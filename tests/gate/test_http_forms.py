@@ -140,6 +140,17 @@ class Forms(WebCase):
 
 
 class Warnings(WebCase):
+    def test_an_idempotency_key_has_its_effect_or_a_warning(self) -> None:
+        gate, log = self.logging_gate()
+        for path, body, warns in [("txn", {"ops": [["delete", "n"]]}, False), ("pipe", {"op": "delete", "key": "n"}, True),
+                                  ("call", {"tag": "{t}", "procedure": "p"}, True), ("locks", {"keys": ["l"], "ttl": 1}, True),
+                                  ("leases", {"ttl": 1}, True)]:
+            response = self.send("POST", "/v1/" + path, body, gate=gate, Idempotency_Key="one").getresponse()
+            response.read()
+            self.assertEqual(("no effect" in response.getheader("Kv-Warning", ""), log().count("no effect")), (warns, warns), path)
+        self.assertIsNone(self.send("POST", "/v1/leases", {"ttl": 1}, gate=gate).getresponse().getheader("Kv-Warning"))
+        until(lambda: not self.expect(200, "GET", "/v1/locks?key=l")["result"])
+
     def test_deleting_all_keys_is_not_silent(self) -> None:
         for path in "/v1/txn", "/v1/pipe":
             gate, log = self.logging_gate()

@@ -22,6 +22,7 @@ struct http {
     struct MHD_Daemon *daemon;
     struct MHD_Daemon *refuser; /* gets the connections that can have no thread */
     _Atomic uint64_t logged_us, threads_logged_us, watches_logged_us; /* state for gate_log_limit */
+    _Atomic uint64_t ignored_logged_us;   /* state for gate_log_warning */
     int dummy;                            /* always readable, and no socket */
     const struct http_connection *newest; /* only compared */
     int listener;            /* once http_drain has taken it back from the daemon; else -1 */
@@ -109,6 +110,9 @@ struct http_write {
 /* Run a write's action, at most once for its Idempotency-Key or `once`. False: it has its
  * response. */
 bool http_once(struct http_request *request, struct http_write write, struct request_outcome *ret);
+
+/* For a route that takes no receipt, although a repeat has an effect of its own. */
+void http_warn_of_ignored_key(struct http_request *request);
 
 /* All lines of a header as one list, without blanks at their ends, in *ret. NULL: it has none. */
 const char *http_field(const struct http_request *request, const char *name, struct kv_buffer *ret);

@@ -126,6 +126,7 @@ void http_on_txn(struct http_request *request)
 
 void http_on_call(struct http_request *request)
 {
+    http_warn_of_ignored_key(request);
     on_operation(request, "call",
                  "a call has \"tag\", \"procedure\", \"argument\", \"keys\" and \"wait_ms\", and "
                  "this one has an unknown field or another \"op\"");
@@ -237,6 +238,7 @@ static bool more_answers(struct http_request *request)
 
 void http_on_pipe(struct http_request *request)
 {
+    http_warn_of_ignored_key(request);
     if (decode_body(request)) {
         http_send_stream(request, "application/x-ndjson", more_answers);
     }

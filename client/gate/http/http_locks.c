@@ -140,6 +140,7 @@ static void lock(struct http_request *request, struct kvctl_operation *operation
 
 void http_on_lock(struct http_request *request)
 {
+    http_warn_of_ignored_key(request);
     struct kvctl_operation operation = {0};
     if (http_parse(request, "lock", &operation)) {
         lock(request, &operation);
@@ -149,6 +150,7 @@ void http_on_lock(struct http_request *request)
 
 void http_on_lease(struct http_request *request)
 {
+    http_warn_of_ignored_key(request);
     struct kvctl_operation operation = {0};
     kv_token token;
     if (request->body.size == 0) {

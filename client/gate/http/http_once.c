@@ -68,6 +68,15 @@ static bool hash_key(const struct http_request *request, uint8_t ret[REQUEST_HAS
     return size > 0;
 }
 
+void http_warn_of_ignored_key(struct http_request *request)
+{
+    if (http_header(request, "Idempotency-Key") != NULL) {
+        request->warning = "Idempotency-Key has no effect on /v1/pipe, /v1/call, /v1/locks and "
+                           "/v1/leases: a repeated request is executed again";
+        gate_log_warning(&request->http->ignored_logged_us, request->warning);
+    }
+}
+
 static bool parse_slot(const struct kv_buffer *once, struct request_receipt *ret)
 {
     enum { SLOT_DIGITS = 2 * REQUEST_HASH_BYTES };
