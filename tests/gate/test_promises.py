@@ -62,6 +62,18 @@ class Promises(Case):
                 replies = [self.wire(*each.split()) for each in commands.split(";")]
                 self.assertEqual([(each[:1] == b":" and 3000 < int(each[1:]) <= 3600) or each for each in replies], wanted, commands)
 
+    def test_a_copy_that_loses_its_lease_is_logged(self) -> None:
+        lease = kvctl("session", "open", "--ttl=10m")
+        for words in ("rename", "leased", "kept"), ("copy", "leased", "kept", "replace"), ("move", "leased", 1):
+            gate, log = self.logging_gate()
+            wire = Wire(gate.redis)
+            kvctl("put", "leased", "v", "--lease", lease)
+            wire("set", "plain", "v")
+            self.assertEqual([wire("rename", "plain", "other"), wire("append", "leased", "w"), wire("ttl", "leased")], [b"+OK", b":2", b":-1"])
+            self.assertNotIn("lease", log())
+            self.assertIn(wire(*words), (b"+OK", b":1"))
+            self.assertIn("never expires", log())
+
     def test_a_subscriber_has_the_message_when_publish_has_counted_it(self):
         for channel in ["news", "__keyboard"] * 25:
             self.wire("subscribe", channel)

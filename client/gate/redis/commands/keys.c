@@ -73,6 +73,9 @@ static bool copy(struct redis_call *call)
     } else {
         return false;
     }
+    if (from->life == REDIS_LIFE_KEPT && from->ttl_ms == REDIS_TTL_LEASE) {
+        call->view->drops_lease = true;
+    }
     to->life = from->life == REDIS_LIFE_KEPT ? REDIS_LIFE_ENDS : from->life;
     to->end_ms = redis_entry_end(call->view, from);
     if (to->end_ms != from->end_ms) { /* The rest of a TTL must not depend on this clock. */

@@ -137,6 +137,7 @@ void redis_view_clear(struct redis_view *view)
     }
     redis_pager_clear(&view->pager);
     view->lacks_ttls = false;
+    view->drops_lease = false;
     view->found = 0;
     view->indexed = 0;
 }
@@ -188,7 +189,8 @@ void redis_entry_store(struct redis_entry *entry, struct redis_collection *items
 
 int64_t redis_entry_end(struct redis_view *view, const struct redis_entry *entry)
 {
-    if (entry->life != REDIS_LIFE_KEPT || entry->end_ms != 0 || entry->ttl_ms == 0) {
+    if (entry->life != REDIS_LIFE_KEPT || entry->end_ms != 0 || entry->ttl_ms == 0 ||
+        entry->ttl_ms == REDIS_TTL_LEASE) {
         return entry->end_ms;
     }
     if (entry->ttl_ms == REDIS_TTL_UNKNOWN) {
