@@ -300,10 +300,10 @@ static void open_accounts(struct program *program)
 {
     const char *user = program->options[OPTION_ANONYMOUS];
     struct gate *gate = &program->gate;
+    gate->anonymous_user = user;
     /* The proxy of a service mesh brings remote clients to a loopback listener. */
     gate_accounts_open(gate, /* open */ !program->exposed && !gate->plaintext && user == NULL);
-    const kv_status status =
-        user == NULL ? KV_OK : gate_login(gate, user, /* password */ NULL, &gate->anonymous);
+    const kv_status status = user == NULL ? KV_OK : gate_login_anonymous(gate);
     if (status != KV_OK) {
         fail(EXIT_FAILURE, "--anonymous",
              status == KV_REFUSED ? "there is no such user; see kvctl user add"

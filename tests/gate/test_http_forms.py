@@ -2,6 +2,7 @@
 import itertools
 import json
 import os
+import shutil
 import subprocess
 import time
 from unittest import mock
@@ -160,6 +161,21 @@ class Warnings(WebCase):
                 self.assertEqual(json.loads(response.read())["rows"][0][1], "0" if end else "1")
                 self.assertEqual("deletes all keys" in log(), not end)
                 self.assertEqual("deletes all keys" in response.getheader("Kv-Warning", ""), not end and path == "/v1/txn")
+
+
+class Restored(WebCase):
+    def test_the_gateway_says_that_it_needs_a_restart(self) -> None:
+        gate, log = self.logging_gate()
+        self.expect(201, "PUT", "/v1/keys/k", 1, gate=gate)
+        kvctl("backup", "-q", self.work + "/all.kvb")
+        kvctl("cluster", "stop")
+        self.assertNotIn("restart", log())
+        directory = next(path for path, _, files in os.walk(os.environ["KV_CLUSTER"]) if "IDENTITY" in files)
+        shutil.rmtree(directory)
+        subprocess.run([program("kvd"), "restore", "--config", os.environ["KV_CLUSTER"] + "/cluster.yaml", "--node=1", "--dir", directory,
+                        self.work + "/all.kvb"], check=True)
+        kvctl("cluster", "start", "--timeout=60s")
+        until(lambda: "restart this gateway" in log())
 
 
 class FirstTag(WebCase):

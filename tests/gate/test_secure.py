@@ -301,6 +301,27 @@ class Closed(Case):
             self.assertEqual(socket.recv_json().get("error"), error)
         self.assertEqual((Wire(gate.redis)("get", "g"), curl(gate.http + "/v1/keys/g", "-XPUT")), (b"$-1", 403))
 
+    def test_the_anonymous_user_is_served_again_after_its_login_has_ended(self) -> None:
+        add_user("visitor", "writer")
+        gate, log = self.logging_gate("--anonymous=visitor")
+        socket = self.enterContext(zmq.Context.instance().socket(zmq.REQ))
+        socket.connect(gate.zeromq)
+
+        def served() -> list[bool]:
+            socket.send_json({"op": "put", "key": "v", "value": "1"})
+            return [socket.recv_json()["status"] == "ok", Wire(gate.redis)("set", "v", 1) == b"+OK", curl(gate.http + "/v1/keys/v", "-XPUT") == 200]
+
+        old = Wire(gate.redis)
+        self.assertEqual((served(), old("ping")), ([True] * 3, b"+PONG"))
+        kvctl("user", "rotate", "visitor", "--password", input="another\n")
+        until(lambda: "logged in again" in log() and all(served()))
+        self.assertEqual(old("get", "v"), b"", "a library reconnects only if its connection is closed")
+        kvctl("user", "remove", "visitor")
+        until(lambda: not any(served()))
+        add_user("visitor", "reader")
+        until(lambda: curl(gate.http + "/v1/keys/v") == 200)
+        self.assertEqual(served(), [False] * 3)
+
     def test_both_listeners_speak_tls(self):
         key, certificate = self.work + "/tls.key", self.work + "/tls.crt"
         subprocess.run(["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=gate", "-addext", "subjectAltName=IP:127.0.0.1",

@@ -85,7 +85,8 @@ struct gate_accounts {
     _Atomic uint64_t changes;
     atomic_uint idle_count;
     _Atomic uint64_t opened;
-    _Atomic uint64_t highest_clock; /* [watches.md, OW7] the maximum over all lent clients */
+    _Atomic uint64_t orphaned_logged_us; /* state for gate_log_warning */
+    _Atomic uint64_t highest_clock;      /* [watches.md, OW7] the maximum over all lent clients */
 };
 
 static kv_client_options options_of(const struct gate_account *account)
@@ -186,6 +187,11 @@ static void review_users(struct gate_account *first, kv_client *client)
 /* A client of the reviewer, opened again if it is of no use any more. False: there is none. */
 static bool ensure_client(struct gate_account *account, kv_client **client)
 {
+    if (*client != NULL && kv_client_is_orphaned(*client)) {
+        gate_log_warning(&account->gate->accounts->orphaned_logged_us,
+                         "the cluster has been restored or replaced; restart this gateway, because "
+                         "its connections and caches belong to the old one");
+    }
     if (*client != NULL &&
         (kv_client_is_orphaned(*client) || kv_client_is_out_of_memory(*client))) {
         kv_client_close(client);
@@ -249,6 +255,25 @@ static void announce(const struct gate *gate, kv_client *client)
     json_decref(question);
 }
 
+/* [R72] A login may wait for the gateway's whole timeout, which would delay the reviews. So it is
+ * tried only when the cluster has just shown that the user exists. */
+static void renew_anonymous(struct gate *gate, kv_client *client)
+{
+    const struct gate_account *account = gate->anonymous;
+    if (account == NULL || account->kind != KIND_USER || !account->ended) {
+        return;
+    }
+    struct wire_users users = {0};
+    const struct wire_user *user =
+        kv_users_fetch(client, &users) == KV_OK
+            ? wire_users_at(&users, wire_users_find(&users, kv_slice_of_text(account->name)))
+            : NULL;
+    if (user != NULL && user->role != WIRE_USER_NONE && gate_login_anonymous(gate) == KV_OK) {
+        (void)fprintf(stderr, "kvgate: the --anonymous user has changed, and is logged in again\n");
+    }
+    wire_users_close(&users);
+}
+
 struct reviewer {
     struct gate *gate;
     struct gate_account *keyless; /* NULL: there is none */
@@ -277,6 +302,7 @@ static void *run_reviewer(void *context)
             }
             (void)kv_client_run(own, 0);
             review_users(gate->accounts->first, own);
+            renew_anonymous(gate, own);
             gate->counters.identity_ends_s = kv_client_key_ends(own);
         }
         for (struct gate_account *account = gate->accounts->first; account != NULL;
@@ -660,5 +686,15 @@ kv_status gate_login(const struct gate *gate, const char *name, const char *pass
         *ret = add(gate, &account);
     }
     pthread_mutex_unlock(&accounts->checking);
+    return status;
+}
+
+kv_status gate_login_anonymous(struct gate *gate)
+{
+    struct gate_account *account = NULL;
+    const kv_status status = gate_login(gate, gate->anonymous_user, /* password */ NULL, &account);
+    if (status == KV_OK) {
+        gate->anonymous = account;
+    }
     return status;
 }

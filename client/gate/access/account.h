@@ -39,6 +39,9 @@ void gate_accounts_close(struct gate *gate);
 kv_status gate_login(const struct gate *gate, const char *name, const char *password,
                      struct gate_account **ret);
 
+/* Log gate->anonymous_user in likewise, and on success make that account gate->anonymous. */
+kv_status gate_login_anonymous(struct gate *gate);
+
 /* An account is invalid if it is NULL, and once the cluster has turned one of its clients away: the
  * user was removed, or has another password. */
 bool gate_account_is_valid(const struct gate_account *account);

@@ -45,9 +45,12 @@ struct gate {
     enum gate_paging paging;
     bool orders_by_key; /* a pipeline keeps only the order of commands that share a key */
     struct gate_accounts *accounts;
-    struct gate_account *own;       /* with the gate's key: never for a user's keys */
-    struct gate_account *anonymous; /* for clients that do not log in; NULL: refuse them */
-    bool has_console;               /* --console: serve its page, and accept requests from that */
+    struct gate_account *own; /* with the gate's key: never for a user's keys */
+    /* For clients that do not log in; NULL: refuse them. When the login of `anonymous_user` has
+     * ended, the thread of account.h replaces it by a new one. */
+    _Atomic(struct gate_account *) anonymous;
+    const char *anonymous_user; /* --anonymous; NULL: not given */
+    bool has_console;           /* --console: serve its page, and accept requests from that */
     bool plaintext;       /* --plaintext: any address without TLS, and no client without a login */
     atomic_bool draining; /* requests that have arrived are answered; then `stopping` is set */
     atomic_bool stopping;

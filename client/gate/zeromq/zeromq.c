@@ -316,12 +316,12 @@ static void on_request(const struct envelope *from, kv_slice line, struct place 
 {
     kv_client *client = from->server->client;
     struct kvctl_operation operation = {0};
-    struct gate_share share = gate_share_of(from->server->gate, from->server->gate->anonymous);
-    const struct gate_line_options options = {
-        .hides_receipts = gate_account_has_prefixes(from->server->gate->anonymous),
-        .arrived_us = from->arrived_us,
-        .waits = true,
-        .sends_at_once = true};
+    struct gate_share share = gate_share_of(from->server->gate, from->server->account);
+    const struct gate_line_options options = {.hides_receipts =
+                                                  gate_account_has_prefixes(from->server->account),
+                                              .arrived_us = from->arrived_us,
+                                              .waits = true,
+                                              .sends_at_once = true};
     share.is_wanted = run_client_cb;
     share.context = client;
     share.runs_client = true;
@@ -457,12 +457,28 @@ static zmq_pollitem_t item_of(kv_client *client, int *wait_ms)
     return (zmq_pollitem_t){.fd = kv_client_fd(client), .events = ZMQ_POLLIN};
 }
 
+/* [R72] The watchers of an ended login go by themselves. Closing its client answers the requests
+ * that are in flight. */
+static void follow_login(struct zeromq_server *server)
+{
+    struct gate_account *account = server->gate->anonymous;
+    kv_client *client = NULL;
+    if (account != server->account && server->watcher_count == 0 &&
+        gate_account_take(account, &client) == KV_OK) {
+        kv_client *old = server->client;
+        kv_client_close(&old);
+        server->account = account;
+        server->client = client;
+    }
+}
+
 static void *run_thread(void *context)
 {
     struct zeromq_server *server = context;
     while (!server->gate->stopping) {
         zmq_pollitem_t items[WATCHES_MAX + 2];
         int count = 0, wait_ms = GATE_LOOK_MS;
+        follow_login(server);
         const uint64_t until_us = kv_now_us() + RECEIVING_US;
         for (uint32_t taken = 0; taken < TURN_MAX && kv_now_us() < until_us &&
                                  takes_requests(server) && receive(server);) {
@@ -516,12 +532,13 @@ struct zeromq_server *zeromq_server_new(struct gate *gate, int listener)
 {
     struct zeromq_server *server = kv_alloc_zero(1, sizeof *server);
     server->gate = gate;
-    server->parked = gate_share_of(gate, gate->anonymous);
+    server->account = gate->anonymous;
+    server->parked = gate_share_of(gate, server->account);
     for (uint32_t i = 0; i < GATE_LANES; i++) {
         STAILQ_INIT(&server->lanes[i].parked);
     }
     server->runs = bind_socket(server, listener) &&
-                   gate_account_take(gate->anonymous, &server->client) == KV_OK &&
+                   gate_account_take(server->account, &server->client) == KV_OK &&
                    pthread_create(&server->thread, NULL, run_thread, server) == 0;
     if (!server->runs) {
         zeromq_server_destroy(&server);

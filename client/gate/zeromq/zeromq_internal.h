@@ -59,6 +59,7 @@ struct lane {
 struct zeromq_server {
     struct gate *gate;
     void *context, *socket;
+    struct gate_account *account; /* the owner of `client` and of the watchers' clients */
     kv_client *client;
     pthread_t thread;
     bool runs;

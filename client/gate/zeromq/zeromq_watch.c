@@ -17,7 +17,7 @@ void zeromq_remove_watcher(struct zeromq_server *server, uint32_t i)
     }
     kv_buffer_close(&watcher->prefix);
     request_watch_close(&watcher->listing);
-    gate_account_give(server->gate->anonymous, &watcher->client);
+    gate_account_give(server->account, &watcher->client);
     gate_share_close(&watcher->share);
     json_decref(watcher->id);
     json_decref(watcher->unsent);
@@ -84,7 +84,7 @@ static kv_status watch(const struct envelope *from, const struct kvctl_operation
 {
     struct zeromq_server *server = from->server;
     const json_t *last = json_object_get(operation->request, "from");
-    struct gate_share share = gate_share_of(server->gate, server->gate->anonymous);
+    struct gate_share share = gate_share_of(server->gate, server->account);
     if (server->watcher_count == WATCHES_MAX) {
         gate_log_limit(&server->logged_us,
                        "the gateway has reached its limit of 256 ZeroMQ watches");
@@ -106,8 +106,7 @@ static kv_status watch(const struct envelope *from, const struct kvctl_operation
     watcher->asked.all = json_is_true(json_object_get(operation->request, "all"));
     watcher->asked.prefix = gate_bytes(kv_buffer_slice(&watcher->prefix));
     watcher->asked.timeout_ms = server->gate->timeout_ms;
-    kv_status status =
-        valid ? gate_account_take(server->gate->anonymous, &watcher->client) : KV_INVALID;
+    kv_status status = valid ? gate_account_take(server->account, &watcher->client) : KV_INVALID;
     if (status == KV_OK && pthread_create(&watcher->opener, NULL, open_watch, watcher) != 0) {
         status = KV_BUSY;
     }
@@ -186,7 +185,7 @@ bool zeromq_turn_watcher(struct zeromq_server *server, uint32_t i)
         await_opener(server, i, 0);
         return false;
     }
-    if (!gate_account_is_valid(server->gate->anonymous)) {
+    if (!gate_account_is_valid(server->account)) {
         zeromq_remove_watcher(server, i);
         return false;
     }

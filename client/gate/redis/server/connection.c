@@ -372,7 +372,9 @@ static void await(struct server_connection *connection)
 void server_connection_turn(struct server_connection *connection)
 {
     /* [R72] Libraries log in only when they connect, so NOAUTH would be their answer for good. */
-    if (connection->has_logged_in && !gate_account_is_valid(connection->tenant->account)) {
+    const struct gate_account *account = connection->tenant->account;
+    if ((connection->has_logged_in || account != connection->server->gate->anonymous) &&
+        !gate_account_is_valid(account)) {
         server_session_end_input(connection);
     }
     server_waiters_check(connection);
