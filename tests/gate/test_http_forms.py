@@ -1,14 +1,16 @@
 """An option, a version or a cursor means the same on every HTTP route, and an error names its cause."""
+import http.client
 import itertools
 import json
 import os
 import shutil
+import socket
 import subprocess
 import time
 from unittest import mock
 from urllib.parse import quote
 
-from rig import Gate, client, kvctl, partition_metric, program, until
+from rig import PATIENCE_S, Gate, client, kvctl, partition_metric, place, program, until
 from web import WebCase, events
 
 DAY_S = 86400
@@ -138,6 +140,49 @@ class Forms(WebCase):
         self.assertEqual(self.expect(200, "GET", "/v1/keys?prefix=l/é/".replace("é", quote("é")) + "&delimiter=x/")["prefixes"], ["l/é/x/"])
         self.assertEqual(json.loads(kvctl("ls", "l/", "--limit=2", "-o", "json")), {"op": "ls", "status": "ok", "result": names[:2], "more": True})
         self.expect(400, "GET", "/v1/keys?delimiter=/&reverse=true")
+
+
+class LargeDeletes(WebCase):
+    cluster = ("--nodes", 1, "--partitions", 2)
+
+    def count(self, prefix: str) -> int:
+        return int(kvctl("scan", "--prefix", prefix, "--count-only", "--timeout=60s"))
+
+    def test_a_range_beyond_the_atomic_limit_is_deleted_by_pages(self) -> None:
+        fill({key: "v" for key in ["a", "big", "big0"] + [f"big/{i}" for i in range(25000)]})
+        client(self.gate.redis, db=1).set("other", 1)
+        for query in "", "&atomic=true":
+            self.assertIn("atomic=false", self.expect(413, "DELETE", "/v1/keys?prefix=big/" + query)["text"])
+        self.expect(400, "DELETE", "/v1/keys?prefix=&all=true&atomic=false")
+        self.expect(400, "DELETE", "/v1/keys?prefix=big/&atomic=no")
+        self.expect(400, "DELETE", "/v1/keys?prefix=big/&atomic=false", Idempotency_Key="one")
+        for query, deleted in ("prefix=big/", 25000), ("prefix=big/", 0), ("to=big", 1):
+            self.assertEqual(self.expect(200, "DELETE", "/v1/keys?atomic=false&" + query)["result"], deleted)
+        self.assertEqual((self.count("big"), client(self.gate.redis, db=1).get("other")), (2, b"1"))
+
+    def test_a_failure_says_how_far_it_came(self) -> None:
+        fill({f"part/{i:04}": "v" for i in range(3500)})
+        path = "/v1/keys?prefix=part/&atomic=false"
+        kvctl("freeze", "part/34")
+        refused = self.expect(403, "DELETE", path)
+        self.assertEqual(("frozen" in refused["text"], refused["deleted"], self.count("part/")), (True, 0, 3500))
+        self.assertEqual(self.expect(200, "DELETE", "/v1/keys?from=part/33&to=part/34&atomic=false")["result"], 100)
+        kvctl("freeze", "part/34", "--off")
+        release = self.hold("part/1500")
+        failed = self.expect(409, "DELETE", path)
+        release()
+        self.assertRegex(failed["text"], f"after {failed['deleted']} keys.*'part/1500' has been locked")
+        self.assertEqual((self.count("part/"), kvctl("get", "part/1500")), (3400 - failed["deleted"], "v"))
+        self.assertEqual(self.expect(200, "DELETE", path)["result"], 3400 - failed["deleted"])
+
+    def test_it_stops_when_its_caller_has_gone(self) -> None:
+        fill({f"gone/{i}": "v" for i in range(10000)})
+        connection = self.enterContext(socket.create_connection(place(self.gate.http), PATIENCE_S))
+        connection.sendall(b"DELETE /v1/keys?prefix=gone/&atomic=false HTTP/1.1\r\nHost: localhost\r\n\r\n", socket.MSG_MORE)
+        connection.shutdown(socket.SHUT_WR)  # The request arrives together with its end.
+        response = http.client.HTTPResponse(connection)
+        response.begin()
+        self.assertEqual((response.status, json.loads(response.read())["deleted"]), (503, 10000 - self.count("gone/")))
 
 
 class Warnings(WebCase):

@@ -114,6 +114,14 @@ class Closed(Case):
         until(lambda: time.time() > end)
         self.assertEqual((bob("get", "shop/1"), ann("flushall"), kvctl("get", "other")), (b"$-1", b"+OK", "1"))
 
+    def test_a_delete_by_pages_has_the_rights_of_its_user(self) -> None:
+        kvctl("mput", "pages/a/1", 1, "pages/b/1", 1)
+        add_user("looker", "reader")
+        add_user("owner", "writer", "--prefix", "pages/a/")
+        for user, prefix, status, left in ("looker", "pages/a/", 403, "2"), ("owner", "pages/", 403, "2"), ("owner", "pages/a/", 200, "1"):
+            self.assertEqual(curl(f"{self.gate.http}/v1/keys?prefix={prefix}&atomic=false", "-XDELETE", f"-u{user}:secret"), status)
+            self.assertEqual(kvctl("scan", "--prefix=pages/", "--count-only"), left)
+
     def test_a_login_ends_with_its_password(self):
         add_user("cat", "writer")
         wire, subscriber = self.log_in("cat"), self.log_in("cat")

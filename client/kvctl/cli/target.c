@@ -276,6 +276,11 @@ kv_status kvctl_execute(kv_client *client, const kv_op *op, kv_result **ret_resu
     return status;
 }
 
+void kvctl_keep_reason(const struct request_caller *caller)
+{
+    last_reason = caller->reason;
+}
+
 void kvctl_find_holder(kv_client *client, const kv_op *op, kv_status status)
 {
     struct request_caller caller = kvctl_caller_of(client);

@@ -8,9 +8,11 @@
 #include "client/kvctl/data/data_commands.h"
 #include "client/kvctl/data/prefix_slips.h"
 #include "client/kvctl/data/request.h"
+#include "client/request/request_delete.h"
 #include "client/request/request_range.h"
 #include "client/format/shown.h"
 #include "client/kvctl/cli/advice.h"
+#include "client/kvctl/cli/fence.h"
 #include "client/kvctl/cli/renewer.h"
 #include "client/kvctl/cli/target.h"
 
@@ -43,8 +45,7 @@ static struct request_range reader_of(const struct range *range, uint64_t limit)
                                                                     : REQUEST_RESERVED_SHOWN,
                                   .limit = limit,
                                   .keys_only = kvctl_given(options, KVCTL_OPTION_KEYS_ONLY),
-                                  .wants_json = options->output == KVCTL_OUTPUT_JSON &&
-                                                range->request->op.code != KV_OP_DELETE,
+                                  .wants_json = options->output == KVCTL_OUTPUT_JSON,
                                   .encoding = options->encoding};
 }
 
@@ -271,34 +272,31 @@ enum kvctl_exit kvctl_run_scan(const struct kvctl_command *command,
 
 /* ---- delete --prefix ---- */
 
-_Static_assert(KV_SCAN_ROWS_MAX <= KV_COMMAND_KEYS_MAX, "one command deletes a page");
+static kv_status tell_page(void *request, const kv_result *page, uint64_t start_us)
+{
+    kvctl_request_tell(request, page, start_us);
+    return KV_OK;
+}
 
-static enum kvctl_exit delete_page(struct range *range, const kv_result *page)
+static enum kvctl_exit delete_pages(struct range *range)
 {
     struct kvctl_request *request = range->request;
-    kv_op op = request->op;
-    kv_result *result = NULL;
-    op.keys = request->keys;
-    op.count = kv_result_count(page);
-    if (op.count == 0 || kvctl_given(request->options, KVCTL_OPTION_DRY_RUN)) {
-        range->deleted += op.count;
-        return KVCTL_EXIT_OK;
-    }
-    if (range->deleted == 0 && request_meets_frozen(range->client, format_slice(request->prefix))) {
+    struct request_caller caller = kvctl_caller_of(range->client);
+    struct request_deletion deletion = {
+        .range = {format_slice(request->op.from), format_slice(request->op.to)},
+        .fence = kvctl_fence(),
+        .token = request->op.token,
+        .no_wait = request->op.no_wait,
+        .only_counts = kvctl_given(request->options, KVCTL_OPTION_DRY_RUN),
+        .on_page = tell_page,
+        .context = request};
+    const kv_status status = request_delete_pages(&caller, &deletion);
+    kvctl_keep_reason(&caller);
+    range->deleted = deletion.deleted;
+    if (deletion.is_frozen) {
         return kvctl_fail(request->options, KVCTL_EXIT_AUTH,
                           "delete: REFUSED: " REQUEST_MEETS_FROZEN);
     }
-    for (uint32_t i = 0; i < op.count; i++) {
-        request->keys[i] = kv_result_key(page, i);
-    }
-    kv_status status = kvctl_execute(range->client, &op, &result);
-    status = status == KV_NOT_FOUND ? KV_OK : status; /* somebody else was faster */
-    for (uint32_t i = 0; i < kv_result_places(result); i++) {
-        const kv_status of_key = kv_result_place(result, i).status;
-        range->deleted += of_key == KV_OK;
-        status = status == KV_OK && of_key != KV_NOT_FOUND ? of_key : status;
-    }
-    kv_result_free(result);
     return status == KV_OK ? KVCTL_EXIT_OK
                            : kvctl_request_fail(request, range->client, status, NULL);
 }
@@ -335,8 +333,7 @@ static enum kvctl_exit delete_all(struct range *range)
                           "delete: an empty --prefix would match all keys; nothing was deleted");
     }
     const bool atomic = kvctl_given(options, KVCTL_OPTION_ATOMIC) && !dry;
-    const enum kvctl_exit code =
-        atomic ? delete_atomically(range) : walk(range, UINT64_MAX, delete_page);
+    const enum kvctl_exit code = atomic ? delete_atomically(range) : delete_pages(range);
     const json_int_t count = (json_int_t)range->deleted;
     if (code != KVCTL_EXIT_OK) {
         return dry || count == 0

@@ -10,6 +10,7 @@
 #include "client/format/removal.h"
 #include "client/gate/redis/server/server_internal.h"
 #include "client/gate/redis/commands/pattern.h"
+#include "client/request/request_delete.h"
 #include "client/request/request_range.h"
 
 /* A cursor is a number that JavaScript can hold, under which the store keeps the scan's position.
@@ -415,7 +416,7 @@ static bool delete_keys(struct walk *walk, bool *begun)
             }
         }
         if (op.step_count > 0 && !*begun && !walk->of_own &&
-            request_meets_frozen(walk->job->client, (kv_slice){0})) {
+            request_meets_frozen(walk->job->client, (struct wire_range){0})) {
             redis_error(&walk->call->reply, "NOPERM " REQUEST_MEETS_FROZEN);
             walk->failed = true;
         } else if (op.step_count > 0) {
