@@ -26,12 +26,13 @@ def contents(server):
 class Import(Case):
     listeners = ("redis",)
 
-    def start_redis(self):
+    def start_redis(self, *tls):
         """Another process may take the free port first."""
         with socket.socket() as probe:
             probe.bind(("127.0.0.1", 0))
             self.port = probe.getsockname()[1]
-        server = subprocess.Popen(["redis-server", "--bind", "127.0.0.1", "--port", str(self.port), "--save", "", "--dir", self.work,
+        ports = ("--port", "0", "--tls-port", str(self.port), *tls) if tls else ("--port", str(self.port))
+        server = subprocess.Popen(["redis-server", "--bind", "127.0.0.1", *ports, "--save", "", "--dir", self.work,
                                    "--requirepass", "p@ss/word"], stdout=subprocess.PIPE)
         self.addCleanup(server.kill)
         return any(b"Ready to accept" in line for line in server.stdout)
@@ -123,6 +124,25 @@ class Import(Case):
         # This gateway has no users, so its refusal shows that the password arrived.
         self.assertRegex(self.fails(self.url, "--gateway-password-file", file)[1], "the gateway at .*(AUTH|WRONGPASS)")
 
+    def test_both_ends_may_have_tls_and_are_verified(self) -> None:
+        key, certificate = self.work + "/tls.key", self.work + "/tls.crt"
+        subprocess.run(["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=test", "-addext", "subjectAltName=DNS:localhost",
+                        "-keyout", key, "-out", certificate], check=True, capture_output=True)
+        until(lambda: self.start_redis("--tls-cert-file", certificate, "--tls-key-file", key, "--tls-auth-clients", "no"))
+        source = redis.Redis("localhost", self.port, 0, "p@ss/word", ssl=True, ssl_ca_certs=certificate)
+        source.mset({"large": os.urandom(900000), **{f"k{i}": i for i in range(1500)}})
+        gate = self.another_gate("--tls-cert", certificate, "--tls-key", key, listeners=self.listeners)
+        url = f"rediss://:p%40ss%2Fword@localhost:{self.port}"
+        for words, text in [((url,), "not from a trusted CA"), ((url, "--ca-file", key), "no certificate"),
+                            ((url.replace("localhost", "127.0.0.1"), "--ca-file", certificate), "for another host"),
+                            ((url, "--ca-file", certificate, "--gateway", "rediss://" + gate.redis), "the gateway at .* for another host")]:
+            code, errors = self.fails(*words)
+            self.assertRegex(errors, text)
+            self.assertEqual((code, client(self.gate.redis).keys()), (1, []))
+        gateway = "rediss://" + gate.redis.replace("127.0.0.1", "localhost")
+        self.assertEqual(kvctl("import", url, "--ca-file", certificate, "--gateway", gateway), "stored 1501 keys")
+        self.assertTrue(contents(client(self.gate.redis)) == contents(source))
+
     def test_a_mistyped_address_does_not_show_its_password(self):
         for words in [(self.url.replace("redis", "valkey"),), (self.url.replace("//", "/"),), (self.url, "--gatway=" + self.url)]:
             self.assertEqual(self.fails(*words)[0], 2)
@@ -206,8 +226,8 @@ class Import(Case):
 
     def test_wrong_ends_are_refused(self):
         for words, code, text in [(("redis://" + self.gate.redis,), 2, "it is a kvgate"), ((self.url, "--gateway", self.url), 2, "not a kvgate"),
-                                  ((f"redis://127.0.0.1:{self.port}",), 1, "NOAUTH"), (("rediss://127.0.0.1",), 2, "TLS"),
-                                  ((self.url, "--gateway", "rediss://127.0.0.1"), 2, "TLS"),
+                                  ((f"redis://127.0.0.1:{self.port}",), 1, "NOAUTH"), ((self.url, "--ca-file", "ca.pem"), 2, "rediss://"),
+                                  ((self.url.replace("redis", "rediss"), "--timeout=1s"), 1, "for a port without TLS"),
                                   ((self.url + "/x",), 2, "must be"), ((self.url, "--if-absent"), 2, "only to files")]:
             found, errors = self.fails(*words)
             self.assertEqual(found, code, errors)

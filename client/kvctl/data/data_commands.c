@@ -272,7 +272,7 @@ static const struct kvctl_command commands[] = {
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(FORMAT), KVCTL_WITH(DRY_RUN), KVCTL_WITH(IF_ABSENT),
                KVCTL_WITH(KEY_COLUMN), KVCTL_WITH(VALUE_COLUMN), KVCTL_WITH(CHARSET),
                KVCTL_WITH(LEASE_TTL), KVCTL_WITH(GATEWAY), KVCTL_WITH(SOURCE_PASSWORD_FILE),
-               KVCTL_WITH(GATEWAY_PASSWORD_FILE)),
+               KVCTL_WITH(GATEWAY_PASSWORD_FILE), KVCTL_WITH(CA_FILE)),
      0, kvctl_run_import, "store the rows of a file: JSON, CSV, .env, etcd, Consul and more",
      "Detects the format, and unpacks gzip. If a file could mean two things, --format decides: "
      "json, object, etcd, consul, csv, comma, semicolon, tsv, plain-tsv, quoted-tsv, env or "
@@ -285,7 +285,7 @@ static const struct kvctl_command commands[] = {
      "\n"
      "redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE] copies a running Redis through a gateway, "
      "with its types, databases and expiry times. Stop its writers first. With a password from a "
-     "file or the environment, write redis://USER@HOST.\n"
+     "file or the environment, write redis://USER@HOST. For TLS, write rediss://.\n"
      "\n"
      "  kvctl import all.jsonl\n"
      "  kvctl import app.properties\n"

@@ -587,9 +587,10 @@ enum kvctl_exit kvctl_run_import(const struct kvctl_command *command,
         return code == KVCTL_EXIT_OK ? kvctl_import_redis(options, path) : code;
     }
     if (options->gateway != NULL || options->source_password_file != NULL ||
-        options->gateway_password_file != NULL) {
-        return kvctl_fail(options, KVCTL_EXIT_USAGE,
-                          "import: --gateway and the password files need a redis:// source");
+        options->gateway_password_file != NULL || options->ca_file != NULL) {
+        return kvctl_fail(
+            options, KVCTL_EXIT_USAGE,
+            "import: --gateway, --ca-file and the password files need a redis:// source");
     }
     const bool is_stdin = strcmp(path, "-") == 0;
     const int descriptor = is_stdin ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC);

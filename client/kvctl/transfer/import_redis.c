@@ -11,13 +11,10 @@
 
 #include "client/collections/names.h"
 #include "client/kvctl/cli/target.h"
-#include "client/kvctl/transfer/redis_link.h"
+#include "client/kvctl/transfer/redis_socket.h"
 #include "client/kvctl/transfer/transfer.h"
 
 #define TIMEOUT_MS_DEFAULT 60000
-
-/* After an interrupt, a server that is silent for this long is not waited for. */
-#define INTERRUPTED_TIMEOUT_S 1
 
 /* These limit one read from the source. */
 #define PAGE_KEYS  500
@@ -86,28 +83,14 @@ static void stop(struct copy *copy, const struct redis_end *end, enum kvctl_exit
     }
 }
 
-/* redisGetReply would begin its whole timeout again after a signal. An interrupt leaves a server
- * that answers a moment, so that the import can remove its temporary keys. */
-static int get_reply(redisContext *context, void **ret)
-{
-    int result = redisGetReplyFromReader(context, ret);
-    for (int sent = 0; result == REDIS_OK && *ret == NULL;) {
-        if (kvctl_interrupted()) {
-            (void)redisSetTimeout(context, (struct timeval){.tv_sec = INTERRUPTED_TIMEOUT_S});
-        }
-        result = sent == 0 ? redisBufferWrite(context, &sent) : redisBufferRead(context);
-        result = result == REDIS_OK ? redisGetReplyFromReader(context, ret) : result;
-    }
-    return result;
-}
-
 /* NULL: the import has stopped. */
 static redisReply *receive(struct copy *copy, const struct redis_end *end)
 {
     void *reply = NULL;
-    if (copy->code == KVCTL_EXIT_OK && get_reply(end->context, &reply) != REDIS_OK) {
+    const char *why = copy->code == KVCTL_EXIT_OK ? redis_socket_receive(end, &reply) : NULL;
+    if (why != NULL) {
         stop(copy, end, KVCTL_EXIT_FAILURE,
-             kvctl_interrupted() ? "interrupted; run the import again" : end->context->errstr);
+             kvctl_interrupted() ? "interrupted; run the import again" : why);
     }
     return reply;
 }
@@ -202,12 +185,9 @@ static void check_kind(struct copy *copy, const struct redis_end *end)
 static void connect_to(struct copy *copy, struct redis_end *end)
 {
     const uint64_t ms = kvctl_timeout_ms(copy->options, TIMEOUT_MS_DEFAULT);
-    const struct timeval timeout = {(time_t)(ms / 1000), (suseconds_t)(ms % 1000 * 1000)};
-    end->context = redisConnectWithTimeout(end->host, (int)end->port, timeout);
-    if (end->context == NULL || end->context->err != 0 ||
-        redisSetTimeout(end->context, timeout) != REDIS_OK) {
-        stop(copy, end, KVCTL_EXIT_FAILURE,
-             end->context == NULL ? "out of memory" : end->context->errstr);
+    const char *why = redis_socket_open(end, ms, copy->options->ca_file);
+    if (why != NULL) {
+        stop(copy, end, KVCTL_EXIT_FAILURE, why);
         return;
     }
     if (end->password != NULL) {
@@ -765,6 +745,11 @@ static enum kvctl_exit prepare(struct copy *copy, const char *source)
     }
     if (!kvctl_given(options, KVCTL_OPTION_DRY_RUN)) {
         code = redis_link_find_gateway(options, &copy->gateway);
+        if (code == KVCTL_EXIT_OK && options->ca_file != NULL && !copy->source.has_tls &&
+            !copy->gateway.has_tls) {
+            return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                              "import: --ca-file needs an address that begins with rediss://");
+        }
     }
     return code == KVCTL_EXIT_OK && copy->gateway.database >= 0 && copy->source.database < 0
                ? kvctl_fail(options, KVCTL_EXIT_USAGE,
@@ -789,8 +774,8 @@ enum kvctl_exit kvctl_import_redis(const struct kvctl_options *options, const ch
     copy_databases(&copy);
     kvctl_transfer_clear(&copy.progress);
     const enum kvctl_exit code = copy.code == KVCTL_EXIT_OK ? report(&copy) : copy.code;
-    redisFree(copy.source.context);
-    redisFree(copy.gateway.context);
+    redis_socket_close(&copy.source);
+    redis_socket_close(&copy.gateway);
     kv_buffer_close(&copy.words);
     kv_buffer_close(&copy.target);
     return kvctl_flush(options, code);

@@ -15,12 +15,13 @@
 #include "multicast/file/file.h"
 
 #define SCHEME       "redis://"
+#define TLS_SCHEME   "rediss://"
 #define DEFAULT_PORT 6379
 
 bool kvctl_is_redis_url(const char *source)
 {
     return strncmp(source, SCHEME, strlen(SCHEME)) == 0 ||
-           strncmp(source, "rediss://", strlen("rediss://")) == 0;
+           strncmp(source, TLS_SCHEME, strlen(TLS_SCHEME)) == 0;
 }
 
 static char *percent_decode(char *text)
@@ -53,13 +54,14 @@ static bool take_number(char *separator, long most, long *ret)
     return end == NULL || (*end == '\0' && *ret >= 0 && *ret <= most);
 }
 
-/* redis://[[USER]:PASSWORD@]HOST[:PORT][/DATABASE] */
+/* redis[s]://[[USER]:PASSWORD@]HOST[:PORT][/DATABASE] */
 static bool parse_url(const char *url, struct redis_end *ret)
 {
-    if (strncmp(url, SCHEME, strlen(SCHEME)) != 0 || strlen(url) >= sizeof ret->url) {
+    if (!kvctl_is_redis_url(url) || strlen(url) >= sizeof ret->url) {
         return false;
     }
-    snprintf(ret->url, sizeof ret->url, "%s", url + strlen(SCHEME));
+    ret->has_tls = strncmp(url, TLS_SCHEME, strlen(TLS_SCHEME)) == 0;
+    snprintf(ret->url, sizeof ret->url, "%s", url + strlen(ret->has_tls ? TLS_SCHEME : SCHEME));
     char *at = strrchr(ret->url, '@'), *host = at == NULL ? ret->url : at + 1;
     if (at != NULL) {
         *at = '\0';
@@ -127,7 +129,7 @@ enum kvctl_exit redis_link_find_source(const struct kvctl_options *options, cons
         return kvctl_fail(
             options, KVCTL_EXIT_USAGE,
             "import: the source must be redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE]; "
-            "TLS is not supported");
+            "for TLS, write rediss://");
     }
     return choose_password(options, options->source_password_file, "KV_SOURCE_PASSWORD", ret);
 }
@@ -173,7 +175,7 @@ enum kvctl_exit redis_link_find_gateway(const struct kvctl_options *options, str
     if (!valid) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
                           "import: --gateway must be redis://[USER:PASSWORD@]HOST[:PORT]; "
-                          "TLS is not supported");
+                          "for TLS, write rediss://");
     }
     return choose_password(options, options->gateway_password_file, "KV_GATEWAY_PASSWORD", ret);
 }

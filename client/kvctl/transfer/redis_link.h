@@ -21,10 +21,12 @@ struct redis_end {
     char secret[REDIS_PASSWORD_BYTES_MAX];
     const char *host, *user, *password; /* the last two may be NULL */
     long port, database;                /* database -1: not given */
-    struct redisContext *context;       /* the caller's */
+    bool has_tls;
+    struct redisContext *context; /* this and the next belong to redis_socket.h */
+    struct redis_tls *tls;
 };
 
-/* Fill in all but `role` and `context`. A failure has been reported. The gateway is that of
+/* Fill in all but `role` and the connection. A failure has been reported. The gateway is that of
  * --gateway, or else that of the local cluster. */
 enum kvctl_exit redis_link_find_source(const struct kvctl_options *options, const char *url,
                                        struct redis_end *ret);
