@@ -244,8 +244,8 @@ static const struct kvctl_command commands[] = {
     {"promote", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(PREFIX), KVCTL_WITH(YES)), 0,
      kvctl_run_promote, "end a mirror, and let clients write to its copy",
      "Needs no source, and prints the time up to which the copy has all writes. Exit code 4 if "
-     "the copy is not whole. It does not stop the source's writes: 'kvctl freeze' there does. "
-     "See docs/operations/mirror.md.\n"
+     "the copy is not whole. It does not stop the source's writes: 'kvctl freeze PREFIX' there "
+     "does, where '' is all keys. See docs/operations/mirror.md.\n"
      "\n"
      "  kvctl --cluster west promote\n"
      "  kvctl --cluster west promote --prefix acme/\n",

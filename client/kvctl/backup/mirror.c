@@ -323,7 +323,7 @@ static enum kvctl_exit promote(struct run *run)
     }
     print_result(run, &facts);
     kvctl_note(run->options, "promote: if the source still runs or returns, it takes writes until "
-                             "you run 'kvctl freeze' there");
+                             "you run 'kvctl freeze PREFIX' there; the prefix '' is all keys");
     return KVCTL_EXIT_OK;
 }
 

@@ -323,10 +323,10 @@ static kv_status find_entry(kv_client *client, struct wire_histories *all, kv_sl
             return KV_OK;
         }
         if (kv_slice_equal(kv_slice_of(other.data, common), kv_slice_of(prefix.data, common))) {
-            kv_set_error(
-                client,
-                "history is kept under '%.*s', and such prefixes cannot nest; name that one",
-                (int)other.size, (const char *)other.data);
+            kv_set_error(client,
+                         "history is kept under '%.*s', and such prefixes cannot nest; name that "
+                         "one, or turn its history off first",
+                         (int)other.size, (const char *)other.data);
             kv_text_tame(client->error);
             return KV_INVALID;
         }
