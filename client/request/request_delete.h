@@ -31,7 +31,7 @@ struct request_deletion {
  * and sets caller->reason. The caller needs a client of its own. */
 kv_status request_delete_pages(struct request_caller *caller, struct request_deletion *deletion);
 
-/* The answer, as that of an atomic range delete. After a failure, "deleted" says how far it came. */
+/* The answer is that of an atomic range delete. After a failure, "deleted" has the count. */
 json_t *request_deletion_json(const struct request_deletion *deletion, kv_status status,
                               const struct request_reason *reason);
 

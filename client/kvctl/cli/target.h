@@ -56,7 +56,7 @@ struct request_caller kvctl_caller_of(kv_client *client);
 /* Note the lock that explains the status of an operation that did not use kvctl_execute. */
 void kvctl_find_holder(kv_client *client, const kv_op *op, kv_status status);
 
-/* Keep the reason of a request that has run with a caller of kvctl_caller_of, as kvctl_execute does. */
+/* Keep the reason that a caller of kvctl_caller_of has got, as kvctl_execute does. */
 void kvctl_keep_reason(const struct request_caller *caller);
 
 /* After kvctl_execute has returned this status: which key is locked, and since when; and a clause

@@ -66,7 +66,7 @@ static const char *explain_certificate(struct redis_tls *tls)
     return tls->error;
 }
 
-/* Hosted servers often share an address, and need the name. It must not be an address [RFC 6066]. */
+/* Hosted servers often share an address, and need the name. RFC 6066 allows no address there. */
 static int name_server(gnutls_session_t session, const char *host)
 {
     struct in_addr address;

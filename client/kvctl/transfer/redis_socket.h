@@ -10,7 +10,7 @@
 #include "client/kvctl/transfer/redis_link.h"
 
 /* The timeout is that of each wait for the server. With TLS, its certificate must be for end->host,
- * and come from a CA of the system or of `ca_file`, which may be NULL. Close the end in any case. */
+ * and come from a CA of the system or of `ca_file`, which may be NULL. Always close the end. */
 const char *redis_socket_open(struct redis_end *end, uint64_t timeout_ms, const char *ca_file);
 void redis_socket_close(struct redis_end *end);
 
