@@ -153,6 +153,7 @@ class LargeDeletes(WebCase):
         client(self.gate.redis, db=1).set("other", 1)
         for query in "", "&atomic=true":
             self.assertIn("atomic=false", self.expect(413, "DELETE", "/v1/keys?prefix=big/" + query)["text"])
+        self.assertNotIn("atomic=false", self.expect(413, "DELETE", "/v1/keys?prefix=&all=true")["text"])
         self.expect(400, "DELETE", "/v1/keys?prefix=&all=true&atomic=false")
         self.expect(400, "DELETE", "/v1/keys?prefix=big/&atomic=no")
         self.expect(400, "DELETE", "/v1/keys?prefix=big/&atomic=false", Idempotency_Key="one")

@@ -118,7 +118,8 @@ class Closed(Case):
         kvctl("mput", "pages/a/1", 1, "pages/b/1", 1)
         add_user("looker", "reader")
         add_user("owner", "writer", "--prefix", "pages/a/")
-        for user, prefix, status, left in ("looker", "pages/a/", 403, "2"), ("owner", "pages/", 403, "2"), ("owner", "pages/a/", 200, "1"):
+        for user, prefix, status, left in [("looker", "pages/a/", 403, "2"), ("looker", "none/", 403, "2"),
+                                           ("owner", "pages/", 403, "2"), ("owner", "pages/a/", 200, "1")]:
             self.assertEqual(curl(f"{self.gate.http}/v1/keys?prefix={prefix}&atomic=false", "-XDELETE", f"-u{user}:secret"), status)
             self.assertEqual(kvctl("scan", "--prefix=pages/", "--count-only"), left)
 
