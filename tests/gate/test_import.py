@@ -134,11 +134,13 @@ class Import(Case):
         gate = self.another_gate("--tls-cert", certificate, "--tls-key", key, listeners=self.listeners)
         url = f"rediss://:p%40ss%2Fword@localhost:{self.port}"
         for words, text in [((url,), "not from a trusted CA"), ((url, "--ca-file", key), "no certificate"),
+                            ((url.replace("rediss", "redis"),), "write rediss://"),
                             ((url.replace("localhost", "127.0.0.1"), "--ca-file", certificate), "for another host"),
                             ((url, "--ca-file", certificate, "--gateway", "rediss://" + gate.redis), "the gateway at .* for another host")]:
             code, errors = self.fails(*words)
             self.assertRegex(errors, text)
             self.assertEqual((code, client(self.gate.redis).keys()), (1, []))
+        self.assertEqual(self.fails(url.replace("rediss", "redis"), "--ca-file", certificate, "--dry-run")[0], 2)
         gateway = "rediss://" + gate.redis.replace("127.0.0.1", "localhost")
         self.assertEqual(kvctl("import", url, "--ca-file", certificate, "--gateway", gateway), "stored 1501 keys")
         self.assertTrue(contents(client(self.gate.redis)) == contents(source))
@@ -227,7 +229,7 @@ class Import(Case):
     def test_wrong_ends_are_refused(self):
         for words, code, text in [(("redis://" + self.gate.redis,), 2, "it is a kvgate"), ((self.url, "--gateway", self.url), 2, "not a kvgate"),
                                   ((f"redis://127.0.0.1:{self.port}",), 1, "NOAUTH"), ((self.url, "--ca-file", "ca.pem"), 2, "rediss://"),
-                                  ((self.url.replace("redis", "rediss"), "--timeout=1s"), 1, "for a port without TLS"),
+                                  ((self.url.replace("redis", "rediss"), "--timeout=1s"), 1, "check that this port has TLS"),
                                   ((self.url + "/x",), 2, "must be"), ((self.url, "--if-absent"), 2, "only to files")]:
             found, errors = self.fails(*words)
             self.assertEqual(found, code, errors)

@@ -194,6 +194,9 @@ static void connect_to(struct copy *copy, struct redis_end *end)
         log_in(copy, end);
     }
     check_kind(copy, end);
+    if (!end->has_tls && end->context->err != 0 && !kvctl_interrupted()) {
+        kvctl_note(copy->options, "import: if that port has TLS, write rediss://");
+    }
 }
 
 /* ---- Writing ---- */
@@ -745,11 +748,13 @@ static enum kvctl_exit prepare(struct copy *copy, const char *source)
     }
     if (!kvctl_given(options, KVCTL_OPTION_DRY_RUN)) {
         code = redis_link_find_gateway(options, &copy->gateway);
-        if (code == KVCTL_EXIT_OK && options->ca_file != NULL && !copy->source.has_tls &&
-            !copy->gateway.has_tls) {
-            return kvctl_fail(options, KVCTL_EXIT_USAGE,
-                              "import: --ca-file needs an address that begins with rediss://");
-        }
+    }
+    /* A dry run does not look at the gateway, which may be the end that needs the file. */
+    const bool may_need_ca = copy->source.has_tls || copy->gateway.has_tls ||
+                             (copy->gateway.host == NULL && options->gateway != NULL);
+    if (code == KVCTL_EXIT_OK && options->ca_file != NULL && !may_need_ca) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "import: --ca-file needs an address that begins with rediss://");
     }
     return code == KVCTL_EXIT_OK && copy->gateway.database >= 0 && copy->source.database < 0
                ? kvctl_fail(options, KVCTL_EXIT_USAGE,

@@ -107,7 +107,10 @@ static const char *begin_tls(struct redis_end *end, const char *ca_file)
     if (result == GNUTLS_E_CERTIFICATE_VERIFICATION_ERROR) {
         return explain_certificate(tls);
     }
-    return result < 0 ? explain(tls, result, "; for a port without TLS, use redis://") : NULL;
+    if (result < 0 && kvctl_interrupted()) {
+        return "interrupted";
+    }
+    return result < 0 ? explain(tls, result, " (check that this port has TLS)") : NULL;
 }
 
 /* Send one record of the output. Without any, receive one. */
