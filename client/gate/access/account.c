@@ -269,7 +269,10 @@ static void renew_anonymous(struct gate *gate, kv_client *client)
             ? wire_users_at(&users, wire_users_find(&users, kv_slice_of_text(account->name)))
             : NULL;
     if (user != NULL && user->role != WIRE_USER_NONE && gate_login_anonymous(gate) == KV_OK) {
-        (void)fprintf(stderr, "kvgate: the --anonymous user has changed, and is logged in again\n");
+        (void)fprintf(stderr,
+                      "kvgate: the --anonymous user has changed, and is logged in again; clients "
+                      "without a login now have the role %s\n",
+                      wire_user_role_name(user->role));
     }
     wire_users_close(&users);
 }
