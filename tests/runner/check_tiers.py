@@ -27,7 +27,8 @@ def faults(tests, tiers):
             yield f"the tests of {' and '.join(names)} take {total:.0f} CPU seconds, of at most {budget}; move some to a later tier"
     is_released = f"## {tables.version()} (not released)" not in (tables.TOP / "CHANGELOG.md").read_text()
     if is_released and (owed := tables.Ledger().owed(tables.pieces_of(tests))):
-        yield f"CHANGELOG.md calls {tables.version()} released, but {len(owed)} pieces of the soak have not passed; run 'make release-check'"
+        yield (f"CHANGELOG.md calls {tables.version()} released, but {len(owed)} pieces of the soak have not passed; "
+               "mark it '(not released)' until 'make release-check' passes, or begin the next version")
 
 
 if __name__ == "__main__":
