@@ -52,10 +52,10 @@ GROUPS = {
     "Settings": [
         "kvctl keep-history live/ --for 2d; kvctl keep-history other/ --for 1h; kvctl keep-history other/ --forget; kvctl keep-history other/ --off",
         "kvctl watch keep-previous live/; kvctl watch keep-previous live/ --off",
-        "kvctl put ${K}a 1; kvctl freeze $K; kvctl put ${K}a 2 || is 1 kvctl get ${K}a; kvctl freeze $K --off; is 2 kvctl incr ${K}a",
         "kvctl log debug --slow 1ms; kvctl log info; kvctl workers 2",
         "kvctl workers auto; kvctl compact",
         "kvctl upgrade",
+        "kvctl put ${K}a 1; kvctl freeze $K; kvctl put ${K}a 2 || is 1 kvctl get ${K}a; kvctl freeze $K --off; is 2 kvctl incr ${K}a",
         "for node in 1 2 3; do kvctl node label $node host$node --zone zone$node; done; kvctl leader prefer zone2",
         "kvctl leader prefer any; kvctl rebalance on",
         "kvctl user add ann --role writer --prefix live/; kvctl user rotate ann; kvctl user remove ann",
