@@ -180,7 +180,7 @@ class Container(Case):
     def test_denied_access_names_the_directory_the_user_and_the_remedy(self):
         os.chmod(self.work, 0o755)
         os.chmod(".", 0o755)
-        for name in ("kvctl", "kvd"):
+        for name in ("kvctl", "kvd", "kvgate"):
             shutil.copy(program(name), self.work)
         for words in ("kvctl cluster run", "kvctl cluster run --dir=.", "kvd --dev --dir=data", "kvctl keygen --cluster-name=kv",
                       "kvctl export all.csv --endpoints=127.0.0.1:1"):
