@@ -153,7 +153,8 @@ class LargeDeletes(WebCase):
         client(self.gate.redis, db=1).set("other", 1)
         for query in "", "&atomic=true":
             self.assertIn("atomic=false", self.expect(413, "DELETE", "/v1/keys?prefix=big/" + query)["text"])
-        self.assertNotIn("atomic=false", self.expect(413, "DELETE", "/v1/keys?prefix=&all=true")["text"])
+        for query in "prefix=&all=true", "prefix=" + "p" * 500, "from=a&to=" + "p" * 500:
+            self.assertNotIn("atomic=false", self.expect(413, "DELETE", "/v1/keys?" + query)["text"])
         self.expect(400, "DELETE", "/v1/keys?prefix=&all=true&atomic=false")
         self.expect(400, "DELETE", "/v1/keys?prefix=big/&atomic=no")
         self.expect(400, "DELETE", "/v1/keys?prefix=big/&atomic=false", Idempotency_Key="one")

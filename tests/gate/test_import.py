@@ -140,7 +140,10 @@ class Import(Case):
             code, errors = self.fails(*words)
             self.assertRegex(errors, text)
             self.assertEqual((code, client(self.gate.redis).keys()), (1, []))
-        self.assertEqual(self.fails(url.replace("rediss", "redis"), "--ca-file", certificate, "--dry-run")[0], 2)
+        plain = url.replace("rediss", "redis")
+        self.assertIn("write rediss://", self.fails(plain, "-ojson")[1])
+        for words in (), ("--gateway", "redis://" + self.gate.redis):
+            self.assertEqual(self.fails(plain, "--ca-file", certificate, "--dry-run", *words)[0], 2)
         gateway = "rediss://" + gate.redis.replace("127.0.0.1", "localhost")
         self.assertEqual(kvctl("import", url, "--ca-file", certificate, "--gateway", gateway), "stored 1501 keys")
         self.assertTrue(contents(client(self.gate.redis)) == contents(source))

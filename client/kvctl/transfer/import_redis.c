@@ -48,6 +48,7 @@ struct copy {
     const struct kvctl_options *options;
     struct redis_end source, gateway; /* with --dry-run the latter has no context */
     enum kvctl_exit code;             /* not OK: it has stopped, and said why */
+    bool is_connecting;
     long database;
     uint64_t copied, failed;
     struct kvctl_transfer progress;
@@ -89,8 +90,12 @@ static redisReply *receive(struct copy *copy, const struct redis_end *end)
     void *reply = NULL;
     const char *why = copy->code == KVCTL_EXIT_OK ? redis_socket_receive(end, &reply) : NULL;
     if (why != NULL) {
+        const bool may_have_tls = copy->is_connecting && !end->has_tls;
+        char text[256];
+        snprintf(text, sizeof text, "%s%s", why,
+                 may_have_tls ? "; if that port has TLS, write rediss://" : "");
         stop(copy, end, KVCTL_EXIT_FAILURE,
-             kvctl_interrupted() ? "interrupted; run the import again" : why);
+             kvctl_interrupted() ? "interrupted; run the import again" : text);
     }
     return reply;
 }
@@ -190,13 +195,12 @@ static void connect_to(struct copy *copy, struct redis_end *end)
         stop(copy, end, KVCTL_EXIT_FAILURE, why);
         return;
     }
+    copy->is_connecting = true;
     if (end->password != NULL) {
         log_in(copy, end);
     }
     check_kind(copy, end);
-    if (!end->has_tls && end->context->err != 0 && !kvctl_interrupted()) {
-        kvctl_note(copy->options, "import: if that port has TLS, write rediss://");
-    }
+    copy->is_connecting = false;
 }
 
 /* ---- Writing ---- */
@@ -749,10 +753,8 @@ static enum kvctl_exit prepare(struct copy *copy, const char *source)
     if (!kvctl_given(options, KVCTL_OPTION_DRY_RUN)) {
         code = redis_link_find_gateway(options, &copy->gateway);
     }
-    /* A dry run does not look at the gateway, which may be the end that needs the file. */
-    const bool may_need_ca = copy->source.has_tls || copy->gateway.has_tls ||
-                             (copy->gateway.host == NULL && options->gateway != NULL);
-    if (code == KVCTL_EXIT_OK && options->ca_file != NULL && !may_need_ca) {
+    const bool has_tls = copy->source.has_tls || redis_link_has_tls(options->gateway);
+    if (code == KVCTL_EXIT_OK && options->ca_file != NULL && !has_tls) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
                           "import: --ca-file needs an address that begins with rediss://");
     }

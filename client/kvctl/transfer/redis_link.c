@@ -18,10 +18,14 @@
 #define TLS_SCHEME   "rediss://"
 #define DEFAULT_PORT 6379
 
+bool redis_link_has_tls(const char *url)
+{
+    return url != NULL && strncmp(url, TLS_SCHEME, strlen(TLS_SCHEME)) == 0;
+}
+
 bool kvctl_is_redis_url(const char *source)
 {
-    return strncmp(source, SCHEME, strlen(SCHEME)) == 0 ||
-           strncmp(source, TLS_SCHEME, strlen(TLS_SCHEME)) == 0;
+    return strncmp(source, SCHEME, strlen(SCHEME)) == 0 || redis_link_has_tls(source);
 }
 
 static char *percent_decode(char *text)
@@ -60,7 +64,7 @@ static bool parse_url(const char *url, struct redis_end *ret)
     if (!kvctl_is_redis_url(url) || strlen(url) >= sizeof ret->url) {
         return false;
     }
-    ret->has_tls = strncmp(url, TLS_SCHEME, strlen(TLS_SCHEME)) == 0;
+    ret->has_tls = redis_link_has_tls(url);
     snprintf(ret->url, sizeof ret->url, "%s", url + strlen(ret->has_tls ? TLS_SCHEME : SCHEME));
     char *at = strrchr(ret->url, '@'), *host = at == NULL ? ret->url : at + 1;
     if (at != NULL) {

@@ -26,6 +26,9 @@ struct redis_end {
     struct redis_tls *tls;
 };
 
+/* Return true if the address, which may be NULL, begins with rediss://. */
+bool redis_link_has_tls(const char *url);
+
 /* Fill in all but `role` and the connection. A failure has been reported. The gateway is that of
  * --gateway, or else that of the local cluster. */
 enum kvctl_exit redis_link_find_source(const struct kvctl_options *options, const char *url,
