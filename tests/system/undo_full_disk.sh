@@ -7,7 +7,8 @@ disk="$work/disk"
 mkdir "$disk"
 mount -t tmpfs -o size=220m kv-test "$disk" || skip "tmpfs cannot be mounted here"
 trap 'finish 2>/dev/null; umount -l "$disk"; rm -rf "$work"' EXIT
-export KVD_OPTIONS="--segment-mib 1 --reserve-mib 60 --checkpoint-mib 4" KV_CLUSTER="$disk/cluster"
+# A dropped history frees its space with the next checkpoint, for which an idle node waits 60 s by default.
+export KVD_OPTIONS="--segment-mib 1 --reserve-mib 60 --checkpoint-mib 4 --checkpoint-seconds 2" KV_CLUSTER="$disk/cluster"
 start --nodes 1 --partitions 1
 expect 0 kvctl keep-history '' --for 1d
 oldest="${out##* }"
