@@ -396,14 +396,9 @@ func (tx *Tx) ask(keys []string, brief bool) ([]*Entry, error) {
 	if tx.client.timeout() < secondAttempt {
 		r.timeout = secondAttempt
 	}
-	var first time.Time
 	r.makeBody = func() []byte {
-		// A distant or busy cluster needs longer, so only the earliest attempts are brief.
-		if first.IsZero() {
-			first = time.Now()
-		} else if time.Since(first) >= lockNotice {
-			delete(fields, "timeout_ms")
-		}
+		// Only the first attempt is brief, because a distant or busy cluster needs longer.
+		defer delete(fields, "timeout_ms")
 		return fields.text()
 	}
 	var answer txnAnswer

@@ -331,21 +331,13 @@ def a_transaction_goes_on_in_a_snapshot_only_if_that_agrees_with_its_reads(stage
     assert re.search("tx.(items|List) cannot run under a lock", client.next("text"))
 
 
-def a_read_of_a_transaction_notices_a_lock_also_after_a_quick_refusal(stage):
-    relay, key = stage.relay(), stage.prefix + "key"
-    client, holder = stage.client(relay), stage.client()
-    lock = holder.lock(keys=[key], ttl=600)
-    relay.on("timeout_ms", refuse(503, "BUSY"))
-    same([client.script(lines=gets(key), prefix=stage.prefix, timeout=20), relay.script], [[None], []])
-
-    def time_out_as_a_slow_cluster(forward):
-        forward()
-        holder.release(lock=lock)
-        return refuse(503, "UNAVAILABLE")(forward)
-
-    # The repeat must have the gateway's own timeout, so the second action stays unused.
-    relay.on("timeout_ms", time_out_as_a_slow_cluster, refuse(503, "BUSY"))
-    same([client.script(lines=gets(key), prefix=stage.prefix), len(relay.script)], [[None], 1])
+def only_the_first_attempt_of_a_read_in_a_transaction_is_too_short_for_a_distant_cluster(stage):
+    for code in ("BUSY", "UNAVAILABLE"):
+        relay = stage.relay()
+        client = stage.client(relay)
+        # The repeat must have the gateway's own timeout, so the second action stays unused.
+        relay.on("timeout_ms", refuse(503, code), refuse(503, code))
+        same([client.script(lines=gets(stage.prefix + "key"), prefix=stage.prefix), len(relay.script)], [[None], 1])
 
 
 def a_transaction_guards_its_ranges_and_sets_or_keeps_ttls(stage):
@@ -782,7 +774,7 @@ SLOW = [
     a_copy_gets_each_transaction_whole_and_once_while_gateways_fail,
     a_plain_watch_lists_again_after_a_gap,
     a_transaction_goes_on_in_a_snapshot_only_if_that_agrees_with_its_reads,
-    a_read_of_a_transaction_notices_a_lock_also_after_a_quick_refusal,
+    only_the_first_attempt_of_a_read_in_a_transaction_is_too_short_for_a_distant_cluster,
     waiters_for_many_locks_share_few_connections_and_each_gets_its_lock,
     writes_that_wait_let_others_pass_and_take_effect_once,
 ]

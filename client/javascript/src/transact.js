@@ -314,13 +314,9 @@ export class Attempt {
     const yieldsToLocks = plan.snapshotAfter < Infinity;
     const guards = [...this.guards.values()];
     const fields = { guards, ops: readingSteps(keys), lock_token: plan.lockToken };
-    // A distant or busy cluster needs longer, so only the earliest attempts are brief.
-    let briefUntil = brief ? Infinity : -Infinity;
-    const body = () => {
-      const time = now();
-      briefUntil = Math.min(briefUntil, time + LOCK_NOTICE_MS);
-      return toJson({ ...fields, timeout_ms: time < briefUntil ? LOCK_NOTICE_MS : undefined });
-    };
+    // Only the first attempt is brief, because a distant or busy cluster needs longer.
+    const timeouts = brief ? [LOCK_NOTICE_MS] : [];
+    const body = () => toJson({ ...fields, timeout_ms: timeouts.pop() });
     const timeout = Math.max(plan.http.timeoutOf(plan.call), SECOND_ATTEMPT_MS);
     return send(plan.http, { ...TXN, body, yieldsToLocks, timeout }, plan.call);
   }

@@ -291,19 +291,12 @@ class Transaction:
     async def _ask(self, keys: Sequence[bytes], brief: bool) -> Any:
         plan = self._plan
         fields = {"guards": self._guards, "ops": reading_steps(keys), "lock_token": plan.lock_token}
-        brief_until = math.inf if brief else -math.inf
-
-        def body() -> bytes:
-            """A distant or busy cluster needs longer, so only the earliest attempts are brief."""
-            nonlocal brief_until
-            now = time.monotonic()
-            brief_until = min(brief_until, now + LOCK_NOTICE_MS / 1000)
-            return to_json({**fields, "timeout_ms": LOCK_NOTICE_MS if now < brief_until else None})
-
+        # Only the first attempt is brief, because a distant or busy cluster needs longer.
+        timeouts = iter([LOCK_NOTICE_MS] if brief else [])
         request = Request(
             "POST",
             "/v1/txn",
-            body=body,
+            body=lambda: to_json({**fields, "timeout_ms": next(timeouts, None)}),
             expects="guards_held",
             yields_to_locks=plan.snapshot_after < math.inf,
             timeout=max(plan.gateways.timeout_of(plan.call), SECOND_ATTEMPT_S),
