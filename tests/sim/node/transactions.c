@@ -254,11 +254,7 @@ static void note_change(struct watched *watched, const kv_change *change)
     const uint32_t key = change->kind == KV_CHANGE_GAP ? 0 : index_of(change->key);
     os_trace("watch %d: c%u=%u at %u:%" PRIu64, (int)(watched - run.watches), key,
              number_of(change->value), change->group, change->index);
-    watched->gap =
-        watched->gap || change->kind == KV_CHANGE_GAP || watched->count[key] == WATCHED_CHANGES_MAX;
-    if (!watched->gap) {
-        watched->values[key][watched->count[key]++] = (uint16_t)number_of(change->value);
-    }
+    watched_note(watched, key, (uint16_t)number_of(change->value), change);
 }
 
 static void run_listing(kv_client *client)

@@ -2,10 +2,50 @@
 /* watched: see the header. */
 #include "tests/sim/node/watched.h"
 
-#include <string.h>
-#include <sys/param.h>
-
 #include "tests/sim/node/os.h"
+
+void watched_note(struct watched *watched, uint32_t key, uint16_t value, const kv_change *change)
+{
+    watched->gap =
+        watched->gap || change->kind == KV_CHANGE_GAP || watched->count[key] == WATCHED_CHANGES_MAX;
+    if (change->kind == KV_CHANGE_GAP && watched->lost[change->group].to == 0) {
+        watched->lost[change->group] = (struct kv_gap){change->index, change->first};
+    }
+    if (!watched->gap) {
+        const uint32_t at = watched->count[key]++;
+        watched->values[key][at] = value;
+        watched->places[key][at] = (kv_watch_position){change->group, change->index};
+    }
+}
+
+static bool has_lost(const struct watched *watched, kv_watch_position place)
+{
+    const struct kv_gap gap = watched->lost[place.group];
+    return gap.from <= place.index && place.index < gap.to;
+}
+
+/* [W3] A gap waits for other partitions, so their changes of a key can come before the gap that
+ * names its earlier ones. A watch may lack exactly the changes that its gaps name. */
+static bool agrees_from(const struct watched *one, const struct watched *all, uint32_t key,
+                        uint32_t at)
+{
+    for (uint32_t i = 0; i < one->count[key];) {
+        if (at == all->count[key]) {
+            return all->gap;
+        }
+        if (has_lost(all, one->places[key][i])) {
+            i++;
+        } else if (i > 0 && has_lost(one, all->places[key][at])) {
+            at++;
+        } else if (one->values[key][i] == all->values[key][at]) {
+            i++;
+            at++;
+        } else {
+            return false;
+        }
+    }
+    return true;
+}
 
 /* Both watches are judged up to their first gaps. */
 static bool is_part_of(const struct watched *one, const struct watched *all, uint32_t key)
@@ -13,9 +53,7 @@ static bool is_part_of(const struct watched *one, const struct watched *all, uin
     const uint16_t listed = one->values[key][0];
     bool may_follow_gap = all->gap;
     for (uint32_t at = 0; at < all->count[key]; at++) {
-        const uint32_t shared = MIN(one->count[key], all->count[key] - at);
-        if ((all->gap || shared == one->count[key]) &&
-            memcmp(&all->values[key][at], one->values[key], shared * sizeof(uint16_t)) == 0) {
+        if (agrees_from(one, all, key, at)) {
             return true;
         }
         may_follow_gap = may_follow_gap && (listed == 0 || all->values[key][at] != listed);

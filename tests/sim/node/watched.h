@@ -3,16 +3,23 @@
 #ifndef KV_SIM_NODE_WATCHED_H
 #define KV_SIM_NODE_WATCHED_H
 
+#include "client/lib/kv.h"
+#include "client/lib/watch/kv_stream.h"
 #include "tests/sim/node/serial.h"
 
 #define WATCHED_CHANGES_MAX 512
 
-/* A watch's observations of each key: the listed value, then its changes. */
+/* A watch's observations of each key: the listed value, then its changes up to the first gap. */
 struct watched {
     bool gap;
     uint32_t count[SERIAL_KEYS];
     uint16_t values[SERIAL_KEYS][WATCHED_CHANGES_MAX];
+    kv_watch_position places[SERIAL_KEYS][WATCHED_CHANGES_MAX]; /* zero for the listed value */
+    struct kv_gap lost[KV_GROUPS_MAX];                          /* each group's first gap */
 };
+
+/* Record a change of this key to this value, or a gap. */
+void watched_note(struct watched *watched, uint32_t key, uint16_t value, const kv_change *change);
 
 /* The first watch saw everything. The run fails unless each other one saw a stretch of that. */
 void watched_check(const struct watched *watches, uint32_t count);

@@ -361,6 +361,8 @@ static bool follow(struct world *world, uint32_t p)
     if (!kv_streams_take(world->streams, PARTITIONS, p, &taken)) {
         return false;
     }
+    /* No change overtakes a gap of its own partition. */
+    assert_int_equal(world->streams[p].gap_state, KV_GAP_NONE);
     const uint8_t key = taken.key.data[0];
     memcpy(&world->seen[key], taken.value.data, sizeof world->seen[key]);
     world->outdated += world->seen[key] < world->hidden[key];
@@ -409,6 +411,28 @@ static void a_gap_waits_for_older_changes_also_if_the_watch_is_resumed(void **st
         assert_int_equal(world.gaps, 0);
         resume(&world);
         follow_to_the_end(&world);
+        assert_int_equal(world.gaps, 1);
+        assert_int_equal(world.outdated, 0);
+        close_world(&world);
+    }
+}
+
+/* After the gap, the second write would overwrite the third, which the watcher has then read. */
+static void a_change_between_two_lost_ones_comes_before_their_gap(void **state)
+{
+    (void)state;
+    for (int restarts = 0; restarts < 2; restarts++) {
+        struct world world = {.clock = 0};
+        watch_from_the_beginning(&world);
+        put(&world, 0);
+        move(&world, 0, 1);
+        put(&world, 0);
+        move(&world, 0, 0);
+        put(&world, 0);
+        execute_all(&world);
+        forget(&world, 0, restarts);
+        follow_to_the_end(&world);
+        assert_int_equal(world.hidden[0], 3);
         assert_int_equal(world.gaps, 1);
         assert_int_equal(world.outdated, 0);
         close_world(&world);
@@ -514,6 +538,7 @@ int main(void)
         cmocka_unit_test(a_replica_that_has_restarted_says_that_earlier_barriers_are_passed),
         cmocka_unit_test(many_barriers_take_several_answers_and_too_many_are_a_gap),
         cmocka_unit_test(a_gap_waits_for_older_changes_also_if_the_watch_is_resumed),
+        cmocka_unit_test(a_change_between_two_lost_ones_comes_before_their_gap),
         cmocka_unit_test(a_gap_that_could_not_wait_is_repeated_after_the_older_changes),
         cmocka_unit_test(a_copy_that_is_read_again_at_each_gap_ends_up_right),
         cmocka_unit_test(barriers_are_sent_from_level_9_on_and_name_partitions_only),
