@@ -35,8 +35,8 @@ def sh(line, text="", status=0):
     return (done.stderr if status else done.stdout).strip()
 
 
-def eventually(line, text=""):
-    deadline = time.monotonic() + 120
+def eventually(line, text="", seconds=120):
+    deadline = time.monotonic() + seconds
     while time.monotonic() < deadline:
         with contextlib.suppress(AssertionError):
             return sh(line, text)
@@ -51,6 +51,13 @@ def same(found, expected):
 def healthy():
     sh("kubectl rollout status statefulset $RELEASE --timeout 4m")
     eventually(f"kubectl wait pod {NODES} --for condition=Ready --timeout 5s; kvctl status")
+
+
+def delete_pods(which):
+    """kubectl's own wait can miss a deletion, and never end, if a new pod takes the name at once."""
+    uids = sh(f"kubectl get pods {which} -o json | jq -r '(.items[]? // .).metadata.uid'")
+    sh(f"kubectl delete pods {which} --wait=false")
+    eventually('pods=$(kubectl get pods -o json); ! grep -F -f - <(echo "$pods")', uids, seconds=60)
 
 
 def deploy(chart=CHART, **values):
@@ -123,7 +130,8 @@ def no_failed_write():
 
 @contextlib.contextmanager
 def down(pod):
-    sh(f"touch hold-{pod}; kubectl delete pod {pod}")
+    sh(f"touch hold-{pod}")
+    delete_pods(pod)
     yield
     sh(f"rm hold-{pod}")
 
@@ -175,13 +183,14 @@ def eviction():
 @scenario
 def lost_volume():
     with no_failed_write():
-        sh("kubectl delete pvc data-kv-1 --wait=false; kubectl delete pod kv-1")
+        sh("kubectl delete pvc data-kv-1 --wait=false")
+        delete_pods("kv-1")
         healthy()
 
 
 @scenario
 def all_at_once():
-    sh(f"kubectl delete pods {NODES} --timeout 1m")
+    delete_pods(NODES)
     healthy()
 
 
@@ -273,7 +282,8 @@ def restore():
     newest = max(Path("volumes").glob("*/files/*.kvb"))
     install(partitions=6, restore=f"kv-backups/files/{newest.name}", procedures={"configMap": {"name": "procedures"}})
     same(sh("kvctl incr second"), "3")
-    sh(f"kubectl delete pvc data-copy-1 --wait=false; kubectl delete pods {NODES}")
+    sh("kubectl delete pvc data-copy-1 --wait=false")
+    delete_pods(NODES)
     healthy()
     same(sh("kvctl get second"), "3")
 
