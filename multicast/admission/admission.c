@@ -176,6 +176,11 @@ void admit_resume_all(struct admit *admit, uint32_t lane)
     admit_queue_resume_all(admit->queue, lane);
 }
 
+bool admit_has_resumed(const struct admit *admit, uint32_t lane)
+{
+    return admit_queue_has_resumed(admit->queue, lane);
+}
+
 /* ---- Leaving ---- */
 
 void admit_finish(struct admit *admit, struct admit_request *queued, uint64_t work, kv_instant now)

@@ -111,6 +111,7 @@ void admit_hold(struct admit *admit, const struct admit_facts *facts, struct adm
 /* End a wait in a lane, or all of them. Those requests then go first, in their order. */
 void admit_resume(struct admit *admit, uint32_t lane, struct admit_wait wait, kv_instant now);
 void admit_resume_all(struct admit *admit, uint32_t lane);
+bool admit_has_resumed(const struct admit *admit, uint32_t lane);
 
 /* Remove a request that has been begun in its turn, and charge its work to its user and connection.
  * The second function is for one that has been begun out of turn. */

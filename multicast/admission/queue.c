@@ -339,7 +339,7 @@ static struct admit_share *first_with_credit(struct admit_queue *queue, struct a
  * charged. */
 struct admit_request *admit_queue_next(struct admit_queue *queue, uint32_t lane)
 {
-    if (!TAILQ_EMPTY(&queue->resumed[lane].requests)) {
+    if (admit_queue_has_resumed(queue, lane)) {
         return TAILQ_FIRST(&queue->resumed[lane].requests);
     }
     while (!TAILQ_EMPTY(&queue->lanes[lane].round)) {
@@ -462,6 +462,11 @@ void admit_queue_resume_all(struct admit_queue *queue, uint32_t lane)
             resume(queue, share);
         }
     }
+}
+
+bool admit_queue_has_resumed(const struct admit_queue *queue, uint32_t lane)
+{
+    return !TAILQ_EMPTY(&queue->resumed[lane].requests);
 }
 
 void admit_queue_keep(struct admit_queue *queue, struct admit_request *queued, kv_instant expires)

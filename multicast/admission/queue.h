@@ -80,6 +80,7 @@ struct admit_request *admit_queue_first_held(const struct admit_queue *queue, ui
                                              struct admit_wait wait); /* NULL: there is none */
 void admit_queue_resume(struct admit_queue *queue, uint32_t lane, struct admit_wait wait);
 void admit_queue_resume_all(struct admit_queue *queue, uint32_t lane);
+bool admit_queue_has_resumed(const struct admit_queue *queue, uint32_t lane);
 
 /* [A12] Return whether one client has sent `a` before `b`. The ids tell that within a session, and
  * the order of arrival between the sessions of one connection. */

@@ -103,37 +103,6 @@ static void serve(struct node *node, struct admit_request *queued)
     }
 }
 
-/* [AD1] A kept request is not a copy from the client, but what the other group's SOFT would bring.
- * So it gets no further refusal. */
-static struct node_fate offer_kept(struct node *node, struct node_member *member,
-                                   struct node_offer offer)
-{
-    const struct net_route *route = offer.route;
-    const struct net_route nowhere = {.version = route->version, .user = route->user};
-    offer.route = &nowhere;
-    const struct node_fate fate = node_on_ordered(node, member, &offer);
-    if (order_has_seen(member->order, offer.request->id)) {
-        (void)node_waiters_add(&node->waiters, member->group, offer.request->id, route);
-    }
-    return fate;
-}
-
-void node_admission_on_proposal(struct node *node, struct node_member *member, kv_message_id id)
-{
-    if (!leads(member) || order_has_seen(member->order, id)) {
-        return;
-    }
-    struct admit_request *queued = admit_note_proposal(node->serve->admit, member->group, id);
-    if (queued != NULL) {
-        const struct node_offer offer = offer_of(node, queued);
-        const struct node_fate fate = queued->copies == 0
-                                          ? offer_kept(node, member, offer)
-                                          : offer_write(node, member, queued, &offer);
-        KV_ASSERT(fate.kind != NODE_FATE_PAUSED); /* AD3 */
-        admit_remove(node->serve->admit, queued);
-    }
-}
-
 /* ---- Writes ---- */
 
 void node_port_resume(const struct node_port *port, struct admit_wait wait)
@@ -245,6 +214,43 @@ void node_admission_begin_writes(struct node *node)
         if (counts->waiting[g] > 0 || counts->held[g] > 0) {
             serve_lane(node, (kv_group_id){g});
         }
+    }
+}
+
+/* ---- Commands that another group has begun ---- */
+
+/* [AD1] A kept request is not a copy from the client, but what the other group's SOFT would bring.
+ * So it gets no further refusal. */
+static struct node_fate offer_kept(struct node *node, struct node_member *member,
+                                   struct node_offer offer)
+{
+    const struct net_route *route = offer.route;
+    const struct net_route nowhere = {.version = route->version, .user = route->user};
+    offer.route = &nowhere;
+    const struct node_fate fate = node_on_ordered(node, member, &offer);
+    if (order_has_seen(member->order, offer.request->id)) {
+        (void)node_waiters_add(&node->waiters, member->group, offer.request->id, route);
+    }
+    return fate;
+}
+
+void node_admission_on_proposal(struct node *node, struct node_member *member, kv_message_id id)
+{
+    if (!leads(member) || order_has_seen(member->order, id)) {
+        return;
+    }
+    /* [A6] This may be the next holder of a lock that has ended since the lane was last served. */
+    if (admit_has_resumed(node->serve->admit, member->group.value)) {
+        serve_lane(node, member->group);
+    }
+    struct admit_request *queued = admit_note_proposal(node->serve->admit, member->group, id);
+    if (queued != NULL) {
+        const struct node_offer offer = offer_of(node, queued);
+        const struct node_fate fate = queued->copies == 0
+                                          ? offer_kept(node, member, offer)
+                                          : offer_write(node, member, queued, &offer);
+        KV_ASSERT(fate.kind != NODE_FATE_PAUSED); /* AD3 */
+        admit_remove(node->serve->admit, queued);
     }
 }
 

@@ -24,7 +24,8 @@ void node_serve_close_member(struct node_member *member);
 void node_on_client(struct node *node, const struct net_route *route,
                     const struct wire_message *message);
 
-/* A SOFT or FIX names a command. Order it now if it waits here, or else as soon as it comes. */
+/* A SOFT or FIX names a command. Order it now if it waits here, or else as soon as it comes. Writes
+ * whose wait has ended go before it. */
 void node_admission_on_proposal(struct node *node, struct node_member *member, kv_message_id id);
 
 /* Have the waiting requests of changed users sent again. `change` may be NULL. */

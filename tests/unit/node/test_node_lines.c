@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Writes wait in lines until their application has room. No turn runs during a test, so only the
- * test moves the clock. [docs/internals/protocol/calls.md, CW5 to CW7] */
+/* Writes wait in lines until their application has room, or apart for a lock or a pause. No turn
+ * runs during a test, so only the test moves the clock. [calls.md, CW5 to CW7; admission.md, A6] */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -18,7 +18,8 @@ static struct node_rig rig;
 static uint32_t room;
 static uint64_t sent, taken; /* sequences of the last writes */
 static uint32_t budget_ms;
-static uint8_t lost_below; /* connections with lower numbers have closed */
+static uint8_t lost_below;       /* connections with lower numbers have closed */
+static struct node_verdict hold; /* for every write, unless it is NODE_ADMIT */
 
 bool __wrap_net_server_has_lost(const struct net_server *server, const struct net_route *route);
 
@@ -40,6 +41,9 @@ static struct node_verdict admit(void *state, const struct wire_request *request
     uint64_t line = 0;
     (void)state, (void)ret;
     memcpy(&line, request->body.data, sizeof line);
+    if (hold.admission != NODE_ADMIT) {
+        return hold;
+    }
     if (line != 0 && room == 0) {
         return (struct node_verdict){.admission = NODE_QUEUED, .wait = {ADMIT_PROCEDURE, line}};
     }
@@ -72,6 +76,7 @@ static int open_node(void **state)
     room = 0;
     sent = taken = 0;
     lost_below = 0;
+    hold.admission = NODE_ADMIT;
     budget_ms = BUDGET_MS;
     return 0;
 }
@@ -227,6 +232,29 @@ static void the_writes_of_a_line_too_many_are_refused(void **state)
     assert_int_equal(rig.node->serve->admit->refusals, 1);
 }
 
+/* [A6, LW6] A wait ends late in a turn, and the next turn begins with the peers' messages. */
+static void writes_whose_wait_has_ended_precede_the_next_proposal(void **state)
+{
+    static const struct node_verdict holds[] = {
+        {.admission = NODE_HELD, .wait = {ADMIT_LOCK, 1}},
+        {.admission = NODE_PAUSED, .wait = {.reason = ADMIT_SNAPSHOT}}};
+    struct node_member *member = node_member_of(rig.node, (kv_group_id){1});
+    const struct node_port port = node_port_of(rig.node, member);
+    const kv_message_id next_lock = {.session.registered.clock = {9}, .sequence = 1};
+    (void)state;
+    for (size_t i = 0; i < sizeof holds / sizeof holds[0]; i++) {
+        hold = holds[i];
+        send_writes(3, 0, 0);
+        hold.admission = NODE_ADMIT;
+        node_admission_on_proposal(rig.node, member, next_lock);
+        assert_int_equal(taken, sent - 3);
+        node_port_resume(&port, holds[i].wait);
+        node_admission_on_proposal(rig.node, member, next_lock);
+        assert_int_equal(taken, sent);
+        assert_false(node_admission_has_backlog(rig.node));
+    }
+}
+
 static enum node_limit limit_of(uint64_t slept_percent, uint64_t sync_percent, bool beside)
 {
     return node_limit_of(&(struct node_limit_sample){.period_us = 100,
@@ -261,6 +289,7 @@ int main(void)
         TEST(closed_connections_show_an_overload_without_a_deadline),
         TEST(a_light_connection_passes_the_backlog_of_another),
         TEST(the_writes_of_a_line_too_many_are_refused),
+        TEST(writes_whose_wait_has_ended_precede_the_next_proposal),
         cmocka_unit_test(the_limit_of_a_queue_follows_from_where_the_time_goes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
