@@ -79,6 +79,12 @@ static inline bool admit_is_recalled(const struct admit_request *queued)
     return queued->arrival.expires.us == 0;
 }
 
+static inline bool admit_has_waited_for(const struct admit_request *queued,
+                                        enum admit_reason reason)
+{
+    return (queued->reasons >> reason & 1) != 0;
+}
+
 /* Return whether all of the request's waits so far are signs of overload. */
 bool admit_shows_overload(const struct admit_request *queued);
 

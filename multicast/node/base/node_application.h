@@ -37,7 +37,7 @@ enum node_admission {
     NODE_STUCK,           /* BUSY for long, as when a group has failed; ret->body says why */
     NODE_FORBIDDEN,       /* refuse it, unless another group has taken it; ret->body says why */
     NODE_PAUSED,          /* ask again after node_port_resume for the pause */
-    NODE_HELD,            /* ask again after node_port_resume for the lock; one group only */
+    NODE_HELD,            /* ask again after node_port_resume for the lock, once; one group only */
     NODE_QUEUED,          /* ask again in each turn (admission/lines.h); one group only */
     NODE_MALFORMED        /* the body is not a valid command, or may not go to these destinations */
 };
@@ -45,7 +45,7 @@ enum node_admission {
 struct node_verdict {
     enum node_admission admission;
     struct admit_wait wait; /* PAUSED, HELD and QUEUED have this. */
-    /* For ADMIT and PAUSED, this is the request's work beyond its bytes (admission.h). */
+    /* For ADMIT, PAUSED and HELD, this is the request's work beyond its bytes (admission.h). */
     uint64_t work;
     uint64_t moved_bytes;  /* and the most bytes of values that it may move between its groups */
     uint64_t answer_bytes; /* and of the values that this group would return */

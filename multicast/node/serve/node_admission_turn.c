@@ -234,15 +234,26 @@ static struct node_fate offer_kept(struct node *node, struct node_member *member
     return fate;
 }
 
+/* [A6] A wait can end after this turn's writes have begun, and the next turn reads peers first. */
+static void serve_resumed(struct node *node, const struct node_member *member)
+{
+    struct admit *admit = node->serve->admit;
+    while (node->failure == STATUS_OK && admit_has_resumed(admit, member->group.value)) {
+        struct admit_request *queued =
+            admit_next_write(admit, node_admission_group(node, member), node->now);
+        if (queued == NULL) {
+            return;
+        }
+        serve(node, queued);
+    }
+}
+
 void node_admission_on_proposal(struct node *node, struct node_member *member, kv_message_id id)
 {
     if (!leads(member) || order_has_seen(member->order, id)) {
         return;
     }
-    /* [A6] This may be the next holder of a lock that has ended since the lane was last served. */
-    if (admit_has_resumed(node->serve->admit, member->group.value)) {
-        serve_lane(node, member->group);
-    }
+    serve_resumed(node, member); /* The command may be a lock's next holder. */
     struct admit_request *queued = admit_note_proposal(node->serve->admit, member->group, id);
     if (queued != NULL) {
         const struct node_offer offer = offer_of(node, queued);

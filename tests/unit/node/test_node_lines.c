@@ -255,6 +255,24 @@ static void writes_whose_wait_has_ended_precede_the_next_proposal(void **state)
     }
 }
 
+/* [LW6] Otherwise locks that follow each other could hold it back for ever. */
+static void a_write_is_held_for_only_one_lock(void **state)
+{
+    struct node_member *member = node_member_of(rig.node, (kv_group_id){1});
+    const struct node_port port = node_port_of(rig.node, member);
+    (void)state;
+    hold = (struct node_verdict){.admission = NODE_PAUSED, .wait.reason = ADMIT_SNAPSHOT};
+    send_writes(1, 0, 0);
+    for (uint64_t lock = 1; lock <= 2; lock++) {
+        assert_true(node_admission_has_backlog(rig.node));
+        node_port_resume(&port, hold.wait);
+        hold = (struct node_verdict){.admission = NODE_HELD, .wait = {ADMIT_LOCK, lock}};
+        (void)step();
+    }
+    assert_true(order_has_seen(member->order,
+                               (kv_message_id){.session.registered.clock = {1}, .sequence = sent}));
+}
+
 static enum node_limit limit_of(uint64_t slept_percent, uint64_t sync_percent, bool beside)
 {
     return node_limit_of(&(struct node_limit_sample){.period_us = 100,
@@ -290,6 +308,7 @@ int main(void)
         TEST(a_light_connection_passes_the_backlog_of_another),
         TEST(the_writes_of_a_line_too_many_are_refused),
         TEST(writes_whose_wait_has_ended_precede_the_next_proposal),
+        TEST(a_write_is_held_for_only_one_lock),
         cmocka_unit_test(the_limit_of_a_queue_follows_from_where_the_time_goes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
