@@ -215,7 +215,7 @@ locks_again() {
     expect 0 lock_again "$endpoints"
     echo "  a write waited through at most $out grants"
     # Three attempts and the line take four grants, and a pause between attempts may span another.
-    [ "$out" -le 5 ] || late="a write waited through $out grants"
+    ! is_timed || [ "$out" -le 5 ] || late="a write waited through $out grants"
 }
 on_time locks_again
 

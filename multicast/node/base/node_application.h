@@ -37,7 +37,7 @@ enum node_admission {
     NODE_STUCK,           /* BUSY for long, as when a group has failed; ret->body says why */
     NODE_FORBIDDEN,       /* refuse it, unless another group has taken it; ret->body says why */
     NODE_PAUSED,          /* ask again after node_port_resume for the pause */
-    NODE_HELD,            /* ask again after node_port_resume for the lock, once; one group only */
+    NODE_HELD,            /* ask again after node_port_resume for the lock; one group only */
     NODE_QUEUED,          /* ask again in each turn (admission/lines.h); one group only */
     NODE_MALFORMED        /* the body is not a valid command, or may not go to these destinations */
 };
