@@ -161,35 +161,12 @@ void admit_hold(struct admit *admit, const struct admit_facts *facts, struct adm
     }
 }
 
-static uint64_t rank_of(const struct admit_request *queued)
-{
-    return (uint64_t)queued->arrival.request.id.attempt << 32 | queued->locks;
-}
-
-/* [lock-waits.md, LW6] Only rejections bring a write into the oracle's line, and one write there
- * makes the next lock wait. More would only load the oracle. Among equals the last is chosen, so
- * that a pipeline keeps its order. */
-static void choose_one(struct admit_request *first)
-{
-    struct admit_request *chosen = first;
-    for (struct admit_request *queued = first; queued != NULL;
-         queued = TAILQ_NEXT(queued, in_share)) {
-        queued->locks++;
-        chosen = rank_of(queued) >= rank_of(chosen) ? queued : chosen;
-    }
-    chosen->is_chosen = true;
-}
-
 void admit_resume(struct admit *admit, uint32_t lane, struct admit_wait wait, kv_instant now)
 {
     KV_ASSERT(admit_reasons[wait.reason].scope == ADMIT_SCOPE_REQUEST);
-    struct admit_request *first = admit_queue_first_held(admit->queue, lane, wait);
-    for (struct admit_request *queued = first; queued != NULL;
-         queued = TAILQ_NEXT(queued, in_share)) {
+    for (struct admit_request *queued = admit_queue_first_held(admit->queue, lane, wait);
+         queued != NULL; queued = TAILQ_NEXT(queued, in_share)) {
         admit_cause_settle(admit, queued, now);
-    }
-    if (wait.reason == ADMIT_LOCK && first != NULL) {
-        choose_one(first);
     }
     admit_queue_resume(admit->queue, lane, wait);
 }

@@ -37,11 +37,9 @@ struct admit_request {
     struct admit_arrival arrival;     /* The request's body is `body`. */
     struct kv_fetch_progress fetched; /* The driver keeps this. */
     uint32_t copies; /* This many copies have had no answer. With none, the request is *kept*. */
-    bool is_chosen;  /* The driver orders this write even if it meets another lock (LW6). */
 
     /* The other fields are private to the core. */
     uint32_t reasons; /* Each reason for which the request has been held has a bit. */
-    uint32_t locks;   /* The request has waited for the end of this many locks. */
     kv_instant entered;
     uint64_t serial; /* The queue numbers the requests as they arrive. */
     struct admit_tally tally;

@@ -2,7 +2,6 @@
 kv_program(oracle_away oracle_away.c LIBS kv_client)
 
 # Clients of locks.sh, and what makes the wall clock jump.
-kv_program(lock_again lock_again.c LIBS kv_client)
 kv_program(lock_contenders lock_contenders.c LIBS kv_client)
 if(NOT KV_SANITIZE) # whose runtime has to be the first that is loaded
   foreach(shim clock_shim hint_shim load_shim scrub_shim sync_shim)

@@ -210,15 +210,6 @@ echo "  each had it $(echo "$out" | cut -d' ' -f1) to $(echo "$out" | cut -d' ' 
 checks=$((checks + 1))
 [ $(($(echo "$out" | cut -d' ' -f2) - $(echo "$out" | cut -d' ' -f1))) -le 2 ] || complain "not fair: $out"
 
-say "a client that locks again at once starves no write"
-locks_again() {
-    expect 0 lock_again "$endpoints"
-    echo "  a write waited through at most $out grants"
-    # Three attempts and the line take four grants, and a pause between attempts may span another.
-    ! is_timed || [ "$out" -le 5 ] || late="a write waited through $out grants"
-}
-on_time locks_again
-
 if [ -n "$shim" ]; then
     say "the wall clock jumps, by an hour and by ten years, forth and back"
     killed_after_jump() {

@@ -45,7 +45,7 @@ enum node_admission {
 struct node_verdict {
     enum node_admission admission;
     struct admit_wait wait; /* PAUSED, HELD and QUEUED have this. */
-    /* For ADMIT, PAUSED and HELD, this is the request's work beyond its bytes (admission.h). */
+    /* For ADMIT and PAUSED, this is the request's work beyond its bytes (admission.h). */
     uint64_t work;
     uint64_t moved_bytes;  /* and the most bytes of values that it may move between its groups */
     uint64_t answer_bytes; /* and of the values that this group would return */

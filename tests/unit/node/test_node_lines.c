@@ -16,8 +16,7 @@
 
 static struct node_rig rig;
 static uint32_t room;
-static uint64_t sent, taken;    /* sequences of the last writes */
-static uint32_t attempts[1024]; /* by sequence */
+static uint64_t sent, taken; /* sequences of the last writes */
 static uint32_t budget_ms;
 static uint8_t lost_below;       /* connections with lower numbers have closed */
 static struct node_verdict hold; /* for every write, unless it is NODE_ADMIT */
@@ -76,7 +75,6 @@ static int open_node(void **state)
     }
     room = 0;
     sent = taken = 0;
-    memset(attempts, 0, sizeof attempts);
     lost_below = 0;
     hold.admission = NODE_ADMIT;
     budget_ms = BUDGET_MS;
@@ -97,9 +95,7 @@ static void send_as(uint64_t sequence, uint8_t connection, uint64_t line)
         .kind = WIRE_MESSAGE_REQUEST,
         .group = group,
         .as.request = {.mode = WIRE_REQUEST_ORDERED,
-                       .id = {.session.registered.clock = {1U + connection},
-                              .sequence = sequence,
-                              .attempt = attempts[sequence]},
+                       .id = {.session.registered.clock = {1U + connection}, .sequence = sequence},
                        .budget_ms = budget_ms,
                        .destinations = kv_group_set_of(group),
                        .body = kv_slice_of(&line, sizeof line)}};
@@ -259,49 +255,6 @@ static void writes_whose_wait_has_ended_precede_the_next_proposal(void **state)
     }
 }
 
-/* End the lock that writes wait for, and let them meet the next one. */
-static void lock_again(void)
-{
-    const struct node_port port =
-        node_port_of(rig.node, node_member_of(rig.node, (kv_group_id){1}));
-    node_port_resume(&port, hold.wait);
-    hold.wait.key++;
-    (void)step();
-}
-
-/* Each bit stands for the write with that sequence, in its present attempt. */
-static uint32_t ordered_writes(void)
-{
-    struct order *order = node_member_of(rig.node, (kv_group_id){1})->order;
-    uint32_t bits = 0;
-    for (uint64_t i = 1; i <= sent; i++) {
-        const kv_message_id id = {
-            .session.registered.clock = {1}, .sequence = i, .attempt = attempts[i]};
-        bits |= (uint32_t)order_has_seen(order, id) << i;
-    }
-    return bits;
-}
-
-/* [LW6] The same write must collect the rejections, whatever arrives later. */
-static void one_write_is_ordered_whenever_a_lock_follows_a_lock(void **state)
-{
-    (void)state;
-    hold = (struct node_verdict){.admission = NODE_HELD, .wait = {ADMIT_LOCK, 1}};
-    send_writes(3, 0, 0);
-    assert_int_equal(ordered_writes(), 0);
-    for (uint32_t attempt = 1; attempt <= 3; attempt++) {
-        lock_again();
-        assert_int_equal(ordered_writes(), 1 << 3);
-        attempts[3] = attempt;
-        if (attempt < 3) {
-            send_as(3, 0, 0);
-        }
-        send_writes(1, 0, 0);
-    }
-    lock_again(); /* The caller of the third has gone, so an old write takes its place. */
-    assert_int_equal(ordered_writes(), 1 << 2);
-}
-
 static enum node_limit limit_of(uint64_t slept_percent, uint64_t sync_percent, bool beside)
 {
     return node_limit_of(&(struct node_limit_sample){.period_us = 100,
@@ -337,7 +290,6 @@ int main(void)
         TEST(a_light_connection_passes_the_backlog_of_another),
         TEST(the_writes_of_a_line_too_many_are_refused),
         TEST(writes_whose_wait_has_ended_precede_the_next_proposal),
-        TEST(one_write_is_ordered_whenever_a_lock_follows_a_lock),
         cmocka_unit_test(the_limit_of_a_queue_follows_from_where_the_time_goes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
