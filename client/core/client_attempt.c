@@ -91,13 +91,28 @@ static void client_note_waited(const struct client *client, struct client_operat
     }
 }
 
+/* Only STALE teaches something that another attempt can use at once. An operation that the oracle
+ * cannot run has no last attempt, so it hurries only after the first answers that name keys. */
+static bool client_must_pause(const struct client *client, const struct client_operation *operation)
+{
+    const struct wire_answer *answer = client->answer;
+    if (answer->verdict != WIRE_VERDICT_STALE && answer->verdict != WIRE_VERDICT_LOCK_LOST) {
+        return true;
+    }
+    return !client_can_exec(operation) &&
+           (answer->place_count == 0 || operation->noes >= CLIENT_NOES_MAX);
+}
+
 void client_on_no(struct client *client, struct client_operation *operation, struct client_leg *leg)
 {
     const enum wire_verdict verdict = client->answer->verdict;
     client_count_no(client, verdict);
     switch (operation->role) {
     case CLIENT_ROLE_USER:
-        if (operation->bundled > 0) { /* [bundles.md, BU5] */
+        if (operation->bundled > 0) {         /* [bundles.md, BU5] */
+            if (client_is_alone(operation)) { /* [BU11] or its keys may be numbered differently */
+                client_learn_no(client, operation);
+            }
             client_resolve_all(operation);
             client_fail(client, operation, CLIENT_STUCK, "");
             return;
@@ -115,10 +130,8 @@ void client_on_no(struct client *client, struct client_operation *operation, str
                    operation->op == WIRE_OP_MOVE) {
             operation->noes = 0; /* [lock-waits.md, LW7] */
         }
-        /* Only STALE teaches something that another attempt can use at once. */
         client_try_again(client, operation, verdict != WIRE_VERDICT_DEFERRED,
-                         (verdict != WIRE_VERDICT_STALE && verdict != WIRE_VERDICT_LOCK_LOST) ||
-                             !client_can_exec(operation));
+                         client_must_pause(client, operation));
         return;
     case CLIENT_ROLE_ABANDONED: /* nobody waits for another attempt */
     case CLIENT_ROLE_GIVE_BACK:

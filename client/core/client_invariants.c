@@ -52,6 +52,7 @@ static void client_check_attempt(const struct client *client,
     KV_ASSERT(status == STATUS_OK && scratch->op == operation->op);
     KV_ASSERT(
         wire_op_reads_everything(scratch->op) || operation->gather != NULL ||
+        (operation->never_ordered && !client_is_ordered(operation)) ||
         wire_command_fits(scratch, operation->destinations, /*execution*/ false, client->founded));
 }
 

@@ -3,12 +3,11 @@
  *
  * 1. An OK says it for sure: the command was there. What a NO says, or the oracle's map, is a hint of some age: it counts if
  *    it is newer than what is known.
- * 2. A place that was tried in vain is forgotten if the NO does not say a better one: home knows the way.
+ * 2. A place is forgotten only if an answer shows that it is wrong, and gives no better one. The
+ *    key's home then knows the way. [placement.md, P11]
  * 3. Nothing here can do harm. What makes no sense (a key that the command does not have, a partition that does not exist) is
  *    passed over. */
 #include "client/core/client_internal.h"
-
-#include <string.h>
 
 static bool client_is_sensible(struct client *client, const struct wire_command *command,
                                const struct wire_place *place)
@@ -73,35 +72,50 @@ static bool client_unlearn(struct client *client, kv_group_set destinations,
     return true;
 }
 
-void client_learn_no(struct client *client, const struct client_operation *operation)
+/* Takes what a rejection says of one key. Returns whether the next attempt can profit from it. */
+static bool client_learn_rejected(struct client *client, kv_group_set groups,
+                                  const struct wire_command *command,
+                                  const struct wire_place *place)
 {
-    client_learn_no_about(client, client_body_of(operation), operation->destinations,
-                          operation->exec);
+    const bool is_sensible = client_is_sensible(client, command, place);
+    if (place->key >= command->key_count) {
+        return false;
+    }
+    const kv_slice key = command->keys[place->key];
+    if (place->verdict != WIRE_VERDICT_STALE || command->exec) {
+        return is_sensible &&
+               (client_learn_hint(client, key, place) || place->verdict != WIRE_VERDICT_STALE);
+    }
+    /* "Ask the home" says nothing against a place that was learned after the attempt began. */
+    if (client_is_home(client, key, place)) {
+        (void)client_unlearn(client, groups, command, place->key);
+        return true;
+    }
+    return (is_sensible && client_learn_hint(client, key, place)) ||
+           client_unlearn(client, groups, command, place->key);
 }
 
-void client_learn_no_about(struct client *client, kv_slice body, kv_group_set groups, bool exec)
+void client_learn_no(struct client *client, const struct client_operation *operation)
+{
+    client_learn_no_about(client, client_body_of(operation), operation->destinations);
+}
+
+void client_learn_no_about(struct client *client, kv_slice body, kv_group_set groups)
 {
     const struct wire_answer *answer = client->answer;
     const struct wire_command *command = client_decode(client, body);
-    bool told[KV_COMMAND_KEYS_MAX];
     bool taught = false;
-    /* The oracle cannot run a command with ranges. If each NO cost it the places of the keys that
-     * the NO does not name, two moved keys would make it fail in turns for ever. */
-    const bool keeps_unnamed = command->ranges.count > 0 && answer->place_count > 0;
-    memset(told, keeps_unnamed, command->key_count * sizeof *told);
     for (uint32_t i = 0; i < answer->place_count; i++) {
-        const struct wire_place *place = &answer->places[i];
-        if (client_is_sensible(client, command, place)) {
-            told[place->key] = client_learn_hint(client, command->keys[place->key], place) ||
-                               place->verdict != WIRE_VERDICT_STALE;
-            taught = taught || told[place->key];
-        }
+        taught = client_learn_rejected(client, groups, command, &answer->places[i]) || taught;
     }
-    if (answer->verdict != WIRE_VERDICT_STALE || exec) {
+    if (answer->verdict != WIRE_VERDICT_STALE || command->exec) {
         return; /* nothing was said about those that it does not name, or no owners were named */
     }
-    for (uint32_t i = 0; i < command->key_count; i++) {
-        taught = (!told[i] && client_unlearn(client, groups, command, i)) || taught;
+    /* [P11] Under the policy borrow, the oracle hears that a place is wrong, but not which. */
+    const bool suspects_all = answer->place_count == 0 &&
+                              (command->key_count == 1 || command->policy == WIRE_POLICY_BORROW);
+    for (uint32_t i = 0; suspects_all && i < command->key_count; i++) {
+        taught = client_unlearn(client, groups, command, i) || taught;
     }
     if (!taught) {
         client_refresh(client); /* then it may be the map that is out of date */
@@ -125,9 +139,8 @@ void client_learn_verdicts(struct client *client, const struct client_operation 
             client_places_drop(&client->places, key);
         } else if (place->verdict == WIRE_VERDICT_OK) {
             client_learn_sure(client, key, place);
-        } else if (!client_learn_hint(client, key, place) && place->verdict == WIRE_VERDICT_STALE &&
-                   !operation->exec) {
-            (void)client_unlearn(client, operation->destinations, command, place->key);
+        } else {
+            (void)client_learn_rejected(client, operation->destinations, command, place);
         }
     }
 }

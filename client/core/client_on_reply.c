@@ -353,6 +353,18 @@ static const char *client_why_unsupported(struct client *client,
                : "the cluster does not support the operation; upgrade its nodes";
 }
 
+/* [placement.md, P11] A lender's STALE names only its own keys, and the target's names all. */
+static bool client_awaits_target(struct client *client, const struct client_operation *operation,
+                                 kv_group_id from)
+{
+    if (client->answer->verdict != WIRE_VERDICT_STALE || operation->policy != WIRE_POLICY_BORROW ||
+        operation->gather != NULL || kv_group_set_has(operation->destinations, KV_GROUP_ORACLE)) {
+        return false;
+    }
+    const struct wire_command *command = client_decode(client, client_body_of(operation));
+    return command->policy == WIRE_POLICY_BORROW && !kv_group_equal(from, command->target);
+}
+
 static void client_on_answered(struct client *client, struct client_operation *operation,
                                struct client_leg *leg, const struct client_response *response)
 {
@@ -367,6 +379,9 @@ static void client_on_answered(struct client *client, struct client_operation *o
     }
     if (wire_answer_decode(response->reply->body, client->answer) != STATUS_OK) {
         client_on_unsound(client, operation);
+        return;
+    }
+    if (client_awaits_target(client, operation, response->group)) {
         return;
     }
     client_mend_absent_key(operation, client->answer);

@@ -39,6 +39,7 @@ enum count_scope {
     X(LEASE_EXPIRED, CLUSTER, "reads of a key whose lease had expired")                            \
     X(DATE_EXPIRED, CLUSTER, "reads of a key after its expiry date")                               \
     X(PLANNED_MOVES, CLUSTER, "keys moved by the planner")                                         \
+    X(BOUNDED_RETRIES, CLUSTER, "commands that found their moved keys within the bound")           \
     X(VERIFIED, CLUSTER, "settlements of verified calls, at each replica")                         \
     X(CLIENT_ENDED, CLUSTER, "client sessions ended by another client")                            \
     X(LARGE_WRITES, CLUSTER, "writes of more than 1024 keys")                                      \

@@ -14,6 +14,7 @@
 {"bootstrap_again", 14}, /* 4 of 4 */
 {"bundle_overtaken", 2}, /* 4 of 4 */
 {"bundle_split_in_doubt", 1}, /* 4 of 4 */
+{"bundle_teaches_nothing", 1}, /* 4 of 4 */
 {"checkpoint_ahead", 1}, /* 3 of 4 */
 {"checkpoint_directory_sync", 3}, /* 3 of 4 */
 {"checkpoint_file_sync", 3}, /* 4 of 4 */
@@ -34,6 +35,7 @@
 {"fence_misses_new_partition", 32}, /* 0 of 4 */
 {"fence_passes_front", 2}, /* 3 of 4 */
 {"fences_ignore_fences", 2}, /* 3 of 4 */
+{"forgets_right_places", 1}, /* 4 of 4 */
 {"former_home_read_alone", 1}, /* 4 of 4 */
 {"ga3_exemption_forgotten", 1}, /* 4 of 4 */
 {"ga5_line_not_served", 1}, /* 4 of 4 */

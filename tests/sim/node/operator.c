@@ -607,6 +607,7 @@ int operator_run(void *unused)
         }
         clients_finish();
         clients_verify(NULL);
+        attempts_check();
     }
     os_finish();
 }

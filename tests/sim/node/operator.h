@@ -93,4 +93,12 @@ bool operator_break_link(void);
 
 bool operator_rebalance(void);
 
+/* ---- attempts.c ---- */
+
+/* Checks, in a calm cluster, that moved keys cost a command one retry. */
+void attempts_check(void);
+
+/* Returns a counter of kv_client_stats_json. */
+uint64_t attempts_counter(kv_client *client, const char *name);
+
 #endif

@@ -443,6 +443,12 @@ mutate(client/core/client_attempt.c
   "!operation->changed && !client_is_in_doubt(operation);"
   "!operation->changed &&
    (!client_is_in_doubt(operation) || (PLANTED(BUNDLE_SPLIT_IN_DOUBT) && operation->bundled > 0));")
+mutate(client/core/client_attempt.c
+  "if (client_is_alone(operation)) {"
+  "if (client_is_alone(operation) && !PLANTED(BUNDLE_TEACHES_NOTHING)) {")
+mutate(client/core/client_learn.c
+  "suspects_all && i <"
+  "(suspects_all || PLANTED(FORGETS_RIGHT_PLACES)) && i <")
 mutate(client/core/client_confirmers.c
   "*awaited = 0;"
   "@OLD@ if (PLANTED(ONE_CONFIRMER_AWAITED)) { confirming->awaited = (struct wire_confirmers){0}; }")

@@ -24,6 +24,8 @@
     X(SYNC_RELEASES_LATER, "sync_releases_later", 50)                                              \
     X(FAILED_SYNC_RELEASES, "failed_sync_releases", 1000)                                          \
     X(CHECKPOINT_AHEAD, "checkpoint_ahead", 50)                                                    \
+    X(FORGETS_RIGHT_PLACES, "forgets_right_places", 10)                                            \
+    X(BUNDLE_TEACHES_NOTHING, "bundle_teaches_nothing", 50)                                        \
     X(PRUNE_AHEAD, "prune_ahead", 1000)                                                            \
     X(PRUNE_KEPT, "prune_kept", 1000)                                                              \
     X(CHUNK_OUT_OF_ORDER, "chunk_out_of_order", 1000)                                              \

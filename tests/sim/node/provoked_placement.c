@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* provoked_placement: situations in which the place of a key must not change any result. */
 #include <inttypes.h>
-#include <stdlib.h>
 
 #include "client/lib/admin/kv_directory.h"
 #include "partition/command/call.h"
@@ -82,8 +81,7 @@ static void submit_write(kv_client *client, kv_op_code code, uint32_t key, int64
 
 uint64_t provoked_redirects_of(kv_client *client)
 {
-    static const char name[] = "\"redirects\":";
-    return strtoull(strstr(kv_client_stats_json(client), name) + strlen(name), NULL, 10);
+    return attempts_counter(client, "redirects");
 }
 
 /* The last two keys are only there to have the bundles refused. */

@@ -205,9 +205,11 @@ static void run(struct model *model, const struct bench_send *send, struct model
 {
     /* An EXEC never gets a NO from a correct oracle; this one is not quite. */
     const uint32_t moods = send->exec ? 50 : 12;
+    /* Some commands lose every race with a move, until the oracle runs them. */
+    const bool starves = !send->exec && send->id.sequence % 4 == 0;
     if (send->op == WIRE_OP_SESSION_CLOSE) {
         say(ret, WIRE_VERDICT_OK);
-    } else if (model->faults && kv_prng_chance(&model->prng, 1, moods)) {
+    } else if (model->faults && (starves || kv_prng_chance(&model->prng, 1, moods))) {
         say(ret, kv_prng_chance(&model->prng, 1, 2) ? WIRE_VERDICT_STALE : WIRE_VERDICT_PINNED);
     } else if (send->op == WIRE_OP_CREATE || send->op == WIRE_OP_MOVE) {
         run_keys(model, send, ret);

@@ -180,7 +180,7 @@ static void a_place_that_was_tried_in_vain_is_forgotten(void **state)
     }
 }
 
-static void a_no_to_several_keys_drops_what_it_does_not_name(void **state)
+static void a_no_to_several_keys_keeps_what_it_does_not_name(void **state)
 {
     struct bench *bench = *state;
     char names[3][32];
@@ -198,20 +198,115 @@ static void a_no_to_several_keys_drops_what_it_does_not_name(void **state)
     bench_say_no(bench, &send, WIRE_VERDICT_STALE, 0, 3, 60);
     const struct bench_send next = bench_expect_send(bench);
     assert_int_equal(next.owners[0], 3);
-    assert_int_equal(next.owners[1], 1); /* from the places, and not named: asked at home again */
+    assert_int_equal(next.owners[1], 2); /* not named, and so right */
     assert_int_equal(next.owners[2], 1);
     /* A place that says OK of a key confirms it. */
     bench_skip(bench);
-    teach(bench, keys[1], 2, 70);
     static struct wire_answer stale;
     wire_answer_begin(&stale, WIRE_VERDICT_STALE);
     stale.place_count = 2;
     stale.places[0] = (struct wire_place){0, WIRE_VERDICT_OK, {3}, {{60}, {0}}};
-    stale.places[1] = (struct wire_place){1, WIRE_VERDICT_STALE, {2}, {{70}, {0}}};
+    stale.places[1] = (struct wire_place){1, WIRE_VERDICT_STALE, {3}, {{70}, {0}}};
     bench_answer_with(bench, &next, &stale);
     const struct bench_send third = bench_expect_send(bench);
     assert_int_equal(third.owners[0], 3);
-    assert_int_equal(third.owners[1], 2);
+    assert_int_equal(third.owners[1], 3);
+}
+
+/* Sends a write of two keys of home 1, which the client believes to be in partitions 2 and 3. */
+static struct bench_send write_placed_pair(struct bench *bench, char names[2][32],
+                                           enum client_policy policy)
+{
+    const char *const keys[] = {bench_keep_key(names[0], 1, PARTITIONS, 0),
+                                bench_keep_key(names[1], 1, PARTITIONS, 1), NULL};
+    teach(bench, keys[0], 2, 50);
+    teach(bench, keys[1], 3, 50);
+    const struct client_submit submit = {
+        .command = bench_command(WIRE_OP_MPUT, keys, "v"), .policy = policy, .target = {3}};
+    assert_int_equal(bench_submit_as(bench, 1, submit, SECOND), STATUS_OK);
+    return bench_expect_send(bench);
+}
+
+/* A hollow proposal gives such an answer. */
+static void a_no_that_names_no_key_keeps_all_places(void **state)
+{
+    struct bench *bench = *state;
+    char names[2][32];
+    const struct bench_send send = write_placed_pair(bench, names, CLIENT_POLICY_EXCHANGE);
+    bench_say_no(bench, &send, WIRE_VERDICT_STALE, 0, 0, 0);
+    assert_int_equal(believed(bench, names[0]), 2);
+    assert_int_equal(believed(bench, names[1]), 3);
+}
+
+/* A recorded answer has no hints, and a hint may name a partition that the client's map lacks. */
+static void a_key_that_is_named_without_a_usable_hint_is_forgotten(void **state)
+{
+    struct bench *bench = *state;
+    char names[2][32];
+    static struct wire_answer stale;
+    struct bench_send send = write_placed_pair(bench, names, CLIENT_POLICY_EXCHANGE);
+    for (uint32_t key = 0; key < 2; key++) {
+        wire_answer_begin(&stale, WIRE_VERDICT_STALE);
+        stale.places[stale.place_count++] =
+            (struct wire_place){key, WIRE_VERDICT_STALE, .group = {key == 0 ? 0 : 63}};
+        bench_skip(bench);
+        bench_answer_with(bench, &send, &stale);
+        send = bench_expect_send(bench);
+        assert_int_equal(believed(bench, names[0]), 1);
+        assert_int_equal(believed(bench, names[1]), key == 0 ? 3 : 1);
+    }
+}
+
+static void a_borrowing_command_learns_from_its_target(void **state)
+{
+    struct bench *bench = *state;
+    char names[2][32];
+    const struct bench_send lender = write_placed_pair(bench, names, CLIENT_POLICY_BORROW);
+    const struct bench_send target = bench_expect_send(bench);
+    const uint64_t stale = client_counters(bench->client).stale;
+    assert_int_equal(target.group.value, 3);
+    bench_say_no(bench, &lender, WIRE_VERDICT_STALE, 0, 0, 0);
+    assert_int_equal(client_counters(bench->client).stale, stale);
+    bench_say_no(bench, &target, WIRE_VERDICT_STALE, 1, 2, 60);
+    assert_int_equal(bench_expect_send(bench).destinations.bits, 0x4);
+}
+
+static void a_borrowing_command_that_is_told_no_key_asks_all_homes(void **state)
+{
+    struct bench *bench = *state;
+    char names[2][32];
+    (void)write_placed_pair(bench, names, CLIENT_POLICY_BORROW);
+    const struct bench_send target = bench_expect_send(bench);
+    bench_say_no(bench, &target, WIRE_VERDICT_STALE, 0, 0, 0);
+    assert_int_equal(bench_expect_send(bench).destinations.bits, 0x2);
+}
+
+static void a_late_pointer_to_the_home_keeps_a_newer_place(void **state)
+{
+    struct bench *bench = *state;
+    char key[32];
+    teach(bench, bench_keep_key(key, 1, PARTITIONS, 0), 2, 50);
+    const struct bench_send slow = get(bench, 1, key);
+    teach(bench, key, 3, 60);
+    bench_say_no(bench, &slow, WIRE_VERDICT_STALE, 0, 1, 0);
+    assert_int_equal(bench_expect_send(bench).group.value, 3);
+}
+
+/* The HTTP gateway reads keys in this form, which the oracle cannot run. */
+static void a_read_with_its_version_follows_the_first_hints_at_once(void **state)
+{
+    struct bench *bench = *state;
+    char name[32];
+    const char *const keys[] = {bench_keep_key(name, 1, PARTITIONS, 0), NULL};
+    struct wire_command *command = bench_command(WIRE_OP_GET, keys, "");
+    command->form = WIRE_GET_STAT;
+    assert_int_equal(bench_submit_command(bench, 1, command, SECOND, false), STATUS_OK);
+    for (uint16_t i = 0; i <= CLIENT_NOES_MAX; i++) {
+        const struct bench_send send = bench_expect_send(bench);
+        bench_say_no(bench, &send, WIRE_VERDICT_STALE, 0, (uint16_t)(2 + i % 2), 50u + i);
+    }
+    bench_expect_nothing(bench);
+    assert_int_equal(bench_next_request(bench, SECOND).group.value, believed(bench, name));
 }
 
 static void pinned_says_nothing_about_where_a_key_is(void **state)
@@ -414,7 +509,13 @@ int main(void)
         TEST(a_stale_answer_is_followed_and_remembered),
         TEST(the_places_of_a_no_obey_the_rule_of_versions),
         TEST(a_place_that_was_tried_in_vain_is_forgotten),
-        TEST(a_no_to_several_keys_drops_what_it_does_not_name),
+        TEST(a_no_to_several_keys_keeps_what_it_does_not_name),
+        TEST(a_no_that_names_no_key_keeps_all_places),
+        TEST(a_key_that_is_named_without_a_usable_hint_is_forgotten),
+        TEST(a_borrowing_command_learns_from_its_target),
+        TEST(a_borrowing_command_that_is_told_no_key_asks_all_homes),
+        TEST(a_late_pointer_to_the_home_keeps_a_newer_place),
+        TEST(a_read_with_its_version_follows_the_first_hints_at_once),
         TEST(pinned_says_nothing_about_where_a_key_is),
         TEST(places_that_make_no_sense_are_passed_over),
         TEST(what_an_ok_says_is_believed_whatever_was_known),
