@@ -293,7 +293,8 @@ kv_instant oracle_drive(void *state, const struct wire_directory *copy, kv_insta
         stop_planning(drive);
     }
     drive->now = now;
-    if (placement_pace_waits(&drive->pace, now, /* gentle */ true)) {
+    const enum placement_pause pause = strays ? PLACEMENT_PAUSE_USUAL : PLACEMENT_PAUSE_PLANNED;
+    if (placement_pace_waits(&drive->pace, now, pause)) {
         return drive->pace.until;
     }
     const bool due = plans && kv_instant_reached(drive->trial_until, now);

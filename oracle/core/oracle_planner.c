@@ -23,8 +23,9 @@
 #define CHANGE_KEPT_PART    16
 
 /* Each key of a sample is paired with this many of the next ones, so that the work grows with the
- * number of keys and not with its square. */
-#define PARTNERS_MAX 4
+ * number of keys and not with its square. More partners find no better plans, and their pairs push
+ * those of rarely used keys out of the table. */
+#define PARTNERS_MAX 3
 
 /* The work of one slice, in visits to a key or pair: about a millisecond. A visit that follows a
  * pointer or probes a hash table costs more. */
@@ -38,7 +39,7 @@
 #define DEVIATIONS_MIN         5
 
 /* [W3] Plans are still improving while each gains more than this multiple of the previous one. */
-#define IMPROVEMENT_MIN 1.1
+#define IMPROVEMENT_MIN 1.03
 
 /* [W3] A plan is decisive if it saves one visit in this many commands with a moving key. */
 #define AFFECTED_PER_VISIT_DECISIVE 2
@@ -107,7 +108,7 @@ static void count_pair(struct oracle_planner *planner, uint32_t a, uint32_t b, u
 {
     const struct oracle_pair pair = {{a < b ? a : b, a < b ? b : a}, count};
     const uint64_t both = (uint64_t)pair.keys[0] * ORACLE_PLANNER_KEYS_MAX + pair.keys[1];
-    size_t slot = (both * UINT64_C(0x9e3779b97f4a7c15) >> 45) % SLOTS;
+    size_t slot = (both * UINT64_C(0x9e3779b97f4a7c15) >> 40) % SLOTS;
     for (; planner->slots[slot] != 0; slot = (slot + 1) % SLOTS) {
         struct oracle_pair *known = &planner->pairs[planner->slots[slot] - 1];
         if (memcmp(known->keys, pair.keys, sizeof pair.keys) == 0) {

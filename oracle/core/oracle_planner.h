@@ -15,7 +15,7 @@
 
 /* The keys and pairs that are counted. They bound the planner's memory and the work of a plan. */
 #define ORACLE_PLANNER_KEYS_MAX  131072
-#define ORACLE_PLANNER_PAIRS_MAX 262144
+#define ORACLE_PLANNER_PAIRS_MAX 524288
 
 /* [W3] A plan's trial lasts this long. */
 #define ORACLE_TRIAL_US 5000000

@@ -387,7 +387,8 @@ kv_instant kv_drive(void *state, const struct wire_directory *directory, kv_inst
     }
     drive->version = version;
     learn(drive, directory);
-    if (!drive->rests && !placement_pace_waits(&drive->pace, now, drive->in_use)) {
+    const enum placement_pause pause = drive->in_use ? PLACEMENT_PAUSE_USUAL : PLACEMENT_PAUSE_NONE;
+    if (!drive->rests && !placement_pace_waits(&drive->pace, now, pause)) {
         go_on(machine, directory, now, ret);
     } else if (directory->wanted.rebalance != WIRE_REBALANCE_OFF &&
                kv_instant_reached(drive->hint_at, now)) {

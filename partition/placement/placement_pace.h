@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* placement_pace: one errand at a time, and behind each a pause of three times as long as it took.
+/* placement_pace: one errand at a time, and after each a pause in proportion to its duration.
  * [elastic.md, W5] */
 #ifndef PARTITION_PLACEMENT_PLACEMENT_PACE_H
 #define PARTITION_PLACEMENT_PLACEMENT_PACE_H
@@ -8,6 +8,13 @@
 
 /* An errand of which nothing is heard for so long is lost. */
 #define PLACEMENT_ERRAND_US 1000000
+
+/* The pause after an errand, as a multiple of the time that it took. */
+enum placement_pause {
+    PLACEMENT_PAUSE_NONE = 0,    /* There are no clients to pause for. */
+    PLACEMENT_PAUSE_USUAL = 3,   /* An operator waits for the work. */
+    PLACEMENT_PAUSE_PLANNED = 7, /* The work is optional, and makes commands on busy keys retry. */
+};
 
 /* Zero-initialise. */
 struct placement_pace {
@@ -36,12 +43,12 @@ static inline void placement_pace_rest(struct placement_pace *pace, uint64_t num
     pace->rests_until = number == pace->number ? until : pace->rests_until;
 }
 
-/* Return whether the next job has to wait, until pace->until. `gentle` is false if there are no
- * clients to pause for. */
-static inline bool placement_pace_waits(struct placement_pace *pace, kv_instant now, bool gentle)
+/* Return whether the next job has to wait, until pace->until. */
+static inline bool placement_pace_waits(struct placement_pace *pace, kv_instant now,
+                                        enum placement_pause pause)
 {
     if (pace->done) {
-        const kv_instant paused = kv_instant_add(now, gentle ? 3 * (now.us - pace->since.us) : 0);
+        const kv_instant paused = kv_instant_add(now, pause * (now.us - pace->since.us));
         *pace = (struct placement_pace){
             .until = kv_instant_min(pace->until,
                                     paused.us > pace->rests_until.us ? paused : pace->rests_until)};

@@ -14,6 +14,8 @@
 /* [W1] Each partition samples the first commands of each period. */
 enum { HINTS_PER_SECOND = 5, HINT_SAMPLES = 100, TRIAL_SECONDS = ORACLE_TRIAL_US / 1000000 };
 
+enum { DRAWS_MAX = 20 };
+
 /* The three keys of a user, in the order of their names. */
 enum kind { FOLLOWING, FOLLOWERS, TIMELINE, KINDS };
 
@@ -25,6 +27,7 @@ struct name {
 /* The totals of one period under one placement. */
 struct tally {
     uint64_t post_visits;
+    uint64_t spanning;
     double accesses[KV_GROUPS_MAX];
 };
 
@@ -41,7 +44,9 @@ struct model {
     uint32_t *follow_accesses; /* by key, in this period */
     uint8_t *ideal;            /* by user */
     uint32_t samples_left[KV_GROUPS_MAX];
+    uint64_t commands; /* with several keys */
     uint64_t posts;
+    uint32_t repeated_moves;
     struct tally planned_tally;
     struct tally ideal_tally;
 };
@@ -130,6 +135,9 @@ static void execute(struct model *model, const uint32_t *keys, uint32_t count, b
         ideal.bits |= UINT64_C(1) << ideal_owner;
         model->follow_accesses[keys[i]] += !is_post;
     }
+    model->commands += count > 1;
+    model->planned_tally.spanning += kv_group_set_count(planned) > 1;
+    model->ideal_tally.spanning += kv_group_set_count(ideal) > 1;
     if (is_post) {
         model->posts++;
         model->planned_tally.post_visits += (uint64_t)kv_group_set_count(planned);
@@ -156,8 +164,12 @@ static void post(struct model *model, uint32_t user)
 
 static void follow_or_unfollow(struct model *model, uint32_t user)
 {
-    const struct chirper_list *following = &model->graph.following[user];
     const bool follows = kv_prng_chance(&model->prng, 1, 2);
+    /* As in chirper.c, so that the number of all follows stays the same. */
+    for (int i = 0; i < DRAWS_MAX && !follows && model->graph.following[user].count == 0; i++) {
+        user = (uint32_t)kv_prng_below(&model->prng, model->graph.users);
+    }
+    const struct chirper_list *following = &model->graph.following[user];
     uint32_t other = 0;
     if (follows && chirper_graph_draw(&model->graph, user, &model->prng, &other)) {
         chirper_graph_follow(&model->graph, user, other);
@@ -207,6 +219,7 @@ static uint32_t run_trial(struct model *model)
         memcpy(&key, planned->key, sizeof key);
         if (planned->target != 0) {
             model->owners[key] = planned->target;
+            model->repeated_moves += planned->moved;
             oracle_planner_moved(planner, planned, (kv_group_id){planned->target}, model->now);
         }
     }
@@ -244,7 +257,9 @@ static double highest_load(const struct tally *tally, uint32_t partitions)
 struct model_figures model_run(struct model *model, uint32_t seconds)
 {
     struct model_figures figures = {0};
+    model->commands = 0;
     model->posts = 0;
+    model->repeated_moves = 0;
     model->planned_tally = (struct tally){0};
     model->ideal_tally = (struct tally){0};
     for (uint32_t i = 0; i < seconds / TRIAL_SECONDS; i++) {
@@ -253,6 +268,9 @@ struct model_figures model_run(struct model *model, uint32_t seconds)
     tally_accesses(model);
     figures.per_post = (double)model->planned_tally.post_visits / (double)model->posts;
     figures.ideal_per_post = (double)model->ideal_tally.post_visits / (double)model->posts;
+    figures.spanning = (double)model->planned_tally.spanning / (double)model->commands;
+    figures.ideal_spanning = (double)model->ideal_tally.spanning / (double)model->commands;
+    figures.repeated_moves = model->repeated_moves;
     figures.load = highest_load(&model->planned_tally, model->settings.partitions);
     figures.ideal_load = highest_load(&model->ideal_tally, model->settings.partitions);
     return figures;

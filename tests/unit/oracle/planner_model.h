@@ -19,7 +19,10 @@ struct model_figures {
     double ideal_per_post; /* per_post under the placement of chirper_graph_place */
     double load; /* key accesses of the busiest partition, at the end, relative to the mean */
     double ideal_load;
+    double spanning; /* the share of the commands with several keys that span partitions */
+    double ideal_spanning;
     uint32_t moves;
+    uint32_t repeated_moves; /* the moves of keys that had moved before */
 };
 
 struct model;

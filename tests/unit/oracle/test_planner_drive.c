@@ -186,6 +186,28 @@ static void rebalance_off_drops_the_plan_while_a_partition_is_emptied(void **sta
     assert_int_equal(leader->moves, 0);
 }
 
+/* Ends the MOVE that is under way after 10 ms, and returns the pause that follows it. */
+static uint64_t pause_after_move_us(struct leader *leader)
+{
+    struct placement_pace *pace = &leader->oracle->drive.pace;
+    const kv_instant end = kv_instant_add(pace->since, 10000);
+    placement_pace_end(pace, pace->number);
+    leader->now = end;
+    turn(leader);
+    return leader->now.us - end.us;
+}
+
+static void moves_take_an_eighth_of_the_time_unless_a_partition_waits_to_retire(void **state)
+{
+    struct leader *leader = *state;
+    leader->oracle->directory.wanted.retired = kv_group_set_of((kv_group_id){PARTITIONS});
+    run_until(leader, ORACLE_DRIVE_MOVING);
+    assert_int_equal(pause_after_move_us(leader), 70000);
+    turn(leader);
+    leader->oracle->places.counts[PARTITIONS] = 1;
+    assert_int_equal(pause_after_move_us(leader), 30000);
+}
+
 /* The commands go on spanning partitions, which must not be taken for a change of the workload. */
 static void a_plan_that_is_only_shown_keeps_the_counts(void **state)
 {
@@ -211,6 +233,8 @@ int main(void)
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(a_plan_that_is_only_shown_keeps_the_counts, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(
+            moves_take_an_eighth_of_the_time_unless_a_partition_waits_to_retire, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

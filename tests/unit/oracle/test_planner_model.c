@@ -75,6 +75,23 @@ static void communities_of_ten_thousand_users_are_found(void **state)
     check_steady(settings);
 }
 
+/* Each partition has more commands than it samples, and most keys are rarely used. */
+static void a_busy_cluster_is_planned_within_two_minutes_and_then_left_alone(void **state)
+{
+    (void)state;
+    struct model_settings settings = chirper(10000, 8, 8);
+    settings.commands_per_second = 6000;
+    struct model *model = model_new(&settings);
+    const struct model_figures first = model_run(model, 120);
+    const struct model_figures later = model_run(model, 60);
+    print_message("%u moves, %u repeated, %u later; %.3f span (ideal %.3f)\n", first.moves,
+                  first.repeated_moves, later.moves, later.spanning, later.ideal_spanning);
+    assert_true(later.spanning <= later.ideal_spanning * STEADY_RATIO_MAX);
+    assert_in_range(first.repeated_moves, 0, first.moves / 20);
+    assert_in_range(later.moves, 0, first.moves / 100);
+    model_destroy(&model);
+}
+
 static void communities_that_change_every_two_minutes_are_followed(void **state)
 {
     (void)state;
@@ -130,6 +147,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(separate_communities_are_found_and_then_left_alone),
         cmocka_unit_test(communities_of_ten_thousand_users_are_found),
+        cmocka_unit_test(a_busy_cluster_is_planned_within_two_minutes_and_then_left_alone),
         cmocka_unit_test(communities_that_change_every_two_minutes_are_followed),
         cmocka_unit_test(unequal_communities_are_found),
         cmocka_unit_test(more_communities_than_partitions_are_found),
