@@ -112,6 +112,20 @@ static size_t first_value(const struct chirper *chirper, uint32_t user, int key,
     return key == KEY_TIMELINE ? 0 : (size_t)snprintf(ret, 16, "%u", number);
 }
 
+/* Timelines grow and are cut, so in a long run all lengths between the two limits are equally
+ * common. The first posts are those of a user who does not exist. */
+static kv_bytes filled_timeline(uint32_t user)
+{
+    static char posts[CHIRPER_POSTS_MAX][CHIRPER_POST_BYTES];
+    const uint64_t count =
+        CHIRPER_POSTS_KEPT + bench_hash(user) % (CHIRPER_POSTS_MAX - CHIRPER_POSTS_KEPT + 1);
+
+    for (uint32_t i = 0; i < count; i++) {
+        chirper_post_write((struct chirper_post){SERVICE_USERS_MAX, i + 1}, posts[i]);
+    }
+    return kv_bytes_of(posts, count * CHIRPER_POST_BYTES);
+}
+
 static kv_status write_users(struct service *service)
 {
     struct chirper *chirper = service->data;
@@ -127,6 +141,9 @@ static kv_status write_users(struct service *service)
 
         keys[count] = key_of(service, user, key, chirper->names[count]);
         values[count] = kv_bytes_of(texts[count], first_value(chirper, user, key, texts[count]));
+        if (key == KEY_TIMELINE && service->settings->filled) {
+            values[count] = filled_timeline(user);
+        }
         if (++count == BATCH || i + 1 == service->settings->users * KEYS) {
             const kv_op op = {.code = KV_OP_MPUT, .keys = keys, .values = values, .count = count};
 

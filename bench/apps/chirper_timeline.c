@@ -10,6 +10,18 @@
 #define DIGITS     8
 #define HEAD_BYTES (2 * (DIGITS + 2)) /* "@00000007 #00000012 " */
 
+#define ALPHABET   "abcdefghijklmnopqrstuvwxyz"
+
+/* Returns the letters that follow the head of a post. */
+static const char *letters_of(struct chirper_post post)
+{
+    static const char letters[] = ALPHABET ALPHABET ALPHABET ALPHABET ALPHABET ALPHABET;
+
+    _Static_assert(sizeof letters >= sizeof ALPHABET + CHIRPER_POST_BYTES - HEAD_BYTES,
+                   "a post may begin at any letter");
+    return letters + (post.author + post.number + HEAD_BYTES) % (sizeof ALPHABET - 1);
+}
+
 void chirper_post_write(struct chirper_post post, char ret[CHIRPER_POST_BYTES])
 {
     char head[HEAD_BYTES + 1];
@@ -17,9 +29,7 @@ void chirper_post_write(struct chirper_post post, char ret[CHIRPER_POST_BYTES])
     KV_ASSERT(post.author < 100000000 && post.number < 100000000);
     snprintf(head, sizeof head, "@%08u #%08u ", post.author, post.number);
     memcpy(ret, head, HEAD_BYTES);
-    for (uint32_t i = HEAD_BYTES; i < CHIRPER_POST_BYTES; i++) {
-        ret[i] = (char)('a' + (post.author + post.number + i) % 26);
-    }
+    memcpy(ret + HEAD_BYTES, letters_of(post), CHIRPER_POST_BYTES - HEAD_BYTES);
 }
 
 static bool read_digits(const char *text, uint32_t *ret)
@@ -38,14 +48,12 @@ static bool read_digits(const char *text, uint32_t *ret)
 
 static bool read_post(const char *text, struct chirper_post *ret)
 {
-    char again[CHIRPER_POST_BYTES];
-
     if (text[0] != '@' || !read_digits(text + 1, &ret->author) ||
         !read_digits(text + DIGITS + 3, &ret->number)) {
         return false;
     }
-    chirper_post_write(*ret, again);
-    return memcmp(text, again, sizeof again) == 0;
+    return memcmp(text + 1 + DIGITS, " #", 2) == 0 && text[HEAD_BYTES - 1] == ' ' &&
+           memcmp(text + HEAD_BYTES, letters_of(*ret), CHIRPER_POST_BYTES - HEAD_BYTES) == 0;
 }
 
 const char *chirper_timeline_check(kv_bytes timeline, struct chirper_post last)
@@ -66,9 +74,10 @@ const char *chirper_timeline_check(kv_bytes timeline, struct chirper_post last)
         found = found || (post.author == last.author && post.number >= last.number);
         /* The next one of the author before it, if there is one. */
         for (size_t k = i; k-- > 0;) {
-            (void)read_digits(text + k * CHIRPER_POST_BYTES + 1, &other.author);
-            (void)read_digits(text + k * CHIRPER_POST_BYTES + DIGITS + 3, &other.number);
-            if (other.author == post.author) {
+            const char *earlier = text + k * CHIRPER_POST_BYTES;
+
+            if (memcmp(earlier + 1, text + i * CHIRPER_POST_BYTES + 1, DIGITS) == 0) {
+                (void)read_digits(earlier + DIGITS + 3, &other.number);
                 if (other.number >= post.number) {
                     return "has posts of one author twice or in the wrong order";
                 }

@@ -98,6 +98,9 @@ static const char *set(void *context, int option, const char *text)
     case SERVICE_OPTION_SCATTER:
         settings->scatter = true;
         return NULL;
+    case SERVICE_OPTION_FILLED:
+        settings->filled = true;
+        return NULL;
     case SERVICE_OPTION_USERS:
     case SERVICE_OPTION_FOLLOWS:
     case SERVICE_OPTION_LOCALITY:

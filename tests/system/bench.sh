@@ -131,4 +131,8 @@ expect 0 kvbench chirper --users 60 --communities 5 --skew 3 --bot 50 --regroup 
 same "the timelines are right" true "$(jq .correct <<<"$out")"
 expect 0 kvbench report <(echo "$out")
 has "the page" "kvbench chirper" "$out"
+
+say "timelines can begin as long as those of a long run"
+expect 0 kvbench chirper --users 1000 --filled --scatter --clients 1 --seconds 1 --timeout $timeout --prefix filled:
+same "timelines of 16 posts or more" 1000 "$(kvctl scan --prefix filled:t --limit 1000 --timeout $timeout | awk 'length > 16 * 140' | wc -l)"
 done_
