@@ -14,6 +14,7 @@ case "$release" in
     0.6) held=22 ;;
     0.7) held=28 ;;
     0.8) held=32 ;;
+    0.9) held=34 ;;
 esac
 declare -A bins=([old]="$KV_RELEASED/bin" [new]="$KV_BIN")
 started=()

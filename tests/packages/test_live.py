@@ -18,10 +18,10 @@ class Table(unittest.TestCase):
 
 class Live(Case):
     cluster, listeners, maxDiff = (), ("http",), None
+    spared = ()
 
     def violations(self, source):
-        # The Python package of 0.8 takes an answer that ends within its head for an empty one, which kills its driver.
-        proxy_faults = [fault for fault in proxy.ODDS if source == ROOT or fault != "cut answer"]
+        proxy_faults = [fault for fault in proxy.ODDS if fault not in self.spared]
         with Application(drivers_of_checkout(self.work, source), self.gate, workers=8, rest_s=0.3, decks=int(os.environ.get("KV_DECKS", 1))) as app:
             faults.disturb(app, proxy_faults)
             app.stop()
@@ -43,17 +43,7 @@ class Apart(Default):
     cluster = ("--replicas", 1)
 
 
-# Release 0.8 breaks these rules, in its gateway, in both, and in its packages.
-ONCE, GONE, HEALTHY = "a write takes effect once", "a caller that has gone holds nothing", "a healthy partition's calls finish"
-
-
-class ReleasedPackages(Live):
-    def test_only_their_known_faults_show(self):
-        found = self.violations(os.environ["KV_RELEASED"] + "/released")
-        self.assertLessEqual(set(found), {GONE, HEALTHY}, found)
-
-
-class ReleasedPrograms(Live):
+class OnRelease(Live):
     @classmethod
     def setUpClass(cls):
         if not os.path.exists(os.environ["KV_RELEASED"] + "/built"):
@@ -61,6 +51,33 @@ class ReleasedPrograms(Live):
         cls.enterClassContext(unittest.mock.patch.dict(os.environ, KV_BIN=os.environ["KV_RELEASED"] + "/bin"))
         super().setUpClass()
 
+
+# From release 0.9 on, the older side may break no rule either.
+class SoundPackages(Live):
+    def test_no_rule_is_broken(self):
+        self.assertEqual(self.violations(os.environ["KV_RELEASED"] + "/released"), {})
+
+
+class SoundCluster(OnRelease):
+    def test_no_rule_is_broken(self):
+        self.assertEqual(self.violations(ROOT), {})
+
+
+# Release 0.8 breaks these rules, in its gateway, in both, and in its packages.
+ONCE, GONE, HEALTHY = "a write takes effect once", "a caller that has gone holds nothing", "a healthy partition's calls finish"
+# Its Python package takes an answer that ends within its head for an empty one, which kills its driver.
+FATAL = ("cut answer",)
+
+
+class ReleasedPackages(Live):
+    spared = FATAL
+
+    def test_only_their_known_faults_show(self):
+        found = self.violations(os.environ["KV_RELEASED"] + "/released")
+        self.assertLessEqual(set(found), {GONE, HEALTHY}, found)
+
+
+class ReleasedPrograms(OnRelease):
     def violations(self, source):
         found = super().violations(source)
         # If a receipt ends with its write while a repeat has just met it, that repeat gets the receipt's own EXISTS.
@@ -76,6 +93,8 @@ class ReleasedCluster(ReleasedPrograms):
 
 
 class Released(ReleasedPrograms):
+    spared = FATAL
+
     def test_its_known_faults_are_found(self):
         found = self.violations(os.environ["KV_RELEASED"] + "/released")
         self.assertCountEqual(found, [ONCE, GONE, HEALTHY], found)
