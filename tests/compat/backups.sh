@@ -6,7 +6,7 @@
 export KVD_OPTIONS="--segment-mib 1"
 
 # Block hashes and encryption came with 0.5.
-before_hashes="$(jq -n "$1 < 0.5")"
+before_hashes="$(jq -n --arg version "$1" '$version | split(".") | map(tonumber) < [0, 5]')"
 
 old() { PATH="$KV_RELEASED/bin:$PATH" "$@"; }
 next=(kvctl backup --keep 9 "$work/series" -o json)
