@@ -45,6 +45,7 @@ kv_status survey_ask(struct survey *survey, kv_client *client, uint32_t node, js
  *
  *   cluster, level, time_ms, rate, p50_ms, p99_ms, lag
  *   spanning_share   of the commands that went to several partitions, from 0 to 1
+ *   oracle_share     likewise, of those that the oracle ran for their clients
  *   placement  for each group: group, replicas (node and role), per_second, used_bytes,
  *              buckets_arriving, buckets_leaving
  *   open       whether no node has keys

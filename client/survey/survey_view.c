@@ -159,18 +159,19 @@ static json_t *placement_row(const struct view *view, uint32_t group, const json
                      json_object_get(more, "leaving"));
 }
 
-/* Nodes from before version 0.9 do not count such commands, and then the share is not known. */
-static json_t *spanning_share(const struct view *view)
+/* The share is not known while a node lacks the counter: "spanning" came with version 0.9, and
+ * "execs" with 0.10. */
+static json_t *share_of(const struct view *view, const char *counter)
 {
     double rate = 0;
     for (uint32_t node = 1; node <= KV_NODES_MAX; node++) {
         const json_t *now = view->now->answers[node];
-        if (now != NULL && json_object_get(now, "spanning") == NULL) {
+        if (now != NULL && json_object_get(now, counter) == NULL) {
             return json_null();
         }
         if (seconds_of(view, node) > 0) {
-            const double before = survey_number(view->before->answers[node], "spanning");
-            rate += (survey_number(now, "spanning") - before) / seconds_of(view, node);
+            const double before = survey_number(view->before->answers[node], counter);
+            rate += (survey_number(now, counter) - before) / seconds_of(view, node);
         }
     }
     return view->rate == 0 ? json_null() : json_real(rate < view->rate ? rate / view->rate : 1);
@@ -335,14 +336,14 @@ static json_t *view_of(const struct survey *now, const struct survey *before, kv
     json_t *verdict = verdict_of(&view, &health);
     health_close(&health);
     return json_pack(
-        "{so si sI so so so sI sb so so so so so so so}", "cluster",
+        "{so si sI so so so sI sb so so so so so so so so}", "cluster",
         text_of(kv_cluster_status_name(now->status)), "level", kv_cluster_status_level(now->status),
         "time_ms", (json_int_t)(now->asked_us / 1000), "rate",
         before->status == NULL ? json_null() : json_real(view.rate), "p50_ms",
         quantile(&view.all, 0.5), "p99_ms", quantile(&view.all, 0.99), "lag", (json_int_t)view.lag,
         "open", view.open, "verdict", verdict, "problems", view.problems, "advice", advice,
         "tables", tables, "last_backup_us", health_backup_json(now->status), "placement", placement,
-        "spanning_share", spanning_share(&view));
+        "spanning_share", share_of(&view, "spanning"), "oracle_share", share_of(&view, "execs"));
 }
 
 /* A gateway looks for abandoned pages all the time, in ranges whose bounds are its prefix and one

@@ -32,6 +32,9 @@ door() { sed -n "s/^$2 //p" "$work/$1.gate"; }
 # Restarts in quick succession may leave a watch a gap, so only the last change is certain.
 has_seen() { cut -f5 "$work/$1.watch" | grep -x "$count"; }
 
+# Nodes before 0.10 do not count what the oracle runs, so the share of the others would mislead.
+top_lacks_oracle_share() { kvctl top --count 1 --interval 200ms -o json | strict_jq -en 'input | .rate > 0 and .oracle_share == null'; }
+
 # Each program of each version adds one to a key that moves.
 use_programs() {
     for version in old new; do
@@ -51,6 +54,7 @@ roll() {
         KV_LEVEL_MAX=$held expect 0 kvctl cluster restart $node --kvd "${bins[$1]}/kvd" --timeout 60s
         await 60 kvctl status
         [ $node != 2 ] || use_programs
+        [ $node != 2 ] || await 60 top_lacks_oracle_share
     done
     await 30 status_is ".level == $held"
 }

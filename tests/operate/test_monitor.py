@@ -6,6 +6,7 @@ import shlex
 import shutil
 import socket
 import struct
+import time
 from pathlib import Path
 
 from rig import PATIENCE_S, Case, ask, fetch, fetch_json, kill, kvctl, metrics, monitors, restart, run, until
@@ -117,6 +118,26 @@ class Monitor(Case):
         until(lambda: fetch(urls[0] + "/readyz") == (503, "a group has no leader\n"))
         self.assertEqual(fetch(urls[0] + "/livez")[0], 200)
         until(lambda: "node 3 does not answer" in fetch_json(urls[0] + "/status.json").get("problems", ()))
+
+    def test_the_share_of_the_oracle_counts_only_commands_that_it_runs_for_clients(self):
+        def shares_during(*commands, **options):
+            top = self.spawn("kvctl", "top", "-o", "json", "--interval", "100ms", "--count", 9999, "--timeout", "60s")
+            top.stdout.readline()
+            for command in commands:
+                kvctl(*command.split(), **options)
+            ended_ms, shares = time.time() * 1000, []
+            for view in map(json.loads, top.stdout):
+                shares.append(view["oracle_share"])
+                if view["time_ms"] > ended_ms:
+                    top.kill()
+                    return set(shares) - {None}
+
+        self.start(1, "--partitions", 2)
+        self.assertEqual(shares_during("create a 0 --on 1", "create b 0 --on 2", "mput a 1 b 1", "where a"), {0})
+        token = self.lock("c")
+        kvctl("unlock", token)
+        # A client asks the oracle before it believes that a token has ended.
+        self.assertGreater(max(shares_during(f"put c 1 --token {token}", code=4)), 0)
 
     def test_a_closed_cluster_shows_keys_to_admins_only(self):
         url, = self.start(1)

@@ -52,7 +52,7 @@ class Page(Case):
         until(lambda: float(page.text("#traffic").partition(" % ")[0] or 0) > 10, "commands that span partitions")
         writer.kill()
         load("mput", "b", 1, "c", 1)
-        page.shows("#placement h2", "Partitions 0 % of commands span")
+        page.shows("#placement h2", "Partitions 0 % of commands span partitions; the oracle runs 0 %")
 
         self.lock("b")
         self.spawn("kvctl", "partition", "retire", 2, stderr=subprocess.DEVNULL)

@@ -50,6 +50,7 @@ struct node_label {
     bool patient;         /* the request has asked to wait, so waiting does not make it slow */
     uint8_t queue_reason; /* The node sets this enum admit_reason, the main one of the wait. */
     bool spans;           /* The node sets this if the request goes to several partitions. */
+    bool is_for_oracle;   /* The node sets this if the request is ordered by the oracle alone. */
     uint8_t key[NODE_LABEL_KEY_BYTES];
 };
 

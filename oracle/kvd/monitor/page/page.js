@@ -87,6 +87,7 @@ function picture(view) {
   byId("placement").querySelector("div").replaceChildren(...blocks);
   byId("traffic").textContent = [
     view.spanning_share === null ? "" : `${shown("share", 100 * view.spanning_share)} % of commands span partitions`,
+    view.oracle_share === null ? "" : `the oracle runs ${shown("share", 100 * view.oracle_share)} %`,
     moving ? `buckets still to move: ${moving}` : "",
   ].filter(Boolean).join("; ");
 }
