@@ -21,9 +21,10 @@ class Runner(unittest.TestCase):
         self.top = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="kv runner ")))
         self.build = self.top / "build"
         self.build.mkdir()
+        (self.top / "oracle").mkdir()
         shutil.copytree(TESTS / "runner", self.top / "tests/runner")
         self.append("CMakeLists.txt", "project(kv VERSION 1.0.0 LANGUAGES C)")
-        for name in "tests/ledger.txt", "tests/skips.txt", "CHANGELOG.md":
+        for name in "tests/skips.txt", "CHANGELOG.md":
             self.append(name, "")
 
     def append(self, name, line):
@@ -38,10 +39,10 @@ class Runner(unittest.TestCase):
         self.append(f"build/{name}.sh", f". '{TESTS}/system/lib.sh'\n{text}\ndone_")
         self.declare(name, f"bash {name}.sh", **options)
 
-    def python(self, name, *cases):
+    def python(self, name, *cases, **options):
         body = "".join(f"def test_{i}(self): {case}\n" for i, case in enumerate(cases))
         self.append(f"build/{name}.py", "import subprocess, unittest\nclass Case(unittest.TestCase):\n" + textwrap.indent(body, "  "))
-        self.declare(name, f'bash "{TESTS}/support/unittest.sh" {name}')
+        self.declare(name, f'bash "{TESTS}/support/unittest.sh" {name}', **options)
 
     def command(self, *options, program="main.py"):
         return [sys.executable, "-B", self.top / "tests/runner" / program, self.build, *options]
@@ -116,19 +117,54 @@ class Runner(unittest.TestCase):
             soak.send_signal(signal.SIGKILL)
             soak.stdout.read()
         self.assertEqual(self.says(0, "--soak", "--list").split(), ["c"])
-        self.append("tests/source.c", "a change")
+        self.append("oracle/source.c", "a change")
         self.assertEqual(self.says(0, "--soak", "--list").split(), ["b", "c", "a"])
         self.append("build/mended", "")
         self.assertIn("2 passed", self.says(0, "--soak", "--area=b c"))
         self.assertIn("'typo'", self.says(1, "--soak", "--area=b typo"))
 
-    def test_a_failure_of_the_soak_keeps_its_seed_and_ends_only_with_a_change(self):
+    def test_a_failure_of_the_soak_keeps_its_seed_and_ends_only_with_a_change_of_the_product(self):
         self.script("a", "echo $KV_SEED >>seeds; " + LATE_ONCE, tier="soak")
         self.says(1, "--soak", "--release")
         self.assertIn("1 passed", self.says(1, "--soak", "--release"))
-        self.append("tests/source.c", "a fix")
+        for unrelated in "tests/source.c", "oracle/.source.c.swp", "Makefile~":
+            self.append(unrelated, "an edit")
+        self.assertRegex(self.says(1, "--soak", "--release"), "(?s)keeps these failures: a.*1 passed")
+        self.append("oracle/source.c", "a fix")
         self.says(0, "--soak", "--release")
         self.assertEqual(len(set((self.build / "seeds").read_text().split())), 1)
+
+    def test_a_change_of_a_test_ends_only_its_own_failure(self):
+        self.script("a", "expect 0 test -e lucky", tier="soak")
+        self.python("b", "open('lucky')", tier="soak")
+        self.script("c", "expect 0 test -e lucky", tier="soak")
+        self.says(1, "--soak")
+        for name in "lucky", "a.sh", "b.py":
+            self.append(f"build/{name}", "# an edit")
+        self.assertIn("keeps these failures: c.", self.says(0, "--soak"))
+
+    def test_a_recorded_cause_covers_one_failure_and_the_piece_must_still_pass(self):
+        def explain():
+            ledger.write_text(ledger.read_text().rstrip() + " the disk was full\n")
+
+        ledger = self.top / "tests/ledger.txt"
+        self.script("a", "expect 0 test -e lucky", tier="soak")
+        self.says(1, "--soak", "--release")
+        explain()
+        self.says(1, "--soak", "--release")
+        self.append("build/lucky", "")
+        self.assertIn("1 passed", self.says(1, "--soak", "--release"))
+        explain()
+        self.says(0, "--soak", "--release")
+        self.assertRegex(ledger.read_text(), "a passed .* the disk was full")
+
+    def test_a_patch_after_a_release_needs_no_soak(self):
+        self.script("ci.tsan", "", tier="soak")
+        self.says(0, program="check_tiers.py")
+        self.says(0, "--soak")
+        self.append("oracle/source.c", "a comment")
+        self.says(0, program="check_tiers.py")
+        self.assertIn("1 passed", self.says(0, "--soak", "--release"))
 
     def test_a_release_needs_every_piece_but_not_again_after_a_fix(self):
         self.script("a", "[ -e tool ] || skip no tool", tier="soak")
@@ -140,12 +176,11 @@ class Runner(unittest.TestCase):
         self.says(0, program="check_tiers.py")
 
     def test_a_release_needs_the_final_pieces_again_after_a_change_of_the_product(self):
-        for name in "ci.tsan", "system.live_long", "compat.data_0.8", "system.lives":
+        for name in "ci.tsan", "system.live_long", "compat.data_0.10", "system.lives":
             self.script(name, "", tier="soak")
         self.says(0, "--soak", "--release")
         self.append("tests/source.c", "a test")
         self.says(0, program="check_tiers.py")
-        (self.top / "oracle").mkdir()
         self.append("oracle/source.c", "a fix")
         self.assertIn("3 pieces", self.says(1, program="check_tiers.py"))
         self.assertIn("3 passed", self.says(0, "--soak", "--release"))

@@ -9,7 +9,6 @@ unset MAKEFLAGS
 cd "$work" && mkdir -p tests/operate/kubernetes cmake build || exit 1
 cp -r "$project"/{Makefile,CMakeLists.txt,.ci} .
 cp -r "$project"/tests/{runner,tiers.txt} tests
-touch tests/ledger.txt
 ln -s /bin/true cmake/install-dependencies.sh
 ln -s /bin/true tests/operate/kubernetes/run.sh
 echo "subdirs(\"$KV_BIN/..\")" >build/CTestTestfile.cmake

@@ -102,7 +102,8 @@ def run_soak(pieces, options, source):
     if left := len(pieces) - len(report.results):
         report.notes.append(f"{left} pieces are left; the same command continues with them.")
     if failures := [name for name, row in tables.Ledger().items() if row[0] == "failed"]:
-        report.notes.append(f"The ledger keeps these failures until they pass on a changed source: {' '.join(failures)}")
+        report.notes.append(f"The ledger keeps these failures: {' '.join(failures)}. Each must pass after a change of the product or of that test, "
+                            "or after you have appended its cause to its row in tests/ledger.txt.")
     return report
 
 
@@ -129,7 +130,7 @@ def main():
     if options.soak:
         if options.release and not options.list:
             ledger.freeze()
-        chosen = ledger.by_urgency(ledger.owed(chosen) if options.release else ledger.unfinished(chosen, source) or chosen, source)
+        chosen = ledger.by_urgency(ledger.owed(chosen) if options.release else ledger.unfinished(chosen, source) or chosen)
     chosen = schedule.fixtures_first(chosen, tests)
     if options.list:
         return print(*(test.name for test in chosen), sep="\n")

@@ -2,24 +2,34 @@
 import collections
 import dataclasses
 import hashlib
+import os
 import re
 import time
 from pathlib import Path
 
 TOP = Path(__file__).resolve().parents[2]
-Run = collections.namedtuple("Run", "result date source seconds seed product", defaults=[""] * 6)
+Run = collections.namedtuple("Run", "result date source seconds seed product test cause", defaults=[""] * 8)
 PRODUCT_FOLDERS = "bench", "client", "cmake", "multicast", "oracle", "partition"
 # A release needs these pieces after the last change to its product: the sanitizers, the live
 # application, the upgrades with their rollbacks, and the data of all releases.
 FINAL = re.compile(r"ci\.(asan|tsan)|system\.live(_[\w.]+)?|compat\.(live|rolling|upgrade|data|backups)[\w.]*")
+# Runs and editors write these files.
+NO_SOURCE = re.compile(r"(ledger|tiers)\.txt|.*\.pyc|\..*\.sw[a-p]|.*~|\.?#.*")
+EMPTY_LEDGER = """\
+# `make soak` notes each piece here: its name, last result, time in UTC, source hash, seconds, seed,
+# product hash and test hash. Any further words are the cause of its last failure.
+# The result "excused" is a skip that skips.txt lists, or that of a loaded piece, which is not root.
+# `make release-check` adds the row FROZEN, and counts only later results. Delete that row if the
+# version gets another feature, and this file once the version is released.
+"""
 
 
 class Table(dict):
     """The words of each row, by its first word."""
 
-    def __init__(self, name):
+    def __init__(self, name, default=None):
         self.path = TOP / "tests" / name
-        lines = self.path.read_text().splitlines()
+        lines = (default if default and not self.path.exists() else self.path.read_text()).splitlines()
         if any(line.startswith("<<<<<<<") for line in lines):
             raise SystemExit(f"{self.path} has a merge conflict; keep the newer row of each name.")
         self.comments = [line for line in lines if line.startswith("#")]
@@ -27,7 +37,7 @@ class Table(dict):
 
     def save(self):
         new = self.path.with_suffix(".new")
-        new.write_text("\n".join([*self.comments, *(" ".join([name, *self[name]]) for name in sorted(self)), ""]))
+        new.write_text("\n".join([*self.comments, *(" ".join([name, *self[name]]).rstrip() for name in sorted(self)), ""]))
         new.replace(self.path)
 
 
@@ -59,12 +69,16 @@ def version():
     return re.search(r"project\(kv VERSION (\S+)", (TOP / "CMakeLists.txt").read_text())[1]
 
 
+def is_source(file):
+    return file.is_file() and not NO_SOURCE.fullmatch(file.name)
+
+
 def hash_of(folders):
-    """The hash covers the build and these folders, except for the tables that a run changes."""
-    digest = hashlib.sha256(b"".join(file.read_bytes() for file in sorted(TOP.glob("*Make*")) if file.is_file()))
+    """The hash covers the build and these folders."""
+    digest = hashlib.sha256(b"".join(file.read_bytes() for file in sorted(TOP.glob("*Make*")) if is_source(file)))
     for folder in folders:
         for file in sorted((TOP / folder).rglob("*")):
-            if file.is_file() and file.name not in ("ledger.txt", "tiers.txt") and file.suffix != ".pyc":
+            if is_source(file):
                 digest.update(bytes(file.relative_to(TOP)) + file.read_bytes())
     return digest.hexdigest()[:10]
 
@@ -77,32 +91,50 @@ def product_hash():
     return hash_of(PRODUCT_FOLDERS)
 
 
+def test_hash(test):
+    """The hash covers the scripts, programs and Python modules that its command names, but no shared helper."""
+    named = [Path(test.directory, name) for word in test.command for name in (word, word.split(".")[0] + ".py")]
+    own = [file for file in named if os.path.isfile(file) and file.name not in ("bash", "unittest.sh")]
+    return hashlib.sha256(b"".join(file.read_bytes() for file in own)).hexdigest()[:10]
+
+
 def now():
     return time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime())
 
 
 class Ledger(Table):
     def __init__(self):
-        super().__init__("ledger.txt")
+        super().__init__("ledger.txt", EMPTY_LEDGER)
 
     def last(self, piece):
-        return Run(*self.get(piece.name, []))
+        words, columns = self.get(piece.name, []), Run._fields.index("cause")
+        return Run(*words[:columns], cause=" ".join(words[columns:]))
+
+    def may_be_repaired(self, piece, product):
+        """A failure ends only with a repair or an explanation, and not by luck."""
+        last = self.last(piece)
+        return last.result == "failed" and bool(last.cause or last.product != product or last.test != test_hash(piece))
 
     def record(self, piece, result, source, product):
         verdict, last = {"late": "failed"}.get(result.verdict, result.verdict), self.last(piece)
-        if last.result == "failed" and (verdict == "skipped" or last.source == source):
-            verdict = "failed"  # Only a repair ends a failure, and not luck.
         if verdict == "skipped" and may_skip(piece, result.reasons):
             verdict = "excused"
-        self[piece.name] = Run(verdict, now(), source, f"{result.seconds:.0f}", piece.environment["KV_SEED"], product)
+        run = Run(verdict, now(), source, f"{result.seconds:.0f}", piece.environment["KV_SEED"], product, test_hash(piece))
+        if verdict == "failed":
+            self[piece.name] = run
+        elif last.result != "failed" or verdict == "passed" and self.may_be_repaired(piece, product):
+            self[piece.name] = run._replace(cause=last.cause)
+        else:
+            self[piece.name] = last._replace(date=run.date, source=source)
         self.save()
 
-    def by_urgency(self, pieces, source):
+    def by_urgency(self, pieces):
         """First the failures that may have been repaired, and then the oldest."""
-        return sorted(pieces, key=lambda piece: ((last := self.last(piece)).result != "failed" or last.source == source, last.date))
+        product = product_hash()
+        return sorted(pieces, key=lambda piece: (not self.may_be_repaired(piece, product), self.last(piece).date))
 
     def unfinished(self, pieces, source):
-        return [piece for piece in pieces if self.last(piece).source != source]
+        return [piece for piece in pieces if (last := self.last(piece)).source != source or last.result == "failed" and last.cause]
 
     def freeze(self):
         if self.get("FROZEN", [""])[0] != version():
