@@ -97,7 +97,8 @@ static struct frost_share share_of(uint32_t epoch, uint32_t signer, uint32_t thr
 
 /* With shares of `epoch`, but the first signer's is of `first_epoch`. Returns which parts are
  * wrong. */
-static uint32_t sign_with(uint32_t signers, uint32_t epoch, uint32_t first_epoch)
+static uint32_t sign_with(uint32_t signers, uint32_t epoch, uint32_t first_epoch,
+                          bft_signature *ret)
 {
     const uint32_t threshold = (uint32_t)__builtin_popcount(signers);
     const bft_public_key group = share_of(1, 1, 2).group;
@@ -106,7 +107,6 @@ static uint32_t sign_with(uint32_t signers, uint32_t epoch, uint32_t first_epoch
     frost_scalar parts[FROST_SIGNERS_MAX];
     bft_public_key keys[FROST_SIGNERS_MAX];
     struct frost_round round = {0};
-    bft_signature signature;
     for (uint32_t i = 0; signers != 0; signers &= signers - 1, i = ++round.count) {
         const uint32_t signer = (uint32_t)__builtin_ctz(signers) + 1;
         shares[i] = share_of(i == 0 ? first_epoch : epoch, signer, threshold);
@@ -116,21 +116,35 @@ static uint32_t sign_with(uint32_t signers, uint32_t epoch, uint32_t first_epoch
     for (uint32_t i = 0; i < round.count; i++) {
         assert_true(frost_sign(&shares[i], &nonces[i], &round, text, &parts[i]));
     }
-    const uint32_t wrong = frost_combine(group, keys, &round, text, parts, &signature);
-    assert_true(wrong != 0 || crypto_sign_verify_detached(signature.bytes, text.data, text.size,
-                                                          group.bytes) == 0);
+    const uint32_t wrong = frost_combine(group, keys, &round, text, parts, ret);
+    assert_true(wrong != 0 ||
+                crypto_sign_verify_detached(ret->bytes, text.data, text.size, group.bytes) == 0);
     return wrong;
 }
 
 static void any_signers_of_one_dealing_sign_under_one_key(void **unused)
 {
+    bft_signature signature;
     (void)unused;
     for (uint32_t signers = 0; signers < 1U << 7; signers++) {
         if (__builtin_popcount(signers) >= 2 && __builtin_popcount(signers) <= FROST_SIGNERS_MAX) {
-            assert_int_equal(sign_with(signers, signers, signers), 0);
+            assert_int_equal(sign_with(signers, signers, signers, &signature), 0);
         }
     }
-    assert_int_equal(sign_with(5, 2, 1), 1);
+    assert_int_equal(sign_with(5, 2, 1, &signature), 1);
+}
+
+/* A signature with wrong binding factors verifies too, so only its bytes show them. These come from
+ * code that reproduced the RFC's vectors. */
+static void fixed_inputs_give_a_known_signature(void **unused)
+{
+    bft_signature signature;
+    char hex[2 * sizeof signature.bytes + 1];
+    (void)unused;
+    assert_int_equal(sign_with(0x15, 1, 1, &signature), 0);
+    assert_string_equal(sodium_bin2hex(hex, sizeof hex, signature.bytes, sizeof signature.bytes),
+                        "45d7fc5463b8e6a484c40c524249af4fe8668ae08a39d9ad1b67ee159cf46c0b"
+                        "cdd14ad191a9befe9f577db0fa07349d7d84aadcfe885d16136aca3fda827b07");
 }
 
 static void a_signer_refuses_a_bad_round(void **unused)
@@ -191,6 +205,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_vectors_of_the_rfc_are_reproduced),
         cmocka_unit_test(any_signers_of_one_dealing_sign_under_one_key),
+        cmocka_unit_test(fixed_inputs_give_a_known_signature),
         cmocka_unit_test(a_signer_refuses_a_bad_round),
         cmocka_unit_test(a_counter_uses_a_nonce_once_and_a_share_in_its_epoch_only)};
     (void)bft_sodium();
