@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # The documentation keeps up with the code:
 #   1. every relative link in a *.md file leads to something;
-#   2. every numbered invariant in a header ("Invariants. R1 ..." and the lines below it) has a row in
+#   2. every numbered invariant in a header or C file ("Invariants. R1 ..." and the lines below it) has a row in
 #      docs/internals/invariants.md, under the heading that links to that header, and every row is still in its header.
 # usage: check_docs.sh [ROOT]
 set -euo pipefail
@@ -30,22 +30,21 @@ while read -r file; do
     done < <(links_of "$file")
 done < <(project_files '*.md')
 
-# "header number" for each invariant in the comment that begins a header.
+# "header number" for each line of a comment that begins with the number of an invariant.
 declared() {
-    project_files '*.h' | while read -r header; do
-        awk -v header="$header" '
-            / (Invariants|Rules)\. / { on = 1 }
-            on && match($0, /^ \* +((Invariants|Rules)\. +)?[A-Z][0-9]+ /) {
-                split(substr($0, RSTART, RLENGTH), words, " ")
-                for (i in words) if (words[i] ~ /^[A-Z][0-9]+$/) print header, words[i] }
-            on && /\*\// { exit }' "$header"
-    done | sort -u
+    project_files '*.h' '*.c' | grep -v '^tests/' |
+        xargs grep -HoP '^ \* +((Invariants?|Rules)\. +)?\K[A-Z]{1,2}[0-9]+(?=\.? )' | tr : ' ' | sort -u
 }
 
-# The same out of the table.
+# The same out of the table. A number belongs to the file in its heading that declares it, or else to the first.
 documented() {
-    awk '/^## / { header = match($0, /\]\(\.\.\/\.\.\/[^)]*\)/) ? substr($0, RSTART + 8, RLENGTH - 9) : "" }
-         header != "" && match($0, /^\| [A-Z][0-9]+ \|/) { split($0, words, " "); print header, words[2] }' "$invariants" | sort -u
+    awk -F '|' 'NR == FNR { known[$0]; next }
+         /^## / { files = split($0, file, /\]\(\.\.\/\.\.\//); for (i in file) sub(/\).*/, "", file[i]) }
+         files > 1 && $2 ~ /^( [A-Z]+[0-9]+,?)+ $/ {
+             gsub(/,/, "", $2)
+             for (n = split($2, number, " "); n > 0; n--) {
+                 for (i = files; i > 2 && !((file[i] " " number[n]) in known); i--) continue
+                 print file[i], number[n] } }' <(declared) "$invariants" | sort -u
 }
 
 if [ ! -f "$invariants" ]; then
