@@ -19,5 +19,6 @@ endforeach()
 
 kv_label(direct story.catching_up story.clients_outlive_nodes story.replaced_nodes story.stale_reads)
 kv_label(direct story.backup_slow_link story.certificate_chains story.rights_end)
+kv_label(direct story.manual_beside)
 kv_label(crashes story.procedure_crashes)
 kv_label(loaded story.isolation)

@@ -1,0 +1,54 @@
+#!/usr/bin/env bash
+# The manual's recipes work in a shell that names a live cluster with TLS, and change only their subject.
+# shellcheck disable=SC2317 # the recipes and the trap call the functions
+# shellcheck source=tests/system/lib.sh
+. "$(dirname "$0")/../system/lib.sh"
+# shellcheck source=tests/operate/manual.sh
+. "$(dirname "$0")/../operate/manual.sh"
+export KVD_OPTIONS="--segment-mib 1"
+destroy_all() {
+    for file in "$work"/kv-*/cluster.yaml; do
+        [ ! -f "$file" ] || kvctl cluster destroy -q --dir "${file%/*}"
+    done
+}
+trap 'destroy_all; finish' EXIT
+PATH="$(realpath "$KV_BIN"):$PATH"
+cd "$work" || exit 1
+rows() { kvctl scan --timeout 60s | xargs; }
+
+start --secure --nodes 1 --zones eu
+export KV_IDENTITY="$KV_CLUSTER/keys/user-admin.pem"
+await 60 status_is '.level == .nodes[0].level_max'
+expect 0 kvctl mput account:a 1 acme/a 1 other 1
+expect 0 kvctl backup monday.kvb
+manual backup
+between="$(date -u +%FT%T.%6NZ)"
+expect 0 kvctl mput account:a 2 acme/a 2 other 2
+manual backup
+
+manual restore-copy
+has "the copy" account:a "$out"
+moment="$between" manual restore-time
+same "the live keys" "account:a 1 acme/a 2 other 2" "$(rows)"
+manual mirror-tenant
+same "the live keys" "account:a 1 acme/a 1 other 2" "$(rows)"
+
+preferred="$(kvctl leader prefer)"
+# The doctor's findings depend on the machine.
+kvctl() { command kvctl "$@" || { local code=$?; [ "$1 $code" = "doctor 10" ] || return "$code"; }; }
+manual zones
+unset -f kvctl
+same "the live preference" "$preferred" "$(kvctl leader prefer)"
+same "clusters that are left" "" "$(compgen -G 'kv-*/cluster.yaml')"
+
+manual secure-start
+manual secure-user
+same "the live keys" "account:a 1 acme/a 1 other 2 shop/1 tea" "$(rows)"
+
+# This directory stands in for the host's /etc/kv.
+ssh() { sh -c "systemctl() { :; }; ${2//\/etc\/kv/.}"; }
+printf KV_KEEP=48 >client.env
+manual timer
+manual timer
+same "the host's settings" "KV_KEEP=48 KV_IDENTITY=./keys/node-1.pem" "$(xargs <client.env)"
+done_
