@@ -81,6 +81,11 @@ kv_program(kvsnapshots micro/snapshots.c LIBS kv_client Threads::Threads)
 kv_program(kvlocks micro/locks.c LIBS kv_client Threads::Threads)
 kv_program(kvsize micro/size.c LIBS kv_client kv_base)
 
+# The scripts preload this to imitate many machines.
+add_library(slow_cores MODULE scripts/slow_cores.c)
+target_link_libraries(slow_cores PRIVATE kv_flags ${CMAKE_DL_LIBS})
+set_target_properties(slow_cores PROPERTIES PREFIX "")
+
 # The cores and codecs of a put or a get, for counting instructions (budget.sh).
 kv_program(kvbudget micro/budget.c LIBS kv_client_core kv_node kv_machine)
 kv_program(kvworkers micro/workers.c LIBS kv_support kv_engine kv_node_workers)

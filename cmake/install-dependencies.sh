@@ -38,11 +38,11 @@ case "${1:-}" in
 --ci) wanted="$programs $tests $checks $packages $operating mmdebstrap libclang-rt-dev $npm" ;;
 --clients) wanted="$clients" ;;
 --redis-apps) wanted="$programs $tests $redis_apps" ;;
---scaling-curves) wanted="$programs gnuplot-nox" ;;
+--scaling-curves) wanted="$programs gnuplot-nox python3" ;;
 --packages) wanted="$programs $packages" ;;
 --kubernetes) wanted="$programs $packages buildah mmdebstrap python3 git jq curl openssl redis-tools iproute2" ;;
 --first-week) wanted="$programs $tests $checks $packages $operating lintian mmdebstrap zsh fish" ;;
---all) wanted="$("$0" --first-week --list) libclang-rt-dev $redis_apps buildah qemu-user gcc-aarch64-linux-gnu libc6-dev-arm64-cross" ;;
+--all) wanted="$("$0" --first-week --list) libclang-rt-dev $redis_apps gnuplot-nox buildah qemu-user gcc-aarch64-linux-gnu libc6-dev-arm64-cross" ;;
 *) wanted="$programs $tests" ;;
 esac
 

@@ -11,6 +11,9 @@ if(NOT KV_SANITIZE) # whose runtime has to be the first that is loaded
     set_target_properties(${shim} PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/bin)
   endforeach()
   target_link_libraries(hint_shim PRIVATE seccomp)
+  kv_script(system imitated_machines imitated_machines.sh TIMEOUT 900)
+  kv_heavy(system.imitated_machines)
+  kv_label(direct system.imitated_machines)
 endif()
 
 # A client of users.sh and keys.sh.

@@ -1,0 +1,81 @@
+"""A cluster of real nodes on imitated machines, three for each group (docs/bench/scaling.md)."""
+import contextlib
+import json
+import mmap
+import pathlib
+import socket
+import subprocess
+import tempfile
+import time
+from typing import Any
+
+REPLICAS = 3
+# The fields of struct control in slow_cores.c.
+SINCE_NS, CLOCK_FACTOR, CPU_FACTOR, USED_NS = range(4)
+CONTROL_BYTES = 4096
+
+
+class Cluster(contextlib.ExitStack):
+    """The cluster runs at full speed until slow_down. Leaving it ends all of its processes."""
+
+    def __init__(self, programs: pathlib.Path, partitions: int) -> None:
+        super().__init__()
+        self.programs = programs.resolve()
+        self.groups = [range(REPLICAS * group + 1, REPLICAS * (group + 1) + 1) for group in range(partitions + 1)]
+        library = self.programs.parent / "bench/slow_cores.so"
+        if not library.exists():
+            raise SystemExit(f"{library} does not exist; run 'make everything' first")
+        try:
+            self.directory = pathlib.Path(self.enter_context(tempfile.TemporaryDirectory(prefix="kv-bench-", dir="/dev/shm")))
+            with open(self.directory / "control", "w+b") as file:
+                file.truncate(CONTROL_BYTES)
+                self.control = memoryview(mmap.mmap(file.fileno(), CONTROL_BYTES)).cast("q")
+            self.environment = {"LD_PRELOAD": str(library), "KV_SLOW_FILE": file.name}
+            self._start_nodes()
+        except BaseException:
+            self.close()
+            raise
+
+    def _reserve_address(self) -> str:
+        holder = self.enter_context(socket.socket())
+        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        holder.bind(("127.0.0.1", 0))
+        return f"127.0.0.1:{holder.getsockname()[1]}"
+
+    def _start_nodes(self) -> None:
+        addresses = {node: self._reserve_address() for group in self.groups for node in group}
+        (self.directory / "cluster.yaml").write_text(json.dumps({
+            "cluster": "imitated",
+            "partitions": len(self.groups) - 1,
+            "nodes": [{"id": node, "endpoint": f"tcp://{address}"} for node, address in addresses.items()],
+            "groups": [{"id": number, "members": list(group)} for number, group in enumerate(self.groups)],
+        }))
+        for node in addresses:
+            with open(self.directory / f"{node}.log", "w") as log:
+                options = f"--config cluster.yaml --node {node} --dir {node} --security none --monitor off --segment-mib 8 --keep-leaders"
+                self.start("kvd", *options.split(), node=node, stdout=log, stderr=log)
+        self.environment["KV_ENDPOINTS"] = addresses[1]
+        self.kvctl("scan", "--count-only")  # This waits for the leaders of all partitions.
+
+    def start(self, program: str, *arguments: str, node: int = 0, **streams: Any) -> "subprocess.Popen[str]":
+        process = subprocess.Popen([str(self.programs / program), *arguments], cwd=self.directory, text=True,
+                                   env=dict(self.environment, KV_SLOW_NODE=str(node)), **streams)
+        self.enter_context(process)
+        self.callback(process.kill)
+        return process
+
+    def kvctl(self, *arguments: str) -> Any:
+        command = [str(self.programs / "kvctl"), *arguments, "--timeout", "60s", "-o", "json"]
+        return json.loads(subprocess.check_output(command, cwd=self.directory, env=self.environment))
+
+    def slow_down(self, cpu_factor: int, clock_factor: int) -> None:
+        """Gives each node a core with clock_factor / cpu_factor of the real speed. This works once."""
+        assert self.control[SINCE_NS] == 0
+        self.control[CPU_FACTOR] = cpu_factor
+        self.control[CLOCK_FACTOR] = clock_factor
+        self.control[SINCE_NS] = time.monotonic_ns() + 100_000_000  # No clock may step back.
+
+    def busy_seconds(self) -> list[list[float]]:
+        """Returns, by group and replica, the imitated time that the node has worked since slow_down."""
+        scale = self.control[CPU_FACTOR] / max(self.control[CLOCK_FACTOR], 1) / 1e9
+        return [[self.control[USED_NS + node] * scale for node in group] for group in self.groups]
