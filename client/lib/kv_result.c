@@ -227,6 +227,7 @@ void kv_complete(kv_client *client, const struct client_completion *completion)
     } else {
         status = status == KV_UNAVAILABLE && client->interrupted ? KV_INTERRUPTED : status;
         kv_set_error(client, "%s (requests sent: %u)", completion->why, completion->attempts);
+        client->is_denied = completion->why == client_refusal(client->core);
         if (status == KV_UNAVAILABLE || status == KV_IN_DOUBT) {
             kv_name_unreachable(client, completion->unreachable);
             kv_explain_silence(client);

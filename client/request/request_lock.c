@@ -358,6 +358,7 @@ static kv_status execute_once(struct request_caller *caller, const kv_op *op, kv
 {
     caller->reason.error[0] = '\0';
     caller->reason.is_whole = false;
+    caller->reason.is_denied = false;
     caller->reason.held[0] = '\0';
     caller->reason.reserved[0] = '\0';
     return caller->execute(caller, op, ret);

@@ -489,7 +489,9 @@ static enum request_repeat run_claimed(struct request_caller *caller,
                                     hex_json(receipt->nonce, sizeof receipt->nonce)));
     const kv_status stored = store(caller, receipt, KV_STEP_PUT_IF_ABSENT, &claim);
     enum request_repeat kind = REQUEST_FIRST;
-    if (stored == KV_OK || (stored == KV_REFUSED && !has_slot(receipt))) {
+    /* A freeze or the user's role refuses only writes, and may have ended before the action. */
+    const bool needs_none = stored == KV_REFUSED && receipt->is_out_of_reach && !has_slot(receipt);
+    if (stored == KV_OK || needs_none) {
         action(context, ret);
     } else {
         kind = yield(caller, receipt, stored, ret);
@@ -512,13 +514,14 @@ static enum request_repeat run_claimed(struct request_caller *caller,
 }
 
 /* Return true if the receipt answers the request, or cannot be read. Only then is *ret replaced. */
-static bool is_decided(struct request_caller *caller, const struct request_receipt *receipt,
+static bool is_decided(struct request_caller *caller, struct request_receipt *receipt,
                        enum request_repeat *ret_kind, struct request_outcome *ret)
 {
     const struct request_reason reason = caller->reason;
     struct request_outcome stored = {0};
     *ret_kind = look_up(caller, receipt, &stored);
-    if (*ret_kind == REQUEST_FIRST && (stored.status == KV_OK || stored.status == KV_REFUSED)) {
+    receipt->is_out_of_reach = stored.status == KV_REFUSED;
+    if (*ret_kind == REQUEST_FIRST && (stored.status == KV_OK || receipt->is_out_of_reach)) {
         caller->reason = reason;
         return false;
     }
@@ -535,6 +538,16 @@ static bool may_hide_receipt(kv_status status)
            status != KV_BUSY;
 }
 
+/* Return true if a write that has failed with its receipt may succeed after a claim. */
+static bool may_pass_alone(const struct request_caller *caller,
+                           const struct request_receipt *receipt, kv_status status)
+{
+    if (status == KV_REFUSED) {
+        return !caller->reason.is_denied || receipt->is_out_of_reach;
+    }
+    return status == KV_INVALID || status == KV_TOO_LARGE;
+}
+
 static enum request_repeat run(struct request_caller *caller, struct request_receipt *receipt,
                                request_action action, void *context, struct request_outcome *ret)
 {
@@ -549,7 +562,7 @@ static enum request_repeat run(struct request_caller *caller, struct request_rec
         is_decided(caller, receipt, &kind, ret)) {
         return kind;
     }
-    if (ret->status != KV_INVALID && ret->status != KV_TOO_LARGE && ret->status != KV_REFUSED) {
+    if (!may_pass_alone(caller, receipt, ret->status)) {
         return conclude(caller, receipt, ret);
     }
     json_decref(ret->answer);

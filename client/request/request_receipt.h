@@ -77,6 +77,7 @@ struct request_receipt {
     struct kv_buffer front, next_front;
     kv_step_code recording; /* the step that ends the receipt's value; an APPEND adds no rows */
     bool written;           /* by the request's own transaction */
+    bool is_out_of_reach;   /* The nodes have refused even to read it. */
 };
 
 enum request_repeat {
@@ -86,9 +87,9 @@ enum request_repeat {
     REQUEST_IS_ANOTHER   /* the key was used for another request */
 };
 
-/* A failure that may pass, such as KV_LOCKED, leaves no receipt. If the nodes refuse the user a
- * receipt, the action runs without one, except in a slot. A slot gives KV_UNSUPPORTED below
- * feature level 30. */
+/* A failure that may pass, such as KV_LOCKED, leaves no receipt. The action runs without one only
+ * if the user may not even read it, as a user with prefixes at nodes before version 0.6, and never
+ * in a slot. A slot gives KV_UNSUPPORTED below feature level 30. */
 enum request_repeat request_once(struct request_caller *caller, struct request_receipt *receipt,
                                  request_action action, void *context, struct request_outcome *ret);
 

@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import quote
 
 import openapi
-from rig import PATIENCE_S, Gate, client, kvctl, until
+from rig import PATIENCE_S, Gate, client, kvctl, ordered_commands, until
 from web import WebCase, add_user, events
 
 PAY = {"id": 7, "guards": [["at-least", "from", 10]], "ops": [["incr", "from", -10], ["incr", "to", 10]], "else": [["incr", "bounced"]]}
@@ -176,6 +176,46 @@ class Outage(OnceCase):
             self.assertEqual(self.ask(*request)[2]["rows"][0][1], str(number))
 
 
+class Thaws(OnceCase):
+    def test_a_write_that_is_repeated_across_a_thaw_takes_effect_once(self) -> None:
+        def add(key: str, fields: dict[str, str], refused: threading.Semaphore) -> bool:
+            request = key, "POST", "/v1/txn", {"ops": [["incr", key]], **fields}
+            self.assertEqual(self.ask(*request)[0], 403)
+            refused.release()
+            until(lambda: self.ask(*request)[0] == 200, pause_s=0)
+            return self.ask(*request)[2]["rows"] == [[key, "1"]]
+
+        for turn in range(10):
+            keys, refused = [f"thawed/{turn}/{i}" for i in range(24)], threading.Semaphore(0)
+            token = self.expect(201, "POST", "/v1/locks", {"keys": keys[::2], "ttl": "10m"})["lock_token"]
+            kvctl("freeze", "", "--timeout=60s")
+            with ThreadPoolExecutor(len(keys)) as pool:
+                once = pool.map(add, keys, itertools.cycle([{"lock_token": token}, {}]), itertools.repeat(refused))
+                self.assertTrue(all(refused.acquire(timeout=PATIENCE_S) for _ in keys))
+                kvctl("freeze", "", "--off", "--timeout=60s")
+                self.assertEqual(list(once), [True] * len(keys))
+
+    def test_no_write_is_executed_while_its_receipt_is_frozen(self) -> None:
+        requests = [("POST", "/v1/txn", {"ops": [["incr", "n"]]}), ("PUT", "/v1/keys/put", 1), ("DELETE", "/v1/keys?prefix=none"),
+                    ("POST", "/v1/create", {"key": "created", "value": "1", "on": 1})]
+        kvctl("freeze", "00", "--encoding=hex", "--timeout=60s")
+        answers = [self.ask(key, *request)[0] for key, request in enumerate(requests)]
+        read = self.ask("read", "POST", "/v1/txn", {"ops": [["get", "n"]]})[2]["rows"]
+        kvctl("freeze", "00", "--encoding=hex", "--off", "--timeout=60s")
+        self.assertEqual((answers, read), ([403] * len(requests), [["n", None]]))
+        self.assertEqual(self.twice(200, 0, *requests[0])["rows"], [["n", "1"]])
+
+    def test_a_freeze_that_allows_deletes_takes_their_receipts(self) -> None:
+        for prefix in "", "old/":
+            kvctl("mput", *(word for key in "abcd" for word in ("old/" + key, 1)))
+            kvctl("freeze", prefix, "--allow-deletes", "--timeout=60s")
+            self.twice(200, prefix + "a", "DELETE", "/v1/keys/old/a")
+            self.twice(200, prefix + "b", "DELETE", "/v1/keys?prefix=old/b")
+            self.twice(200, prefix + "c", "POST", "/v1/txn", {"ops": [["get", "old/c"], ["version", "old/c"], ["delete", "old/c"]]})
+            self.twice(200, prefix + "d", "POST", "/v1/txn", {"ops": [["expire", "old/d", 600]]})
+            kvctl("freeze", prefix, "--off", "--timeout=60s")
+
+
 class Hidden(OnceCase):
     def test_receipts_are_in_no_listing_watch_or_export(self):
         shared = events(self.watch("all=true"))
@@ -213,6 +253,19 @@ class Users(OnceCase):
         for user, path in (("reader", "/v1/keys/count"), ("ann", "/v1/keys/outside"), ("ann", "/v1/keys/%00kvgate%00Ianna%00x")):
             self.assertEqual([self.ask(2, "PUT", path, 1, user=user)[:2] for _ in range(2)], [(403, False)] * 2)
         self.assertEqual(self.ask(3, "POST", "/v1/txn", {"ops": [["get", "count"]]}, user="reader")[:2], (200, False))
+
+    def test_a_write_that_a_freeze_or_a_prefix_forbids_needs_no_log_entry(self) -> None:
+        add_user("tenant", "writer", "--prefix", "frozen/")
+        first = self.ask("first", "PUT", "/v1/keys/frozen/k", 1, user="tenant")
+        kvctl("freeze", "frozen/", "--timeout=60s")
+        self.assertEqual(self.ask("first", "PUT", "/v1/keys/frozen/k", 1, user="tenant")[:2], (first[0], True))
+        for key, query in itertools.product(("frozen/k", "foreign"), ("", f"?once={0:032}.1")):
+            before = ordered_commands()
+            for number in range(20):
+                for method, path, body in ("PUT", "keys/" + key, 1), ("DELETE", "keys/" + key, None), ("POST", "txn", {"ops": [["incr", key]]}):
+                    self.assertEqual(self.ask(number, method, f"/v1/{path}{query}", body, user="tenant")[0], 403)
+            with self.subTest(key + query):
+                self.assertLess(ordered_commands() - before, 20)
 
     def test_a_repeat_shows_only_what_its_caller_may_read_now(self):
         requests = [("POST", "/v1/txn", {"ops": [["incr", "private/n"]]}), ("PUT", "/v1/keys/private/k", 1), ("DELETE", "/v1/keys?prefix=private/k")]

@@ -76,6 +76,11 @@ bool kv_is_overload(kv_status status, const char *error)
     return status == KV_UNAVAILABLE && strstr(error, CLIENT_WHY_OVERLOADED) != NULL;
 }
 
+bool kv_is_denied(const kv_client *client)
+{
+    return client->is_denied;
+}
+
 bool kv_is_welcome(const kv_client *client)
 {
     return !client->spent && client_partitions(client->core) > 0 && !client_is_barred(client->core);

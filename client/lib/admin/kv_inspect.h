@@ -50,6 +50,10 @@ bool kv_has_abandoned(const kv_client *client);
 /* Return true if a node has ever answered this client, and none refuses its user now. */
 bool kv_is_welcome(const kv_client *client);
 
+/* After an operation's KV_REFUSED, return true if a node has refused it, as for the user's rights
+ * or a freeze. Other refusals concern the command's size or form. */
+bool kv_is_denied(const kv_client *client);
+
 /* Tell from an operation's status and kv_client_error whether it was refused for load. */
 bool kv_is_overload(kv_status status, const char *error);
 

@@ -13,7 +13,10 @@ enum fate { STANDS, WITHDRAWN, COMPLETED };
 struct rig {
     struct request_caller caller;
     kv_status claimed, written, settled; /* the cluster's answers */
-    bool has_room;
+    kv_status read;                      /* the answer to a read of the receipt */
+    kv_status together; /* the answer to a write with its receipt; KV_OK: the write has a lock */
+    bool has_room, is_denied;
+    uint32_t claims, writes_alone;
     enum fate sent, deferred;
 };
 
@@ -27,12 +30,18 @@ static kv_status execute(struct request_caller *caller, const kv_op *op, kv_resu
     struct rig *rig = (struct rig *)caller;
     *ret = NULL;
     if (op->code != KV_OP_TXN || op->steps[0].code == KV_STEP_GET) {
-        return KV_OK;
+        return rig->read;
     }
-    if (op->token.clock != 0) {
+    caller->reason.is_denied = rig->is_denied;
+    if (op->steps[0].code == KV_STEP_INCR && op->step_count > 1) {
+        return rig->together;
+    }
+    if (op->steps[0].code == KV_STEP_INCR) {
+        rig->writes_alone++;
         return rig->written;
     }
     if (op->steps[0].code == KV_STEP_PUT_IF_ABSENT) {
+        rig->claims++;
         return rig->claimed;
     }
     rig->sent = fate_of(op);
@@ -51,7 +60,9 @@ static bool defer(void *context, const struct request_settlement *settlement)
 static void pay(void *context, struct request_outcome *ret)
 {
     const kv_step step = kv_step_number(KV_STEP_INCR, kv_bytes_of("k", 1), 1);
-    const kv_op op = {.code = KV_OP_TXN, .steps = &step, .step_count = 1, .token = {1, 1}};
+    const struct rig *rig = context;
+    const kv_token token = {rig->together == KV_OK ? 1 : 0, 1};
+    const kv_op op = {.code = KV_OP_TXN, .steps = &step, .step_count = 1, .token = token};
     kv_result *result = NULL;
     ret->status = request_write(context, &op, &(struct request_branches){0}, &result);
 }
@@ -105,12 +116,40 @@ static void no_refusal_is_given_whose_withdrawal_nobody_sees_through(void **stat
     assert_int_equal(run(&rig), KV_IN_DOUBT);
 }
 
+static void a_write_goes_without_its_receipt_only_if_that_cannot_even_be_read(void **state)
+{
+    static const kv_status first[] = {KV_OK, KV_REFUSED, KV_TOO_LARGE, KV_INVALID};
+    (void)state;
+    for (size_t i = 0; i < 2 * sizeof first / sizeof *first; i++) {
+        struct rig thaws = {.together = first[i / 2], .claimed = KV_REFUSED, .is_denied = i % 2};
+        struct rig unreadable = thaws;
+        unreadable.read = KV_REFUSED;
+        assert_int_equal(run(&thaws), KV_REFUSED);
+        assert_int_equal(thaws.writes_alone, 0);
+        assert_int_equal(run(&unreadable), KV_OK);
+        assert_int_equal(unreadable.writes_alone, 1);
+    }
+}
+
+static void a_claim_follows_a_refusal_only_if_the_receipt_may_have_caused_it(void **state)
+{
+    struct rig frozen = {.together = KV_REFUSED, .is_denied = true};
+    struct rig large = {.together = KV_REFUSED};
+    (void)state;
+    assert_int_equal(run(&frozen), KV_REFUSED);
+    assert_int_equal(frozen.claims + frozen.writes_alone, 0);
+    assert_int_equal(run(&large), KV_OK);
+    assert_int_equal(large.claims, 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_the_claim_of_a_write_that_was_not_executed_is_withdrawn),
         cmocka_unit_test(a_claim_in_doubt_is_withdrawn_until_it_can_no_longer_arrive),
         cmocka_unit_test(no_refusal_is_given_whose_withdrawal_nobody_sees_through),
+        cmocka_unit_test(a_write_goes_without_its_receipt_only_if_that_cannot_even_be_read),
+        cmocka_unit_test(a_claim_follows_a_refusal_only_if_the_receipt_may_have_caused_it),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
