@@ -1,6 +1,7 @@
 """A Redis collection is one thing to export, import and ranges, although it is many keys."""
 import json
 import os
+import pathlib
 import subprocess
 import urllib.request
 
@@ -152,10 +153,25 @@ class Collections(Case):
             self.assertEqual(done.returncode, 1)
             self.assertRegex(done.stderr, "key 'other'.*lacks some of its pages")
         self.assertEqual(self.zero.llen("other"), len(LIST) + 1)
+        file = pathlib.Path(self.work, "nightly")
+        kvctl("export", "-q", file)
+        whole = file.read_text()
         kvctl("delete", "--encoding=hex", key_of(page).hex())
+        self.assertEqual([run("export", file).returncode for _ in range(2)], [1, 1])
+        self.assertTrue(file.with_suffix(".kept-1").read_text() == whole != file.read_text())
         done = run("export")
         self.assertEqual(done.returncode, 1)
         self.assertRegex(done.stderr, "key 'other'.*lacks pages")
+
+    def test_an_export_of_the_past_that_lacks_a_database_keeps_the_earlier_file(self) -> None:
+        file = pathlib.Path(self.work, "past")
+        kvctl("keep-history", "past:", "--for", "1h")
+        self.addCleanup(kvctl, "keep-history", "past:", "--off")
+        self.three.set("past:k", "in database 3")
+        kvctl("export", "-q", "--prefix=past:", file)
+        result = json.loads(kvctl("export", "--prefix=past:", "--at=now", "-o", "json", file))
+        self.assertTrue(result["lacks_databases"])
+        self.assertIn("in database 3", pathlib.Path(result["kept"]).read_text())
 
     def http(self, method, target, body=None):
         text = body and json.dumps(body).encode()

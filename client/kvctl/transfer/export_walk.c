@@ -332,6 +332,7 @@ static void open_snapshot(struct walk *walk, struct wire_range range)
         do_without_others(walk);
     }
     if (database != 0 && walk->reach == REACH_REFUSED) {
+        walk->gaps.lacks_databases = true;
         kvctl_warn(walk->options,
                    "export: Redis database %u also has keys with this prefix, but %s", database,
                    walk->at.last_us != 0 ? "its history covers only database 0"
