@@ -38,13 +38,18 @@ def run(*command, cwd, **environment):
 
 
 def drivers_of_checkout(work, root=ROOT):
-    """Return the command that starts each language's driver, with the packages of the source in `root`."""
+    """Return the command that starts each language's driver, with the packages of the source in `root`.
+
+    KV_RUNTIMES names runtimes of drivers/within.py, which then take the place of the languages.
+    """
     work = pathlib.Path(work)
     (work / "node_modules").mkdir(parents=True)
     (work / "node_modules/kvclient").symlink_to(f"{root}/client/javascript")
     (work / "go.mod").write_text((DRIVERS / "go.mod").read_text().replace("../../../client/go", json.dumps(f"{root}/client/go")))
     run("go", "build", "-buildvcs=false", "-modfile", work / "go.mod", "-o", work / "driver", cwd=DRIVERS)
     python = ["env", f"PYTHONPATH={root}/client/python", os.environ.get("KV_PYTHON", sys.executable), "-B", DRIVERS / "driver.py"]
+    if runtimes := os.environ.get("KV_RUNTIMES", "").split():
+        return {name: [*python[:-1], DRIVERS / "within.py", name, *["asyncio"] * (name == "proactor")] for name in runtimes}
     return {"python": python, "asyncio": [*python, "asyncio"],
             "javascript": ["node", shutil.copy(DRIVERS / "driver.mjs", work)],
             "go": [work / "driver"]}

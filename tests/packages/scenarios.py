@@ -715,7 +715,7 @@ def a_plain_watch_lists_again_after_a_gap(stage):
 def only_a_trusted_gateway_gets_the_password_and_only_the_right_one_works(stage):
     folder, user, key = stage.enter_context(tempfile.TemporaryDirectory()), stage.prefix.strip("/").replace("/", "-"), stage.prefix + "key"
     certificate, secret = folder + "/certificate", folder + "/key"
-    subprocess.run(["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=gate", "-addext", "subjectAltName=IP:127.0.0.1",
+    subprocess.run(["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=gate", "-addext", "subjectAltName=IP:127.0.0.1,DNS:localhost",
                     "-keyout", secret, "-out", certificate], check=True, capture_output=True)
     add_user(user, "writer", "--prefix", stage.prefix)
     gates = [stage.gateway("--tls-cert", certificate, "--tls-key", secret) for _ in range(2)]
@@ -734,6 +734,13 @@ def only_a_trusted_gateway_gets_the_password_and_only_the_right_one_works(stage)
     same(client.script(lines=[*gets(key), {"op": "items", "prefix": key + "2"}]), ["2", [[key + "2", "1"]]])
     same(client.add(keys=[key], amounts=[1], lock=client.lock(keys=[key], ttl=600)), None)
     fails(client.add(keys=["other"], amounts=[1]), "Denied")
+    named = stage.client(*[types.SimpleNamespace(http=gates[1].http.replace("127.0.0.1", "localhost"))] * 2, user=user, password="secret", ca=certificate)
+    named.put(key=key + "3", value="x" * 2**20)
+    same(len(named.get(key=key + "3")["value"]), 2**20)
+    same(named.lock(keys=[key], ttl=600, timeout=1)["code"], "ABORTED")
+    same(client.shutdown(), None)
+    until(lambda: client.next("event")["event"] == "Unavailable")
+    same(named.held(lock=named.lock(keys=[key], ttl=600)), True)
 
 
 QUICK = [

@@ -112,6 +112,10 @@ class Languages(Case):
         self.assertIn('put has no option "colour"', done.stderr)
         self.assertEqual(re.findall(r"the ifVersion of (\w+) is undefined", done.stderr), ["delete"])
 
+    def test_python_works_with_mocks_other_loops_and_other_resolvers(self) -> None:
+        command = [os.environ.get("KV_PYTHON", sys.executable), "-B", pathlib.Path(__file__).with_name("drivers") / "runtime.py"]
+        subprocess.run(command, env={**os.environ, "PYTHONPATH": CLIENTS / "python", "GATE": self.started["http"]}, check=True, timeout=PATIENCE_S)
+
     def test_another_thread_stops_a_watch_and_an_election(self):
         stop = threading.Event()
         threading.Timer(0.2, stop.set).start()

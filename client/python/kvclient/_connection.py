@@ -4,6 +4,8 @@
 The socket belongs to no thread or event loop, so any of them can use it for the next exchange.
 """
 
+import _socket
+import ipaddress
 import os
 import re
 import socket
@@ -46,12 +48,15 @@ class Exchange:
     def shut(self, how: int) -> None:
         """Any thread may call this. TLS can still be read afterwards."""
         with suppress(OSError):
-            socket.socket.shutdown(self.socket, how)
+            # gevent and eventlet wrap the real socket, and the method of TLS would end that layer.
+            inner = getattr(self.socket, "_sock", self.socket)
+            _socket.socket.shutdown(getattr(inner, "fd", inner), how)
 
     def drain(self) -> bytearray:
         """Close the sending side, block for what still arrives, and close."""
         with suppress(OSError), self.socket:
             self.shut(socket.SHUT_WR)
+            self.socket.setblocking(True)  # With eventlet's TLS, a timeout does not imply this.
             self.socket.settimeout(CLEAN_UP_S)
             while len(self._buffer) < HEAD_BYTES_MAX and (data := self.socket.recv(READ_BYTES)):
                 self._buffer += data
@@ -79,17 +84,21 @@ class Exchange:
     async def _resolve(self, host: str, port: int) -> list[Any]:
         def look_up() -> None:
             try:
-                found.extend(socket.getaddrinfo(host, port, type=socket.SOCK_STREAM))
-            except OSError as error:
+                found.extend(socket.getaddrinfo(host, port, 0, socket.SOCK_STREAM))
+            except Exception as error:
                 found.append(error)
 
-        with suppress(OSError):
+        # For a name, eventlet would raise one shared error, whose traceback grows for ever.
+        with suppress(ValueError, OSError):
+            ipaddress.ip_address(host)
             return socket.getaddrinfo(host, port, 0, socket.SOCK_STREAM, 0, socket.AI_NUMERICHOST)
         found: list[Any] = []
         done = in_thread(look_up)  # Nothing can interrupt it, and the resolver has its own limit.
         while not done.is_set():
             await self._call.wait(await self._on_silence(0), done)
-        if isinstance(found[0], OSError):
+        if not found:
+            raise OSError(f"{host} has no address")
+        if isinstance(found[0], Exception):
             raise found[0]
         return found
 

@@ -22,12 +22,19 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 
+def describe_as(method: Callable[..., Any], form: Any) -> None:
+    """A form gets no `__wrapped__`, because mocks follow that to decide whether it is async."""
+    functools.update_wrapper(form, method)
+    del form.__wrapped__
+    form.__signature__ = inspect.signature(method)
+
+
 def driven(method: Callable[..., Any], drive: Callable[[Any], Any]) -> Callable[..., Any]:
-    @functools.wraps(method)
     def run(self: Any, /, *args: Any, **kwargs: Any) -> Any:
         work = method(self, *args, **kwargs)
         return drive(work) if self._blocks else work
 
+    describe_as(method, run)
     return run
 
 
@@ -52,7 +59,7 @@ def awaited(
     async def run(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> T:
         return await result_of(method(self._inner, *args, **kwargs))
 
-    functools.update_wrapper(run, method)
+    describe_as(method, run)
     return run
 
 
@@ -62,7 +69,7 @@ def streamed(
     def run(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> AsyncGenerator[T, None]:
         return Stream(cast(Any, method(self._inner, *args, **kwargs)))
 
-    functools.update_wrapper(run, method)
+    describe_as(method, run)
     return run
 
 

@@ -7,6 +7,7 @@ Client it blocks its thread instead, so the coroutine never suspends and needs n
 
 import asyncio
 import atexit
+import functools
 import math
 import os
 import random
@@ -17,6 +18,7 @@ import threading
 import time
 import weakref
 from collections.abc import Awaitable, Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from typing import TypeVar, cast
 
@@ -141,7 +143,7 @@ class Call:
                 (loop.add_writer if writes else loop.add_reader)(source.fileno(), wake, sleeper)
                 descriptor = source.fileno()
             except NotImplementedError:  # The default loop of Windows cannot watch a socket.
-                source = in_thread(is_ready, source, writes, min(seconds, TICK_S))
+                source = watch_in_thread(source, writes, min(seconds, TICK_S))
         signals = [each for each in (source, self._shutdown) if isinstance(each, Signal)]
         timer, reference = loop.call_later(seconds, wake, sleeper), weakref.ref(sleeper)
         try:
@@ -162,6 +164,27 @@ class Call:
         done = in_thread(function)
         if not isinstance(sys.exc_info()[1], (GeneratorExit, asyncio.CancelledError)):
             await self.pause(CLEAN_UP_S, done)
+
+
+@functools.cache
+def watchers_of(process: int) -> ThreadPoolExecutor:
+    """A thread starts only if none is idle, so the connections that wait bound their number."""
+    return ThreadPoolExecutor(sys.maxsize, "kvclient")
+
+
+def watch_in_thread(source: socket.socket, writes: bool, seconds: float) -> Signal:
+    """The result is set when the socket is ready, or the time has passed."""
+
+    def watch() -> None:
+        with suppress(OSError, ValueError):  # A cancelled task may have closed the socket.
+            is_ready(source, writes, seconds)
+
+    done = Signal()
+    try:
+        watchers_of(os.getpid()).submit(watch).add_done_callback(lambda _: done.set())
+    except RuntimeError:  # A pool takes no work once the main thread has ended.
+        return in_thread(watch)
+    return done
 
 
 # The jobs of in_thread that have not ended, each with its process.
