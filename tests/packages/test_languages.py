@@ -112,6 +112,26 @@ class Languages(Case):
         self.assertIn('put has no option "colour"', done.stderr)
         self.assertEqual(re.findall(r"the ifVersion of (\w+) is undefined", done.stderr), ["delete"])
 
+    def test_every_method_of_javascript_warns_of_an_unknown_option(self) -> None:
+        script = f"""import {{ Client }} from '{CLIENTS}/javascript/src/index.js';
+            const kv = new Client('{self.started["http"]}');""" + """
+            const given = { close: [], shutdown: [], release: [], lease: [], mget: [['odd']], mput: [{ odd: '1' }], put: ['odd', '1'], incr: ['odd', 1],
+                            create: ['odd2', '', 1], move: ['odd', 1], txn: [[]], transact: [() => {}], call: ['{t}', 'p', ''], elect: ['odd3', ''] };
+            async function tryAll(front, object) {
+                for (const name of Object.getOwnPropertyNames(Object.getPrototypeOf(object))) {
+                    if (['constructor', 'held', 'start', 'renew'].includes(name)) continue;
+                    console.log(front + name);
+                    try { await (await object[name](...given[name] || ['odd'], { colour: 'red' }))?.next?.(); } catch {}
+                }
+            }
+            await kv.transact((tx) => Promise.all([tx.get('odd', null), tx.get('odd', { at: undefined }), ...['a', 'b'].map(tx.get, tx)]));
+            await kv.transact((tx) => tryAll('tx.', tx));
+            await tryAll('hold.', await kv.lease());
+            await tryAll('', kv);"""
+        done = subprocess.run(["node", "--input-type=module", "-e", script], text=True, capture_output=True, timeout=PATIENCE_S, check=True)
+        warnings = [line.split(";")[0] for line in re.findall(r"KvWarning: (?:kvclient: )?(.*option.*)", done.stderr)]
+        self.assertEqual(warnings, [f'{name} has no option "colour"' for name in done.stdout.split()])
+
     def test_python_works_with_mocks_other_loops_and_other_resolvers(self) -> None:
         command = [os.environ.get("KV_PYTHON", sys.executable), "-B", pathlib.Path(__file__).with_name("drivers") / "runtime.py"]
         subprocess.run(command, env={**os.environ, "PYTHONPATH": CLIENTS / "python", "GATE": self.started["http"]}, check=True, timeout=PATIENCE_S)

@@ -4,7 +4,7 @@ import { types } from 'node:util';
 import { Conflict, InDoubt, Invalid, KvError, Lost, ResultsLost, Unavailable } from './errors.js';
 import { Hold } from './holds.js';
 import { Gateways } from './http.js';
-import { checked } from './options.js';
+import { checked, takesNone } from './options.js';
 import {
   TXN,
   closeSnapshot,
@@ -187,8 +187,10 @@ export class Client {
     this.http = new Gateways(urls, checked('Client', options));
   }
 
-  /** Close the idle connections. Calls, watches, locks and leases go on. */
-  close() {
+  /** Close the idle connections. Calls, watches, locks and leases go on.
+   * @param {unknown} options */
+  close(options = {}) {
+    takesNone('close', options);
     const idle = this.http.agents.flatMap((agent) => Object.values(agent.freeSockets).flat());
     for (const socket of idle) socket.destroy();
   }

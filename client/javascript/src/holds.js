@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Locks, leases and leadership, which renew themselves until they are released.
 import { Denied, Lost } from './errors.js';
+import { takesNone } from './options.js';
 import { send } from './send.js';
 import { CLEAN_UP_MS, Call, backoff, now, warn } from './waits.js';
 
@@ -52,8 +53,10 @@ export class Hold {
     return !this.signal.aborted;
   }
 
-  /** End it. If no gateway answers, its TTL ends it. */
-  async release() {
+  /** End it. If no gateway answers, its TTL ends it.
+   * @param {unknown} options */
+  async release(options = {}) {
+    takesNone('hold.release', options);
     this.end('it was released');
     const { cleanUps, holds } = this.gateways();
     await this.send('DELETE', this.left(1), new Call(cleanUps)).catch(() => {});

@@ -14,6 +14,7 @@ const RANGE = ['start', 'end', 'limit', 'reverse'];
  * @type {Record<string, [string[], string[]?]>} */
 export const OPERATIONS = {
   Client: [['user', 'password', 'tls', 'timeout', 'attemptTimeout', 'onRetry', 'connections']],
+  close: [[]],
   shutdown: [CALL],
   get: [[...CALL, 'lock', 'stale', 'at']],
   mget: [[...CALL, 'lock']],
@@ -33,6 +34,9 @@ export const OPERATIONS = {
   elect: [[...CALL, 'ttl']],
   watch: [[...CALL, 'ordered', 'listing', 'after', 'previous', 'since']],
   history: [[...CALL, 'since', 'previous']],
+  'hold.release': [[]],
+  'tx.get': [[]],
+  'tx.mget': [[]],
   'tx.items': [RANGE],
   'tx.put': [['ttl', 'keepTtl'], WRITE],
   'tx.delete': [[], CONDITIONS],
@@ -51,6 +55,13 @@ function warnOnce(text) {
   if (warned.has(text) || warned.size >= WARNINGS_MAX) return;
   warned.add(text);
   warn(text);
+}
+
+/** Warn of the options of an operation that takes none. As a callback, it may get an index or the
+ * name of a signal instead.
+ * @param {string} operation @param {unknown} options */
+export function takesNone(operation, options) {
+  if (options && typeof options === 'object') checked(operation, options);
 }
 
 /** Give the options that the operation takes. `if_version` is another spelling of `ifVersion`.

@@ -3,7 +3,7 @@
 // ones, so the function never sees half of another transaction. Where that does not work, the
 // function goes on in a snapshot that agrees with those reads.
 import { Denied, Invalid, KvError, Lost, Unavailable } from './errors.js';
-import { checked } from './options.js';
+import { checked, takesNone } from './options.js';
 import {
   TXN,
   closeSnapshot,
@@ -20,6 +20,7 @@ import { flag, fromHex, hasCode, hex, metLock, parse, toBytes, toJson, toKeys } 
 /** @typedef {import('./client.js').Data} Data */
 /** @typedef {import('./client.js').Entry} Entry */
 /** @typedef {import('./client.js').Step} Step */
+/** @typedef {Record<string, never> | number} NoOptions */
 /** What the attempts of one transaction share. Keys that are strings are in hex in this file.
  * No snapshot is tried before the time `snapshotAfter`, which is infinite after a denial.
  * @typedef {{http: import('./http.js').Gateways, call: import('./waits.js').Call, prefix: string,
@@ -62,14 +63,16 @@ export class Transaction {
   }
 
   /** Read a value, or give undefined if the key does not exist.
-   * @param {Data} key */
-  get(key) {
+   * @param {Data} key @param {NoOptions} options */
+  get(key, options = {}) {
+    takesNone('tx.get', options);
     return this.attempt.offer(async () => (await this.mget([key]))[0]);
   }
 
   /** Read several values with one request.
-   * @param {Iterable<Data>} keys */
-  mget(keys) {
+   * @param {Iterable<Data>} keys @param {NoOptions} options */
+  mget(keys, options = {}) {
+    takesNone('tx.mget', options);
     const { attempt } = this;
     return attempt.offer(async () => {
       const names = toKeys(keys).map(hex);
