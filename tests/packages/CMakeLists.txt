@@ -8,6 +8,7 @@ kv_python(system packages_secure test_scenarios.Secure TIMEOUT 600 ENV ${rig})
 kv_python(system packages_install test_install TIMEOUT 900 ENV ${rig})
 kv_python(system packages_languages test_languages ENV ${rig})
 kv_python(system packages_costs test_costs TIMEOUT 600 ENV ${rig})
+kv_python(system packages_cut test_cut TIMEOUT 600 ENV ${rig})
 foreach(version 0.7 0.8 0.9)
   kv_python(compat gateway_${version} test_scenarios.Released TIMEOUT 600
     ENV ${rig} KV_RELEASED=${PROJECT_BINARY_DIR}/released-${version})

@@ -124,6 +124,7 @@ class Relay(http.server.ThreadingHTTPServer):
     """The script has pairs of a text and an action. The next request whose first line or body has the first pair's text gets that action.
 
     An action gets a function that forwards the request. It returns a status, a body and headers, or None to break the connection.
+    If it returns bytes, the connection breaks after those.
     """
 
     request_queue_size = 1024
@@ -157,8 +158,10 @@ class Relayed(http.server.BaseHTTPRequestHandler):
         text = self.requestline + body.decode("latin-1")
         action = relay.script.pop(0)[1] if relay.script and relay.script[0][0] in text else lambda forward: forward()
         answer = action(lambda: exchange(relay.target, self.command, relay.rewrite(self.path), body, headers))
-        self.close_connection = answer is None
-        if answer:
+        self.close_connection = answer is None or isinstance(answer, bytes)
+        if isinstance(answer, bytes):
+            self.wfile.write(answer)
+        elif answer:
             self.send_response(answer[0])
             for name, value in {**answer[2], "Content-Length": len(answer[1])}.items():
                 self.send_header(name, value)
