@@ -33,7 +33,7 @@ static const char *const op_names[] = {
 /* Endings that a key's name may have, until it is in the right partition. */
 #define ENDINGS_MAX 4096
 
-/* Keys of one command of the beginning and the end. */
+/* Keys of one command of the beginning and the end. They are unrelated, so --policy does not apply. */
 #define BATCH      300
 
 #define NAME_BYTES (SERVICE_PREFIX_BYTES_MAX + 24)
@@ -145,7 +145,11 @@ static kv_status write_users(struct service *service)
             values[count] = filled_timeline(user);
         }
         if (++count == BATCH || i + 1 == service->settings->users * KEYS) {
-            const kv_op op = {.code = KV_OP_MPUT, .keys = keys, .values = values, .count = count};
+            const kv_op op = {.code = KV_OP_MPUT,
+                              .keys = keys,
+                              .values = values,
+                              .count = count,
+                              .policy = KV_POLICY_EXCHANGE};
 
             status = service_insist(service, &op, NULL);
             count = 0;
@@ -487,7 +491,7 @@ static kv_status check_batch(struct service *service, uint32_t first, uint32_t c
 {
     struct chirper *chirper = service->data;
     kv_bytes *keys = kv_alloc_zero(2 * (size_t)count, sizeof *keys);
-    kv_op op = {.code = KV_OP_MGET, .keys = keys, .count = 2 * count};
+    kv_op op = {.code = KV_OP_MGET, .keys = keys, .count = 2 * count, .policy = KV_POLICY_EXCHANGE};
     kv_result *result = NULL;
     kv_status status;
 
