@@ -272,7 +272,7 @@ bench-scaling-curves: ## plot simulated throughput and latency on 1 to 16 partit
 	@cmake --build $(BUILD) -j $(JOBS) --target kvsim-scale
 	@bench/scripts/scaling_curves.sh $(BUILD)/bin $(BUILD)/scaling.svg
 
-bench-planner: everything ## 50 minutes: hashed, planned and ideal placement on imitated machines, into build/planner*.svg
+bench-planner: everything ## an hour: hashed, planned and ideal placement on imitated machines, into build/planner*.svg
 	@cmake/install-dependencies.sh --scaling-curves
 	@bench/scripts/chirper.py partitions $(BUILD)/bin $(BUILD)/planner.svg
 	@bench/scripts/chirper.py time $(BUILD)/bin $(BUILD)/planner-time.svg
