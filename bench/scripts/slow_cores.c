@@ -23,7 +23,7 @@
 
 #define NS_PER_SECOND INT64_C(1000000000)
 #define NODES_MAX     255
-#define ARGUMENTS_MAX 6 /* of a system call */
+#define ARGUMENTS_MAX 6 /* A system call has at most this many. */
 
 /* A node pays only for this much CPU time or more, because each sleep cools its caches. */
 #define DEBT_NS_MIN 100000

@@ -2,7 +2,7 @@
 /* attempts: bounds the attempts of commands whose keys no longer move. [placement.md, P11]
  *
  * One client moves some keys once. Another one then uses all keys, with the places that it knew
- * before, or with none. This ends a run, so it meets whatever the operator has made of the cluster. */
+ * before, or with none. This ends a run, so it meets all changes of the operator. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <sys/param.h>
