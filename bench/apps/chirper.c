@@ -141,7 +141,7 @@ static kv_status write_users(struct service *service)
 
         keys[count] = key_of(service, user, key, chirper->names[count]);
         values[count] = kv_bytes_of(texts[count], first_value(chirper, user, key, texts[count]));
-        if (key == KEY_TIMELINE && service->settings->filled) {
+        if (key == KEY_TIMELINE && service->settings->warm) {
             values[count] = filled_timeline(user);
         }
         if (++count == BATCH || i + 1 == service->settings->users * KEYS) {

@@ -18,7 +18,7 @@
     X(COUNTERS, "counters", 0, "N", COUNTER, "counters; default: 64, at most 1000")                \
     X(SHOPS, "shops", 0, "N", SHOPS, "shops of 20 keys; default: 200, at most 5000")               \
     X(SCATTER, "scatter", 0, NULL, CHIRPER, "use key names that are unrelated to partitions")      \
-    X(FILLED, "filled", 0, NULL, CHIRPER, "begin with timelines as long as those of a long run")   \
+    X(WARM, "warm", 0, NULL, CHIRPER, "begin with timelines as long as those of a long run")       \
     X(USERS, "users", 'u', "N", CHIRPER, "users; default: 1000, at most 20000")                    \
     X(FOLLOWS, "follows", 0, "N", CHIRPER, "users that each user follows initially; default: 8")   \
     X(LOCALITY, "locality", 'l', "PERCENT", CHIRPER,                                               \
@@ -73,7 +73,7 @@ struct service_settings {
     double bot_percent;
     uint64_t regroup_ms; /* 0: never */
     bool scatter;
-    bool filled;
+    bool warm;
     double locality_percent;
     double multi_percent;
     uint64_t seconds;

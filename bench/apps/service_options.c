@@ -98,8 +98,8 @@ static const char *set(void *context, int option, const char *text)
     case SERVICE_OPTION_SCATTER:
         settings->scatter = true;
         return NULL;
-    case SERVICE_OPTION_FILLED:
-        settings->filled = true;
+    case SERVICE_OPTION_WARM:
+        settings->warm = true;
         return NULL;
     case SERVICE_OPTION_USERS:
     case SERVICE_OPTION_FOLLOWS:

@@ -188,7 +188,7 @@ json_t *service_result_json(const struct service_settings *settings,
         set(json, "skew", integer(settings->skew));
         set(json, "bot_percent", json_real(settings->bot_percent));
         set(json, "scatter", json_boolean(settings->scatter));
-        set(json, "filled", json_boolean(settings->filled));
+        set(json, "warm", json_boolean(settings->warm));
     }
     set(json, "clients", json_integer(settings->clients));
     set(json, "runtime_us", integer(result->runtime_us));

@@ -38,7 +38,7 @@ class Chirper:
     def __init__(self, cluster: Cluster, placement: str, locality: str, is_measured: bool = True) -> None:
         clients = min(CLIENTS_PER_PARTITION * (len(cluster.groups) - 1), CLIENTS_MAX)
         options = f"--users 10000 --communities 8 --locality {locality} --prefix {placement[0]}: --seconds 86400 --timeout 60s --progress"
-        options += f" --filled --clients {clients}" if is_measured else f" --clients {CLIENTS_PER_PARTITION}"
+        options += f" --warm --clients {clients}" if is_measured else f" --clients {CLIENTS_PER_PARTITION}"
         options += "" if placement == "ideal" else " --scatter"
         options += f" --policy {placement}" if placement in POLICIES else ""
         self.process = cluster.start("kvbench", "chirper", *options.split(), *sys.argv[4:], stdout=subprocess.PIPE, stderr=subprocess.PIPE)
