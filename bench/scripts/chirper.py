@@ -161,7 +161,8 @@ def measure(programs: pathlib.Path, locality: str, partitions: int) -> Rates:
             cluster.kvctl("rebalance", "on")
             settle(cluster, "planned", locality, PLAN_SECONDS)
         slow_down(cluster)
-        return compare(cluster, placements, locality)
+        rates = compare(cluster, placements, locality)
+    return rates
 
 
 def main() -> None:
