@@ -50,7 +50,7 @@ class Chirper:
         assert self.process.stderr is not None
         done = 0
         for _ in range(seconds):
-            line = self.process.stderr.readline()
+            line = next((line for line in self.process.stderr if not line.startswith("kvbench: warning:")), "")
             if not line.endswith(" failed\n"):
                 self.process.kill()
                 raise SystemExit("kvbench has stopped: " + line + "".join(self.process.communicate()))
