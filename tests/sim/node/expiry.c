@@ -130,7 +130,8 @@ void expiry_run_date(kv_client *client)
 
 static kv_timestamp session_of_a_write(kv_client *client)
 {
-    const struct key key = key_of("ended", (uint32_t)os_between(0, 7));
+    const struct key key = key_of(RECORD_SESSION_PREFIX, (uint32_t)os_between(0, 7));
+    record_forget_session();
     return kv_put(client, bytes_of(&key), bytes_of(&key)) == KV_OK
                ? record_last_session().registered
                : (kv_timestamp){0};

@@ -17,7 +17,7 @@ static struct history history;
 /* By machine: a machine has one such process at a time. */
 static const struct os_process *recorded[OS_MACHINES];
 
-/* By machine: the number of the last PUT that was submitted, and the session that ran it. */
+/* By machine: the number of the last PUT under RECORD_SESSION_PREFIX, and its session. */
 static uint32_t last_submitted[OS_MACHINES];
 static kv_session_id last_sessions[OS_MACHINES];
 
@@ -38,6 +38,11 @@ void record_process(const struct os_process *process)
 void record_stop(void)
 {
     recorded[os.self->machine->number] = NULL;
+}
+
+void record_forget_session(void)
+{
+    last_sessions[os.self->machine->number] = (kv_session_id){0};
 }
 
 kv_session_id record_last_session(void)
@@ -158,7 +163,9 @@ static void on_submit(const struct client_submit *submit)
     } else {
         slot->number = ask(command, submit->stale_ok);
     }
-    if (command->op == WIRE_OP_PUT) {
+    const size_t prefix_size = strlen(RECORD_SESSION_PREFIX);
+    if (command->op == WIRE_OP_PUT && command->keys[0].size >= prefix_size &&
+        memcmp(command->keys[0].data, RECORD_SESSION_PREFIX, prefix_size) == 0) {
         last_submitted[os.self->machine->number] = slot->number;
     }
     const kv_slice key = command->key_count > 0 ? command->keys[0] : kv_slice_of("", 0);

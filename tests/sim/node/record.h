@@ -15,7 +15,10 @@ void record_stop(void);
 /* The process is gone: nobody knows what became of its operations. */
 void record_on_exit(struct os_process *process);
 
-/* The client session of the last recorded PUT of this machine, once that has completed. */
+/* The client session of this machine's last PUT under this prefix, once that has completed. It is
+ * zero if none has left by itself since record_forget_session. */
+#define RECORD_SESSION_PREFIX "ended"
+void record_forget_session(void);
 kv_session_id record_last_session(void);
 
 /* A new moment, after all others. */
